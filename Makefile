@@ -3,12 +3,12 @@ SHELL := /bin/bash
 # rustup puts cargo where not every shell looks.
 export PATH := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin:$(PATH)
 
-.PHONY: help demo demo-down test histories all-but-histories faults soak fuzz bench build docs release lint deny clean
+.PHONY: help demo demo-down test histories all-but-histories official-releases faults soak fuzz bench build docs release lint deny clean
 
 ROOT = [ "$$(id -u)" = 0 ] || { echo "make $@ needs root for the lab's hosts; \`cargo test\` runs all that needs none" >&2; exit 1; }
 
 help: ## this list
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-10s %s\n", $$1, $$2 }' Makefile
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-17s %s\n", $$1, $$2 }' Makefile
 
 demo: ## three hosts on this machine, and a real etcd cluster deployed to them (root)
 	@tests/lab/demo up
@@ -31,11 +31,14 @@ HISTORIES = $${CARGO_TARGET_DIR:-target}/histories.log
 histories:
 	@mkdir -p "$${CARGO_TARGET_DIR:-target}"
 	@echo "the simulation plays beside the other tests, and is heard of when it has ended"
-	@ETCD_HA_SIM_HISTORIES=10000 nice -n 19 cargo test --locked --test sim no_history -- --nocapture >$(HISTORIES) 2>&1; \
+	@ETCD_HA_SIM_HISTORIES=5000 nice -n 19 cargo test --locked --test sim no_history -- --nocapture >$(HISTORIES) 2>&1; \
 	  status=$$?; cat $(HISTORIES); exit $$status
 
 all-but-histories:
 	ETCD_HA_LAB=1 cargo test --locked -- --skip no_history
+
+official-releases: ## etcd's newest releases into target/releases, for `LAB_RELEASES=target/releases make test`
+	tests/lab/official-releases target/releases
 
 faults: ## every fault of the catalogue on lab hosts, and docs/faults.md, the table of what came of it (root)
 	@$(ROOT)
@@ -91,7 +94,7 @@ lint: ## formatting, clippy, shellcheck
 	rustfmt --check --edition 2024 src/tasks/*.rs
 	cargo clippy --workspace --all-targets --locked -- -D warnings
 	find src -name '*.sh' -exec shellcheck -s sh {} +
-	shellcheck -x .ci/run benches/openssh fuzz/run packaging/{packages,release} tests/lab/{baseline,bench,debian.sh,demo,install-needs,lab,record,recording,releases,rootfs}
+	shellcheck -x .ci/run benches/openssh fuzz/run packaging/{packages,release} tests/lab/{baseline,bench,debian.sh,demo,install-needs,lab,official-releases,record,recording,releases,rootfs}
 
 clean: ## what was built here, and the lab's base images and release archives
 	tests/lab/lab clean

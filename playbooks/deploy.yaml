@@ -31,7 +31,8 @@ plays:
     mode: parallel
     tasks: [prepare_host, stage_release, stage_config]
 
-  # A host with data has a member, even if it is down. Its turn comes in the rolling play below.
+  # A host with data has a member, even if it is down. Its turn comes in the rolling play below. Only before the next minor version,
+  # it starts once more with its own.
   - name: Activate and start
     mode: parallel
     tasks:
@@ -42,6 +43,11 @@ plays:
   - name: Agree on a downgrade
     hosts: controller
     tasks: [downgrade]
+
+  # Only before the next minor version, which may not understand older entries of the raft log.
+  - name: Take raft snapshots
+    hosts: controller
+    tasks: [take_raft_snapshots]
 
   # The quorum gate stands before each member, and the leader goes last. A member that does not become healthy returns to the
   # files from before. New hosts of an existing cluster join here, too: first without a vote, then with one.

@@ -52,7 +52,7 @@ impl Check {
     pub(super) fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
         let hosts = select_hosts(&inventory, &self.limit)?;
-        if let Some(defects) = version::defects(&inventory.version) {
+        if let Some(defects) = version::warning(&inventory.version) {
             context.output.warn(&defects);
         }
         let disk = (!self.no_disk).then_some(DISK);

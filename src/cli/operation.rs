@@ -101,7 +101,7 @@ impl Operation {
         });
         // Everyday deploys do not repeat them.
         let defects = options.upgrade.as_ref().filter(|_| options.command != "deploy");
-        let defects = defects.and_then(|_| version::defects(&inventory.version));
+        let defects = defects.and_then(|_| version::warning(&inventory.version));
         for message in inventory.warnings.iter().cloned().chain(defects) {
             reporter.emit(Event::Warning { host: None, message });
         }

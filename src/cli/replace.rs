@@ -126,7 +126,8 @@ impl Replace {
             rolling: self.rolling,
             provisioning: Some(self.provisioning.clone()),
             on_success,
-            ..RunOptions::new("replace", playbook("deploy", None)?)
+            // The host may have data of a member that was removed.
+            ..RunOptions::new("replace", playbook("replace", None)?)
         };
         operation.run_on(inventory, context, options)
     }

@@ -11,9 +11,10 @@ use std::collections::BTreeSet;
 pub(super) const NAMES: [&str; 4] = ["inventory", "playbook", "exit-codes", "environment"];
 
 /// The environment variables that the program reads.
-const ENVIRONMENT: [(&str, &str); 13] = [
+const ENVIRONMENT: [(&str, &str); 14] = [
     ("ETCD_HA_INVENTORY", "The inventory where no `-i` is given."),
     ("ETCD_HA_RELEASE", "Where the etcd binaries come from, as `--release` says it."),
+    ("ETCD_HA_RELEASE_LIST", "Where `upgrade` looks for new releases, as `--release-list` says it."),
     ("NO_COLOR", "Set and not empty: no colours, and plain lines instead of bars (https://no-color.org)."),
     ("TERM", "`dumb` or unset: the same."),
     ("LC_ALL, LC_CTYPE, LANG", "The first that is set decides whether signs beyond ASCII are shown."),

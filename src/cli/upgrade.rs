@@ -1,4 +1,6 @@
-//! `etcd-ha upgrade`: deploys another version and then writes it into the inventory.
+//! `etcd-ha upgrade`: deploys another version and then writes it into the inventory. Without a version, lists those to choose from.
+
+mod list;
 
 use crate::cli::context::Context;
 use crate::cli::deploy::Deploy;
@@ -9,15 +11,25 @@ use clap::Args;
 use common::error::{Error, ExitStatus, Explain};
 use etcd_ha::inventory::{Inventory, with_digests, with_version};
 use semver::Version;
+use std::cell::RefCell;
 use std::path::PathBuf;
 
-/// Upgrade etcd, one member at a time.
+/// Flags that would be ignored without a version, for example if a script passes an empty one.
+const OF_A_RUN: [&str; 9] =
+    ["allow_downgrade", "detailed_exitcode", "dry_run", "limit", "one_pass", "playbook", "prune", "via", "yes"];
+
+/// Upgrade etcd, or list where this cluster can go.
 #[derive(Debug, Args)]
 #[command(mut_arg("prune", |prune| prune.hide(true).conflicts_with("to")))]
+#[command(mut_args(|arg| if OF_A_RUN.contains(&arg.get_id().as_str()) { arg.requires("to") } else { arg }))]
 pub(super) struct Upgrade {
     /// The new version.
     #[arg(value_name = "VERSION", value_parser = release_version)]
-    to: Version,
+    to: Option<Version>,
+    /// Without a version: where to look for new releases, in the format of GitHub's API. The default is etcd's own list, if the
+    /// binaries come from there.
+    #[arg(long, value_name = "URL", env = "ETCD_HA_RELEASE_LIST", hide_short_help = true)]
+    release_list: Option<String>,
     #[command(flatten)]
     deploy: Deploy,
 }
@@ -28,7 +40,7 @@ enum NotWritten {
     /// The file has no `version` that can be replaced.
     #[error("cannot write the version into `{}`: it has no `etcd.version` that can be replaced", path.display())]
     NoPlace { path: PathBuf, version: Version },
-    #[error("not all members are healthy and run etcd {version}, so `{}` was not changed", path.display())]
+    #[error("not all members are healthy and run etcd {version}, so it is not in `{}`", path.display())]
     NotAllCurrent { path: PathBuf, version: Version },
 }
 
@@ -52,36 +64,57 @@ fn by_hand(version: &Version) -> String {
     format!("write `version: {version}` below `etcd:` by hand")
 }
 
-/// The inventory file before and after the upgrade.
+/// The inventory file, whose version follows that of the members.
 struct Rewrite {
     path: PathBuf,
     version: Version,
-    old: String,
-    new: String,
+    /// The file's content.
+    text: RefCell<String>,
 }
 
 impl Upgrade {
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
+        let Some(version) = self.to else {
+            return list::run(self.deploy.operation.query(), self.release_list, &context);
+        };
         let (operation, options) = self.deploy.into_run("upgrade", &context)?;
         let path = operation.target.path()?;
         let old = Inventory::text(&path)?;
-        let version = self.to;
         let Some(new) = with_version(&old, &version) else {
             // Report errors in the file first, because they point to a line.
             Inventory::parse(&path, &old)?;
             return Err(NotWritten::NoPlace { path, version }.into());
         };
         let inventory = Inventory::parse(&path, &new)?;
-        let rewrite = Rewrite { path, version, old, new };
-        let on_success = Box::new(move |summary: &RunSummary| rewrite.write(summary));
-        operation.run_on(inventory, &context, RunOptions { on_success, ..options })
+        let rewrite = Rewrite { path, version, text: RefCell::new(old) };
+        let on_success = Box::new(|summary: &RunSummary| rewrite.write(summary));
+        let on_stopover = Box::new(|version: &Version| rewrite.write_stopover(version));
+        operation.run_on(inventory, &context, RunOptions { on_success, on_stopover, ..options })
     }
 }
 
 impl Rewrite {
+    /// Writes the version of a stopover. If the next pass fails, a deploy then keeps the members at this version. Returns a
+    /// warning.
+    fn write_stopover(&self, version: &Version) -> Option<String> {
+        let old = self.text.borrow().clone();
+        let new = with_version(&old, version)?;
+        if Inventory::parse(&self.path, &new).is_err() {
+            let path = self.path.display();
+            return Some(format!("`{path}` keeps its version, since its options are not those of etcd {version}"));
+        }
+        match rewrite(&self.path, &old, &new, &by_hand(version)) {
+            Ok(()) => _ = self.text.replace(new),
+            Err(error) => return Some(common::error::line(&error)),
+        }
+        None
+    }
+
     /// Writes the new version, and the digest of its archive if the inventory has a place for it. Returns a message.
     fn write(&self, summary: &RunSummary) -> Result<Vec<String>, Error> {
-        let Self { path, version, old, new } = self;
+        let Self { path, version, text } = self;
+        let old = &*text.borrow();
+        let new = &with_version(old, version).unwrap_or_else(|| old.clone());
         if !summary.all_current {
             return if summary.limit_current {
                 Ok(vec![format!("the inventory keeps its version until all members run {version}")])

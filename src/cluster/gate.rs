@@ -199,9 +199,7 @@ fn may_change_list(scene: &GateInput<'_>, margin: Margin, target_healthy: bool) 
     }
     match scene.change {
         Change::Promote if healthy + 1 >= quorum(voters + 1) => return Gate::Go(margin),
-        Change::RemoveMember if !margin.has_quorum() => {
-            return Gate::refuse(format!("there is no quorum to decide it ({margin})"));
-        }
+        Change::RemoveMember if !margin.has_quorum() => return may_get_quorum(health, margin),
         Change::RemoveMember if voters == 1 => return Gate::refuse("it is the last member".to_owned()),
         Change::RemoveMember if healthy - usize::from(target_healthy) >= quorum(voters - 1) => return Gate::Go(margin),
         _ => {}
@@ -230,6 +228,21 @@ fn may_change_list(scene: &GateInput<'_>, margin: Margin, target_healthy: bool) 
         },
         Some(issue) => Gate::refuse(format!("member `{name}`: {issue} ({margin})")),
     }
+}
+
+/// Decides on a removal while there is no quorum. If enough members only lack a leader, they may elect one soon.
+fn may_get_quorum(health: &ClusterHealth, margin: Margin) -> Gate {
+    let may_serve = |member: &&MemberHealth| {
+        member.serves() || matches!(member.issue, Some(HealthIssue::NoLeader | HealthIssue::Call(_)))
+    };
+    let voters = health.members.iter().filter(|member| health.votes(member));
+    let (able, others): (Vec<_>, Vec<_>) = voters.partition(may_serve);
+    if able.len() >= quorum(margin.voters) {
+        return Gate::Wait(format!("there is no quorum to decide it yet ({margin})"));
+    }
+    let names = others.iter().map(|member| format!("`{}`", member.probe.host));
+    let names: Vec<String> = names.chain(health.lost_unknown_voter().map(|unknown| unknown.to_string())).collect();
+    Gate::refuse(format!("there is no quorum to decide it ({margin}); to be repaired: {}", names.join(", ")))
 }
 
 #[cfg(test)]

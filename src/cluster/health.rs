@@ -146,10 +146,28 @@ impl MemberHealth {
     }
 }
 
+/// Completes the member lists from each other. After an upgrade to 3.6, a member's list can lack the names and client URLs of
+/// former learners until those start again. They must not be taken for members that never started.
+fn complete_lists(probes: &mut [MemberProbe]) {
+    let reports = probes.iter().filter_map(|probe| probe.report.as_ref().ok());
+    let entries = reports.flat_map(|report| report.members.iter().flatten());
+    let (started, others): (Vec<_>, Vec<_>) = entries.partition(|member| !member.client_urls.is_empty());
+    let complete = |other: &Listed| started.iter().find(|member| member.id == other.id).map(|member| (*member).clone());
+    let complete: Vec<Listed> = others.into_iter().filter_map(complete).collect();
+    let reports = probes.iter_mut().filter_map(|probe| probe.report.as_mut().ok());
+    let entries = reports.flat_map(|report| report.members.iter_mut().flatten());
+    for member in entries.filter(|member| member.client_urls.is_empty()) {
+        if let Some(other) = complete.iter().find(|other| other.id == member.id) {
+            (member.name, member.client_urls) = (other.name.clone(), other.client_urls.clone());
+        }
+    }
+}
+
 impl ClusterHealth {
     /// Combines the answers of all members.
     #[must_use]
-    pub fn assess(probes: Vec<MemberProbe>) -> Self {
+    pub fn assess(mut probes: Vec<MemberProbe>) -> Self {
+        complete_lists(&mut probes);
         let mut problems = Vec::new();
         let reports: Vec<(&MemberProbe, &Report)> =
             probes.iter().filter_map(|probe| Some((probe, probe.report.as_ref().ok()?))).collect();

@@ -147,6 +147,12 @@ impl<'a> Node<'a> {
         self.cluster.installed.get(self.host.name.as_str()).map(Arc::as_ref)
     }
 
+    /// Whether the member is to get a later minor version.
+    #[must_use]
+    pub fn is_before_next_minor(&self) -> bool {
+        self.cluster.before_next_minor().any(|(host, _)| host.name == self.host.name)
+    }
+
     /// The health of the host's member, if the members were asked.
     #[must_use]
     pub fn member(&self) -> Option<&'a MemberHealth> {

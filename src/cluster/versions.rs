@@ -4,6 +4,7 @@ use super::Cluster;
 use super::health::ClusterHealth;
 use crate::desired::upgrade::Runs;
 use crate::host::HostFacts;
+use crate::inventory::Host;
 use semver::Version;
 
 /// The version of the member on a host. If it does not answer but has data, this is the version of its active release.
@@ -19,13 +20,28 @@ pub fn member_version(host: &str, members: Option<&ClusterHealth>, facts: Option
 }
 
 impl Cluster<'_> {
+    /// The members' versions, with their hosts.
+    fn versions_by_host(&self) -> impl Iterator<Item = (&Host, Runs)> {
+        self.inventory.hosts.iter().filter_map(|host| {
+            let facts = self.facts.get(host.name.as_str()).map(AsRef::as_ref);
+            Some((host, member_version(&host.name, self.members.as_deref(), facts)?))
+        })
+    }
+
     /// The members' versions.
     #[must_use]
     pub fn versions(&self) -> Vec<Runs> {
-        let hosts = self.inventory.hosts.iter().map(|host| host.name.as_str());
-        hosts
-            .filter_map(|host| member_version(host, self.members.as_deref(), self.facts.get(host).map(AsRef::as_ref)))
-            .collect()
+        self.versions_by_host().map(|(_, runs)| runs).collect()
+    }
+
+    /// The members that are to get a later minor version, with their hosts. Those that crash are left out, since the new files may
+    /// repair them, and so are all if none answers.
+    pub fn before_next_minor(&self) -> impl Iterator<Item = (&Host, Runs)> {
+        let (desired, served) = (&self.inventory.version, self.answering().next().is_some());
+        let crashes = |host: &Host| self.facts.get(host.name.as_str()).is_some_and(|facts| facts.unit.keeps_crashing());
+        self.versions_by_host().filter(move |(host, Runs { version, answers })| {
+            (version.major, version.minor) < (desired.major, desired.minor) && (*answers || (served && !crashes(host)))
+        })
     }
 
     /// The versions of the members that answer.

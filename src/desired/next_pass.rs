@@ -7,6 +7,9 @@ use etcd::options;
 use semver::Version;
 use std::sync::Arc;
 
+/// `snapshot-count` of stopovers. Lower values than 100 slow etcd down.
+const STOPOVER_ENTRIES: &str = "1000";
+
 /// The target of a run.
 #[derive(Debug, Clone)]
 pub struct Request {
@@ -72,6 +75,8 @@ fn at_version(desired: &Arc<Inventory>, version: &Version) -> Result<(Arc<Invent
     for host in &mut inventory.hosts {
         let (settings, messages) = options::for_stopover(version, &host.settings)?;
         host.settings = settings;
+        // Before the next version, each member takes a raft snapshot, which it does after so many entries.
+        host.settings.insert("snapshot-count".to_owned(), STOPOVER_ENTRIES.to_owned());
         for message in messages {
             if !warnings.contains(&message) {
                 warnings.push(message);
@@ -113,7 +118,7 @@ mod tests {
         let pass = next_pass(&request, &run(["3.4.23", "3.4.23"])).unwrap();
         for host in &pass.inventory.hosts {
             let settings: Vec<_> = host.settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
-            assert_eq!(settings, ["experimental-corrupt-check-time=1h"], "{}", host.name);
+            assert_eq!(settings, ["experimental-corrupt-check-time=1h", "snapshot-count=1000"], "{}", host.name);
         }
         // Each warning appears once, although it applies to both hosts.
         assert_eq!(pass.warnings.len(), 2, "{:?}", pass.warnings);

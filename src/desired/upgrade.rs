@@ -4,38 +4,26 @@
 //! (<https://etcd.io/docs/v3.5/upgrades/upgrading-etcd/>). The cluster version rises once all members run the new one,
 //! and etcd does not start below it. From 3.6 on the cluster can agree on a downgrade first ([`super::downgrade`]).
 
-use common::words::Finding;
-use etcd::version::newest_patch;
-use semver::Version;
+mod targets;
 
-/// The patch release that a minor version needs before an upgrade to the next one.
-struct Before {
-    minor: u64,
-    /// An upgrade from an earlier patch is refused.
-    least: u64,
-    /// An upgrade from an earlier patch makes a stopover at a later one, unless the user declines.
-    advised: u64,
-}
+use common::words::Finding;
+use etcd::version::{BeforeNext, series};
+use semver::Version;
+pub use targets::{Target, targets};
 
 /// The first minor version whose clusters can agree on a downgrade
 /// (<https://etcd.io/docs/v3.6/downgrades/downgrade_3_6/>).
 const DOWNGRADES_FROM: u64 = 6;
 
-const BEFORE: &[Before] = &[
-    // 3.5.26 writes the members into the store from which 3.6 reads them (etcd's announcement on zombie members, 2025).
-    // The 3.6 upgrade guide asks for 3.5.32, which can verify this.
-    Before { minor: 5, least: 26, advised: 32 },
-    // The 3.7 upgrade guide.
-    Before { minor: 6, least: 11, advised: 11 },
-];
-
-fn before(minor: u64) -> Option<&'static Before> {
-    BEFORE.iter().find(|before| before.minor == minor)
+/// The releases that a minor version needs before an upgrade to the next one.
+fn before(minor: u64) -> Option<&'static BeforeNext> {
+    series(&Version::new(3, minor, 0))?.before_next.as_ref()
 }
 
 /// The newest known release of a minor version.
 fn newest(minor: u64) -> Version {
-    newest_patch(minor).unwrap_or_else(|| Version::new(3, minor, 0))
+    let first = Version::new(3, minor, 0);
+    series(&first).map_or(first, |series| series.newest.clone())
 }
 
 /// A member's version.
@@ -101,22 +89,28 @@ pub fn route(members: &[Runs], desired: &Version, choice: &Choice) -> Result<Rou
     if let Some(finding) = older_patch(highest, desired, &answering).filter(|_| !choice.downgrade) {
         return Err(finding);
     }
+    if highest > desired && !choice.downgrade {
+        route.warnings.push(format!(
+            "an upgrade to etcd {highest} was interrupted, and the inventory has {desired}: all members go back to it; \
+             `etcd-ha upgrade {highest}` goes on instead"
+        ));
+    }
     let under_way = lowest.minor < highest.minor;
     if desired.minor > lowest.minor
         && let Some(before) = before(lowest.minor)
-        && lowest.patch < before.advised
+        && *lowest < before.advised
     {
         let next = lowest.minor + 1;
         let stop = stopover(lowest.minor, highest, choice)?;
-        if under_way && lowest.patch < before.least {
+        if under_way && *lowest < before.least {
             let message = format!(
-                "members run etcd {lowest} beside {highest}, and 3.{next} requires that all of them run 3.{}.{} first",
-                before.minor, before.least
+                "members run etcd {lowest} beside {highest}, and 3.{next} requires that all of them run {} first",
+                before.least
             );
-            let help = format!("deploy {stop} first: while one member runs 3.{}, all can go back to it", before.minor);
+            let help = format!("deploy {stop} first: while one member runs 3.{}, all can go back to it", lowest.minor);
             return Err(Finding::new(message).help(help));
         }
-        let must = lowest.patch < before.least;
+        let must = *lowest < before.least;
         if !under_way && stop > *lowest && (must || choice.one_pass.is_none()) {
             route.passes.push(stop);
         }
@@ -126,7 +120,7 @@ pub fn route(members: &[Runs], desired: &Version, choice: &Choice) -> Result<Rou
     }
     route.passes.push(desired.clone());
     let from = std::iter::once(lowest).chain(&route.passes);
-    route.warnings = from.zip(&route.passes).filter_map(|(from, to)| departure(from, to)).collect();
+    route.warnings.extend(from.zip(&route.passes).filter_map(|(from, to)| departure(from, to)));
     if let Some(why) = &choice.one_pass
         && let [first, _, ..] = &route.passes[..]
     {
@@ -142,10 +136,9 @@ fn stopover(minor: u64, highest: &Version, choice: &Choice) -> Result<Version, F
         return Ok(if highest.minor == minor { newest(minor).max(highest.clone()) } else { newest(minor) });
     };
     match before(minor) {
-        Some(before) if via.patch < before.least => {
+        Some(BeforeNext { least, advised }) if via < least => {
             let message = format!("etcd {via} is no stopover on the way to 3.{}", minor + 1);
-            let (least, advised) = (before.least, before.advised);
-            let help = format!("choose 3.{minor}.{least} or later; etcd advises 3.{minor}.{advised} or later");
+            let help = format!("choose {least} or later; etcd advises {advised} or later");
             Err(Finding::new(message).help(help))
         }
         _ => Ok(via.clone()),
@@ -154,9 +147,8 @@ fn stopover(minor: u64, highest: &Version, choice: &Choice) -> Result<Version, F
 
 /// etcd's advice about the patch release from which an upgrade starts.
 fn departure(from: &Version, to: &Version) -> Option<String> {
-    let before = before(from.minor).filter(|before| to.minor > from.minor && from.patch < before.advised)?;
-    let (minor, advised) = (before.minor, before.advised);
-    Some(format!("etcd advises 3.{minor}.{advised} or later before 3.{}; the members go there from {from}", to.minor))
+    let advised = &before(from.minor).filter(|before| to.minor > from.minor && *from < before.advised)?.advised;
+    Some(format!("etcd advises {advised} or later before 3.{}; the members go there from {from}", to.minor))
 }
 
 fn more_than_one_pass(lowest: &Version, desired: &Version, stop: &Version, why: &OnePass) -> Finding {
@@ -204,9 +196,8 @@ pub fn unreachable(from: &Version, to: &Version, answering: &[Version], downgrad
         let help = format!("deploy {} first: etcd upgrades one minor version at a time", newest(from.minor + 1));
         return Some(Finding::new(message).help(help));
     }
-    let before = before(from.minor).filter(|before| to.minor > from.minor && from.patch < before.least)?;
-    let message =
-        format!("its member runs etcd {from}; before {to} it has to run 3.{}.{} or later", from.minor, before.least);
+    let least = &before(from.minor).filter(|before| to.minor > from.minor && *from < before.least)?.least;
+    let message = format!("its member runs etcd {from}; before {to} it has to run {least} or later");
     Some(Finding::new(message).help(format!("deploy {} first", newest(from.minor))))
 }
 

@@ -7,6 +7,7 @@ mod controller;
 mod engine;
 mod failure;
 mod order;
+mod others;
 mod outage;
 mod passes;
 mod plan;

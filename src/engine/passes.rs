@@ -11,6 +11,7 @@ use crate::playbook::Playbook;
 use crate::report::{Event, Outcome};
 use common::error::Explain as _;
 use common::words::Finding;
+use semver::Version;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -24,6 +25,8 @@ pub struct Passes<'a> {
     pub forks: usize,
     /// Whether the playbook stops all members on purpose.
     pub outage: bool,
+    /// Called after a pass that was not the last, with its version. Returns a warning.
+    pub on_stopover: &'a dyn Fn(&Version) -> Option<String>,
     /// Asks the user before each member of a rolling play except the first.
     pub ask: Option<&'a Ask>,
     /// Becomes true when the user asks to stop.
@@ -71,6 +74,9 @@ impl Passes<'_> {
             }
             if pass == passes || self.dry || !total.failures.is_empty() || total.stopped_in.is_some() {
                 return (fleet, Ok(total));
+            }
+            if let Some(message) = (self.on_stopover)(&total.versions[pass - 1]) {
+                fleet.reporter.emit(Event::Warning { host: None, message });
             }
         }
     }

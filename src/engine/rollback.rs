@@ -91,7 +91,7 @@ impl<W: World> Steps<'_, W> {
             }
         }
         for host in play.iter().filter(|host| hosts.iter().all(|changed| changed.name != host.name)) {
-            if self.facts(host).await.is_ok_and(|facts| facts.unit.stopped()) {
+            if self.engine.world.facts(host).await.is_ok_and(|facts| facts.unit.stopped()) {
                 ended.extend(self.on_host(host, &HostTaskKind::start()).await.err());
             }
         }
@@ -103,16 +103,10 @@ impl<W: World> Steps<'_, W> {
         ended
     }
 
-    /// The current facts about the host.
-    async fn facts(&self, host: &Host) -> Result<Arc<HostFacts>, TaskError> {
-        let cluster = self.engine.world.observe(Some(host), Needs::default(), None).await?;
-        cluster.facts.get(host.name.as_str()).cloned().ok_or_else(|| TaskError::unobserved(host))
-    }
-
     /// Whether the host's last change is not confirmed. True if the host cannot be observed.
     async fn is_unconfirmed(&self, host: &Host) -> bool {
         self.engine.world.forget(host, true).await;
-        self.facts(host).await.map_or(true, |facts| facts.unconfirmed().is_some())
+        self.engine.world.facts(host).await.map_or(true, |facts| facts.unconfirmed().is_some())
     }
 
     /// Tells the host to roll back, if that can help.
@@ -121,7 +115,7 @@ impl<W: World> Steps<'_, W> {
             Progress::Ended(self.record.failed(&failure.host, STEP, why(Box::new(failure.source))))
         };
         self.engine.world.forget(host, true).await;
-        let facts = match self.facts(host).await {
+        let facts = match self.engine.world.facts(host).await {
             Ok(facts) => facts,
             Err(_) if self.armed.get() => {
                 let within = self.patience() + GRACE;
@@ -130,10 +124,14 @@ impl<W: World> Steps<'_, W> {
             Err(_) => return Progress::Ended(failure),
         };
         let Some(before) = facts.unconfirmed() else { return Progress::Ended(failure) };
-        if facts.runs_active() && self.is_healthy(host).await {
+        let turned_away = if let TaskError::TurnsAway { host } = &failure.source { Some(host.as_str()) } else { None };
+        if turned_away.is_none() && facts.runs_active() && self.is_healthy(host).await {
             return Progress::Ended(failure);
         }
-        if let Some((version, cluster)) = self.cut_off(host, &facts).await {
+        // Without a quorum, members answer late. Those that are turned away still run the older version, so nothing is agreed on.
+        if turned_away.is_none()
+            && let Some((version, cluster)) = self.cut_off(host, &facts).await
+        {
             // The host must not try it by itself, either.
             let confirmed = self.verify_after(host, &HostTaskKind::confirm(true)).await;
             let source = confirmed.err().unwrap_or(failure.source);
@@ -145,7 +143,10 @@ impl<W: World> Steps<'_, W> {
         }
         // A process that was not restarted keeps running, so the others do not need to spare the member.
         let untried = facts.running_generation() == Some(digest_of(before));
-        if !untried && let Some(reason) = self.cannot_spare(host).await {
+        if !untried
+            && facts.unit.ready()
+            && let Some(reason) = self.cannot_spare(host, turned_away).await
+        {
             return stays(failure, &|cause| TaskError::NotSpared { cause, reason: reason.clone() });
         }
         let begun = self.record.started(&host.name, STEP);
@@ -172,7 +173,7 @@ impl<W: World> Steps<'_, W> {
         };
         self.rolling_back.update(|members| members - 1);
         // If the members agreed on the newer version meanwhile, the host has noticed it and keeps that version.
-        let stays = self.facts(host).await.is_ok_and(|now| now.active == facts.active);
+        let stays = self.engine.world.facts(host).await.is_ok_and(|now| now.active == facts.active);
         let before = facts.unconfirmed().and_then(|before| facts.version_of(before));
         let cause = Box::new(failure.source);
         let source = match (before.filter(|_| stays), facts.active_version(), result) {
@@ -201,10 +202,15 @@ impl<W: World> Steps<'_, W> {
 
     /// Why the member must not be taken down for a rollback: it serves, and the others cannot spare it. The host then
     /// decides when its timer expires: a member that serves keeps the change.
-    async fn cannot_spare(&self, host: &Host) -> Option<String> {
+    async fn cannot_spare(&self, host: &Host, turned_away: Option<&str>) -> Option<String> {
         let needs = Needs { members: true, ..Needs::default() };
         let members = self.engine.world.observe(Some(host), needs, Some(Instant::now())).await.ok()?.members?;
         if !members.member(&host.name)?.serves() {
+            return None;
+        }
+        // Only the rollback brings a member back that this one turns away. That is worth a moment without a quorum, unless a user
+        // removed it.
+        if turned_away.and_then(|other| members.member(other)).is_some_and(|other| other.id.is_some()) {
             return None;
         }
         let input = GateInput { change: Change::RollBack, health: &members, processes: &BTreeMap::new(), quota: None };
@@ -227,9 +233,13 @@ impl<W: World> Steps<'_, W> {
         self.disrupted.set(None);
         let begun = Instant::now();
         loop {
-            match self.verify(host, &HostTaskKind::wait_healthy()).await {
-                // systemd may still show how the previous process ended.
-                Err(TaskError::Crashed { .. }) if begun.elapsed() < SETTLES => {
+            let result = match self.verify(host, &HostTaskKind::wait_healthy()).await {
+                Ok(()) => self.wait_for_others(host).await,
+                failed => failed,
+            };
+            match result {
+                // systemd may still show how the previous processes ended.
+                Err(TaskError::Crashed { .. } | TaskError::TurnsAway { .. }) if begun.elapsed() < SETTLES => {
                     tokio::time::sleep(Duration::from_millis(200)).await;
                     self.engine.world.forget(host, false).await;
                 }

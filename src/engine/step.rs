@@ -37,6 +37,8 @@ pub(super) struct Steps<'a, W> {
     pub rolling: Cell<bool>,
     /// The member that was taken down in the current turn.
     pub disrupted: Cell<Option<Disrupted>>,
+    /// The other members that served when the last change passed the gate.
+    pub served: RefCell<BTreeSet<String>>,
     /// The rollback timer may be running on the current host.
     pub armed: Cell<bool>,
     /// The number of members that are being rolled back.
@@ -57,6 +59,8 @@ pub(super) struct Steps<'a, W> {
 pub(super) struct Disrupted {
     /// When it was taken down.
     pub since: Instant,
+    /// When the other hosts were last observed, or the same.
+    pub others_seen: Instant,
     /// The cluster's raft index at that time.
     front: Option<u64>,
     /// The process, its number of restarts by systemd, and when this was observed.
@@ -66,7 +70,8 @@ pub(super) struct Disrupted {
 impl Disrupted {
     /// A member that is taken down now.
     pub fn now() -> Self {
-        Self { since: Instant::now(), front: None, process: None }
+        let now = Instant::now();
+        Self { since: now, others_seen: now, front: None, process: None }
     }
 }
 
@@ -94,6 +99,7 @@ impl<'a, W: World> Steps<'a, W> {
             started: RefCell::default(),
             rolling: Cell::default(),
             disrupted: Cell::default(),
+            served: RefCell::default(),
             armed: Cell::default(),
             rolling_back: Cell::default(),
             without_quorum: Cell::default(),
@@ -115,6 +121,7 @@ impl<'a, W: World> Steps<'a, W> {
         task: &HostTaskKind,
         since: Option<Instant>,
     ) -> Result<Observed<'a>, TaskError> {
+        self.watch_others().await?;
         let mut cluster = self.engine.world.observe(Some(host), task.needs(), since).await?;
         for (host, facts) in &*self.foreseen.borrow() {
             if let Some(now) = cluster.facts.get_mut(host.as_str()) {

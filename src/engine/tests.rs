@@ -22,6 +22,10 @@ use tokio::time::Instant;
 
 const HEALTHY: [State; 3] = [Follows, Leads, Follows];
 
+/// What `node02` logs at each start if it does not answer.
+const REMOVED: &str =
+    r#"{"level":"warn","msg":"server error","error":"the member has been permanently removed from the cluster"}"#;
+
 /// A cluster of which only `node01` is changed.
 struct Bench {
     scene: Scene,
@@ -100,7 +104,14 @@ impl World for Bench {
     async fn observe(&self, _: Option<&Host>, _: Needs, _: Option<Instant>) -> Result<Cluster<'_>, TaskError> {
         let mut cluster = self.scene.cluster();
         cluster.facts.insert("node01", Arc::new(self.facts.borrow().clone()));
-        cluster.members = Some(self.members.borrow().clone());
+        let members = self.members.borrow().clone();
+        if members.member("node02").is_some_and(|member| member.probe.report.is_err()) {
+            let mut facts = (*self.scene.facts["node02"]).clone();
+            crash(&mut facts);
+            facts.journal = REMOVED.into();
+            cluster.facts.insert("node02", Arc::new(facts));
+        }
+        cluster.members = Some(members);
         Ok(cluster)
     }
 
@@ -168,6 +179,31 @@ async fn an_interruption_waits_for_the_end_of_a_rollback() {
     let run = bench.run("rolling", "restart: { always: true }", false).await;
     assert_eq!(ended(&run), (ExitStatus::RolledBack, ROLLED_BACK.to_owned()));
     assert_eq!(*bench.done.borrow(), ["restart", "rollback"]);
+}
+
+/// Without that, the others would be down until the time limit for the changed member.
+#[tokio::test(start_paused = true)]
+async fn a_change_is_rolled_back_at_once_if_the_member_turns_away_another() {
+    // The member has a quorum with the third one, or not.
+    for serves in [true, false] {
+        let bench = Bench::new(unconfirmed("3.5.16"), |bench, what| match what {
+            "restart" if bench.ready_after > 0 => bench.becomes(&[Follows, Down, Leads], |_| {}),
+            "restart" => bench.becomes(&[NoLeader, Down, NoLeader], |_| {}),
+            "rollback" => {
+                bench.recovers();
+                bench.becomes(&HEALTHY, |facts| starting(facts, Some("older")));
+            }
+            "look" if bench.done.borrow().last() == Some(&"rollback") => bench.recovers(),
+            _ => {}
+        });
+        let bench = Bench { ready_after: serves.into(), ..bench };
+        let begun = Instant::now();
+        let run = bench.run("rolling", "restart: { always: true }", false).await;
+        assert_eq!(ended(&run), (ExitStatus::RolledBack, ROLLED_BACK.to_owned()), "{serves}");
+        let cause = std::error::Error::source(&run.failures[0].source).unwrap().to_string();
+        assert_eq!(cause, "since this member was changed, etcd on `node02` exits: it is taken for a removed member");
+        assert!(begun.elapsed() < Duration::from_secs(10), "{:?}", begun.elapsed());
+    }
 }
 
 /// The members agree on the newer version while the host rolls back, so that it keeps the change.

@@ -285,7 +285,12 @@ impl<W: World> Steps<'_, W> {
         if observed.is_ok_and(|observed| observed.facts.unit.stopped()) {
             return Ok(());
         }
-        self.on_host(host, &task).await
+        self.on_host(host, &task).await?;
+        if self.disrupted.get().is_none() {
+            return Ok(());
+        }
+        let others = self.wait_for_others(host).await;
+        others.map_err(|error| self.record.failed(&host.name, task.name(), error))
     }
 
     /// Stops the rollback timer of a member that runs with its last change.
@@ -321,7 +326,10 @@ impl<W: World> Steps<'_, W> {
             let (processes, quota) = (self.processes(&cluster), quota(&cluster, host, change));
             match (self.engine.gate)(&GateInput { change, health: &members, processes: &processes, quota }, &host.name)
             {
-                Gate::Go(margin) => return Ok(margin),
+                Gate::Go(margin) => {
+                    self.remember_serving(host, &members);
+                    return Ok(margin);
+                }
                 Gate::Refuse { reason, fix } => return Err(TaskError::Gate { change, reason, fix }),
                 Gate::Wait(reason) => {
                     self.record.progress(&host.name, "gate", &format!("waiting before it is changed: {reason}"));

@@ -35,7 +35,7 @@ impl<W: World> Steps<'_, W> {
         let mut host_seen = Instant::now();
         let facts = self.observe(host, task, None).await?.facts;
         if facts.work.is_some() {
-            // The restart may have used up the time limit, and detecting progress takes two observations.
+            // An earlier wait may have used up the time limit, and detecting progress takes two observations.
             progress.goes_on(&facts, host_seen);
             limit = limit.max(host_seen + 3 * HOST_PAUSE);
         }
@@ -130,7 +130,7 @@ impl<W: World> Steps<'_, W> {
     }
 
     /// The end of a wait that begins now. In a turn, all waits share one time limit, which starts with the restart.
-    fn limit(&self) -> Instant {
+    pub fn limit(&self) -> Instant {
         let began = self.disrupted.get().map_or_else(Instant::now, |member| member.since);
         began + self.engine.health_timeout
     }

@@ -5,11 +5,12 @@
 
 use crate::cluster::{Cluster, Needs, Node};
 use crate::fleet::{Fleet, TaskError, Why};
-use crate::host::Script;
+use crate::host::{HostFacts, Script};
 use crate::inventory::Host;
 use crate::tasks::{ControllerTaskKind, HostTaskKind, TaskContext, roll_back};
 use std::cell::Cell;
 use std::future::Future;
+use std::sync::Arc;
 use tokio::time::Instant;
 
 /// Observes and changes hosts and members.
@@ -24,6 +25,14 @@ pub trait World {
         needs: Needs,
         since: Option<Instant>,
     ) -> impl Future<Output = Result<Cluster<'_>, TaskError>>;
+
+    /// The facts about a host. Does not ask the members, who may answer late without a quorum.
+    fn facts(&self, host: &Host) -> impl Future<Output = Result<Arc<HostFacts>, TaskError>> {
+        async move {
+            let cluster = self.observe(Some(host), Needs::default(), None).await?;
+            cluster.facts.get(host.name.as_str()).cloned().ok_or_else(|| TaskError::unobserved(host))
+        }
+    }
 
     /// Drops the cached facts about a host and, if it was changed, the members' answers.
     fn forget(&self, host: &Host, changed: bool) -> impl Future<Output = ()>;
@@ -56,6 +65,7 @@ pub trait World {
     }
 }
 
+/// The futures are boxed: all of the engine's contain them, and would get too large for the stack of a build without optimization.
 impl World for Fleet {
     async fn observe(
         &self,
@@ -63,7 +73,11 @@ impl World for Fleet {
         needs: Needs,
         since: Option<Instant>,
     ) -> Result<Cluster<'_>, TaskError> {
-        Self::observe(self, host, needs, since).await
+        Box::pin(Self::observe(self, host, needs, since)).await
+    }
+
+    async fn facts(&self, host: &Host) -> Result<Arc<HostFacts>, TaskError> {
+        Self::facts(self, host).await
     }
 
     async fn forget(&self, host: &Host, changed: bool) {
@@ -86,13 +100,12 @@ impl World for Fleet {
             fleet: self,
             look_now: Cell::new(false),
         };
-        // The compiler limits how deep the type of a future may be.
         Box::pin(task.apply(node, &context)).await?;
         Ok(context.look_now.get())
     }
 
     async fn apply_on_controller(&self, task: &ControllerTaskKind, cluster: &Cluster<'_>) -> Result<(), TaskError> {
-        task.apply(cluster, self).await
+        Box::pin(task.apply(cluster, self)).await
     }
 
     async fn roll_back(&self, host: &Host) -> Result<(), TaskError> {

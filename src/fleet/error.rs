@@ -58,6 +58,9 @@ pub enum TaskError {
     /// etcd was started, and has exited.
     #[error("etcd does not stay up: {state}{}", quote(.last_message.as_deref()))]
     Crashed { state: String, last_message: Option<String>, unit: String },
+    /// The changed member takes another one for removed, which therefore exits.
+    #[error("since this member was changed, etcd on `{host}` exits: it is taken for a removed member")]
+    TurnsAway { host: String },
     /// The task completed, but its check still finds these changes.
     #[error("the task completed, but the host still needs: {}", .0.join(", "))]
     DidNotTake(Vec<String>),
@@ -249,6 +252,11 @@ impl Explain for TaskError {
                 let known = last_message.as_deref().and_then(known);
                 let cure = known.map_or_else(String::new, |known| format!("{}; ", known.next));
                 format!("{cure}`journalctl -u {unit} -n 50` on that host shows all messages")
+            }
+            Self::TurnsAway { host } => {
+                format!(
+                    "the same command with `--dry-run` finds such members, and says how `{host}` joins the cluster again"
+                )
             }
             Self::Gate { fix: Some(fix), .. } => fix.clone(),
             Self::Gate { .. } => "`etcd-ha explain` checks all members, and names what to repair first".into(),

@@ -94,8 +94,7 @@ fn pick<'a>(said_by: &str, entries: impl Iterator<Item = (f64, &'a str)>) -> Opt
 /// The last message of the member's last run.
 #[must_use]
 pub fn last_said(near: &CloseUp) -> Option<String> {
-    let lines: Vec<&str> = near.journal.iter().map(|entry| entry.message.as_str()).collect();
-    exit_reason(last_run(&lines).into_iter())
+    exit_reason(near.journal.iter().map(|entry| entry.message.as_str()))
 }
 
 impl Fleet {

@@ -40,7 +40,7 @@ pub struct HostFacts {
     pub unit: UnitState,
     /// The unit's running process.
     pub process: Option<Process>,
-    /// Another etcd, if the unit has no process.
+    /// Another etcd, if the unit has no process. While its process is starting: another etcd that uses its data.
     pub other_etcd: Option<OtherEtcd>,
     /// A drop-in that replaces the program of etcd's unit.
     pub replaces: Option<String>,
@@ -117,6 +117,14 @@ pub struct OtherEtcd {
     pub uses_data: bool,
     /// Its control group, which names the unit or the pod: `/system.slice/etcd-main.service`.
     pub group: String,
+}
+
+impl OtherEtcd {
+    /// The systemd service that runs it.
+    #[must_use]
+    pub fn service(&self) -> Option<&str> {
+        self.group.rsplit('/').next().filter(|name| name.ends_with(".service"))
+    }
 }
 
 /// A package of the distribution.
@@ -348,6 +356,8 @@ pub enum FileKind {
 pub struct DataDir {
     /// The first bytes of the newest WAL file.
     pub wal: Vec<u8>,
+    /// The last raft entry in the newest raft snapshot. 0 if there is none.
+    pub raft_snapshot: u64,
 }
 
 /// An installed release.

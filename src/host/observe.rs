@@ -163,6 +163,11 @@ impl HostFacts {
                     let bytes = data_encoding::BASE64.decode(value.as_bytes()).unwrap_or_default();
                     facts.data.get_or_insert_with(DataDir::default).wal = bytes;
                 }
+                "raft-snapshot" => {
+                    let index = value.strip_suffix(".snap").and_then(|name| name.split_once('-'));
+                    let index = index.and_then(|(_term, index)| u64::from_str_radix(index, 16).ok());
+                    facts.data.get_or_insert_with(DataDir::default).raft_snapshot = index.unwrap_or_default();
+                }
                 "release" => {
                     if let Some((version, line)) = value.split_once(' ') {
                         unpacked.entry(version.to_owned()).or_default().push(line.to_owned());

@@ -69,7 +69,8 @@ END
   printf '%s\n' "$environ" | while IFS= read -r line; do
     case $line in HA_GENERATION=*) v generation "${line#*=}";; ETCD_*) v variable "$line";; esac
   done
-  if [ "$pid" = 0 ]; then
+  # A member that is starting waits for the lock on its database, without a word.
+  if [ "$pid" = 0 ] || [ "$active" = activating ]; then
     # Whatever the name of its program, etcd locks its database.
     holders=
     if inode=$(stat -c %i "$DATA/member/snap/db" 2>/dev/null); then
@@ -80,15 +81,17 @@ END
       { read -r name <"$process/comm"; } 2>/dev/null || :
       if [ "$name" != etcd ]; then case " $holders" in *" ${process#/proc/} "*) ;; *) continue;; esac; fi
       { read -r group <"$process/cgroup"; } 2>/dev/null || :
+      # systemd may have started the member meanwhile.
+      case $group in */"$UNIT") continue;; esac
       for file in "$process"/fd/*; do if [ "$file" -ef "$DATA/member/snap/db" ]; then uses=data; fi; done
       # A file on another disk can have the same number.
-      if [ "$name" != etcd ] && [ -z "$uses" ]; then continue; fi
+      if [ -z "$uses" ] && { [ "$name" != etcd ] || [ "$pid" != 0 ]; }; then continue; fi
       v other-etcd "${process#/proc/}|$uses|${group##*:}"
     done
   fi
   if [ "$active" = failed ] || [ "$sub" = auto-restart ] || [ "${restarts:-0}" -gt 0 ]; then
-    # Without the stack, which can be longer than everything else that a crashing process says.
-    v journal "$(journalctl -u "$UNIT" -n 400 -o cat --no-pager -q 2>/dev/null | grep -v '^[[:space:]]' | tail -n 80 | base64 -w 0)"
+    # Without stacks and mere information, which can be longer than everything else that a crashing process says.
+    v journal "$(journalctl -u "$UNIT" -n 400 -o cat --no-pager -q 2>/dev/null | grep -v -e '^[[:space:]]' -e '^{"level":"info"' | tail -n 80 | base64 -w 0)"
   fi
 fi
 set --
@@ -132,6 +135,10 @@ wal=
 for entry in "$WAL"/*.wal; do if [ -f "$entry" ]; then wal=$entry; fi; done
 if [ -z "$wal" ] && [ -e "$DATA/member" ]; then v without-wal yes; fi
 if [ -n "$wal" ]; then v wal "$(head -c "$length" "$wal" | base64 -w 0)"; fi
+# Their names are numbers of the same length, so the last one is the newest.
+snap=
+for entry in "$DATA"/member/snap/*.snap; do if [ -f "$entry" ]; then snap=${entry##*/}; fi; done
+if [ -n "$snap" ]; then v raft-snapshot "$snap"; fi
 for list in "$INSTALL"/releases/*/.archive; do
   if [ ! -f "$list" ]; then continue; fi
   list=${list%/.archive}

@@ -52,7 +52,7 @@ if [ "$(running)" != "$before" ]; then
   count=0
   while [ -n "$crosses" ] && [ -z "$idle" ] && [ "$count" -lt 60 ] && [ "$(systemctl is-active "$UNIT")" != active ]; do
     case $(journalctl -u "$UNIT" --since "@$began" -o cat -q --no-pager 2>/dev/null) in
-      *'invalid downgrade'*) link active "$new"; install_unit yes; start; before=$changed; break;;
+      *'invalid downgrade'*|*'version "'*'" is not supported'*) link active "$new"; install_unit yes; start; before=$changed; break;;
     esac
     count=$((count + 1))
     sleep 0.5

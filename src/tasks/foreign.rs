@@ -12,15 +12,16 @@ pub(super) fn occupant(host: &Host, facts: &HostFacts) -> Option<Objection> {
 /// Another running etcd that uses the member's data directory or ports.
 fn other_etcd(host: &Host, facts: &HostFacts) -> Option<Objection> {
     let other = facts.other_etcd.as_ref()?;
-    let mut used: Vec<String> = facts.listening.iter().map(|port| format!("port {port}")).collect();
+    // The member's own process may already listen.
+    let ports = facts.listening.iter().filter(|_| !facts.unit.runs());
+    let mut used: Vec<String> = ports.map(|port| format!("port {port}")).collect();
     if other.uses_data {
         used.push(format!("`{}`", host.paths.data));
     }
     if used.is_empty() {
         return None;
     }
-    let unit = other.group.rsplit('/').next().filter(|name| name.ends_with(".service"));
-    let whose = match unit {
+    let whose = match other.service() {
         _ if other.group.contains("kubepods") => "the etcd of a Kubernetes control plane runs there".to_owned(),
         Some(unit) => format!("another etcd runs there (`{unit}`)"),
         None => format!("another etcd runs there (process {})", other.process),

@@ -10,6 +10,7 @@ mod engine_tasks;
 mod entry;
 pub mod fitness;
 mod foreign;
+mod marked_removed;
 mod member_unit;
 mod objection;
 mod rollback;
@@ -25,6 +26,7 @@ pub use move_leadership::successor;
 pub use rollback::{BUSY, GRACE, roll_back, rolled_back};
 pub use task::{Mode, TaskContext};
 pub use template::VARIABLES;
+pub(crate) use wait_healthy::was_turned_away;
 
 use crate::cluster::{Cluster, Node};
 use crate::fleet::{Fleet, TaskError};
@@ -56,7 +58,7 @@ tasks! {
         activate::Activate,
         /// Activate the files from before the last change.
         activate_previous::ActivatePrevious,
-        /// Start the member. With `new`, only if its cluster is new.
+        /// Start the member. With `new`, only if its cluster is new, or before its next minor version.
         start::Start,
         /// Restart the member if it is down or its process does not match the active files, with `always` in any case.
         restart::Restart,
@@ -108,6 +110,8 @@ tasks! {
         snapshot::Snapshot,
         /// If members are to run an earlier minor version, have the cluster agree on that first.
         downgrade::Downgrade,
+        /// If members are to run the next minor version, have them take raft snapshots.
+        take_raft_snapshots::TakeRaftSnapshots,
         /// If the database was full and every member has room again, have the cluster accept writes.
         disarm_alarm::DisarmAlarm,
         /// Check that all members are healthy.

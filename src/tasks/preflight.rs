@@ -3,7 +3,7 @@
 use super::fitness::{Objection, behind, data_problems, notes, quota_below_database, unfit, version_objection};
 use super::foreign::{foreign, occupant};
 use super::remove_member::unusable;
-use super::{Decision, HostTask, ObservedIn, Waiting};
+use super::{Decision, HostTask, ObservedIn, Waiting, marked_removed};
 use crate::cluster::bootstrap::DataProblem;
 use crate::cluster::{MemberState, Node};
 use crate::fleet::TaskError;
@@ -21,6 +21,10 @@ pub struct Preflight {
 }
 
 impl HostTask for Preflight {
+    fn probe(&self, node: &Node<'_>) -> Option<String> {
+        marked_removed::probe(node)
+    }
+
     fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
         refuse(occupant(node.host, node.facts).into_iter().collect(), ExitStatus::Refused)?;
         let mut own = data_problems(node);
@@ -35,7 +39,8 @@ impl HostTask for Preflight {
         if !own.is_empty() {
             return Err(own.into());
         }
-        let change = version_objection(node).or_else(|| quota_below_database(node));
+        let change =
+            version_objection(node).or_else(|| quota_below_database(node)).or_else(|| marked_removed::objection(node));
         refuse(change.into_iter().collect(), ExitStatus::Refused)?;
         refuse(unfit(node), ExitStatus::Failed)?;
         refuse(foreign(node.host, node.facts), ExitStatus::Refused)?;
@@ -56,7 +61,7 @@ impl HostTask for Preflight {
 fn intact(node: &Node<'_>) -> Result<(), TaskError> {
     let has_data = matches!(node.member_state(), MemberState::Voter(_) | MemberState::Learner(_));
     let unit = &node.facts.unit;
-    if !has_data || unusable(node).is_some() || unit.ready() || unit.comes_up() {
+    if !has_data || unusable(node).is_some() || unit.ready() || (unit.comes_up() && !unit.keeps_crashing()) {
         return Ok(());
     }
     let (name, data) = (&node.host.name, &node.host.paths.data);

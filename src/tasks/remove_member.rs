@@ -3,13 +3,12 @@
 //! A member with usable data is never removed: starting it is faster, and brings back the writes that only it has.
 
 use super::stop::stop;
+use super::wait_healthy::crash_cause;
 use super::{Decision, HostTask, TaskContext};
 use crate::cluster::health::HealthIssue;
 use crate::cluster::{Change, MemberState, Node};
 use crate::fleet::TaskError;
 use etcd::identity::MemberId;
-use etcd::journal::exit_reason;
-use etcd::signature::known;
 use serde::Deserialize;
 
 /// Remove a member from the cluster whose data is gone or damaged.
@@ -28,8 +27,7 @@ pub(super) fn unusable(node: &Node<'_>) -> Option<(MemberId, String)> {
     if matches!(issue, Some(HealthIssue::Alarm(_))) && !issue.is_some_and(HealthIssue::is_full) {
         return Some((id, "has other data than the others".to_owned()));
     }
-    let crashed = node.facts.unit.keeps_crashing().then(|| exit_reason(node.facts.journal.lines())).flatten()?;
-    let cause = known(&crashed).filter(|cause| cause.needs_new_member)?;
+    let cause = crash_cause(node.facts).filter(|cause| cause.needs_new_member)?;
     Some((id, format!("cannot start: {}", cause.cause)))
 }
 

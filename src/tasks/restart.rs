@@ -2,7 +2,7 @@
 
 use super::rollback::{parameters, renewed};
 use super::start::{fit, start};
-use super::wait_healthy::crashed;
+use super::wait_healthy::{crashed, readiness};
 use super::{Decision, HostTask, TaskContext};
 use crate::cluster::{Change, Node};
 use crate::desired::config::{additional, options_in, runs_with_others};
@@ -10,6 +10,10 @@ use crate::fleet::TaskError;
 use crate::host::Script;
 use common::error::ExitStatus;
 use serde::Deserialize;
+use std::time::Duration;
+
+/// How long the script waits until the member is ready. After that the engine waits, which also watches the other members.
+const READY_WITHIN: Duration = Duration::from_secs(1);
 
 /// Restart the member if its process does not match the active files, or start it if it is down.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -72,7 +76,12 @@ impl HostTask for Restart {
                         daemon-reexec` on the host, then deploy again; options of etcd belong into the inventory's `etcd.settings`";
             return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
         }
-        if self.always { Ok(Decision::Nothing) } else { self.check(node) }
+        let decided = if self.always { Decision::Nothing } else { self.check(node)? };
+        let alone = node.turn.is_some_and(|turn| turn.without_quorum);
+        match decided {
+            Decision::Nothing if !node.facts.unit.ready() && !alone => readiness(node),
+            decided => Ok(decided),
+        }
     }
 
     async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
@@ -83,10 +92,10 @@ impl HostTask for Restart {
         let limit = context.fleet.options.health_timeout;
         let text = parameters(
             node.host,
-            &[("LIMIT", &limit.as_secs()), ("RENEW", &renewed(node))],
+            &[("LIMIT", &READY_WITHIN.min(limit).as_secs()), ("RENEW", &renewed(node))],
             include_str!("restart.sh"),
         );
-        context.progress("restarting, waiting until it is ready");
+        context.progress("restarting");
         context.run(Script::new("restart etcd", &text).extend_limit(limit)).await
     }
 }

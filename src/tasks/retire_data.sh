@@ -9,6 +9,8 @@ if [ -n "$REST_OF" ]; then
 elif [ -e "$UNIT_FILE" ]; then
   # Disabled first, so that a reboot does not start it.
   systemctl disable --quiet "$UNIT"; stop_member
+  # A removed member may exit with an error. `systemctl --failed` does not have to list it.
+  systemctl reset-failed "$UNIT" 2>/dev/null || :
 fi
 now=$(date -u +%Y%m%dT%H%M%SZ)
 # The write-ahead log first: without it, etcd does not start.

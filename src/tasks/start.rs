@@ -23,9 +23,17 @@ const LISTEN_LIMIT: Duration = Duration::from_secs(20);
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Start {
-    /// Start only members of a new cluster. The others start in their turns in a rolling play.
+    /// Start only members of a new cluster, and those that have to run before they get the next minor version. The others start
+    /// in their turns in a rolling play.
     #[serde(default)]
     pub new: bool,
+}
+
+impl Start {
+    /// Whether the member starts in its turn in a rolling play.
+    fn leaves_to_turn(&self, node: &Node<'_>) -> bool {
+        self.new && has_member(node.facts) && !node.is_before_next_minor()
+    }
 }
 
 impl HostTask for Start {
@@ -33,15 +41,15 @@ impl HostTask for Start {
         if self.new && node.is_to_be_added() {
             return Ok(Decision::Nothing);
         }
-        let (unit, member) = (&node.facts.unit, has_member(node.facts));
-        if !(self.new && member) {
+        let (unit, member, later) = (&node.facts.unit, has_member(node.facts), self.leaves_to_turn(node));
+        if !later {
             fit(node)?;
         }
         let mut changes = Vec::new();
         if unit.enabled != "enabled" && node.facts.unit_text.is_some() {
             changes.push(Summary::new(format!("enable {}, so that a reboot starts it", node.layout().unit)));
         }
-        if self.new && member {
+        if later {
             return Ok(Decision::all(Change::Harmless, changes));
         }
         if unit.is_down() {
@@ -55,7 +63,7 @@ impl HostTask for Start {
 
     fn verify(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
         // A member that was ready before is no longer new.
-        if self.new && (node.is_to_be_added() || (has_member(node.facts) && node.facts.join.is_none())) {
+        if self.new && (node.is_to_be_added() || (self.leaves_to_turn(node) && node.facts.join.is_none())) {
             return Ok(Decision::Nothing);
         }
         readiness(node)
@@ -66,7 +74,7 @@ impl HostTask for Start {
     }
 
     async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        if self.new && has_member(node.facts) {
+        if self.leaves_to_turn(node) {
             let text = format!("systemctl enable --quiet {}\n", node.layout().unit);
             return context.run(Script::new("enable etcd", &text)).await;
         }

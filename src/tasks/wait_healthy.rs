@@ -5,7 +5,9 @@ use crate::cluster::Node;
 use crate::cluster::gate::MAX_LAG;
 use crate::cluster::health::{HealthIssue, MemberHealth};
 use crate::fleet::TaskError;
+use crate::host::HostFacts;
 use etcd::journal::exit_reason;
+use etcd::signature::{Signature, known};
 use std::time::Duration;
 
 /// How long the process must stay the same after a restart, so that a member that crashes right after its start does
@@ -31,6 +33,16 @@ pub(super) fn crashed(node: &Node<'_>) -> Result<(), TaskError> {
 fn unsteady(node: &Node<'_>) -> TaskError {
     let state = node.facts.unit.describe();
     TaskError::Crashed { state, last_message: exit_reason(node.facts.journal.lines()), unit: node.layout().unit }
+}
+
+/// Why the member keeps crashing, if it does and the cause is known.
+pub(super) fn crash_cause(facts: &HostFacts) -> Option<&'static Signature> {
+    known(&facts.unit.keeps_crashing().then(|| exit_reason(facts.journal.lines())).flatten()?)
+}
+
+/// Whether the member has exited because another one takes it for removed. It will do so at every start.
+pub(crate) fn was_turned_away(facts: &HostFacts) -> bool {
+    crash_cause(facts).is_some_and(|cause| cause.name == "removed")
 }
 
 /// Whether the member is healthy and has caught up, or what to wait for.

@@ -112,7 +112,7 @@ const LIMITED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("rustix", &["cli", "files"]),
     ("rustls", &["etcd", "pki"]),
     ("schemars", &["inventory"]),
-    ("serde-saphyr", &["report", "yaml"]),
+    ("serde-saphyr", &["etcd", "report", "yaml"]),
     ("sha1", &["etcd", "ssh"]),
     ("similar", &["report"]),
     ("ssh2-config", &["ssh"]),

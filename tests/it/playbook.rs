@@ -120,6 +120,7 @@ fn the_procedure_of_a_deploy() {
             "parallel: prepare_host stage_release stage_config",
             "parallel: activate start",
             "controller: downgrade",
+            "controller: take_raft_snapshots",
             "rolling: add_member move_member activate former_addresses restart promote_member",
             "parallel: former_addresses",
             "controller: disarm_alarm health",

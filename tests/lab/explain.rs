@@ -66,6 +66,9 @@ pub fn explain_names_the_cause_of_each_fault_and_its_remedy() {
         "systemctl stop etcd; systemd-run -q --unit=thief systemd-socket-activate -a -l {address}:2380 /bin/cat; sleep 0.3; \
          systemctl start --no-block etcd"
     );
+    let stray = "systemctl stop etcd; systemd-run -q --unit=stray --uid=etcd /opt/etcd/releases/*/etcd --data-dir /var/lib/etcd \
+                 --listen-peer-urls http://127.0.0.1:9380 --listen-client-urls http://127.0.0.1:9379 \
+                 --advertise-client-urls http://127.0.0.1:9379; sleep 1; systemctl start --no-block etcd";
     let faults = [
         fault(
             "systemctl stop etcd",
@@ -78,6 +81,12 @@ pub fn explain_names_the_cause_of_each_fault_and_its_remedy() {
             "node03: another program listens on its port 2380",
             "`/usr/bin/systemd-socket-activate -a -l",
             Heal::Script("systemctl stop thief"),
+        ),
+        fault(
+            stray,
+            "node03: another etcd uses its data: `stray.service`",
+            "etcd-ha exec -i lab.yaml node03 -- systemctl stop stray.service",
+            Heal::Script("systemctl stop stray"),
         ),
         fault(
             certificate(&site, &format!("IP:{address}"), "-2 days", "-1 hour"),

@@ -94,6 +94,8 @@ fn main() -> ExitCode {
         secrets::keys_and_passwords_are_only_in_their_own_files,
         clients::patroni_keeps_its_primary_while_authentication_is_enabled,
         clients::prometheus_has_data_for_the_dashboard,
+        upgrades::a_used_cluster_reaches_the_newest_series,
+        upgrades::a_member_that_is_marked_as_removed_joins_again_before_3_6,
         upgrades::an_upgrade_over_two_minor_versions_takes_two_passes,
         upgrades::upgrade_writes_the_version_once_all_members_run_it,
         upgrades::a_downgrade_needs_the_user_s_consent,

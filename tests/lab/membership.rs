@@ -126,6 +126,12 @@ pub fn members_move_and_leave() {
     });
     has(&now);
     site.run("deploy").exits(0).is_unchanged(3);
+
+    // A member moves to it, although it has the old data again.
+    site.lab.read("node05", "mv /var/lib/etcd/member.old-* /var/lib/etcd/member");
+    site.run(&format!("replace {} --with {with}", node(now[0]))).exits(0).is_healthy(3);
+    has(&[now[1], now[2], 5]);
+    site.run("deploy").exits(0).is_unchanged(3);
 }
 
 /// Kills the command with SIGKILL a few times, each time a little later, and then lets it end.

@@ -119,15 +119,18 @@ pub fn a_deploy_waits_for_a_member_that_starts_slowly() {
         site.write_settings(&format!("heartbeat-interval: {interval}"));
         site.start("deploy --health-timeout 6")
     };
+    let starts = || site.lab.read(&node(last), "systemctl is-active etcd || :") == "activating";
     let mut running = deploy(150);
-    running.read_until(&format!("{} restart: changed", node(last)));
+    running.read_until(&format!("{} activate: changed", node(last)));
+    eventually("etcd is starting", Duration::from_secs(20), starts);
     site.run("explain").exits(3).says(&["etcd is starting, and still reads its data"]).never_says(&["firewall"]);
     running.wait().exits(0).is_healthy(3);
 
     // The controller dies. The host's timer expires after 36 s, and also waits for the slow start.
     site.lab.read(&node(last), &slow(50));
     let mut running = deploy(160);
-    running.read_until(&format!("{} restart: changed", node(last)));
+    running.read_until(&format!("{} activate: changed", node(last)));
+    eventually("etcd is starting", Duration::from_secs(20), starts);
     running.signal("KILL");
     let timer = "systemctl is-active etcd-rollback.timer etcd-rollback.service || :";
     eventually("the host keeps or rolls back the change", Duration::from_secs(120), || {

@@ -43,6 +43,10 @@ impl Inventory {
         let mut text = format!("cluster: {}\netcd:\n  version: {}\n", self.cluster, self.version);
         text += &indented(&self.etcd, "  ");
         text += &format!("  settings:\n{}", indented(&self.settings, "    "));
+        if !self.settings.contains("snapshot-count") {
+            // By default, an upgrade to the next minor version adds 100,000 entries.
+            text += "    snapshot-count: 1000\n";
+        }
         text += &format!("release: {}\n", self.release);
         text += &format!("ssh:\n{}", indented(&self.ssh, "  "));
         text += &self.sections;
@@ -387,6 +391,16 @@ impl Ran {
     pub fn is_healthy(self, members: usize) -> Self {
         let (all, last) = (format!("{members} of {members} members"), self.last_line());
         assert!(last.starts_with("ok: ") && last.contains(&all), "expected that {all} are healthy\n{}", self.report());
+        self
+    }
+
+    /// Checks that the client of `--probe` could write. Where tests share few cores, an election may outlast the two attempts
+    /// of a write, of 0.5 s each. An outage of several seconds fails more of them.
+    #[track_caller]
+    pub fn served_clients(self) -> Self {
+        let (before, _) = self.stderr.split_once(" failed, ").unwrap_or_else(|| panic!("no probe\n{}", self.report()));
+        let failed = before.rsplit(' ').next().and_then(|failed| failed.parse::<usize>().ok());
+        assert!(failed.is_some_and(|failed| failed <= 3), "{failed:?} failed writes\n{}", self.report());
         self
     }
 

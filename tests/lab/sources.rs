@@ -10,7 +10,10 @@ use std::net::TcpListener;
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-/// Serves the release archives over HTTP. Returns its address and the list of requested paths.
+/// A list of releases as GitHub's API has it.
+const LIST: &str = r#"[{"tag_name": "v3.8.0-rc.0", "prerelease": true}, {"tag_name": "v3.7.9", "prerelease": false}]"#;
+
+/// Serves the release archives and [`LIST`] over HTTP. Returns its address and the list of requested paths.
 fn mirror() -> (String, Arc<Mutex<Vec<String>>>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -22,8 +25,11 @@ fn mirror() -> (String, Arc<Mutex<Vec<String>>>) {
             let lines = BufReader::new(stream.try_clone().unwrap()).lines();
             let lines: Vec<_> = lines.map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
             let path = lines.first().and_then(|line| line.split(' ').nth(1)).unwrap_or_default().to_owned();
-            let file =
-                (!path.contains("..")).then(|| fs::read(folder.join(path.trim_start_matches('/'))).ok()).flatten();
+            let file = if path == "/list" {
+                Some(LIST.into())
+            } else {
+                (!path.contains("..")).then(|| fs::read(folder.join(path.trim_start_matches('/'))).ok()).flatten()
+            };
             log.lock().unwrap().push(path);
             let (status, body) = file.map_or(("404 Not Found", Vec::new()), |body| ("200 OK", body));
             let head = format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n", body.len());
@@ -83,6 +89,13 @@ pub fn a_release_is_downloaded_over_http_and_a_wrong_one_is_refused() {
     // The archive is now in the cache.
     site.run("deploy").exits(0).says(&["lab is up to date"]);
     assert_eq!(asked.lock().unwrap().len(), 1);
+
+    inventory.release = format!("{{ url: \"{url}\" }}");
+    site.write(&inventory);
+    let ran = site.run(&format!("upgrade --release-list http://{address}/list")).exits(0);
+    for words in ["lab runs etcd 3.5.16, which has known defects:", "\n3.5.33   -  ", "\n3.7.9    3.5.33, 3.6.14  "] {
+        assert!(ran.stdout.contains(words), "{}", ran.stdout);
+    }
 
     // `--release` overrides the inventory, and accepts a folder.
     inventory.release = with(&wrong);

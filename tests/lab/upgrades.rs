@@ -1,10 +1,15 @@
 //! Upgrades and downgrades of etcd, also over several minor versions.
 
 use crate::fixture::{release_url, releases, version_of};
-use crate::members::{Members, node};
-use crate::site::{HostState, Site, shell};
+use crate::members::{HEALTH, Members, node};
+use crate::site::{HostState, Inventory, Site, shell};
 use crate::waiting::eventually;
+use etcd_ha::playbook::embedded;
+use semver::Version;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
 use std::time::Duration;
 
 /// Checks that every member runs this version.
@@ -53,6 +58,114 @@ fn repack(site: &Site, version: &str) -> String {
     );
     shell(&site.path(""), &script);
     site.path("repacked").display().to_string()
+}
+
+/// The newest release of each minor version that this machine has, if it is later than `old`.
+fn newest_releases(old: &Version) -> Vec<Version> {
+    let folders = fs::read_dir(releases()).unwrap().filter_map(|entry| entry.ok()?.file_name().into_string().ok());
+    let all = folders.filter_map(|name| Version::parse(name.strip_prefix('v')?).ok());
+    let newest: BTreeMap<u64, Version> =
+        all.collect::<BTreeSet<_>>().into_iter().map(|version| (version.minor, version)).collect();
+    newest.into_values().filter(|version| version > old).collect()
+}
+
+/// Clusters that grew from one member, have data, and whose `/health` is polled. All of that leaves entries in the raft log that
+/// a later minor version of etcd does not understand.
+pub fn a_used_cluster_reaches_the_newest_series() {
+    for suite in ["bookworm", "trixie"] {
+        let site = Site::up(3);
+        let old = version_of(suite);
+        let mut steps = newest_releases(&old.parse().unwrap());
+        let newest = steps.pop().unwrap();
+        eprintln!("from {old} over {steps:?} to {newest}; LAB_RELEASES can add releases of later minor versions");
+        for hosts in [1, 3] {
+            let mut inventory = site.inventory(1..=hosts);
+            inventory.version.clone_from(&old);
+            site.write(&inventory);
+            site.run("deploy").exits(0).is_healthy(hosts);
+        }
+        let members = Members::of(&site, 3);
+        for key in 0..50 {
+            members.etcdctl(1, &format!("put before{key} kept"));
+        }
+        let writer = members.writer(2, "during");
+        let over = AtomicBool::new(false);
+        thread::scope(|scope| {
+            scope.spawn(|| {
+                while !over.load(Ordering::Relaxed) {
+                    for host in 1..=3 {
+                        members.tls(host, 2379, members.admin(), HEALTH);
+                    }
+                    thread::sleep(Duration::from_millis(200));
+                }
+            });
+            let via: String = steps.iter().map(|step| format!(" --via {step}")).collect();
+            let ran = site.run(&format!("upgrade {newest}{via} --probe"));
+            over.store(true, Ordering::Relaxed);
+            ran.exits(0).is_healthy(3).served_clients();
+        });
+        assert!(writer.stop() > 10);
+        assert_version(&members, &newest.to_string());
+        assert_eq!(members.etcdctl(3, "get before49 --print-value-only"), "kept");
+        members.assert_healthy();
+        site.run("deploy").exits(0).is_unchanged(3);
+    }
+}
+
+/// etcd 3.5 marks members as removed if it reads how 3.4 added them. `upgrade` prevents that by raft snapshots.
+pub fn a_member_that_is_marked_as_removed_joins_again_before_3_6() {
+    let site = Site::up(3);
+    let (old, marking) = (version_of("bookworm"), version_of("sid"));
+    let mut inventory = site.inventory(1..=3);
+    inventory.version = old;
+    site.write(&inventory);
+    site.run("deploy").exits(0);
+    let own = embedded("deploy").unwrap().replace("tasks: [take_raft_snapshots]", "tasks: [health]");
+    site.write_file("own.yaml", &own);
+    inventory.version = marking;
+    site.write(&inventory);
+    site.run("deploy --playbook own.yaml").exits(0).is_healthy(3);
+
+    let members = Members::of(&site, 3);
+    let newest = newest_releases(&inventory.version.parse().unwrap()).into_iter().find(|version| version.minor == 6);
+    let has_next = newest.is_some();
+    let next = newest.unwrap_or(Version::new(3, 6, 14));
+    if has_next {
+        // Without the check, the first member with 3.6 turns others away. It is rolled back at once.
+        let unchecked = embedded("deploy").unwrap().replace("[preflight]", "[{ command: { argv: ['true'] } }]");
+        site.write_file("unchecked.yaml", &unchecked);
+        site.write(&Inventory { version: next.to_string(), ..inventory.clone() });
+        let ran = site.run("deploy --playbook unchecked.yaml --one-pass --probe").exits(6).served_clients();
+        ran.says(&["since this member was changed, etcd on `node", "exits: it is taken for a removed member"]);
+        site.write(&inventory);
+        eventually("all members are up again", Duration::from_secs(30), || site.run("health").code == Some(0));
+    }
+    let before = state(&site);
+    let mut joined = BTreeSet::new();
+    loop {
+        let ran = site.run(&format!("upgrade {next} --one-pass --no-snapshot --dry-run"));
+        let stderr = ran.stderr.clone();
+        let Some((_, advice)) = stderr.split_once("have `").filter(|_| ran.code == Some(4)) else { break };
+        ran.says(&["was removed, which is a fault of etcd 3.5"]);
+        if joined.is_empty() {
+            assert_same_state(&before, &site);
+        }
+        // Follow the advice.
+        let commands: Vec<&str> =
+            advice.split("`etcd-ha ").skip(1).take(3).filter_map(|text| text.split('`').next()).collect();
+        let [stop, aside, replace] = commands[..] else { panic!("{advice}") };
+        assert!(joined.insert(replace.to_owned()), "{replace} a second time: {advice}");
+        for command in [stop, aside, replace] {
+            site.run_with(&command.replacen(' ', " -i lab.yaml ", 1)).exits(0);
+        }
+    }
+    assert!(!joined.is_empty(), "no member was marked");
+    members.assert_healthy();
+    eprintln!("{} members joined again; LAB_RELEASES has 3.6: {has_next}", joined.len());
+    if has_next {
+        site.run(&format!("upgrade {next} --one-pass")).exits(0).is_healthy(3);
+        assert_version(&members, &next.to_string());
+    }
 }
 
 pub fn upgrade_writes_the_version_once_all_members_run_it() {

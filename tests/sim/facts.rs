@@ -34,7 +34,7 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
         unit_text: disk.unit.as_ref().map(|text| text.text.clone()),
         environment: disk.files().map(|files| files.environment.text.clone()),
         join: disk.join.clone(),
-        data: disk.data.as_ref().map(|data| DataDir { wal: wal(data) }),
+        data: disk.data.as_ref().map(|data| DataDir { wal: wal(data), raft_snapshot: data.raft_snapshot }),
         releases: disk
             .releases
             .iter()

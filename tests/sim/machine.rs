@@ -72,6 +72,8 @@ pub struct Data {
     pub had_leader: bool,
     /// The end of the member's log.
     pub log: u64,
+    /// The last entry in the member's newest raft snapshot.
+    pub raft_snapshot: u64,
     /// Whether the data belongs to another program's cluster.
     pub foreign: bool,
 }

@@ -18,6 +18,8 @@ pub struct Cluster {
     pub term: u64,
     /// The end of the log that a quorum has.
     pub committed: u64,
+    /// The end of the entries that the next minor version does not understand.
+    pub old: u64,
     /// Whether an election is scheduled.
     pub voting: bool,
     /// The cluster version: the lowest minor version that all members have run.
@@ -51,7 +53,7 @@ impl Member {
 impl Cluster {
     pub fn new(id: ClusterId, members: Vec<Member>) -> Self {
         let (leader, voting, listed) = (None, false, OnceCell::new());
-        Self { id, members, leader, term: 1, committed: 0, voting, minor: 0, listed, next: 1000 }
+        Self { id, members, leader, term: 1, committed: 0, old: 0, voting, minor: 0, listed, next: 1000 }
     }
 
     /// The member that the cluster has for this host.

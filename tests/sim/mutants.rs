@@ -26,7 +26,7 @@ struct Mutant {
     invariants: &'static [u8],
 }
 
-const MUTANTS: [Mutant; 12] = [
+const MUTANTS: [Mutant; 13] = [
     Mutant { what: "a gate that is always open", from: 1, apply: |runner| runner.gate = open, invariants: &[1] },
     Mutant {
         what: "a gate that does not wait",
@@ -76,6 +76,12 @@ const MUTANTS: [Mutant; 12] = [
         what: "a deploy that gives no votes",
         from: 1,
         apply: |runner| runner.playbooks = without_votes,
+        invariants: &[5],
+    },
+    Mutant {
+        what: "an upgrade without raft snapshots",
+        from: 1,
+        apply: |runner| runner.playbooks = without_raft_snapshots,
         invariants: &[5],
     },
     Mutant { what: "a gate that is always closed", from: 1, apply: |runner| runner.gate = closed, invariants: &[5] },
@@ -166,13 +172,20 @@ fn without_votes(which: PlaybookKind) -> &'static Playbook {
     if which == PlaybookKind::Deploy { without("promote_member", which, &DEPLOY) } else { playbook(which) }
 }
 
+/// Starts members on log entries that their new version does not understand.
+fn without_raft_snapshots(which: PlaybookKind) -> &'static Playbook {
+    static DEPLOY: OnceLock<Playbook> = OnceLock::new();
+    if which == PlaybookKind::Deploy { without("take_raft_snapshots", which, &DEPLOY) } else { playbook(which) }
+}
+
 /// The playbook without one of its tasks, which is made once.
 fn without(name: &str, which: PlaybookKind, made: &'static OnceLock<Playbook>) -> &'static Playbook {
     made.get_or_init(|| {
         let mut changed = playbook(which).clone();
         for play in &mut changed.plays {
-            if let Tasks::Hosts { tasks, .. } = &mut play.tasks {
-                tasks.retain(|task| task.task.name() != name);
+            match &mut play.tasks {
+                Tasks::Hosts { tasks, .. } => tasks.retain(|task| task.task.name() != name),
+                Tasks::Controller(tasks) => tasks.retain(|task| task.task.name() != name),
             }
         }
         changed

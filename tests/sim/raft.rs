@@ -14,6 +14,9 @@ use etcd_ha::inventory::Inventory;
 use std::cell::OnceCell;
 use std::time::Duration;
 
+/// The number of entries after which a member takes a raft snapshot.
+pub const SNAPSHOT_COUNT: u64 = 100_000;
+
 impl Site {
     /// The cluster of the member at this position, if its process takes part in it.
     pub fn cluster_of(&self, place: usize) -> Option<usize> {
@@ -110,7 +113,11 @@ impl Site {
             }
             if let Some(data) = &mut self.machines[place].disk.data {
                 data.log = committed;
-                if !data.had_leader {
+                let snapshot = committed - data.raft_snapshot > SNAPSHOT_COUNT;
+                if snapshot {
+                    data.raft_snapshot = committed;
+                }
+                if snapshot || !data.had_leader {
                     data.had_leader = true;
                     self.machines[place].facts = None;
                 }
@@ -246,6 +253,12 @@ impl Site {
         true
     }
 
+    /// Whether the member would read old entries with this minor version, which does not understand them.
+    fn lacks_raft_snapshot(&self, place: usize, minor: u64) -> bool {
+        let covered = self.machines[place].disk.data.as_ref().map_or(0, |data| data.raft_snapshot);
+        minor > 5 && self.cluster_of_data(place).is_some_and(|cluster| covered < self.clusters[cluster].old)
+    }
+
     /// The process listens for peers. It has created its data directory by now.
     pub fn start_listening(&mut self, place: usize) {
         let Some(process) = &self.machines[place].process else { return };
@@ -298,13 +311,19 @@ impl Site {
             if !self.clusters.iter().any(|cluster| cluster.id == id) {
                 self.clusters.push(Cluster::new(id, members));
             }
+            let old = self.clusters.iter().find(|cluster| cluster.id == id).map_or(0, |cluster| cluster.old);
             let machine = &mut self.machines[place];
-            machine.disk.data = Some(Data { member, cluster: id, had_leader: false, log: 0, foreign: false });
+            // The leader sends its own raft snapshot.
+            machine.disk.data =
+                Some(Data { member, cluster: id, had_leader: false, log: 0, raft_snapshot: old, foreign: false });
         }
         if let Some(process) = &mut self.machines[place].process
             && !hangs
         {
             process.stage = Stage::Peers;
+        }
+        if self.lacks_raft_snapshot(place, minor) {
+            return self.crash(place, "panic: detected disallowed v2 WAL for stage --v2-deprecation=write-only");
         }
         if self.cluster_of(place).is_some_and(|cluster| self.clusters[cluster].minor > minor) {
             self.crash(place, "invalid downgrade; server version is lower than determined cluster version");

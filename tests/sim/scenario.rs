@@ -196,10 +196,12 @@ impl Scenario {
         site.bad = self.bad.map(|bad| (self.order.variant, bad));
         if let Some(cluster) = site.clusters.first_mut() {
             cluster.leader = Some(random.below(self.hosts));
+            cluster.old = cluster.committed;
         }
         if let Some(place) = self.foreign {
             let (member, cluster) = (MemberId(7), ClusterId(7));
-            site.machines[place].disk.data = Some(Data { member, cluster, had_leader: true, log: 7, foreign: true });
+            site.machines[place].disk.data =
+                Some(Data { member, cluster, had_leader: true, log: 7, raft_snapshot: 0, foreign: true });
         }
     }
 

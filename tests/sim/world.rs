@@ -6,7 +6,7 @@ use crate::fault::Trigger;
 use crate::host_files::{Cache, Variant, place};
 use crate::machine::{Phase, Stage, Time};
 use crate::member_list::ListChange;
-use crate::raft::observed_facts;
+use crate::raft::{SNAPSHOT_COUNT, observed_facts};
 use crate::scenario::Order;
 use crate::shared::{Clock, DecideMembership, Decided, Shared, ShowFacts};
 use crate::site::Site;
@@ -441,6 +441,13 @@ impl World for Sim<'_> {
             }
             ControllerTaskKind::CheckPeers(_) => {
                 self.reach().await.check()?;
+            }
+            ControllerTaskKind::TakeRaftSnapshots(_) => {
+                self.members(Some(Instant::now())).await;
+                self.call(5000).await;
+                if !self.site.borrow_mut().replicate(0, SNAPSHOT_COUNT + 1) {
+                    return Err(self.lost(0, "there is no quorum"));
+                }
             }
             ControllerTaskKind::LeaveCluster(_) => {
                 let host = cluster.leaving().expect("the task needs it");

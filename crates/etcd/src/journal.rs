@@ -44,15 +44,19 @@ pub struct KnownLine {
     pub signature: &'static Signature,
 }
 
-/// The summary of the line that tells best why the process ended: the last fatal one, else the last error, else what
-/// etcd wrote outside of its log, else why systemd could not start it, else the last line.
+/// The summary of the line that tells best why the last process ended: the last fatal one or panic, else why the server stopped,
+/// else the last error, else what etcd wrote outside of its log, else why systemd could not start it, else the last line.
 pub fn exit_reason<'a>(journal: impl Iterator<Item = &'a str>) -> Option<String> {
     let lines: Vec<&str> = journal.filter(|line| !line.trim().is_empty()).collect();
+    let lines = last_run(&lines);
     let last = |matches: &dyn Fn(&str) -> bool| lines.iter().copied().rfind(|line| matches(line));
-    let line = last(&|line| Line::read(line).level >= Some(Level::Panic))
+    // A server that stops while it starts has a reason, and mentions this, too.
+    let line = last(&|line| Line::read(line).level >= Some(Level::Panic) && !line.contains("server is stopping"))
+        .or_else(|| last(&|line| line.starts_with("panic: ") || line.starts_with("fatal error: ")))
+        // A member that was removed only warns, and exits without an error.
+        .or_else(|| last(&|line| Line::read(line).message == "server error"))
         .or_else(|| last(&|line| Line::read(line).level == Some(Level::Error)))
         .or_else(|| last(&|line| line.contains("failed to verify flags")))
-        .or_else(|| last(&|line| line.starts_with("panic: ") || line.starts_with("fatal error: ")))
         .or_else(|| last(&|line| !line.starts_with('{') && !is_from_systemd(line)))
         .or_else(|| last(&|line| is_from_systemd(line) && !is_exit_notice(line)))
         .or_else(|| lines.last().copied())?;
@@ -65,10 +69,11 @@ pub fn summary(line: &str) -> String {
     full_text(line).chars().filter(|c| !c.is_control()).take(MAX_SUMMARY).collect()
 }
 
-/// The message and the error of a line. An error may list all members before it names the problem.
+/// The message and the error of a line. An error may list all members before it names the problem. A message about a panic does
+/// not say what it was (`execute job failed`).
 fn full_text(line: &str) -> String {
     let line = Line::read(line);
-    match line.text("error") {
+    match line.text("error").or_else(|| line.text("panic")) {
         Some(error) => format!("{}: {error}", line.message),
         None => line.message,
     }
@@ -278,6 +283,28 @@ mod tests {
             Some("etcd.service: Failed at step EXEC")
         );
         assert_eq!(exit_reason("\n".lines()), None);
+        let job = r#"{"level":"panic","msg":"execute job failed","job":"server_applyAll","panic":"unmarshal should never fail"}"#;
+        let panic = "panic: unmarshal should never fail [recovered]";
+        assert_eq!(
+            exit_reason([job, panic].into_iter()).as_deref(),
+            Some("execute job failed: unmarshal should never fail")
+        );
+        let before =
+            r#"{"level":"error","msg":"Validation on configuration change failed","error":"membership: ID exists"}"#;
+        assert_eq!(
+            exit_reason([before, "panic: removed all voters"].into_iter()).as_deref(),
+            Some("panic: removed all voters")
+        );
+        let removed = r#"{"level":"warn","msg":"server error","error":"the member has been permanently removed from the cluster"}"#;
+        let stopping = r#"{"level":"fatal","msg":"listener failed","error":"server is stopping"}"#;
+        assert_eq!(
+            exit_reason(
+                [removed, stopping, "etcd.service: Deactivated successfully.", "Started etcd.service - etcd."]
+                    .into_iter()
+            )
+            .as_deref(),
+            Some("server error: the member has been permanently removed from the cluster")
+        );
         let console =
             "2026-11-26T02:53:25Z\terror\ta.go:1\tlistener failed\t{\"error\": \"in use\"}\n{\"msg\":\"closed\"}";
         assert_eq!(exit_reason(console.lines()).as_deref(), Some("listener failed: in use"));

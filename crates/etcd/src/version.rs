@@ -1,30 +1,68 @@
-//! The versions of etcd that can be run, and their known defects.
+//! The versions of etcd that can be run, and their known defects, as listed in `releases.yaml`.
 
 use common::words::Finding;
 use semver::Version;
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::LazyLock;
 
-/// The newest known release of each supported minor version (etcd's release announcements of June and July 2026).
-/// Newer patch releases are supported, too.
-pub const SERIES: &[Version] =
-    &[Version::new(3, 4, 45), Version::new(3, 5, 33), Version::new(3, 6, 14), Version::new(3, 7, 1)];
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Releases {
+    as_of: String,
+    default: Version,
+    series: Vec<Series>,
+}
 
-/// The default for inventories that name no version: the newest release of the minor version that most tests run with
-/// real binaries.
+/// The releases of one minor version. `releases.yaml` describes the fields.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Series {
+    pub newest: Version,
+    pub end_of_life: Option<String>,
+    first: Option<Version>,
+    #[serde(default)]
+    why_first: String,
+    pub before_next: Option<BeforeNext>,
+    #[serde(default)]
+    defects: BTreeMap<Version, String>,
+}
+
+/// The releases that members need before the next minor version.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct BeforeNext {
+    pub least: Version,
+    pub advised: Version,
+}
+
+#[expect(clippy::expect_used, reason = "the file is part of the program, and all tests read it")]
+static RELEASES: LazyLock<Releases> =
+    LazyLock::new(|| serde_saphyr::from_str(include_str!("releases.yaml")).expect("releases.yaml"));
+
+/// All supported minor versions, the oldest first.
+#[must_use]
+pub fn all_series() -> &'static [Series] {
+    &RELEASES.series
+}
+
+/// What is known of a minor version. `None` if etcd-ha does not support it.
+#[must_use]
+pub fn series(version: &Version) -> Option<&'static Series> {
+    all_series().iter().find(|series| (series.newest.major, series.newest.minor) == (version.major, version.minor))
+}
+
+/// The month up to which the releases are known.
+#[must_use]
+pub fn known_until() -> &'static str {
+    &RELEASES.as_of
+}
+
+/// The default for inventories that name no version.
 #[must_use]
 pub fn recommended() -> Version {
-    Version::new(3, 5, 33)
-}
-
-/// Whether etcd-ha supports the minor version.
-#[must_use]
-pub fn is_known(version: &Version) -> bool {
-    version.major == 3 && newest_patch(version.minor).is_some()
-}
-
-/// The newest known release of a minor version.
-#[must_use]
-pub fn newest_patch(minor: u64) -> Option<Version> {
-    SERIES.iter().find(|newest| newest.minor == minor).cloned()
+    RELEASES.default.clone()
 }
 
 /// Checks that etcd-ha supports a version.
@@ -37,61 +75,47 @@ pub fn supported(version: &Version) -> Result<(), Finding> {
         return Err(Finding::new(format!("etcd {version} is not a release"))
             .help(format!("write a release, for example `{release}`")));
     }
-    let Some(newest) = newest_patch(version.minor).filter(|_| version.major == 3) else {
-        let minors: Vec<String> = SERIES.iter().map(|newest| format!("3.{}", newest.minor)).collect();
-        let releases: Vec<String> = SERIES.iter().map(Version::to_string).collect();
+    let Some(series) = series(version) else {
+        let newest = all_series().iter().map(|series| &series.newest);
+        let minors: Vec<String> = newest.clone().map(|newest| format!("{}.{}", newest.major, newest.minor)).collect();
+        let releases: Vec<String> = newest.map(Version::to_string).collect();
         return Err(Finding::new(format!("etcd {version} is not supported")).help(format!(
             "supported are {}; newest known: {}",
             minors.join(", "),
             releases.join(", ")
         )));
     };
-    // etcd's operations guide, "Data inconsistency", and the 3.5 upgrade guide.
-    if version.minor == 5 && version.patch < 3 {
-        let reason = "3.5.0 to 3.5.2 can corrupt data when a member is killed under load";
-        return Err(Finding::new(format!("etcd {version} must not be run")).help(format!("{reason}; use {newest}")));
+    if series.first.as_ref().is_some_and(|first| version < first) {
+        return Err(Finding::new(format!("etcd {version} must not be run"))
+            .help(format!("{}; use {}", series.why_first, series.newest)));
     }
     Ok(())
 }
 
-/// A defect that a patch release fixed.
-struct Defect {
-    minor: u64,
-    /// The first patch release without the defect.
-    fixed: u64,
-    effect: &'static str,
+/// A defect that a release fixed.
+pub struct Defect {
+    fixed: &'static Version,
+    pub effect: &'static str,
 }
 
-const SNAPSHOT: &str = "defragmenting a member that receives a snapshot can corrupt its data";
-const ADD: &str = "no member can be added to five while one of them is down";
-const SECURITY: &str = "users can watch keys without permission, and TLS handshakes without end can block a member";
+impl fmt::Display for Defect {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} (fixed in {})", self.effect, self.fixed)
+    }
+}
 
-/// The sources are etcd's operations guide ("Data inconsistency"), the changelogs of 3.5 to 3.7, and the announcement on
-/// zombie members after upgrades to 3.6.
-#[rustfmt::skip]
-const DEFECTS: &[Defect] = &[
-    Defect { minor: 5, fixed: 6, effect: "a crash during defragmentation can corrupt data" },
-    Defect { minor: 5, fixed: 14, effect: "a crash during compaction can decrease the revision" },
-    Defect { minor: 5, fixed: 17, effect: "a transaction can be applied in part" },
-    Defect { minor: 5, fixed: 23, effect: SNAPSHOT },
-    Defect { minor: 5, fixed: 24, effect: "members that were learners can prevent the upgrade to 3.6" },
-    Defect { minor: 5, fixed: 26, effect: "removed members can come back with the upgrade to 3.6" },
-    Defect { minor: 5, fixed: 30, effect: ADD },
-    Defect { minor: 5, fixed: 33, effect: SECURITY },
-    Defect { minor: 6, fixed: 5, effect: SNAPSHOT },
-    Defect { minor: 6, fixed: 11, effect: ADD },
-    Defect { minor: 6, fixed: 14, effect: SECURITY },
-    Defect { minor: 7, fixed: 1, effect: SECURITY },
-];
+/// The known defects of a supported version.
+pub fn defects(version: &Version) -> impl Iterator<Item = Defect> {
+    let all = series(version).into_iter().flat_map(|series| &series.defects);
+    all.filter(move |(fixed, _)| version < *fixed).map(|(fixed, effect)| Defect { fixed, effect })
+}
 
 /// The known defects of a supported version: a heading, and a line for each.
 #[must_use]
-pub fn defects(version: &Version) -> Option<String> {
-    let newest = newest_patch(version.minor)?;
-    let defects = DEFECTS.iter().filter(|defect| defect.minor == version.minor && version.patch < defect.fixed);
-    let lines: Vec<String> =
-        defects.map(|Defect { minor, fixed, effect }| format!("\n{effect} (fixed in 3.{minor}.{fixed})")).collect();
-    (!lines.is_empty()).then(|| format!("etcd {version} has known defects; use {newest}{}", lines.concat()))
+pub fn warning(version: &Version) -> Option<String> {
+    let newest = &series(version)?.newest;
+    let lines: String = defects(version).map(|defect| format!("\n{defect}")).collect();
+    (!lines.is_empty()).then(|| format!("etcd {version} has known defects; use {newest}{lines}"))
 }
 
 #[cfg(test)]
@@ -122,26 +146,27 @@ mod tests {
 
     #[test]
     fn recommended_version_is_the_newest_of_its_series() {
-        assert!(SERIES.contains(&recommended()));
+        assert!(all_series().iter().any(|series| series.newest == recommended()));
     }
 
     #[test]
     fn known_defects() {
         assert_eq!(
-            defects(&Version::new(3, 6, 10)).unwrap(),
-            format!("etcd 3.6.10 has known defects; use 3.6.14\n{ADD} (fixed in 3.6.11)\n{SECURITY} (fixed in 3.6.14)")
+            warning(&Version::new(3, 6, 10)).unwrap(),
+            "etcd 3.6.10 has known defects; use 3.6.14\n\
+             no member can be added to five while one of them is down (fixed in 3.6.11)\n\
+             users can watch keys without permission, and TLS handshakes without end can block a member (fixed in 3.6.14)"
         );
         for (version, count) in [("3.4.23", 0), ("3.5.3", 8), ("3.5.16", 6), ("3.5.32", 1), ("3.6.4", 3), ("3.7.0", 1)]
         {
-            let defects = defects(&version.parse().unwrap()).unwrap_or_default();
-            assert_eq!(defects.matches("(fixed in 3.").count(), count, "{version}: {defects}");
+            assert_eq!(defects(&version.parse().unwrap()).count(), count, "{version}");
         }
     }
 
     #[test]
     fn newest_releases_are_supported_and_have_no_known_defect() {
-        for newest in SERIES {
-            assert_eq!((defects(newest), supported(newest)), (None, Ok(())), "{newest}");
+        for Series { newest, .. } in all_series() {
+            assert_eq!((warning(newest), supported(newest)), (None, Ok(())), "{newest}");
         }
     }
 }

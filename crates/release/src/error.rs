@@ -56,6 +56,9 @@ pub enum Fault {
     #[error("is larger than {0} bytes")]
     TooLarge(u64),
 
+    #[error("is no list of releases in the format of GitHub's API")]
+    NoList,
+
     #[error("has no digest of `{0}`")]
     NoDigest(String),
 
@@ -114,7 +117,7 @@ impl Fault {
                  architecture; `{version}` and `{arch}` are filled in. To use the version of the archive, set `etcd.version`"
             }
             Self::MissingBinary(_) => "a release consists of etcd, etcdctl and, from 3.5 on, etcdutl",
-            Self::TooLarge(_) | Self::UnsafeEntry { .. } => return None,
+            Self::TooLarge(_) | Self::NoList | Self::UnsafeEntry { .. } => return None,
         })
     }
 }

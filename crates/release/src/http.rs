@@ -1,6 +1,7 @@
 //! HTTP requests. Only this file uses ureq.
 
 use crate::ReleaseError;
+use crate::error::Fault;
 use crate::job::Job;
 use data_encoding::BASE64;
 use std::error::Error;
@@ -155,6 +156,22 @@ pub(crate) fn get(network: &Network, url: &Url, from: u64) -> Result<Response, F
         body: response.into_body().into_reader(),
         route,
     })
+}
+
+/// Fetches a text of at most `limit` bytes.
+pub(crate) fn text(network: &Network, url: &Url, limit: u64) -> Result<String, Failure> {
+    let mut response = get(network, url, 0)?;
+    let mut text = Vec::new();
+    let mut buffer = vec![0; 16 * 1024];
+    loop {
+        match response.read(&mut buffer)? {
+            0 => return Ok(String::from_utf8_lossy(&text).into_owned()),
+            n => text.extend_from_slice(&buffer[..n]),
+        }
+        if text.len() as u64 > limit {
+            return Err(Fault::TooLarge(limit).of(redacted(url)).into());
+        }
+    }
 }
 
 /// The URL without its password, query and fragment, which may be secrets.

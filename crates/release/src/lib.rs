@@ -16,6 +16,7 @@ mod job;
 mod local;
 mod obtain;
 mod pack;
+mod published;
 mod remote;
 mod source;
 
@@ -26,5 +27,6 @@ pub use error::{Fault, ReleaseError};
 pub use http::Network;
 pub use job::{OnProgress, Progress};
 pub use obtain::{obtain, obtain_offline};
-pub use source::Source;
+pub use published::{OFFICIAL_LIST, published};
+pub use source::{OFFICIAL, Source};
 pub use ureq::Proxy;

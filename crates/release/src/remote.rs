@@ -6,7 +6,7 @@ use crate::cache::{Cache, Known};
 use crate::digest::{self, SUMS_LIMIT};
 use crate::download::Download;
 use crate::error::{Fault, INVENTORY};
-use crate::http::{self, Failure, Network, Retries};
+use crate::http::{self, Network, Retries};
 use crate::job::Job;
 use crate::{Archive, ReleaseError};
 use std::fs;
@@ -74,7 +74,7 @@ fn published_digest(job: &Job<'_>, network: &Network, url: &Url) -> Result<(Stri
     job.report(&format!("fetching `{place}`"), 0, None);
     let mut retries = Retries::new(network);
     let sums = loop {
-        match text(network, &sums_url) {
+        match http::text(network, &sums_url, SUMS_LIMIT) {
             Ok(text) => break text,
             Err(failure) => retries.wait_after(failure, job)?,
         }
@@ -83,20 +83,5 @@ fn published_digest(job: &Job<'_>, network: &Network, url: &Url) -> Result<(Stri
     match digest::find(&sums, name).or_else(|| digest::find(&sums, &job.file_name())) {
         Some(digest) => Ok((digest, format!("`{place}`"))),
         None => Err(Fault::NoDigest(name.to_owned()).of(place)),
-    }
-}
-
-fn text(network: &Network, url: &Url) -> Result<String, Failure> {
-    let mut response = http::get(network, url, 0)?;
-    let mut text = Vec::new();
-    let mut buffer = vec![0; 16 * 1024];
-    loop {
-        match response.read(&mut buffer)? {
-            0 => return Ok(String::from_utf8_lossy(&text).into_owned()),
-            n => text.extend_from_slice(&buffer[..n]),
-        }
-        if text.len() as u64 > SUMS_LIMIT {
-            return Err(Fault::TooLarge(SUMS_LIMIT).of(http::redacted(url)).into());
-        }
     }
 }

@@ -5,6 +5,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use url::Url;
 
+/// The official release archives.
+pub const OFFICIAL: &str =
+    "https://github.com/etcd-io/etcd/releases/download/v{version}/etcd-v{version}-linux-{arch}.tar.gz";
+
 /// The source of the binaries. URLs and paths may contain `{version}` and `{arch}`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Source {
@@ -40,6 +44,12 @@ impl Source {
             Self::Archive { path, .. } => (fixed(path) && !path.is_dir()).then_some("release.archive"),
             Self::Binaries(folder) => fixed(folder).then_some("release.binaries"),
         }
+    }
+
+    /// Whether the binaries come from etcd's own releases.
+    #[must_use]
+    pub fn is_official(&self) -> bool {
+        matches!(self, Self::Url { template, .. } if template == OFFICIAL)
     }
 
     /// Adds expected digests of the archives.

@@ -67,6 +67,7 @@ impl Execution<'_> {
             dry,
             forks: self.forks,
             outage: options.ends.is_some() && self.request.limit.is_empty(),
+            on_stopover: &*options.on_stopover,
             ask: ask.as_deref(),
             stop: stop.clone(),
         };

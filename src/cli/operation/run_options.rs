@@ -8,11 +8,15 @@ use common::error::Error;
 use etcd_ha::playbook::{Playbook, embedded};
 use etcd_ha::report::Waits;
 use release::Arch;
+use semver::Version;
 use std::collections::BTreeMap;
 use std::path::Path;
 
 /// Runs after a successful run. Returns notes for the user.
 type OnSuccess<'a> = Box<dyn Fn(&RunSummary) -> Result<Vec<String>, Error> + 'a>;
+
+/// Runs after each stopover of an upgrade. Returns a warning.
+type OnStopover<'a> = Box<dyn Fn(&Version) -> Option<String> + 'a>;
 
 /// What an operation runs, and how.
 pub(crate) struct RunOptions<'a> {
@@ -32,6 +36,7 @@ pub(crate) struct RunOptions<'a> {
     /// The state of the cluster after a successful run, if its members do not run then: `stopped`.
     pub ends: Option<&'static str>,
     pub on_success: OnSuccess<'a>,
+    pub on_stopover: OnStopover<'a>,
 }
 
 impl RunOptions<'_> {
@@ -48,6 +53,7 @@ impl RunOptions<'_> {
             leaving: None,
             ends: None,
             on_success: Box::new(|_| Ok(Vec::new())),
+            on_stopover: Box::new(|_| None),
         }
     }
 }

@@ -342,7 +342,14 @@ fn the_member_list_changes_only_with_all_voters() {
             "no quorum",
             Change::RemoveMember,
             &[NoLeader, Down, Down],
-            "refuse: there is no quorum to decide it (3 voters, 0 healthy, 2 needed: 0 to spare)".into(),
+            "refuse: there is no quorum to decide it (3 voters, 0 healthy, 2 needed: 0 to spare); to be repaired: `node02`, `node03`"
+                .into(),
+        ),
+        (
+            "an election after the leader was lost",
+            Change::RemoveMember,
+            &[Down, NoLeader, NoLeader],
+            "wait: there is no quorum to decide it yet (3 voters, 0 healthy, 2 needed: 0 to spare)".into(),
         ),
         (
             "two clusters",

@@ -129,6 +129,14 @@ fn voters_that_are_not_in_the_inventory_count_for_the_quorum() {
 }
 
 #[test]
+fn member_lists_complete_each_other() {
+    let mut probes = probes(&[Leads, Follows, Follows]);
+    let list = probes[0].report.as_mut().unwrap().members.as_mut().unwrap();
+    (list[1].name, list[1].client_urls) = (String::new(), Vec::new());
+    assert_eq!(ClusterHealth::assess(probes), cluster(&[Leads, Follows, Follows]));
+}
+
+#[test]
 fn a_host_that_is_no_member_is_named() {
     let mut probes = probes(&[Leads, Follows, Down]);
     for probe in &mut probes[..2] {

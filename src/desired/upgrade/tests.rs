@@ -1,5 +1,5 @@
 use super::*;
-use etcd::version::{SERIES, supported};
+use etcd::version::{all_series, supported};
 use proptest::prelude::*;
 
 fn version(text: &str) -> Version {
@@ -29,6 +29,12 @@ fn words(from: &str, to: &str, choice: &Choice) -> String {
 #[test]
 fn routes() {
     let advised = |from: &str| format!("; etcd advises 3.5.32 or later before 3.6; the members go there from {from}");
+    let undone = |highest: &str, desired: &str| {
+        format!(
+            "{desired}; an upgrade to etcd {highest} was interrupted, and the inventory has {desired}: all members go back to it; \
+             `etcd-ha upgrade {highest}` goes on instead"
+        )
+    };
     for (what, from, to, want) in [
         ("nothing runs", "", "3.6.14", "3.6.14".to_owned()),
         ("nothing to do", "3.5.16 3.5.16 3.5.16", "3.5.16", "3.5.16".into()),
@@ -41,7 +47,7 @@ fn routes() {
              inventory, get the current one; else set `etcd.version` to 3.5.33, or go down with `--allow-downgrade`"
                 .into(),
         ),
-        ("an interrupted patch upgrade is undone", "3.5.33 3.5.16 3.5.16", "3.5.16", "3.5.16".into()),
+        ("an interrupted patch upgrade is undone", "3.5.33 3.5.16 3.5.16", "3.5.16", undone("3.5.33", "3.5.16")),
         ("one minor up", "3.4.23 3.4.23", "3.5.16", "3.5.16".into()),
         ("two minors up", "3.4.23 3.4.23", "3.6.14", "3.5.33 3.6.14".into()),
         ("three minors up", "3.4.23", "3.7.1", "3.5.33 3.6.14 3.7.1".into()),
@@ -60,7 +66,7 @@ fn routes() {
         ("a second pass from an older patch, interrupted", "3.6.14 3.5.28", "3.6.14", format!("3.6.14{}", advised("3.5.28"))),
         ("one is down and ran another", "3.5.33 3.5.33 3.5.16?", "3.6.14", "3.5.33 3.6.14".into()),
         ("all are down", "3.4.23? 3.4.23?", "3.6.14", "3.5.33 3.6.14".into()),
-        ("an interrupted upgrade is undone", "3.5.16 3.4.23 3.4.23", "3.4.23", "3.4.23".into()),
+        ("an interrupted upgrade is undone", "3.5.16 3.4.23 3.4.23", "3.4.23", undone("3.5.16", "3.4.23")),
         (
             "the same, but only a member that does not answer runs the lower version",
             "3.5.16 3.5.16 3.4.23?",
@@ -288,6 +294,6 @@ proptest! {
         let found = route(&members, &to, &Choice::default());
         prop_assert_eq!(found.is_ok(), to >= from, "{:?}", found);
         let passes = found.map_or(0, |route| route.passes.len());
-        prop_assert!(passes <= SERIES.len(), "{passes} passes");
+        prop_assert!(passes <= all_series().len(), "{passes} passes");
     }
 }

@@ -8,7 +8,7 @@ use crate::cluster::bootstrap::Found;
 use crate::cluster::health::HealthIssue;
 use crate::diagnosis::drift::drift;
 use crate::fleet::{Why, last_said, why};
-use crate::host::{HostFacts, HostLayout, JournalLine};
+use crate::host::{HostFacts, HostLayout, JournalLine, OtherEtcd};
 use crate::inventory::Host;
 use crate::report::whole_seconds;
 use etcd::client::CallError;
@@ -91,6 +91,9 @@ fn host_fault(view: &ClusterView, host: &Host, found: &HostView, why: Option<&Wh
     if let Some(finding) = not_startable(view, host, found).or_else(|| disk::full(view, host, found)) {
         return Some(finding);
     }
+    if let Some(other) = facts.other_etcd.as_ref().filter(|other| other.uses_data) {
+        return Some(data_in_use(view, host, found, other));
+    }
     if let Some(id) = view.added_member(host) {
         return Some(rejoin::added(view, host, found, id));
     }
@@ -140,6 +143,19 @@ fn loading(host: &Host, found: &HostView) -> Finding {
             "wait: with a large database, etcd takes minutes to start. Other commands wait while it makes progress, up to \
              ten times `--health-timeout`",
         )])
+}
+
+/// The finding for a member that waits until another process releases the lock on its database.
+fn data_in_use(view: &ClusterView, host: &Host, found: &HostView, other: &OtherEtcd) -> Finding {
+    let (whose, stop) = match other.service() {
+        Some(unit) => (format!("`{unit}`"), format!("systemctl stop {unit}")),
+        None => (format!("process {}", other.process), format!("kill {}", other.process)),
+    };
+    Finding::fault("data-in-use", format!("another etcd uses its data: {whose}"))
+        .on(host)
+        .because([found.unit_state()])
+        .next([Step::text("stop that etcd, unless something needs it:"), view.exec(host, &stop)])
+        .next(found.facts.unit.stopped().then(|| view.run_on(host, "start")))
 }
 
 fn last_message(found: &HostView) -> Option<String> {

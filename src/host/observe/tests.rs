@@ -29,6 +29,10 @@ fn files_links_and_digests_are_observed() {
     std::fs::write(at(&format!("{before}/etcd.conf")), "before").unwrap();
     std::fs::write(at("conf/join"), "ETCD_INITIAL_CLUSTER_TOKEN=t\n").unwrap();
     std::fs::write(at("data/member/wal/0000000000000000-0000000000000000.wal"), [1, 2, 3]).unwrap();
+    std::fs::create_dir_all(at("data/member/snap")).unwrap();
+    for snapshot in ["0000000000000002-0000000000000009.snap", "0000000000000002-00000000000003f2.snap"] {
+        std::fs::write(at(&format!("data/member/snap/{snapshot}")), "").unwrap();
+    }
     for (link, target) in [
         ("conf/active", "generations/0123456789abcdef-01234567"),
         ("conf/previous", "generations/older"),
@@ -48,6 +52,7 @@ fn files_links_and_digests_are_observed() {
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         let facts = HostFacts::of(&output.stdout);
         assert_eq!(facts.kernel, "Linux");
+        assert_eq!(facts.data.as_ref().unwrap().raft_snapshot, 0x3f2);
         assert!(facts.account && !facts.has_leftovers());
         assert_eq!(facts.active.as_deref(), Some("0123456789abcdef-01234567"));
         assert_eq!((facts.previous.as_deref(), facts.unconfirmed()), (Some("older"), None));

@@ -5,15 +5,11 @@ use crate::inventory::values::{ReleaseDigest, Time, show_duration};
 use crate::inventory::{rules, schema};
 use crate::yaml::{At, Field};
 use common::words::quoted;
-use release::{Arch, Source};
+use release::{Arch, OFFICIAL, Source};
 use semver::Version;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
-
-/// The official release archives.
-const OFFICIAL_RELEASE: &str =
-    "https://github.com/etcd-io/etcd/releases/download/v{version}/etcd-v{version}-linux-{arch}.tar.gz";
 
 /// Ten years. Many clusters run for years without renewing certificates.
 const LIFETIME: Duration = Duration::from_secs(87_600 * 3600);
@@ -68,7 +64,7 @@ impl Checker<'_> {
                 Source::Archive { path: self.local_path(archive), sha256 }
             }
             Some((_, binaries)) => Source::Binaries(self.local_path(binaries)),
-            None => Source::Url { template: OFFICIAL_RELEASE.to_owned(), sha256 },
+            None => Source::Url { template: OFFICIAL.to_owned(), sha256 },
         };
         (source, versions)
     }

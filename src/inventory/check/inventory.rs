@@ -76,6 +76,6 @@ impl Checker<'_> {
                 .help(format!("write three numbers without `v`, for example `{default}`")),
         };
         self.add(Problem::from_finding(finding, written.span.clone()));
-        (default, parsed.ok().filter(version::is_known))
+        (default, parsed.ok().filter(|version| version::series(version).is_some()))
     }
 }

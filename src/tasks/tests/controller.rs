@@ -5,7 +5,7 @@ use super::{Case, Want, case, changes, fails, not_yet, nothing, probe, refusal};
 use crate::cluster::SnapshotPlace;
 use crate::cluster::health::ClusterHealth;
 use crate::cluster::testing::State::*;
-use crate::cluster::testing::probes;
+use crate::cluster::testing::{FRONT, probes};
 use crate::host::{DataDir, HostFacts};
 use crate::tasks::ControllerTask as _;
 use crate::tasks::certificates::Certificates;
@@ -33,6 +33,7 @@ pub(super) fn cases() -> Vec<Case> {
     cases.extend(snapshot());
     cases.extend(unanswered());
     cases.extend(downgrade());
+    cases.extend(raft_snapshots());
     cases.extend([
         case("fetch_release", "it is on the controller", Scene::fresh(), nothing()),
         case(
@@ -142,6 +143,37 @@ fn downgrade() -> Vec<Case> {
     ]
 }
 
+/// Members that have 1000 raft entries and should run the next minor version, with raft snapshots up to these entries.
+fn raft_snapshots() -> Vec<Case> {
+    const TASK: &str = "take_raft_snapshots";
+    let covered = |entry: u64| {
+        let facts = move |facts: &mut HostFacts| facts.data.as_mut().unwrap().raft_snapshot = entry;
+        upgrade("3.6.14").facts_of_all(facts)
+    };
+    let empty = |count: u64| {
+        let text = "empty log entries: etcd 3.6 may not understand older ones";
+        changes([format!("have each member take a raft snapshot, after up to {count} {text}").as_str()])
+    };
+    let frequent = |facts: &mut HostFacts| {
+        facts.process.as_mut().unwrap().variables.insert("ETCD_SNAPSHOT_COUNT=9000".to_owned());
+    };
+    vec![
+        case(TASK, "the version stays", Scene::deployed(), nothing()),
+        case(TASK, "a later patch release", upgrade("3.5.33"), nothing()),
+        case(TASK, "no member runs", Scene::fresh().wanting_version("3.6.14"), nothing()),
+        case(TASK, "there is none", covered(0), empty(100_001 - FRONT)),
+        case(TASK, "there is an old one", covered(FRONT - 1), empty(100_000)),
+        case(TASK, "it covers everything", covered(FRONT), nothing()),
+        case(TASK, "the members take them often", covered(0).facts_of_all(frequent), empty(9001 - FRONT)),
+        case(
+            TASK,
+            "one is down",
+            upgrade("3.6.14").members(&[Leads, Follows, Down]),
+            not_yet("member `node03` has to run etcd 3.5.16 before it gets the next"),
+        ),
+    ]
+}
+
 /// Three members with 3.5.16 that should run this version.
 fn upgrade(version: &str) -> Scene {
     Scene::deployed().wanting_version(version)
@@ -207,7 +239,7 @@ fn unanswered() -> Vec<Case> {
         stop(facts);
         facts.join = Some(String::new());
         let head = (1..).find(|length| read_wal_head(&WAL[..*length]).is_some()).unwrap();
-        facts.data = Some(DataDir { wal: WAL[..head].to_vec() });
+        facts.data = Some(DataDir { wal: WAL[..head].to_vec(), ..DataDir::default() });
     };
     let unwanted = |scene| Scene { snapshots: SnapshotPlace::Unwanted, ..scene };
     let refused = fails(&format!("{NO_MEMBER_RUNS}etcd goes from 3.5.16 to 3.5.30"));

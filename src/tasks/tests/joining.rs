@@ -320,17 +320,26 @@ pub(super) fn cases() -> Vec<Case> {
             REPLACES,
             "it is starting, since an earlier run was interrupted",
             Scene::deployed().members(&[Down, Leads, Follows]).facts(|facts| {
-                facts.data = Some(DataDir { wal: wal_of(1) });
+                facts.data = Some(DataDir { wal: wal_of(1), ..DataDir::default() });
                 (facts.unit.active, facts.unit.sub) = ("activating".into(), "start".into());
             }),
             nothing(),
         ),
         case(
             REPLACES,
+            "it is starting, as it did before it crashed",
+            Scene::deployed().members(&[Down, Leads, Follows]).facts(|facts| {
+                facts.data = Some(DataDir { wal: wal_of(1), ..DataDir::default() });
+                (facts.unit.active, facts.unit.sub, facts.unit.restarts) = ("activating".into(), "start".into(), 3);
+            }),
+            fails("its member is down, but nothing says that its data is damaged"),
+        ),
+        case(
+            REPLACES,
             "it is down, but has its data",
             Scene::deployed().members(&[Down, Leads, Follows]).facts(|facts| {
                 super::scene::stop(facts);
-                facts.data = Some(DataDir { wal: wal_of(1) });
+                facts.data = Some(DataDir { wal: wal_of(1), ..DataDir::default() });
             }),
             fails("its member is down, but nothing says that its data is damaged"),
         ),

@@ -1,7 +1,7 @@
 //! `preflight` on hosts where something is already there: data, another etcd, files, links and listeners.
 
 use super::preflight::data_error;
-use super::scene::{Scene, file, link};
+use super::scene::{Scene, file, link, starting};
 use super::{Case, case, fails};
 use crate::cluster::bootstrap::DataProblem;
 use crate::host::{OtherEtcd, Package};
@@ -107,6 +107,15 @@ pub(super) fn cases() -> Vec<Case> {
         "the etcd of kubeadm",
         other(true, "/kubepods.slice/kubepods-burstable.slice/kubepods-burstable-pod1.slice/cri-containerd-2.scope"),
         "the etcd of a Kubernetes control plane runs there, and uses port 2379, port 2380, `/var/lib/etcd`",
+    );
+    foreign(
+        "another etcd that uses the data, for which the member waits",
+        Scene::deployed().facts(|facts| {
+            starting(facts, None);
+            facts.listening = [2380].into();
+            facts.other_etcd = Some(OtherEtcd { process: 5896, uses_data: true, group: "/".into() });
+        }),
+        "another etcd runs there (process 5896), and uses `/var/lib/etcd`",
     );
     foreign(
         "another etcd without a unit file",

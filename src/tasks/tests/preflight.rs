@@ -3,6 +3,9 @@
 use super::scene::{Scene, crash, stop};
 use super::{Case, all, case, fails, not_yet, nothing, refusal};
 use crate::cluster::bootstrap::{BootstrapError, DataProblem};
+use crate::cluster::health::ClusterHealth;
+use crate::cluster::testing::State::*;
+use crate::cluster::testing::probes;
 use crate::host::{HostFacts, Space};
 use crate::tasks::HostTask as _;
 use common::error::ExitStatus;
@@ -10,6 +13,14 @@ use std::sync::Arc;
 
 fn unfit(what: &'static str, change: impl FnOnce(&mut HostFacts), words: &str) -> Case {
     case("preflight", what, Scene::fresh().facts(change), fails(words))
+}
+
+/// Members with 3.5.33 that should run 3.6.14, and the answer of the probe.
+fn before_3_6(probe: i64) -> Scene {
+    let mut probes = probes(&[Leads, Follows, Follows]);
+    probes.iter_mut().for_each(|probe| probe.report.as_mut().unwrap().status.version = "3.5.33".into());
+    let members = Some(Arc::new(ClusterHealth::assess(probes)));
+    Scene { probe: Some(probe), members, ..Scene::deployed().wanting_version("3.6.14") }
 }
 
 pub(super) fn data_error(host: &str, problem: DataProblem) -> BootstrapError {
@@ -35,6 +46,15 @@ pub(super) fn cases() -> Vec<Case> {
         case("preflight", "a fresh host", Scene::fresh(), nothing()),
         case("preflight", "a host that is as it should be", Scene::deployed(), nothing()),
         case("preflight", "its member is down", Scene::deployed().facts(stop), nothing()),
+        case(
+            "preflight",
+            "its data marks the second member as removed",
+            before_3_6(101),
+            fails(
+                "its data says that member `node02` was removed, which is a fault of etcd 3.5: etcd 3.6.14 would turn `node02` away",
+            ),
+        ),
+        case("preflight", "its data marks no member as removed", before_3_6(0), nothing()),
         case("preflight", "its member crashes", Scene::deployed().facts(crash), nothing()),
         case(
             "preflight",
@@ -211,7 +231,10 @@ fn how_a_run_ends_and_what_to_do_next() {
             | "a binary"
             | "a link elsewhere"
             | "taken ports" => (ExitStatus::Refused, Some(stop_and_move)),
-            "another etcd with its own unit" | "another etcd without a unit" | "the etcd of kubeadm" => (
+            "another etcd with its own unit"
+            | "another etcd without a unit"
+            | "another etcd that uses the data, for which the member waits"
+            | "the etcd of kubeadm" => (
                 ExitStatus::Refused,
                 Some(
                     "do not stop it or move its data if anything needs it. For a second cluster on the same hosts, set \
@@ -306,12 +329,19 @@ fn how_a_run_ends_and_what_to_do_next() {
                      inventory",
                 ),
             ),
-            "it is down, but has its data" => (
+            "it is down, but has its data" | "it is starting, as it did before it crashed" => (
                 ExitStatus::Refused,
                 Some(
                     "`etcd-ha start --limit node01` starts it, and `etcd-ha explain` says why it is down. To replace it \
                      nevertheless, move its data aside first: `etcd-ha exec node01 -- mv /var/lib/etcd/member \
                      /var/lib/etcd/member.old-1`",
+                ),
+            ),
+            "its data marks the second member as removed" => (
+                ExitStatus::Refused,
+                Some(
+                    "leave `etcd.version` at 3.5.33, and have `node02` join again, with a new ID: `etcd-ha stop --limit node02`, then `etcd-ha exec node02 -- mv \
+                     /var/lib/etcd/member /var/lib/etcd/member.old-1`, then `etcd-ha replace node02`",
                 ),
             ),
             "a member of ours with another paths.config" => (ExitStatus::Refused, Some(stop_and_move)),

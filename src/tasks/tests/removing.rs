@@ -68,7 +68,7 @@ fn given_up(scene: Scene, kept: Manifest, read: usize) -> Scene {
     }
     let scene = alone(scene).facts(|facts| {
         facts.unit.enabled = "disabled".into();
-        facts.data = Some(DataDir { wal: WAL.to_vec() });
+        facts.data = Some(DataDir { wal: WAL.to_vec(), ..DataDir::default() });
     });
     Scene { kept: vec![kept], wals: [("node01".to_owned(), wal)].into(), ..scene }
 }

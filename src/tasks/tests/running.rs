@@ -6,7 +6,7 @@ use crate::cluster::gate::MAX_LAG;
 use crate::cluster::testing::FRONT;
 use crate::cluster::testing::State::*;
 use crate::host::{Generation, HostFacts, Release};
-use crate::tasks::{Decision, ObservedIn, TaskKind, Waiting};
+use crate::tasks::{Decision, ObservedIn, TaskKind, Waiting, was_turned_away};
 use common::error::ExitStatus;
 
 /// A host whose process was started with other files than the active ones.
@@ -76,6 +76,12 @@ fn start() -> Vec<Case> {
         case(NEW, "a new member that crashes", Scene::deployed().facts(crash).facts(new), changes(["start etcd"])),
         case(NEW, "an old member that was stopped", stopped(), nothing()),
         case(NEW, "an old member that crashes", Scene::deployed().facts(crash), nothing()),
+        case(
+            NEW,
+            "an old member that has to run before it gets the next minor version",
+            stopped().members(&[Down, Leads, Follows]).wanting_version("3.6.14"),
+            changes(["start etcd"]),
+        ),
         case(
             NEW,
             "an old member that someone disabled",
@@ -346,6 +352,21 @@ fn a_crash_says_where_the_whole_story_is() {
     // An unknown message has no explanation.
     let case = Case { scene: Scene::deployed().facts(crash).facts(|facts| facts.journal = "exit\n".into()), ..case };
     assert_eq!(refusal(&case, &case.scene.cluster()).1.as_deref(), Some(story));
+}
+
+#[test]
+fn a_member_that_exits_since_another_takes_it_for_removed() {
+    let removed =
+        r#"{"level":"warn","msg":"server error","error":"the member has been permanently removed from the cluster"}"#;
+    for (what, change, journal, want) in [
+        ("it waits for its next start", crash as fn(&mut HostFacts), removed, true),
+        ("it starts again", |facts| (starting(facts, None), facts.unit.restarts = 2).1, removed, true),
+        ("it crashes for another reason", crash, r#"{"level":"fatal","msg":"listener failed"}"#, false),
+        ("it has joined again", |facts| facts.unit.restarts = 2, removed, false),
+    ] {
+        let scene = Scene::deployed().facts(change).facts(|facts| facts.journal = journal.into());
+        assert_eq!(was_turned_away(&scene.facts["node01"]), want, "{what}");
+    }
 }
 
 #[test]

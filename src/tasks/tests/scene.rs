@@ -122,6 +122,12 @@ impl Scene {
         self
     }
 
+    /// The same with other facts about every host.
+    pub fn facts_of_all(mut self, change: impl Fn(&mut HostFacts)) -> Self {
+        self.facts.values_mut().for_each(|facts| change(Arc::make_mut(facts)));
+        self
+    }
+
     /// The same with members in these states.
     pub fn members(self, states: &[State]) -> Self {
         Self { members: Some(Arc::new(cluster(states))), ..self }
@@ -260,7 +266,7 @@ fn prepare(facts: &mut HostFacts, host: &Host, desired: &Desired) {
     let release = Release { archive_sha256: desired.archive.sha256.clone(), whole: true };
     facts.releases.insert(desired.archive.version.to_string(), release);
     let place = host.name.strip_prefix("node0").and_then(|place| place.parse().ok());
-    facts.data = Some(DataDir { wal: place.map_or_else(|| WAL.to_vec(), wal_of) });
+    facts.data = Some(DataDir { wal: place.map_or_else(|| WAL.to_vec(), wal_of), ..DataDir::default() });
     facts.listening = [host.client_port, host.peer_port].into();
     facts.unit.main_pid = 291;
 }

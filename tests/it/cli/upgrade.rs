@@ -12,14 +12,14 @@ fn invalid_versions() {
         (
             "upgrade 3.5.1 -i prod.yaml",
             format!(
-                "error: invalid value '3.5.1' for '<VERSION>': etcd 3.5.1 must not be run: 3.5.0 to 3.5.2 can corrupt \
+                "error: invalid value '3.5.1' for '[VERSION]': etcd 3.5.1 must not be run: 3.5.0 to 3.5.2 can corrupt \
                  data when a member is killed under load; use 3.5.33{usage}"
             ),
         ),
         (
             "upgrade 3.6 -i prod.yaml",
             format!(
-                "error: invalid value '3.6' for '<VERSION>': expected three numbers, for example `3.5.33`{usage}"
+                "error: invalid value '3.6' for '[VERSION]': expected three numbers, for example `3.5.33`{usage}"
             ),
         ),
         (
@@ -80,7 +80,7 @@ fn writes_the_version_only_if_all_members_run_it() {
     let ended = desk.run("upgrade 3.5.32 --playbook mine.yaml -i prod.yaml");
     assert_eq!(ended.status, 1, "{}", ended.stderr);
     assert!(
-        ended.stderr.contains("\n  not all members are healthy and run etcd 3.5.32, so `prod.yaml` was not changed\n"),
+        ended.stderr.contains("\n  not all members are healthy and run etcd 3.5.32, so it is not in `prod.yaml`\n"),
         "{}",
         ended.stderr
     );

@@ -7,7 +7,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use common::error::Explain as _;
-use release::{Arch, Proxy};
+use release::{Arch, Network, Proxy, published};
+use semver::Version;
 
 use super::fake::{Archive, files, sha256};
 use super::server::{Answer, Request, Server};
@@ -433,4 +434,20 @@ fn rejects_an_untrusted_certificate() {
     let message = message(error);
     assert!(message.to_lowercase().contains("certificate"), "{message}");
     server.join().unwrap();
+}
+
+#[test]
+fn the_list_of_releases_is_fetched() {
+    let server = Server::of(vec![
+        ("/list".to_owned(), br#"[{"tag_name": "v3.7.4"}, {"tag_name": "v3.8.0-rc.0"}]"#.to_vec()),
+        ("/page".to_owned(), b"<html>Sign in</html>".to_vec()),
+    ]);
+    let network = Network::default();
+    assert_eq!(published(&network, &server.url("/list")).unwrap(), [Version::new(3, 7, 4)]);
+    for (path, want) in
+        [("/page", "/page` is no list of releases in the format of GitHub's API"), ("/x", "HTTP status 404")]
+    {
+        let error = published(&network, &server.url(path)).unwrap_err();
+        assert!(common::error::line(&error).contains(want), "{error}");
+    }
 }

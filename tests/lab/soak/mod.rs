@@ -1,6 +1,6 @@
-//! The soak test. It kills controllers at random moments of first deploys, setting changes, upgrades, and while members are
-//! replaced, added and removed. Some rounds also cut a host's power or network. Then it runs the same command until it succeeds. Clients write all the time, and
-//! no acknowledged write may be lost.
+//! The soak test. It kills controllers at random moments of first deploys, setting changes, upgrades, and while members
+//! are replaced, added and removed. Some rounds also cut a host's power or network. Then it runs the same command until
+//! it succeeds. Clients write all the time, and no acknowledged write may be lost.
 //!
 //! Environment variables: `ETCD_HA_SOAK_ROUNDS` is the number of rounds, and `ETCD_HA_SOAK_LABS` the number of labs at
 //! once. `ETCD_HA_SOAK_SEED` repeats an earlier schedule, and `ETCD_HA_SOAK_ROUND` selects one round of it.

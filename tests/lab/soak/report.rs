@@ -75,6 +75,10 @@ succeed. While a host is off or without network, a run may fail, but must name t
 killed run do not count.
 ";
 
+fn longest_gap(outcomes: &[&Outcome]) -> Duration {
+    outcomes.iter().map(|outcome| outcome.gap).max().unwrap_or_default()
+}
+
 impl Report {
     fn fault(outcome: &Outcome) -> Option<Fault> {
         outcome.round.host_fault.as_ref().map(|host_fault| host_fault.fault)
@@ -102,14 +106,14 @@ impl Report {
         line("host faults during another member's restart", sum(|outcome| outcome.coincidences).to_string());
         line("runs stopped by the killed run's lock", sum(|outcome| outcome.locked).to_string());
         for (fault, name) in HOST_FAULTS {
-            let gaps = outcomes.iter().filter(|outcome| Self::fault(outcome) == fault).map(|outcome| outcome.gap);
-            if let Some(gap) = gaps.max() {
-                line(&format!("longest gap, {name}"), format!("{:.2} s", gap.as_secs_f64()));
+            let these: Vec<_> = outcomes.iter().filter(|outcome| Self::fault(outcome) == fault).collect();
+            if !these.is_empty() {
+                line(&format!("longest gap, {name}"), format!("{:.2} s", longest_gap(&these).as_secs_f64()));
             }
         }
         line("duration", format!("{} min {} s, {labs} at once", took.as_secs() / 60, took.as_secs() % 60));
-        text += "\n| operation | host fault | rounds | converged | after 1 run | after 2 runs | after more runs |\n";
-        text += "|---|---|---|---|---|---|---|\n";
+        text += "\n| operation | host fault | rounds | converged | after 1 run | after 2 runs | after more runs | longest gap |\n";
+        text += "|---|---|---|---|---|---|---|---|\n";
         for operation in Operation::ALL {
             for (fault, name) in HOST_FAULTS {
                 let of = |outcome: &&Outcome| outcome.round.operation == operation && Self::fault(outcome) == fault;
@@ -121,12 +125,13 @@ impl Report {
                 let converged = |outcome: &Outcome| outcome.failure.is_none();
                 let _ = writeln!(
                     text,
-                    "| {operation} | {name} | {} | {} | {} | {} | {} |",
+                    "| {operation} | {name} | {} | {} | {} | {} | {} | {:.2} s |",
                     these.len(),
                     count(&converged),
                     count(&|outcome| converged(outcome) && outcome.tries == 1),
                     count(&|outcome| converged(outcome) && outcome.tries == 2),
                     count(&|outcome| converged(outcome) && outcome.tries > 2),
+                    longest_gap(&these).as_secs_f64(),
                 );
             }
         }
@@ -181,10 +186,10 @@ pub fn the_report_counts_the_results_of_each_kind_of_round() {
 | longest gap, a host without power | 2.50 s |
 | duration | 1 min 1 s, 2 at once |
 
-| operation | host fault | rounds | converged | after 1 run | after 2 runs | after more runs |
-|---|---|---|---|---|---|---|
-| first deploy | a host without power | 1 | 1 | 0 | 0 | 1 |
-| setting change | no host fault | 2 | 2 | 1 | 1 | 0 |
+| operation | host fault | rounds | converged | after 1 run | after 2 runs | after more runs | longest gap |
+|---|---|---|---|---|---|---|---|
+| first deploy | a host without power | 1 | 1 | 0 | 0 | 1 | 2.50 s |
+| setting change | no host fault | 2 | 2 | 1 | 1 | 0 | 1.23 s |
 ";
     assert_eq!(report.markdown(), format!("{expected}{EXPLANATION}"));
     report.outcomes[1].lost = 3;
@@ -195,7 +200,7 @@ pub fn the_report_counts_the_results_of_each_kind_of_round() {
         "| converged | 2 |",
         "| keys lost | 3 |",
         "| avoidable quorum losses | 1 |",
-        "| setting change | no host fault | 2 | 1 | 1 | 0 | 0 |",
+        "| setting change | no host fault | 2 | 1 | 1 | 0 | 0 | 1.23 s |",
         "- round 2: setting change, killed at 50.0 %: acknowledged, but missing: a, b, c",
     ] {
         assert!(text.lines().any(|one| one == line), "{line:?} is not in\n{text}");

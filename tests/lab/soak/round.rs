@@ -71,7 +71,7 @@ impl<'a> Cluster<'a> {
 
     /// A setting that can be changed without side effects.
     fn snapshot_count(&self) -> usize {
-        50_000 + self.setting_changes
+        1000 + self.setting_changes
     }
 
     /// Prepares the hosts and the inventory for an operation, and returns its command. `host` is the one to replace.

@@ -5,6 +5,7 @@ use super::error::CallError;
 use super::report::NOSPACE;
 use crate::identity::MemberId;
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, DowngradeOptions, PutOptions, ResponseHeader};
+use futures::future::try_join_all;
 use semver::Version;
 use std::time::Duration;
 
@@ -128,6 +129,19 @@ impl MemberClient {
         let mut kv = self.client.kv_client();
         let put = self.call("put", kv.put(key, value, Some(PutOptions::new().with_lease(lease.0)))).await?;
         Ok(term(put.header()))
+    }
+
+    /// Adds `count` entries to the raft log that change nothing, all at once.
+    ///
+    /// # Errors
+    /// A call failed.
+    pub async fn add_empty_entries(&self, count: u64) -> Result<(), CallError> {
+        // etcd puts requests for the list of alarms into the log.
+        let requests = (0..count).map(|_| {
+            let mut maintenance = self.client.maintenance_client();
+            async move { maintenance.alarm(AlarmAction::Get, AlarmType::None, None).await }
+        });
+        self.call("alarm list", try_join_all(requests)).await.map(drop)
     }
 
     /// Enables the downgrade to the minor version of `to`, before members run that version

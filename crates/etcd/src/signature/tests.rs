@@ -4,8 +4,8 @@ use crate::journal::most_specific;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// Signatures whose messages come from experiments with etcd 3.6.14 and 3.7.1, and not from `tests/lab/record`.
-const NOT_RECORDED: [&str; 5] = ["db-missing", "invalid-peer-url", "old-wal", "promoted-learners", "v2-data"];
+/// Signatures whose messages come from experiments with etcd 3.6.14 and 3.7.1, which have no recorded journal.
+const NOT_RECORDED: [&str; 3] = ["db-missing", "invalid-peer-url", "promoted-learners"];
 
 #[test]
 fn real_messages_are_known() {

@@ -33,7 +33,7 @@ pub fn unit(active: &str, sub: &str, pid: u32) -> HostView {
         booted_by_systemd: true,
         unit: state,
         unit_text: Some("[Service]".into()),
-        data: Some(DataDir { wal: vec![1] }),
+        data: Some(DataDir { wal: vec![1], ..DataDir::default() }),
         space: [(
             "/var/lib/etcd".into(),
             Space { free: 9 << 30, mount: "/".into(), in_memory: false, free_inodes: None },

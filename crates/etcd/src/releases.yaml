@@ -1,0 +1,47 @@
+# The releases of etcd that etcd-ha knows.
+#
+# Sources: etcd's release announcements up to July 2026, the upgrade guides of 3.5 to 3.7, the operations guide ("Data
+# inconsistency"), the changelogs, and the announcement on zombie members of 2025.
+#
+# For each minor version:
+#   newest       the newest known release; later ones are supported, too
+#   end_of_life  there are no fixes after this month
+#   first        earlier releases are refused, because of `why_first`
+#   before_next  `least` is required before the next minor version. An upgrade from a release before `advised` makes a stopover first.
+#   defects      each with the first release that does not have it
+
+# The month of the newest entry.
+as_of: July 2026
+
+# The version for inventories that name none: the newest release of the minor version that most tests run with real binaries.
+default: 3.5.33
+
+series:
+  - newest: 3.4.45
+    end_of_life: June 2026
+
+  - newest: 3.5.33
+    first: 3.5.3
+    why_first: 3.5.0 to 3.5.2 can corrupt data when a member is killed under load
+    # 3.5.26 writes the members into the store from which 3.6 reads them, and 3.5.32 can verify that.
+    before_next: { least: 3.5.26, advised: 3.5.32 }
+    defects:
+      3.5.6: a crash during defragmentation can corrupt data
+      3.5.14: a crash during compaction can decrease the revision
+      3.5.17: a transaction can be applied in part
+      3.5.23: defragmenting a member that receives a snapshot can corrupt its data
+      3.5.24: members that were learners can prevent the upgrade to 3.6
+      3.5.26: removed members can come back with the upgrade to 3.6
+      3.5.30: no member can be added to five while one of them is down
+      3.5.33: users can watch keys without permission, and TLS handshakes without end can block a member
+
+  - newest: 3.6.14
+    before_next: { least: 3.6.11, advised: 3.6.11 }
+    defects:
+      3.6.5: defragmenting a member that receives a snapshot can corrupt its data
+      3.6.11: no member can be added to five while one of them is down
+      3.6.14: users can watch keys without permission, and TLS handshakes without end can block a member
+
+  - newest: 3.7.1
+    defects:
+      3.7.1: users can watch keys without permission, and TLS handshakes without end can block a member

@@ -1,0 +1,101 @@
+//! `etcd-ha upgrade` without a version.
+
+use crate::cli::context::Context;
+use crate::cli::query::{Patience, Query};
+use common::error::{Error, ExitStatus, Explain};
+use common::words::Finding;
+use etcd::version;
+use etcd_ha::cluster::member_version;
+use etcd_ha::desired::upgrade::{Choice, OnePass, Runs, Target, targets};
+use etcd_ha::report::{json, table};
+use release::{Network, OFFICIAL_LIST, published};
+use serde_json::json;
+use std::time::Duration;
+
+/// A closed network should not delay the answer for long.
+const LIMIT: Duration = Duration::from_secs(5);
+
+/// The version that the cluster runs is unknown.
+#[derive(Debug, thiserror::Error)]
+#[error("no member answers, so its version is unknown")]
+struct NoAnswer {
+    path: String,
+}
+
+impl Explain for NoAnswer {
+    fn hint(&self) -> Option<String> {
+        Some(format!("`etcd-ha explain -i {}` says why", self.path))
+    }
+
+    fn exit(&self) -> ExitStatus {
+        ExitStatus::Unhealthy
+    }
+}
+
+/// Lists the versions to which the cluster can go.
+pub(super) fn run(query: Query, list: Option<String>, context: &Context) -> Result<ExitStatus, Error> {
+    let inventory = query.target.load()?;
+    let (cluster, path) = (inventory.cluster.clone(), inventory.shell_path());
+    let list = list.or_else(|| inventory.release.is_official().then(|| OFFICIAL_LIST.to_owned()));
+    let one_pass = inventory.release.fixed_by().map(OnePass::FixedRelease);
+    let health = query
+        .ask(context, inventory, Patience::default(), |fleet, _| async move { fleet.standing_cluster(None).await })??;
+    let hosts = health.members.iter().map(|member| &member.probe.host);
+    let members: Vec<Runs> = hosts.filter_map(|host| member_version(host, Some(&health), None)).collect();
+    let Some(lowest) = members.iter().map(|member| &member.version).min() else {
+        return Err(NoAnswer { path }.into());
+    };
+    let network = Network { connect_timeout: LIMIT, io_timeout: LIMIT, ..Network::from_env() };
+    let new = match list.map(|list| published(&network, &list)) {
+        Some(Err(error)) => {
+            let error = common::error::line(&error);
+            context.output.warn(&format!("releases after {} are not listed: {error}", version::known_until()));
+            Vec::new()
+        }
+        Some(Ok(new)) => new,
+        None => Vec::new(),
+    };
+    let targets = targets(&members, &new, &Choice { one_pass, ..Choice::default() });
+    if context.is_json() {
+        context.output.out(&targets.iter().map(as_json).collect::<String>())?;
+        return Ok(ExitStatus::Done);
+    }
+    let Some(last) = targets.iter().rfind(|target| target.stopovers.is_ok()) else {
+        context.output.out(&format!("{cluster} runs etcd {lowest}; there is no newer release\n"))?;
+        return Ok(ExitStatus::Done);
+    };
+    let defects: String = version::defects(lowest).map(|defect| format!("\n  {defect}")).collect();
+    let heading = if defects.is_empty() { "" } else { ", which has known defects:" };
+    let text = format!(
+        "{cluster} runs etcd {lowest}{heading}{defects}\n\n{}\nshow the steps: etcd-ha upgrade -i {path} {} --dry-run\n",
+        as_text(&targets),
+        last.version
+    );
+    context.output.out(&text)?;
+    Ok(ExitStatus::Done)
+}
+
+fn as_text(targets: &[Target]) -> String {
+    let head = ["VERSION", "STOPOVERS", "WHY"].map(str::to_owned).to_vec();
+    let rows = targets.iter().map(|Target { version, stopovers, reasons }| {
+        let why = reasons.join("; ");
+        let (stopovers, why) = match stopovers {
+            Ok(stopovers) if stopovers.is_empty() => ("-".to_owned(), why),
+            Ok(stopovers) => (stopovers.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "), why),
+            Err(Finding { message, .. }) => ("-".to_owned(), format!("not now: {message}")),
+        };
+        vec![version.to_string(), stopovers, why]
+    });
+    table(&std::iter::once(head).chain(rows).collect::<Vec<_>>())
+}
+
+fn as_json(Target { version, stopovers, reasons }: &Target) -> String {
+    let path = stopovers.as_ref().ok().map(|stops| stops.iter().map(ToString::to_string).collect::<Vec<_>>());
+    json(&json!({
+        "v": 1,
+        "version": version.to_string(),
+        "stopovers": path,
+        "obstacle": stopovers.as_ref().err().map(|finding| &finding.message),
+        "reasons": reasons,
+    }))
+}
