@@ -4,6 +4,7 @@
 //!
 //! Environment variables: `ETCD_HA_SOAK_ROUNDS` is the number of rounds, and `ETCD_HA_SOAK_LABS` the number of labs at
 //! once. `ETCD_HA_SOAK_SEED` repeats an earlier schedule, and `ETCD_HA_SOAK_ROUND` selects one round of it.
+//! `ETCD_HA_SOAK_OPERATIONS=replacement,join,removal` selects the rounds of some operations.
 //! `ETCD_HA_SOAK_REPORT` is a file for the report.
 //!
 //! The test detects a loss of the quorum in two ways. It checks 50 times per second whether two members run on
@@ -37,6 +38,9 @@ pub fn the_same_command_finishes_a_killed_run_without_data_loss() {
     let mut rounds = schedule(seed, count);
     if let Some(only) = number("ETCD_HA_SOAK_ROUND") {
         rounds.retain(|round| round.number == only as usize);
+    }
+    if let Ok(only) = std::env::var("ETCD_HA_SOAK_OPERATIONS") {
+        rounds.retain(|round| only.split(',').any(|name| name == round.operation.to_string()));
     }
     let rounds = Mutex::new(rounds.into_iter());
     let outcomes = Mutex::new(Vec::new());
