@@ -1,6 +1,7 @@
 //! Changes the cluster's member list.
 
 use super::{Fleet, TaskError};
+use crate::cluster::health::ClusterHealth;
 use common::error::ExitStatus;
 use etcd::client::{CallError, MemberClient};
 use tokio::time::Instant;
@@ -15,14 +16,33 @@ impl Fleet {
         call: impl AsyncFnOnce(MemberClient) -> Result<(), CallError>,
     ) -> Result<(), TaskError> {
         let members = self.standing_cluster(Some(Instant::now())).await?;
-        let leader = members.leader().and_then(|leader| members.hosts_by_id().remove(&leader));
-        // A member that the inventory lacks may lead. The others forward the call.
-        let serving = || members.members.iter().find(|member| member.serves()).map(|member| &member.probe.host);
-        let via = leader.as_ref().or_else(serving);
-        let Some(via) = via.and_then(|via| self.inventory.hosts.iter().find(|host| host.name == *via)) else {
+        let via = recipient(&members, self.options.leaving.as_deref());
+        let Some(via) = via.and_then(|via| self.inventory.hosts.iter().find(|host| host.name == via)) else {
             let hint = "`etcd-ha explain` says why no member serves";
             return Err(TaskError::problem(ExitStatus::Unhealthy, "the cluster has no leader", hint));
         };
         self.change_member(via, call).await
+    }
+}
+
+/// The host to call: the leader's, or one that forwards the call if the inventory lacks the leader. Never the one that leaves, which
+/// may have won an election since it was checked, and stops in the middle of its own removal.
+fn recipient<'a>(members: &'a ClusterHealth, leaving: Option<&str>) -> Option<&'a str> {
+    let mut staying = members.members.iter().filter(|member| Some(member.probe.host.as_str()) != leaving);
+    let leader = staying.clone().find(|member| member.id.is_some() && member.id == members.leader());
+    leader.or_else(|| staying.find(|member| member.serves())).map(|member| member.probe.host.as_str())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::testing::State::*;
+    use crate::cluster::testing::cluster;
+
+    #[test]
+    fn no_member_is_asked_to_remove_itself() {
+        let members = cluster(&[Down, Follows, Follows, Leads]);
+        assert_eq!(recipient(&members, None), Some("node04"));
+        assert_eq!(recipient(&members, Some("node04")), Some("node02"));
     }
 }
