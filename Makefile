@@ -22,6 +22,8 @@ test: ## all tests: unit, hermetic, and on lab hosts with real etcd (root)
 	@tests/lab/lab rootfs >/dev/null
 	@tests/lab/lab rootfs clients >/dev/null
 	@tests/lab/lab releases >/dev/null
+	@# The S3 server for the tests of backups.
+	@command -v s3s-fs >/dev/null || CARGO_PROFILE_DEV_DEBUG=0 cargo install --locked --quiet --debug --version 0.14.1 --features binary s3s-fs
 	cargo test --locked --no-run
 	@# Lab tests wait most of the time, for which the simulation has use.
 	@$(MAKE) --no-print-directory -j2 histories all-but-histories

@@ -6,7 +6,7 @@ name: deploy
 plays:
   - name: Check the hosts
     mode: parallel
-    tasks: [preflight]
+    tasks: [preflight, check_backup_job]
 
   # After hosts got other addresses, the members may have no quorum to learn them. It takes routes to the former ones, for this run.
   - name: Connect members at their former addresses
@@ -24,7 +24,9 @@ plays:
   # Only if the version changes. The snapshot is the way back that etcd itself does not have.
   - name: Compare members, take a snapshot
     hosts: controller
-    tasks: [compare_members, snapshot]
+    tasks:
+      - compare_members
+      - snapshot: { before: upgrade }
 
   # The members do not use any of these files yet.
   - name: Copy files to the hosts
@@ -58,6 +60,10 @@ plays:
   - name: Leave the former addresses
     mode: parallel
     tasks: [former_addresses]
+
+  - name: Schedule backups
+    mode: parallel
+    tasks: [schedule_backups]
 
   # `disarm_alarm` does something only after a full database got a higher quota.
   - name: Check health

@@ -5,10 +5,11 @@ plays:
     hosts: controller
     tasks:
       - check_owner: { data: true }
-      - snapshot: { always: true }
+      - snapshot: { before: destroy }
 
   # All at once, so that a host that cannot be reached does not keep the others from being finished.
   - name: Delete members and data
     mode: parallel
     tasks:
+      - schedule_backups: { remove: true }
       - remove_member_files: { data: true }

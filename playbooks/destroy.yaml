@@ -6,9 +6,11 @@ plays:
     hosts: controller
     tasks:
       - check_owner
-      - snapshot: { always: true }
+      - snapshot: { before: destroy }
 
   # All at once, so that a host that cannot be reached does not keep the others from being finished.
   - name: Delete members and files
     mode: parallel
-    tasks: [remove_member_files]
+    tasks:
+      - schedule_backups: { remove: true }
+      - remove_member_files

@@ -9,7 +9,9 @@ plays:
   # Skipped if the host cannot be reached.
   - name: Stop its etcd for good
     mode: parallel
-    tasks: [retire_data]
+    tasks:
+      - retire_data
+      - schedule_backups: { remove: true }
 
   - name: Check health
     hosts: controller

@@ -5,6 +5,7 @@ plays:
     mode: parallel
     tasks:
       - preflight: { replaces: true }
+      - check_backup_job
 
   - name: Connect members at their former addresses
     mode: sequence
@@ -26,6 +27,10 @@ plays:
   - name: Replace the member
     mode: rolling
     tasks: [remove_member, retire_data, add_member, activate, restart, promote_member]
+
+  - name: Schedule backups
+    mode: parallel
+    tasks: [schedule_backups]
 
   - name: Check health
     hosts: controller

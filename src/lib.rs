@@ -5,6 +5,7 @@
 
 #![recursion_limit = "256"]
 
+pub mod backup;
 pub mod cluster;
 pub mod desired;
 pub mod diagnosis;

@@ -6,10 +6,9 @@ use crate::cli::flags::provisioning::SnapshotArgs;
 use crate::cli::operation::Operation;
 use crate::cli::operation::confirm_plan::Confirmation;
 use crate::cli::operation::run_options::{RunOptions, playbook};
-use crate::cli::terminal::confirm::require_terminal;
+use crate::cli::terminal::confirm::require_name;
 use clap::Args;
 use common::error::{Error, ExitStatus, Explain};
-use common::words::quoted;
 use etcd_ha::inventory::Inventory;
 use etcd_ha::report::{cluster_folder, state_folder};
 
@@ -32,22 +31,13 @@ pub(super) struct Destroy {
     dry_run: bool,
 }
 
-/// The flags do not allow to destroy the cluster.
 #[derive(Debug, thiserror::Error)]
-enum Refused {
-    #[error("`destroy` is for the whole cluster, and `--limit` names some of its hosts")]
-    Limited,
-    #[error("`--yes-destroy` says {}, and the cluster of this inventory is {}; nothing was changed", quoted(.name), quoted(.cluster))]
-    OtherName { name: String, cluster: String },
-}
+#[error("`destroy` is for the whole cluster, and `--limit` names some of its hosts")]
+struct Limited;
 
-impl Explain for Refused {
+impl Explain for Limited {
     fn hint(&self) -> Option<String> {
-        let hint = match self {
-            Self::Limited => "`etcd-ha remove HOST` removes a single member",
-            Self::OtherName { .. } => "is it the right inventory?",
-        };
-        Some(hint.to_owned())
+        Some("`etcd-ha remove HOST` removes a single member".to_owned())
     }
 
     fn exit(&self) -> ExitStatus {
@@ -58,18 +48,12 @@ impl Explain for Refused {
 impl Destroy {
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
         if !self.operation.limit.is_empty() {
-            return Err(Refused::Limited.into());
+            return Err(Limited.into());
         }
         let inventory = self.operation.target.load()?;
         let cluster = &inventory.cluster;
-        match self.yes_destroy.clone() {
-            Some(name) if name != *cluster => return Err(Refused::OtherName { name, cluster: cluster.clone() }.into()),
-            None if !self.dry_run => require_terminal(
-                &context,
-                "destroy",
-                "without a terminal, use `--yes-destroy NAME`; `--dry-run` shows what would be deleted",
-            )?,
-            Some(_) | None => {}
+        if !self.dry_run {
+            require_name(&context, "destroy", "--yes-destroy", self.yes_destroy.as_deref(), cluster)?;
         }
         let data = if self.data { "including all data" } else { "but not the data" };
         let question = format!(

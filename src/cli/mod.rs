@@ -1,5 +1,7 @@
 //! The command line. Each subcommand is one file with its flags and its `run`, and one line in `commands.rs`.
 
+mod backup;
+mod backups;
 mod certs;
 mod check;
 mod commands;
@@ -27,9 +29,12 @@ mod overview;
 mod playbook;
 mod query;
 mod reboot;
+mod recover;
 mod remove;
 mod replace;
 mod restart;
+mod restore;
+mod restoring;
 mod rollback;
 mod schema;
 mod ssh;

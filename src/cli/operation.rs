@@ -120,6 +120,7 @@ impl Operation {
             snapshots,
             downgrade: options.upgrade.as_ref().is_some_and(|upgrade| upgrade.allow_downgrade),
             leaving: options.leaving.clone(),
+            restore: options.restore.clone(),
             forks: self.forks.into(),
             run: Some(RunName { id: run_id(), by: user, command: options.command.to_owned() }),
             bandwidth: provisioning.and_then(|provisioning| provisioning.bandwidth.clone()),

@@ -10,10 +10,10 @@ const LEADING: [(&str, &[&str]); 2] =
 
 /// The subcommands that are only named, in groups.
 const MORE: [(&str, &[&str]); 4] = [
+    ("data", &["backup", "restore", "recover"]),
     ("members", &["replace", "remove", "restart", "reboot", "stop", "start", "rollback", "drill", "destroy"]),
     ("look", &["plan", "health", "logs", "history", "certs"]),
-    ("run", &["etcdctl", "exec", "playbook"]),
-    ("set up", &["ssh", "help"]),
+    ("tools", &["etcdctl", "exec", "playbook", "ssh", "help"]),
 ];
 
 const EXAMPLES: &str = "\

@@ -105,6 +105,7 @@ pub(super) fn fleet_options(connector: Connector, become_password: Option<Arc<Pa
         snapshots: SnapshotPlace::Unwanted,
         downgrade: false,
         leaving: None,
+        restore: None,
         become_password,
         connector,
         forks: FORKS.into(),

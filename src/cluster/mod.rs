@@ -9,6 +9,8 @@ pub mod gate;
 pub mod health;
 mod member_state;
 pub mod problem;
+pub mod restore;
+mod restore_progress;
 pub mod space;
 mod state;
 mod versions;

@@ -2,7 +2,8 @@
 
 use super::bootstrap::BootstrapError;
 use super::health::{ClusterHealth, MemberHealth};
-use crate::desired::{Desired, Membership};
+use super::restore::Restore;
+use crate::desired::{BackupJob, Desired, Membership};
 use crate::host::{HostFacts, HostLayout, InstalledFiles};
 use crate::inventory::{Host, Inventory};
 use etcd::snapshot::Manifest;
@@ -30,6 +31,8 @@ pub struct Needs {
     pub releases: bool,
     /// The snapshots on the controller and, if no member runs, the end of each member's WAL.
     pub snapshots: bool,
+    /// The members' backup job, with its credentials.
+    pub backup_job: bool,
 }
 
 /// The observed state of a cluster. Hosts that could not be observed are missing in the maps.
@@ -76,6 +79,10 @@ pub struct Local<'a> {
     pub downgrade: bool,
     /// The host whose member is to leave the cluster.
     pub leaving: Option<&'a str>,
+    /// The restore that this run works on.
+    pub restore: Option<&'a Restore>,
+    /// The members' backup job, if the inventory has a schedule.
+    pub backup_job: Option<&'a BackupJob>,
     /// When the run began.
     pub begun: OffsetDateTime,
 }

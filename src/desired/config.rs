@@ -2,7 +2,7 @@
 
 use crate::host::{GENERATION, HostFacts, HostLayout, MARK};
 use crate::inventory::Host;
-use etcd::client::{MemberAddress, url_host};
+use etcd::client::{FENCE_ADDRESS, MemberAddress, url_host};
 use etcd::identity::ClusterId;
 use etcd::options::{environment_name, option_name};
 use semver::Version;
@@ -30,6 +30,12 @@ pub fn client_url(host: &Host) -> String {
 #[must_use]
 pub fn endpoints(hosts: &[Host]) -> String {
     hosts.iter().map(client_url).collect::<Vec<_>>().join(",")
+}
+
+/// The member's only address for clients while a restore keeps them out.
+#[must_use]
+pub fn fence_address(host: &Host) -> MemberAddress {
+    MemberAddress { address: FENCE_ADDRESS.to_owned(), ..client_address(host) }
 }
 
 /// The member's address for clients on its own host. Behind NAT, the host may not reach its `address`.

@@ -1,5 +1,6 @@
 //! What the hosts should have: their files, and the versions on the upgrade path.
 
+mod backup_job;
 pub mod config;
 mod files;
 mod membership;
@@ -7,6 +8,7 @@ mod next_pass;
 pub mod unit;
 pub mod upgrade;
 
+pub use backup_job::{BackupJob, JobFiles};
 pub use files::{CertificateFile, Desired, sha256};
 pub use membership::{Founding, Membership};
 pub use next_pass::{Pass, Request, next_pass};

@@ -22,6 +22,7 @@ pub fn unit(host: &Host) -> String {
         config = paths.config,
         active = layout.active(),
         join = layout.join_file(),
+        fence = layout.fence_file(),
         wal = layout.wal,
         client_port = host.client_port,
         no_wal = if paths.wal.is_none() { " ETCD_WAL_DIR" } else { "" },

@@ -1,15 +1,18 @@
 //! The state of hosts and members, for users who examine a cluster. In each module, one function gathers the facts, and
 //! pure functions judge them.
 
+mod backups;
 pub mod certificates;
 pub mod check;
 mod drift;
 pub mod explain;
 pub mod logs;
 mod status;
+pub mod survivors;
 
 #[cfg(test)]
 mod tests;
 
+pub use backups::BackupStatus;
 pub use drift::{Drift, drift};
 pub use status::{ClusterStatus, MemberState, MemberStatus, gather};

@@ -1,9 +1,11 @@
 //! The state of a cluster, member by member. Hosts and members that do not answer are part of it.
 
+use super::backups::BackupStatus;
 use super::drift::{Drift, drift};
 use crate::cluster::bootstrap::Found;
 use crate::cluster::health::{ClusterHealth, HealthIssue, Verdict, quorum};
 use crate::cluster::problem::Problem;
+use crate::cluster::restore::LastRestore;
 use crate::cluster::space::quota_in_use;
 use crate::fleet::Fleet;
 use crate::host::{HostFacts, HostLayout};
@@ -121,6 +123,8 @@ pub struct ClusterStatus {
     pub members: Vec<MemberStatus>,
     /// Problems of the cluster as a whole, or why the members were not asked.
     pub problems: Vec<String>,
+    /// The members' backups, if the inventory has a schedule.
+    pub backups: Option<BackupStatus>,
     /// The time of the observation.
     pub at: OffsetDateTime,
 }
@@ -168,7 +172,7 @@ impl ClusterStatus {
         };
         let mut members: Vec<MemberStatus> = inventory.hosts.iter().zip(hosts).map(status).collect();
         members.extend(health.into_iter().flat_map(unknown_members));
-        let problems = match cluster {
+        let mut problems: Vec<String> = match cluster {
             // Unknown and missing members have rows of their own.
             Ok(health) => health
                 .problems
@@ -178,6 +182,14 @@ impl ClusterStatus {
                 .collect(),
             Err(why) => vec![format!("the members were not asked: {why}")],
         };
+        let restore = LastRestore::on(hosts.iter().flatten().map(AsRef::as_ref)).and_then(|last| last.unfinished());
+        problems.extend(restore.map(|restore| restore.to_string()));
+        let timers = inventory.hosts.iter().zip(hosts);
+        let timers: Vec<_> = timers
+            .filter_map(|(host, facts)| Some((host.name.as_str(), facts.as_ref().ok()?.backup_timer.as_ref())))
+            .collect();
+        let backups = inventory.backup.schedule.as_ref().map(|_| BackupStatus::of(&timers, at.unix_timestamp()));
+        problems.extend(backups.iter().flat_map(|backups| backups.problems.clone()));
         let leader = health.and_then(ClusterHealth::leader);
         let terms = members.iter().filter_map(|member| Some(member.report.as_ref()?.status.term));
         Self {
@@ -187,6 +199,7 @@ impl ClusterStatus {
             healthy: health.map_or(0, ClusterHealth::healthy),
             leader: members.iter().find(|member| leader.is_some() && member.id == leader).map(|one| one.name.clone()),
             term: terms.max(),
+            backups,
             members,
             problems,
             at,

@@ -1,5 +1,6 @@
 //! Failures of tasks, and playbooks that do not fit the inventory.
 
+use crate::cluster::restore::Unfinished;
 use crate::fleet::TaskError;
 use common::error::{ExitStatus, Explain};
 
@@ -45,14 +46,24 @@ pub enum PlanError {
     /// A play is for the leader.
     #[error("the cluster has no leader")]
     NoLeader,
+    #[error(transparent)]
+    Restoring(Unfinished),
 }
 
 impl Explain for PlanError {
     fn hint(&self) -> Option<String> {
-        matches!(self, Self::NoLeader).then(|| "`etcd-ha explain` says why".to_owned())
+        match self {
+            Self::NoLeader => Some("`etcd-ha explain` says why".to_owned()),
+            Self::Restoring(restore) => restore.hint(),
+            _ => None,
+        }
     }
 
     fn exit(&self) -> ExitStatus {
-        if matches!(self, Self::NoLeader) { ExitStatus::Unhealthy } else { ExitStatus::Usage }
+        match self {
+            Self::NoLeader => ExitStatus::Unhealthy,
+            Self::Restoring(restore) => restore.exit(),
+            _ => ExitStatus::Usage,
+        }
     }
 }

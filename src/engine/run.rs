@@ -104,6 +104,10 @@ impl<W: World> Engine<'_, W> {
             if number == 0 {
                 // The tasks report what cannot be observed.
                 let cluster = self.world.observe(None, Needs::default(), None).await.ok();
+                let other = cluster.as_ref().filter(|cluster| cluster.local.restore.is_none());
+                if let Some(restore) = other.and_then(|cluster| cluster.last_restore()?.unfinished()) {
+                    return Err(PlanError::Restoring(restore));
+                }
                 run.founded = self.founds_cluster(cluster.as_ref())?;
                 gone = cluster.as_ref().and_then(gone_host);
             }

@@ -15,6 +15,7 @@ use release::ReleaseError;
 use semver::Version;
 use std::sync::Arc;
 use std::time::Duration;
+use storage::StorageError;
 
 /// The maximum duration of a start that makes progress, as a multiple of `--health-timeout`.
 pub const LONGEST: u32 = 10;
@@ -130,13 +131,17 @@ pub enum TaskError {
         #[source]
         source: Box<SnapshotError>,
     },
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    #[error("`{name}` cannot be used: {reason}")]
+    BadBackup { name: String, reason: String },
     #[error("interrupted")]
     Interrupted,
 }
 
 impl TaskError {
     /// A problem that ends the run with `exit`, and the next step.
-    pub(crate) fn problem(exit: ExitStatus, problem: impl Into<String>, hint: impl Into<String>) -> Self {
+    pub fn problem(exit: ExitStatus, problem: impl Into<String>, hint: impl Into<String>) -> Self {
         Self::Problems { problems: vec![problem.into()], hint: Some(hint.into()), exit }
     }
 
@@ -164,6 +169,19 @@ impl TaskError {
     /// Whether the connection broke, so that a change on the host may be incomplete.
     pub fn is_connection_lost(&self) -> bool {
         matches!(self, Self::Host(error) if error.is_connection_lost())
+    }
+
+    /// Whether a host or a server is gone, and may be back soon.
+    pub(crate) fn is_out_of_reach(&self) -> bool {
+        match self {
+            Self::Storage(error) => error.is_temporary(),
+            Self::Host(error) => match &**error {
+                HostError::Ssh { source, .. } => source.is_out_of_reach(),
+                // A host that shuts down ends the script.
+                error => matches!(error, HostError::Garbled { .. }),
+            },
+            _ => false,
+        }
     }
 
     /// Whether etcd refuses a change of the member list for a reason that passes.
@@ -243,6 +261,8 @@ impl Explain for TaskError {
             Self::Pki(error) => return error.hint(),
             Self::Passphrase(error) => return error.hint(),
             Self::Release(error) => return error.hint(),
+            Self::Storage(error) => return error.hint(),
+            Self::BadBackup { .. } => "`etcd-ha backup list` shows the other backups".into(),
             Self::Snapshot { source, .. } => return source.hint(),
             Self::Member { source, .. } => source.hint()?.to_owned(),
             Self::RolledBack { cause } | Self::Untouched { cause } => return cause.hint(),
@@ -302,7 +322,7 @@ impl Explain for TaskError {
                 exit @ (ExitStatus::Refused | ExitStatus::Interrupted) => exit,
                 _ => ExitStatus::RolledBack,
             },
-            Self::Gate { .. } | Self::NotSpared { .. } => ExitStatus::Refused,
+            Self::Gate { .. } | Self::NotSpared { .. } | Self::BadBackup { .. } => ExitStatus::Refused,
             Self::RollbackFailed { .. } | Self::StartsTooLong { .. } => ExitStatus::Unhealthy,
             Self::Interrupted => ExitStatus::Interrupted,
             _ => ExitStatus::Failed,

@@ -7,7 +7,8 @@ use super::error::TaskError;
 use crate::cluster::SnapshotPlace;
 use crate::cluster::bootstrap::BootstrapError;
 use crate::cluster::health::ClusterHealth;
-use crate::desired::{Desired, Founding, Membership};
+use crate::cluster::restore::Restore;
+use crate::desired::{BackupJob, Desired, Founding, Membership};
 use crate::host::{Connection, HostError, HostFacts, HostLayout, HostLock, Password, RunName, observe};
 use crate::inventory::{Host, Inventory};
 use crate::report::{Event, Reporter};
@@ -25,7 +26,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use time::OffsetDateTime;
-use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
+use tokio::sync::{Mutex, OnceCell, Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
 /// The cluster to which the hosts belong, or why this is unclear.
@@ -55,6 +56,8 @@ pub struct FleetOptions {
     pub downgrade: bool,
     /// The host whose member is to leave the cluster.
     pub leaving: Option<String>,
+    /// The restore that the run works on.
+    pub restore: Option<Restore>,
     /// The password for sudo or doas on the hosts.
     pub become_password: Option<Arc<Password>>,
     /// Connects to the hosts.
@@ -85,6 +88,7 @@ pub struct Fleet {
     pub(super) epoch: AtomicU64,
     pub(super) membership: Mutex<Option<(u64, Bootstrap)>>,
     pub(super) pki: Mutex<Option<Arc<Pki>>>,
+    pub(super) backup_job: OnceCell<BackupJob>,
     pub(super) archives: Mutex<BTreeMap<Arch, Archive>>,
     /// The token for a new cluster, the same for the whole run.
     pub(super) fresh: Founding,
@@ -133,6 +137,7 @@ impl Fleet {
             reporter,
             options,
             pki: Mutex::default(),
+            backup_job: OnceCell::new(),
             archives: Mutex::default(),
             cluster: Mutex::default(),
             staging: Mutex::default(),

@@ -3,12 +3,12 @@
 use super::{Fleet, TaskError};
 use crate::cluster::compare::{Answer, Comparison};
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberProbe};
-use crate::desired::config::{client_address, own_address};
+use crate::desired::config::{client_address, fence_address, own_address};
 use crate::host::Connection;
 use crate::inventory::Host;
 use etcd::client::{Access, CallError, Listed, MemberAddress, MemberClient, MemberUrl, Report};
 use futures::future::{join_all, select_ok};
-use pki::PkiError;
+use pki::{Pki, PkiError};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -107,8 +107,7 @@ impl Fleet {
         let started = Instant::now();
         loop {
             // The highest revision, since the other members will reach it soon.
-            let revisions = join_all(self.inventory.hosts.iter().map(|host| self.revision(host))).await;
-            let revision = revisions.into_iter().flatten().max().unwrap_or_default();
+            let revision = self.highest_revision().await;
             let mut answers: Vec<(String, Answer)> = Vec::new();
             // One after the other, since a member reads all of its data for this.
             for host in &self.inventory.hosts {
@@ -121,6 +120,12 @@ impl Fleet {
             }
             tokio::time::sleep(PAUSE).await;
         }
+    }
+
+    /// The highest revision of the members that answer, or 0.
+    pub(crate) async fn highest_revision(&self) -> i64 {
+        let revisions = join_all(self.inventory.hosts.iter().map(|host| self.revision(host))).await;
+        revisions.into_iter().flatten().max().unwrap_or_default()
     }
 
     async fn revision(&self, host: &Host) -> Option<i64> {
@@ -177,7 +182,16 @@ impl Fleet {
             let connection = self.connection(host).await;
             Some(connection.map_err(|error| CallError::Ssh(common::error::line(&error)))?)
         };
-        let client = connect(connection.as_ref(), host, access, self.options.call_limit).await?;
+        let limit = self.options.call_limit;
+        let client = match connect(connection.as_ref(), host, access, limit).await {
+            Err(error) if self.options.restore.is_some() => {
+                let Ok(connection) = self.connection(host).await else { return Err(error) };
+                MemberClient::through(connection.session(), &fence_address(host), access, limit)
+                    .await
+                    .map_err(|_| error)?
+            }
+            client => client?,
+        };
         *slot = Some(client.clone());
         Ok(client)
     }
@@ -250,12 +264,16 @@ impl Fleet {
 
     /// The admin certificate and the CA.
     pub(super) async fn access(&self) -> Result<Access, TaskError> {
-        let pki = self.pki().await?;
-        Ok(Access {
-            ca: pki.ca_pem().to_owned(),
-            certificate: pki.admin().certificate.clone(),
-            key: Zeroizing::new(pki.admin().key.expose().to_owned()),
-        })
+        Ok(admin_access(&*self.pki().await?))
+    }
+}
+
+/// The admin certificate and the CA of a PKI.
+pub(crate) fn admin_access(pki: &Pki) -> Access {
+    Access {
+        ca: pki.ca_pem().to_owned(),
+        certificate: pki.admin().certificate.clone(),
+        key: Zeroizing::new(pki.admin().key.expose().to_owned()),
     }
 }
 

@@ -3,8 +3,10 @@
 use super::error::TaskError;
 use super::hosts::{Bootstrap, Fleet};
 use crate::cluster::bootstrap::{Found, membership, membership_of_some};
+use crate::desired::Membership;
 use crate::host::HostFacts;
 use crate::inventory::Host;
+use etcd::identity::ClusterId;
 use futures::future::join_all;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,6 +17,10 @@ impl Fleet {
     /// # Errors
     /// A host cannot be observed, and the others do not suffice.
     pub async fn membership(&self) -> Result<Bootstrap, TaskError> {
+        // During a restore, the hosts have data of two clusters. They are to form the restored one.
+        if let Some(restore) = &self.options.restore {
+            return Ok(Ok(Membership::Standing(ClusterId(restore.record.cluster_id))));
+        }
         let mut slot = self.membership.lock().await;
         let epoch = self.epoch.load(Ordering::SeqCst);
         if let Some((made, membership)) = &*slot

@@ -1,9 +1,9 @@
 //! Collects the state of the cluster.
 
-use super::TaskError;
 use super::hosts::{Fleet, HostState};
+use super::{TaskError, blocking};
 use crate::cluster::{Cluster, Local, Needs, SnapshotPlace};
-use crate::desired::sha256;
+use crate::desired::{BackupJob, sha256};
 use crate::host::{HostFacts, HostLayout, InstalledFiles};
 use crate::inventory::{Host, Inventory};
 use etcd::snapshot::SnapshotStore;
@@ -90,6 +90,8 @@ impl Fleet {
             wals: BTreeMap::new(),
             downgrade: self.options.downgrade,
             leaving: self.options.leaving.as_deref(),
+            restore: self.options.restore.as_ref(),
+            backup_job: None,
             begun: self.started,
         };
         if needs.pki {
@@ -102,6 +104,11 @@ impl Fleet {
             if self.current_facts().values().any(|facts| facts.trusted_ca().is_some_and(|trusted| trusted != ours)) {
                 local.other_cas = other_cas(&self.inventory);
             }
+        }
+        if needs.backup_job && self.inventory.backup.schedule.is_some() {
+            let inventory = self.inventory.clone();
+            let load = async || Ok::<_, TaskError>(blocking(move || BackupJob::load(&inventory.backup)).await??);
+            local.backup_job = Some(self.backup_job.get_or_try_init(load).await?);
         }
         if needs.releases {
             for arch in self.architectures().await {

@@ -1,4 +1,4 @@
-//! Reads the newest WAL files of members that do not run.
+//! Reads the newest WAL files of the members.
 
 use super::{Fleet, TaskError};
 use crate::host::{HostLayout, Script, with_parameters};
@@ -15,7 +15,7 @@ const PARTS: usize = 128;
 
 impl Fleet {
     /// The newest WAL file of each member, by host. Files that cannot be read are left out.
-    pub(super) async fn wals(&self) -> BTreeMap<String, Wal> {
+    pub async fn wals(&self) -> BTreeMap<String, Wal> {
         let wals = self
             .inventory
             .hosts
@@ -28,10 +28,14 @@ impl Fleet {
         if self.facts(host).await?.data.is_none() {
             return Ok(None);
         }
+        self.wal_in(host, &HostLayout::of(host).wal).await
+    }
+
+    /// The newest WAL file in a folder of the host.
+    pub(crate) async fn wal_in(&self, host: &Host, folder: &str) -> Result<Option<Wal>, TaskError> {
         let connection = self.connection(host).await?;
         let mut wal: Option<Wal> = None;
         for part in 0..PARTS {
-            let folder = HostLayout::of(host).wal;
             let parameters: [(&str, &dyn Display); 3] = [("FOLDER", &folder), ("SIZE", &PART), ("PART", &part)];
             let text = with_parameters(&parameters, include_str!("read_wal.sh"));
             let answer = connection.run(Script::read_only("read the newest WAL file", &text)).await?;

@@ -1,5 +1,7 @@
 //! The facts about a host that one observation collects.
 
+use super::backup_timer::BackupTimer;
+use super::restore::HostRestore;
 use super::unit::UnitState;
 use semver::Version;
 use std::collections::{BTreeMap, BTreeSet};
@@ -95,6 +97,13 @@ pub struct HostFacts {
     pub join: Option<String>,
     /// The data directory, unless it is empty or missing.
     pub data: Option<DataDir>,
+    /// The last restore.
+    pub restore: Option<HostRestore>,
+    /// Whether a restore has put data beside the member's.
+    pub restore_data: bool,
+    /// Whether the next start keeps clients out.
+    pub fenced: bool,
+    pub backup_timer: Option<BackupTimer>,
     /// The installed releases, by version.
     pub releases: BTreeMap<String, Release>,
     /// The ports of interest on which a process listens.

@@ -4,6 +4,7 @@ use super::connection::Connection;
 use super::error::HostError;
 use super::layout::{HostLayout, MARK};
 use super::observe::TRASH_DIR;
+use super::restore::RESTORE_DATA;
 use super::run::Script;
 use super::script::{OF_DISK, with_parameters};
 use crate::inventory::Paths;
@@ -82,6 +83,7 @@ impl InstalledFiles {
                 ("UNIT_FILE", &layout.unit_file()),
                 ("MARK", &MARK),
                 ("TRASH", &TRASH_DIR),
+                ("RESTORE_DATA", &RESTORE_DATA),
             ],
             &[OF_DISK, include_str!("installed.sh")].concat(),
         )
@@ -122,7 +124,8 @@ fn may_be(layout: &HostLayout, kind: InstalledKind, path: &str) -> bool {
             _ => false,
         },
         InstalledKind::Data => {
-            let is = |folder: &str, own: &str| matches!(&below(folder)[..], [name] if name == own || name == TRASH_DIR);
+            let aside = |name: &str| name == TRASH_DIR || name.starts_with(RESTORE_DATA);
+            let is = |folder: &str, own: &str| matches!(&below(folder)[..], [name] if name == own || aside(name));
             is(data, "member") || wal.as_ref().is_some_and(|wal| is(wal, "wal"))
         }
         InstalledKind::Folder => {

@@ -15,7 +15,7 @@ data() {
   for f in "$1"/* "$1"/.[!.]*; do
     there "$f" || continue
     case ${f##*/} in
-      "$2"|"$TRASH") t data "$f";;
+      "$2"|"$TRASH"|"$RESTORE_DATA"*) t data "$f";;
       *) whole=; of_disk "${f##*/}" || t other "$f";;
     esac
   done
@@ -59,7 +59,7 @@ if [ -d "$CONFIG" ]; then
     case ${f##*/} in
       generations) ;;
       active) t record "$f";;
-      fallback|newer|previous|join|rollback.sh|rolled-back|.*.new) t config "$f";;
+      fallback|newer|previous|join|rollback.sh|rolled-back|restore|fence|backup-job|.*.new) t config "$f";;
       *) whole=; t other "$f";;
     esac
   done

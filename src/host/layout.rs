@@ -76,6 +76,24 @@ impl HostLayout {
         format!("{}/ssl/{name}", self.active())
     }
 
+    /// The file that keeps clients away from a member during a restore.
+    #[must_use]
+    pub fn fence_file(&self) -> String {
+        format!("{}/fence", self.paths.config)
+    }
+
+    /// The folder with the script and the credentials for backups.
+    #[must_use]
+    pub fn backup_folder(&self) -> String {
+        format!("{}/backup-job", self.paths.config)
+    }
+
+    /// The name of the units that take backups, `.timer` and `.service`. Many hosts have an `etcd-backup` of their own.
+    #[must_use]
+    pub fn backup_unit(&self) -> String {
+        format!("{}-ha-backup", self.unit.trim_end_matches(".service"))
+    }
+
     /// The file that allows a member's first start.
     #[must_use]
     pub fn join_file(&self) -> String {

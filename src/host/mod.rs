@@ -3,6 +3,7 @@
 //! Nothing is installed on a host. It needs a POSIX shell, coreutils, util-linux, tar, gzip and systemd. Each step is
 //! one script and one round trip.
 
+mod backup_timer;
 mod close_up;
 mod connection;
 mod disk;
@@ -20,11 +21,13 @@ mod lock_script;
 mod observe;
 mod privilege;
 mod resources;
+mod restore;
 mod run;
 mod script;
 mod stream;
 mod unit;
 
+pub use backup_timer::BackupTimer;
 pub use close_up::{CloseUp, Holder, JournalLine, close_up};
 pub use connection::Connection;
 pub use disk::sync_times;
@@ -42,7 +45,8 @@ pub use lock_script::apart;
 pub use observe::{FORMER_ROUTES, IN_MEMORY, OLD_DATA, TRASH_DIR, observe};
 pub use privilege::{Password, Refusal};
 pub use resources::{Mount, Resources};
+pub use restore::{HostRestore, RESTORE_DATA, RestoreRecord, Stage};
 pub use run::{Script, start_and_wait};
-pub use script::{AS_USER, ENTER, LISTENS, ORIGIN, member_script, rollback_script, with_parameters};
+pub use script::{AS_USER, ENTER, LISTENS, ORIGIN, RECEIVE, member_script, rollback_script, with_parameters};
 pub use stream::Stream;
 pub use unit::UnitState;

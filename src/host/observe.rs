@@ -4,6 +4,7 @@ use super::connection::Connection;
 use super::error::HostError;
 use super::facts::{DataDir, FileKind, FileState, HostFacts, OtherEtcd, Package, Process, Release, Space};
 use super::layout::{HostLayout, MARK, USER};
+use super::restore::RESTORE_DATA;
 use super::run::Script;
 use super::script::{OF_DISK, WORK, with_parameters};
 use super::unit::UnitState;
@@ -65,6 +66,9 @@ fn script(layout: &HostLayout, account: &str, ports: &[u16], addresses: &[IpAddr
             ("BIN", &bin),
             ("TRASH", &TRASH_DIR),
             ("OLD_DATA", &OLD_DATA),
+            ("RESTORE_DATA", &RESTORE_DATA),
+            ("BACKUP_JOB", &layout.backup_folder()),
+            ("BACKUP_UNIT", &layout.backup_unit()),
             ("PORTS", &ports.join(" ")),
             ("ROUTES", &routes.join("\n")),
             ("FORMER_ROUTES", &FORMER_ROUTES),
@@ -130,6 +134,10 @@ impl HostFacts {
                 "generation" => process.generation = Some(value.to_owned()),
                 "variable" => _ = process.variables.insert(value.to_owned()),
                 "journal" => facts.journal = decode(value),
+                "restore" => facts.restore = serde_json::from_str(value).ok(),
+                "restore-data" => facts.restore_data = true,
+                "fenced" => facts.fenced = true,
+                "backup" => facts.backup_timer.get_or_insert_default().read(value),
                 "without-wal" => facts.without_wal = true,
                 "not-owned" => facts.not_owned = Some(value.to_owned()),
                 "space-of" => layout.push(value.to_owned()),

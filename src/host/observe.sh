@@ -120,9 +120,26 @@ length=1024
 if [ -f "$CONFIG/join" ]; then v join "$(base64 -w 0 <"$CONFIG/join")"; length=16384; fi
 if [ -d "$DATA" ]; then
   for entry in "$DATA"/* "$DATA"/.[!.]*; do
-    case ${entry##*/} in "$TRASH"|"$OLD_DATA"*) continue;; esac
+    case ${entry##*/} in "$TRASH"|"$OLD_DATA"*|"$RESTORE_DATA"*) continue;; esac
     if of_disk "${entry##*/}"; then continue; fi
     if [ -e "$entry" ]; then v data present; break; fi
+  done
+fi
+if [ -f "$CONFIG/restore/stage" ]; then
+  read -r name <"$CONFIG/restore/folder" || name=none
+  there=false
+  if [ -d "$DATA/$name" ] && { [ "$WAL" = "$DATA/member/wal" ] || [ -d "${WAL%/*}/$name" ]; }; then there=true; fi
+  v restore "{\"stage\": \"$(cat "$CONFIG/restore/stage")\", \"has_data\": $there, \"record\": $(cat "$CONFIG/restore/record")}"
+fi
+for entry in "$DATA/$RESTORE_DATA"*; do if [ -d "$entry" ]; then v restore-data yes; fi; done
+if [ -e "$CONFIG/fence" ]; then v fenced yes; fi
+if [ -d "$BACKUP_JOB" ]; then
+  v backup present
+  if systemctl is-active --quiet "$BACKUP_UNIT.timer" && systemctl is-enabled --quiet "$BACKUP_UNIT.timer"; then
+    v backup "digest $(cat "$BACKUP_JOB"/* "${UNIT_FILE%/*}/$BACKUP_UNIT.service" "${UNIT_FILE%/*}/$BACKUP_UNIT.timer" | sha256sum)"
+  fi 2>/dev/null
+  for name in good due failed; do
+    if [ -f "$BACKUP_JOB/.$name" ] && read -r line <"$BACKUP_JOB/.$name"; then v backup "$name $line"; fi
   done
 fi
 # Data that root restored or copied.

@@ -13,6 +13,8 @@ pub const AS_USER: &str = include_str!("as_user.sh");
 pub const ORIGIN: &str = include_str!("origin.sh");
 /// `listens PORT`: whether a process listens on a TCP port.
 pub const LISTENS: &str = include_str!("listens.sh");
+/// Stores its input as a file in a folder of backups.
+pub const RECEIVE: &str = include_str!("receive.sh");
 /// `of_disk NAME`: whether a file belongs to the disk that is mounted at its folder.
 pub(super) const OF_DISK: &str = include_str!("of_disk.sh");
 /// `work`: how much process `$pid` has worked.

@@ -2,6 +2,7 @@
 //!
 //! `schema` has the keys and their types, `check` fills in the defaults and checks the rules, and `model` has the result.
 
+mod backup;
 mod check;
 mod edit;
 mod edit_hosts;
@@ -13,6 +14,7 @@ mod starter;
 mod values;
 
 pub use crate::yaml::{DocumentError, Problem};
+pub use backup::{BackupSettings, BackupTarget, Place, Retention};
 pub use edit::{with_digests, with_version};
 pub use edit_hosts::{with_host, without_host};
 pub use model::{Become, Hardening, Host, Inventory, Metrics, Paths};

@@ -1,5 +1,6 @@
 //! The checked inventory, with every default filled in.
 
+use super::backup::BackupSettings;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -18,6 +19,7 @@ pub struct Inventory {
     /// SHA-256 digests of release archives by version, in lower-case hex.
     pub digests: BTreeMap<semver::Version, BTreeMap<release::Arch, String>>,
     pub pki: pki::Settings,
+    pub backup: BackupSettings,
     /// The members' hosts, in the order of the file.
     pub hosts: Vec<Host>,
     /// Warnings, one sentence each.

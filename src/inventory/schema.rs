@@ -54,6 +54,8 @@ pub(super) struct Inventory {
     pub(super) service: Field<String>,
     /// `minimal` is for hosts on which systemd cannot hide files from a service, such as unprivileged containers. Default: full.
     pub(super) hardening: Field<Hardening>,
+    /// When backups are taken, where they go, and how long they stay.
+    pub(super) backup: Field<Backup>,
     /// The members' hosts. An odd number: 3 members tolerate one failure, 5 tolerate two.
     pub(super) hosts: Field<Vec<Field<Host>>>,
 }
@@ -199,6 +201,95 @@ pub(super) struct Paths {
     pub(super) wal: Field<String>,
     /// Links to the active binaries. Default: /usr/local/bin.
     pub(super) bin: Field<String>,
+}
+
+/// Backups.
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Backup {
+    /// When the members take backups by themselves, as a calendar expression of systemd: `hourly`, `*:0/15`. Default: never.
+    pub(super) schedule: Field<String>,
+    /// Where backups go. Default for `etcd-ha backup`: the current folder.
+    pub(super) targets: Field<Vec<Field<Target>>>,
+    /// Which backups stay at each target. Default: all, and the last 7 on each member.
+    pub(super) keep: Field<Keep>,
+    /// Encrypt backups with age before they are stored.
+    pub(super) encrypt: Field<Encrypt>,
+    /// Folder on the members for the backups that they take. Default: /var/backups/etcd.
+    pub(super) member_folder: Field<String>,
+    /// Client certificate with which the members take backups if etcd's authentication is enabled. Its user needs the role root.
+    pub(super) client: Field<Client>,
+}
+
+/// A place for backups.
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[schemars(extend("required" = ["to"]))]
+pub(super) struct Target {
+    /// A folder on the controller, `ssh://USER@HOST/FOLDER` or `s3://BUCKET/PREFIX`.
+    pub(super) to: Field<String>,
+    /// With a `schedule`: the members' credentials for S3, or their private key for SSH.
+    pub(super) member_credentials: Field<Secret>,
+    /// S3: the controller's credentials. Default: the variables AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN.
+    pub(super) credentials: Field<Secret>,
+    /// S3: URL of the server. Default: AWS.
+    pub(super) endpoint: Field<String>,
+    /// S3: region. Default: us-east-1.
+    pub(super) region: Field<String>,
+    /// S3: put the bucket into the path instead of the host name. Default: true with an `endpoint`.
+    pub(super) path_style: Field<bool>,
+    /// S3: CA certificates of the server (PEM). Default: the system's.
+    pub(super) ca: Field<String>,
+    /// SSH, with a `schedule`: the host's public key, by which the members recognize it.
+    pub(super) public_key: Field<String>,
+    /// SSH: the controller's connection to the host, where it differs.
+    pub(super) ssh: Field<Ssh>,
+}
+
+/// Which backups stay.
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Keep {
+    /// The newest ones, also on each member. Default: 7.
+    pub(super) last: Field<u32>,
+    /// The newest one of so many hours that have a backup. Default: 0.
+    pub(super) hourly: Field<u32>,
+    /// The same for days (UTC). Default: 0.
+    pub(super) daily: Field<u32>,
+    /// The same for weeks. Default: 0.
+    pub(super) weekly: Field<u32>,
+}
+
+/// Encryption of backups.
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[schemars(extend("required" = ["recipients"]))]
+pub(super) struct Encrypt {
+    /// Public key (`age1…`), or a list of them. Each of their private keys decrypts a backup.
+    pub(super) recipients: Field<Texts>,
+    /// Private key, to verify and restore backups. It stays on the controller.
+    pub(super) identity: Field<Secret>,
+}
+
+/// A client certificate.
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[schemars(extend("required" = ["cert", "key"]))]
+pub(super) struct Client {
+    /// File with the certificate (PEM).
+    pub(super) cert: Field<String>,
+    /// File with its key (PEM).
+    pub(super) key: Field<String>,
+}
+
+/// The source of a secret.
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Secret {
+    /// File on the controller.
+    pub(super) file: Field<String>,
+    /// Shell command on the controller that prints it.
+    pub(super) command: Field<String>,
 }
 
 /// A host that runs one member.

@@ -13,6 +13,7 @@ mod foreign;
 mod marked_removed;
 mod member_unit;
 mod objection;
+mod restoring;
 mod rollback;
 mod task;
 mod template;
@@ -26,7 +27,7 @@ pub use move_leadership::successor;
 pub use rollback::{BUSY, GRACE, roll_back, rolled_back};
 pub use task::{Mode, TaskContext};
 pub use template::VARIABLES;
-pub(crate) use wait_healthy::was_turned_away;
+pub(crate) use wait_healthy::{crash_cause, was_turned_away};
 
 use crate::cluster::{Cluster, Node};
 use crate::fleet::{Fleet, TaskError};
@@ -72,6 +73,28 @@ tasks! {
         stop::Stop,
         /// Stop the member for good, and delete its files. With `data`, delete its data, too.
         remove_member_files::RemoveMemberFiles,
+        /// Check that the host has the programs for scheduled backups.
+        check_backup_job::CheckBackupJob,
+        /// Install the backup timer if the inventory has a schedule. Otherwise, or with `remove`, remove it.
+        schedule_backups::ScheduleBackups,
+        /// Restore: check that the host can take part.
+        check_restore::CheckRestore,
+        /// Restore: upload the snapshot, and restore it beside the member's data.
+        stage_data::StageData,
+        /// Restore: stop the member, also for reboots.
+        stop_for_swap::StopForSwap,
+        /// Restore: put the restored data in place, and keep clients out.
+        swap_data::SwapData,
+        /// Restore: start the member.
+        start_restored::StartRestored,
+        /// Restore: stop the member, so that its next start serves clients.
+        open_fence::OpenFence,
+        /// Restore: note that it is complete.
+        finish_restore::FinishRestore,
+        /// Restore: return to the data from before.
+        swap_back::SwapBack,
+        /// Delete the data that restores have put aside.
+        discard_old_data::DiscardOldData,
         /// Run the command `argv`, `on` the host or the controller, if the path `creates` is missing and the command `unless` fails.
         command::Command,
         /// Copy the controller's file `src` to the path `dest`, with `mode` and `owner`.
@@ -106,7 +129,7 @@ tasks! {
         check_owner::CheckOwner,
         /// If the version is about to change, check that all members have the same data.
         compare_members::CompareMembers,
-        /// If the version is about to change, or with `always`, take a snapshot of the data.
+        /// Take a snapshot of the data. With `before: upgrade`, `destroy` or `restore`, only if that needs one.
         snapshot::Snapshot,
         /// If members are to run an earlier minor version, have the cluster agree on that first.
         downgrade::Downgrade,
@@ -114,6 +137,8 @@ tasks! {
         take_raft_snapshots::TakeRaftSnapshots,
         /// If the database was full and every member has room again, have the cluster accept writes.
         disarm_alarm::DisarmAlarm,
+        /// Restore: compare the members with the backup, and disarm its alarms.
+        verify_restore::VerifyRestore,
         /// Check that all members are healthy.
         health::Health,
     }

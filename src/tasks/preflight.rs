@@ -74,7 +74,7 @@ fn intact(node: &Node<'_>) -> Result<(), TaskError> {
 }
 
 /// Fails if there are objections.
-fn refuse(objections: Vec<Objection>, exit: ExitStatus) -> Result<(), TaskError> {
+pub(super) fn refuse(objections: Vec<Objection>, exit: ExitStatus) -> Result<(), TaskError> {
     if objections.is_empty() {
         return Ok(());
     }

@@ -1,37 +1,41 @@
-//! `snapshot`: saves the cluster's data on the controller before the version changes, or before the data is deleted.
+//! `snapshot`: saves the cluster's data on the controller.
 
 use super::version_change::{VersionChange, pending, standing, unanswered};
 use super::{ControllerTask, Decision};
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
+use crate::cluster::restore::Action;
 use crate::cluster::{Change, Cluster, Needs, SnapshotPlace};
-use crate::fleet::{Fleet, TaskError, blocking};
+use crate::fleet::{Fleet, Taken, TaskError, on_disk};
 use crate::host::{DataDir, UnitState};
-use crate::inventory::Host;
-use crate::report::Event;
 use common::error::ExitStatus;
-use etcd::client::{CallError, Download, MemberClient};
 use etcd::identity::read_wal_head;
-use etcd::snapshot::{Contents, Manifest, NewSnapshot, SnapshotError, SnapshotStore, file_name};
+use etcd::snapshot::{Manifest, file_name};
 use serde::Deserialize;
 use std::cmp::Reverse;
 use std::path::Path;
-use std::time::Duration;
 use time::OffsetDateTime;
 
-/// The maximum pause of a member while it sends a snapshot.
-const SILENCE: Duration = Duration::from_secs(30);
-/// The number of bytes that are written to the disk at once.
-const PART: usize = 1 << 20;
 /// The maximum age of an earlier run's snapshot that this run can use.
 const MAX_AGE: time::Duration = time::Duration::hours(1);
 
-/// If the version is about to change, or always, take a snapshot of the data.
+/// Take a snapshot of the data.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Snapshot {
-    /// Take a snapshot even if the version does not change, and fail if that is not possible.
+    /// What the snapshot precedes. Without it, the task always takes one, and fails if that is not possible.
     #[serde(default)]
-    pub always: bool,
+    pub before: Option<Occasion>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Occasion {
+    /// Only if the version is about to change.
+    Upgrade,
+    /// Unless there is no data, or an earlier snapshot has all of it.
+    Destroy,
+    /// Only if a member of the old cluster answers.
+    Restore,
 }
 
 /// The member to take the snapshot from: preferably a healthy follower with the old version. Any member that answers will
@@ -89,24 +93,40 @@ struct Plan<'a> {
 
 /// The error if data is about to be deleted, and no snapshot of it is possible.
 fn impossible(why: &str) -> TaskError {
-    let hint =
-        "start a member (`etcd-ha start`, `etcd-ha health`), or delete the data without a snapshot: `--no-snapshot`";
+    let hint = "start a member (`etcd-ha start`, `etcd-ha health`), or continue without a snapshot: `--no-snapshot`";
     TaskError::problem(ExitStatus::Refused, format!("cannot take a snapshot: {why}"), hint)
 }
 
 impl Snapshot {
+    fn is_for_upgrade(&self) -> bool {
+        self.before == Some(Occasion::Upgrade)
+    }
+
+    /// Whether there is nothing to save. A recovery has saved the newest data already.
+    fn is_needless(&self, cluster: &Cluster<'_>) -> bool {
+        match self.before {
+            None | Some(Occasion::Upgrade) => false,
+            Some(Occasion::Destroy) => has_no_data(cluster) || last(cluster).is_some(),
+            Some(Occasion::Restore) => {
+                let members = cluster.members.as_deref().zip(standing(cluster));
+                members.is_none_or(|(members, change)| source(members, &change).is_none())
+                    || !cluster.is_before_swap()
+// An interrupted run has taken it, and the members are stopping.
+|| cluster.facts.values().any(|facts| facts.unit.active == "deactivating")
+                    || cluster.local.restore.is_some_and(|restore| restore.action == Action::Restore && restore.record.recovers)
+            }
+        }
+    }
+
     fn plan<'a>(&self, cluster: &'a Cluster<'_>) -> Result<Option<Plan<'a>>, TaskError> {
         let local = &cluster.local;
-        if local.snapshot.is_some()
-            || *local.snapshots == SnapshotPlace::Unwanted
-            || (self.always && (has_no_data(cluster) || last(cluster).is_some()))
-        {
+        if local.snapshot.is_some() || *local.snapshots == SnapshotPlace::Unwanted || self.is_needless(cluster) {
             return Ok(None);
         }
-        let change = if self.always { standing(cluster) } else { pending(cluster) };
+        let change = if self.is_for_upgrade() { pending(cluster) } else { standing(cluster) };
         let (Some(change), Some(members)) = (change, &cluster.members) else {
             let runs = cluster.facts.values().any(|facts| facts.unit.runs());
-            return match (self.always, runs, local.kept.is_empty()) {
+            return match (!self.is_for_upgrade(), runs, local.kept.is_empty()) {
                 (false, _, _) => Ok(None),
                 (true, true, _) => Err(impossible("no member answers")),
                 (true, false, true) => Err(impossible("no member runs")),
@@ -122,7 +142,7 @@ impl Snapshot {
         };
         let Some(from) = source(members, &change) else {
             let problem = "all members that answer have the alarm CORRUPT";
-            return Err(if self.always {
+            return Err(if !self.is_for_upgrade() {
                 impossible(problem)
             } else {
                 TaskError::unsound(vec![format!("cannot take a snapshot: {problem}")])
@@ -135,11 +155,11 @@ impl Snapshot {
 
 impl ControllerTask for Snapshot {
     fn needs(&self) -> Needs {
-        Needs { snapshots: self.always, ..Needs::default() }
+        Needs { snapshots: self.before == Some(Occasion::Destroy), ..Needs::default() }
     }
 
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
-        if !self.always
+        if self.is_for_upgrade()
             && *cluster.local.snapshots != SnapshotPlace::Unwanted
             && cluster.local.snapshot.is_none()
             && let Some(decided) = pending(cluster).and_then(|change| unanswered(cluster, &change))
@@ -148,22 +168,30 @@ impl ControllerTask for Snapshot {
         }
         let Some(plan) = self.plan(cluster)? else { return Ok(Decision::Nothing) };
         let (host, path) = (&plan.from.probe.host, plan.folder.join(&plan.file));
-        let before = if self.always { "anything is deleted".to_owned() } else { plan.change.to_string() };
-        let summary = format!("take a snapshot of member `{host}` before {before}: `{}`", path.display());
+        let before = match self.before {
+            None => String::new(),
+            Some(Occasion::Upgrade) => format!(" before {}", plan.change),
+            Some(Occasion::Destroy) => " before anything is deleted".to_owned(),
+            Some(Occasion::Restore) => " before its data is replaced".to_owned(),
+        };
+        let summary = format!("take a snapshot of member `{host}`{before}: `{}`", path.display());
         Ok(Decision::one(Change::Harmless, summary))
     }
 
     fn warnings(&self, cluster: &Cluster<'_>) -> Vec<String> {
-        let change = if self.always { None } else { pending(cluster) };
-        let is_due =
-            if self.always { !has_no_data(cluster) && cluster.local.snapshot.is_none() } else { change.is_some() };
+        let change = pending(cluster).filter(|_| self.is_for_upgrade());
+        let is_due = if !self.is_for_upgrade() {
+            !has_no_data(cluster) && cluster.local.snapshot.is_none()
+        } else {
+            change.is_some()
+        };
         let warning = match (cluster.local.snapshots, last(cluster)) {
             _ if !is_due => None,
             (SnapshotPlace::Unwanted, _) => {
                 let before = change.map_or_else(String::new, |change| format!(" before {change}"));
                 Some(format!("no snapshot is taken{before} (`--no-snapshot`)"))
             }
-            (SnapshotPlace::Folder(folder), Some(last)) if self.always => Some(format!(
+            (SnapshotPlace::Folder(folder), Some(last)) if !self.is_for_upgrade() => Some(format!(
                 "no member runs, and the snapshot of an earlier run has all data: `{}`",
                 folder.join(&last.file).display()
             )),
@@ -177,7 +205,7 @@ impl ControllerTask for Snapshot {
         let host = cluster.inventory.hosts.iter().find(|host| host.name == plan.from.probe.host);
         let (Some(host), Ok(report)) = (host, &plan.from.probe.report) else { return Ok(()) };
         let member = fleet.member(host).await?;
-        let Taken { draft, contents, applied } = take(fleet, host, &member, plan.folder).await?;
+        let Taken { draft, contents, applied } = fleet.take_snapshot(host, plan.folder).await?;
         let manifest = Manifest {
             file: plan.file,
             cluster: cluster.inventory.cluster.clone(),
@@ -201,62 +229,4 @@ impl ControllerTask for Snapshot {
         let _ = fleet.snapshot.set(path);
         Ok(())
     }
-}
-
-/// A verified snapshot. It has all raft entries up to `applied`.
-struct Taken {
-    draft: NewSnapshot,
-    contents: Contents,
-    applied: u64,
-}
-
-/// Downloads a member's snapshot and verifies it.
-async fn take(fleet: &Fleet, host: &Host, member: &MemberClient, folder: &Path) -> Result<Taken, TaskError> {
-    let failed = |source| TaskError::Member { member: host.name.clone(), source };
-    // The snapshot must have everything that was acknowledged before or, without a quorum, everything that the member has.
-    let before = match member.acknowledged_revision().await {
-        Ok(revision) => revision,
-        Err(_) => member.revision().await.map_err(failed)?,
-    };
-    let applied = member.report().await.map_err(failed)?.status.applied_index;
-    let store = SnapshotStore::new(folder.to_path_buf());
-    let mut draft = on_disk(host, move || store.create()).await?;
-    let mut download = member.snapshot(SILENCE).await.map_err(failed)?;
-    let mut done = 0;
-    loop {
-        let (part, left) = next_part(&mut download).await.map_err(failed)?;
-        if part.is_empty() {
-            break;
-        }
-        done += part.len() as u64;
-        draft = on_disk(host, move || draft.write(&part).map(|()| draft)).await?;
-        fleet.reporter.emit(Event::TaskProgress {
-            host: "controller".to_owned(),
-            task: "snapshot".to_owned(),
-            message: format!("taking a snapshot of {}", host.name),
-            done: Some(done),
-            total: Some(done.saturating_add(left)),
-        });
-    }
-    on_disk(host, move || draft.verify(before).map(|contents| Taken { draft, contents, applied })).await
-}
-
-/// About [`PART`] bytes of a snapshot, and the number of bytes after them. Empty at the end.
-async fn next_part(download: &mut Download) -> Result<(Vec<u8>, u64), CallError> {
-    let (mut part, mut left) = (Vec::new(), 0);
-    while part.len() < PART
-        && let Some((bytes, more)) = download.next().await?
-    {
-        part.extend(bytes);
-        left = more;
-    }
-    Ok((part, left))
-}
-
-async fn on_disk<T: Send + 'static>(
-    host: &Host,
-    work: impl FnOnce() -> Result<T, SnapshotError> + Send + 'static,
-) -> Result<T, TaskError> {
-    let failed = |source| TaskError::Snapshot { member: host.name.clone(), source: Box::new(source) };
-    blocking(work).await?.map_err(failed)
 }

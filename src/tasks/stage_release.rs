@@ -8,10 +8,9 @@ use crate::cluster::{Change, Needs, Node};
 use crate::fleet::TaskError;
 use crate::host::{AS_USER, Script, with_parameters};
 use crate::inventory::Host;
-use crate::report::{Event, human_bytes};
+use crate::report::human_bytes;
 use release::Archive;
 use serde::Deserialize;
-use std::sync::Arc;
 
 /// The number of unpacked releases to keep on a host.
 const KEPT: usize = 3;
@@ -56,18 +55,7 @@ impl HostTask for StageRelease {
         let desired = node.desired().ok_or_else(|| TaskError::unobserved(node.host))?;
         let archive = &desired.archive;
         let version = archive.version.to_string();
-        let total = archive.size;
-        let (reporter, host, task) = (context.fleet.reporter.clone(), context.host.to_owned(), context.task.to_owned());
-        let message = format!("uploading etcd {version}");
-        let progress = Arc::new(move |done| {
-            reporter.emit(Event::TaskProgress {
-                host: host.clone(),
-                task: task.clone(),
-                message: message.clone(),
-                done: Some(done),
-                total: Some(total),
-            });
-        });
+        let progress = context.upload_progress(format!("uploading etcd {version}"), archive.size);
         let text = script(node.host, archive, &desired.release_name(node.facts), gently);
         let what = format!("unpack etcd {version}");
         context.run(Script::new(&what, &text).with_file(&archive.path, progress)).await

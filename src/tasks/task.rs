@@ -4,8 +4,10 @@ use super::decision::Decision;
 use crate::cluster::{Cluster, Needs, Node};
 use crate::fleet::{Fleet, TaskError};
 use crate::host::{Connection, Script};
+use crate::report::Event;
 use etcd::client::{CallError, MemberClient};
 use std::cell::Cell;
+use std::sync::Arc;
 
 /// The order in which a play works on its hosts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Deserialize)]
@@ -133,6 +135,15 @@ impl TaskContext<'_> {
         call: impl AsyncFnOnce(MemberClient) -> Result<(), CallError>,
     ) -> Result<(), TaskError> {
         self.fleet.change_list(call).await
+    }
+
+    /// A function that reports how many of `total` bytes are uploaded.
+    pub(super) fn upload_progress(&self, message: String, total: u64) -> Arc<dyn Fn(u64) + Send + Sync> {
+        let (reporter, host, task) = (self.fleet.reporter.clone(), self.host.to_owned(), self.task.to_owned());
+        Arc::new(move |done| {
+            let (host, task, message) = (host.clone(), task.clone(), message.clone());
+            reporter.emit(Event::TaskProgress { host, task, message, done: Some(done), total: Some(total) });
+        })
     }
 
     /// Reports progress.

@@ -7,6 +7,7 @@ mod joining;
 mod occupied;
 mod preflight;
 mod removing;
+mod restoring;
 mod running;
 pub(crate) mod scene;
 pub(crate) mod scripts;
@@ -93,6 +94,7 @@ fn all() -> Vec<Case> {
         joining::cases(),
         controller::cases(),
         removing::cases(),
+        restoring::cases(),
     ]
     .into_iter()
     .flatten()

@@ -36,7 +36,7 @@ fn unsteady(node: &Node<'_>) -> TaskError {
 }
 
 /// Why the member keeps crashing, if it does and the cause is known.
-pub(super) fn crash_cause(facts: &HostFacts) -> Option<&'static Signature> {
+pub(crate) fn crash_cause(facts: &HostFacts) -> Option<&'static Signature> {
     known(&facts.unit.keeps_crashing().then(|| exit_reason(facts.journal.lines())).flatten()?)
 }
 

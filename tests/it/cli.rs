@@ -289,7 +289,7 @@ fn invalid_command_lines() {
         (
             "destroy -i prod.yaml",
             "error: `destroy` asks on the terminal, and there is none\n\n\
-             hint: without a terminal, use `--yes-destroy NAME`; `--dry-run` shows what would be deleted\n",
+             hint: without a terminal, use `--yes-destroy NAME`; `--dry-run` shows what would happen\n",
         ),
         (
             "destroy -i prod.yaml --yes-destroy test",

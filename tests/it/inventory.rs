@@ -423,7 +423,7 @@ fn the_schema_describes_every_key() {
     assert_eq!(schema["required"], serde_json::json!(["cluster", "hosts"]));
     assert_eq!(schema["$defs"]["Host"]["required"], serde_json::json!(["name", "address"]));
     for (definition, want) in [
-        (None, "cluster etcd hardening hosts paths pki release service ssh"),
+        (None, "backup cluster etcd hardening hosts paths pki release service ssh"),
         (Some("Etcd"), "client_port local_plaintext metrics peer_port settings version"),
         (Some("Metrics"), "port scheme"),
         (Some("HostEtcd"), "client_port local_plaintext peer_port settings"),

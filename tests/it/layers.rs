@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// The crates in `crates/`. The modules of `common` count as separate layers.
-const WORKSPACE: &[&str] = &["common", "etcd", "pki", "release", "ssh"];
+const WORKSPACE: &[&str] = &["common", "etcd", "pki", "release", "ssh", "storage"];
 
 /// Each layer (a crate, or a folder or file of `src`), and the layers that it may use.
 const LAYERS: &[(&str, &[&str])] = &[
@@ -24,15 +24,29 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("pki", &["error", "files"]),
     ("release", &["error", "files"]),
     ("etcd", &["error", "files", "ssh", "timing", "words"]),
+    ("storage", &["error", "files"]),
     ("report", &["error"]),
     // Their settings types are part of the inventory.
-    ("inventory", &["ssh", "pki", "release", "etcd", "yaml", "words"]),
+    ("inventory", &["storage", "ssh", "pki", "release", "etcd", "yaml", "words"]),
     ("host", &["error", "inventory", "ssh", "testing", "timing"]),
-    ("desired", &["inventory", "host", "etcd", "pki", "release", "words"]),
+    ("desired", &["storage", "inventory", "host", "etcd", "pki", "release", "words"]),
     ("cluster", &["error", "inventory", "host", "desired", "etcd", "release"]),
     (
         "fleet",
-        &["error", "inventory", "host", "desired", "cluster", "etcd", "pki", "release", "report", "testing", "words"],
+        &[
+            "error",
+            "inventory",
+            "host",
+            "desired",
+            "cluster",
+            "etcd",
+            "pki",
+            "release",
+            "report",
+            "storage",
+            "testing",
+            "words",
+        ],
     ),
     (
         "tasks",
@@ -51,12 +65,14 @@ const LAYERS: &[(&str, &[&str])] = &[
             "testing",
         ],
     ),
+    ("backup", &["error", "inventory", "host", "desired", "cluster", "fleet", "etcd", "pki", "report", "storage"]),
     ("playbook", &["tasks", "words", "yaml"]),
     ("engine", &["error", "words", "inventory", "playbook", "tasks", "host", "desired", "cluster", "fleet", "report"]),
     ("diagnosis", &["error", "inventory", "tasks", "host", "desired", "cluster", "fleet", "etcd", "pki", "report"]),
     (
         "cli",
         &[
+            "backup",
             "error",
             "inventory",
             "playbook",
@@ -82,14 +98,19 @@ const LAYERS: &[(&str, &[&str])] = &[
 const ITEMS: &[(&str, &str, &[&str])] = &[
     // The function that quotes scripts, and types of SSH connections and their options.
     ("fleet", "ssh", &["Bandwidth", "Connector", "quote", "SshError"]),
+    ("desired", "ssh", &["quote"]),
+    ("backup", "ssh", &["quote", "Said"]),
     ("tasks", "ssh", &["quote"]),
     ("diagnosis", "ssh", &["quote", "SshError"]),
     // The processor of a host.
     ("diagnosis", "release", &["Arch"]),
+    ("backup", "release", &["Arch"]),
+    ("cli", "storage", &["SecretSource"]),
 ];
 
 /// Dependencies that only some layers may use.
 const LIMITED_DEPENDENCIES: &[(&str, &[&str])] = &[
+    ("age", &["storage"]),
     ("clap", &["cli"]),
     ("clap_complete", &["cli"]),
     ("clap_mangen", &["cli"]),
@@ -102,6 +123,7 @@ const LIMITED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("http-body-util", &["etcd"]),
     ("hyper-util", &["etcd"]),
     ("indicatif", &["report"]),
+    ("md5", &["storage"]),
     ("miette", &["yaml"]),
     ("p256", &["pki"]),
     ("pkcs8", &["pki"]),
@@ -111,6 +133,7 @@ const LIMITED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("russh", &["ssh"]),
     ("rustix", &["cli", "files"]),
     ("rustls", &["etcd", "pki"]),
+    ("rusty-s3", &["storage"]),
     ("schemars", &["inventory"]),
     ("serde-saphyr", &["etcd", "report", "yaml"]),
     ("sha1", &["etcd", "ssh"]),
@@ -121,8 +144,8 @@ const LIMITED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("tokio-rustls", &["etcd"]),
     ("tonic", &["etcd"]),
     ("tower", &["etcd"]),
-    ("ureq", &["release"]),
-    ("url", &["release"]),
+    ("ureq", &["release", "storage"]),
+    ("url", &["release", "storage"]),
     ("x509-parser", &["pki"]),
 ];
 
@@ -384,6 +407,10 @@ const PROGRAMS: &[&str] = &[
     "ssh/host_key/revoked.rs",
     // The task `command` of a playbook.
     "tasks/command.rs",
+    // The private etcd of `backup verify --drill`.
+    "backup/drill.rs",
+    // A `command` that prints credentials for backups.
+    "storage/credentials.rs",
 ];
 
 #[test]

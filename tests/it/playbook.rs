@@ -112,7 +112,7 @@ fn the_procedure_of_a_deploy() {
     assert_eq!(
         plays,
         [
-            "parallel: preflight",
+            "parallel: preflight check_backup_job",
             "sequence: former_addresses",
             "controller: check_peers",
             "controller: fetch_release certificates",
@@ -123,6 +123,7 @@ fn the_procedure_of_a_deploy() {
             "controller: take_raft_snapshots",
             "rolling: add_member move_member activate former_addresses restart promote_member",
             "parallel: former_addresses",
+            "parallel: schedule_backups",
             "controller: disarm_alarm health",
         ]
     );

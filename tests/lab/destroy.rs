@@ -76,7 +76,7 @@ pub fn a_destroyed_cluster_can_be_deployed_again() {
 
     // An earlier run took a snapshot and stopped the members. That snapshot is enough only if nothing was written after
     // it.
-    let keep = "name: keep\nplays:\n  - { name: Keep, hosts: controller, tasks: [{ snapshot: { always: true } }] }\n";
+    let keep = "name: keep\nplays:\n  - { name: Keep, hosts: controller, tasks: [snapshot] }\n";
     site.write_file("keep.yaml", keep);
     let stop_for_good =
         || (1..=3).for_each(|node| _ = site.lab.read(&format!("node{node:02}"), "systemctl disable --now etcd 2>&1"));

@@ -11,6 +11,7 @@
 )]
 
 mod authentication;
+mod backups;
 mod broken;
 mod certs;
 mod change;
@@ -42,7 +43,9 @@ mod power;
 mod privilege;
 mod probe;
 mod refusals;
+mod restore;
 mod rollback;
+mod s3;
 mod secrets;
 mod side_by_side;
 mod site;
@@ -78,6 +81,11 @@ fn main() -> ExitCode {
     #[rustfmt::skip]
     let tests = tests![
         soak::the_same_command_finishes_a_killed_run_without_data_loss,
+        backups::a_backup_is_proven_and_a_bad_one_is_refused,
+        backups::backups_reach_s3_and_ssh_targets_that_restart,
+        restore::a_restore_goes_on_after_a_kill_at_each_step,
+        restore::a_backup_is_restored_onto_other_hosts,
+        restore::the_survivor_with_the_newest_log_brings_the_cluster_back,
         broken::ctrl_c_and_a_closed_terminal_stop_the_run_after_the_current_task,
         broken::members_that_were_never_started_are_started_by_the_next_run,
         broken::the_next_run_completes_a_host_that_lost_power_during_an_upload,

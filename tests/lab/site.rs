@@ -203,8 +203,10 @@ impl Site {
 
 /// Adds the inventory, and for commands that change the cluster the option to print each task.
 fn with_defaults(words: &str) -> String {
-    const OPERATIONS: [&str; 10] =
-        ["deploy", "upgrade", "restart", "reboot", "start", "stop", "rollback", "destroy", "playbook", "plan"];
+    const OPERATIONS: [&str; 12] = [
+        "deploy", "upgrade", "restart", "reboot", "start", "stop", "rollback", "destroy", "playbook", "plan",
+        "restore", "recover",
+    ];
     let operation =
         words.split(' ').next().is_some_and(|command| OPERATIONS.contains(&command)) && !words.contains("--quiet");
     format!("{words} -i lab.yaml{}", if operation { " -v" } else { "" })

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// The snapshots on the controller.
-fn snapshots(site: &Site) -> Vec<PathBuf> {
+pub fn snapshots(site: &Site) -> Vec<PathBuf> {
     let folder = site.path("state/etcd-ha/lab/snapshots");
     let all = if folder.exists() { files_below(&folder) } else { Vec::new() };
     all.into_iter().filter(|path| path.extension().is_some_and(|extension| extension == "db")).collect()
@@ -201,8 +201,8 @@ pub fn an_incomplete_snapshot_is_not_kept() {
     }
     // A run waits for members that systemd is about to restart, even without `compare_members`.
     let playbook = site.run_with("playbook show deploy").exits(0).stdout;
-    assert!(playbook.contains("[compare_members, snapshot]"));
-    site.write_file("own.yaml", &playbook.replace("[compare_members, snapshot]", "[snapshot]"));
+    assert!(playbook.contains("      - compare_members\n"));
+    site.write_file("own.yaml", &playbook.replace("      - compare_members\n", ""));
     for host in 1..=3 {
         site.lab.read(&node(host), "systemctl kill --signal KILL etcd");
     }

@@ -88,6 +88,11 @@ pub fn a_used_cluster_reaches_the_newest_series() {
         for key in 0..50 {
             members.etcdctl(1, &format!("put before{key} kept"));
         }
+        if suite == "bookworm" {
+            // etcdctl 3.4 leaves the former members in the database, where 3.6 would find them.
+            site.run("backup").exits(0);
+            site.run("restore latest --yes-restore lab").exits(0).says(&["cannot bump the revision"]);
+        }
         let writer = members.writer(2, "during");
         let over = AtomicBool::new(false);
         thread::scope(|scope| {
@@ -132,7 +137,7 @@ pub fn a_member_that_is_marked_as_removed_joins_again_before_3_6() {
     let next = newest.unwrap_or(Version::new(3, 6, 14));
     if has_next {
         // Without the check, the first member with 3.6 turns others away. It is rolled back at once.
-        let unchecked = embedded("deploy").unwrap().replace("[preflight]", "[{ command: { argv: ['true'] } }]");
+        let unchecked = embedded("deploy").unwrap().replace("[preflight, ", "[");
         site.write_file("unchecked.yaml", &unchecked);
         site.write(&Inventory { version: next.to_string(), ..inventory.clone() });
         let ran = site.run("deploy --playbook unchecked.yaml --one-pass --probe").exits(6).served_clients();

@@ -312,6 +312,8 @@ impl Sim<'_> {
     fn local(&self, needs: Needs) -> Local<'_> {
         let fetched = self.site.borrow().fetched.contains(&self.inventory.version.to_string());
         Local {
+            restore: None,
+            backup_job: None,
             issue: Vec::new(),
             pki_warnings: Vec::new(),
             ca: crate::host_files::pki(self.variant).ca_pem().to_owned(),

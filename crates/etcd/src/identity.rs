@@ -75,7 +75,7 @@ pub fn read_wal_head(bytes: &[u8]) -> Option<WalHead> {
     let (mut rest, mut ids, mut had_leader) = (bytes, None, false);
     loop {
         match next(rest) {
-            Next::Record { kind, data, length } => {
+            Next::Record { kind, data, length, .. } => {
                 let data = Message::parse(data)?;
                 match kind {
                     METADATA => ids = Some((MemberId(data.number(1)), ClusterId(data.number(2)))),

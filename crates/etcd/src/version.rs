@@ -65,6 +65,12 @@ pub fn recommended() -> Version {
     RELEASES.default.clone()
 }
 
+/// Whether a restore by this release can bump the revision (changelogs of 3.4 and 3.5).
+#[must_use]
+pub fn can_bump_revision(version: &Version) -> bool {
+    matches!((version.minor, version.patch), (4, 27..) | (5, 10..) | (6.., _))
+}
+
 /// Checks that etcd-ha supports a version.
 ///
 /// # Errors

@@ -138,6 +138,16 @@ impl SshError {
         matches!(self.kind, ErrorKind::TunnelRefused { prohibited: false, .. })
     }
 
+    /// Whether the host behaves as one does that restarts.
+    #[must_use]
+    pub fn is_out_of_reach(&self) -> bool {
+        use ErrorKind::{
+            BannerTimeout, ClosedEarly, Connect, ConnectionLost, KexTimeout, NoRoute, Refused, TcpTimeout,
+        };
+        matches!(self.kind, TcpTimeout(_) | Refused | NoRoute(_) | Connect(_))
+            || matches!(self.kind, BannerTimeout(_) | KexTimeout(_) | ClosedEarly(_) | ConnectionLost(_))
+    }
+
     /// Whether the settings of the host's sshd forbid tunnels.
     #[must_use]
     pub fn is_tunnel_prohibited(&self) -> bool {

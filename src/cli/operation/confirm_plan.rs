@@ -17,6 +17,8 @@ pub(crate) enum Confirmation {
     Restarts,
     /// Before anything changes on a host or in the cluster.
     Changes,
+    /// The same with this question, whose right answer is the cluster's name.
+    Name(String),
     /// Before the cluster is destroyed.
     Destroy {
         /// The place for the last snapshot.
@@ -32,7 +34,7 @@ impl Confirmation {
         match self {
             Self::Never => false,
             Self::Restarts => !plan.rolling.is_empty(),
-            Self::Changes => !plan.is_empty(),
+            Self::Changes | Self::Name(_) => !plan.is_empty(),
             Self::Destroy { .. } => plan.hosts().iter().any(|host| *host != "controller"),
         }
     }
@@ -49,6 +51,7 @@ impl Confirmation {
         let question = match self {
             Self::Never => return Ok(()),
             Self::Restarts | Self::Changes => Some("Continue? [Y/n] ".to_owned()),
+            Self::Name(question) => Some(question.clone()),
             Self::Destroy { question, .. } => question.clone(),
         };
         plan_text::pending(&run.plan).into_iter().for_each(|event| reporter.emit(event));
@@ -65,7 +68,7 @@ impl Confirmation {
         let Some(question) = question else { return Ok(()) };
         let Some(answer) = answer(&context.output, &question, stop).await else { return Err(NotStarted::Interrupted) };
         match self {
-            Self::Destroy { .. } if answer.trim() != inventory.cluster => Err(NotStarted::OtherName),
+            Self::Name(_) | Self::Destroy { .. } if answer.trim() != inventory.cluster => Err(NotStarted::OtherName),
             Self::Restarts | Self::Changes if !answer.trim().is_empty() && !is_yes(&answer) => {
                 Err(NotStarted::Declined)
             }

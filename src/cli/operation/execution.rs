@@ -66,18 +66,15 @@ impl Execution<'_> {
             playbook: &options.playbook,
             dry,
             forks: self.forks,
-            outage: options.ends.is_some() && self.request.limit.is_empty(),
+            outage: (options.ends.is_some() || options.restore.is_some()) && self.request.limit.is_empty(),
             on_stopover: &*options.on_stopover,
             ask: ask.as_deref(),
             stop: stop.clone(),
         };
         let preview = match options.confirmation {
-            Confirmation::Restarts | Confirmation::Changes | Confirmation::Destroy { .. }
-                if !options.rolling.dry_run =>
-            {
-                self.preview(&fleet, passes(true), stop.clone()).await
-            }
-            _ => None,
+            Confirmation::Never => None,
+            _ if options.rolling.dry_run => None,
+            _ => self.preview(&fleet, passes(true), stop.clone()).await,
         };
         let dry_run = options.rolling.dry_run || preview.is_some();
         // The lock is taken after the question, so that an open question blocks no other run.

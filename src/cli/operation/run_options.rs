@@ -5,6 +5,7 @@ use crate::cli::flags::provisioning::Provisioning;
 use crate::cli::flags::upgrade::UpgradeArgs;
 use crate::cli::operation::confirm_plan::Confirmation;
 use common::error::Error;
+use etcd_ha::cluster::restore::Restore;
 use etcd_ha::playbook::{Playbook, embedded};
 use etcd_ha::report::Waits;
 use release::Arch;
@@ -33,6 +34,8 @@ pub(crate) struct RunOptions<'a> {
     pub upgrade: Option<UpgradeArgs>,
     /// The host whose member is to leave the cluster.
     pub leaving: Option<String>,
+    /// The restore to work on. It stops all members on purpose.
+    pub restore: Option<Restore>,
     /// The state of the cluster after a successful run, if its members do not run then: `stopped`.
     pub ends: Option<&'static str>,
     pub on_success: OnSuccess<'a>,
@@ -51,6 +54,7 @@ impl RunOptions<'_> {
             confirmation: Confirmation::Never,
             upgrade: None,
             leaving: None,
+            restore: None,
             ends: None,
             on_success: Box::new(|_| Ok(Vec::new())),
             on_stopover: Box::new(|_| None),

@@ -2,7 +2,7 @@
 
 use etcd::client::Status;
 use etcd_ha::cluster::health::{HealthIssue, Verdict};
-use etcd_ha::diagnosis::{ClusterStatus, MemberState, MemberStatus};
+use etcd_ha::diagnosis::{BackupStatus, ClusterStatus, MemberState, MemberStatus};
 use etcd_ha::report::{Style, human_seconds, pad, visible, width, without_host, wrap};
 use time::OffsetDateTime;
 
@@ -85,7 +85,8 @@ pub(super) fn of(status: &ClusterStatus, wide: bool, style: Style, columns: usiz
         text += cells.collect::<Vec<_>>().join("  ").trim_end();
         text.push('\n');
     }
-    let notes = notes(status);
+    let mut notes = notes(status);
+    notes.extend(status.backups.as_ref().map(BackupStatus::line));
     if !notes.is_empty() {
         text.push('\n');
     }
@@ -299,6 +300,7 @@ mod tests {
 
     fn healthy() -> ClusterStatus {
         ClusterStatus {
+            backups: None,
             cluster: "prod".into(),
             verdict: Some(Verdict::Healthy),
             voters: 3,

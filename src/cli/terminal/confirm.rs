@@ -1,8 +1,10 @@
 //! Questions that the user has to agree to.
 
 use crate::cli::context::Context;
-use common::error::{ExitStatus, Explain};
+use common::error::{Error, ExitStatus, Explain};
+use common::words::quoted;
 use etcd_ha::engine::{Ask, Between};
+use etcd_ha::fleet::TaskError;
 use etcd_ha::report::{Output, Reporter};
 use std::io::BufRead as _;
 use tokio::sync::watch;
@@ -12,12 +14,12 @@ use tokio::sync::watch;
 #[error("`{what}` asks on the terminal, and there is none")]
 pub(crate) struct NoTerminal {
     what: &'static str,
-    instead: &'static str,
+    instead: String,
 }
 
 impl Explain for NoTerminal {
     fn hint(&self) -> Option<String> {
-        Some(self.instead.to_owned())
+        Some(self.instead.clone())
     }
 
     fn exit(&self) -> ExitStatus {
@@ -26,8 +28,31 @@ impl Explain for NoTerminal {
 }
 
 /// Checks that a user can answer; `instead` says what to do without a terminal.
-pub(crate) fn require_terminal(context: &Context, what: &'static str, instead: &'static str) -> Result<(), NoTerminal> {
-    if context.is_interactive() { Ok(()) } else { Err(NoTerminal { what, instead }) }
+pub(crate) fn require_terminal(context: &Context, what: &'static str, instead: &str) -> Result<(), NoTerminal> {
+    if context.is_interactive() { Ok(()) } else { Err(NoTerminal { what, instead: instead.to_owned() }) }
+}
+
+/// Checks that `flag` has the cluster's name or, if it is not given, that a user can type the name.
+pub(crate) fn require_name(
+    context: &Context,
+    what: &'static str,
+    flag: &str,
+    given: Option<&str>,
+    cluster: &str,
+) -> Result<(), Error> {
+    match given {
+        None => {
+            let instead = format!("without a terminal, use `{flag} NAME`; `--dry-run` shows what would happen");
+            Ok(require_terminal(context, what, &instead)?)
+        }
+        Some(name) if name == cluster => Ok(()),
+        Some(name) => {
+            let (name, cluster) = (quoted(name), quoted(cluster));
+            let problem =
+                format!("`{flag}` says {name}, and the cluster of this inventory is {cluster}; nothing was changed");
+            Err(TaskError::problem(ExitStatus::Usage, problem, "is it the right inventory?").into())
+        }
+    }
 }
 
 /// Has the user type the cluster's name before all its members stop. Returns false for any other answer.

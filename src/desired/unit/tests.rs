@@ -35,6 +35,8 @@ Environment=NO_PROXY=*
 UnsetEnvironment=ETCD_CONFIG_FILE ETCD_DISCOVERY ETCD_DISCOVERY_SRV ETCD_FORCE_NEW_CLUSTER ETCD_PROXY ETCD_UNSAFE_NO_FSYNC ETCD_WAL_DIR
 EnvironmentFile=/etc/etcd/active/etcd.conf
 EnvironmentFile=-/etc/etcd/join
+# During a restore, this keeps clients out until the data is verified.
+EnvironmentFile=-/etc/etcd/fence
 # If the data disk is not mounted, there may be old data in the folder below the mount point.
 ExecStartPre=+/bin/sh -c '! systemctl is-failed --quiet /var /var/lib /var/lib/etcd || \\
   { echo \"etcd is not started: the disk for /var/lib/etcd cannot be mounted\" >&2; exit 1; }'

@@ -4,6 +4,7 @@ use super::finding::{Finding, Step};
 use super::view::{ClusterView, has_no_unit};
 use crate::cluster::health::{Verdict, quorum};
 use crate::cluster::problem::Problem;
+use crate::cluster::restore::LastRestore;
 use crate::cluster::space::setting_for;
 use crate::diagnosis::status::quota;
 use crate::fleet::NARROW_HINT;
@@ -70,6 +71,9 @@ pub(super) fn no_quorum(view: &ClusterView, faulty: &[&str]) -> Option<Finding> 
         needed - able.len(),
         faulty.join(", ")
     )));
+    next.push(Step::text(
+        "if they are gone for good, `etcd-ha recover` rebuilds the cluster from the newest data that is left",
+    ));
     let cause = format!("there is no quorum: {} of {voters} members can vote, {needed} are needed", able.len());
     let effect = "the cluster serves no requests except serializable reads and snapshots";
     Some(Finding::fault("no-quorum", cause).because([effect.to_owned()]).next(next))
@@ -229,4 +233,13 @@ fn learners(view: &ClusterView) -> Vec<Finding> {
             .next([Step::text("deploy gives it one, once it has caught up:"), view.deploy()])
     };
     learners.into_iter().map(finding).collect()
+}
+
+/// The finding for an unfinished restore, which explains everything else.
+pub(super) fn restoring(view: &ClusterView) -> Option<Finding> {
+    let restore = LastRestore::on(view.hosts.iter().flatten().map(|host| &*host.facts))?.unfinished()?;
+    let go_on =
+        [Step::text("finish it:"), view.run("restore", "--continue"), Step::text("or return to the data from before:")];
+    let steps = go_on.into_iter().filter(|_| !restore.undoing).chain([view.run("restore", "--undo")]);
+    Some(Finding::fault("restoring", restore.to_string()).next(steps))
 }

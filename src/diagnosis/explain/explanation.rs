@@ -10,6 +10,10 @@ use crate::inventory::Host;
 /// Explains why a cluster is not healthy.
 #[must_use]
 pub fn explain(view: &ClusterView) -> Explanation {
+    if let Some(finding) = cluster::restoring(view) {
+        let findings = cluster::running(view).into_iter().chain([finding]).collect();
+        return Explanation { summary: cluster::summary(view, false), findings };
+    }
     if let Some(finding) = cluster::not_deployed(view) {
         return Explanation { summary: cluster::summary(view, false), findings: vec![finding] };
     }

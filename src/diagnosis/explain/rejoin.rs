@@ -25,7 +25,7 @@ pub(super) fn added(view: &ClusterView, host: &Host, found: &HostView, id: Membe
 fn quorum_first() -> Step {
     Step::text(
         "leave every data dir as it is: the member can get its data from the others only once they have a quorum. Repair \
-         them first; if most members have lost their data, restore a snapshot (`etcdutl snapshot restore`)",
+         them first; if most members have lost their data, `etcd-ha recover` rebuilds the cluster from the rest",
     )
 }
 

@@ -185,7 +185,7 @@ impl Checker<'_> {
         resolved.settings
     }
 
-    fn ssh(&mut self, own: &schema::Ssh, defaults: &schema::Ssh, name: &str, address: &str) -> ssh::Target {
+    pub(super) fn ssh(&mut self, own: &schema::Ssh, defaults: &schema::Ssh, name: &str, address: &str) -> ssh::Target {
         let user = own.user.or(&defaults.user);
         if let Some(user) = user {
             self.check(user, rules::user);

@@ -45,6 +45,7 @@ pub(in crate::inventory) fn check(
     let (version, known_version) = checker.version(defaults.etcd.version.at.as_ref());
     let (release, digests) = checker.release(&written.release.value().unwrap_or_default(), &version);
     let pki = checker.pki(&written.pki.value().unwrap_or_default(), path);
+    let backup = written.backup.value().unwrap_or_default();
     if let Some(hosts) = written.hosts.at.as_ref().filter(|hosts| hosts.value.is_empty()) {
         checker.refuse(&hosts.span, "there are no hosts", "write each as `- { name: node01, address: 10.0.0.1 }`");
     }
@@ -53,8 +54,19 @@ pub(in crate::inventory) fn check(
     let hosts: Vec<_> = written.iter().map(|host| checker.host(host, &defaults, known_version.as_ref())).collect();
     checker.members(&written, &hosts);
     checker.warnings.extend(member_count(hosts.len()));
+    let backup = checker.backup(backup, &defaults, &hosts);
     let warnings = checker.warnings;
-    Inventory { path: path.to_path_buf(), cluster: cluster.value, version, release, digests, pki, hosts, warnings }
+    Inventory {
+        path: path.to_path_buf(),
+        cluster: cluster.value,
+        version,
+        release,
+        digests,
+        pki,
+        backup,
+        hosts,
+        warnings,
+    }
 }
 
 impl Checker<'_> {

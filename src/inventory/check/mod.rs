@@ -1,5 +1,6 @@
 //! Checks an inventory as written, and fills in the defaults.
 
+mod backup;
 mod checker;
 mod controller;
 mod host;

@@ -10,7 +10,7 @@ use crate::host::{DataDir, HostFacts};
 use crate::tasks::ControllerTask as _;
 use crate::tasks::certificates::Certificates;
 use crate::tasks::compare_members::CompareMembers;
-use crate::tasks::snapshot::Snapshot;
+use crate::tasks::snapshot::{Occasion, Snapshot};
 use common::error::ExitStatus;
 use etcd::client::Status;
 use etcd::identity::read_wal_head;
@@ -26,6 +26,8 @@ fn full() -> Scene {
     }
     Scene { members: Some(Arc::new(ClusterHealth::assess(probes))), ..Scene::deployed() }
 }
+
+const SNAPSHOT: &str = r#"{"snapshot": {"before": "upgrade"}}"#;
 
 pub(super) fn cases() -> Vec<Case> {
     let missing = |archs: &[Arch]| Scene { missing_releases: archs.to_vec(), ..Scene::fresh() };
@@ -246,7 +248,7 @@ fn unanswered() -> Vec<Case> {
     let wait =
         not_yet("no member answers, and their data must be compared and saved before etcd goes from 3.5.16 to 3.5.30");
     let mut cases = Vec::new();
-    for task in ["compare_members", "snapshot"] {
+    for task in ["compare_members", SNAPSHOT] {
         let case = |what, scene, want| case(task, what, scene, want);
         cases.extend([
             case("all members are stopped", silent(upgrade("3.5.30"), stop), refused.clone()),
@@ -277,13 +279,13 @@ fn snapshot() -> Vec<Case> {
         )])
     };
     vec![
-        case("snapshot", "no member runs", Scene::fresh().wanting_version("3.6.14"), nothing()),
-        case("snapshot", "the version stays", Scene::deployed().wanting_another_setting(), nothing()),
-        case("snapshot", "the next minor version", upgrade("3.6.14"), of("node01", "3.6.14")),
-        case("snapshot", "the next patch", upgrade("3.5.30"), of("node01", "3.5.30")),
-        case("snapshot", "an older patch", upgrade("3.5.9"), of("node01", "3.5.9")),
+        case(SNAPSHOT, "no member runs", Scene::fresh().wanting_version("3.6.14"), nothing()),
+        case(SNAPSHOT, "the version stays", Scene::deployed().wanting_another_setting(), nothing()),
+        case(SNAPSHOT, "the next minor version", upgrade("3.6.14"), of("node01", "3.6.14")),
+        case(SNAPSHOT, "the next patch", upgrade("3.5.30"), of("node01", "3.5.30")),
+        case(SNAPSHOT, "an older patch", upgrade("3.5.9"), of("node01", "3.5.9")),
         case(
-            "snapshot",
+            SNAPSHOT,
             "one follower runs the new version already",
             {
                 let mut probes = probes(&[Leads, Follows, Follows]);
@@ -293,44 +295,44 @@ fn snapshot() -> Vec<Case> {
             of("node03", "3.6.14"),
         ),
         case(
-            "snapshot",
+            SNAPSHOT,
             "the follower that has applied most gives it",
             upgrade("3.6.14").members(&[Leads, Behind(2), Follows]),
             of("node03", "3.6.14"),
         ),
-        case("snapshot", "there is one member alone", upgrade("3.6.14").members(&[Leads]), of("node01", "3.6.14")),
+        case(SNAPSHOT, "there is one member alone", upgrade("3.6.14").members(&[Leads]), of("node01", "3.6.14")),
         case(
-            "snapshot",
+            SNAPSHOT,
             "the leader alone is healthy",
             upgrade("3.6.14").members(&[Alarm("NOSPACE"), Leads, Down]),
             of("node02", "3.6.14"),
         ),
         case(
-            "snapshot",
+            SNAPSHOT,
             "there is no quorum",
             upgrade("3.6.14").members(&[Down, Down, NoLeader]),
             of("node03", "3.6.14"),
         ),
         case(
-            "snapshot",
+            SNAPSHOT,
             "only a corrupt member answers",
             upgrade("3.6.14").members(&[Down, Down, Alarm("CORRUPT")]),
             fails("cannot take a snapshot: all members that answer have the alarm CORRUPT"),
         ),
         case(
-            "snapshot",
+            SNAPSHOT,
             "it was taken in this run",
             Scene { snapshot: Some("/state/snapshots/x.db".into()), ..upgrade("3.6.14") },
             nothing(),
         ),
         case(
-            "snapshot",
+            SNAPSHOT,
             "the user wants none",
             Scene { snapshots: SnapshotPlace::Unwanted, ..upgrade("3.6.14") },
             nothing(),
         ),
         case(
-            "snapshot",
+            SNAPSHOT,
             "there is no folder for it",
             Scene { snapshots: SnapshotPlace::Nowhere, ..upgrade("3.6.14") },
             fails("no snapshot can be kept: neither `XDG_STATE_HOME` nor `HOME` is an absolute path"),
@@ -360,10 +362,13 @@ fn a_change_of_version_without_an_answer_is_refused_and_the_next_step_is_said() 
 #[test]
 fn a_missing_comparison_or_snapshot_is_reported() {
     let unwanted = |scene| Scene { snapshots: SnapshotPlace::Unwanted, ..scene };
-    let said = (Snapshot { always: false }).warnings(&unwanted(upgrade("3.6.14")).cluster());
+    let said = (Snapshot { before: Some(Occasion::Upgrade) }).warnings(&unwanted(upgrade("3.6.14")).cluster());
     assert_eq!(said, ["no snapshot is taken before etcd goes from 3.5.16 to 3.6.14 (`--no-snapshot`)"]);
-    assert_eq!((Snapshot { always: false }).warnings(&unwanted(Scene::deployed()).cluster()), [""; 0]);
-    assert_eq!((Snapshot { always: false }).warnings(&upgrade("3.6.14").cluster()), [""; 0]);
+    assert_eq!(
+        (Snapshot { before: Some(Occasion::Upgrade) }).warnings(&unwanted(Scene::deployed()).cluster()),
+        [""; 0]
+    );
+    assert_eq!((Snapshot { before: Some(Occasion::Upgrade) }).warnings(&upgrade("3.6.14").cluster()), [""; 0]);
     let said = (CompareMembers {}).warnings(&unwanted(silent(upgrade("3.6.14"), stop)).cluster());
     assert_eq!(said, ["no member runs, so their data is not compared before etcd goes from 3.5.16 to 3.6.14"]);
 }

@@ -16,7 +16,7 @@ use std::path::Path;
 
 const ALL: &str = r#"{"remove_member_files": {"data": true}}"#;
 const OWNED: &str = r#"{"check_owner": {"data": true}}"#;
-const LAST: &str = r#"{"snapshot": {"always": true}}"#;
+const LAST: &str = r#"{"snapshot": {"before": "destroy"}}"#;
 
 fn installed(files: &[(Kind, &str, u64)], others: &[&str]) -> Option<InstalledFiles> {
     let file = |&(kind, path, bytes): &(Kind, &str, u64)| InstalledFile { kind, path: path.to_owned(), bytes };

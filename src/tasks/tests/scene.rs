@@ -2,9 +2,10 @@
 
 use crate::cluster::bootstrap::BootstrapError;
 use crate::cluster::health::ClusterHealth;
+use crate::cluster::restore::Restore;
 use crate::cluster::testing::{State, cluster, id, inventory};
 use crate::cluster::{Change, Cluster, Disruption, Local, Node, SnapshotPlace, Turn, after};
-use crate::desired::{Desired, Founding, Membership};
+use crate::desired::{BackupJob, Desired, Founding, Membership};
 use crate::host::{DataDir, FileKind, FileState, HostFacts, InstalledFiles, Process, Release, Space, UnitState};
 use crate::inventory::{Host, Inventory, Paths};
 use etcd::identity::{ClusterId, read_wal_head};
@@ -53,6 +54,8 @@ pub(crate) struct Scene {
     pub missing_releases: Vec<Arch>,
     pub downgrade: bool,
     pub leaving: Option<String>,
+    pub restore: Option<Restore>,
+    pub backup_job: Option<BackupJob>,
     pub snapshots: SnapshotPlace,
     pub snapshot: Option<PathBuf>,
     pub kept: Vec<Manifest>,
@@ -81,6 +84,8 @@ impl Scene {
             missing_releases: Vec::new(),
             downgrade: false,
             leaving: None,
+            restore: None,
+            backup_job: None,
             snapshots: SnapshotPlace::Folder("/state/snapshots".into()),
             snapshot: None,
             kept: Vec::new(),
@@ -210,6 +215,8 @@ impl Scene {
             members: self.members.clone(),
             agreed_version: self.version.clone(),
             local: Local {
+                restore: self.restore.as_ref(),
+                backup_job: self.backup_job.as_ref(),
                 issue: self.issue.clone(),
                 pki_warnings: self.pki_warnings.clone(),
                 ca: self.ca.clone(),

@@ -3,7 +3,7 @@ title: Data
 rows:
   - id: N01
     fault: a snapshot is incomplete or damaged
-    not_covered: there is no command that restores snapshots; a test checks that new ones are complete (`snapshots::an_upgrade_leaves_a_snapshot_that_can_be_restored`)
+    tested_by: ["backups::a_backup_is_proven_and_a_bad_one_is_refused"]
   - id: N02
     fault: the snapshot before an upgrade cannot be taken
     cases:
@@ -22,13 +22,13 @@ rows:
     tested_by: ["snapshots::an_incomplete_snapshot_is_not_kept"]
   - id: N03
     fault: a snapshot is restored over existing data
-    not_covered: there is no command that restores snapshots
+    tested_by: ["restore::a_restore_goes_on_after_a_kill_at_each_step"]
   - id: N04
     fault: members are restored from different snapshots
-    not_covered: there is no command that restores snapshots
+    tested_by: ["restore::a_restore_goes_on_after_a_kill_at_each_step"]
   - id: N05
     fault: a restore is interrupted
-    not_covered: there is no command that restores snapshots
+    tested_by: ["restore::a_restore_goes_on_after_a_kill_at_each_step"]
   - id: N06
     fault: restored data belongs to root
     cases:

@@ -26,5 +26,5 @@ rows:
     fault: the leader should be removed
     tested_by: ["membership::members_move_and_leave"]
   - id: M09
-    fault: one of two members is lost
-    not_covered: there is no command that restores a cluster without a quorum
+    fault: half of the members or more are lost
+    tested_by: ["restore::the_survivor_with_the_newest_log_brings_the_cluster_back"]

@@ -4,7 +4,7 @@ use super::connection::MemberClient;
 use super::error::CallError;
 use super::report::NOSPACE;
 use crate::identity::MemberId;
-use etcd_client::{AlarmAction, AlarmOptions, AlarmType, DowngradeOptions, PutOptions, ResponseHeader};
+use etcd_client::{AlarmAction, AlarmOptions, AlarmType, DowngradeOptions, GetOptions, PutOptions, ResponseHeader};
 use futures::future::try_join_all;
 use semver::Version;
 use std::time::Duration;
@@ -53,11 +53,58 @@ impl MemberClient {
     /// # Errors
     /// The call failed.
     pub async fn hash_kv(&self, revision: i64) -> Result<KeyHash, CallError> {
+        Ok(self.hash_and_revision(revision).await?.0)
+    }
+
+    /// The hash at a revision, to compare with a snapshot that is compacted up to `compacted`. `None` if the member cannot tell it
+    /// any more.
+    ///
+    /// # Errors
+    /// The call failed.
+    pub async fn comparable_hash(&self, revision: i64, compacted: i64) -> Result<Option<KeyHash>, CallError> {
+        match self.hash_kv(revision).await {
+            Ok(hash) if hash.compacted >= compacted => Ok(Some(hash)),
+            Err(error) if !error.is_compacted_revision() => Err(error),
+            // For the revision of a compaction, etcd answers with the hash from before it, or not at all. As the newest one, it works.
+            _ if self.revision().await? == revision => {
+                let (hash, newest) = self.hash_and_revision(0).await?;
+                Ok((newest == revision).then_some(hash))
+            }
+            _ => Ok(None),
+        }
+    }
+
+    async fn hash_and_revision(&self, revision: i64) -> Result<(KeyHash, i64), CallError> {
         let mut maintenance = self.client.maintenance_client();
         let mut client = self.clone();
         client.limit = self.limit.max(HASH_LIMIT);
         let hash = client.call("hash", maintenance.hash_kv(revision)).await?;
-        Ok(KeyHash { hash: hash.hash(), compacted: hash.compact_version() })
+        Ok((
+            KeyHash { hash: hash.hash(), compacted: hash.compact_version() },
+            hash.header().map_or(0, ResponseHeader::revision),
+        ))
+    }
+
+    /// The number of keys at a revision.
+    ///
+    /// # Errors
+    /// The call failed.
+    pub async fn count_keys(&self, revision: i64) -> Result<u64, CallError> {
+        let options = GetOptions::new().with_all_keys().with_count_only().with_revision(revision);
+        let range = self.call("count keys", self.client.kv_client().get("", Some(options))).await?;
+        Ok(range.count().unsigned_abs())
+    }
+
+    /// Disarms all alarms, also those of members that no longer exist.
+    ///
+    /// # Errors
+    /// A call failed.
+    pub async fn disarm_all(&self) -> Result<(), CallError> {
+        for alarm in self.report().await?.alarms? {
+            self.disarm(alarm.member, if alarm.kind == NOSPACE { AlarmType::Nospace } else { AlarmType::Corrupt })
+                .await?;
+        }
+        Ok(())
     }
 
     /// Has this member, which has to be the leader, transfer leadership to another voter.

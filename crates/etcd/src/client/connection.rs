@@ -15,6 +15,9 @@ use tokio::sync::watch;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity, Uri};
 use zeroize::Zeroizing;
 
+/// A loopback address at which no client looks for a member. The member's certificate for 127.0.0.1 counts there.
+pub const FENCE_ADDRESS: &str = "127.0.0.238";
+
 /// The client port of a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberAddress {
@@ -151,6 +154,6 @@ fn endpoint(member: &MemberAddress, access: &Access) -> Result<Endpoint, tonic::
     let tls = ClientTlsConfig::new()
         .ca_certificate(Certificate::from_pem(&access.ca))
         .identity(Identity::from_pem(&access.certificate, access.key.as_bytes()))
-        .domain_name(member.address.clone());
+        .domain_name(if member.address == FENCE_ADDRESS { "127.0.0.1" } else { &member.address });
     Endpoint::from_shared(member.url())?.tls_config(tls)
 }

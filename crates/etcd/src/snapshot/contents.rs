@@ -114,7 +114,7 @@ impl Contents {
 }
 
 /// The main revision, which is in the first eight bytes of a key.
-fn revision(key: &[u8]) -> Option<i64> {
+pub(super) fn revision(key: &[u8]) -> Option<i64> {
     Some(i64::from_be_bytes(*key.first_chunk()?))
 }
 

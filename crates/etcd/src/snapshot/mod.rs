@@ -2,9 +2,11 @@
 
 mod bolt;
 mod contents;
+mod keyspace;
 mod store;
 #[cfg(test)]
 mod tests;
 
 pub use contents::{Contents, SnapshotError, read};
-pub use store::{Manifest, NewSnapshot, SnapshotStore, file_name};
+pub use keyspace::Keyspace;
+pub use store::{Manifest, NewSnapshot, SnapshotStore, file_name, timestamp};

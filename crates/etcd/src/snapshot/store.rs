@@ -18,8 +18,8 @@ const MAX_SNAPSHOTS: usize = 5;
 const MAX_MANIFEST: u64 = 1 << 20;
 /// The prefix of files that are not complete yet.
 const INCOMPLETE: &str = ".incoming-";
-/// The time without changes after which an incomplete file counts as a leftover.
-const LEFTOVER_AGE: Duration = Duration::from_secs(3600);
+/// The time without changes after which an incomplete file counts as a leftover, unless a run has locked it.
+const LEFTOVER_AGE: Duration = Duration::from_secs(60);
 
 /// The description of a snapshot, in a JSON file beside it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,9 +64,14 @@ pub struct Manifest {
 /// The name of a snapshot file, such as `20261124T021500Z-3.4.23-to-3.5.16.db`. The names sort by time.
 #[must_use]
 pub fn file_name(at: OffsetDateTime, from: &Version, to: &Version) -> String {
+    format!("{}-{from}-to-{to}.db", timestamp(at))
+}
+
+/// A time for file names, `20261124T021500Z`.
+#[must_use]
+pub fn timestamp(at: OffsetDateTime) -> String {
     let format = format_description!("[year][month][day]T[hour][minute][second]Z");
-    let time = at.to_offset(UtcOffset::UTC).format(format).unwrap_or_default();
-    format!("{time}-{from}-to-{to}.db")
+    at.to_offset(UtcOffset::UTC).format(format).unwrap_or_default()
 }
 
 /// The folder with the snapshots of a cluster.
@@ -96,9 +101,19 @@ impl SnapshotStore {
         let error = write_error(&self.folder);
         DirBuilder::new().recursive(true).mode(0o700).create(&self.folder).map_err(&error)?;
         fs::set_permissions(&self.folder, Permissions::from_mode(0o700)).map_err(&error)?;
+        Ok(NewSnapshot { store: self.clone(), file: self.incomplete_file().map_err(&error)? })
+    }
+
+    /// Creates a temporary file that only this user can read. If this run is killed, a later one deletes it.
+    ///
+    /// # Errors
+    /// The folder does not exist, or cannot be written to.
+    pub fn incomplete_file(&self) -> io::Result<NamedTempFile> {
         self.delete_leftovers();
-        let file = tempfile::Builder::new().prefix(INCOMPLETE).tempfile_in(&self.folder).map_err(&error)?;
-        Ok(NewSnapshot { store: self.clone(), file })
+        let file = tempfile::Builder::new().prefix(INCOMPLETE).tempfile_in(&self.folder)?;
+        // On a file system without locks, leftovers stay.
+        let _ = file.as_file().try_lock();
+        Ok(file)
     }
 
     /// Deletes incomplete files of runs that were killed.
@@ -107,7 +122,10 @@ impl SnapshotStore {
         for entry in entries.flatten() {
             let modified = entry.metadata().and_then(|metadata| metadata.modified());
             let is_old = modified.is_ok_and(|time| time.elapsed().is_ok_and(|age| age > LEFTOVER_AGE));
-            if is_old && entry.file_name().to_string_lossy().starts_with(INCOMPLETE) {
+            if is_old
+                && entry.file_name().to_string_lossy().starts_with(INCOMPLETE)
+                && File::open(entry.path()).is_ok_and(|file| file.try_lock().is_ok())
+            {
                 // The next run tries again.
                 let _ = fs::remove_file(entry.path());
             }
@@ -141,7 +159,9 @@ impl SnapshotStore {
 
     /// Deletes the oldest snapshots, but never `new`, which may have an older name if the clock was set back.
     fn delete_oldest(&self, new: &Manifest) -> Result<(), SnapshotError> {
-        for old in self.list()?.iter().filter(|old| old.file != new.file).skip(MAX_SNAPSHOTS - 1) {
+        // Snapshots from before an upgrade are counted apart, so that others never push them out.
+        let same_kind = |old: &&Manifest| (old.from == old.to) == (new.from == new.to);
+        for old in self.list()?.iter().filter(same_kind).filter(|old| old.file != new.file).skip(MAX_SNAPSHOTS - 1) {
             let path = self.path(&old.file);
             // The manifest is deleted last, because a snapshot without one would never be deleted.
             for path in [&path, &manifest_path(&path)] {
@@ -160,6 +180,12 @@ pub struct NewSnapshot {
 }
 
 impl NewSnapshot {
+    /// The temporary file.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        self.file.path()
+    }
+
     /// Appends `bytes`.
     ///
     /// # Errors

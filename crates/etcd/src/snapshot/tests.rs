@@ -381,13 +381,25 @@ fn five_snapshots_are_kept_and_other_files_are_not_deleted() {
 }
 
 #[test]
-fn leftovers_are_deleted_after_an_hour() {
+fn leftovers_are_deleted_after_a_minute() {
     let state = tempfile::tempdir().unwrap();
     let store = SnapshotStore::new(state.path().to_path_buf());
-    for (name, minutes) in [(".incoming-old", 61), (".incoming-new", 59), ("other", 61)] {
+    for (name, minutes) in [(".incoming-old", 2), (".incoming-new", 0), ("other", 61)] {
         let file = std::fs::File::create(store.path(name)).unwrap();
         file.set_modified(std::time::SystemTime::now() - std::time::Duration::from_secs(minutes * 60)).unwrap();
     }
     drop(store.create().unwrap());
     assert_eq!(names(state.path()), [".incoming-new", "other"]);
+}
+
+#[test]
+fn other_snapshots_do_not_push_out_that_of_an_upgrade() {
+    let state = tempfile::tempdir().unwrap();
+    let store = SnapshotStore::new(state.path().to_owned());
+    let (path, upgrade) = save(&store, datetime!(2026-11-24 02:15:00 UTC)).unwrap();
+    for hour in 1..=6 {
+        let file = file_name(upgrade.taken + time::Duration::hours(hour), &TO, &TO);
+        store.create().unwrap().save(&Manifest { file, from: TO, size: 0, ..upgrade.clone() }).unwrap();
+    }
+    assert_eq!((path.exists(), store.list().unwrap().len()), (true, 6));
 }

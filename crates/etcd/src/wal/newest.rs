@@ -2,6 +2,7 @@
 //!
 //! etcd appends every raft entry to the newest of its WAL files before it acknowledges the entry.
 
+use super::end::LogEnd;
 use super::record::{ENTRY, Message, Next, next};
 
 /// The fields of `InternalRaftRequest` that change no key: ID, alarm, header, cluster version and member attributes
@@ -11,6 +12,7 @@ const INTERNAL_FIELDS: [u64; 5] = [1, 10, 100, 1300, 1301];
 /// The newest WAL file of a member, read in parts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Wal {
+    pub end: LogEnd,
     /// The raft index at which the file begins.
     first: u64,
     /// The raft index of the last client write, or 0.
@@ -33,7 +35,8 @@ impl Wal {
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         let (_, first) = name.strip_suffix(".wal")?.split_once('-')?;
-        Some(Self { first: u64::from_str_radix(first, 16).ok()?, ..Self::default() })
+        let first = u64::from_str_radix(first, 16).ok()?;
+        Some(Self { first, end: LogEnd::before(first), ..Self::default() })
     }
 
     /// Reads the next part of the file; an empty one marks its end. Returns whether another part is needed.
@@ -42,15 +45,16 @@ impl Wal {
         let mut start = 0;
         while self.state == State::Reading {
             match next(&self.rest[start..]) {
-                Next::Record { kind: ENTRY, data, length } => {
+                Next::Record { kind, checksum, data, length } => {
+                    self.end.add(kind, checksum, data, length);
                     match Message::parse(data) {
+                        _ if kind != ENTRY => {}
                         Some(entry) if is_client_write(entry) => self.last_write = self.last_write.max(entry.number(3)),
                         Some(_) => {}
                         None => self.state = State::Damaged,
                     }
                     start += length;
                 }
-                Next::Record { length, .. } => start += length,
                 Next::Incomplete => break,
                 Next::End => self.state = State::Complete,
                 Next::Invalid => self.state = State::Damaged,

@@ -7,6 +7,12 @@
 pub(crate) const METADATA: u64 = 1;
 /// The type of a record that holds a raft entry: type (field 1), term (2), index (3), data (4).
 pub(crate) const ENTRY: u64 = 2;
+/// The type of a record with the member's state: term (field 1), vote (2), committed index (3).
+pub(crate) const STATE: u64 = 3;
+/// The type of the first record, which has the checksum of the file before.
+pub(crate) const CHECKSUM: u64 = 4;
+/// The type of a record about a raft snapshot: index (field 1), term (2).
+pub(crate) const SNAPSHOT: u64 = 5;
 
 const HEADER_LENGTH: usize = 8;
 /// The maximum length of a record in bytes. etcd refuses requests above 10 MiB.
@@ -15,7 +21,7 @@ const MAX_LENGTH: usize = 64 << 20;
 /// The beginning of a part of a WAL file.
 pub(crate) enum Next<'a> {
     /// A record, with the length in bytes up to the next one.
-    Record { kind: u64, data: &'a [u8], length: usize },
+    Record { kind: u64, checksum: u32, data: &'a [u8], length: usize },
     /// The beginning of a record, or nothing.
     Incomplete,
     /// The zeros behind the last record: etcd allocates the file in advance.
@@ -41,10 +47,32 @@ pub(crate) fn next(bytes: &[u8]) -> Next<'_> {
     match Message::parse(record) {
         Some(record) if record.number(1) != 0 => {
             let length = HEADER_LENGTH + length + padding;
-            Next::Record { kind: record.number(1), data: record.bytes(3), length }
+            Next::Record { kind: record.number(1), checksum: record.number(2) as u32, data: record.bytes(3), length }
         }
         _ => Next::Invalid,
     }
+}
+
+/// Encodes a record of type [`STATE`] that follows a record with this checksum.
+pub(crate) fn state_record(checksum: u32, term: u64, committed: u64) -> Vec<u8> {
+    let data = varints(&[1 << 3, term, 3 << 3, committed]);
+    let checksum = crc32c::crc32c_append(checksum, &data).into();
+    let record = [varints(&[1 << 3, STATE, 2 << 3, checksum, 3 << 3 | 2, data.len() as u64]), data].concat();
+    let padding = record.len().next_multiple_of(8) - record.len();
+    let header = record.len() as u64 | if padding > 0 { (0x80 | padding as u64) << 56 } else { 0 };
+    [&header.to_le_bytes()[..], &record, &[0; 8][..padding]].concat()
+}
+
+fn varints(numbers: &[u64]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    for mut number in numbers.iter().copied() {
+        while number >= 0x80 {
+            bytes.push(number as u8 | 0x80);
+            number >>= 7;
+        }
+        bytes.push(number as u8);
+    }
+    bytes
 }
 
 /// A protobuf message of numbers and length-delimited fields. Unlike `prost` it also shows unknown fields.

@@ -59,6 +59,8 @@ fn two_of_three_hosts_are_unreachable() {
        etcd-ha etcdctl -i prod.yaml --on node01 snapshot save /var/tmp/prod.db
        repair 1 of these members, as described below: node02, node03; do not
        restart node01, and leave every data dir as it is
+       if they are gone for good, `etcd-ha recover` rebuilds the cluster from
+       the newest data that is left
 
 2. node02: the host cannot be reached over SSH
 ";

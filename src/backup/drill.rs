@@ -1,0 +1,112 @@
+//! Proves that a backup can be restored, with a private etcd on the controller.
+
+use super::session::{Backups, Opened};
+use crate::fleet::{TaskError, admin_access};
+use crate::host::with_parameters;
+use common::error::ExitStatus;
+use etcd::client::{MemberAddress, MemberClient};
+use pki::{Member, Pki, Settings};
+use release::Arch;
+use std::fs::Permissions;
+use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, absolute};
+use std::process::Stdio;
+use std::time::Duration;
+use storage::StorageError;
+use time::OffsetDateTime;
+use tokio::process::{Child, Command};
+
+const LOOPBACK: &str = "127.0.0.1";
+/// The time limit for the restore and the start.
+const LIMIT: Duration = Duration::from_secs(1800);
+const CALL_LIMIT: Duration = Duration::from_secs(30);
+
+impl Backups<'_> {
+    /// Restores a backup with the inventory's release, and compares what etcd serves with the file. Returns the number of keys.
+    ///
+    /// # Errors
+    /// etcd cannot run here, does not start with the data, or serves other data.
+    pub async fn drill(&self, opened: &Opened) -> Result<u64, TaskError> {
+        let Some(arch) = Arch::from_uname(std::env::consts::ARCH).filter(|_| cfg!(target_os = "linux")) else {
+            return Err(TaskError::problem(
+                ExitStatus::Failed,
+                "etcd's release does not run here",
+                "run the drill on Linux",
+            ));
+        };
+        self.check_version(opened)?;
+        let (archive, revision) = (self.fleet.archive(arch).await?, opened.contents.newest);
+        self.step(format!("restoring it into a private etcd {}", archive.version));
+        let expected = (opened.read(|keys| keys.hash(keys.compacted)).await?, opened.keys.count());
+        // A CA of its own keeps all others out. Nothing writes its folder.
+        let dir = self.temporary()?.path().with_extension("pki");
+        let settings = Settings { dir, external_ca: None, encrypt_ca_key: false, ..self.fleet.inventory.pki.clone() };
+        let member = Member { name: "drill".to_owned(), names: Vec::new() };
+        let pki = Pki::load_or_issue(&settings, "drill", &[member], None, OffsetDateTime::now_utc())?;
+        let (mut etcd, port) = start(&self.scratch(), &pki, &archive.path, &opened.path).map_err(StorageError::Io)?;
+        let input = etcd.stdin.take();
+        let served = tokio::select! {
+            served = tokio::time::timeout(LIMIT, ask(&pki, port, revision)) => served.ok(),
+            _ = etcd.wait() => None,
+        };
+        drop(input);
+        let output = etcd.wait_with_output().await.map_err(StorageError::Io)?;
+        let Some(served) = served.transpose()? else {
+            let last = etcd::journal::summary(String::from_utf8_lossy(&output.stdout).trim());
+            let hint = format!(
+                "the drill needs space in `{}`, and a release that runs on this machine",
+                self.scratch().display()
+            );
+            return Err(TaskError::problem(
+                ExitStatus::Failed,
+                format!("the private etcd did not start: {last}"),
+                hint,
+            ));
+        };
+        let reason = format!("after a restore, etcd has hash and number of keys {served:?} instead of {expected:?}");
+        if served == expected { Ok(served.1) } else { Err(TaskError::BadBackup { name: opened.name.clone(), reason }) }
+    }
+}
+
+/// Starts the script in a new folder. Returns it with etcd's client port.
+fn start(parent: &Path, pki: &Pki, archive: &Path, snapshot: &Path) -> std::io::Result<(Child, u16)> {
+    let work =
+        tempfile::Builder::new().prefix("drill-").permissions(Permissions::from_mode(0o700)).tempdir_in(parent)?;
+    let own = pki.member("drill").ok_or(std::io::ErrorKind::NotFound)?.server;
+    for (name, text) in [("ca.pem", pki.ca_pem()), ("cert.pem", &own.certificate), ("key.pem", own.key.expose())] {
+        std::fs::write(work.path().join(name), text)?;
+    }
+    let free = [TcpListener::bind((LOOPBACK, 0))?, TcpListener::bind((LOOPBACK, 0))?];
+    let (client, peer) = (free[0].local_addr()?, free[1].local_addr()?);
+    drop(free);
+    let text = with_parameters(
+        &[
+            ("ARCHIVE", &absolute(archive)?.display()),
+            ("SNAPSHOT", &absolute(snapshot)?.display()),
+            ("WORK", &work.keep().display()),
+            ("CLIENT", &format!("https://{client}")),
+            ("PEER", &format!("https://{peer}")),
+            ("TOKEN", &rand::random::<u64>()),
+        ],
+        include_str!("drill.sh"),
+    );
+    let mut command = Command::new("sh");
+    // etcd would take options from the environment. Ctrl-C must not end the script before it has cleaned up.
+    command.args(["-c", &text]).env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path))).process_group(0);
+    Ok((command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?, client.port()))
+}
+
+/// Waits until etcd serves. Returns its hash at once, before a lease can expire, and its number of keys at a revision.
+async fn ask(pki: &Pki, port: u16, revision: i64) -> Result<(u32, u64), TaskError> {
+    let address = MemberAddress { name: "drill".to_owned(), address: LOOPBACK.to_owned(), port };
+    let access = admin_access(pki);
+    let member = loop {
+        match MemberClient::direct(&address, &access, CALL_LIMIT).await {
+            Ok(member) => break member,
+            Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
+        }
+    };
+    let served = async { Ok((member.hash_kv(0).await?.hash, member.count_keys(revision).await?)) };
+    served.await.map_err(|source| TaskError::Member { member: address.name, source })
+}

@@ -1,0 +1,20 @@
+//! Backups: how they are taken, stored, verified and thinned out, and the data with which a restore begins.
+
+mod catalog;
+mod drill;
+mod keys;
+mod manifest;
+mod proof;
+mod prune;
+mod restore;
+mod retention;
+mod salvage;
+mod session;
+mod store;
+mod take;
+mod verify;
+
+pub use catalog::{LATEST, Listing, Stored};
+pub use keys::{Difference, differences};
+pub use manifest::{Manifest, Proof};
+pub use session::{Backups, Notice, Opened};

@@ -1,0 +1,38 @@
+# shellcheck shell=sh disable=SC2164,SC2016
+# Turns a copy of a member's data, in the folder COPY, into a snapshot. The member and its own files are not touched.
+cd /
+private=${UNIT%.service}-salvage.service
+
+discard() {
+  systemctl stop "$private" 2>/dev/null || :
+  systemctl reset-failed "$private" 2>/dev/null || :
+  as_user "$ACCOUNT" rm -rf "$COPY"
+}
+
+# The database first: the log may be ahead of it, but not behind.
+copy() {
+  discard
+  # shellcheck disable=SC2046
+  set -- $(du -skc "$DATA/member/snap" "$WAL" | tail -n 1) $(df --output=avail -k "$DATA" | tail -n 1)
+  if [ "$3" -lt $(($1 + 262144)) ]; then echo "a copy of the data needs $(($1 / 1024 + 256)) MiB in $DATA" >&2; exit 1; fi
+  as_user "$ACCOUNT" sh -ec 'umask 077; mkdir -p "$1/member/wal"; cp -R "$2/member/snap" "$1/member"; cp "$3"/*.wal "$1/member/wal"' \
+    sh "$COPY" "$DATA" "$WAL"
+}
+
+# replay LENGTH RECORD: ends the log with a record that commits all entries, and has etcd apply them. It has no certificates
+# and no port, so it cannot meet other members or clients. Prints the size of the database.
+replay() {
+  as_user "$ACCOUNT" sh -ec 'for wal in "$1"/member/wal/*.wal; do :; done; truncate -s "$2" "$wal"; echo "$3" | base64 -d >>"$wal"' \
+    sh "$COPY" "$1" "$2"
+  if ! systemd-run --quiet --unit "$private" -p Type=notify -p User="$ACCOUNT" -p WorkingDirectory="$COPY" \
+    -p TimeoutStartSec="$LIMIT" -p RuntimeMaxSec=60 "$(command -v env)" sh -c 'exec env -i NOTIFY_SOCKET="$$NOTIFY_SOCKET" "$$@"' sh \
+    "$ETCD" --data-dir "$COPY" --force-new-cluster --logger zap --quota-backend-bytes "$QUOTA" \
+    --listen-peer-urls unix://peer:0 --listen-client-urls unix://client:0 --advertise-client-urls unix://client:0 2>/dev/null; then
+    echo "etcd does not start with a copy of the data; \`journalctl -u $private\` says why" >&2
+    exit 1
+  fi
+  systemctl stop "$private"
+  as_user "$ACCOUNT" stat -c %s "$COPY/member/snap/db"
+}
+
+send() { as_user "$ACCOUNT" cat "$COPY/member/snap/db"; }

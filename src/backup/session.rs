@@ -1,0 +1,117 @@
+//! What all work with backups shares.
+
+use super::manifest::Manifest;
+use crate::fleet::{Fleet, TaskError, blocking};
+use common::error::{ExitStatus, Explain, line};
+use etcd::snapshot::{Contents, Keyspace, NewSnapshot, SnapshotError, SnapshotStore, read};
+use sha2::{Digest as _, Sha256};
+use std::fmt::Display;
+use std::fs::File;
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// A message for the user.
+pub enum Notice {
+    Step(String),
+    Warning(String),
+}
+
+/// The backups of a cluster.
+pub struct Backups<'a> {
+    pub fleet: &'a Fleet,
+    /// The cluster's folder on the controller, for temporary files.
+    pub state: PathBuf,
+    pub tell: &'a dyn Fn(Notice),
+}
+
+impl Backups<'_> {
+    pub(super) fn step(&self, text: String) {
+        (self.tell)(Notice::Step(text));
+    }
+
+    pub(super) fn warn(&self, text: String) {
+        (self.tell)(Notice::Warning(text));
+    }
+
+    /// The folder for temporary files. /tmp is often too small for them.
+    pub(super) fn scratch(&self) -> PathBuf {
+        self.state.join("incoming")
+    }
+
+    /// A temporary file that only this user can read.
+    pub(super) fn temporary(&self) -> Result<NewSnapshot, TaskError> {
+        let hint = "free disk space, or set `XDG_STATE_HOME` to another folder";
+        SnapshotStore::new(self.scratch())
+            .create()
+            .map_err(|error| TaskError::problem(ExitStatus::Failed, line(&error), hint))
+    }
+}
+
+/// A snapshot on the controller, not encrypted, whose checksum and pages are intact.
+pub struct Opened {
+    /// Where it comes from, for messages.
+    pub name: String,
+    pub path: PathBuf,
+    pub contents: Contents,
+    pub manifest: Option<Manifest>,
+    pub(super) keys: Arc<Keyspace>,
+    /// Deletes the file when it is dropped.
+    _temporary: Option<NewSnapshot>,
+}
+
+impl Opened {
+    /// Verifies a snapshot file.
+    pub(super) async fn of(name: String, path: PathBuf, temporary: Option<NewSnapshot>) -> Result<Self, TaskError> {
+        let file = path.clone();
+        let contents = blocking(move || read(&mut File::open(file)?)).await?;
+        let contents = contents.map_err(|error| unreadable(&name, &error))?;
+        Self::with_contents(name, path, contents, temporary).await
+    }
+
+    /// The same for a file that was just verified.
+    pub(super) async fn with_contents(
+        name: String,
+        path: PathBuf,
+        contents: Contents,
+        temporary: Option<NewSnapshot>,
+    ) -> Result<Self, TaskError> {
+        let file = path.clone();
+        let keys = blocking(move || Keyspace::open(&file)).await?.map_err(|error| unreadable(&name, &error))?;
+        Ok(Self { name, path, contents, manifest: None, keys: Arc::new(keys), _temporary: temporary })
+    }
+
+    /// Reads the keys on a thread that may block.
+    pub(super) async fn read<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Keyspace) -> Result<T, SnapshotError> + Send + 'static,
+    ) -> Result<T, TaskError> {
+        let keys = self.keys.clone();
+        blocking(move || work(&keys)).await?.map_err(|error| unreadable(&self.name, &error))
+    }
+}
+
+fn unreadable(name: &str, error: &SnapshotError) -> TaskError {
+    match error {
+        SnapshotError::Read(source) => TaskError::Local { path: name.to_owned(), source: source.kind().into() },
+        error => TaskError::BadBackup { name: name.to_owned(), reason: line(error) },
+    }
+}
+
+/// Says what was being done when an error happened.
+pub(super) fn during(what: impl Display, error: &TaskError) -> TaskError {
+    TaskError::Problems { problems: vec![format!("{what}: {}", line(error))], hint: error.hint(), exit: error.exit() }
+}
+
+/// The size of a file in bytes, and its SHA-256.
+pub(super) async fn measure(path: &Path) -> Result<(u64, String), TaskError> {
+    let file = path.to_owned();
+    let measured = blocking(move || {
+        let (mut file, mut hash, mut buffer) = (File::open(file)?, Sha256::new(), vec![0; 256 << 10]);
+        while let length @ 1.. = file.read(&mut buffer)? {
+            hash.update(&buffer[..length]);
+        }
+        Ok((file.metadata()?.len(), data_encoding::HEXLOWER.encode(&hash.finalize())))
+    });
+    measured.await?.map_err(|source| TaskError::Local { path: path.display().to_string(), source })
+}

@@ -1,0 +1,171 @@
+//! The files of one place: a folder of the controller, of another host, or in a bucket.
+
+mod folder;
+mod shell;
+
+use super::session::{Backups, during};
+use crate::fleet::{TaskError, blocking};
+use crate::host::Connection;
+use crate::inventory::{Become, Host, Place};
+use common::error::line;
+pub(super) use shell::download;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use storage::{Bucket, StorageError};
+
+/// The pauses before further attempts of a transfer, in seconds. A server has a minute to restart.
+const RETRIES: [u64; 7] = [1, 2, 4, 8, 15, 15, 15];
+/// The maximum size of a manifest in bytes.
+const MAX_MANIFEST: u64 = 4096;
+
+pub(super) struct Store<'a> {
+    backups: &'a Backups<'a>,
+    pub place: Place,
+    access: RefCell<Option<Access>>,
+}
+
+#[derive(Clone)]
+enum Access {
+    Folder(PathBuf),
+    Shell(Connection, String),
+    S3(Arc<Bucket>),
+}
+
+impl<'a> Store<'a> {
+    pub fn new(backups: &'a Backups<'a>, place: &Place) -> Self {
+        Self { backups, place: place.clone(), access: RefCell::default() }
+    }
+
+    async fn access(&self) -> Result<Access, TaskError> {
+        if let Some(access) = &*self.access.borrow() {
+            return Ok(access.clone());
+        }
+        let fleet = self.backups.fleet;
+        let access = match self.place.clone() {
+            Place::Folder(path) => Access::Folder(path),
+            Place::Member { host, folder } => {
+                let found = fleet.inventory.hosts.iter().find(|other| other.name == host);
+                Access::Shell(fleet.connection(found.ok_or(TaskError::Unobserved { host })?).await?, folder)
+            }
+            Place::Ssh { target, folder } => {
+                // A connection uses nothing else of a host.
+                let (name, r#become) = (target.name.clone(), Some(Become::No));
+                let host = Host { name, ssh: *target, r#become, ..fleet.inventory.hosts[0].clone() };
+                Access::Shell(Connection::open(&fleet.options.connector, &host, None).await?, folder)
+            }
+            Place::S3(settings) => Access::S3(Arc::new(on_thread(move || Bucket::new(&settings)).await?)),
+        };
+        Ok(self.access.borrow_mut().insert(access).clone())
+    }
+
+    /// Does something at the place, and again after each of the pauses if the place is out of reach.
+    async fn attempt<T>(
+        &self,
+        what: &str,
+        pauses: &[u64],
+        work: impl AsyncFn(Access) -> Result<T, TaskError>,
+    ) -> Result<T, TaskError> {
+        let mut pauses = pauses.iter();
+        loop {
+            let error = match async { work(self.access().await?).await }.await {
+                Ok(done) => return Ok(done),
+                Err(error) => error,
+            };
+            let pause = pauses.next().filter(|_| error.is_out_of_reach());
+            let error = during(format_args!("cannot {what} `{}`", self.place), &error);
+            let Some(pause) = pause else { return Err(error) };
+            self.backups.warn(format!("{}; trying again in {pause} s", line(&error)));
+            self.access.take();
+            tokio::time::sleep(Duration::from_secs(*pause)).await;
+        }
+    }
+
+    /// The names of the files, with their sizes in bytes.
+    pub async fn list(&self) -> Result<BTreeMap<String, u64>, TaskError> {
+        self.attempt("list", &[], list).await
+    }
+
+    /// The contents of manifests, in the same order.
+    pub async fn read(&self, names: &[String]) -> Result<Vec<Vec<u8>>, TaskError> {
+        self.attempt("read from", &RETRIES, async |access| {
+            let names = names.to_vec();
+            match access {
+                Access::Folder(path) => {
+                    on_thread(move || names.iter().map(|name| folder::head(&path.join(name), MAX_MANIFEST)).collect())
+                        .await
+                }
+                Access::Shell(connection, folder) => shell::heads(&connection, &folder, &names, MAX_MANIFEST).await,
+                Access::S3(bucket) => {
+                    let read = move |name: String| {
+                        let mut bytes = Vec::new();
+                        bucket.get(&name, MAX_MANIFEST, &mut bytes).map(|()| bytes)
+                    };
+                    on_thread(move || names.into_iter().map(read).collect()).await
+                }
+            }
+        })
+        .await
+    }
+
+    /// Copies a file of this size to the controller.
+    pub async fn get(&self, name: &str, size: u64, to: &Path) -> Result<(), TaskError> {
+        self.attempt("download from", &RETRIES, async |access| {
+            let (name, to) = (name.to_owned(), to.to_owned());
+            match access {
+                Access::Folder(path) => on_thread(move || Ok(std::fs::copy(path.join(name), to).map(drop)?)).await,
+                Access::Shell(connection, folder) => {
+                    download(&connection, &format!("cat {}\n", ssh::quote(&format!("{folder}/{name}"))), size, &to)
+                        .await
+                }
+                Access::S3(bucket) => on_thread(move || bucket.get(&name, size, &mut File::create(to)?)).await,
+            }
+        })
+        .await
+    }
+
+    /// Stores a file with this size and SHA-256. It appears completely or not at all.
+    pub async fn put(&self, name: &str, from: &Path, (size, sha256): &(u64, String)) -> Result<(), TaskError> {
+        self.attempt("write to", &RETRIES, async |access| {
+            let (file, from) = (name.to_owned(), from.to_owned());
+            match access.clone() {
+                Access::Folder(path) => on_thread(move || folder::put(&path, &file, &from)).await?,
+                Access::Shell(connection, folder) => shell::put(&connection, &folder, name, sha256, &from).await?,
+                Access::S3(bucket) => on_thread(move || bucket.put(&file, &from)).await?,
+            }
+            let stored = list(access).await?.remove(name).unwrap_or_default();
+            let reason = format!("only {stored} of {size} bytes arrived");
+            if stored == *size { Ok(()) } else { Err(TaskError::BadBackup { name: name.to_owned(), reason }) }
+        })
+        .await
+    }
+
+    pub async fn delete(&self, name: &str) -> Result<(), TaskError> {
+        self.attempt(&format!("delete `{name}` from"), &[], async |access| {
+            let name = name.to_owned();
+            match access {
+                Access::Folder(path) => on_thread(move || Ok(std::fs::remove_file(path.join(name))?)).await,
+                Access::Shell(connection, folder) => shell::delete(&connection, &folder, &name).await,
+                Access::S3(bucket) => on_thread(move || bucket.delete(&name)).await,
+            }
+        })
+        .await
+    }
+}
+
+async fn list(access: Access) -> Result<BTreeMap<String, u64>, TaskError> {
+    match access {
+        Access::Folder(path) => on_thread(move || folder::list(&path)).await,
+        Access::Shell(connection, folder) => shell::list(&connection, &folder).await,
+        Access::S3(bucket) => on_thread(move || bucket.list()).await,
+    }
+}
+
+pub(super) async fn on_thread<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, StorageError> + Send + 'static,
+) -> Result<T, TaskError> {
+    Ok(blocking(work).await??)
+}

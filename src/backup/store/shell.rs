@@ -1,0 +1,90 @@
+//! Backups in a folder of another host.
+
+use crate::fleet::TaskError;
+use crate::host::{Connection, RECEIVE, Script, with_parameters};
+use common::error::ExitStatus;
+use ssh::{Said, quote};
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use storage::StorageError;
+use tokio::io::AsyncWriteExt as _;
+
+/// The number of files that one script reads. In Base64, they stay below its maximum output.
+const AT_ONCE: usize = 500;
+
+pub(super) async fn list(connection: &Connection, folder: &str) -> Result<BTreeMap<String, u64>, TaskError> {
+    let text = "[ ! -e \"$FOLDER\" ] || { cd \"$FOLDER\"; find . -maxdepth 1 -type f -exec stat -c '%s %n' {} +; }\n";
+    let answer =
+        connection.run(Script::read_only("list backups", &with_parameters(&[("FOLDER", &folder)], text))).await?;
+    let file = |line: &str| {
+        let (size, name) = line.split_once(" ./").filter(|(_, name)| !name.contains('/'))?;
+        Some((name.to_owned(), size.parse().ok()?))
+    };
+    Ok(String::from_utf8_lossy(&answer).lines().filter_map(file).collect())
+}
+
+/// The first bytes of each file.
+pub(super) async fn heads(
+    connection: &Connection,
+    folder: &str,
+    names: &[String],
+    length: u64,
+) -> Result<Vec<Vec<u8>>, TaskError> {
+    let mut heads = Vec::new();
+    for names in names.chunks(AT_ONCE) {
+        let read = |name| format!("head -c {length} {} | base64 -w 0; echo\n", quote(&format!("{folder}/{name}")));
+        let text: String = names.iter().map(read).collect();
+        let answer = connection.run(Script::read_only("read manifests", &text)).await?;
+        let lines = answer.split(|byte| *byte == b'\n').take(names.len());
+        heads.extend(lines.map(|line| data_encoding::BASE64.decode(line).unwrap_or_default()));
+    }
+    Ok(heads)
+}
+
+pub(super) async fn put(
+    connection: &Connection,
+    folder: &str,
+    name: &str,
+    sha256: &str,
+    from: &Path,
+) -> Result<(), TaskError> {
+    let text =
+        with_parameters(&[("FOLDER", &folder), ("NAME", &name), ("SHA256", &sha256), ("REPLACE", &"yes")], RECEIVE);
+    connection.run(Script::new("store a backup", &text).with_file(from, Arc::new(drop))).await?;
+    Ok(())
+}
+
+pub(super) async fn delete(connection: &Connection, folder: &str, name: &str) -> Result<(), TaskError> {
+    connection.run(Script::new("delete a backup", &format!("rm -f {}\n", quote(&format!("{folder}/{name}"))))).await?;
+    Ok(())
+}
+
+/// Writes the output of a script into a file. Fails if it has more than `limit` bytes.
+pub(in crate::backup) async fn download(
+    connection: &Connection,
+    script: &str,
+    limit: u64,
+    to: &Path,
+) -> Result<(), TaskError> {
+    let mut stream = connection.stream("send a file", script).await?;
+    let file = tokio::fs::File::create(to).await.map_err(StorageError::Io)?;
+    let mut file = tokio::io::BufWriter::with_capacity(1 << 20, file);
+    let (mut size, mut why) = (0, "it is larger than announced, or its sender was killed".to_owned());
+    while size <= limit
+        && let Some(said) = stream.next().await?
+    {
+        match said {
+            Said::Out(bytes) => {
+                size += bytes.len() as u64;
+                file.write_all(&bytes).await.map_err(StorageError::Io)?;
+            }
+            Said::Err(bytes) => why = String::from_utf8_lossy(&bytes).trim().to_owned(),
+        }
+    }
+    if size > limit || stream.status() != Some(0) {
+        let hint = "check the host's disk, and run the same command again";
+        return Err(TaskError::problem(ExitStatus::Failed, format!("the host did not send the file: {why}"), hint));
+    }
+    Ok(file.flush().await.map_err(StorageError::Io)?)
+}

@@ -1,0 +1,138 @@
+//! Takes a backup, and stores it.
+
+use super::catalog::Stored;
+use super::manifest::{ENCRYPTED, Manifest, Proof, manifest_name};
+use super::session::{Backups, Opened, measure};
+use super::store::{Store, on_thread};
+use crate::cluster::health::{ClusterHealth, MemberHealth};
+use crate::desired::sha256;
+use crate::fleet::{Taken, TaskError};
+use crate::inventory::{Host, Place};
+use common::error::{ExitStatus, line};
+use etcd::snapshot::timestamp;
+use storage::StorageError;
+use storage::encryption::encrypt;
+use time::OffsetDateTime;
+
+/// The member to take a backup from: the one that the user names, or else a follower. Without a leader, it may lack writes.
+fn source<'a>(members: &'a ClusterHealth, named: Option<&str>) -> Result<&'a MemberHealth, TaskError> {
+    let candidates = members.members.iter().filter(|member| named.is_none_or(|name| name == member.probe.host));
+    let serving = candidates.clone().filter(|member| member.serves());
+    serving.min_by_key(|member| member.id == members.leader()).ok_or_else(|| {
+        let states: Vec<String> = candidates.map(MemberHealth::line).collect();
+        let problem = format!("a backup needs a member that is up to date:\n    {}", states.join("\n    "));
+        let hint = "`etcd-ha explain` says what to repair; if the quorum is lost for good, `etcd-ha recover` saves the newest data";
+        TaskError::problem(ExitStatus::Unhealthy, problem, hint)
+    })
+}
+
+impl Backups<'_> {
+    /// Downloads a member's snapshot into a temporary file.
+    pub(super) async fn snapshot_of(&self, host: &Host) -> Result<Opened, TaskError> {
+        self.step(format!("taking a snapshot of {}", host.name));
+        let Taken { draft, contents, .. } = self.fleet.take_snapshot(host, &self.scratch()).await?;
+        Opened::with_contents(format!("snapshot of {}", host.name), draft.path().to_owned(), contents, Some(draft))
+            .await
+    }
+
+    /// The cluster's current data, from the member `from` or a follower, as other members confirm it.
+    ///
+    /// # Errors
+    /// The member is not up to date, or has other data than the others.
+    pub async fn take(&self, from: Option<&str>) -> Result<Opened, TaskError> {
+        let members = self.fleet.standing_cluster(None).await?;
+        let probe = &source(&members, from)?.probe;
+        let host = self.fleet.inventory.hosts.iter().find(|host| host.name == probe.host);
+        let (Some(host), Ok(report)) = (host, &probe.report) else {
+            return Err(TaskError::Unobserved { host: probe.host.clone() });
+        };
+        let (mut opened, cluster_id) = (self.snapshot_of(host).await?, report.status.cluster.to_string());
+        let proof = self.prove(&opened, &host.name, &cluster_id).await.map_err(|error| {
+            let hint =
+                "that member is stale or damaged; `etcd-ha backup --from HOST` takes the backup from another one";
+            TaskError::problem(ExitStatus::Refused, line(&error), hint)
+        })?;
+        opened.manifest = Some(self.describe(&opened, host, cluster_id, proof).await?);
+        Ok(opened)
+    }
+
+    /// The manifest of a snapshot that was just taken.
+    pub(super) async fn describe(
+        &self,
+        opened: &Opened,
+        host: &Host,
+        cluster_id: String,
+        proof: Proof,
+    ) -> Result<Manifest, TaskError> {
+        let (cluster, taken) = (self.fleet.inventory.cluster.clone(), OffsetDateTime::now_utc());
+        Ok(Manifest {
+            // A timer's backup of the same second has its member's name, too.
+            file: format!("{cluster}-{}.db", timestamp(taken)),
+            cluster,
+            cluster_id,
+            ca: Some(sha256(self.fleet.pki().await?.ca_pem())),
+            member: host.name.clone(),
+            taken,
+            size: opened.contents.size,
+            sha256: opened.contents.sha256.clone(),
+            proof,
+        })
+    }
+
+    /// Stores a new snapshot at each place, encrypted if the inventory says so. A failure at one place does not stop the others.
+    ///
+    /// # Errors
+    /// The snapshot cannot be encrypted.
+    pub async fn store(&self, opened: &Opened, places: &[Place]) -> Result<Vec<Result<Stored, TaskError>>, TaskError> {
+        let Some(mut manifest) = opened.manifest.clone() else { return Ok(Vec::new()) };
+        let (encrypted, mut path) = (self.temporary()?, opened.path.as_path());
+        let recipients = self.fleet.inventory.backup.recipients.clone();
+        if !recipients.is_empty() {
+            let (from, to) = (path.to_owned(), encrypted.path().to_owned());
+            on_thread(move || encrypt(&recipients, &from, &to)).await?;
+            path = encrypted.path();
+            (manifest.size, manifest.sha256) = measure(path).await?;
+            manifest.file += ENCRYPTED;
+        }
+        let put = async |place: &Place| {
+            self.step(format!("copying it to {place}"));
+            let store = Store::new(self, place);
+            store.put(&manifest.file, path, &(manifest.size, manifest.sha256.clone())).await?;
+            self.write_manifest(&store, &manifest).await?;
+            Ok(Stored {
+                place: place.clone(),
+                file: manifest.file.clone(),
+                size: manifest.size,
+                manifest: Some(manifest.clone()),
+            })
+        };
+        Ok(futures::future::join_all(places.iter().map(put)).await)
+    }
+
+    pub(super) async fn write_manifest(&self, store: &Store<'_>, manifest: &Manifest) -> Result<(), TaskError> {
+        let (file, json) = (self.temporary()?, format!("{:#}\n", serde_json::json!(manifest)));
+        std::fs::write(file.path(), &json).map_err(StorageError::Io)?;
+        store.put(&manifest_name(&manifest.file), file.path(), &(json.len() as u64, sha256(&json))).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::testing::State::*;
+    use crate::cluster::testing::cluster;
+
+    #[test]
+    fn a_backup_comes_from_a_follower_that_has_a_leader() {
+        for (states, named, want) in [
+            (&[Leads, Follows, Follows][..], None, Some("node02")),
+            (&[Leads, NoLeader, Follows], None, Some("node03")),
+            (&[Leads], None, Some("node01")),
+            (&[Leads, Follows, Follows], Some("node01"), Some("node01")),
+            (&[Leads, NoLeader, Follows], Some("node02"), None),
+            (&[NoLeader, Down, Down], None, None),
+        ] {
+            assert_eq!(source(&cluster(states), named).ok().map(|member| member.probe.host.as_str()), want);
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! `etcd-ha backup`
+
+mod keys;
+mod stored;
+
+use crate::cli::backups::{place, with_backups};
+use crate::cli::context::Context;
+use crate::cli::flags::common::select_hosts;
+use crate::cli::query::Query;
+use clap::{Args, Subcommand};
+use common::error::{Error, ExitStatus, line};
+use etcd_ha::inventory::Place;
+
+/// Take a verified backup, or look into backups.
+///
+/// The backup comes from a follower, and two other members confirm its data. It goes to the inventory's `backup.targets` or, without
+/// any, into the current folder. After that, old backups are deleted as by `backup prune`.
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true)]
+pub(super) struct Backup {
+    #[command(subcommand)]
+    command: Option<BackupCommand>,
+    #[command(flatten)]
+    query: Query,
+    /// Store it here instead, and delete nothing: a folder, `ssh://USER@HOST/FOLDER` or `s3://BUCKET/PREFIX`.
+    #[arg(long, value_name = "TARGET", value_parser = place)]
+    to: Vec<Place>,
+    /// Take it from the member on this host.
+    #[arg(long, value_name = "HOST")]
+    from: Option<String>,
+}
+
+#[derive(Debug, Subcommand)]
+enum BackupCommand {
+    /// List the backups, the newest first.
+    List(stored::List),
+    /// Check all copies of a backup, and compare it with the members.
+    Verify(stored::Verify),
+    /// Verify the backups that `backup.keep` keeps, and delete the others.
+    Prune(stored::Prune),
+    /// Print keys from a backup, without restoring it.
+    Get(keys::Get),
+    /// List the keys that were deleted, changed or added since a backup.
+    Diff(keys::Diff),
+}
+
+impl Backup {
+    pub fn run(mut self, context: Context) -> Result<ExitStatus, Error> {
+        match self.command.take() {
+            None => self.take(&context),
+            Some(BackupCommand::List(list)) => list.run(&context),
+            Some(BackupCommand::Verify(verify)) => verify.run(&context),
+            Some(BackupCommand::Prune(prune)) => prune.run(&context),
+            Some(BackupCommand::Get(get)) => get.run(&context),
+            Some(BackupCommand::Diff(diff)) => diff.run(&context),
+        }
+    }
+
+    fn take(self, context: &Context) -> Result<ExitStatus, Error> {
+        let inventory = self.query.target.load()?;
+        select_hosts(&inventory, self.from.as_slice())?;
+        with_backups(self.query, context, inventory, async |backups| {
+            let snapshot = backups.take(self.from.as_deref()).await?;
+            let mut exit = ExitStatus::Done;
+            for copy in backups.store(&snapshot, &backups.targets(&self.to)).await? {
+                match copy {
+                    Ok(copy) => stored::print(context, &copy, &stored::proof(&copy))?,
+                    Err(error) => exit = stored::report(context, error),
+                }
+            }
+            for place in backups.places(&[]).iter().filter(|_| self.to.is_empty()) {
+                match backups.prune(place, false).await {
+                    Ok(deleted) => stored::print_deleted(context, &deleted, false)?,
+                    Err(error) => context.output.warn(&line(&error)),
+                }
+            }
+            Ok(exit)
+        })
+    }
+}

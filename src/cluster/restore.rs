@@ -1,0 +1,91 @@
+//! The state of a restore, put together from all hosts.
+
+use crate::host::{HostFacts, RestoreRecord, Stage};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+/// What the user wants to do with a restore.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Action {
+    Restore,
+    Undo,
+}
+
+/// The restore that a run works on.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Restore {
+    pub action: Action,
+    pub record: RestoreRecord,
+    /// The snapshot on the controller. Not needed once all hosts have it.
+    pub file: Option<PathBuf>,
+}
+
+/// The newest restore that a host knows of.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LastRestore<'a> {
+    pub record: &'a RestoreRecord,
+    /// The stages of the hosts that know of it.
+    stages: BTreeSet<Stage>,
+}
+
+impl<'a> LastRestore<'a> {
+    pub fn on(hosts: impl Iterator<Item = &'a HostFacts>) -> Option<Self> {
+        let all: Vec<_> = hosts.filter_map(|facts| facts.restore.as_ref()).collect();
+        let record = all.iter().map(|host| &host.record).max_by_key(|record| (record.number, record.begun))?;
+        Some(Self { record, stages: all.iter().filter(|host| host.record == *record).map(|host| host.stage).collect() })
+    }
+
+    /// Whether some host has come this far.
+    #[must_use]
+    pub fn reached(&self, stage: Stage) -> bool {
+        self.stages.last() >= Some(&stage)
+    }
+
+    /// Whether it has not touched any member yet.
+    #[must_use]
+    pub fn is_only_staged(&self) -> bool {
+        !self.reached(Stage::Stopped)
+    }
+
+    /// Whether all hosts are at this stage.
+    #[must_use]
+    pub fn is_at(&self, stage: Stage) -> bool {
+        self.stages.iter().all(|other| *other == stage)
+    }
+
+    /// Whether another restore may begin. Once clients had access, an undo would lose their writes, so it must not be the only way on.
+    #[must_use]
+    pub fn allows_another(&self) -> bool {
+        self.unfinished().is_none_or(|unfinished| !unfinished.undoing && self.reached(Stage::Verified))
+    }
+
+    /// What has to be finished before anything else may change the cluster.
+    #[must_use]
+    pub fn unfinished(&self) -> Option<Unfinished> {
+        let rests = self.is_only_staged() || self.is_at(Stage::Done) || self.is_at(Stage::Undone);
+        (!rests).then(|| Unfinished { what: self.record.to_string(), undoing: self.reached(Stage::Undoing) })
+    }
+}
+
+/// A restore or its undo was interrupted, or is running.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{}{what} is not finished", if *undoing { "the undo of " } else { "" })]
+pub struct Unfinished {
+    what: String,
+    pub undoing: bool,
+}
+
+impl common::error::Explain for Unfinished {
+    fn hint(&self) -> Option<String> {
+        let hint = if self.undoing {
+            "`etcd-ha restore --undo` finishes it"
+        } else {
+            "`etcd-ha restore --continue` finishes it, and `etcd-ha restore --undo` returns to the data from before"
+        };
+        Some(hint.to_owned())
+    }
+
+    fn exit(&self) -> common::error::ExitStatus {
+        common::error::ExitStatus::Refused
+    }
+}

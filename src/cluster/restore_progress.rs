@@ -1,0 +1,44 @@
+//! How far the restore of this run has come.
+
+use super::restore::{Action, LastRestore};
+use super::{Cluster, Node};
+use crate::host::Stage;
+
+impl Cluster<'_> {
+    #[must_use]
+    pub fn last_restore(&self) -> Option<LastRestore<'_>> {
+        LastRestore::on(self.facts.values().map(AsRef::as_ref))
+    }
+
+    /// Whether the members still have the data that the restore or undo of this run replaces, and clients may have written to it.
+    #[must_use]
+    pub fn is_before_swap(&self) -> bool {
+        match self.local.restore.map(|restore| restore.action) {
+            Some(Action::Undo) => self.restore_reached(Stage::Verified) && !self.restore_reached(Stage::Undoing),
+            _ => !self.restore_reached(Stage::Swapped) && self.facts.values().all(|facts| !facts.fenced),
+        }
+    }
+
+    /// Whether some host has come this far with the restore of this run.
+    #[must_use]
+    pub fn restore_reached(&self, stage: Stage) -> bool {
+        self.last_restore()
+            .zip(self.local.restore)
+            .is_some_and(|(last, own)| *last.record == own.record && last.reached(stage))
+    }
+}
+
+impl Node<'_> {
+    /// Whether the host has the restored data of this run, in use or not.
+    #[must_use]
+    pub fn has_restored_data(&self) -> bool {
+        self.restore_stage() >= Some(Stage::Staged) && self.facts.restore.as_ref().is_some_and(|host| host.has_data)
+    }
+
+    /// How far the host has come with the restore of this run.
+    #[must_use]
+    pub fn restore_stage(&self) -> Option<Stage> {
+        let (host, own) = self.facts.restore.as_ref().zip(self.cluster.local.restore)?;
+        (host.record == own.record).then_some(host.stage)
+    }
+}

@@ -1,0 +1,114 @@
+//! The files with which a member takes backups by itself.
+
+use super::config::own_address;
+use crate::host::{ENTER, HostLayout, MARK, RECEIVE, with_parameters};
+use crate::inventory::{BackupSettings, Host, Inventory, Place};
+use sha2::{Digest as _, Sha256};
+use ssh::quote;
+use std::collections::BTreeMap;
+use storage::{Credentials, SecretSource, StorageError};
+use zeroize::Zeroizing;
+
+/// Files by their names.
+pub type JobFiles = BTreeMap<String, Zeroizing<String>>;
+
+/// The part of the job that is the same for all members. It has their credentials.
+#[derive(Clone, Default)]
+pub struct BackupJob {
+    files: JobFiles,
+    /// For each target's number, the command that copies a file there.
+    senders: BTreeMap<usize, String>,
+}
+
+impl BackupJob {
+    /// Reads the members' credentials on the controller.
+    ///
+    /// # Errors
+    /// A file cannot be read, a command fails, or there are no credentials in it.
+    pub fn load(settings: &BackupSettings) -> Result<Self, StorageError> {
+        let Self { mut files, mut senders } = Self::default();
+        let read = |path: &std::path::PathBuf| SecretSource::File(path.clone()).read();
+        if !settings.recipients.is_empty() {
+            files.insert("recipients".to_owned(), (settings.recipients.join("\n") + "\n").into());
+        }
+        if let Some((certificate, key)) = &settings.client {
+            files.extend([("client.pem".to_owned(), read(certificate)?), ("client-key.pem".to_owned(), read(key)?)]);
+        }
+        for (number, target) in (1..).zip(&settings.targets) {
+            let mut add = |name: &str, text: Zeroizing<String>| files.insert(format!("{number}.{name}"), text);
+            let sender = match (&target.place, &target.member_credentials) {
+                (Place::S3(bucket), Some(source)) => {
+                    let Credentials { key, secret, token } = Credentials::load(Some(source))?;
+                    let token = token.map(|token| format!("header = \"x-amz-security-token: {}\"\n", *token));
+                    let (region, token) = (bucket.region(), token.unwrap_or_default());
+                    add(
+                        "curl",
+                        format!("aws-sigv4 = \"aws:amz:{region}:s3\"\nuser = \"{}:{}\"\n{token}", *key, *secret).into(),
+                    );
+                    let send = format!("to_s3 {number} {}", quote(&bucket.url()?));
+                    if let Some(path) = &bucket.ca {
+                        add("ca.pem", read(path)?);
+                        format!("export CURL_CA_BUNDLE=\"$JOB/{number}.ca.pem\"; {send}")
+                    } else {
+                        send
+                    }
+                }
+                (Place::Ssh { target: ssh, folder }, Some(source)) => {
+                    add("key", format!("{}\n", source.read()?.trim_end()).into());
+                    add("known_hosts", format!("target {}\n", target.public_key.as_deref().unwrap_or_default()).into());
+                    let receive = ["set -eu\nread -r NAME SHA256\n", RECEIVE].concat();
+                    add("receive.sh", with_parameters(&[("FOLDER", folder), ("REPLACE", &"")], &receive).into());
+                    let destination = format!("{}@{}", ssh.user.as_deref().unwrap_or("root"), ssh.address);
+                    format!("to_ssh {number} {} {}", quote(&destination), ssh.port.unwrap_or(22))
+                }
+                _ => continue,
+            };
+            senders.insert(number, sender);
+        }
+        Ok(Self { files, senders })
+    }
+
+    /// All files of the job on a host.
+    #[must_use]
+    pub fn files(&self, inventory: &Inventory, host: &Host) -> JobFiles {
+        let (settings, layout) = (&inventory.backup, HostLayout::of(host));
+        let (job, cluster, schedule) =
+            (layout.backup_folder(), &inventory.cluster, settings.schedule.as_deref().unwrap_or_default());
+        let client = if settings.client.is_some() { format!("{job}/client") } else { layout.certificate("server") };
+        let senders: String =
+            self.senders.iter().map(|(number, send)| format!("send_{number}() ({send} \"$1\")\n")).collect();
+        let script = with_parameters(
+            &[
+                ("JOB", &job),
+                ("ACTIVE", &layout.active()),
+                ("FENCE", &layout.fence_file()),
+                ("DATABASE", &format!("{}/member/snap/db", host.paths.data)),
+                ("ENDPOINT", &own_address(host).url()),
+                ("CERT", &format!("{client}.pem")),
+                ("KEY", &format!("{client}-key.pem")),
+                ("CLUSTER", cluster),
+                ("MEMBER", &host.name),
+                ("SCHEDULE", &schedule),
+                ("FOLDER", &settings.member_folder),
+                ("KEEP", &settings.keep.unwrap_or_default().last),
+                ("TARGETS", &self.senders.keys().map(|number| format!("{number} ")).collect::<String>()),
+            ],
+            &[&senders, ENTER, include_str!("backup_job.sh")].concat(),
+        );
+        let head = format!("{MARK}\n[Unit]\nDescription=backup of etcd cluster {cluster}\n");
+        let service =
+            format!("{head}\n[Service]\nType=oneshot\nExecStart=/bin/sh {job}/run.sh\nTimeoutStartSec=2h\nNice=10\n");
+        let timer =
+            format!("{head}\n[Timer]\nOnCalendar={schedule}\nAccuracySec=1s\n\n[Install]\nWantedBy=timers.target\n");
+        let own = [("run.sh", format!("{MARK}\n{script}")), ("unit.service", service), ("unit.timer", timer)];
+        self.files.clone().into_iter().chain(own.map(|(name, text)| (name.to_owned(), text.into()))).collect()
+    }
+
+    /// The digest that a host with these files reports. systemd has a second copy of the units.
+    #[must_use]
+    pub fn digest(files: &JobFiles) -> String {
+        let units = files.iter().filter(|(name, _)| name.starts_with("unit."));
+        let hash = files.iter().chain(units).fold(Sha256::new(), |hash, (_, text)| hash.chain_update(text.as_bytes()));
+        data_encoding::HEXLOWER.encode(&hash.finalize())
+    }
+}

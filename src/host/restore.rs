@@ -1,0 +1,83 @@
+//! What a host knows of the last restore.
+//!
+//! ```text
+//! /etc/etcd/restore/{record,stage}      the restore, and how far this host has come
+//! /etc/etcd/restore/generation/         a copy of the generation from before
+//! /etc/etcd/fence                       makes etcd listen for clients only where none of them looks
+//! /var/lib/etcd/restore-ID/{new,old}    the restored data before the swap, and the old data after it
+//! ```
+
+use semver::Version;
+use serde::{Deserialize, Serialize};
+use time::OffsetDateTime;
+
+/// The beginning of the names of folders with restored or replaced data.
+pub const RESTORE_DATA: &str = "restore-";
+
+/// A restore. With it, any controller can finish or undo the restore, also without the backup.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreRecord {
+    /// Each restore has a higher one than those before.
+    pub number: u64,
+    #[serde(with = "time::serde::rfc3339")]
+    pub begun: OffsetDateTime,
+    /// The backup's path or URL.
+    pub source: String,
+    /// Whether the data is a survivor's, which is only right as long as the cluster has no quorum.
+    pub recovers: bool,
+    /// The snapshot's SHA-256, and its size in bytes.
+    pub sha256: String,
+    pub size: u64,
+    /// The release that restores and runs the data.
+    pub version: Version,
+    /// The token of the restored cluster, and the ID that follows from it.
+    pub token: String,
+    pub cluster_id: u64,
+    /// The number of its members.
+    pub members: usize,
+    /// What is added to the revision. 0 if the release cannot do that.
+    pub bump: i64,
+    /// The first revision of the restored members, with the hash and the number of their keys there.
+    pub revision: i64,
+    pub hash: u32,
+    pub keys: u64,
+    /// The revision of their last compaction.
+    pub compacted: i64,
+    /// The number of members that served before.
+    pub serving: usize,
+}
+
+impl std::fmt::Display for RestoreRecord {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let (date, hour, minute) = (self.begun.date(), self.begun.hour(), self.begun.minute());
+        write!(f, "the restore of `{}` from {date} {hour:02}:{minute:02} UTC", self.source.escape_debug())
+    }
+}
+
+/// How far a host has come with a restore. It only moves forward.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Stage {
+    Staging,
+    /// The restored data lies beside the member's, which still serves.
+    Staged,
+    /// The old member is being stopped, or its data is being swapped.
+    Stopped,
+    /// The member has the restored data, behind the fence.
+    Swapped,
+    /// All members were verified, so the fence may open.
+    Verified,
+    Done,
+    /// The restored member is being stopped, or its data is being swapped back.
+    Undoing,
+    Undone,
+}
+
+/// A restore on one host.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub struct HostRestore {
+    pub record: RestoreRecord,
+    pub stage: Stage,
+    /// Whether its folders are there. A disk may be lost, or not mounted.
+    pub has_data: bool,
+}

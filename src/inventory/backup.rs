@@ -1,0 +1,125 @@
+//! What the inventory says about backups.
+
+use super::rules;
+use common::words::{Finding, quoted};
+use std::fmt;
+use std::path::PathBuf;
+use storage::{BucketSettings, SecretSource};
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct BackupSettings {
+    /// When the members take backups, as in systemd.time(7).
+    pub schedule: Option<String>,
+    /// Where the members keep the backups that they take.
+    pub member_folder: String,
+    /// The certificate and the key with which they take them, instead of their own.
+    pub client: Option<(PathBuf, PathBuf)>,
+    /// `None` keeps all backups at the targets.
+    pub keep: Option<Retention>,
+    /// The public keys for which backups are encrypted. Empty: no encryption.
+    pub recipients: Vec<String>,
+    /// The private key that decrypts them.
+    pub identity: Option<SecretSource>,
+    pub targets: Vec<BackupTarget>,
+}
+
+/// Which backups to keep: the `last` ones, and the newest one of so many hours, days and weeks that have a backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Retention {
+    pub last: u32,
+    pub hourly: u32,
+    pub daily: u32,
+    pub weekly: u32,
+}
+
+impl Default for Retention {
+    fn default() -> Self {
+        Self { last: 7, hourly: 0, daily: 0, weekly: 0 }
+    }
+}
+
+/// A place for backups, and how the members reach it.
+#[derive(Debug, Clone, PartialEq)]
+pub struct BackupTarget {
+    pub place: Place,
+    /// Credentials for S3, or a private key for SSH.
+    pub member_credentials: Option<SecretSource>,
+    /// The public key of an SSH target: its type and its Base64.
+    pub public_key: Option<String>,
+}
+
+/// A folder with backups.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Place {
+    /// On the controller.
+    Folder(PathBuf),
+    /// On a host of the inventory.
+    Member {
+        host: String,
+        folder: String,
+    },
+    Ssh {
+        target: Box<ssh::Target>,
+        folder: String,
+    },
+    S3(BucketSettings),
+}
+
+impl Place {
+    /// Parses `s3://bucket/prefix`, `ssh://user@host:port/folder`, or the path of a folder.
+    ///
+    /// # Errors
+    /// The text is another URL, or a part of it is invalid.
+    pub fn parse(text: &str) -> Result<Self, Finding> {
+        let Some((scheme, rest)) = text.split_once("://") else { return Ok(Self::Folder(text.into())) };
+        let rest = rest.trim_end_matches('/');
+        let (first, folder) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+        match (scheme, ssh::JumpHost::parse(first)) {
+            ("s3", _) if !first.is_empty() => {
+                rules::name("bucket", first)?;
+                rules::remote_path(&format!("/{rest}"))?;
+                let prefix = folder.strip_prefix('/').map(|folder| format!("{folder}/")).unwrap_or_default();
+                Ok(Self::S3(BucketSettings { name: first.to_owned(), prefix, ..BucketSettings::default() }))
+            }
+            ("ssh", Some(ssh::JumpHost { user, host, port })) if !folder.is_empty() => {
+                rules::address(&host)?;
+                user.as_deref().map_or(Ok(()), rules::user)?;
+                rules::remote_path(folder)?;
+                let target = Box::new(ssh::Target { user, port, ..ssh::Target::new(&host, &host) });
+                Ok(Self::Ssh { target, folder: folder.to_owned() })
+            }
+            _ => Err(Finding::new(format!("{} is no place for backups", quoted(text)))
+                .help("write a folder, `s3://BUCKET/PREFIX` or `ssh://USER@HOST/FOLDER`")),
+        }
+    }
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Folder(path) => write!(f, "{}", path.components().as_path().display()),
+            Self::Member { host, folder } => write!(f, "{host}:{folder}"),
+            Self::Ssh { target, folder } => {
+                let user = target.user.as_ref().map(|user| format!("{user}@")).unwrap_or_default();
+                let port = target.port.map(|port| format!(":{port}")).unwrap_or_default();
+                write!(f, "ssh://{user}{}{port}{folder}", etcd::client::url_host(&target.address))
+            }
+            Self::S3(bucket) => f.write_str(format!("s3://{}/{}", bucket.name, bucket.prefix).trim_end_matches('/')),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn places_are_printed_as_they_are_written() {
+        for text in ["backups", "/mnt/a", "s3://b", "s3://b/etcd/prod", "ssh://h/srv", "ssh://u@[fd00::1]:2222/srv/a"] {
+            assert_eq!(Place::parse(&format!("{text}/")).unwrap().to_string(), text);
+        }
+        for text in ["s3://", "s3://b/a b", "ssh://h", "ssh://-oProxyCommand=x/a", "ssh://h/$(x)", "gs://b"] {
+            assert!(Place::parse(text).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! The section `backup`.
+
+use super::checker::Checker;
+use super::host::Defaults;
+use crate::inventory::backup::{BackupSettings, BackupTarget, Place, Retention};
+use crate::inventory::model::Host;
+use crate::inventory::{rules, schema};
+use crate::yaml::{At, Field, Problem};
+use std::path::Path;
+use storage::SecretSource;
+use storage::encryption::is_recipient;
+
+impl Checker<'_> {
+    pub(super) fn backup(&mut self, written: schema::Backup, defaults: &Defaults, hosts: &[Host]) -> BackupSettings {
+        if let Some(schedule) = &written.schedule.at
+            && !schedule.value.chars().all(|c| c.is_ascii_alphanumeric() || " *,./:~_+-".contains(c))
+        {
+            let help = "write it as for systemd's `OnCalendar=`: `hourly`, `*:0/15` or `Mon..Fri 02:30`";
+            self.refuse(&schedule.span, "`backup.schedule` is no calendar expression", help);
+        }
+        if let Some(folder) = &written.member_folder.at {
+            self.check(folder, rules::remote_path);
+            let mut own = hosts.iter().flat_map(|host| [&host.paths.data, &host.paths.config, &host.paths.install]);
+            if let Some(path) = own.find(|path| Path::new(&folder.value).starts_with(path)) {
+                self.refuse(
+                    &folder.span,
+                    format!("`backup.member_folder` is in `{path}`"),
+                    "choose a folder outside of `paths`",
+                );
+            }
+        }
+        let (mut recipients, mut identity) = (Vec::new(), None);
+        if let Some(At { value, span }) = written.encrypt.at {
+            recipients = value.recipients.value().unwrap_or_default().0;
+            let invalid = recipients.iter().find(|key| !is_recipient(&key.value)).map(|key| &key.span);
+            if let Some(span) = invalid.or(recipients.is_empty().then_some(&span)) {
+                let help = "`age-keygen -o backup.key` prints one, which begins with `age1`";
+                self.refuse(span, "`backup.encrypt.recipients` needs public keys of age", help);
+            }
+            identity = self.secret(&value.identity);
+        }
+        let client = written.client.at.map(|At { value, span }| {
+            let (cert, key) =
+                (value.cert.required("cert", &span, self.problems), value.key.required("key", &span, self.problems));
+            (self.local_path(&cert), self.local_path(&key))
+        });
+        if let Some(At { value: 0, span }) = written.keep.at.as_ref().and_then(|keep| keep.value.last.at.as_ref()) {
+            self.refuse(span, "`backup.keep.last` would delete the newest backup", "keep at least 1");
+        }
+        let keep = written.keep.value().map(|keep| Retention {
+            last: keep.last.value().unwrap_or(Retention::default().last),
+            hourly: keep.hourly.value().unwrap_or_default(),
+            daily: keep.daily.value().unwrap_or_default(),
+            weekly: keep.weekly.value().unwrap_or_default(),
+        });
+        let schedule = written.schedule.value();
+        let targets = written.targets.value().into_iter().flatten().filter_map(|target| target.at);
+        let targets: Vec<_> = targets.filter_map(|target| self.target(target, defaults, schedule.is_some())).collect();
+        if schedule.is_some() && targets.iter().all(|target| matches!(target.place, Place::Folder(_))) {
+            self.warn(
+                "scheduled backups stay on the members, which keep only `keep.last`: add a target with S3 or SSH"
+                    .to_owned(),
+            );
+        }
+        BackupSettings {
+            targets,
+            schedule,
+            member_folder: written
+                .member_folder
+                .value()
+                .unwrap_or_else(|| format!("/var/backups/{}", defaults.service)),
+            client,
+            keep,
+            recipients: recipients.into_iter().map(|key| key.value).collect(),
+            identity,
+        }
+    }
+
+    fn target(&mut self, written: At<schema::Target>, defaults: &Defaults, scheduled: bool) -> Option<BackupTarget> {
+        let At { value: written, span } = written;
+        let to = written.to.required("to", &span, self.problems);
+        let place = Place::parse(&to.value);
+        let mut place = place.map_err(|finding| self.add(Problem::from_finding(finding, to.span.clone()))).ok()?;
+        let mut public_key = None;
+        match &mut place {
+            Place::Folder(path) => *path = self.local_path(&to),
+            Place::Member { .. } => {}
+            Place::Ssh { target, .. } => {
+                let ssh =
+                    self.ssh(&written.ssh.value().unwrap_or_default(), &defaults.ssh, &target.name, &target.address);
+                **target = ssh::Target { user: target.user.take().or(ssh.user), port: target.port.or(ssh.port), ..ssh };
+                let text = written.public_key.value().unwrap_or_default();
+                if let [kind, key, ..] = text.split_whitespace().collect::<Vec<_>>()[..]
+                    && key.starts_with("AAAA")
+                {
+                    public_key = Some(format!("{kind} {key}"));
+                } else if scheduled {
+                    let help = "copy the line from its /etc/ssh/ssh_host_ed25519_key.pub";
+                    self.refuse(&to.span, "with a `schedule`, the members need this host's `public_key`", help);
+                }
+            }
+            Place::S3(bucket) => {
+                if let Some(region) = &written.region.at {
+                    self.check(region, |text| rules::name("region", text));
+                }
+                bucket.endpoint = written.endpoint.clone().value();
+                bucket.region = written.region.value();
+                bucket.path_style = written.path_style.value();
+                bucket.ca = self.optional_path(&written.ca);
+                bucket.credentials = self.secret(&written.credentials);
+                if let Err(error) = bucket.url() {
+                    self.add(Problem::new(error.to_string(), written.endpoint.at.map_or(span, |at| at.span)));
+                }
+            }
+        }
+        if scheduled && written.member_credentials.at.is_none() && !matches!(place, Place::Folder(_)) {
+            let help = "write `member_credentials: { file: … }`; the members get a copy, so it should only allow to add backups";
+            self.refuse(&to.span, "with a `schedule`, the members need credentials for this target", help);
+        }
+        Some(BackupTarget { place, member_credentials: self.secret(&written.member_credentials), public_key })
+    }
+
+    fn secret(&mut self, written: &Field<schema::Secret>) -> Option<SecretSource> {
+        let At { value, span } = written.at.as_ref()?;
+        match (&value.file.at, &value.command.at) {
+            (Some(file), None) => Some(SecretSource::File(self.local_path(file))),
+            (None, Some(command)) => Some(SecretSource::Command(command.value.clone())),
+            _ => {
+                self.refuse(span, "a secret has exactly one source", "write `{ file: … }` or `{ command: … }`");
+                None
+            }
+        }
+    }
+}

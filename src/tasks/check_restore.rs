@@ -1,0 +1,118 @@
+//! `check_restore`: checks that a restore, or its undo, can go through on all hosts and harms no other cluster.
+
+use super::fitness::{DATA_SPACE, unfit};
+use super::foreign::{foreign, occupant};
+use super::preflight::refuse;
+use super::restoring::request;
+use super::{Decision, HostTask};
+use crate::cluster::bootstrap::{DataProblem, Found, of_others};
+use crate::cluster::restore::{Action, Restore};
+use crate::cluster::{Cluster, Node};
+use crate::fleet::TaskError;
+use crate::host::Stage;
+use crate::report::human_bytes;
+use common::error::ExitStatus;
+use serde::Deserialize;
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CheckRestore {}
+
+fn refused(problem: impl Into<String>, hint: impl Into<String>) -> Result<(), TaskError> {
+    Err(TaskError::problem(ExitStatus::Refused, problem, hint))
+}
+
+/// The request was made before the hosts were locked.
+fn is_current(cluster: &Cluster<'_>, restore: &Restore) -> bool {
+    match cluster.last_restore() {
+        Some(last) if *last.record == restore.record => restore.action == Action::Undo || !last.reached(Stage::Undoing),
+        Some(last) => last.record.number < restore.record.number && last.allows_another(),
+        None => restore.file.is_some(),
+    }
+}
+
+fn check_members(cluster: &Cluster<'_>, restore: &Restore) -> Result<(), TaskError> {
+    let Some(members) = &cluster.members else { return Ok(()) };
+    if restore.action == Action::Restore && restore.record.recovers && members.has_quorum() {
+        return refused(
+            "the cluster has a quorum again, and may have newer data",
+            "`etcd-ha restore --undo` takes back what was begun",
+        );
+    }
+    let Some(other) = members.unknown_hosts().into_iter().find(|host| host.serves) else { return Ok(()) };
+    refused(
+        format!("the member {other} is not among the hosts, and would go on serving other data"),
+        format!("add it to the inventory, or remove it first: `etcd-ha remove {other}`"),
+    )
+}
+
+fn check_host(node: &Node<'_>, restore: &Restore) -> Result<(), TaskError> {
+    refuse(occupant(node.host, node.facts).into_iter().collect(), ExitStatus::Refused)?;
+    let found = Found::on(node.host, node.facts);
+    let mut problems = of_others(std::slice::from_ref(&found), &node.cluster.inventory.cluster, true);
+    // Damaged data and another address are reasons for a restore.
+    problems.retain(|error| found.environment.is_none() || matches!(error.problem, DataProblem::OtherName { .. }));
+    if !problems.is_empty() {
+        return Err(problems.into());
+    }
+    refuse(unfit(node), ExitStatus::Failed)?;
+    refuse(foreign(node.host, node.facts), ExitStatus::Refused)?;
+    let needed = restore.record.size.saturating_mul(2).saturating_add(DATA_SPACE);
+    match node.facts.space.get(&node.host.paths.data) {
+        Some(space) if space.free < needed && node.restore_stage() < Some(Stage::Staged) => refused(
+            format!(
+                "{} are free on {}, and the restore needs {}",
+                human_bytes(space.free),
+                space.mount,
+                human_bytes(needed)
+            ),
+            "free some space; `etcd-ha restore --discard-old` deletes the data that earlier restores replaced",
+        ),
+        _ => Ok(()),
+    }
+}
+
+impl HostTask for CheckRestore {
+    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+        let (cluster, name) = (node.cluster, &node.host.name);
+        let restore = request(cluster)?;
+        if !is_current(cluster, restore) {
+            refused("another run has worked on a restore in the meantime", "`etcd-ha history` shows it")?;
+        }
+        if cluster.is_before_swap() {
+            check_members(cluster, restore)?;
+        }
+        if restore.action == Action::Undo {
+            let is_restored =
+                Found::on(node.host, node.facts).wal.is_some_and(|wal| wal.cluster.0 == restore.record.cluster_id);
+            let was_touched = (Some(Stage::Stopped)..Some(Stage::Undone)).contains(&node.restore_stage());
+            if (is_restored || was_touched) && !node.has_restored_data() {
+                let hint = format!(
+                    "mount its disks. If they are lost, add `--without {name}`, or restore the snapshot from before"
+                );
+                refused("it does not have the data from before the restore", hint)?;
+            }
+        } else if !cluster.restore_reached(Stage::Stopped) {
+            check_host(node, restore)?;
+        } else if !node.has_restored_data() {
+            refused(
+                "it does not have the restored data",
+                format!("mount its disks. If they are lost, add `--without {name}`"),
+            )?;
+        } else if restore.record.version != cluster.inventory.version {
+            refused(
+                "the restore began with another version",
+                format!("set `etcd.version` to {} until it is finished", restore.record.version),
+            )?;
+        }
+        Ok(Decision::Nothing)
+    }
+
+    fn warnings(&self, node: &Node<'_>) -> Vec<String> {
+        let others =
+            node.cluster.members.iter().flat_map(|members| members.unknown_hosts()).filter(|host| !host.serves);
+        others
+            .map(|host| format!("the member {host} is left out, and must never start with its old data again"))
+            .collect()
+    }
+}

@@ -1,0 +1,36 @@
+//! `discard_old_data`: deletes the data that restores and their undos have put aside.
+
+use super::restoring::run;
+use super::{Decision, HostTask, TaskContext};
+use crate::cluster::health::MemberHealth;
+use crate::cluster::{Change, Node};
+use crate::fleet::TaskError;
+use crate::host::RESTORE_DATA;
+use common::error::ExitStatus;
+use serde::Deserialize;
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct DiscardOldData {}
+
+impl HostTask for DiscardOldData {
+    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+        if node.facts.restore.is_none() && !node.facts.restore_data {
+            return Ok(Decision::Nothing);
+        }
+        let folders = format!("{}/{RESTORE_DATA}*", node.host.paths.data);
+        if !node.member().is_some_and(MemberHealth::serves) {
+            let hint = format!("repair the cluster first, or delete `{folders}` by hand");
+            return Err(TaskError::problem(
+                ExitStatus::Refused,
+                "its member does not serve, so the old data may be the only good one",
+                hint,
+            ));
+        }
+        Ok(Decision::one(Change::Harmless, format!("delete {folders}: no restore can be undone after that")))
+    }
+
+    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        run(node, context, "delete the old data", "discard_old_data").await
+    }
+}

@@ -1,0 +1,118 @@
+# shellcheck shell=sh disable=SC2164,SC2016,SC2030,SC2031,SC2153,SC2154
+# The steps of a restore on one host. Each can be interrupted and repeated. The working folder is the one with the generations.
+#
+# etcd's user controls the data folders, so everything in there is done with its rights.
+
+as_etcd() { as_user "$ACCOUNT" "$@"; }
+
+# write FILE TEXT: in one step, and durably.
+write() { printf '%s\n' "$2" >.restore.new; sync .restore.new; mv -T .restore.new "$1"; sync . restore; }
+
+# on_data SCRIPT: runs in each data folder. $1 is the name of etcd's data in there, and $2 the folder of this restore.
+on_data() {
+  for data in ${WAL:+"$WAL/wal"} "$DATA/member"; do
+    as_etcd sh -ec 'umask 077; cd "$3"; '"$1" sh "${data##*/}" "$ASIDE" "${data%/*}"
+  done
+}
+
+# stage_data RECORD ABANDONED RELEASE SHA256 OPTION...: restores the snapshot on stdin beside the member's data.
+stage_data() {
+  if [ -n "$2" ]; then (ASIDE=$2; on_data 'rm -rf "$2"'); fi
+  rm -f restore/stage
+  rm -rf restore
+  mkdir restore
+  write restore/record "$1"
+  write restore/folder "$ASIDE"
+  write restore/stage staging
+  tool=$3/etcdutl work=$DATA/$ASIDE/work
+  if [ ! -e "$tool" ]; then tool=$3/etcdctl; fi
+  on_data 'rm -rf "$2"; mkdir "$2" "$2/work"'
+  trap 'on_data "rm -rf \"\$2/work\""' EXIT
+  if [ "$(as_etcd tee "$work/snapshot" | sha256sum)" != "$4  -" ]; then echo "the snapshot arrived incomplete" >&2; exit 1; fi
+  shift 4
+  if [ -n "$WAL" ]; then set -- "$@" --wal-dir "$WAL/$ASIDE/work/data/wal"; fi
+  if ! said=$(as_etcd env -i nice "$tool" snapshot restore "$work/snapshot" --data-dir "$work/data" "$@" 2>&1); then
+    printf '%s\n' "$said" | tail -n 3 >&2; exit 1
+  fi
+  on_data 'mv -T "$2/work/data/$1" "$2/new"; rm -rf "$2/work"; find "$2" -exec sync {} +; sync .'
+  write restore/stage staged
+}
+
+# Stops the member while all others stop. A leader would wait 7 s for a successor that is stopping, so it lets them go first.
+stop_with_others() {
+  if [ -n "$LEADS" ]; then sleep 0.4; fi
+  stop_member
+  systemctl reset-failed "$UNIT" 2>/dev/null || :
+}
+
+# take_down STAGE: stops the member so that neither a reboot nor a rollback starts it.
+take_down() {
+  stop_timer
+  if [ "$(cat restore/stage)" = staged ]; then
+    rm -rf restore/generation
+    mkdir restore/generation
+    if [ -d active ]; then cp -a "$(readlink active)" restore/generation; find restore/generation ! -type l -exec sync {} +; fi
+  fi
+  write restore/stage "$1"
+  if [ -e "$UNIT_FILE" ]; then
+    systemctl disable --quiet "$UNIT"
+    sync "${UNIT_FILE%/*}" "${UNIT_FILE%/*}"/*.wants
+  fi
+  if [ "$(systemctl is-active "$UNIT")" != inactive ]; then stop_with_others; fi
+}
+
+# Earlier generations name another cluster, so no rollback may return to them.
+drop_history() { rm -f fallback newer previous join rollback.sh rolled-back; }
+
+require_stopped() {
+  if [ "$(systemctl show "$UNIT" -p MainPID --value)" != 0 ]; then echo "etcd was started again in the meantime" >&2; exit 1; fi
+}
+
+# swap_data URL: puts the restored data in place, and closes the fence.
+swap_data() {
+  require_stopped
+  write fence "ETCD_LISTEN_CLIENT_URLS=$1"
+  on_data 'cd "$2"; if [ -e new ]; then if [ -e "../$1" ]; then mv -T "../$1" old; fi; mv -T new "../$1"; sync . ..; fi'
+  drop_history
+}
+
+open_fence() {
+  write restore/stage verified
+  rm -f fence
+  sync .
+  stop_with_others
+}
+
+# Deletes data that was only staged.
+unstage() { write restore/stage staging; on_data 'rm -rf "$2"'; write restore/stage undone; }
+
+# Returns to the data and the generation from before, and starts the member if there was one.
+swap_back() {
+  require_stopped
+  on_data 'cd "$2"; if [ ! -e new ]; then mkdir -p "../$1"; mv -T "../$1" new; fi; if [ -e old ]; then mv -T old "../$1"; fi; sync . ..'
+  drop_history
+  rm -f fence
+  set -- restore/generation/*
+  if [ -d "$1" ]; then
+    if [ ! -d "generations/${1##*/}" ]; then
+      rm -rf generations/.incoming.undo
+      cp -al "$1" generations/.incoming.undo
+      mv -T generations/.incoming.undo "generations/${1##*/}"
+    fi
+    link active "generations/${1##*/}"
+  else
+    rm -f active
+  fi
+  if [ -e active/etcd.service ]; then
+    install_unit ''
+    systemctl start --no-block "$UNIT"
+  else
+    rm -f "$UNIT_FILE"
+    systemctl daemon-reload
+  fi
+  prune
+  write restore/stage undone
+}
+
+# The record goes first: without it, no run tries to return to the data.
+discard_old_data() { rm -f restore/stage; rm -rf restore; sync .; on_data 'rm -rf "$2"*'; }

@@ -1,0 +1,30 @@
+# shellcheck shell=sh disable=SC2164
+# Installs the backup job from stdin. FILES has `size:name` for each file. Without files, it removes the job.
+units=/etc/systemd/system/$NAME
+if [ -z "$FILES" ]; then
+  systemctl disable --quiet --now "$NAME.timer" 2>/dev/null || :
+  systemctl stop "$NAME.service" 2>/dev/null || :
+  systemctl reset-failed "$NAME.service" 2>/dev/null || :
+  rm -f "$units.service" "$units.timer"
+  systemctl daemon-reload
+  rm -rf "$JOB"
+  exit
+fi
+umask 077
+rm -rf "$JOB/.incoming"
+mkdir -p "$JOB/.incoming"
+cd "$JOB"
+for file in $FILES; do
+  head -c "${file%:*}" >".incoming/${file#*:}"
+  if [ "$(stat -c %s ".incoming/${file#*:}")" != "${file%:*}" ]; then echo "the files arrived incomplete" >&2; exit 1; fi
+done
+sync .incoming/*
+for file in *; do if [ ! -e ".incoming/$file" ]; then rm -f "$file"; fi; done
+mv .incoming/* .
+rmdir .incoming
+if [ "$(cat unit.timer)" != "$(cat "$units.timer" 2>/dev/null)" ]; then sh run.sh installed; fi
+install -m 644 unit.service "$units.service"
+install -m 644 unit.timer "$units.timer"
+systemctl enable --quiet "$NAME.timer"
+sync . "$units.service" "$units.timer"
+systemctl restart "$NAME.timer"

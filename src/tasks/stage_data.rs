@@ -1,0 +1,59 @@
+//! `stage_data`: uploads the snapshot, and restores it beside the member's data. The member keeps serving.
+
+use super::restoring::{LIMIT, folder, request, script};
+use super::{Decision, HostTask, TaskContext};
+use crate::cluster::{Change, Needs, Node};
+use crate::desired::Founding;
+use crate::desired::config::peer_url;
+use crate::fleet::TaskError;
+use crate::host::{Script, Stage};
+use crate::report::{count, human_bytes};
+use serde::Deserialize;
+use ssh::quote;
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct StageData {}
+
+impl HostTask for StageData {
+    fn needs(&self) -> Needs {
+        Needs { desired: true, ..Needs::default() }
+    }
+
+    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+        node.desired().ok_or_else(|| TaskError::unobserved(node.host))?;
+        let record = &request(node.cluster)?.record;
+        if node.has_restored_data() {
+            return Ok(Decision::Nothing);
+        }
+        let (keys, size) = (count(record.keys as usize, "key"), human_bytes(record.size));
+        Ok(Decision::one(
+            Change::Stage,
+            format!("restore `{}` ({keys}, {size}) beside the current data", record.source),
+        ))
+    }
+
+    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        let (restore, host) = (request(node.cluster)?, node.host);
+        let (desired, file) = node.desired().zip(restore.file.as_ref()).ok_or_else(|| TaskError::unobserved(host))?;
+        let record = &restore.record;
+        let abandoned = node.facts.restore.as_ref().filter(|earlier| earlier.stage <= Stage::Staged);
+        let mut words = vec![
+            serde_json::json!(record).to_string(),
+            abandoned.map(|earlier| folder(&earlier.record)).unwrap_or_default(),
+            desired.release_folder(host, node.facts),
+            record.sha256.clone(),
+            format!("--name={}", host.name),
+            format!("--initial-advertise-peer-urls={}", peer_url(host)),
+            format!("--initial-cluster={}", Founding::of(node.cluster.inventory, String::new()).initial_cluster()),
+            format!("--initial-cluster-token={}", record.token),
+        ];
+        if record.bump > 0 {
+            words.extend([format!("--bump-revision={}", record.bump), "--mark-compacted".to_owned()]);
+        }
+        let words: Vec<String> = words.iter().map(|word| quote(word)).collect();
+        let text = script(node, &format!("stage_data {}", words.join(" ")));
+        let progress = context.upload_progress("uploading the snapshot".to_owned(), record.size);
+        context.run(Script::new("restore the snapshot", &text).with_file(file, progress).extend_limit(LIMIT)).await
+    }
+}

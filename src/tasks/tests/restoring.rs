@@ -1,0 +1,144 @@
+//! The tasks of backups and restores.
+
+use super::scene::{Scene, stop};
+use super::{Case, case, changes, fails, not_yet, nothing, probe};
+use crate::cluster::restore::{Action, Restore};
+use crate::cluster::testing::State::*;
+use crate::desired::BackupJob;
+use crate::host::Stage::{self, Done, Staged, Staging, Stopped, Swapped, Undoing, Undone, Verified};
+use crate::host::{BackupTimer, HostFacts, HostRestore, RestoreRecord};
+use std::sync::Arc;
+
+fn record() -> RestoreRecord {
+    RestoreRecord {
+        number: 2,
+        begun: time::macros::datetime!(2026-11-24 02:15 UTC),
+        source: "a.db".into(),
+        recovers: false,
+        sha256: String::new(),
+        size: 1 << 20,
+        version: "3.5.16".parse().unwrap(),
+        token: String::new(),
+        cluster_id: 0xabc,
+        bump: 0,
+        revision: 9,
+        hash: 0,
+        keys: 7,
+        members: 3,
+        compacted: -1,
+        serving: 3,
+    }
+}
+
+/// A restore whose hosts are at these stages. Without a stage, a host knows nothing of it.
+fn at(stages: &[Stage]) -> Scene {
+    let mut scene = Scene::deployed();
+    for (facts, &stage) in scene.facts.values_mut().zip(stages) {
+        let facts = Arc::make_mut(facts);
+        (facts.restore, facts.restore_data) = (Some(HostRestore { record: record(), stage, has_data: true }), true);
+    }
+    Scene { restore: Some(Restore { action: Action::Restore, record: record(), file: Some("a.db".into()) }), ..scene }
+}
+
+fn asking(mut scene: Scene, change: impl FnOnce(&mut Restore)) -> Scene {
+    change(scene.restore.as_mut().unwrap());
+    scene
+}
+
+fn undo(stages: &[Stage]) -> Scene {
+    asking(at(stages), |restore| restore.action = Action::Undo)
+}
+
+fn unmounted(facts: &mut HostFacts) {
+    facts.restore.as_mut().unwrap().has_data = false;
+}
+
+fn disabled(facts: &mut HostFacts) {
+    stop(facts);
+    facts.unit.enabled = "disabled".into();
+}
+
+#[rustfmt::skip]
+pub(super) fn cases() -> Vec<Case> {
+    let stops = || changes(["stop etcd: clients cannot read or write from here on"]);
+    let opens = || changes(["open etcd to clients, once all members have the same data as the backup"]);
+    let other_run = || fails("another run has worked on a restore in the meantime");
+    let last_snapshot = r#"{"snapshot": {"before": "restore"}}"#;
+    let file = "`/state/snapshots/20261124T021500Z-3.5.16-to-3.5.16.db`";
+    let mut scheduled = Scene { backup_job: Some(BackupJob::default()), ..Scene::deployed() };
+    scheduled.inventory.backup.schedule = Some("hourly".into());
+    let digest = BackupJob::digest(&BackupJob::default().files(&scheduled.inventory, &scheduled.inventory.hosts[0]));
+    let installed = scheduled.clone().facts(|facts| facts.backup_timer = Some(BackupTimer { digest, ..BackupTimer::default() }));
+    let remove = r#"{"schedule_backups": {"remove": true}}"#;
+    vec![
+        case("check_backup_job", "all is there", Scene { probe: Some(0), ..scheduled.clone() }, nothing()),
+        case("check_backup_job", "a wrong schedule", Scene { probe: Some(1), ..scheduled.clone() },
+            fails("`systemd-analyze calendar` does not accept `backup.schedule`")),
+        case("schedule_backups", "no schedule", Scene::deployed(), nothing()),
+        case("schedule_backups", "no timer", scheduled, changes(["install the backup timer (hourly)"])),
+        case("schedule_backups", "it is installed", installed.clone(), nothing()),
+        case(remove, "another host leaves", Scene { leaving: Some("node02".into()), ..installed.clone() }, nothing()),
+        case(remove, "all hosts leave", installed, changes(["remove the backup timer and its credentials"])),
+        case("snapshot", "in any playbook", Scene::deployed(), changes([&format!("take a snapshot of member `node01`: {file}")])),
+        case(last_snapshot, "no member answers", at(&[]).members(&[Down, Down, Down]), nothing()),
+        case(last_snapshot, "the data is swapped", at(&[Swapped; 3]), nothing()),
+        case("check_restore", "a living cluster", at(&[]), nothing()),
+        case("check_restore", "new hosts", Scene { restore: at(&[]).restore, ..Scene::fresh() }, nothing()),
+        case("check_restore", "in another playbook", Scene::deployed(), fails("there is nothing to restore")),
+        case("check_restore", "an undo has begun", at(&[Swapped, Undoing]), other_run()),
+        case("check_restore", "another restore has begun", asking(at(&[Stopped]), |restore| restore.record.number = 3), other_run()),
+        case("check_restore", "the quorum is back", asking(at(&[]), |restore| restore.record.recovers = true),
+            fails("the cluster has a quorum again, and may have newer data")),
+        case("check_restore", "no space", asking(at(&[]), |restore| restore.record.size = 30 << 30),
+            fails("60.00 GiB are free on /, and the restore needs 60.50 GiB")),
+        case("check_restore", "the disk was lost meanwhile", at(&[Swapped; 3]).facts(unmounted),
+            fails("it does not have the restored data")),
+        case("check_restore", "an undo without the disk", undo(&[Swapped; 3]).facts(unmounted),
+            fails("it does not have the data from before the restore")),
+        case("check_restore", "a new restore after clients had access", asking(at(&[Verified]), |restore| restore.record.number = 3), nothing()),
+        case("stage_data", "interrupted", at(&[Staging]), changes(["restore `a.db` (7 keys, 1.00 MiB) beside the current data"])),
+        case("stage_data", "complete", at(&[Staged]), nothing()),
+        case("stop_for_swap", "the member is down anyway", at(&[Staged]).facts(disabled), stops()),
+        case("stop_for_swap", "a reboot would start it", at(&[Stopped]).facts(stop), stops()),
+        case("stop_for_swap", "complete", at(&[Stopped]).facts(disabled), nothing()),
+        case("stop_for_swap", "it runs the restored data", at(&[Swapped]), nothing()),
+        case("stop_for_swap", "undo of a finished restore", undo(&[Done]), stops()),
+        case("stop_for_swap", "undo before this host was stopped", undo(&[Staged, Stopped]), nothing()),
+        case("stop_for_swap", "this host is back already", undo(&[Undone, Undoing]), nothing()),
+        case("swap_data", "stopped", at(&[Stopped]),
+            changes(["put the restored data in place; keep the current data in /var/lib/etcd/restore-abc"])),
+        case("swap_data", "complete", at(&[Swapped]), nothing()),
+        case("start_restored", "down", at(&[Swapped]).facts(stop), changes(["start etcd"])),
+        case("start_restored", "running", at(&[Swapped]), nothing()),
+        case("verify_restore", "behind the fence", at(&[Swapped; 3]), probe()),
+        case("verify_restore", "clients may have written", at(&[Swapped, Verified]), nothing()),
+        case("verify_restore", "after an undo", undo(&[Undone]).members(&[Leads, Follows, Down]), not_yet("2 of 3 members serve again")),
+        case("open_fence", "verified", at(&[Swapped]), opens()),
+        case("open_fence", "interrupted", at(&[Verified]).facts(|facts| facts.fenced = true), opens()),
+        case("open_fence", "open", at(&[Verified]), nothing()),
+        case("finish_restore", "open", at(&[Verified]), changes(["note that the restore is complete"])),
+        case("finish_restore", "complete", at(&[Done]), nothing()),
+        case("swap_back", "stopped", undo(&[Undoing]),
+            changes(["return to the data from before the restore of `a.db` from 2026-11-24 02:15 UTC"])),
+        case("swap_back", "complete", undo(&[Undone]), nothing()),
+        case("discard_old_data", "there is none", Scene::deployed(), nothing()),
+        case("discard_old_data", "the member is down", at(&[Done]).members(&[Down, Leads, Follows]),
+            fails("its member does not serve, so the old data may be the only good one")),
+    ]
+}
+
+#[test]
+fn other_commands_wait_from_the_first_stop_until_the_last_host_is_done() {
+    for (stages, undoing) in [
+        (&[Staging, Staged][..], None),
+        (&[Staged, Stopped], Some(false)),
+        (&[Done, Verified], Some(false)),
+        (&[Done, Done], None),
+        (&[Done, Undoing], Some(true)),
+        (&[Undone, Stopped], Some(true)),
+        (&[Undone, Undone], None),
+    ] {
+        let unfinished = at(stages).cluster().last_restore().unwrap().unfinished();
+        assert_eq!(unfinished.map(|unfinished| unfinished.undoing), undoing, "{stages:?}");
+    }
+}

@@ -1,0 +1,68 @@
+//! `verify_restore`: behind the fence, compares each member with the backup and disarms the alarms that came with it. After an undo,
+//! waits for the members that served before.
+
+use super::compare_members::check_hashes;
+use super::restoring::request;
+use super::{ControllerTask, Decision, ObservedIn};
+use crate::cluster::restore::Action;
+use crate::cluster::{Cluster, Needs};
+use crate::fleet::{Fleet, TaskError};
+use crate::host::{RestoreRecord, Stage};
+use crate::inventory::Host;
+use common::error::ExitStatus;
+use etcd::client::KeyHash;
+use futures::future::try_join_all;
+use serde::Deserialize;
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct VerifyRestore {}
+
+/// Compares a member with the backup. Returns false if it has moved on too far for that.
+async fn compare(fleet: &Fleet, host: &Host, record: &RestoreRecord) -> Result<bool, TaskError> {
+    let (member, name) = (fleet.member(host).await?, &host.name);
+    let failed = |source| TaskError::Member { member: name.clone(), source };
+    let hash = member.comparable_hash(record.revision, record.compacted).await.map_err(failed)?;
+    let Some(KeyHash { hash, .. }) = hash.filter(|hash| hash.compacted == record.compacted) else { return Ok(false) };
+    let keys = member.count_keys(record.revision).await.map_err(failed)?;
+    if (hash, keys) == (record.hash, record.keys) {
+        return Ok(true);
+    }
+    let problem = format!(
+        "member `{name}` has {keys} keys with hash {hash:08x}, the backup {} with {:08x}",
+        record.keys, record.hash
+    );
+    let hint = "no client has seen this data; `etcd-ha restore --undo` returns to the data from before";
+    Err(TaskError::problem(ExitStatus::Refused, problem, hint))
+}
+
+impl ControllerTask for VerifyRestore {
+    fn needs(&self) -> Needs {
+        Needs { members: true, ..Needs::default() }
+    }
+
+    fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        let restore = request(cluster)?;
+        let serving = cluster.members.as_ref().map_or(0, |members| members.serving());
+        let before = restore.record.serving.min(cluster.facts.values().filter(|facts| facts.has_wal()).count());
+        Ok(match restore.action {
+            Action::Undo if serving < before => {
+                Decision::unhealthy(format!("{serving} of {before} members serve again"), ObservedIn::Cluster)
+            }
+            Action::Restore if !cluster.restore_reached(Stage::Verified) => Decision::Probe,
+            _ => Decision::Nothing,
+        })
+    }
+
+    async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
+        let (record, hosts) = (&request(cluster)?.record, &cluster.inventory.hosts);
+        let compared = hosts.iter().map(|host| compare(fleet, host, record));
+        if try_join_all(compared).await?.contains(&false) {
+            let why = "expired leases or a compaction changed the members since their start, so they are compared with each other, not with the backup";
+            fleet.warn("controller", why.to_owned());
+            check_hashes(&fleet.compare().await)?;
+        }
+        let Some(host) = hosts.first() else { return Ok(()) };
+        fleet.change_member(host, async |member| member.disarm_all().await).await
+    }
+}

@@ -1,0 +1,177 @@
+//! `restore` and `recover`.
+
+use crate::fixture::version_of;
+use crate::members::{Members, node};
+use crate::site::{Inventory, Site};
+use crate::snapshots::snapshots;
+use crate::terminal::Terminal;
+use crate::waiting::eventually;
+use std::time::Duration;
+
+const RESTORE: &str = "restore latest --yes-restore lab";
+const UNDO: &str = "restore --undo --yes-restore lab";
+const RECOVER: &str = "recover --yes-restore lab";
+
+/// Kills the command as soon as the first host has done a task.
+fn kill_after(site: &Site, words: &str, task: &str) {
+    let mut run = site.start(words);
+    run.read_until(task);
+    run.signal("KILL");
+    drop(run.wait());
+    eventually("the lock is free", Duration::from_secs(30), || site.run("lock status").code != Some(5));
+}
+
+fn value(members: &Members<'_>) -> String {
+    members.etcdctl(members.hosts[0], "get key --print-value-only")
+}
+
+fn revision(members: &Members<'_>) -> i64 {
+    let answer: serde_json::Value = serde_json::from_str(&members.etcdctl(1, "get key -w json")).unwrap();
+    answer["header"]["revision"].as_i64().unwrap()
+}
+
+/// A cluster whose `key` is `saved` in a backup, and `later` now.
+fn backed_up<'a>(site: &'a Site, inventory: &Inventory) -> Members<'a> {
+    site.write(inventory);
+    site.run("deploy").exits(0);
+    let members = Members::of(site, inventory.hosts.len());
+    for words in ["put key first", "put gone soon", "del gone", "compact 3", "put key saved"] {
+        members.etcdctl(1, words);
+    }
+    site.run("backup").exits(0);
+    members.etcdctl(1, "put key later");
+    members
+}
+
+pub fn a_restore_goes_on_after_a_kill_at_each_step() {
+    let site = Site::up(3);
+    let mut inventory = site.inventory(1..=3);
+    inventory.hosts[1].2 = "paths: { wal: /srv/wal }".to_owned();
+    let members = backed_up(&site, &inventory);
+    let before = site.host_states([1, 3]);
+    site.run("restore latest").exits(2).says(&["`--yes-restore NAME`"]);
+    site.run("restore latest --dry-run").exits(0).says(&["(1 key, ", "clients cannot read or write"]);
+    site.run(UNDO).exits(4).says(&["no restore to undo"]);
+    site.assert_unchanged(&before);
+
+    kill_after(&site, RESTORE, "stage_data: changed");
+    assert_eq!(value(&members), "later");
+    kill_after(&site, RESTORE, "stop_for_swap: changed");
+    site.run("deploy").exits(4).says(&["is not finished", "`etcd-ha restore --continue`"]);
+    site.run("explain").exits(3).says(&["etcd-ha restore -i lab.yaml --continue"]);
+    site.run(&format!("restore {} --yes-restore lab", snapshots(&site)[0].display()))
+        .exits(4)
+        .says(&["is not finished"]);
+    kill_after(&site, RESTORE, "swap_data: changed");
+    site.lab.run(&["kill", "node02"]);
+    site.lab.run(&["start", "node02"]);
+    kill_after(&site, RESTORE, "start_restored: changed");
+    let listens = |host| site.lab.read(&node(host), "ss -Htln 'sport = :2379' | tr -s ' ' | cut -d ' ' -f 4");
+    let open: Vec<String> = (1..=3).map(listens).filter(|address| !address.is_empty()).collect();
+    assert!(!open.is_empty() && open.iter().all(|address| address == "127.0.0.238:2379"), "{open:?}");
+    kill_after(&site, RESTORE, "open_fence: changed");
+    site.run(RESTORE).exits(0).is_healthy(3).says(&["the revision was bumped"]);
+    assert_eq!(value(&members), "saved");
+    members.assert_healthy();
+    site.run("deploy").exits(0).is_unchanged(3);
+    site.run(RESTORE).exits(4).says(&["is complete", "`--again`"]);
+
+    // The revision also rises if the same backup is restored again.
+    members.etcdctl(1, "put key newest");
+    let seen = revision(&members);
+    site.run(&format!("{RESTORE} --again"))
+        .exits(0)
+        .is_healthy(3)
+        .says(&["snapshot from before"])
+        .never_says(&["not with the backup"]);
+    assert!(seen > 1_000_000_000 && revision(&members) > seen);
+    kill_after(&site, UNDO, "stop_for_swap: changed");
+    site.run(RESTORE).exits(4).says(&["the undo of the restore"]);
+    kill_after(&site, UNDO, "swap_back: changed");
+    site.run(UNDO).exits(0).is_healthy(3);
+    assert_eq!(value(&members), "newest");
+
+    for task in ["stage_data: changed", "stop_for_swap: changed", "swap_data: changed"] {
+        kill_after(&site, RESTORE, task);
+        site.run(UNDO).exits(0).is_healthy(3);
+        assert_eq!(value(&members), "newest", "{task}");
+    }
+    members.assert_healthy();
+    site.run("deploy").exits(0).is_healthy(3).never_says(&["restart: changed"]);
+    site.run("restore --discard-old --yes-restore lab").exits(0);
+    assert_eq!(site.lab.read("node02", "ls /var/lib/etcd; ls /srv/wal"), "member\nwal");
+    site.run(UNDO).exits(4);
+}
+
+pub fn a_backup_is_restored_onto_other_hosts() {
+    let site = Site::up(4);
+    let version = std::env::var("LAB_VERSION").unwrap_or_else(|_| version_of("bookworm"));
+    let old = Inventory { version, settings: "quota-backend-bytes: 1MiB".to_owned(), ..site.inventory(1..=1) };
+    let members = backed_up(&site, &old);
+    let mut terminal = Terminal::open(&site, "etcd-ha restore latest");
+    terminal.wait_for("Type the cluster's name", 1);
+    terminal.press("lab\n");
+    terminal.wait_for("clients that watch keys", 1);
+    assert_eq!(terminal.end().0, Some(0));
+    assert_eq!(value(&members), "saved");
+
+    // This backup has an alarm.
+    let put = format!("head -c 1200000 /dev/zero | tr '\\0' x | {} put large", members.etcdctl_line(1));
+    site.lab.exec("node01", &put);
+    assert!(members.etcdctl(1, "alarm list").contains("NOSPACE"));
+    site.run("backup").exits(0);
+    site.lab.run(&["kill", "node01"]);
+    site.run(RESTORE).exits(4).says(&["`--without node01`"]);
+    site.write(&site.inventory(2..=4));
+    kill_after(&site, RESTORE, "swap_data: changed");
+    site.run(UNDO).exits(0);
+    kill_after(&site, RESTORE, "swap_data: changed");
+    site.run("restore --continue --yes-restore lab").exits(0).is_healthy(3);
+    let members = Members { hosts: vec![2, 3, 4], ..members };
+    assert_eq!(value(&members), "saved");
+    members.assert_healthy();
+    site.run("deploy").exits(0).is_unchanged(3);
+    site.run("destroy --data --yes-destroy lab").exits(0).never_says(&["therefore kept"]);
+}
+
+pub fn the_survivor_with_the_newest_log_brings_the_cluster_back() {
+    let site = Site::up(4);
+    site.run("deploy").exits(0);
+    let members = Members::of(&site, 4);
+    site.run(RECOVER).exits(4).says(&["the cluster has a quorum"]);
+    let lose_disk = |host| {
+        site.lab.read(&node(host), "systemctl kill -s KILL etcd; systemctl stop etcd; rm -r /var/lib/etcd/member")
+    };
+
+    // node01 misses the last write. node02 has it in its log, but may not know that it is committed.
+    site.run("stop --limit node01").exits(0);
+    site.lab.read(
+        "node02",
+        &format!("{} put key last && systemctl kill -s KILL etcd; systemctl stop etcd", members.etcdctl_line(3)),
+    );
+    lose_disk(3);
+    site.run(RECOVER).exits(4).says(&["3 of 4 members have their data", "`etcd-ha start`"]);
+    site.run(&format!("{RECOVER} --without node04")).exits(4).says(&["`node04` is not gone"]);
+    site.lab.run(&["kill", "node04"]);
+    site.run(RECOVER).exits(4).says(&["comes back with its disk", "`--without node04`"]);
+    let recover = format!("{RECOVER} --without node04");
+    site.run(&format!("{recover} --dry-run")).exits(0).says(&["gets the data of node02"]);
+    for task in ["applying the log", "stage_data: changed", "swap_data: changed"] {
+        kill_after(&site, &recover, task);
+    }
+    site.run(&recover).exits(0).is_healthy(3);
+    let members = Members::of(&site, 3);
+    assert_eq!(value(&members), "last");
+    site.run("deploy").exits(0).is_unchanged(3);
+
+    // Two disks fail while a client writes. The survivor runs, and has led, so it has every acknowledged write.
+    let leader = members.leader();
+    let writer = members.writer(leader, "during");
+    eventually("the client writes", Duration::from_secs(30), || !members.etcdctl(1, "get during/9").is_empty());
+    (1..=3).filter(|host| *host != leader).for_each(|host| drop(lose_disk(host)));
+    eventually("the quorum is lost", Duration::from_secs(30), || site.run("explain").contains("`etcd-ha recover`"));
+    site.run("backup").exits(3).says(&["a backup needs a member that is up to date"]);
+    site.run(RECOVER).exits(0).is_healthy(3).never_says(&["may lack the last writes"]);
+    writer.stop();
+    members.assert_healthy();
+}
