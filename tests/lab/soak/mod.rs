@@ -39,7 +39,9 @@ pub fn the_same_command_finishes_a_killed_run_without_data_loss() {
     if let Some(only) = number("ETCD_HA_SOAK_ROUND") {
         rounds.retain(|round| round.number == only as usize);
     }
+    let mut command = format!("make soak N={count} SEED={seed}");
     if let Ok(only) = std::env::var("ETCD_HA_SOAK_OPERATIONS") {
+        command += &format!(" ETCD_HA_SOAK_OPERATIONS={only}");
         rounds.retain(|round| only.split(',').any(|name| name == round.operation.to_string()));
     }
     let rounds = Mutex::new(rounds.into_iter());
@@ -53,7 +55,7 @@ pub fn the_same_command_finishes_a_killed_run_without_data_loss() {
     let mut outcomes = outcomes.into_inner().unwrap();
     outcomes.sort_by_key(|outcome: &Outcome| outcome.round.number);
     let versions = ["bookworm", "trixie", "sid"].map(version_of).to_vec();
-    let report = Report { seed, versions, labs, took: begun.elapsed(), outcomes };
+    let report = Report { command, versions, labs, took: begun.elapsed(), outcomes };
     let text = report.markdown();
     eprintln!("{text}");
     if let Some(file) = std::env::var_os("ETCD_HA_SOAK_REPORT") {

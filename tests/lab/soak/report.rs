@@ -45,7 +45,8 @@ impl Outcome {
 }
 
 pub struct Report {
-    pub seed: u64,
+    /// The command that repeats these rounds.
+    pub command: String,
     pub versions: Vec<String>,
     pub labs: usize,
     pub took: Duration,
@@ -89,13 +90,13 @@ impl Report {
     }
 
     pub fn markdown(&self) -> String {
-        let Self { seed, versions, labs, took, outcomes } = self;
+        let Self { command, versions, labs, took, outcomes } = self;
         let sum = |of: fn(&Outcome) -> usize| outcomes.iter().map(of).sum::<usize>();
         let mut text = String::from("| | |\n|---|---|\n");
         let mut line = |name: &str, value: String| {
             let _ = writeln!(text, "| {name} | {value} |");
         };
-        line("repeat with", format!("`make soak N={} SEED={seed}`", outcomes.len()));
+        line("repeat with", format!("`{command}`"));
         line("etcd", versions.join(", "));
         line("rounds", outcomes.len().to_string());
         line("killed before the end", sum(|outcome| outcome.killed.into()).to_string());
@@ -159,7 +160,7 @@ pub fn the_report_counts_the_results_of_each_kind_of_round() {
         }
     };
     let mut report = Report {
-        seed: 7,
+        command: "make soak N=3 SEED=7".to_owned(),
         versions: vec!["3.4.23".to_owned(), "3.5.16".to_owned()],
         labs: 2,
         took: Duration::from_secs(61),
