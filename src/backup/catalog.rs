@@ -118,7 +118,11 @@ impl Backups<'_> {
     pub(super) async fn find(&self, name: &str) -> Result<Vec<Stored>, TaskError> {
         let here = (name != LATEST && Path::new(name).is_file()).then_some((".", name));
         if let Some((folder, file)) = name.rsplit_once('/').or(here) {
-            let place = self.configured(Place::parse(&format!("{folder}/"))?);
+            let is_host = |name: &str| self.fleet.inventory.hosts.iter().any(|host| host.name == name);
+            let place = match folder.split_once(':') {
+                Some((host, folder)) if is_host(host) => Place::Member { host: host.into(), folder: folder.into() },
+                _ => self.configured(Place::parse(&format!("{folder}/"))?),
+            };
             return files(&Store::new(self, &place), |other| other == file).await;
         }
         let Listing { mut backups, failures } = self.list(&self.places(&[])).await;

@@ -13,9 +13,16 @@ use crate::inventory::Inventory;
 use crate::report::human_bytes;
 use common::error::ExitStatus;
 use etcd::version::can_bump_revision;
+use time::OffsetDateTime;
 
-/// How far the restored revision is ahead of all that clients may have seen: more than a week of 1,500 writes per second.
-const BUMP: i64 = 1_000_000_000;
+/// The revision of a restore at this time: above all that clients may have seen, given the highest one that is still `known`.
+///
+/// A fixed bump is not enough if the hosts are gone, and the backup is older than an earlier restore. So the revision follows the
+/// clock, faster than any cluster writes. It stays below 2^53, up to which JSON's numbers are exact.
+fn bumped(known: i64, now: OffsetDateTime) -> i64 {
+    const PER_SECOND: i64 = 100_000;
+    known.saturating_add(100 * PER_SECOND).max(now.unix_timestamp() * PER_SECOND)
+}
 
 /// Why a backup with this manifest and these members is not one of the inventory's cluster, whose CA has this digest.
 fn foreign(manifest: Option<&Manifest>, peer_urls: &[String], inventory: &Inventory, ca: &str) -> Option<String> {
@@ -79,10 +86,15 @@ impl Backups<'_> {
             let hint = format!("write `{}` into the inventory's `etcd.settings`", setting_for(contents.size));
             return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
         }
+        if let Some(old) = opened.keys.version.as_ref().filter(|old| old.minor < inventory.version.minor) {
+            let (minor, new) = (old.minor, &inventory.version);
+            self.warn(format!("the data is of etcd 3.{minor}, and will run with {new}; to return to 3.{minor}, set `etcd.version` first"));
+        }
         let last = cluster.last_restore();
         let (revision, bump, hash) = if can_bump_revision(&inventory.version) {
             let restored = last.as_ref().map_or(0, |last| last.record.revision);
-            let revision = self.fleet.highest_revision().await.max(restored).max(contents.newest).saturating_add(BUMP);
+            let known = self.fleet.highest_revision().await.max(restored).max(contents.newest);
+            let revision = bumped(known, cluster.local.begun);
             (revision, revision - contents.revision, opened.read(move |keys| keys.hash_after_bump(revision)).await?)
         } else {
             (contents.newest, 0, opened.read(|keys| keys.hash(keys.compacted)).await?)
@@ -120,6 +132,13 @@ impl Backups<'_> {
 mod tests {
     use super::*;
     use crate::cluster::testing::inventory;
+
+    #[test]
+    fn the_revision_rises_even_if_the_last_one_is_unknown_or_the_clock_is_wrong() {
+        let (now, hour) = (time::macros::datetime!(2026-12-24 12:00 UTC), time::Duration::HOUR);
+        let seen = bumped(9, now) + 3600 * 50_000;
+        assert!(bumped(9, now + hour) > seen && bumped(seen, now - hour) > seen);
+    }
 
     #[test]
     fn a_backup_belongs_to_the_cluster_with_its_name_and_its_ca_or_a_member() {

@@ -86,5 +86,8 @@ fn describe_kept(inventory: &Inventory, data: bool) -> Vec<String> {
     } else {
         "kept on the hosts: the data and the system user `etcd`; `etcd-ha deploy` continues with them".to_owned()
     });
+    if inventory.backup.schedule.is_some() {
+        kept.push(format!("kept on the hosts: backups in {}", inventory.backup.member_folder));
+    }
     kept
 }

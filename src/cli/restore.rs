@@ -25,6 +25,9 @@ pub(super) struct Restore {
     /// Return to the data from before the last restore.
     #[arg(long)]
     undo: bool,
+    /// With `--undo`: also if no member served before the restore, so that the cluster is down afterwards.
+    #[arg(long, requires = "undo")]
+    allow_outage: bool,
     /// Delete the data that restores have put aside.
     #[arg(long)]
     discard_old: bool,
@@ -50,9 +53,7 @@ impl Restore {
         // A downloaded file lives as long as `_opened`.
         let (request, _opened) =
             with_backups(query, &context, inventory.clone(), async |backups| self.request(backups).await)?;
-        let effect = if self.undo && request.record.serving == 0 {
-            "No member served before that restore, so clients will have no cluster after this."
-        } else if self.undo {
+        let effect = if self.undo {
             "The cluster loses everything that was written since that restore."
         } else {
             "The cluster loses everything that was written since the backup."
@@ -66,6 +67,11 @@ impl Restore {
         if let Some(last) = &last {
             let go_on = |action| Ok((restore::Restore { action, record: last.record.clone(), file: None }, None));
             match last.unfinished() {
+                None if self.undo && last.is_at(Stage::Done) && last.record.serving == 0 && !self.allow_outage => {
+                    let problem = format!("no member served before {}, so clients would have no cluster", last.record);
+                    let hint = "if the lost hosts are back, put them into the inventory, and add `--allow-outage`";
+                    return Err(TaskError::problem(ExitStatus::Refused, problem, hint).into());
+                }
                 _ if self.undo => return go_on(Action::Undo),
                 Some(unfinished) if !unfinished.undoing && self.names(last, backups).await? => {
                     return go_on(Action::Restore);

@@ -6,7 +6,7 @@ use crate::cli::flags::provisioning::Provisioning;
 use crate::cli::inventory_file::rewrite;
 use crate::cli::operation::Operation;
 use crate::cli::operation::confirm_plan::Confirmation;
-use crate::cli::operation::run_options::{RunOptions, playbook};
+use crate::cli::operation::run_options::{RunOptions, RunSummary, playbook};
 use crate::cli::query::Patience;
 use crate::cli::terminal::confirm::require_name;
 use clap::Args;
@@ -110,8 +110,8 @@ impl Restoring {
         let question = format!("{effect}\nType the cluster's name, `{}`, to continue: ", inventory.cluster);
         let notes = restore.as_ref().map(|restore| notes(restore, &inventory)).unwrap_or_default();
         let (path, gone) = (inventory.path.clone(), if name == "restore" { self.without } else { Vec::new() });
-        let on_success = Box::new(move |_: &_| {
-            let mut notes = notes.clone();
+        let on_success = Box::new(move |summary: &RunSummary| {
+            let mut notes = if summary.changes > 0 { notes.clone() } else { Vec::new() };
             for host in &gone {
                 let (old, by_hand) = (Inventory::text(&path)?, format!("delete `{host}` from the inventory's `hosts`"));
                 match without_host(&old, host) {
@@ -141,19 +141,24 @@ fn notes(Restore { action, record, .. }: &Restore, inventory: &Inventory) -> Vec
     if *action == Action::Undo {
         return vec![
             "if clients saw the restored data, restart those that watch keys: the revision has gone back".to_owned(),
+            "the members have their former version and settings; `etcd-ha plan` compares them with the inventory"
+                .to_owned(),
         ];
     }
     let watches = match record.bump {
         0 => format!("etcd {} cannot bump the revision: restart all clients that watch keys", record.version),
         _ => format!("the revision was bumped to {}, so clients that watch keys read them again", record.revision),
     };
-    let old = "`etcd-ha restore --undo` returns to the old data, `etcd-ha restore --discard-old` deletes it".to_owned();
+    let old = match record.serving {
+        0 => "old data stays on the hosts, if they had any, until `etcd-ha restore --discard-old`",
+        _ => "`etcd-ha restore --undo` returns to the old data, `etcd-ha restore --discard-old` deletes it",
+    };
     let timers = inventory
         .backup
         .schedule
         .as_ref()
-        .map(|_| "`etcd-ha deploy` installs the backup timer on new hosts".to_owned());
+        .map(|_| "if a host is new, `etcd-ha deploy` installs its backup timer".to_owned());
     let lost = (record.members > inventory.hosts.len())
         .then(|| "`etcd-ha deploy --prune` removes the members that were left out".to_owned());
-    [watches, old].into_iter().chain(lost).chain(timers).collect()
+    [watches, old.to_owned()].into_iter().chain(lost).chain(timers).collect()
 }

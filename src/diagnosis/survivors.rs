@@ -93,7 +93,10 @@ pub fn best<'a>(
     };
     refuse(
         &format!("{} of {voters} members have their data, so the quorum can come back without any loss", intact.len()),
-        &format!("{way}. If that fails, `--from {}` recovers nevertheless", best.host.name),
+        &format!(
+            "{way}. If that fails, or the inventory lacks members, `--from {}` recovers nevertheless",
+            best.host.name
+        ),
     )
 }
 

@@ -71,7 +71,11 @@ impl Place {
     /// # Errors
     /// The text is another URL, or a part of it is invalid.
     pub fn parse(text: &str) -> Result<Self, Finding> {
-        let Some((scheme, rest)) = text.split_once("://") else { return Ok(Self::Folder(text.into())) };
+        // `host:/folder`, as for scp, must not become a local folder.
+        if !text.split('/').next().is_some_and(|first| first.contains(':')) {
+            return Ok(Self::Folder(text.into()));
+        }
+        let (scheme, rest) = text.split_once("://").unwrap_or_default();
         let rest = rest.trim_end_matches('/');
         let (first, folder) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
         match (scheme, ssh::JumpHost::parse(first)) {
@@ -118,7 +122,8 @@ mod tests {
         for text in ["backups", "/mnt/a", "s3://b", "s3://b/etcd/prod", "ssh://h/srv", "ssh://u@[fd00::1]:2222/srv/a"] {
             assert_eq!(Place::parse(&format!("{text}/")).unwrap().to_string(), text);
         }
-        for text in ["s3://", "s3://b/a b", "ssh://h", "ssh://-oProxyCommand=x/a", "ssh://h/$(x)", "gs://b"] {
+        for text in ["s3://", "s3://b/a b", "ssh://h", "ssh://-oProxyCommand=x/a", "ssh://h/$(x)", "gs://b", "u@h:/srv"]
+        {
             assert!(Place::parse(text).is_err(), "{text}");
         }
     }

@@ -87,9 +87,12 @@ impl HostTask for CheckRestore {
                 Found::on(node.host, node.facts).wal.is_some_and(|wal| wal.cluster.0 == restore.record.cluster_id);
             let was_touched = (Some(Stage::Stopped)..Some(Stage::Undone)).contains(&node.restore_stage());
             if (is_restored || was_touched) && !node.has_restored_data() {
-                let hint = format!(
-                    "mount its disks. If they are lost, add `--without {name}`, or restore the snapshot from before"
-                );
+                let hint = if is_restored {
+                    "its member joined later, so there is no undo any more; restore a backup from before instead"
+                        .to_owned()
+                } else {
+                    format!("mount its disks. If they are lost, add `--without {name}`")
+                };
                 refused("it does not have the data from before the restore", hint)?;
             }
         } else if !cluster.restore_reached(Stage::Stopped) {

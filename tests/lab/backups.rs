@@ -149,6 +149,11 @@ pub fn backups_reach_s3_and_ssh_targets_that_restart() {
     );
     assert_eq!(site.lab.read("node04", "cat /home/ops/etcd/*.age | grep -c in-plain-text || :"), "0");
 
+    for line in site.run("backup list").stdout.lines().skip(1) {
+        let copy = line.split(' ').next().unwrap();
+        assert_eq!(site.run(&format!("backup get {copy} key")).exits(0).stdout, "in-plain-text");
+    }
+
     // With authentication, the members need a certificate for it.
     site.run("certs issue --name backup").exits(0);
     for words in [

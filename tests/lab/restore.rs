@@ -173,5 +173,7 @@ pub fn the_survivor_with_the_newest_log_brings_the_cluster_back() {
     site.run("backup").exits(3).says(&["a backup needs a member that is up to date"]);
     site.run(RECOVER).exits(0).is_healthy(3).never_says(&["may lack the last writes"]);
     writer.stop();
+    site.run(UNDO).exits(4).says(&["clients would have no cluster", "`--allow-outage`"]);
     members.assert_healthy();
+    site.run(&format!("{UNDO} --allow-outage")).exits(0).says(&["only 0 of 3 members are healthy"]);
 }

@@ -241,5 +241,8 @@ pub(super) fn restoring(view: &ClusterView) -> Option<Finding> {
     let go_on =
         [Step::text("finish it:"), view.run("restore", "--continue"), Step::text("or return to the data from before:")];
     let steps = go_on.into_iter().filter(|_| !restore.undoing).chain([view.run("restore", "--undo")]);
-    Some(Finding::fault("restoring", restore.to_string()).next(steps))
+    let silent = view.hosts().filter(|(_, found)| found.is_err()).map(|(host, _)| &host.name);
+    let silent = silent
+        .map(|name| Step::text(format!("{name} does not answer; if it is gone for good, add `--without {name}`")));
+    Some(Finding::fault("restoring", restore.to_string()).next(steps).next(silent))
 }
