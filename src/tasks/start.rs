@@ -115,6 +115,7 @@ pub(super) fn script(node: &Node<'_>) -> String {
     let unit = &node.facts.unit;
     let yes = |is: bool| if is { "yes" } else { "" };
     // Stop it first, so that the old process and its failure are not mistaken for the new ones.
-    let stops = !unit.ready() && (unit.runs() || unit.crashed());
+    // That includes a start that had no process yet when it was observed, and may have failed since.
+    let stops = !unit.ready() && (unit.runs() || unit.crashed() || unit.comes_up());
     parameters(node.host, &[("STOP", &yes(stops)), ("RENEW", &renewed(node))], include_str!("start.sh"))
 }

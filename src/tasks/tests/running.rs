@@ -383,3 +383,12 @@ fn a_wait_looks_where_its_end_can_be_seen() {
         assert_eq!((observed_in, exit), (want, ExitStatus::Unhealthy));
     }
 }
+
+#[test]
+fn a_start_that_was_under_way_does_not_count_as_the_new_one() {
+    let scene = Scene::deployed().facts(|facts| {
+        starting(facts, None);
+        (facts.unit.sub, facts.unit.main_pid) = ("start-pre".into(), 0);
+    });
+    assert!(crate::tasks::start::script(&scene.node(&scene.cluster())).contains("STOP=yes\n"));
+}
