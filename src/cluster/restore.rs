@@ -20,6 +20,14 @@ pub struct Restore {
     pub file: Option<PathBuf>,
 }
 
+impl Restore {
+    /// Whether the run puts a survivor's data in place.
+    #[must_use]
+    pub fn recovers(&self) -> bool {
+        self.action == Action::Restore && self.record.recovers
+    }
+}
+
 /// The newest restore that a host knows of.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LastRestore<'a> {

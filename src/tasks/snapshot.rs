@@ -3,10 +3,10 @@
 use super::version_change::{VersionChange, pending, standing, unanswered};
 use super::{ControllerTask, Decision};
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
-use crate::cluster::restore::Action;
+use crate::cluster::restore::Restore;
 use crate::cluster::{Change, Cluster, Needs, SnapshotPlace};
 use crate::fleet::{Fleet, Taken, TaskError, on_disk};
-use crate::host::{DataDir, UnitState};
+use crate::host::{DataDir, Stage, UnitState};
 use common::error::ExitStatus;
 use etcd::identity::read_wal_head;
 use etcd::snapshot::{Manifest, file_name};
@@ -91,7 +91,7 @@ struct Plan<'a> {
     file: String,
 }
 
-/// The error if data is about to be deleted, and no snapshot of it is possible.
+/// The error if a snapshot is required, and not possible.
 fn impossible(why: &str) -> TaskError {
     let hint = "start a member (`etcd-ha start`, `etcd-ha health`), or continue without a snapshot: `--no-snapshot`";
     TaskError::problem(ExitStatus::Refused, format!("cannot take a snapshot: {why}"), hint)
@@ -109,11 +109,12 @@ impl Snapshot {
             Some(Occasion::Destroy) => has_no_data(cluster) || last(cluster).is_some(),
             Some(Occasion::Restore) => {
                 let members = cluster.members.as_deref().zip(standing(cluster));
-                members.is_none_or(|(members, change)| source(members, &change).is_none())
-                    || !cluster.is_before_swap()
-// An interrupted run has taken it, and the members are stopping.
-|| cluster.facts.values().any(|facts| facts.unit.active == "deactivating")
-                    || cluster.local.restore.is_some_and(|restore| restore.action == Action::Restore && restore.record.recovers)
+                let answers = members.is_some_and(|(members, change)| source(members, &change).is_some());
+                // An interrupted run has taken it before it stopped the members.
+                let stopping = cluster.restore_reached(Stage::Stopped)
+                    && cluster.facts.values().any(|facts| facts.unit.active == "deactivating");
+                let recovers = cluster.local.restore.is_some_and(Restore::recovers);
+                !answers || stopping || recovers || !cluster.is_before_swap()
             }
         }
     }
@@ -126,13 +127,11 @@ impl Snapshot {
         let change = if self.is_for_upgrade() { pending(cluster) } else { standing(cluster) };
         let (Some(change), Some(members)) = (change, &cluster.members) else {
             let runs = cluster.facts.values().any(|facts| facts.unit.runs());
-            return match (!self.is_for_upgrade(), runs, local.kept.is_empty()) {
-                (false, _, _) => Ok(None),
-                (true, true, _) => Err(impossible("no member answers")),
-                (true, false, true) => Err(impossible("no member runs")),
-                (true, false, false) => {
-                    Err(impossible("no member runs, and no earlier snapshot is known to have all data"))
-                }
+            return match (runs, local.kept.is_empty()) {
+                _ if self.is_for_upgrade() => Ok(None),
+                (true, _) => Err(impossible("no member answers")),
+                (false, true) => Err(impossible("no member runs")),
+                (false, false) => Err(impossible("no member runs, and no earlier snapshot is known to have all data")),
             };
         };
         let SnapshotPlace::Folder(folder) = local.snapshots else {
@@ -142,10 +141,10 @@ impl Snapshot {
         };
         let Some(from) = source(members, &change) else {
             let problem = "all members that answer have the alarm CORRUPT";
-            return Err(if !self.is_for_upgrade() {
-                impossible(problem)
-            } else {
+            return Err(if self.is_for_upgrade() {
                 TaskError::unsound(vec![format!("cannot take a snapshot: {problem}")])
+            } else {
+                impossible(problem)
             });
         };
         let file = file_name(local.begun, &change.from, &change.to);
@@ -180,10 +179,10 @@ impl ControllerTask for Snapshot {
 
     fn warnings(&self, cluster: &Cluster<'_>) -> Vec<String> {
         let change = pending(cluster).filter(|_| self.is_for_upgrade());
-        let is_due = if !self.is_for_upgrade() {
-            !has_no_data(cluster) && cluster.local.snapshot.is_none()
-        } else {
+        let is_due = if self.is_for_upgrade() {
             change.is_some()
+        } else {
+            !has_no_data(cluster) && cluster.local.snapshot.is_none()
         };
         let warning = match (cluster.local.snapshots, last(cluster)) {
             _ if !is_due => None,
