@@ -36,7 +36,7 @@ impl Recover {
             if let Some(last) = cluster.last_restore()
                 && let Some(unfinished) = last.unfinished()
                 && !(last.allows_another()
-                    && cluster.facts.values().filter(|facts| facts.has_wal()).count() < quorum(last.record.members))
+                    && cluster.facts.values().filter(|facts| facts.has_data()).count() < quorum(last.record.members))
             {
                 if unfinished.undoing || !last.record.recovers {
                     return Err(unfinished.into());

@@ -140,7 +140,7 @@ impl Replace {
             let host = fleet.inventory.hosts.iter().find(|host| host.name == name);
             let Some(host) = host else { return Ok((false, false)) };
             let serves = members.member(&name).is_some_and(MemberHealth::serves) || fleet.serves_others(host).await;
-            let intact = fleet.facts(host).await.is_ok_and(|facts| facts.has_wal() && facts.unit.stopped());
+            let intact = fleet.facts(host).await.is_ok_and(|facts| facts.has_data() && facts.unit.stopped());
             Ok::<_, Error>((serves, intact))
         })?;
         match state? {

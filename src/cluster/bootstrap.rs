@@ -13,7 +13,7 @@ mod found;
 mod owner;
 
 pub use error::{BootstrapError, DataProblem};
-pub use found::Found;
+pub use found::{Damage, Found};
 pub use owner::of_others;
 
 /// Whether the host has data of a cluster that had a quorum. The member need not run.
@@ -35,7 +35,8 @@ pub fn has_member(facts: &HostFacts) -> bool {
 /// All hosts whose data does not fit.
 pub fn membership(found: &[Found], fresh: Founding) -> Result<Membership, Vec<BootstrapError>> {
     // If our member was there, the disk with its write-ahead log is gone.
-    let not_etcd = found.iter().filter(|host| host.has_data() && host.wal.is_none() && !host.is_lost());
+    let not_etcd =
+        found.iter().filter(|host| host.has_data() && host.wal.is_none() && !host.is_lost() && !host.joins());
     let mut problems: Vec<_> = not_etcd.map(|host| host.error(DataProblem::NotEtcd)).collect();
     let members: Vec<(&Found, WalHead)> = found.iter().filter_map(|host| Some((host, host.wal?))).collect();
     let begun = || found.iter().filter_map(|host| host.founding.as_ref());

@@ -9,7 +9,7 @@ use crate::desired::config::peer_url;
 use crate::host::HostFacts;
 use crate::inventory::Host;
 use etcd::client::Listed;
-use etcd::identity::{MemberId, read_wal_head};
+use etcd::identity::MemberId;
 
 /// What a cluster and a host know of each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,10 +39,12 @@ pub fn member_state(host: &Host, facts: &HostFacts, members: &ClusterHealth) -> 
     if list.is_empty() || clashes {
         return MemberState::Unknown;
     }
-    let wal = facts.data.as_ref().and_then(|data| read_wal_head(&data.wal)).map(|wal| wal.member);
+    let found = Found::on(host, facts);
+    let wal = found.wal.map(|wal| wal.member);
     let answer = members.member(&host.name).and_then(|member| member.probe.report.as_ref().ok());
     if let Some(id) = answer.map(|report| report.status.member).or(wal) {
         return match list.iter().find(|member| member.id == id) {
+            Some(member) if found.damage.is_some() => MemberState::Lost { id, learner: member.learner },
             Some(member) if member.learner => MemberState::Learner(id),
             Some(_) => MemberState::Voter(id),
             None => MemberState::Removed(id),
@@ -53,7 +55,11 @@ pub fn member_state(host: &Host, facts: &HostFacts, members: &ClusterHealth) -> 
     match by_url.or_else(|| list.iter().find(|member| member.name == host.name)) {
         None => MemberState::New,
         // A member publishes its client URLs when it is ready for the first time. Before that, it may be writing its first data.
-        Some(Listed { id, client_urls, .. }) if client_urls.is_empty() || facts.unit.runs() => MemberState::Added(*id),
+        Some(Listed { id, client_urls, .. })
+            if client_urls.is_empty() || (facts.unit.runs() && found.damage.is_none()) =>
+        {
+            MemberState::Added(*id)
+        }
         Some(Listed { id, learner, .. }) => MemberState::Lost { id: *id, learner: *learner },
     }
 }
@@ -86,12 +92,13 @@ impl Node<'_> {
             }
     }
 
-    /// Whether the host only has the rest of a former member's data: the disk with its write-ahead log is gone. A new member must
-    /// not start with that.
+    /// Whether the host only has the rest of a former member's data: the disk with its write-ahead log is gone, or the log is
+    /// damaged. A new member must not start with that.
     #[must_use]
     pub fn has_rest(&self) -> bool {
-        self.facts.without_wal
-            && Found::on(self.host, self.facts).is_lost()
+        let found = Found::on(self.host, self.facts);
+        (found.without_wal || found.damage.is_some())
+            && found.is_lost()
             && matches!(self.member_state(), MemberState::New | MemberState::Added(_))
     }
 

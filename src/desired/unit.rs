@@ -24,6 +24,7 @@ pub fn unit(host: &Host) -> String {
         join = layout.join_file(),
         fence = layout.fence_file(),
         wal = layout.wal,
+        database = format_args!("{}/member/snap/db", paths.data),
         client_port = host.client_port,
         no_wal = if paths.wal.is_none() { " ETCD_WAL_DIR" } else { "" },
         logs = logs_directory(host),

@@ -321,9 +321,12 @@ fn state(host: &Host, facts: &Facts, health: Option<&ClusterHealth>) -> (MemberS
     };
     let (unit, name) = (&facts.unit, HostLayout::of(host).unit);
     let is_unlisted = |problem: &Problem| matches!(problem, Problem::NoMember { host: name } if *name == host.name);
+    let found = Found::on(host, facts);
     let (state, cause) = if unit.load == "not-found" || unit.load.is_empty() {
         (MemberState::NotDeployed, format!("there is no unit {name} on the host"))
-    } else if Found::on(host, facts).is_lost() {
+    } else if let Some(damage) = found.damage {
+        (MemberState::NoData, format!("the member has {}, so etcd does not start", damage.describe()))
+    } else if found.is_lost() {
         let data = &host.paths.data;
         let cause = "has none of its data, so etcd does not start: the data is lost, or its disk is not mounted";
         (MemberState::NoData, format!("{data} {cause}"))

@@ -1,7 +1,7 @@
 //! Decides whether a cluster has lost its quorum for good, and which member has the newest data.
 
 use crate::cluster::Cluster;
-use crate::cluster::bootstrap::Found;
+use crate::cluster::bootstrap::{Damage, Found};
 use crate::cluster::health::{ClusterHealth, quorum};
 use crate::desired::config::{peer_url, value_of};
 use crate::fleet::TaskError;
@@ -30,13 +30,15 @@ pub struct Survivor<'a> {
 #[must_use]
 pub fn survivors<'a>(cluster: &Cluster<'a>, wals: &BTreeMap<String, Wal>) -> Vec<Survivor<'a>> {
     let survivor = |host: &'a Host| {
-        let facts = cluster.facts.get(host.name.as_str()).filter(|facts| facts.has_wal())?;
+        let facts = cluster.facts.get(host.name.as_str()).filter(|facts| facts.has_data())?;
         let url = facts.environment.as_deref().and_then(|text| value_of(text, "ETCD_INITIAL_ADVERTISE_PEER_URLS"));
+        let found = Found::on(host, facts);
+        let crash = crash_cause(facts).filter(|cause| cause.needs_new_member).map(|cause| cause.cause);
         Some(Survivor {
             host,
             last: wals.get(&host.name).map(|wal| wal.end.last()),
-            damage: crash_cause(facts).filter(|cause| cause.needs_new_member).map(|cause| cause.cause),
-            cluster: Found::on(host, facts).cluster(),
+            damage: found.damage.map(Damage::describe).or(crash),
+            cluster: found.cluster(),
             moved: url.is_some_and(|url| url != peer_url(host)),
         })
     };

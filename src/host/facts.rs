@@ -63,6 +63,8 @@ pub struct HostFacts {
     pub journal: String,
     /// Whether there is data of a member, but no write-ahead log.
     pub without_wal: bool,
+    /// Whether there is a write-ahead log, but the database is missing or empty.
+    pub without_database: bool,
     /// A file of the member's data that does not belong to its user, which etcd therefore may not be able to use.
     pub not_owned: Option<String>,
     /// The free space, by path of the inventory.
@@ -202,10 +204,16 @@ impl HostFacts {
         self.data.as_ref().is_some_and(|data| !data.wal.is_empty())
     }
 
+    /// Whether the member has both its write-ahead log and its database.
+    #[must_use]
+    pub fn has_data(&self) -> bool {
+        self.has_wal() && !self.without_database
+    }
+
     /// Whether the unit starts etcd: there is data, or the first start is allowed.
     #[must_use]
     pub fn can_start(&self) -> bool {
-        self.has_wal() || self.join.is_some()
+        self.has_data() || self.join.is_some()
     }
 
     /// Whether the member has never started: there is no data, and no first start is over.

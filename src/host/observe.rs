@@ -139,6 +139,7 @@ impl HostFacts {
                 "fenced" => facts.fenced = true,
                 "backup" => facts.backup_timer.get_or_insert_default().read(value),
                 "without-wal" => facts.without_wal = true,
+                "without-database" => facts.without_database = true,
                 "not-owned" => facts.not_owned = Some(value.to_owned()),
                 "space-of" => layout.push(value.to_owned()),
                 "space" => spaces.extend(space(value)),

@@ -2,7 +2,7 @@
 
 use super::fitness::{DATA_SPACE, unfit};
 use super::foreign::{foreign, occupant};
-use super::preflight::refuse;
+use super::preflight::{refuse, require_space};
 use super::restoring::request;
 use super::{Decision, HostTask};
 use crate::cluster::bootstrap::{DataProblem, Found, of_others};
@@ -10,7 +10,6 @@ use crate::cluster::restore::{Action, Restore};
 use crate::cluster::{Cluster, Node};
 use crate::fleet::TaskError;
 use crate::host::Stage;
-use crate::report::human_bytes;
 use common::error::ExitStatus;
 use serde::Deserialize;
 
@@ -57,19 +56,12 @@ fn check_host(node: &Node<'_>, restore: &Restore) -> Result<(), TaskError> {
     }
     refuse(unfit(node), ExitStatus::Failed)?;
     refuse(foreign(node.host, node.facts), ExitStatus::Refused)?;
-    let needed = restore.record.size.saturating_mul(2).saturating_add(DATA_SPACE);
-    match node.facts.space.get(&node.host.paths.data) {
-        Some(space) if space.free < needed && node.restore_stage() < Some(Stage::Staged) => refused(
-            format!(
-                "{} are free on {}, and the restore needs {}",
-                human_bytes(space.free),
-                space.mount,
-                human_bytes(needed)
-            ),
-            "free some space; `etcd-ha restore --discard-old` deletes the data that earlier restores replaced",
-        ),
-        _ => Ok(()),
+    if node.restore_stage() >= Some(Stage::Staged) {
+        return Ok(());
     }
+    let needed = restore.record.size.saturating_mul(2).saturating_add(DATA_SPACE);
+    let hint = "free some space; `etcd-ha restore --discard-old` deletes the data that earlier restores replaced";
+    require_space(node, needed, "the restore", hint)
 }
 
 impl HostTask for CheckRestore {

@@ -25,6 +25,8 @@ pub const OLDEST_SYSTEMD: u32 = 232;
 pub const RELEASE_SPACE: u64 = 150 << 20;
 /// The minimum space for a new member's data, in bytes. Its two WAL files take 123 MB.
 pub const DATA_SPACE: u64 = 512 << 20;
+/// The space for a new write-ahead log, in bytes: two files of 64 MB at its start, and the next two.
+pub(super) const WAL_SPACE: u64 = 256 << 20;
 /// The maximum difference between the clocks, in seconds. Certificates are valid from an hour before they are issued.
 pub const MAX_SKEW: f64 = 1800.0;
 /// The difference between the clocks, in seconds, from which journals of several members are hard to compare.
@@ -48,8 +50,8 @@ pub(super) fn unusable_data(node: &Node<'_>, cluster: ClusterId) -> Option<Boots
     let found = Found::on(node.host, node.facts);
     let quorum = node.cluster.members.as_deref().is_some_and(ClusterHealth::can_elect);
     let problem = match node.member_state() {
-        MemberState::Lost { learner: false, .. } => DataProblem::Lost { cluster, quorum },
-        MemberState::Unknown if found.is_lost() => DataProblem::Lost { cluster, quorum: false },
+        MemberState::Lost { learner: false, .. } => DataProblem::Lost { cluster, quorum, damage: found.damage },
+        MemberState::Unknown if found.is_lost() => DataProblem::Lost { cluster, quorum: false, damage: found.damage },
         MemberState::Removed(member) => DataProblem::Removed { member, cluster },
         _ if node.has_rest() => DataProblem::NotEtcd,
         _ => return None,

@@ -1,13 +1,17 @@
 //! `preflight`: checks that the host can run a member, and has no foreign data.
 
-use super::fitness::{Objection, behind, data_problems, notes, quota_below_database, unfit, version_objection};
+use super::fitness::{
+    Objection, WAL_SPACE, behind, data_problems, notes, quota_below_database, unfit, version_objection,
+};
 use super::foreign::{foreign, occupant};
 use super::remove_member::unusable;
 use super::{Decision, HostTask, ObservedIn, Waiting, marked_removed};
 use crate::cluster::bootstrap::DataProblem;
+use crate::cluster::health::ClusterHealth;
 use crate::cluster::{MemberState, Node};
 use crate::fleet::TaskError;
 use crate::host::OLD_DATA;
+use crate::report::human_bytes;
 use common::error::ExitStatus;
 use serde::Deserialize;
 
@@ -35,6 +39,7 @@ impl HostTask for Preflight {
                     && !matches!(error.problem, DataProblem::Lost { quorum: true, .. } | DataProblem::Removed { .. })
             });
             intact(node)?;
+            has_space(node)?;
         }
         if !own.is_empty() {
             return Err(own.into());
@@ -71,6 +76,29 @@ fn intact(node: &Node<'_>) -> Result<(), TaskError> {
          its data aside first: `etcd-ha exec {name} -- mv {data}/member {data}/{OLD_DATA}1`"
     );
     Err(TaskError::problem(ExitStatus::Refused, problem, hint))
+}
+
+/// Fails if a new member's data does not fit on the host. The old member's data stays there, too.
+fn has_space(node: &Node<'_>) -> Result<(), TaskError> {
+    if unusable(node).is_none() && !node.is_to_be_added() {
+        return Ok(());
+    }
+    let database = node.cluster.members.as_deref().map_or(0, ClusterHealth::largest_database);
+    let hint = "free some space; the old data is kept beside the new";
+    require_space(node, database.saturating_add(WAL_SPACE), "a new member", hint)
+}
+
+/// Fails unless the data directory has `data` bytes free, and a separate disk has room for another write-ahead log.
+pub(super) fn require_space(node: &Node<'_>, data: u64, what: &str, hint: &str) -> Result<(), TaskError> {
+    let paths = &node.host.paths;
+    for (path, needed) in [(&paths.data, data)].into_iter().chain(paths.wal.iter().map(|path| (path, WAL_SPACE))) {
+        if let Some(space) = node.facts.space.get(path).filter(|space| space.free < needed) {
+            let (free, needed) = (human_bytes(space.free), human_bytes(needed));
+            let problem = format!("{free} are free on {}, and {what} needs {needed}", space.mount);
+            return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+        }
+    }
+    Ok(())
 }
 
 /// Fails if there are objections.

@@ -58,7 +58,8 @@ impl HostTask for RetireData {
     async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let wal = node.host.paths.wal.as_deref().unwrap_or_default();
         let text = [ENTER, include_str!("retire_data.sh")].concat();
-        let rest_of = if node.has_rest() { HostLayout::of(node.host).wal } else { String::new() };
+        let rest_of =
+            if node.has_rest() && node.facts.without_wal { HostLayout::of(node.host).wal } else { String::new() };
         let own: [(&str, &dyn Display); 4] =
             [("DATA", &node.host.paths.data), ("WAL", &wal), ("OLD", &OLD_DATA), ("REST_OF", &rest_of)];
         let script = parameters(node.host, &own, &text);

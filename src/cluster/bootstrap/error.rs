@@ -1,5 +1,6 @@
 //! Why the hosts' data directories do not fit together, and what to do about it.
 
+use super::found::Damage;
 use common::error::{ExitStatus, Explain};
 use etcd::identity::{ClusterId, MemberId};
 use std::fmt;
@@ -40,8 +41,11 @@ pub enum DataProblem {
     #[error("belongs to cluster {0}, its etcd.conf to another")]
     Mismatch(ClusterId),
     /// `quorum` says whether the other members can send the data again.
-    #[error("has no write-ahead log, but cluster {cluster} has a member for this host")]
-    Lost { cluster: ClusterId, quorum: bool },
+    #[error(
+        "has {}, but cluster {cluster} has a member for this host",
+        .damage.map_or("no write-ahead log", Damage::describe)
+    )]
+    Lost { cluster: ClusterId, quorum: bool, damage: Option<Damage> },
     #[error("holds member {member}, which was removed from cluster {cluster}")]
     Removed { member: MemberId, cluster: ClusterId },
 }
@@ -71,8 +75,8 @@ impl Explain for BootstrapError {
         let Self { host, data_dir, problem } = self;
         Some(match problem {
             DataProblem::Gone(_) => format!(
-                "check that the data disk is mounted at `{data_dir}`. To create a new, empty cluster instead, remove the \
-                 link `active` from every host's config folder, and run again"
+                "check that the data disk is mounted at `{data_dir}`; if the data is gone, `etcd-ha restore latest` restores a backup. \
+                 To create a new, empty cluster instead, remove the link `active` from every host's config folder, and run again"
             ),
             DataProblem::Mismatch(_) => format!(
                 "if the cluster was restored from a snapshot, run `etcd-ha deploy` first: it records the new ID. Otherwise \

@@ -10,6 +10,24 @@ use etcd::identity::{ClusterId, WalHead, read_wal_head};
 pub(super) const DATA_DIR: &str = "data dir";
 pub(super) const WAL_DIR: &str = "write-ahead log";
 
+/// What a member with a write-ahead log lacks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Damage {
+    NoDatabase,
+    UnreadableLog,
+}
+
+impl Damage {
+    /// What the data directory has: `no database`.
+    #[must_use]
+    pub fn describe(self) -> &'static str {
+        match self {
+            Self::NoDatabase => "no database",
+            Self::UnreadableLog => "a damaged write-ahead log",
+        }
+    }
+}
+
 /// A member's state on a host.
 #[derive(Debug, Clone, Default)]
 pub struct Found {
@@ -28,6 +46,10 @@ pub struct Found {
     pub has_wal: bool,
     /// The content of its newest WAL.
     pub wal: Option<WalHead>,
+    /// Why the member cannot start, although there is a write-ahead log.
+    pub damage: Option<Damage>,
+    /// Whether there is a part of a member's data, but no write-ahead log.
+    pub without_wal: bool,
     /// The active environment file, if it is ours.
     pub environment: Option<String>,
     /// Whether the member has not completed its first start. The file that allows the start still exists then.
@@ -40,6 +62,13 @@ impl Found {
     /// The member's state on `host`.
     #[must_use]
     pub fn on(host: &Host, facts: &HostFacts) -> Self {
+        let wal = facts.data.as_ref().and_then(|data| read_wal_head(&data.wal));
+        let environment = facts.environment.clone().filter(|text| text.starts_with(MARK));
+        let damage = match wal {
+            _ if !facts.has_wal() || environment.is_none() || facts.join.is_some() || facts.unit.ready() => None,
+            None => Some(Damage::UnreadableLog),
+            Some(_) => facts.without_database.then_some(Damage::NoDatabase),
+        };
         Self {
             host: host.name.clone(),
             data_dir: host.paths.data.clone(),
@@ -49,8 +78,10 @@ impl Found {
             runs: facts.unit.runs(),
             crashes: facts.unit.keeps_crashing(),
             has_wal: facts.has_wal(),
-            wal: facts.data.as_ref().and_then(|data| read_wal_head(&data.wal)),
-            environment: facts.environment.clone().filter(|text| text.starts_with(MARK)),
+            wal,
+            damage,
+            without_wal: facts.without_wal,
+            environment,
             first_start: facts.join.is_some(),
             founding: facts.join.as_deref().and_then(Founding::read),
         }
@@ -71,10 +102,16 @@ impl Found {
         self.runs && !self.crashes
     }
 
-    /// Whether the member has lost its data, or its disk is not mounted: it completed its first start, but has no WAL.
+    /// Whether the member has lost its data, or its disk is not mounted: it completed its first start, but has no WAL,
+    /// or cannot use it.
     #[must_use]
     pub fn is_lost(&self) -> bool {
-        self.environment.is_some() && !self.first_start && !self.has_wal && !self.runs
+        self.damage.is_some() || (self.environment.is_some() && !self.first_start && !self.has_wal && !self.runs)
+    }
+
+    /// Whether a new member is about to join an existing cluster here. Files beside its folder do not disturb it.
+    pub(super) fn joins(&self) -> bool {
+        self.environment.is_some() && self.first_start && self.founding.is_none() && !self.without_wal && !self.has_wal
     }
 
     /// The cluster to which its data belongs or, without data, its configuration.

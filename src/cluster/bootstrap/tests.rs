@@ -28,6 +28,7 @@ fn member(n: usize, token: &str, had_leader: bool, started: bool) -> Found {
         environment: Some(format!("{CLUSTER}=prod\n{CLUSTER_ID}={}\n", own.cluster_id())),
         first_start: !started,
         founding: (!started).then_some(own),
+        ..Found::default()
     }
 }
 

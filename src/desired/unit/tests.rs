@@ -44,6 +44,9 @@ ExecStartPre=+/bin/sh -c '! systemctl is-failed --quiet /var /var/lib /var/lib/e
 # and the cluster could lose them. Only the first start works without data: `join` allows it, and is deleted afterwards.
 ExecStartPre=+/bin/sh -c 'for file in /var/lib/etcd/member/wal/*.wal /etc/etcd/join; do [ ! -e \"$$file\" ] || exit 0; done; \\
   echo \"etcd is not started: there is no write-ahead log in /var/lib/etcd/member/wal\" >&2; exit 1'
+# Without its database, etcd would build one from the log, which lacks restored keys, users and roles.
+ExecStartPre=+/bin/sh -c '[ -s /var/lib/etcd/member/snap/db ] || [ -e /etc/etcd/join ] || \\
+  { echo \"etcd is not started: there is no database at /var/lib/etcd/member/snap/db\" >&2; exit 1; }'
 ExecStart=/etc/etcd/active/bin/etcd
 ExecStartPost=+/bin/sh -c '[ ! -e /etc/etcd/join ] || { rm /etc/etcd/join && sync /etc/etcd; }'
 # Close the connections of clients first, which then ask another member. etcd answers requests that are open when it stops at its HTTP

@@ -2,6 +2,7 @@
 
 use super::finding::{Finding, Step};
 use super::view::{ClusterView, HostView};
+use crate::cluster::bootstrap::{Damage, Found};
 use crate::cluster::{MemberState, member_state};
 use crate::host::{HostLayout, OLD_DATA};
 use crate::inventory::Host;
@@ -9,7 +10,19 @@ use etcd::identity::MemberId;
 
 /// The finding for a member without data. Its unit does not start etcd.
 pub(super) fn data_lost(view: &ClusterView, host: &Host, found: &HostView) -> Finding {
-    let cause = format!("it has lost its data: there is no write-ahead log in {}", HostLayout::of(host).wal);
+    let (data, wal) = (&host.paths.data, HostLayout::of(host).wal);
+    let cause = match Found::on(host, &found.facts).damage {
+        None => format!("it has lost its data: there is no write-ahead log in {wal}"),
+        Some(Damage::NoDatabase) => {
+            format!("it has lost its data: there is a write-ahead log, but no database in {data}")
+        }
+        Some(Damage::UnreadableLog) => {
+            return Finding::fault("broken-wal", format!("its write-ahead log in {wal} is damaged"))
+                .on(host)
+                .because(["the newest file does not begin with the member's ID".to_owned(), found.unit_state()])
+                .next(replace(view, host, "the others have all the data; replace the member:"));
+        }
+    };
     Finding::fault("data-lost", cause).on(host).because([found.unit_state()]).next(replace_lost(view, host))
 }
 

@@ -15,6 +15,10 @@ const NEW: &str = r#"{"start": {"new": true}}"#;
 const REPLACES: &str = r#"{"preflight": {"replaces": true}}"#;
 const ADD: &str = "add a member to the cluster; it gets a vote once it has all data";
 
+fn zeroed() -> Scene {
+    Scene::deployed().facts(crash).facts(|facts| facts.data.as_mut().unwrap().wal.fill(0)).rolling()
+}
+
 /// The member list after `change`, with `node01` as the first entry.
 fn listed(scene: Scene, states: &[State], change: impl Fn(&mut Vec<Listed>)) -> Scene {
     listed_by(CLUSTER, scene, states, change)
@@ -240,6 +244,34 @@ pub(super) fn cases() -> Vec<Case> {
             "etcd found other data",
             Scene::deployed().members(&[Alarm("CORRUPT"), Leads, Follows]).rolling(),
             changes(["remove its member from the cluster, which has other data than the others"]),
+        ),
+        case(
+            "remove_member",
+            "it has a log, but no database",
+            Scene::deployed()
+                .facts(crash)
+                .facts(|facts| facts.without_database = true)
+                .members(&[Down, Leads, Follows])
+                .rolling(),
+            changes(["remove its member from the cluster, which has lost its data"]),
+        ),
+        case(
+            "remove_member",
+            "its log begins with zeros",
+            zeroed().members(&[Down, Leads, Follows]),
+            changes(["remove its member from the cluster, which has lost its data"]),
+        ),
+        case(
+            "retire_data",
+            "its log begins with zeros",
+            listed(zeroed(), &[Down, Leads, Follows], |list| drop(list.remove(0))),
+            changes(["move what is left of the old member's data to /var/lib/etcd/member.old-…"]),
+        ),
+        case(
+            REPLACES,
+            "no room beside the old data",
+            damaged().facts(|facts| facts.space.values_mut().for_each(|space| space.free = 200 << 20)),
+            fails("200.00 MiB are free on /, and a new member needs 256.02 MiB"),
         ),
         case("remove_member", "it serves", Scene::deployed().rolling(), nothing()),
         case("remove_member", "it crashes for another reason", Scene::deployed().facts(crash).rolling(), nothing()),

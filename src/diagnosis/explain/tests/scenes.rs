@@ -33,7 +33,10 @@ pub fn unit(active: &str, sub: &str, pid: u32) -> HostView {
         booted_by_systemd: true,
         unit: state,
         unit_text: Some("[Service]".into()),
-        data: Some(DataDir { wal: vec![1], ..DataDir::default() }),
+        data: Some(DataDir {
+            wal: include_bytes!("../../../../crates/etcd/src/identity/3.5.16.wal").to_vec(),
+            ..DataDir::default()
+        }),
         space: [(
             "/var/lib/etcd".into(),
             Space { free: 9 << 30, mount: "/".into(), in_memory: false, free_inodes: None },
