@@ -15,4 +15,4 @@ plays:
 
   - name: Check health
     hosts: controller
-    tasks: [health]
+    tasks: [disarm_corrupt, health]

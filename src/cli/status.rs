@@ -39,6 +39,9 @@ pub(super) struct Status {
     #[arg(short, long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = "2",
           value_parser = clap::value_parser!(u64).range(1..=86_400))]
     watch: Option<u64>,
+    /// Also exit with 3 for any warning: failing or overdue backups, expiring certificates, little space, drift.
+    #[arg(long)]
+    strict: bool,
 }
 
 impl Status {
@@ -66,7 +69,8 @@ impl Status {
                 }
             })??;
         if status.verdict == Some(Verdict::Healthy) {
-            return Ok(ExitStatus::Done);
+            let fails = self.strict && table::has_warnings(&status);
+            return Ok(if fails { ExitStatus::Unhealthy } else { ExitStatus::Done });
         }
         if self.watch.is_none()
             && !context.global.quiet

@@ -3,17 +3,20 @@
 //! A member with an old data directory can be healthy, follow the leader and report the same raft index as the others.
 //! Only a hash of all its keys shows the difference.
 
-use super::health::ClusterHealth;
+use super::health::{ClusterHealth, MemberHealth, quorum};
 use super::problem::Problem;
-use etcd::client::{CallError, KeyHash};
+use etcd::client::{CORRUPT, CallError, KeyHash};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 /// A member's answer to the request for the hash of its keys at a revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
     Hash(KeyHash),
-    /// The member is only at this revision.
-    Behind(i64),
+    /// The member is at this revision, and was not asked for its hash.
+    SameRevision,
+    /// The member is at this other revision, although it has applied all acknowledged writes.
+    Apart(i64),
     Failed(CallError),
 }
 
@@ -23,8 +26,10 @@ pub struct Comparison {
     pub revision: i64,
     /// The hashes that can be compared, by host.
     pub hashes: BTreeMap<String, u32>,
-    /// The revisions of the members that have not reached `revision`, by host.
-    pub behind: BTreeMap<String, i64>,
+    /// The revisions of the members that are apart from `revision`, by host.
+    pub apart: BTreeMap<String, i64>,
+    /// The hosts whose members are at `revision`, and were not asked for their hash.
+    pub not_hashed: BTreeSet<String>,
     /// Why the other members could not be compared, one sentence each.
     pub unknown: Vec<String>,
     /// Whether a problem is temporary, so that another attempt can succeed.
@@ -36,11 +41,16 @@ impl Comparison {
     #[must_use]
     pub fn of(revision: i64, answers: &[(String, Answer)]) -> Self {
         let mut comparison = Self { revision, ..Self::default() };
-        let mut first: Option<(&str, KeyHash)> = None;
+        let hashes = answers.iter().filter_map(|(host, answer)| match answer {
+            Answer::Hash(hash) => Some((host, *hash)),
+            _ => None,
+        });
+        let alike = |own: KeyHash| hashes.clone().filter(|(_, other)| other.compacted == own.compacted).count();
+        let usual = hashes.clone().rev().max_by_key(|(_, hash)| alike(*hash));
         for (host, answer) in answers {
             match answer {
                 Answer::Hash(own) => {
-                    let (host_of_first, first) = *first.get_or_insert((host, *own));
+                    let (host_of_first, first) = usual.unwrap_or((host, *own));
                     if own.compacted == first.compacted {
                         comparison.hashes.insert(host.clone(), own.hash);
                     } else {
@@ -51,9 +61,10 @@ impl Comparison {
                         ));
                     }
                 }
-                Answer::Behind(own) => {
+                Answer::SameRevision => _ = comparison.not_hashed.insert(host.clone()),
+                Answer::Apart(own) => {
                     comparison.transient = true;
-                    comparison.behind.insert(host.clone(), *own);
+                    comparison.apart.insert(host.clone(), *own);
                 }
                 Answer::Failed(error) => {
                     comparison.transient |= error.is_compacted_revision();
@@ -75,20 +86,61 @@ impl Comparison {
         let each = self.hashes.iter().map(|(host, hash)| format!("{host} {hash:08x}"));
         Some(each.collect::<Vec<_>>().join(", "))
     }
+
+    /// The problem if members contradict each other.
+    #[must_use]
+    pub fn contradiction(&self) -> Option<Problem> {
+        if let Some(hashes) = self.differing() {
+            return Some(Problem::Data(format!("at the same revision (hash of all keys: {hashes})")));
+        }
+        let apart: Vec<String> =
+            self.apart.iter().map(|(host, own)| format!("{host} stays at revision {own}")).collect();
+        (!apart.is_empty())
+            .then(|| Problem::Data(format!("({}, and others are at {})", apart.join(", "), self.revision)))
+    }
+
+    /// The hosts whose members could be compared.
+    pub fn compared(&self) -> impl Iterator<Item = &String> {
+        self.hashes.keys().chain(&self.not_hashed).chain(self.apart.keys())
+    }
+
+    /// The hosts whose members have the same data, if they are a majority of the cluster's `voters`.
+    #[must_use]
+    pub fn majority(&self, voters: usize) -> Option<BTreeSet<&String>> {
+        let with = |hash: &u32| self.hashes.iter().filter(|(_, own)| *own == hash).map(|(host, _)| host).collect();
+        let mut groups = self.hashes.values().map(with).chain([self.not_hashed.iter().collect()]);
+        groups.find(|group: &BTreeSet<_>| group.len() >= quorum(voters))
+    }
+}
+
+/// The revision at which most members were, given each one's revisions at two linearizable reads.
+///
+/// All first reads end before the second ones begin. So members with the same data share a revision, however fast clients write.
+#[must_use]
+pub fn shared_revision(members: &[RangeInclusive<i64>]) -> i64 {
+    let sharing = |revision: &i64| (members.iter().filter(|member| member.contains(revision)).count(), *revision);
+    members.iter().map(|member| *member.start()).max_by_key(sharing).unwrap_or_default()
 }
 
 /// The problems that the members report with their data, one sentence each. The version must not be changed before they
 /// are solved.
 #[must_use]
 pub fn unsound(cluster: &ClusterHealth) -> Vec<String> {
-    let corrupt = cluster.alarms().filter(|alarm| alarm.kind == "CORRUPT").map(|alarm| alarm.member);
+    let corrupt = cluster.alarms().filter(|alarm| alarm.kind == CORRUPT).map(|alarm| alarm.member);
     let hosts = cluster.hosts_by_id();
     let corrupt = corrupt.collect::<BTreeSet<_>>().into_iter().map(|id| {
+        if id.0 == 0 {
+            return Problem::Alarm(CORRUPT.to_owned()).to_string();
+        }
         let name = hosts.get(&id).cloned().unwrap_or_else(|| id.to_string());
         format!("member `{name}` has the alarm CORRUPT: etcd found that its data differs from the others'")
     });
-    let clusters = cluster.problems.iter().filter(|problem| matches!(problem, Problem::Clusters(..)));
-    corrupt.chain(clusters.map(Problem::to_string)).collect()
+    let clusters = cluster.problems.iter().filter(|problem| problem.splits_data());
+    let mut problems: Vec<String> = corrupt.chain(clusters.map(Problem::to_string)).collect();
+    if problems.is_empty() {
+        problems.extend(cluster.with_wrong_data().map(MemberHealth::line));
+    }
+    problems
 }
 
 #[cfg(test)]
@@ -147,14 +199,26 @@ mod tests {
                 &["member `node02` could not be compared: tcp: refused"],
                 false,
             ),
-            ("one is behind", [hash(7, 5), hash(7, 5), Answer::Behind(98)], None, none, true),
+            ("one is behind", [hash(7, 5), hash(7, 5), Answer::Apart(98)], None, none, true),
         ] {
             let got = of(answers);
             assert_eq!((got.differing().as_deref(), got.transient), (differing, transient), "{what}");
             assert_eq!(got.unknown, unknown, "{what}");
         }
-        let behind = of([hash(7, 5), hash(7, 5), Answer::Behind(98)]);
-        assert_eq!((behind.revision, behind.behind), (100, [("node03".to_owned(), 98)].into()));
+        let behind = of([hash(7, 5), hash(7, 5), Answer::Apart(98)]);
+        assert_eq!((behind.revision, behind.apart), (100, [("node03".to_owned(), 98)].into()));
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn members_with_the_same_data_share_a_revision_while_clients_write(
+            reads in proptest::collection::vec((0..50i64, 0..50i64), 2..7),
+            other in proptest::sample::select(vec![2, 1 << 47]),
+        ) {
+            let right: Vec<_> = reads.iter().map(|(before, after)| 1000 - before..=1000 + after).collect();
+            let shared = shared_revision(&[&[other..=other + 9], &right[..]].concat());
+            proptest::prop_assert!(right.iter().all(|member| member.contains(&shared)));
+        }
     }
 
     #[test]

@@ -105,6 +105,9 @@ pub fn gate(scene: &GateInput<'_>, host: &str) -> Gate {
     if let Some(problem) = health.problems.iter().find(|problem| matches!(problem, Problem::Clusters(..))) {
         return Gate::refuse(problem.to_string());
     }
+    if let Some(refusal) = would_spread_wrong_data(scene, host) {
+        return refusal;
+    }
     if scene.change.changes_list() {
         return may_change_list(scene, margin, target_healthy);
     }
@@ -132,7 +135,7 @@ pub fn gate(scene: &GateInput<'_>, host: &str) -> Gate {
             None => {}
             // A member with a full database votes, and can wait.
             Some(issue) if issue.is_full() => {}
-            Some(issue @ (HealthIssue::Alarm(_) | HealthIssue::Learner)) => {
+            Some(issue @ (HealthIssue::Alarm(_) | HealthIssue::Learner | HealthIssue::Diverged)) => {
                 return Gate::refuse(format!("member `{name}`: {issue} ({margin})"));
             }
             // The quorum includes neither this member nor the one to be repaired.
@@ -186,6 +189,19 @@ pub fn gate(scene: &GateInput<'_>, host: &str) -> Gate {
     Gate::Go(margin)
 }
 
+/// Refuses a change after which a member with wrong data could lead, or send its data to another one. Such a member may leave or
+/// stop, and one that is down may start: it can make a majority.
+fn would_spread_wrong_data(scene: &GateInput<'_>, host: &str) -> Option<Gate> {
+    let health = scene.health;
+    let reason = match health.with_wrong_data().find(|member| member.probe.host == host) {
+        Some(_) if matches!(scene.change, Change::RemoveMember | Change::Stop | Change::Harmless) => return None,
+        Some(member) => format!("member `{host}`: {}", member.issue.as_ref()?),
+        None if !scene.change.changes_list() && scene.processes.get(host).is_some_and(Process::is_down) => return None,
+        None => health.undecided()?.to_string(),
+    };
+    Some(Gate::Refuse { reason, fix: Some(health.data_remedy()) })
+}
+
 /// Decides whether the member list may change. A new member joins without a vote. Its promotion raises the quorum, and it is
 /// healthy itself.
 ///
@@ -226,7 +242,10 @@ fn may_change_list(scene: &GateInput<'_>, margin: Margin, target_healthy: bool) 
                 _ => format!("repair it first, or replace it: `etcd-ha replace {name}`"),
             }),
         },
-        Some(issue) => Gate::refuse(format!("member `{name}`: {issue} ({margin})")),
+        Some(issue) => Gate::Refuse {
+            reason: format!("member `{name}`: {issue} ({margin})"),
+            fix: issue.is_wrong_data().then(|| health.data_remedy()),
+        },
     }
 }
 

@@ -3,14 +3,18 @@
 use super::problem::Problem;
 use crate::desired::config::{client_url, peer_url};
 use crate::inventory::Host;
-use etcd::client::{Alarm, CallError, Listed, NOSPACE, Report};
+use etcd::client::{Alarm, CallError, Listed, Report};
 use etcd::identity::MemberId;
 use semver::Version;
 use std::collections::{BTreeMap, BTreeSet};
 
+mod issue;
 mod unknown;
+mod verdict;
 
+pub use issue::HealthIssue;
 pub use unknown::UnknownHost;
+pub use verdict::{Findings, Verdict};
 
 /// The answer of one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,68 +44,10 @@ impl MemberProbe {
     }
 }
 
-/// Why a member is not healthy.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum HealthIssue {
-    /// The member did not answer.
-    #[error("{0}")]
-    Unreachable(CallError),
-    #[error("no leader")]
-    NoLeader,
-    /// The member raised this alarm.
-    #[error("alarm {0}")]
-    Alarm(String),
-    #[error("learner, which has no vote yet")]
-    Learner,
-    /// The member answers, but failed a call that a healthy member serves.
-    #[error("{0}")]
-    Call(CallError),
-}
-
-impl HealthIssue {
-    /// Why the member with this report is not healthy. `None` if it is.
-    #[must_use]
-    pub fn of(report: &Report) -> Option<Self> {
-        let status = &report.status;
-        let own = report.alarms.iter().flatten().filter(|alarm| alarm.member == status.member);
-        let (full, other): (Vec<_>, Vec<_>) = own.partition(|alarm| alarm.kind == NOSPACE);
-        if let Some(alarm) = other.first() {
-            return Some(HealthIssue::Alarm(alarm.kind.clone()));
-        }
-        if status.leader.is_none() {
-            return Some(HealthIssue::NoLeader);
-        }
-        if status.learner {
-            return Some(HealthIssue::Learner);
-        }
-        match (&report.read, &report.alarms) {
-            (Err(error), _) | (Ok(()), Err(error)) => Some(HealthIssue::Call(error.clone())),
-            // A full database is the last check, so it means that everything else is fine.
-            (Ok(()), Ok(_)) => full.first().map(|alarm| HealthIssue::Alarm(alarm.kind.clone())),
-        }
-    }
-
-    /// Whether only the database is full. The member votes, serves reads, and can be restarted.
-    #[must_use]
-    pub fn is_full(&self) -> bool {
-        matches!(self, Self::Alarm(kind) if kind == NOSPACE)
-    }
-}
-
 /// The number of voters that form a quorum of `voters`.
 #[must_use]
 pub fn quorum(voters: usize) -> usize {
     voters / 2 + 1
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
-    /// Every member is healthy.
-    Healthy,
-    /// There is a quorum, but also a problem.
-    Degraded,
-    /// There is no quorum.
-    Unhealthy,
 }
 
 /// The health of a cluster at one moment.
@@ -111,6 +57,8 @@ pub struct ClusterHealth {
     pub members: Vec<MemberHealth>,
     /// Problems of the cluster as a whole.
     pub problems: Vec<Problem>,
+    /// Why the data of members that serve could not be compared, one sentence each.
+    pub not_compared: Vec<String>,
     pub verdict: Verdict,
 }
 
@@ -222,20 +170,8 @@ impl ClusterHealth {
         let mut members: Vec<MemberHealth> =
             members.map(|(id, probe)| MemberHealth { id, issue: probe.issue(), probe }).collect();
         members.sort_by_key(|member| (member.id.is_none(), member.id));
-        Self { members, problems, verdict: Verdict::Unhealthy }.judged()
-    }
-
-    fn judged(mut self) -> Self {
-        let healthy = self.healthy() + self.unknown_serving();
-        let different = self.problems.iter().any(|problem| matches!(problem, Problem::Clusters(..)));
-        self.verdict = if self.healthy() == self.members.len() && self.unknown_serving() == self.problems.len() {
-            Verdict::Healthy
-        } else if healthy >= quorum(self.voters()) && !different {
-            Verdict::Degraded
-        } else {
-            Verdict::Unhealthy
-        };
-        self
+        Self { members, problems, not_compared: Vec::new(), verdict: Verdict::Unhealthy }
+            .with_findings(&Findings::default())
     }
 
     /// The health of the others, if the member on `host` has left the cluster.

@@ -24,9 +24,24 @@ pub enum Problem {
     Moved { name: String, known: Vec<String>, desired: String },
     #[error("host `{host}` is not a member of the cluster")]
     NoMember { host: String },
+    /// An alarm that is no member's own issue: etcd named member 0, a former member, or one whose data is right.
+    #[error("the alarm {0} is raised, so the cluster refuses writes")]
+    Alarm(String),
+    /// etcd raises its alarm only with the next write.
+    #[error("the database of `{0}` has reached its quota, so the member refuses writes")]
+    AtQuota(String),
+    /// Contains what each member has.
+    #[error("the members have different data {0}")]
+    Data(String),
 }
 
 impl Problem {
+    /// Whether clients get different data, depending on the member that they ask.
+    #[must_use]
+    pub fn splits_data(&self) -> bool {
+        matches!(self, Self::Clusters(..) | Self::Data(_))
+    }
+
     /// Whether the problem usually disappears by itself. An election or a membership change takes some time to reach
     /// all members.
     #[must_use]

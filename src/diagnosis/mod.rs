@@ -15,4 +15,4 @@ mod tests;
 
 pub use backups::BackupStatus;
 pub use drift::{Drift, drift};
-pub use status::{ClusterStatus, MemberState, MemberStatus, gather};
+pub use status::{ClusterStatus, MemberState, MemberStatus, assess, gather};

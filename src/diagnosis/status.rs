@@ -7,11 +7,11 @@ use crate::cluster::health::{ClusterHealth, HealthIssue, Verdict, quorum};
 use crate::cluster::problem::Problem;
 use crate::cluster::restore::LastRestore;
 use crate::cluster::space::quota_in_use;
-use crate::fleet::Fleet;
+use crate::fleet::{Depth, Fleet, TaskError};
 use crate::host::{HostFacts, HostLayout};
 use crate::inventory::{Host, Inventory};
 use common::error::line;
-use etcd::client::{NOSPACE, Report};
+use etcd::client::Report;
 use etcd::identity::MemberId;
 use etcd::journal::exit_reason;
 use etcd::options::DEFAULT_QUOTA_BYTES;
@@ -62,6 +62,7 @@ impl MemberState {
             Self::Unhealthy(HealthIssue::Learner) => "learner",
             Self::Unhealthy(HealthIssue::Call(_)) => "unhealthy",
             Self::Unhealthy(HealthIssue::Unreachable(_)) => "no answer",
+            Self::Unhealthy(HealthIssue::Diverged) => "wrong data",
             Self::Starting => "starting",
             Self::Failed => "failed",
             Self::NoData => "no data",
@@ -115,6 +116,10 @@ pub struct ClusterStatus {
     pub voters: usize,
     /// The number of healthy members.
     pub healthy: usize,
+    /// The number of members that count for the quorum.
+    pub serving: usize,
+    /// The alarm because of which writes fail.
+    pub alarm: Option<String>,
     /// The leader's name, if the members agree on one.
     pub leader: Option<String>,
     /// The highest raft term that a member reports.
@@ -131,13 +136,19 @@ pub struct ClusterStatus {
 
 /// Observes all hosts and asks all members at once. `limit` is the time limit for a host's facts after the login.
 pub async fn gather(fleet: &Fleet, limit: Duration) -> ClusterStatus {
-    let facts = join_all(fleet.inventory.hosts.iter().map(|host| facts(fleet, host, limit)));
-    let (facts, cluster) = tokio::join!(facts, fleet.standing_cluster(None));
+    let (facts, cluster) = assess(fleet, limit).await;
     let pki = fleet.pki().await.ok();
     let cluster = cluster.map_err(|error| line(&error));
     let mut status = ClusterStatus::of(&fleet.inventory, pki.as_deref(), &facts, &cluster, OffsetDateTime::now_utc());
     status.problems.extend(fleet.client_certificate_warnings().await);
     status
+}
+
+/// The facts about the hosts, and the verdict that follows from them and from the members' answers.
+pub async fn assess(fleet: &Fleet, limit: Duration) -> (Vec<Facts>, Result<Arc<ClusterHealth>, TaskError>) {
+    let facts = join_all(fleet.inventory.hosts.iter().map(|host| facts(fleet, host, limit)));
+    let (facts, _) = tokio::join!(facts, fleet.standing_cluster(None));
+    (facts, fleet.verdict(Depth::Quick).await)
 }
 
 async fn facts(fleet: &Fleet, host: &Host, limit: Duration) -> Facts {
@@ -148,6 +159,16 @@ async fn facts(fleet: &Fleet, host: &Host, limit: Duration) -> Facts {
             Err(format!("host `{}` accepted the login, but did not answer within {} s", host.name, limit.as_secs()))
         }
     }
+}
+
+/// The state of the members' backups, if the inventory has a schedule.
+pub(super) fn backups<'a>(
+    inventory: &Inventory,
+    hosts: impl Iterator<Item = (&'a Host, &'a HostFacts)>,
+    at: OffsetDateTime,
+) -> Option<BackupStatus> {
+    let timers: Vec<_> = hosts.map(|(host, facts)| (host.name.as_str(), facts.backup_timer.as_ref())).collect();
+    inventory.backup.schedule.as_ref().map(|_| BackupStatus::of(&timers, at.unix_timestamp()))
 }
 
 fn first_expiry(facts: &HostFacts) -> Option<(String, OffsetDateTime)> {
@@ -179,16 +200,19 @@ impl ClusterStatus {
                 .iter()
                 .filter(|problem| !matches!(problem, Problem::UnknownMember { .. } | Problem::NoMember { .. }))
                 .map(ToString::to_string)
+                .chain(health.not_compared.iter().cloned())
                 .collect(),
             Err(why) => vec![format!("the members were not asked: {why}")],
         };
         let restore = LastRestore::on(hosts.iter().flatten().map(AsRef::as_ref)).and_then(|last| last.unfinished());
         problems.extend(restore.map(|restore| restore.to_string()));
-        let timers = inventory.hosts.iter().zip(hosts);
-        let timers: Vec<_> = timers
-            .filter_map(|(host, facts)| Some((host.name.as_str(), facts.as_ref().ok()?.backup_timer.as_ref())))
-            .collect();
-        let backups = inventory.backup.schedule.as_ref().map(|_| BackupStatus::of(&timers, at.unix_timestamp()));
+        let observed =
+            || inventory.hosts.iter().zip(hosts).filter_map(|(host, facts)| Some((host, facts.as_deref().ok()?)));
+        let doomed = observed().filter(|(_, facts)| facts.unit.ready() && facts.active.is_some() && !facts.can_start());
+        problems.extend(
+            doomed.map(|(host, _)| format!("{}: its data files are gone, so etcd cannot start again", host.name)),
+        );
+        let backups = backups(inventory, observed(), at);
         problems.extend(backups.iter().flat_map(|backups| backups.problems.clone()));
         let leader = health.and_then(ClusterHealth::leader);
         let terms = members.iter().filter_map(|member| Some(member.report.as_ref()?.status.term));
@@ -197,6 +221,8 @@ impl ClusterStatus {
             verdict: health.map(|health| health.verdict),
             voters: health.map_or(inventory.hosts.len(), ClusterHealth::voters),
             healthy: health.map_or(0, ClusterHealth::healthy),
+            serving: health.map_or(0, ClusterHealth::serving),
+            alarm: health.and_then(ClusterHealth::refuses_writes).map(str::to_owned),
             leader: members.iter().find(|member| leader.is_some() && member.id == leader).map(|one| one.name.clone()),
             term: terms.max(),
             backups,
@@ -215,27 +241,26 @@ impl ClusterStatus {
     /// The headline: `cluster prod: healthy, 3 of 3 voters, tolerates 1 failure`.
     #[must_use]
     pub fn head(&self) -> String {
-        let Self { cluster, healthy, voters, .. } = self;
+        let Self { cluster, serving, voters, .. } = self;
         let verdict = match self.verdict {
             Some(Verdict::Healthy) => "healthy",
             Some(Verdict::Degraded) => "degraded",
             Some(Verdict::Unhealthy) => "unhealthy",
             None => return format!("cluster {cluster}: the members were not asked"),
         };
-        let spare = match healthy.checked_sub(self.needed()) {
+        let spare = match serving.checked_sub(self.needed()) {
             None => format!("no quorum ({} needed)", self.needed()),
             Some(0) => "tolerates no failure".to_owned(),
             Some(1) => "tolerates 1 failure".to_owned(),
             Some(more) => format!("tolerates {more} failures"),
         };
         // Without a quorum, an isolated member may still report itself as the leader.
-        let leader = self.leader.as_ref().filter(|_| self.verdict != Some(Verdict::Unhealthy));
+        let leader = self.leader.as_ref().filter(|_| *serving >= self.needed());
         let leader = leader.map(|leader| format!("; leader {leader}")).unwrap_or_default();
         let hosts = self.members.iter().filter(|member| member.state != MemberState::NotInInventory).count();
         let hosts = if hosts == *voters { String::new() } else { format!("; the inventory has {hosts} hosts") };
-        let full = self.members.iter().any(|member| member.alarms.iter().any(|alarm| alarm == NOSPACE));
-        let full = if full { "; WRITES ARE REFUSED (NOSPACE)" } else { "" };
-        format!("cluster {cluster}: {verdict}, {healthy} of {voters} voters, {spare}{leader}{hosts}{full}")
+        let full = self.alarm.as_ref().map(|alarm| format!("; WRITES ARE REFUSED ({alarm})")).unwrap_or_default();
+        format!("cluster {cluster}: {verdict}, {serving} of {voters} voters, {spare}{leader}{hosts}{full}")
     }
 }
 

@@ -320,7 +320,7 @@ impl<W: World> Steps<'_, W> {
     pub async fn pass_gate(&self, host: &Host, change: Change) -> Result<Margin, TaskError> {
         let (world, limit) = (self.engine.world, Instant::now() + self.engine.health_timeout);
         loop {
-            let needs = Needs { members: true, ..Needs::default() };
+            let needs = Needs { members: true, hashes: true, ..Needs::default() };
             let cluster = world.observe(None, needs, Some(Instant::now())).await?;
             let members = cluster.members.clone().ok_or_else(|| TaskError::unobserved(host))?;
             let (processes, quota) = (self.processes(&cluster), quota(&cluster, host, change));

@@ -4,9 +4,10 @@
 //! connection, one observation and one status request per host.
 
 use super::error::TaskError;
+use super::verdict::Compared;
 use crate::cluster::SnapshotPlace;
 use crate::cluster::bootstrap::BootstrapError;
-use crate::cluster::health::ClusterHealth;
+use crate::cluster::health::{ClusterHealth, Findings};
 use crate::cluster::restore::Restore;
 use crate::desired::{BackupJob, Desired, Founding, Membership};
 use crate::host::{Connection, HostError, HostFacts, HostLayout, HostLock, Password, RunName, observe};
@@ -93,6 +94,8 @@ pub struct Fleet {
     /// The token for a new cluster, the same for the whole run.
     pub(super) fresh: Founding,
     pub(super) cluster: Mutex<Option<(Instant, Arc<ClusterHealth>)>>,
+    pub(super) findings: Mutex<Findings>,
+    pub(super) compared: Mutex<Compared>,
     /// Held while a release is uploaded to a host with a running member.
     pub(crate) staging: Mutex<()>,
     /// Whether this run has begun to observe all hosts.
@@ -140,6 +143,8 @@ impl Fleet {
             backup_job: OnceCell::new(),
             archives: Mutex::default(),
             cluster: Mutex::default(),
+            findings: Mutex::default(),
+            compared: Mutex::default(),
             staging: Mutex::default(),
             observed: AtomicBool::new(false),
             changed: AtomicBool::new(false),
@@ -263,6 +268,8 @@ impl Fleet {
     /// Drops the cached facts of a host after a change.
     pub async fn forget(&self, host: &Host) {
         self.changed.store(true, Ordering::Relaxed);
+        self.compared.lock().await.outdate();
+        self.findings.lock().await.at_quota.retain(|name| *name != host.name);
         self.observe_again(host).await;
         // Its certificates may have changed, so the next call needs a new handshake.
         self.forget_client(host).await;
@@ -294,6 +301,7 @@ impl Fleet {
 
     /// Drops all cached facts, answers and connection failures. Open connections are kept.
     pub async fn refresh(&self) {
+        self.compared.lock().await.outdate();
         for state in self.hosts.values() {
             *state.facts.lock().await = None;
             state.connection.lock().await.take_if(|connection| connection.is_err());

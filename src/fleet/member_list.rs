@@ -15,8 +15,17 @@ impl Fleet {
         &self,
         call: impl AsyncFnOnce(MemberClient) -> Result<(), CallError>,
     ) -> Result<(), TaskError> {
+        self.change_list_without(self.options.leaving.as_deref(), call).await
+    }
+
+    /// The same, but never through the member on the host `leaving`.
+    pub(crate) async fn change_list_without(
+        &self,
+        leaving: Option<&str>,
+        call: impl AsyncFnOnce(MemberClient) -> Result<(), CallError>,
+    ) -> Result<(), TaskError> {
         let members = self.standing_cluster(Some(Instant::now())).await?;
-        let via = recipient(&members, self.options.leaving.as_deref());
+        let via = recipient(&members, leaving);
         let Some(via) = via.and_then(|via| self.inventory.hosts.iter().find(|host| host.name == via)) else {
             let hint = "`etcd-ha explain` says why no member serves";
             return Err(TaskError::problem(ExitStatus::Unhealthy, "the cluster has no leader", hint));

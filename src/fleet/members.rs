@@ -1,7 +1,6 @@
 //! Calls to the members, through their hosts' SSH connections or directly.
 
-use super::{Fleet, TaskError};
-use crate::cluster::compare::{Answer, Comparison};
+use super::{Depth, Fleet, TaskError};
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberProbe};
 use crate::desired::config::{client_address, fence_address, own_address};
 use crate::host::Connection;
@@ -16,7 +15,7 @@ use tokio::time::Instant;
 use zeroize::Zeroizing;
 
 /// The pause between two comparisons of the members.
-const PAUSE: Duration = Duration::from_millis(300);
+pub(super) const PAUSE: Duration = Duration::from_millis(300);
 /// How long a comparison waits for members that are starting.
 const START_LIMIT: Duration = Duration::from_secs(10);
 
@@ -48,7 +47,7 @@ impl Fleet {
         }
         let unknown = health.unknown_members().map(async |member| (member.id, self.failure_of(member, &access).await));
         let failures = join_all(unknown).await.into_iter().collect();
-        health = health.with_unknown(&failures);
+        health = health.with_unknown(&failures).with_findings(&*self.findings.lock().await);
         let health = Arc::new(health);
         *slot = Some((asked, health.clone()));
         Ok(health)
@@ -102,26 +101,6 @@ impl Fleet {
         Ok(cluster)
     }
 
-    /// Compares all members' data at one revision. Repeats the comparison while members may still catch up.
-    pub async fn compare(&self) -> Comparison {
-        let started = Instant::now();
-        loop {
-            // The highest revision, since the other members will reach it soon.
-            let revision = self.highest_revision().await;
-            let mut answers: Vec<(String, Answer)> = Vec::new();
-            // One after the other, since a member reads all of its data for this.
-            for host in &self.inventory.hosts {
-                answers.push((host.name.clone(), self.hash_at(host, revision).await));
-            }
-            let comparison = Comparison::of(revision, &answers);
-            let is_final = !comparison.transient || comparison.differing().is_some();
-            if is_final || started.elapsed() > self.options.call_limit {
-                return comparison;
-            }
-            tokio::time::sleep(PAUSE).await;
-        }
-    }
-
     /// The highest revision of the members that answer, or 0.
     pub(crate) async fn highest_revision(&self) -> i64 {
         let revisions = join_all(self.inventory.hosts.iter().map(|host| self.revision(host))).await;
@@ -130,22 +109,6 @@ impl Fleet {
 
     async fn revision(&self, host: &Host) -> Option<i64> {
         self.member(host).await.ok()?.revision().await.ok()
-    }
-
-    async fn hash_at(&self, host: &Host, revision: i64) -> Answer {
-        let member = match self.member(host).await {
-            Ok(member) => member,
-            Err(TaskError::Member { source, .. }) => return Answer::Failed(source),
-            Err(error) => return Answer::Failed(CallError::Ssh(common::error::line(&error))),
-        };
-        match member.hash_kv(revision).await {
-            Ok(hash) => Answer::Hash(hash),
-            Err(error) if error.is_future_revision() => match member.revision().await {
-                Ok(own) => Answer::Behind(own),
-                Err(error) => Answer::Failed(error),
-            },
-            Err(error) => Answer::Failed(error),
-        }
     }
 
     /// Observes all hosts. The first time, it calls the members at the same time, to save time. Errors are reported when
@@ -160,6 +123,10 @@ impl Fleet {
             self.progress(&host.name, "connect", "connecting");
         }
         let _ = tokio::join!(hosts, self.standing_cluster(None));
+        // A restore replaces the data, whatever it is.
+        if self.options.restore.is_none() {
+            let _ = self.verdict(Depth::Quick).await;
+        }
     }
 
     async fn probe_member(&self, host: &Host, access: &Access) -> MemberProbe {

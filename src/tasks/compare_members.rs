@@ -2,11 +2,14 @@
 
 use super::version_change::{pending, unanswered};
 use super::{ControllerTask, Decision, ObservedIn};
-use crate::cluster::compare::{Comparison, unsound};
+use crate::cluster::compare::unsound;
+use crate::cluster::health::ClusterHealth;
 use crate::cluster::problem::Problem;
 use crate::cluster::{Cluster, SnapshotPlace};
-use crate::fleet::{Fleet, TaskError};
+use crate::fleet::{Depth, Fleet, TaskError};
+use common::error::ExitStatus;
 use serde::Deserialize;
+use std::sync::Arc;
 
 /// If the version is about to change, check that all members have the same data.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -15,15 +18,15 @@ pub struct CompareMembers {}
 
 impl ControllerTask for CompareMembers {
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        if let Some(members) = cluster.members.as_deref().filter(|members| members.with_wrong_data().next().is_some()) {
+            require_sound(members)?;
+        }
         let Some(change) = pending(cluster) else { return Ok(Decision::Nothing) };
         if let Some(decided) = unanswered(cluster, &change) {
             return decided;
         }
         let Some(members) = &cluster.members else { return Ok(Decision::Nothing) };
-        let problems = unsound(members);
-        if !problems.is_empty() {
-            return Err(TaskError::unsound(problems));
-        }
+        require_sound(members)?;
         // Some members may not know about the last membership change yet.
         Ok(match members.problems.iter().find(|problem| **problem == Problem::Lists) {
             Some(lists) => Decision::unhealthy(lists.to_string(), ObservedIn::Cluster),
@@ -51,40 +54,35 @@ impl ControllerTask for CompareMembers {
     }
 
     async fn apply(&self, _cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
-        let members = fleet.starting_members().await?;
-        let compared = fleet.compare().await;
-        for message in &compared.unknown {
-            fleet.warn("controller", message.clone());
-        }
-        check_hashes(&compared)?;
-        let mut problems = unsound(&members);
-        problems.extend(behind(&compared));
-        if problems.is_empty() { Ok(()) } else { Err(TaskError::unsound(problems)) }
+        fleet.starting_members().await?;
+        require_sound(&*compared(fleet, Depth::Hashes).await?)
     }
 }
 
-/// Fails if members have different data at the same revision.
-pub(super) fn check_hashes(compared: &Comparison) -> Result<(), TaskError> {
-    let Some(hashes) = compared.differing() else { return Ok(()) };
-    let problem = format!("the members have different data at the same revision (hash of all keys: {hashes})");
-    Err(TaskError::unsound(vec![problem]))
+/// The verdict on the cluster. Warns about members that could not be compared.
+pub(super) async fn compared(fleet: &Fleet, depth: Depth) -> Result<Arc<ClusterHealth>, TaskError> {
+    let members = fleet.verdict(depth).await?;
+    for message in &members.not_compared {
+        fleet.warn("controller", message.clone());
+    }
+    Ok(members)
 }
 
-/// A problem for each member that does not reach the revision of the others.
-fn behind(compared: &Comparison) -> Vec<String> {
-    let problem = |(host, own)| {
-        let others = compared.revision;
-        format!(
-            "member `{host}` stays at revision {own}, and others are at {others}: it lags behind, or has different data"
-        )
-    };
-    compared.behind.iter().map(problem).collect()
+/// Fails if members have different data, or etcd says so.
+pub(super) fn require_sound(members: &ClusterHealth) -> Result<(), TaskError> {
+    let problems = unsound(members);
+    if problems.is_empty() {
+        return Ok(());
+    }
+    Err(TaskError::Problems { problems, hint: Some(members.data_remedy()), exit: ExitStatus::Unhealthy })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::compare::Answer;
+    use crate::cluster::compare::{Answer, Comparison};
+    use crate::cluster::health::Findings;
+    use crate::cluster::testing::{State::*, cluster};
     use common::error::line;
     use etcd::client::{CallError, KeyHash};
 
@@ -92,26 +90,23 @@ mod tests {
     fn different_data_is_found() {
         let hash = |hash: u32| Answer::Hash(KeyHash { hash, compacted: 5 });
         for (answers, want) in [
-            ([hash(7), hash(7), hash(7)], Ok(vec![])),
+            ([hash(7), hash(7), hash(7)], Ok(())),
             (
                 [hash(7), hash(7), hash(0xabc)],
                 Err("the members have different data at the same revision \
                      (hash of all keys: node01 00000007, node02 00000007, node03 00000abc)"),
             ),
             (
-                [hash(7), hash(7), Answer::Behind(98)],
-                Ok(vec![
-                    "member `node03` stays at revision 98, and others are at 150: it lags behind, or has different data",
-                ]),
+                [hash(7), hash(7), Answer::Apart(98)],
+                Err("the members have different data (node03 stays at revision 98, and others are at 150)"),
             ),
-            ([hash(7), hash(7), Answer::Failed(CallError::Tcp("refused".into()))], Ok(vec![])),
+            ([hash(7), hash(7), Answer::Failed(CallError::Tcp("refused".into()))], Ok(())),
         ] {
             let answers: Vec<_> = ["node01", "node02", "node03"].map(str::to_owned).into_iter().zip(answers).collect();
-            let compared = Comparison::of(150, &answers);
-            assert_eq!(
-                check_hashes(&compared).map(|()| behind(&compared)).map_err(|error| line(&error)),
-                want.map(|all| all.into_iter().map(str::to_owned).collect()).map_err(str::to_owned)
-            );
+            let (members, mut findings) = (cluster(&[Leads, Follows, Follows]), Findings::default());
+            findings.record(&Comparison::of(150, &answers), &members);
+            let found = require_sound(&members.with_findings(&findings));
+            assert_eq!(found.map_err(|error| line(&error)), want.map_err(str::to_owned));
         }
     }
 }

@@ -1,10 +1,10 @@
 //! `health`: checks that all members are healthy and have the same data.
 
-use super::compare_members::check_hashes;
+use super::compare_members::{compared, require_sound};
 use super::{ControllerTask, Decision, ObservedIn};
-use crate::cluster::health::{HealthIssue, MemberHealth, Verdict};
+use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth, Verdict};
 use crate::cluster::{Cluster, Needs};
-use crate::fleet::{Fleet, TaskError};
+use crate::fleet::{Depth, Fleet, TaskError};
 use common::error::ExitStatus;
 use serde::Deserialize;
 
@@ -23,6 +23,7 @@ impl ControllerTask for Health {
         if members.verdict == Verdict::Healthy {
             return Ok(Decision::Probe);
         }
+        require_working(members)?;
         let unhealthy: Vec<_> = members.members.iter().filter(|member| member.issue.is_some()).collect();
         let is_learner = |member: &&MemberHealth| member.issue == Some(HealthIssue::Learner);
         if !unhealthy.is_empty() && members.problems.is_empty() && unhealthy.iter().all(is_learner) {
@@ -35,8 +36,17 @@ impl ControllerTask for Health {
         Ok(Decision::unhealthy(lines.join("\n    "), ObservedIn::Cluster))
     }
 
-    /// Compares the members' data, but only if this run has changed a host, since each member reads all of its data for it.
+    /// Hashes a large database only if this run has changed a host, since each member reads all of its data for it.
     async fn apply(&self, _cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
-        if fleet.has_changed() { check_hashes(&fleet.compare().await) } else { Ok(()) }
+        let depth = if fleet.has_changed() { Depth::Hashes } else { Depth::Quick };
+        require_working(&*compared(fleet, depth).await?)
     }
+}
+
+/// Fails for problems that do not end by waiting.
+fn require_working(members: &ClusterHealth) -> Result<(), TaskError> {
+    require_sound(members)?;
+    let Some(alarm) = members.refuses_writes() else { return Ok(()) };
+    let problem = format!("the cluster refuses writes (alarm {alarm})");
+    Err(TaskError::problem(ExitStatus::Unhealthy, problem, "`etcd-ha explain` says what to do"))
 }

@@ -59,12 +59,17 @@ impl ControllerTask for LeaveCluster {
 
     async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
         let Some((host, id)) = leaving(cluster)? else { return Ok(()) };
-        if let Some(members) = cluster.members.as_deref()
-            && members.leader() == Some(id)
-            && let Some((_, next)) = successor(members, &host.name)
-        {
-            fleet.change_member(host, async |leader| leader.move_leader(next).await).await?;
-        }
-        fleet.change_list(async |leader| leader.remove_member(id).await).await
+        remove(cluster, fleet, host, id).await
     }
+}
+
+/// Removes the host's member from the member list. A leader passes on its leadership first.
+pub(super) async fn remove(cluster: &Cluster<'_>, fleet: &Fleet, host: &Host, id: MemberId) -> Result<(), TaskError> {
+    if let Some(members) = cluster.members.as_deref()
+        && members.leader() == Some(id)
+        && let Some((_, next)) = successor(members, &host.name)
+    {
+        fleet.change_member(host, async |leader| leader.move_leader(next).await).await?;
+    }
+    fleet.change_list_without(Some(&host.name), async |leader| leader.remove_member(id).await).await
 }

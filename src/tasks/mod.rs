@@ -137,6 +137,8 @@ tasks! {
         take_raft_snapshots::TakeRaftSnapshots,
         /// If the database was full and every member has room again, have the cluster accept writes.
         disarm_alarm::DisarmAlarm,
+        /// If etcd has found different data and all members have the same again, have the cluster accept writes.
+        disarm_corrupt::DisarmCorrupt,
         /// Restore: compare the members with the backup, and disarm its alarms.
         verify_restore::VerifyRestore,
         /// Check that all members are healthy.

@@ -8,7 +8,7 @@ use super::remove_member::unusable;
 use super::{Decision, HostTask, ObservedIn, Waiting, marked_removed};
 use crate::cluster::bootstrap::DataProblem;
 use crate::cluster::health::ClusterHealth;
-use crate::cluster::{MemberState, Node};
+use crate::cluster::{MemberState, Needs, Node};
 use crate::fleet::TaskError;
 use crate::host::OLD_DATA;
 use crate::report::human_bytes;
@@ -25,6 +25,10 @@ pub struct Preflight {
 }
 
 impl HostTask for Preflight {
+    fn needs(&self) -> Needs {
+        Needs { hashes: self.replaces, ..Needs::default() }
+    }
+
     fn probe(&self, node: &Node<'_>) -> Option<String> {
         marked_removed::probe(node)
     }

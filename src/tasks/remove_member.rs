@@ -2,12 +2,13 @@
 //!
 //! A member with usable data is never removed: starting it is faster, and brings back the writes that only it has.
 
+use super::leave_cluster::remove;
 use super::stop::stop;
 use super::wait_healthy::crash_cause;
 use super::{Decision, HostTask, TaskContext};
-use crate::cluster::health::HealthIssue;
 use crate::cluster::{Change, MemberState, Node};
 use crate::fleet::TaskError;
+use etcd::client::CORRUPT;
 use etcd::identity::MemberId;
 use serde::Deserialize;
 
@@ -23,8 +24,13 @@ pub(super) fn unusable(node: &Node<'_>) -> Option<(MemberId, String)> {
         MemberState::Voter(id) | MemberState::Learner(id) => id,
         _ => return None,
     };
-    let issue = node.member().and_then(|member| member.issue.as_ref());
-    if matches!(issue, Some(HealthIssue::Alarm(_))) && !issue.is_some_and(HealthIssue::is_full) {
+    let members = node.cluster.members.as_deref()?;
+    // etcd's alarm may name a member whose data is right, so it counts only if our comparison names none.
+    let mut wrong: Vec<MemberId> = members.with_wrong_data().filter_map(|member| member.id).collect();
+    if wrong.is_empty() {
+        wrong.extend(members.alarms().filter(|alarm| alarm.kind == CORRUPT).map(|alarm| alarm.member));
+    }
+    if wrong.contains(&id) {
         return Some((id, "has other data than the others".to_owned()));
     }
     let cause = crash_cause(node.facts).filter(|cause| cause.needs_new_member)?;
@@ -41,10 +47,11 @@ impl HostTask for RemoveMember {
 
     async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let Some((id, _)) = unusable(node) else { return Ok(()) };
-        // A member that still runs would raise its alarm again.
-        if !node.facts.unit.stopped() {
+        // Only a member that runs shows that its data differs, so the next run needs it if this one is interrupted.
+        let answers = node.member().is_some_and(|member| member.probe.report.is_ok());
+        if !answers && !node.facts.unit.stopped() {
             stop(node, context).await?;
         }
-        context.change_list(async |leader| leader.remove_member(id).await).await
+        remove(node.cluster, context.fleet, node.host, id).await
     }
 }

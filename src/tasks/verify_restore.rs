@@ -1,12 +1,13 @@
 //! `verify_restore`: behind the fence, compares each member with the backup and disarms the alarms that came with it. After an undo,
 //! waits for the members that served before.
 
-use super::compare_members::check_hashes;
+use super::compare_members::compared;
 use super::restoring::request;
 use super::{ControllerTask, Decision, ObservedIn};
+use crate::cluster::problem::Problem;
 use crate::cluster::restore::Action;
 use crate::cluster::{Cluster, Needs};
-use crate::fleet::{Fleet, TaskError};
+use crate::fleet::{Depth, Fleet, TaskError};
 use crate::host::{RestoreRecord, Stage};
 use crate::inventory::Host;
 use common::error::ExitStatus;
@@ -17,6 +18,8 @@ use serde::Deserialize;
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct VerifyRestore {}
+
+const UNSEEN: &str = "no client has seen this data; `etcd-ha restore --undo` returns to the data from before";
 
 /// Compares a member with the backup. Returns false if it has moved on too far for that.
 async fn compare(fleet: &Fleet, host: &Host, record: &RestoreRecord) -> Result<bool, TaskError> {
@@ -32,8 +35,7 @@ async fn compare(fleet: &Fleet, host: &Host, record: &RestoreRecord) -> Result<b
         "member `{name}` has {keys} keys with hash {hash:08x}, the backup {} with {:08x}",
         record.keys, record.hash
     );
-    let hint = "no client has seen this data; `etcd-ha restore --undo` returns to the data from before";
-    Err(TaskError::problem(ExitStatus::Refused, problem, hint))
+    Err(TaskError::problem(ExitStatus::Refused, problem, UNSEEN))
 }
 
 impl ControllerTask for VerifyRestore {
@@ -56,11 +58,14 @@ impl ControllerTask for VerifyRestore {
 
     async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
         let (record, hosts) = (&request(cluster)?.record, &cluster.inventory.hosts);
-        let compared = hosts.iter().map(|host| compare(fleet, host, record));
-        if try_join_all(compared).await?.contains(&false) {
+        let with_backup = hosts.iter().map(|host| compare(fleet, host, record));
+        if try_join_all(with_backup).await?.contains(&false) {
             let why = "expired leases or a compaction changed the members since their start, so they are compared with each other, not with the backup";
             fleet.warn("controller", why.to_owned());
-            check_hashes(&fleet.compare().await)?;
+            let members = compared(fleet, Depth::Hashes).await?;
+            if let Some(problem) = members.problems.iter().find(|problem| matches!(problem, Problem::Data(_))) {
+                return Err(TaskError::problem(ExitStatus::Unhealthy, problem.to_string(), UNSEEN));
+            }
         }
         let Some(host) = hosts.first() else { return Ok(()) };
         fleet.change_member(host, async |member| member.disarm_all().await).await

@@ -1,5 +1,6 @@
 //! `wait_healthy`: waits until the member is healthy and has caught up.
 
+use super::compare_members::require_sound;
 use super::{Decision, HostTask, ObservedIn};
 use crate::cluster::Node;
 use crate::cluster::gate::MAX_LAG;
@@ -58,6 +59,9 @@ pub(crate) fn readiness(node: &Node<'_>) -> Result<Decision, TaskError> {
     }
     let Some(cluster) = node.cluster.members.as_deref() else { return Err(TaskError::unobserved(node.host)) };
     let Some(own) = node.member() else { return wait("the member is not known".to_owned(), ObservedIn::Cluster) };
+    if own.issue.as_ref().is_some_and(HealthIssue::is_wrong_data) {
+        require_sound(cluster)?;
+    }
     // A full database does not block the change that gives it a higher quota. A learner stays one until someone promotes it.
     if let Some(issue) = own.issue.as_ref().filter(|issue| !issue.is_full() && **issue != HealthIssue::Learner) {
         return wait(format!("{issue} ({})", unit.describe()), ObservedIn::Cluster);

@@ -8,10 +8,10 @@ use crate::cli::operation::probe::Probe;
 use crate::cli::operation::result::{exit_status, message, notes_on_new_cluster};
 use crate::cli::operation::run_options::{RunOptions, RunSummary};
 use common::error::{self, Error, ExitStatus, Explain};
-use etcd_ha::cluster::health::ClusterHealth;
+use etcd_ha::cluster::health::{ClusterHealth, Verdict};
 use etcd_ha::desired::Request;
 use etcd_ha::engine::{Ask, Failure, Passes, Run};
-use etcd_ha::fleet::Fleet;
+use etcd_ha::fleet::{Depth, Fleet};
 use etcd_ha::inventory::Inventory;
 use etcd_ha::report::{Activity, Detail, Event, Reporter, Waits};
 use release::Arch;
@@ -90,7 +90,7 @@ impl Execution<'_> {
         };
         let health = match &run {
             Ok(run) if options.ends.is_none() && run.failures.is_empty() && !dry_run && run.stopped_in.is_none() => {
-                fleet.cluster(None).await.ok()
+                fleet.verdict(Depth::Quick).await.ok()
             }
             _ => None,
         };
@@ -164,7 +164,9 @@ impl Execution<'_> {
         let health = finished.health.as_ref().map(|health| (health.healthy(), health.members.len()));
         // A playbook can run on hosts that have no members.
         let health = health.filter(|(healthy, _)| *healthy > 0 || !run.founded);
-        let message = message(run, self.options, finished.dry_run, exit, cluster, health);
+        let unhealthy = finished.health.as_ref().filter(|health| health.verdict != Verdict::Healthy);
+        let problem = unhealthy.and_then(|health| health.problems.last());
+        let message = message(run, self.options, finished.dry_run, exit, cluster, health, problem);
         let mut notes = Vec::new();
         if exit == ExitStatus::Done && !finished.dry_run {
             if run.founded && health.is_some() {

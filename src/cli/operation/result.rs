@@ -3,6 +3,7 @@
 use crate::cli::operation::run_options::RunOptions;
 use common::error::{ExitStatus, Explain, line};
 use etcd_ha::cluster::health::quorum;
+use etcd_ha::cluster::problem::Problem;
 use etcd_ha::desired::config::endpoints;
 use etcd_ha::engine::{Run, Turns};
 use etcd_ha::inventory::Inventory;
@@ -19,7 +20,8 @@ pub(crate) fn exit_status(run: &Run, detailed: bool) -> ExitStatus {
     }
 }
 
-/// The result of a run. `health` has the numbers of healthy members and of all members.
+/// The result of a run. `health` has the numbers of healthy members and of all members. `problem` keeps the cluster from being
+/// healthy.
 pub(crate) fn message(
     run: &Run,
     options: &RunOptions<'_>,
@@ -27,6 +29,7 @@ pub(crate) fn message(
     exit: ExitStatus,
     cluster: &str,
     health: Option<(usize, usize)>,
+    problem: Option<&Problem>,
 ) -> String {
     if !run.failures.is_empty() || run.stopped_in.is_some() {
         return format!("{cluster}: {}", stopped(run, exit).join("; "));
@@ -39,9 +42,12 @@ pub(crate) fn message(
         };
     }
     let unchanged = run.changes == 0;
+    let done = if unchanged { "nothing to do" } else { "done" };
+    if let Some(problem) = problem.filter(|_| health.is_some_and(|(healthy, all)| healthy == all)) {
+        return format!("{cluster}: {done}, but {problem}");
+    }
     match health {
         Some((healthy, all)) if healthy < all => {
-            let done = if unchanged { "nothing to do" } else { "done" };
             format!("{cluster}: {done}, but only {healthy} of {all} members are healthy")
         }
         Some((healthy, all)) if unchanged && options.upgrade.is_some() => {
@@ -148,13 +154,17 @@ mod tests {
     #[test]
     fn results() {
         let options = RunOptions::new("restart", playbook("restart", None).unwrap());
-        let told = |run: &Run, exit, health| message(run, &options, false, exit, "prod", health);
+        let told = |run: &Run, exit, health| message(run, &options, false, exit, "prod", health, None);
         let changed = Run { changes: 3, ..Run::default() };
         let done = ExitStatus::Done;
         assert_eq!(told(&changed, done, Some((3, 3))), "prod is healthy: 3 of 3 members, tolerates 1 failure");
         assert_eq!(told(&changed, done, Some((2, 2))), "prod is healthy: 2 of 2 members, tolerates 0 failures");
         assert_eq!(told(&changed, done, Some((2, 3))), "prod: done, but only 2 of 3 members are healthy");
         assert_eq!(told(&Run::default(), done, Some((3, 3))), "prod: nothing to do, 3 of 3 members healthy");
+        assert_eq!(
+            message(&changed, &options, false, done, "prod", Some((3, 3)), Some(&Problem::Alarm("CORRUPT".into()))),
+            "prod: done, but the alarm CORRUPT is raised, so the cluster refuses writes"
+        );
         let stopped_in = Some("Verify".to_owned());
         let stopped = Run { stopped_in, failures: vec![failed("node01")], ..Run::default() };
         assert_eq!(told(&stopped, ExitStatus::Refused, None), "prod: stopped at `Verify`; nothing was changed");

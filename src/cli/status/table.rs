@@ -2,6 +2,7 @@
 
 use etcd::client::Status;
 use etcd_ha::cluster::health::{HealthIssue, Verdict};
+use etcd_ha::cluster::space::has_room;
 use etcd_ha::diagnosis::{BackupStatus, ClusterStatus, MemberState, MemberStatus};
 use etcd_ha::report::{Style, human_seconds, pad, visible, width, without_host, wrap};
 use time::OffsetDateTime;
@@ -224,6 +225,16 @@ fn reported<T: ToString>(member: &MemberStatus, value: impl Fn(&Status) -> T) ->
     some(member.report.as_ref().map(|report| value(&report.status)))
 }
 
+/// Whether the table highlights anything, or has a line about a problem.
+pub(super) fn has_warnings(status: &ClusterStatus) -> bool {
+    let is_filling = |member: &MemberStatus| {
+        member.report.as_ref().is_some_and(|report| !has_room(report.status.db_size, member.quota))
+    };
+    !notes(status).is_empty()
+        || status.members.iter().any(is_filling)
+        || status.backups.as_ref().is_some_and(|backups| backups.overdue)
+}
+
 /// One line per problem.
 fn notes(status: &ClusterStatus) -> Vec<String> {
     let mut notes: Vec<String> = status.problems.clone();
@@ -303,6 +314,8 @@ mod tests {
             backups: None,
             cluster: "prod".into(),
             verdict: Some(Verdict::Healthy),
+            serving: 3,
+            alarm: None,
             voters: 3,
             healthy: 3,
             leader: Some("node02".into()),
@@ -314,7 +327,7 @@ mod tests {
     }
 
     fn unhealthy() -> ClusterStatus {
-        let mut status = ClusterStatus { verdict: Some(Verdict::Unhealthy), healthy: 1, ..healthy() };
+        let mut status = ClusterStatus { verdict: Some(Verdict::Unhealthy), healthy: 1, serving: 1, ..healthy() };
         let [first, second, third] = &mut status.members[..] else { panic!() };
         first.state = MemberState::Unreachable;
         first.cause = Some("host `node01`: no answer from `10.19.0.55:22` within 2 s".into());

@@ -1,6 +1,7 @@
 //! Findings about the cluster as a whole.
 
-use super::finding::{Finding, Step};
+use super::data;
+use super::finding::{Finding, Severity, Step};
 use super::view::{ClusterView, has_no_unit};
 use crate::cluster::health::{Verdict, quorum};
 use crate::cluster::problem::Problem;
@@ -142,10 +143,13 @@ fn problem(view: &ClusterView, problem: &Problem) -> Option<Finding> {
             ];
             Finding::fault("moved", cause).next(next)
         }
-        Problem::Clusters(..) => Finding::fault("two-clusters", "the members belong to different clusters").next([
-            Step::text("stop all writes, delete nothing, and find out which cluster has the right data:"),
-            view.ctl("endpoint status -w table"),
-        ]),
+        Problem::Clusters(..) => data::undecided(view, "two-clusters", "the members belong to different clusters"),
+        Problem::Data(_) if view.health.undecided() == Some(problem) => {
+            data::undecided(view, "different-data", "the members have different data, and no majority agrees")
+        }
+        Problem::AtQuota(host) => no_space(view, &[host.clone()].into()),
+        // The alarm or the member has a finding of its own.
+        Problem::Alarm(_) | Problem::Data(_) => return None,
         Problem::Lists | Problem::Leaders => {
             let cause = "the members disagree; if this lasts longer than a few seconds, they cannot reach each other";
             Finding::fault("disagreement", cause).next([view.run("check", "")])
@@ -159,27 +163,17 @@ fn alarms(view: &ClusterView) -> Vec<Finding> {
     let hosts = view.health.hosts_by_id();
     let mut raised: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
     for alarm in view.health.alarms() {
-        let host = hosts.get(&alarm.member).cloned().unwrap_or_else(|| alarm.member.to_string());
+        let host = hosts.get(&alarm.member).cloned().unwrap_or_else(|| format!("member {}", alarm.member));
         raised.entry(&alarm.kind).or_default().insert(host);
     }
     let alarm = |(kind, hosts): (&str, BTreeSet<String>)| {
         let names = hosts.iter().cloned().collect::<Vec<_>>().join(", ");
-        let finding = if kind == NOSPACE { no_space(view, &hosts) } else { corrupt(view, &names) };
+        let finding = if kind == NOSPACE { no_space(view, &hosts) } else { data::corrupt(view, &hosts) };
         let mut evidence = vec![format!("alarm {kind}, raised by {names}")];
         evidence.extend(finding.evidence);
         Finding { evidence, ..finding }
     };
     raised.into_iter().map(alarm).collect()
-}
-
-fn corrupt(view: &ClusterView, names: &str) -> Finding {
-    Finding::fault("corrupt", format!("the data of {names} is damaged; the cluster refuses writes")).next([
-        Step::text(format!(
-            "stop all writes, and keep every data dir. Take a snapshot of a member without the alarm, then replace {names}. \
-             This compares the data of the members:"
-        )),
-        view.ctl("endpoint hashkv -w table"),
-    ])
 }
 
 /// The finding for the alarm `NOSPACE` of the members on these hosts.
@@ -245,4 +239,19 @@ pub(super) fn restoring(view: &ClusterView) -> Option<Finding> {
     let silent = silent
         .map(|name| Step::text(format!("{name} does not answer; if it is gone for good, add `--without {name}`")));
     Some(Finding::fault("restoring", restore.to_string()).next(steps).next(silent))
+}
+
+/// The finding if scheduled backups fail.
+pub(super) fn backups(view: &ClusterView) -> Option<Finding> {
+    let backups = view.backups.as_ref().filter(|backups| backups.overdue || !backups.problems.is_empty())?;
+    let evidence = backups.problems.iter().cloned().chain([backups.line()]);
+    let next = Step::text("remove the cause; until then, `etcd-ha backup` takes a backup from this machine");
+    Some(Finding::fault("backups", "scheduled backups fail or are overdue").because(evidence).next([next]))
+}
+
+/// The finding for a cluster that is not healthy, if nothing else explains it.
+pub(super) fn unexplained(view: &ClusterView, findings: &[Finding]) -> Option<Finding> {
+    let is_explained = findings.iter().any(|finding| finding.severity == Severity::Fault);
+    let finding = || Finding::fault("unknown", view.health.summary()).next([view.run("status", "")]);
+    (view.health.verdict != Verdict::Healthy && !is_explained).then(finding)
 }

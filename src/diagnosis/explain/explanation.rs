@@ -3,7 +3,7 @@
 use super::finding::Explanation;
 use super::member::{Diagnosis, diagnose, unexplained};
 use super::view::ClusterView;
-use super::{certificates, clients, cluster, notices};
+use super::{certificates, clients, cluster, data, notices};
 use crate::cluster::health::quorum;
 use crate::inventory::Host;
 
@@ -46,6 +46,9 @@ pub fn explain(view: &ClusterView) -> Explanation {
         }
     }
     findings.extend(cluster::problems(view));
+    findings.extend(cluster::unexplained(view, &findings));
+    findings.extend(cluster::backups(view));
+    findings.extend(data::not_compared(view));
     findings.extend(clients::findings(view));
     let notices = notices::findings(view, &findings);
     findings.extend(notices);

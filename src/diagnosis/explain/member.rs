@@ -3,7 +3,7 @@
 use super::disk;
 use super::finding::{Finding, Step};
 use super::view::{ClusterView, HostView, Unreachable, has_no_unit};
-use super::{certificates, rejoin, remedy};
+use super::{certificates, data, rejoin, remedy};
 use crate::cluster::bootstrap::Found;
 use crate::cluster::health::HealthIssue;
 use crate::diagnosis::drift::drift;
@@ -43,6 +43,9 @@ pub(super) fn diagnose(view: &ClusterView, host: &Host, found: &Result<HostView,
         Ok(found) => found,
         Err(error) => return Diagnosis::Faulty(unreachable(host, error)),
     };
+    if let Some(finding) = data::wrong(view, host) {
+        return Diagnosis::Faulty(finding);
+    }
     let why = relevant_message(view, host, &found.facts);
     if let Some(finding) = host_fault(view, host, found, why.as_ref()) {
         return Diagnosis::Faulty(finding);

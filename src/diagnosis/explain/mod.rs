@@ -6,6 +6,7 @@
 mod certificates;
 mod clients;
 mod cluster;
+mod data;
 mod disk;
 mod explanation;
 mod finding;

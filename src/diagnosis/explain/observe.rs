@@ -2,7 +2,8 @@
 
 use super::view::{ClusterView, HostView, Unreachable};
 use crate::diagnosis::certificates::served;
-use crate::fleet::{Fleet, TaskError, narrow_paths};
+use crate::diagnosis::status::backups;
+use crate::fleet::{Depth, Fleet, TaskError, narrow_paths};
 use crate::inventory::Host;
 use common::error::{Explain as _, line};
 use futures::future::join_all;
@@ -21,13 +22,15 @@ pub async fn observe(fleet: &Fleet) -> Result<ClusterView, TaskError> {
     // Look for another run first, since the other answers may already show its changes.
     let holder = async |host| tokio::time::timeout(LIMIT, fleet.lock_holder(host)).await.ok()?.ok()?;
     let running = join_all(hosts.iter().map(holder)).await.into_iter().flatten().next();
-    let (health, views, ports, narrow) = tokio::join!(
+    let (_, views, ports, narrow) = tokio::join!(
         fleet.standing_cluster(None),
         join_all(hosts.iter().map(|host| observe_host(fleet, host))),
         served(fleet, OffsetDateTime::now_utc()),
         narrow_paths(fleet),
     );
-    let health = health?;
+    let health = fleet.verdict(Depth::Hashes).await?;
+    let observed = hosts.iter().zip(&views).filter_map(|(host, view)| Some((host, &*view.as_ref().ok()?.facts)));
+    let backups = backups(&fleet.inventory, observed, OffsetDateTime::now_utc());
     let answers = health.reports().find_map(|(probe, _)| hosts.iter().find(|host| host.name == probe.host));
     let revision = match answers {
         Some(host) => match fleet.member(host).await {
@@ -45,6 +48,7 @@ pub async fn observe(fleet: &Fleet) -> Result<ClusterView, TaskError> {
         revision,
         narrow,
         running,
+        backups,
     })
 }
 

@@ -1,8 +1,9 @@
 //! Everything that is known about a cluster, and the commands that change it.
 
 use super::finding::Step;
-use crate::cluster::health::{ClusterHealth, MemberHealth, Verdict, quorum};
+use crate::cluster::health::{ClusterHealth, MemberHealth, quorum};
 use crate::desired::config::peer_url;
+use crate::diagnosis::BackupStatus;
 use crate::diagnosis::certificates::PortReport;
 use crate::fleet::Journal;
 use crate::host::{CloseUp, HostFacts, LockHolder};
@@ -28,6 +29,8 @@ pub struct ClusterView {
     pub narrow: Vec<(String, String)>,
     /// The run that holds the lock, if there is one.
     pub running: Option<LockHolder>,
+    /// The members' backups, if the inventory has a schedule.
+    pub backups: Option<BackupStatus>,
 }
 
 /// A host that answered.
@@ -75,13 +78,13 @@ impl ClusterView {
     }
 
     pub(super) fn has_quorum(&self) -> bool {
-        self.health.verdict != Verdict::Unhealthy
+        self.health.has_quorum() && self.health.undecided().is_none()
     }
 
     /// Whether the cluster has a quorum without the member on `host`. The member can then get all data from the others.
     pub(super) fn has_quorum_without(&self, host: &Host) -> bool {
         let others = self.health.members.iter().filter(|member| member.probe.host != host.name);
-        self.has_quorum() && others.filter(|member| member.issue.is_none()).count() >= quorum(self.health.voters())
+        self.has_quorum() && others.filter(|member| member.serves()).count() >= quorum(self.health.voters())
     }
 
     /// Whether large packets do not pass between the host and another.

@@ -273,6 +273,18 @@ pub(super) fn cases() -> Vec<Case> {
             damaged().facts(|facts| facts.space.values_mut().for_each(|space| space.free = 200 << 20)),
             fails("200.00 MiB are free on /, and a new member needs 256.02 MiB"),
         ),
+        case(
+            "disarm_corrupt",
+            "the database is only full",
+            Scene::deployed().members(&[Alarm("NOSPACE"), Leads, Follows]),
+            nothing(),
+        ),
+        case(
+            "disarm_corrupt",
+            "etcd found other data",
+            Scene::deployed().members(&[Alarm("CORRUPT"), Leads, Follows]),
+            changes(["disarm the alarm CORRUPT, once all members have the same data"]),
+        ),
         case("remove_member", "it serves", Scene::deployed().rolling(), nothing()),
         case("remove_member", "it crashes for another reason", Scene::deployed().facts(crash).rolling(), nothing()),
         case(

@@ -2,7 +2,7 @@
 
 use super::connection::MemberClient;
 use super::error::CallError;
-use super::report::NOSPACE;
+use super::report::{CORRUPT, NOSPACE};
 use crate::identity::MemberId;
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, DowngradeOptions, GetOptions, PutOptions, ResponseHeader};
 use futures::future::try_join_all;
@@ -74,7 +74,11 @@ impl MemberClient {
         }
     }
 
-    async fn hash_and_revision(&self, revision: i64) -> Result<(KeyHash, i64), CallError> {
+    /// The same as [`MemberClient::hash_kv`], and the member's newest revision.
+    ///
+    /// # Errors
+    /// The call failed.
+    pub async fn hash_and_revision(&self, revision: i64) -> Result<(KeyHash, i64), CallError> {
         let mut maintenance = self.client.maintenance_client();
         let mut client = self.clone();
         client.limit = self.limit.max(HASH_LIMIT);
@@ -103,6 +107,17 @@ impl MemberClient {
         for alarm in self.report().await?.alarms? {
             self.disarm(alarm.member, if alarm.kind == NOSPACE { AlarmType::Nospace } else { AlarmType::Corrupt })
                 .await?;
+        }
+        Ok(())
+    }
+
+    /// Disarms all CORRUPT alarms.
+    ///
+    /// # Errors
+    /// A call failed.
+    pub async fn disarm_corrupt(&self) -> Result<(), CallError> {
+        for alarm in self.report().await?.alarms?.iter().filter(|alarm| alarm.kind == CORRUPT) {
+            self.disarm(alarm.member, AlarmType::Corrupt).await?;
         }
         Ok(())
     }

@@ -16,4 +16,4 @@ pub use connection::{Access, FENCE_ADDRESS, MemberAddress, MemberClient, url_hos
 pub use download::Download;
 pub use error::CallError;
 pub use member_list::{MemberUrl, NoMemberUrl};
-pub use report::{Alarm, Listed, NOSPACE, Report, Status};
+pub use report::{Alarm, CORRUPT, Listed, NOSPACE, Report, Status};

@@ -10,6 +10,8 @@ use tokio::sync::watch;
 
 /// etcd's name for the alarm of a full database.
 pub const NOSPACE: &str = "NOSPACE";
+/// etcd's name for the alarm of members with different data.
+pub const CORRUPT: &str = "CORRUPT";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
@@ -162,7 +164,7 @@ fn to_listed(member: &Member) -> Listed {
 fn to_alarm(alarm: &AlarmMember) -> Alarm {
     let kind = match alarm.alarm() {
         AlarmType::Nospace => NOSPACE,
-        AlarmType::Corrupt => "CORRUPT",
+        AlarmType::Corrupt => CORRUPT,
         AlarmType::None => "NONE",
     };
     Alarm { member: MemberId(alarm.member_id()), kind: kind.to_owned() }

@@ -67,7 +67,7 @@ pub fn view(states: &[State], hosts: Vec<Result<HostView, Unreachable>>) -> Clus
     let inventory = Arc::new(inventory(INVENTORY));
     let health = Arc::new(cluster(states));
     let (ports, clients, narrow) = (Vec::new(), Vec::new(), Vec::new());
-    ClusterView { inventory, health, hosts, ports, clients, revision: Some(812), narrow, running: None }
+    ClusterView { inventory, health, hosts, ports, clients, revision: Some(812), narrow, running: None, backups: None }
 }
 
 pub fn unreachable(host: u32) -> Result<HostView, Unreachable> {

@@ -1,0 +1,194 @@
+//! Decides whether a cluster is healthy: it accepts writes, and its members agree.
+
+use super::{ClusterHealth, HealthIssue, MemberHealth, Problem};
+use crate::cluster::compare::Comparison;
+use etcd::client::{CORRUPT, NOSPACE};
+use etcd::identity::MemberId;
+use std::collections::{BTreeMap, BTreeSet};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Verdict {
+    /// The cluster accepts writes, and all its members serve the same data.
+    Healthy,
+    /// There is a quorum, but also a problem.
+    Degraded,
+    /// There is no quorum, or clients get different data from different members.
+    Unhealthy,
+}
+
+/// What the members' usual answers do not show. It takes longer to find, so a run keeps it.
+#[derive(Debug, Clone, Default)]
+pub struct Findings {
+    /// Whether a member has the majority's data. A member that replaces it has another ID.
+    agrees: BTreeMap<MemberId, bool>,
+    /// The contradiction, and the members between which it was found.
+    contradiction: Option<(Problem, Vec<MemberId>)>,
+    not_compared: Vec<String>,
+    /// The hosts whose database has reached its quota.
+    pub at_quota: Vec<String>,
+}
+
+impl Findings {
+    /// Takes in a new comparison of these members.
+    pub fn record(&mut self, comparison: &Comparison, health: &ClusterHealth) {
+        let ids = || comparison.compared().filter_map(|host| Some((host, health.member(host)?.id?)));
+        let majority = comparison.majority(health.voters());
+        let agrees = |host: &String| majority.as_ref().map(|majority| majority.contains(host));
+        // The same revision is no proof of the same data.
+        let judged = ids().filter(|(host, _)| !comparison.not_hashed.contains(*host));
+        self.agrees.extend(judged.filter_map(|(host, id)| Some((id, agrees(host)?))));
+        let suspects = ids().filter(|(host, _)| agrees(host) != Some(true)).map(|(_, id)| id).collect();
+        let found = comparison.contradiction().map(|problem| (problem, suspects));
+        if found.is_some() || comparison.not_hashed.is_empty() {
+            self.contradiction = found;
+        }
+        self.not_compared.clone_from(&comparison.unknown);
+    }
+
+    fn issue_of(&self, member: &MemberHealth) -> Option<HealthIssue> {
+        match (member.id.and_then(|id| self.agrees.get(&id)), &member.probe.report) {
+            (Some(false), _) => Some(HealthIssue::Diverged),
+            // The leader raises the alarm for members that differ from it, even if its own data is the wrong one.
+            (Some(true), Ok(report)) => {
+                let mut report = report.clone();
+                report.alarms.iter_mut().for_each(|alarms| alarms.retain(|alarm| alarm.kind != CORRUPT));
+                HealthIssue::of(&report)
+            }
+            _ => member.probe.issue(),
+        }
+    }
+}
+
+impl ClusterHealth {
+    /// The health with these findings instead of any earlier ones.
+    #[must_use]
+    pub fn with_findings(mut self, findings: &Findings) -> Self {
+        for member in &mut self.members {
+            member.issue = findings.issue_of(member);
+        }
+        let is_shown = |kind: &&String| {
+            self.members.iter().any(|member| member.issue == Some(HealthIssue::Alarm((*kind).clone())))
+        };
+        let alarms: BTreeSet<&String> = self.alarms().map(|alarm| &alarm.kind).filter(|kind| !is_shown(kind)).collect();
+        let mut found: Vec<Problem> = alarms.into_iter().cloned().map(Problem::Alarm).collect();
+        found.extend(findings.at_quota.iter().filter(|_| !self.is_full()).cloned().map(Problem::AtQuota));
+        let is_member = |id: &MemberId| self.members.iter().any(|member| member.id == Some(*id));
+        let contradiction = findings.contradiction.as_ref().filter(|(_, suspects)| suspects.iter().any(is_member));
+        found.extend(contradiction.map(|(problem, _)| problem.clone()));
+        self.problems.retain(|problem| !matches!(problem, Problem::Alarm(_) | Problem::AtQuota(_) | Problem::Data(_)));
+        self.problems.extend(found);
+        self.not_compared.clone_from(&findings.not_compared);
+        self.judged()
+    }
+
+    pub(super) fn judged(mut self) -> Self {
+        let is_split = self.problems.iter().any(Problem::splits_data) || self.with_wrong_data().next().is_some();
+        self.verdict = if self.healthy() == self.members.len() && self.unknown_serving() == self.problems.len() {
+            Verdict::Healthy
+        } else if self.has_quorum() && !is_split {
+            Verdict::Degraded
+        } else {
+            Verdict::Unhealthy
+        };
+        self
+    }
+
+    /// The members that the majority contradicts.
+    pub fn with_wrong_data(&self) -> impl Iterator<Item = &MemberHealth> {
+        self.members.iter().filter(|member| member.issue.as_ref().is_some_and(HealthIssue::is_wrong_data))
+    }
+
+    /// The problem if members contradict each other, and no majority says which are right.
+    #[must_use]
+    pub fn undecided(&self) -> Option<&Problem> {
+        let is_decided = self.members.iter().any(|member| member.issue == Some(HealthIssue::Diverged));
+        self.problems.iter().find(|problem| match problem {
+            Problem::Data(_) => !is_decided,
+            problem => matches!(problem, Problem::Clusters(..)),
+        })
+    }
+
+    /// The alarm because of which writes fail.
+    #[must_use]
+    pub fn refuses_writes(&self) -> Option<&str> {
+        let at_quota = self.problems.iter().any(|problem| matches!(problem, Problem::AtQuota(_)));
+        self.alarms().map(|alarm| alarm.kind.as_str()).min().or(at_quota.then_some(NOSPACE))
+    }
+
+    /// What to do about members with different data.
+    #[must_use]
+    pub fn data_remedy(&self) -> String {
+        let Some(MemberHealth { probe, .. }) = self.with_wrong_data().next() else {
+            return "`etcd-ha explain` compares the members, and names the next step".to_owned();
+        };
+        format!("`etcd-ha replace {}` puts that member's data aside, and has the majority send theirs", probe.host)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::compare::Answer::{self, Apart, SameRevision};
+    use crate::cluster::testing::State::{self, *};
+    use crate::cluster::testing::{cluster, id, name, probes};
+    use etcd::client::KeyHash;
+
+    fn hash(hash: u32) -> Answer {
+        Answer::Hash(KeyHash { hash, compacted: 5 })
+    }
+
+    fn compared(states: &[State], rounds: &[&[Answer]]) -> ClusterHealth {
+        let (health, mut findings) = (cluster(states), Findings::default());
+        for answers in rounds {
+            let answers: Vec<_> = (1..).map(name).zip(answers.iter().cloned()).collect();
+            findings.record(&Comparison::of(100, &answers), &health);
+        }
+        health.with_findings(&findings)
+    }
+
+    #[test]
+    fn the_majority_says_whose_data_is_wrong() {
+        let three = [Leads, Follows, Follows];
+        for (what, states, answers, wrong) in [
+            ("the first host", &three[..], &[hash(8), hash(7), hash(7)][..], Some("node01")),
+            ("it stays behind", &three, &[hash(7), hash(7), Apart(2)], Some("node03")),
+            ("it is ahead", &three, &[SameRevision, Apart(900), SameRevision], Some("node02")),
+            (
+                "etcd blames the others",
+                &[Leads, Alarm(CORRUPT), Alarm(CORRUPT)],
+                &[hash(8), hash(7), hash(7)],
+                Some("node01"),
+            ),
+            ("all differ", &three, &[hash(6), hash(7), hash(8)], None),
+            ("the third is down", &[Leads, Follows, Down], &[hash(7), Apart(2)], None),
+            ("two of five", &[Leads, Follows, Follows, Down, Down], &[hash(7), hash(7), hash(8)], None),
+        ] {
+            let health = compared(states, &[answers]);
+            let found: Vec<&str> = health.with_wrong_data().map(|member| member.probe.host.as_str()).collect();
+            assert_eq!((&found[..], health.undecided().is_some()), (wrong.as_slice(), wrong.is_none()), "{what}");
+            assert_eq!((health.verdict, health.has_quorum()), (Verdict::Unhealthy, true), "{what}");
+        }
+        assert_eq!(compared(&three, &[&[hash(7), hash(7), hash(7)]]).verdict, Verdict::Healthy);
+    }
+
+    #[test]
+    fn equal_revisions_do_not_refute_different_hashes() {
+        let health = compared(&[Leads, Follows], &[&[hash(7), hash(8)], &[SameRevision, SameRevision]]);
+        assert_eq!(health.verdict, Verdict::Unhealthy);
+    }
+
+    #[test]
+    fn every_alarm_counts_and_none_costs_the_quorum() {
+        for member in [MemberId(0), id(2), id(9)] {
+            for kind in [CORRUPT, NOSPACE] {
+                let mut probes = probes(&[Leads, Follows, Follows]);
+                for probe in &mut probes {
+                    probe.report.as_mut().unwrap().alarms = Ok(vec![etcd::client::Alarm { member, kind: kind.into() }]);
+                }
+                let health = ClusterHealth::assess(probes);
+                assert_eq!((health.verdict, health.refuses_writes()), (Verdict::Degraded, Some(kind)), "{member}");
+            }
+        }
+        assert_eq!(cluster(&[Alarm(NOSPACE), Alarm(NOSPACE), Alarm(NOSPACE)]).verdict, Verdict::Degraded);
+    }
+}

@@ -1,0 +1,57 @@
+//! Findings about members whose data differs.
+
+use super::finding::{Finding, Step};
+use super::rejoin::replace;
+use super::view::ClusterView;
+use crate::cluster::health::HealthIssue;
+use crate::cluster::problem::Problem;
+use crate::inventory::Host;
+use std::collections::BTreeSet;
+
+/// The finding if the majority contradicts the host's member.
+pub(super) fn wrong(view: &ClusterView, host: &Host) -> Option<Finding> {
+    let issue = view.member(host)?.issue.as_ref().filter(|issue| issue.is_wrong_data())?;
+    let kind = if *issue == HealthIssue::Diverged { "wrong-data" } else { "other-cluster" };
+    let evidence = view.health.problems.iter().filter(|problem| matches!(problem, Problem::Data(_)));
+    let advice = "keep clients away from it, and have the others send their data; its own is kept aside:";
+    let finding = Finding::fault(kind, issue.to_string()).on(host).because(evidence.map(Problem::to_string));
+    Some(finding.next(replace(view, host, advice)))
+}
+
+/// The finding if only the user can say which data is right.
+pub(super) fn undecided(view: &ClusterView, kind: &'static str, cause: &str) -> Finding {
+    Finding::fault(kind, cause).next([
+        Step::text("stop all writes, delete nothing, and find out which member has the right data:"),
+        view.ctl("endpoint status -w table"),
+        Step::text(
+            "members that are down may make a majority, so start them first. Otherwise `etcd-ha recover --from HOST` gives all \
+             members the data of that host",
+        ),
+    ])
+}
+
+/// The finding for the alarm CORRUPT, which names these hosts or members.
+pub(super) fn corrupt(view: &ClusterView, named: &BTreeSet<String>) -> Finding {
+    let health = &view.health;
+    let named = view.inventory.hosts.iter().find(|host| named.contains(&host.name));
+    let next = if health.with_wrong_data().next().is_some() || health.undecided().is_some() {
+        vec![Step::text("replacing the wrong data also disarms the alarm")]
+    } else if let Some(host) = named {
+        replace(view, host, "replace the member that etcd names; this also disarms the alarm:")
+    } else if health.serving() == health.voters() && health.not_compared.is_empty() {
+        vec![
+            Step::text("all members have the same data now; disarm the alarm to allow writes:"),
+            view.ctl("alarm disarm"),
+        ]
+    } else {
+        vec![Step::text("keep every data dir, and repair the other members, so that all can be compared")]
+    };
+    Finding::fault("corrupt", "etcd has found damaged data; the cluster refuses writes").next(next)
+}
+
+/// The notice if a member that serves did not report its hash.
+pub(super) fn not_compared(view: &ClusterView) -> Option<Finding> {
+    let reasons = &view.health.not_compared;
+    let notice = Finding::notice("not-compared", "it is not known whether all members have the same data");
+    (!reasons.is_empty()).then(|| notice.because(reasons.clone()).next([view.ctl("endpoint hashkv -w table")]))
+}

@@ -1,0 +1,147 @@
+//! Collects all evidence for the verdict on a cluster: also that which the members' usual answers lack.
+
+use super::members::PAUSE;
+use super::{Fleet, TaskError};
+use crate::cluster::compare::{Answer, Comparison, shared_revision};
+use crate::cluster::health::ClusterHealth;
+use crate::cluster::space::quota_in_use;
+use crate::inventory::Host;
+use etcd::client::{CallError, MemberClient};
+use futures::future::join_all;
+use futures::{StreamExt as _, stream};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// The size in bytes up to which a database is always hashed. A member reads all its data for a hash, which delays its writes.
+const SMALL_DATABASE: u64 = 128 << 20;
+
+/// How closely the members' data is compared.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Depth {
+    /// By revision and, if the database is small, by hash.
+    Quick,
+    /// By revision and by hash.
+    Hashes,
+}
+
+/// The comparisons of a run.
+#[derive(Default)]
+pub(super) struct Compared {
+    /// The hosts of the last comparison, and whether it was by hash. `None` after a change.
+    current: Option<(Vec<String>, bool)>,
+    pub has_hashed: bool,
+}
+
+impl Compared {
+    pub fn outdate(&mut self) {
+        self.current = None;
+    }
+}
+
+/// The hosts whose members serve linearizable reads.
+fn readable(health: &ClusterHealth) -> Vec<String> {
+    health.reports().filter(|(_, report)| report.read.is_ok()).map(|(probe, _)| probe.host.clone()).collect()
+}
+
+fn is_small(health: &ClusterHealth) -> bool {
+    health.reports().all(|(_, report)| report.status.db_in_use <= SMALL_DATABASE)
+}
+
+impl Fleet {
+    /// The health of the cluster, after its members' data was compared. Uses the facts of the hosts that were observed.
+    ///
+    /// # Errors
+    /// There are no certificates to ask the members with.
+    pub async fn verdict(&self, depth: Depth) -> Result<Arc<ClusterHealth>, TaskError> {
+        let health = self.standing_cluster(None).await?;
+        let (hosts, by_hash) = (readable(&health), depth == Depth::Hashes || is_small(&health));
+        let mut compared = self.compared.lock().await;
+        if !compared.current.as_ref().is_some_and(|(last, hashed)| *last == hosts && (*hashed || !by_hash)) {
+            let comparison = self.compare(&health, by_hash).await;
+            let at_quota = self.at_quota(&health).await;
+            let mut findings = self.findings.lock().await;
+            findings.record(&comparison, &health);
+            findings.at_quota = at_quota;
+            compared.has_hashed |= by_hash && !hosts.is_empty();
+            compared.current = Some((hosts, by_hash));
+        }
+        if let Some((_, cached)) = &mut *self.cluster.lock().await {
+            *cached = Arc::new(ClusterHealth::clone(cached).with_findings(&*self.findings.lock().await));
+        }
+        self.cluster(None).await
+    }
+
+    /// The hosts whose database has reached the quota with which its member runs.
+    async fn at_quota(&self, health: &ClusterHealth) -> Vec<String> {
+        let mut full = Vec::new();
+        for host in &self.inventory.hosts {
+            let Some(Ok(report)) = health.member(&host.name).map(|member| &member.probe.report) else { continue };
+            let facts = self.last_facts(host).await;
+            let variables = facts.as_ref().and_then(|facts| facts.process.as_ref()).map(|process| &process.variables);
+            let is_known = report.status.db_quota.is_some() || variables.is_some_and(|variables| !variables.is_empty());
+            if is_known && report.status.db_size >= quota_in_use(Some(report), variables) {
+                full.push(host.name.clone());
+            }
+        }
+        full
+    }
+
+    /// Compares the members' data at one revision. A compaction can disturb that, so a contradiction has to show twice.
+    async fn compare(&self, health: &ClusterHealth, by_hash: bool) -> Comparison {
+        let names = readable(health);
+        let hosts: Vec<&Host> = self.inventory.hosts.iter().filter(|host| names.contains(&host.name)).collect();
+        let at_once = if is_small(health) { hosts.len().max(1) } else { 1 };
+        let (started, mut contradicted) = (Instant::now(), false);
+        loop {
+            let members = self.revisions(&hosts).await;
+            let revision = shared_revision(&members.iter().flatten().map(|(_, own)| own.clone()).collect::<Vec<_>>());
+            let answers = members.into_iter().map(async |member| match member {
+                Err(error) => Answer::Failed(error),
+                Ok((_, own)) if !own.contains(&revision) => Answer::Apart(*own.end()),
+                Ok(_) if !by_hash || hosts.len() == 1 => Answer::SameRevision,
+                Ok((member, own)) => hash_at(&member, revision, own.start() == own.end()).await,
+            });
+            let answers: Vec<Answer> = stream::iter(answers).buffered(at_once).collect().await;
+            let answers: Vec<_> = hosts.iter().map(|host| host.name.clone()).zip(answers).collect();
+            let comparison = Comparison::of(revision, &answers);
+            let is_final = match comparison.contradiction() {
+                Some(_) => std::mem::replace(&mut contradicted, true),
+                None => !comparison.transient || started.elapsed() > self.options.call_limit,
+            };
+            if is_final {
+                return comparison;
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    /// Each member with its revisions at two linearizable reads. All first reads end before the second ones begin.
+    async fn revisions(&self, hosts: &[&Host]) -> Vec<Result<(MemberClient, RangeInclusive<i64>), CallError>> {
+        let first = hosts.iter().map(async |host| {
+            let member = self.member(host).await.map_err(|error| match error {
+                TaskError::Member { source, .. } => source,
+                error => CallError::Ssh(common::error::line(&error)),
+            })?;
+            Ok((member.acknowledged_revision().await?, member))
+        });
+        let second = join_all(first).await.into_iter().map(async |first: Result<_, CallError>| {
+            let (first, member) = first?;
+            let second = member.acknowledged_revision().await?;
+            Ok((member, first..=second))
+        });
+        join_all(second).await
+    }
+}
+
+/// A member's hash at a revision. For the revision of a compaction, as after a restore, etcd answers only if asked for the newest.
+async fn hash_at(member: &MemberClient, revision: i64, is_idle: bool) -> Answer {
+    if is_idle {
+        match member.hash_and_revision(0).await {
+            Ok((hash, newest)) if newest == revision => return Answer::Hash(hash),
+            Ok(_) => {}
+            Err(error) => return Answer::Failed(error),
+        }
+    }
+    member.hash_kv(revision).await.map_or_else(Answer::Failed, Answer::Hash)
+}
