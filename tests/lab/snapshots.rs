@@ -127,14 +127,14 @@ pub fn an_upgrade_stops_if_members_hold_different_data() {
     );
     let read = "get truth --consistency s --print-value-only";
     assert_eq!(members.etcdctl(3, read), "another-truth!!");
-    site.run("health").exits(0).says(&["cluster is healthy"]);
+    site.run("health").exits(3).says(&["its data differs from the majority's"]);
 
     inventory.version = version_of("trixie");
     site.write(&inventory);
     let before = site.host_states(1..=3);
     let ran = site.run("deploy").exits(3).says(&[
         "the members have different data at the same revision (hash of all keys: node01 ",
-        "stop all writes, keep every data directory as it is, and take a snapshot of each member first",
+        "`etcd-ha replace node03` puts that member's data aside",
     ]);
     ran.never_says(&["stage_release: changed", "snapshot of member"]);
     site.assert_unchanged(&before);
