@@ -15,4 +15,4 @@ plays:
 
   - name: Check health
     hosts: controller
-    tasks: [disarm_corrupt, health]
+    tasks: [forget_left_out, disarm_corrupt, health]

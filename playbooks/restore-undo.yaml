@@ -1,4 +1,5 @@
-# What `etcd-ha restore --undo` does: all hosts return to the data and the files from before the last restore, finished or not.
+# What `etcd-ha restore --undo` does if it need not or cannot raise the revision: all hosts return to the data and the files from
+# before the last restore, finished or not.
 name: restore-undo
 plays:
   - name: Check the hosts
@@ -9,6 +10,10 @@ plays:
     hosts: controller
     tasks:
       - snapshot: { before: restore }
+
+  - name: Disable the hosts that are left out
+    hosts: controller
+    tasks: [leave_out]
 
   - name: Stop the restored members
     tasks: [stop_for_swap]

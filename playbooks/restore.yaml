@@ -22,6 +22,10 @@ plays:
   - name: Check the hosts again
     tasks: [check_restore]
 
+  - name: Disable the hosts that are left out
+    hosts: controller
+    tasks: [leave_out]
+
   - name: Stop all members
     tasks: [stop_for_swap]
 

@@ -2,6 +2,7 @@
 
 mod catalog;
 mod drill;
+mod former;
 mod keys;
 mod manifest;
 mod proof;

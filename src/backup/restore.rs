@@ -9,7 +9,7 @@ use crate::desired::config::peer_url;
 use crate::desired::{Founding, sha256};
 use crate::fleet::TaskError;
 use crate::host::RestoreRecord;
-use crate::inventory::Inventory;
+use crate::inventory::{Host, Inventory};
 use crate::report::human_bytes;
 use common::error::ExitStatus;
 use etcd::version::can_bump_revision;
@@ -25,7 +25,12 @@ fn bumped(known: i64, now: OffsetDateTime) -> i64 {
 }
 
 /// Why a backup with this manifest and these members is not one of the inventory's cluster, whose CA has this digest.
-fn foreign(manifest: Option<&Manifest>, peer_urls: &[String], inventory: &Inventory, ca: &str) -> Option<String> {
+pub(super) fn foreign(
+    manifest: Option<&Manifest>,
+    peer_urls: &[String],
+    inventory: &Inventory,
+    ca: &str,
+) -> Option<String> {
     match manifest {
         Some(manifest) if manifest.cluster != inventory.cluster => Some(format!("its name is `{}`", manifest.cluster)),
         Some(manifest) if manifest.ca.as_deref() == Some(ca) => None,
@@ -73,11 +78,11 @@ impl Backups<'_> {
         Ok(())
     }
 
-    /// The request to restore a snapshot onto all hosts of the inventory.
+    /// The request to restore a snapshot onto all hosts of the inventory. The user has left out those in `without`.
     ///
     /// # Errors
-    /// The inventory's version or quota does not fit the data.
-    pub async fn restore_of(&self, opened: &Opened, recovers: bool) -> Result<Restore, TaskError> {
+    /// The inventory's version or quota does not fit the data, or a former member answers on another host.
+    pub async fn restore_of(&self, opened: &Opened, recovers: bool, without: &[Host]) -> Result<Restore, TaskError> {
         self.check_version(opened)?;
         let (inventory, contents) = (&self.fleet.inventory, &opened.contents);
         let cluster = self.fleet.observe(None, Needs::default(), None).await?;
@@ -118,13 +123,16 @@ impl Backups<'_> {
             keys: opened.keys.count(),
             compacted: if bump > 0 { revision } else { opened.keys.compacted },
             serving: cluster.members.as_ref().map_or(0, |members| members.serving()),
+            former: self.former(&cluster, opened, without).await?,
+            undoes: false,
         };
         // Hosts keep what an interrupted run has staged.
         let staged = last.filter(|last| last.is_only_staged()).map(|last| last.record).filter(|old| {
             (&old.sha256, &old.version, old.recovers) == (&new.sha256, &new.version, recovers)
                 && old.cluster_id == id_for(&old.token)
         });
-        Ok(Restore { action: Action::Restore, record: staged.cloned().unwrap_or(new), file: Some(opened.path.clone()) })
+        let (file, left_out) = (Some(opened.path.clone()), new.former.left_out.clone());
+        Ok(Restore { file, left_out, ..Restore::of(Action::Restore, staged.cloned().unwrap_or(new)) })
     }
 }
 

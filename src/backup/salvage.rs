@@ -1,14 +1,16 @@
-//! Saves the data of a member whose cluster has lost its quorum.
+//! Makes a snapshot from a member's files: if its cluster has lost its quorum, or a restore has put them aside.
 
+use super::manifest::Proof;
 use super::session::{Backups, Opened, measure};
 use super::store::download;
 use crate::cluster::bootstrap::Found;
 use crate::cluster::space::quota_in_settings;
 use crate::fleet::TaskError;
-use crate::host::{AS_USER, HostLayout, RESTORE_DATA, Script, USER, with_parameters};
+use crate::host::{AS_USER, HostLayout, RESTORE_DATA, RestoreRecord, Script, USER, with_parameters};
 use crate::inventory::{Host, Place};
 use common::error::{ExitStatus, line};
 use data_encoding::{BASE64, HEXLOWER};
+use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::io::Write as _;
 use std::time::Duration;
@@ -21,16 +23,44 @@ fn copy_folder(host: &Host) -> String {
     format!("{}/{RESTORE_DATA}salvage", host.paths.data)
 }
 
+/// The folders of a member's data, and the program that reads them.
+struct Files<'a> {
+    host: &'a Host,
+    member: String,
+    wal: String,
+    etcd: String,
+}
+
+impl<'a> Files<'a> {
+    fn current(host: &'a Host) -> Self {
+        let layout = HostLayout::of(host);
+        Self {
+            host,
+            member: format!("{}/member", host.paths.data),
+            etcd: format!("{}/bin/etcd", layout.active()),
+            wal: layout.wal,
+        }
+    }
+
+    fn before(record: &RestoreRecord, host: &'a Host, release: &str) -> Self {
+        let old = |top: &String| format!("{top}/{}/old", record.folder());
+        let member = old(&host.paths.data);
+        let wal = host.paths.wal.as_ref().map_or_else(|| format!("{member}/wal"), old);
+        Self { host, member, wal, etcd: format!("{}/releases/{release}/etcd", host.paths.install) }
+    }
+}
+
 /// A call of a function in `salvage.sh`.
-fn script(host: &Host, call: &str) -> String {
-    let layout = HostLayout::of(host);
+fn script(files: &Files<'_>, call: &str) -> String {
+    let (host, layout) = (files.host, HostLayout::of(files.host));
     with_parameters(
         &[
             ("ACCOUNT", &USER),
             ("UNIT", &layout.unit),
-            ("ETCD", &format!("{}/bin/etcd", layout.active())),
+            ("ETCD", &files.etcd),
+            ("MEMBER", &files.member),
             ("DATA", &host.paths.data),
-            ("WAL", &layout.wal),
+            ("WAL", &files.wal),
             ("COPY", &copy_folder(host)),
             ("QUOTA", &quota_in_settings(&host.settings)),
             ("LIMIT", &LIMIT.as_secs()),
@@ -45,9 +75,7 @@ impl Backups<'_> {
     /// # Errors
     /// The member's data is damaged, or cannot be copied.
     pub async fn salvage(&self, host: &Host) -> Result<Opened, TaskError> {
-        self.step(format!("applying the log of {} to a copy of its data", host.name));
-        let replayed = self.replay(host).await;
-        self.fleet.connection(host).await?.run(Script::new("delete the copy", &script(host, "discard"))).await?;
+        let replayed = self.replay(&Files::current(host)).await;
         let mut opened = match replayed {
             Ok(opened) => opened,
             Err(error) => {
@@ -67,15 +95,84 @@ impl Backups<'_> {
         Ok(opened)
     }
 
-    async fn replay(&self, host: &Host) -> Result<Opened, TaskError> {
+    /// Makes a snapshot of the data that a restore has put aside, on the one of the `holders` whose log ends last.
+    ///
+    /// # Errors
+    /// The data is damaged, or cannot be copied.
+    pub async fn salvage_old(
+        &self,
+        record: &RestoreRecord,
+        holders: &BTreeMap<String, String>,
+    ) -> Result<Opened, TaskError> {
+        let mut logs = Vec::new();
+        for host in &self.fleet.inventory.hosts {
+            let Some(release) = holders.get(&host.name) else { continue };
+            let files = Files::before(record, host, release);
+            logs.extend(self.fleet.wal_in(host, &files.wal).await?.map(|wal| (wal.end.last(), files)));
+        }
+        let Some((_, files)) = logs.iter().max_by_key(|(last, _)| *last) else {
+            return Err(TaskError::problem(
+                ExitStatus::Refused,
+                "no log from before the restore can be read",
+                "restore a backup",
+            ));
+        };
+        self.replay(files).await
+    }
+
+    /// Describes a backup with later writes than the host's member has, or than `revision` if that is known.
+    pub async fn newer_than(&self, host: &Host, revision: Option<i64>) -> Option<String> {
+        let cluster = Found::on(host, &*self.fleet.facts(host).await.ok()?).cluster()?.to_string();
+        let backups = self.list(&self.places(&[])).await.backups;
+        let revisions = backups.iter().filter_map(|backup| {
+            match backup.manifest.as_ref().filter(|manifest| manifest.cluster_id == cluster)?.proof {
+                Proof::Verified { revision, .. } => Some((revision, backup)),
+                _ => None,
+            }
+        });
+        let (newest, backup) = revisions.max_by_key(|(revision, _)| *revision)?;
+        let own = if revision.is_some() { revision } else { self.revision_on(host).await };
+        let has = own.map_or("an unknown one".to_owned(), |own| format!("only {own}"));
+        (own < Some(newest))
+            .then(|| format!("the backup `{backup}` has revision {newest}, and {} has {has}", host.name))
+    }
+
+    /// The revision of a member, whether it runs or not. Its log may have later ones.
+    async fn revision_on(&self, host: &Host) -> Option<i64> {
+        if self.fleet.facts(host).await.ok()?.unit.runs() {
+            return self.fleet.member(host).await.ok()?.revision().await.ok();
+        }
+        let text = script(&Files::current(host), "revision");
+        let answer =
+            self.fleet.connection(host).await.ok()?.run(Script::read_only("read the revision", &text)).await.ok()?;
+        String::from_utf8_lossy(&answer).trim().parse().ok()
+    }
+
+    /// Deletes the copies that salvages have made on the hosts, also interrupted ones.
+    ///
+    /// # Errors
+    /// A host cannot be reached.
+    pub async fn discard_copies(&self) -> Result<(), TaskError> {
+        for host in &self.fleet.inventory.hosts {
+            if self.fleet.facts(host).await?.account {
+                let text = script(&Files::current(host), "discard");
+                self.fleet.connection(host).await?.run(Script::new("delete the copy", &text)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn replay(&self, files: &Files<'_>) -> Result<Opened, TaskError> {
+        let host = files.host;
+        self.step(format!("applying the log of {} to a copy of its data", host.name));
         let connection = self.fleet.connection(host).await?;
-        connection.run(Script::new("copy the member's data", &script(host, "copy")).extend_limit(LIMIT)).await?;
+        connection.run(Script::new("copy the member's data", &script(files, "copy")).extend_limit(LIMIT)).await?;
         let wal = self.fleet.wal_in(host, &format!("{}/member/wal", copy_folder(host))).await?;
         let end = wal.ok_or_else(|| TaskError::unobserved(host))?.end;
-        let replay = script(host, &format!("replay {} {}", end.length, BASE64.encode(&end.commit_record())));
+        let replay = script(files, &format!("replay {} {}", end.length, BASE64.encode(&end.commit_record())));
         let size = connection.run(Script::new("apply the log", &replay).extend_limit(LIMIT)).await?;
         let (file, size) = (self.temporary()?, String::from_utf8_lossy(&size).trim().parse().unwrap_or_default());
-        download(&connection, &script(host, "send"), size, file.path()).await?;
+        download(&connection, &script(files, "send"), size, file.path()).await?;
         // A snapshot is a database and its SHA-256.
         let checksum = HEXLOWER.decode(measure(file.path()).await?.1.as_bytes()).unwrap_or_default();
         let appended = OpenOptions::new().append(true).open(file.path()).and_then(|mut file| file.write_all(&checksum));

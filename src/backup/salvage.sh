@@ -13,10 +13,10 @@ discard() {
 copy() {
   discard
   # shellcheck disable=SC2046
-  set -- $(du -skc "$DATA/member/snap" "$WAL" | tail -n 1) $(df --output=avail -k "$DATA" | tail -n 1)
+  set -- $(du -skc "$MEMBER/snap" "$WAL" | tail -n 1) $(df --output=avail -k "$DATA" | tail -n 1)
   if [ "$3" -lt $(($1 + 262144)) ]; then echo "a copy of the data needs $(($1 / 1024 + 256)) MiB in $DATA" >&2; exit 1; fi
-  as_user "$ACCOUNT" sh -ec 'umask 077; mkdir -p "$1/member/wal"; cp -R "$2/member/snap" "$1/member"; cp "$3"/*.wal "$1/member/wal"' \
-    sh "$COPY" "$DATA" "$WAL"
+  as_user "$ACCOUNT" sh -ec 'umask 077; mkdir -p "$1/member/wal"; cp -R "$2/snap" "$1/member"; cp "$3"/*.wal "$1/member/wal"' \
+    sh "$COPY" "$MEMBER" "$WAL"
 }
 
 # replay LENGTH RECORD: ends the log with a record that commits all entries, and has etcd apply them. It has no certificates
@@ -36,3 +36,10 @@ replay() {
 }
 
 send() { as_user "$ACCOUNT" cat "$COPY/member/snap/db"; }
+
+# Prints the revision in the database of a stopped member. It only reads.
+revision() {
+  tool=${ETCD}utl
+  if [ ! -e "$tool" ]; then tool=${ETCD}ctl; fi
+  as_user "$ACCOUNT" timeout 20 "$tool" snapshot status "$MEMBER/snap/db" -w fields 2>/dev/null | sed -n 's/^"Revision" : //p'
+}

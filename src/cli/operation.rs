@@ -2,7 +2,7 @@
 
 pub(super) mod confirm_plan;
 mod execution;
-mod not_started;
+pub(super) mod not_started;
 mod plan_text;
 mod probe;
 mod result;
@@ -60,7 +60,12 @@ pub(super) struct Operation {
 impl Operation {
     /// A query to the same hosts.
     pub fn query(&self) -> Query {
-        Query { target: self.target.clone(), become_password: self.become_password.clone(), login: self.login.clone() }
+        Query {
+            target: self.target.clone(),
+            become_password: self.become_password.clone(),
+            login: self.login.clone(),
+            run: None,
+        }
     }
 
     /// Reads the inventory and runs a playbook on it.

@@ -7,9 +7,13 @@ use crate::cli::inventory_file::rewrite;
 use crate::cli::operation::Operation;
 use crate::cli::operation::confirm_plan::Confirmation;
 use crate::cli::operation::run_options::{RunOptions, playbook};
+use crate::cli::query::Patience;
 use clap::Args;
 use common::error::{Error, ExitStatus, Explain};
+use etcd_ha::cluster::left_out::left_out;
+use etcd_ha::fleet::TaskError;
 use etcd_ha::inventory::{Inventory, with_host, without_host};
+use futures::future::join_all;
 use std::path::{Path, PathBuf};
 
 /// Remove a member from the cluster, and its host from the inventory.
@@ -27,6 +31,9 @@ pub(super) struct Remove {
     /// Do not ask before the member is removed. Without a terminal, this is the default.
     #[arg(long)]
     yes: bool,
+    /// For a host that a restore left out and that is gone for good: only stop looking for it.
+    #[arg(long)]
+    forget: bool,
 }
 
 /// The command line and the inventory have different addresses for the host.
@@ -51,13 +58,46 @@ impl Explain for OtherHost {
 }
 
 impl Remove {
-    pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
+    /// If a restore left out the host: completes its address, and checks that it can be retired or forgotten.
+    fn check_left_out(&mut self, context: &Context) -> Result<(), Error> {
+        let inventory = self.operation.target.load()?;
+        let NamedHost { name, address } = &self.host;
+        let found = if inventory.hosts.iter().any(|host| host.name == *name) {
+            None
+        } else {
+            self.operation.query().ask(context, inventory, Patience::default(), |fleet, _| async move {
+                let facts = join_all(fleet.inventory.hosts.iter().map(|host| fleet.facts(host))).await;
+                let hosts = left_out(&fleet.inventory, facts.iter().flatten().map(AsRef::as_ref));
+                let host = hosts
+                    .into_iter()
+                    .find(|host| address.as_ref().map_or(host.name == *name, |address| host.address == *address))?;
+                Some((!fleet.answering(std::slice::from_ref(&host)).await.is_empty(), host.address))
+            })?
+        };
+        let hint = "run the command without `--forget`";
+        match found {
+            None if self.forget => {
+                Err(TaskError::problem(ExitStatus::Usage, format!("no restore has left out `{name}`"), hint).into())
+            }
+            Some((true, _)) if self.forget => {
+                Err(TaskError::problem(ExitStatus::Refused, format!("the etcd on `{name}` answers"), hint).into())
+            }
+            Some((_, address)) => {
+                self.host.address = Some(address);
+                Ok(())
+            }
+            None => Ok(()),
+        }
+    }
+
+    pub fn run(mut self, context: Context) -> Result<ExitStatus, Error> {
+        self.check_left_out(&context)?;
         let path = self.operation.target.path()?;
         let asks = context.may_ask(self.yes);
         let options = RunOptions {
             rolling: RollingArgs { dry_run: self.dry_run, ..RollingArgs::default() },
             confirmation: if asks { Confirmation::Changes } else { Confirmation::Never },
-            ..RunOptions::new("remove", playbook("remove", None)?)
+            ..RunOptions::new("remove", playbook(if self.forget { "remove-forget" } else { "remove" }, None)?)
         };
         let name = &self.host.name;
         remove(&path, &self.host, self.operation, &context, options, &|text| without_host(text, name))

@@ -2,13 +2,17 @@
 
 use crate::cli::backups::{Identity, with_backups};
 use crate::cli::context::Context;
+use crate::cli::operation::run_options::RunOptions;
 use crate::cli::restoring::{Restoring, observe_all};
 use clap::{ArgGroup, Args};
-use common::error::{Error, ExitStatus};
+use common::error::{Error, ExitStatus, Explain as _, line};
 use etcd_ha::backup::{Backups, LATEST, Opened};
 use etcd_ha::cluster::restore::{self, Action, LastRestore};
+use etcd_ha::diagnosis::undo::{Undo, former_inventory, require_hosts, undo};
 use etcd_ha::fleet::TaskError;
 use etcd_ha::host::Stage;
+use etcd_ha::inventory::Inventory;
+use etcd_ha::playbook::Playbook;
 
 /// Replace the cluster's data with a backup, or undo that.
 ///
@@ -25,7 +29,7 @@ pub(super) struct Restore {
     /// Return to the data from before the last restore.
     #[arg(long)]
     undo: bool,
-    /// With `--undo`: also if no member served before the restore, so that the cluster is down afterwards.
+    /// With `--undo`: also if the members from before the restore have no quorum, so that the cluster is down afterwards.
     #[arg(long, requires = "undo")]
     allow_outage: bool,
     /// Delete the data that restores have put aside.
@@ -34,7 +38,7 @@ pub(super) struct Restore {
     /// Restore a backup of another cluster.
     #[arg(long, requires = "file")]
     other_cluster: bool,
-    /// Restore the same backup as the last time.
+    /// Restore the same backup as the last time, or give up an unfinished restore for this one.
     #[arg(long, requires = "file")]
     again: bool,
     #[command(flatten)]
@@ -43,45 +47,110 @@ pub(super) struct Restore {
     restoring: Restoring,
 }
 
+const LOWERS: &str = "this undo cannot raise the revision, so clients that have seen the restored data miss all further changes. \
+    Restart them afterwards: for Kubernetes, all API servers, controller managers, schedulers, kubelets and operators";
+
+/// An error of an undo, with the other way to the old data as its hint.
+fn with_other_way(error: &TaskError) -> TaskError {
+    let hint = "`etcd-ha restore FILE` restores the snapshot from before instead, which `etcd-ha backup list` shows";
+    TaskError::problem(error.exit(), line(error), hint)
+}
+
 impl Restore {
-    pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
+    pub fn run(mut self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.identity.clone().applied_to(self.restoring.inventory("restore", &context)?);
         if self.discard_old {
             return self.restoring.run(&context, inventory, None, "This deletes the old data for good.");
         }
-        let query = self.restoring.operation.query();
+        if self.undo {
+            return self.undo(&context, inventory);
+        }
         // A downloaded file lives as long as `_opened`.
         let (request, _opened) =
-            with_backups(query, &context, inventory.clone(), async |backups| self.request(backups).await)?;
-        let effect = if self.undo {
-            "The cluster loses everything that was written since that restore."
-        } else {
-            "The cluster loses everything that was written since the backup."
+            with_backups(self.restoring.operation.query(), &context, inventory.clone(), async |backups| {
+                self.request(backups).await
+            })?;
+        self.restoring.run(
+            &context,
+            inventory,
+            Some(request),
+            "The cluster loses everything that was written since the backup.",
+        )
+    }
+
+    fn undo(self, context: &Context, inventory: Inventory) -> Result<ExitStatus, Error> {
+        let Self { mut restoring, allow_outage, .. } = self;
+        let (way, inventory) = with_backups(restoring.operation.query(), context, inventory, async |backups| {
+            let cluster = observe_all(backups.fleet).await?;
+            let way = undo(&cluster, allow_outage)?;
+            let inventory = match &way {
+                Undo::Restore { inventory, .. } => Inventory::clone(inventory),
+                Undo::Resume(record) => former_inventory(&cluster, &record.version),
+                _ => cluster.inventory.clone(),
+            };
+            Ok((way, inventory))
+        })?;
+        let mut effect = "The cluster loses everything that was written since that restore.";
+        let (request, _opened) = match way {
+            Undo::Done => {
+                let playbook = Playbook { name: "restore-undo".to_owned(), plays: Vec::new() };
+                return restoring.operation.run_on(inventory, context, RunOptions::new("restore", playbook));
+            }
+            Undo::Cancel(record) => {
+                effect = "This deletes only the staged files.";
+                (restore::Restore::of(Action::Cancel, record), None)
+            }
+            Undo::Resume(record) => (restore::Restore::of(Action::Restore, record), None),
+            Undo::SwapBack { record, lowers } => {
+                if lowers {
+                    context.output.warn(LOWERS);
+                }
+                (restore::Restore::of(Action::Undo, record), None)
+            }
+            // The exact steps depend on a copy of the old data, which a dry run must not make.
+            Undo::Restore { record, .. } if restoring.dry_run => {
+                context.output.err("The data from before is restored like a backup, so the revision rises.\n");
+                (restore::Restore::of(Action::Undo, record), None)
+            }
+            Undo::Restore { record, holders, .. } => {
+                let effect = format!("This stops all members, and undoes {record}.\n{effect}");
+                restoring.salvage("restore", context, &inventory, &effect, async |backups, gone| {
+                    // Another run may have worked while the question was open.
+                    let now = undo(&observe_all(backups.fleet).await?, allow_outage)?;
+                    if !matches!(now, Undo::Restore { record: now, .. } if now == record) {
+                        return Err(TaskError::overtaken().into());
+                    }
+                    let opened =
+                        backups.salvage_old(&record, &holders).await.map_err(|error| with_other_way(&error))?;
+                    let mut request =
+                        backups.restore_of(&opened, false, gone).await.map_err(|error| with_other_way(&error))?;
+                    (request.record.undoes, request.record.source) = (true, record.to_string());
+                    Ok((request, Some(opened)))
+                })?
+            }
         };
-        self.restoring.run(&context, inventory, Some(request), effect)
+        restoring.run(context, inventory, Some(request), effect)
     }
 
     async fn request(&self, backups: &Backups<'_>) -> Result<(restore::Restore, Option<Opened>), Error> {
         let cluster = observe_all(backups.fleet).await?;
         let last = cluster.last_restore();
-        if let Some(last) = &last {
-            let go_on = |action| Ok((restore::Restore { action, record: last.record.clone(), file: None }, None));
-            match last.unfinished() {
-                None if self.undo && last.is_at(Stage::Done) && last.record.serving == 0 && !self.allow_outage => {
-                    let problem = format!("no member served before {}, so clients would have no cluster", last.record);
-                    let hint = "if the lost hosts are back, put them into the inventory, and add `--allow-outage`";
-                    return Err(TaskError::problem(ExitStatus::Refused, problem, hint).into());
-                }
-                _ if self.undo => return go_on(Action::Undo),
-                Some(unfinished) if !unfinished.undoing && self.names(last, backups).await? => {
-                    return go_on(Action::Restore);
-                }
-                Some(unfinished) if !last.allows_another() => return Err(unfinished.into()),
-                _ => {}
+        let mut supersedes = false;
+        if let Some(last) = &last
+            && let Some(unfinished) = last.unfinished()
+        {
+            let must_begin_anew = last.is_stranded() && self.file.is_some();
+            if !must_begin_anew && !unfinished.undoing && self.names(last, backups).await? {
+                require_hosts(last)?;
+                return Ok((restore::Restore::of(Action::Restore, last.record.clone()), None));
+            }
+            supersedes = must_begin_anew || self.again;
+            if !supersedes && !last.allows_another() {
+                return Err(unfinished.into());
             }
         }
         let Some(file) = &self.file else {
-            let problem = format!("the hosts have no restore to {}", if self.undo { "undo" } else { "continue" });
+            let problem = "the hosts have no restore to continue";
             return Err(TaskError::problem(
                 ExitStatus::Refused,
                 problem,
@@ -111,7 +180,8 @@ impl Restore {
             backups.check_origin(&opened).await?;
         }
         backups.check_data(&opened).await?;
-        Ok((backups.restore_of(&opened, false).await?, Some(opened)))
+        let request = backups.restore_of(&opened, false, &self.restoring.gone).await?;
+        Ok((restore::Restore { supersedes, ..request }, Some(opened)))
     }
 
     /// Whether the command line means the backup of this restore.

@@ -3,6 +3,7 @@
 //! A wrong answer loses data silently. An old data directory with the same token joins as a healthy member with other
 //! data, and members that lost their disks could form an empty cluster. Anything unclear is therefore refused.
 
+use super::strays::{live_cluster, strays};
 use crate::desired::{Founding, Membership};
 use crate::host::HostFacts;
 use etcd::identity::{WalHead, read_wal_head};
@@ -12,7 +13,7 @@ mod error;
 mod found;
 mod owner;
 
-pub use error::{BootstrapError, DataProblem};
+pub use error::{BootstrapError, DataProblem, STALE_INVENTORY};
 pub use found::{Damage, Found};
 pub use owner::of_others;
 
@@ -34,18 +35,25 @@ pub fn has_member(facts: &HostFacts) -> bool {
 /// # Errors
 /// All hosts whose data does not fit.
 pub fn membership(found: &[Found], fresh: Founding) -> Result<Membership, Vec<BootstrapError>> {
+    // The tasks on a stray's host refuse to start it.
+    let (live, strays) = (live_cluster(found), strays(found));
+    let found: Vec<&Found> = found.iter().filter(|host| !strays.contains_key(&host.host)).collect();
     // If our member was there, the disk with its write-ahead log is gone.
     let not_etcd =
         found.iter().filter(|host| host.has_data() && host.wal.is_none() && !host.is_lost() && !host.joins());
     let mut problems: Vec<_> = not_etcd.map(|host| host.error(DataProblem::NotEtcd)).collect();
-    let members: Vec<(&Found, WalHead)> = found.iter().filter_map(|host| Some((host, host.wal?))).collect();
+    let members: Vec<(&Found, WalHead)> = found.iter().filter_map(|host| Some((*host, host.wal?))).collect();
     let begun = || found.iter().filter_map(|host| host.founding.as_ref());
-    let Some(&(first, head)) = members.first() else {
+    let Some(&(first, head)) = members.iter().find(|(_, wal)| Some(wal.cluster) == live).or(members.first()) else {
         // A data directory can be empty because the inventory names another one than before.
-        problems.extend(found.iter().filter(|host| !host.first_start || host.data || host.may_write()).flat_map(moved));
+        problems.extend(
+            found.iter().filter(|host| !host.first_start || host.data || host.may_write()).copied().flat_map(moved),
+        );
         if problems.is_empty() {
             let gone = found.iter().filter(|host| host.is_lost()).filter_map(|host| Some((host, host.recorded()?)));
-            problems.extend(gone.map(|(host, cluster)| host.error(DataProblem::Gone(cluster))));
+            problems.extend(gone.map(|(host, cluster)| {
+                host.error(if host.retired { DataProblem::Retired } else { DataProblem::Gone(cluster) })
+            }));
         }
         let founding = begun().find(|begun| begun.peers == fresh.peers).cloned().unwrap_or(fresh);
         return if problems.is_empty() { Ok(Membership::Founding(founding)) } else { Err(problems) };

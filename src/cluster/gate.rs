@@ -135,7 +135,9 @@ pub fn gate(scene: &GateInput<'_>, host: &str) -> Gate {
             None => {}
             // A member with a full database votes, and can wait.
             Some(issue) if issue.is_full() => {}
-            Some(issue @ (HealthIssue::Alarm(_) | HealthIssue::Learner | HealthIssue::Diverged)) => {
+            Some(
+                issue @ (HealthIssue::Alarm(_) | HealthIssue::Learner | HealthIssue::Diverged | HealthIssue::Stray(_)),
+            ) => {
                 return Gate::refuse(format!("member `{name}`: {issue} ({margin})"));
             }
             // The quorum includes neither this member nor the one to be repaired.
@@ -194,6 +196,8 @@ pub fn gate(scene: &GateInput<'_>, host: &str) -> Gate {
 fn would_spread_wrong_data(scene: &GateInput<'_>, host: &str) -> Option<Gate> {
     let health = scene.health;
     let reason = match health.with_wrong_data().find(|member| member.probe.host == host) {
+        // Only its data is left, which is put aside before a new member is added.
+        Some(member) if !health.votes(member) && scene.change.changes_list() => return None,
         Some(_) if matches!(scene.change, Change::RemoveMember | Change::Stop | Change::Harmless) => return None,
         Some(member) => format!("member `{host}`: {}", member.issue.as_ref()?),
         None if !scene.change.changes_list() && scene.processes.get(host).is_some_and(Process::is_down) => return None,

@@ -39,6 +39,7 @@ impl MemberProbe {
     pub fn issue(&self) -> Option<HealthIssue> {
         match &self.report {
             Ok(report) => HealthIssue::of(report),
+            Err(CallError::Stray(cluster)) => Some(HealthIssue::Stray(*cluster)),
             Err(error) => Some(HealthIssue::Unreachable(error.clone())),
         }
     }

@@ -1,7 +1,7 @@
 //! The relation between a host and the cluster's member list.
 
 use super::bootstrap::Found;
-use super::health::ClusterHealth;
+use super::health::{ClusterHealth, HealthIssue};
 use super::problem::Problem;
 use super::{Cluster, Node};
 use crate::desired::Membership;
@@ -42,16 +42,20 @@ pub fn member_state(host: &Host, facts: &HostFacts, members: &ClusterHealth) -> 
     let found = Found::on(host, facts);
     let wal = found.wal.map(|wal| wal.member);
     let answer = members.member(&host.name).and_then(|member| member.probe.report.as_ref().ok());
+    let url = peer_url(host);
+    let by_url = list.iter().find(|member| member.peer_urls.contains(&url));
+    let strays = members.member(&host.name).is_some_and(|member| matches!(member.issue, Some(HealthIssue::Stray(_))));
     if let Some(id) = answer.map(|report| report.status.member).or(wal) {
         return match list.iter().find(|member| member.id == id) {
             Some(member) if found.damage.is_some() => MemberState::Lost { id, learner: member.learner },
             Some(member) if member.learner => MemberState::Learner(id),
             Some(_) => MemberState::Voter(id),
-            None => MemberState::Removed(id),
+            None => match by_url.filter(|_| strays) {
+                Some(member) => MemberState::Lost { id: member.id, learner: member.learner },
+                None => MemberState::Removed(id),
+            },
         };
     }
-    let url = peer_url(host);
-    let by_url = list.iter().find(|member| member.peer_urls.contains(&url));
     match by_url.or_else(|| list.iter().find(|member| member.name == host.name)) {
         None => MemberState::New,
         // A member publishes its client URLs when it is ready for the first time. Before that, it may be writing its first data.
@@ -65,6 +69,16 @@ pub fn member_state(host: &Host, facts: &HostFacts, members: &ClusterHealth) -> 
 }
 
 impl Cluster<'_> {
+    /// What the observed hosts show about their members.
+    #[must_use]
+    pub fn found(&self) -> Vec<Found> {
+        self.inventory
+            .hosts
+            .iter()
+            .filter_map(|host| Some(Found::on(host, self.facts.get(host.name.as_str())?)))
+            .collect()
+    }
+
     /// Whether the cluster existed before this run.
     #[must_use]
     pub fn stands(&self) -> bool {

@@ -7,12 +7,14 @@ pub mod compare;
 pub mod downgrade;
 pub mod gate;
 pub mod health;
+pub mod left_out;
 mod member_state;
 pub mod problem;
 pub mod restore;
 mod restore_progress;
 pub mod space;
 mod state;
+pub mod strays;
 mod versions;
 
 pub use after::after;

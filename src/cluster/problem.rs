@@ -1,5 +1,6 @@
 //! Problems of a cluster as a whole.
 
+use crate::host::OtherHost;
 use etcd::identity::{ClusterId, MemberId};
 
 /// A problem of the cluster as a whole.
@@ -33,13 +34,16 @@ pub enum Problem {
     /// Contains what each member has.
     #[error("the members have different data {0}")]
     Data(String),
+    /// A host that a restore left out.
+    #[error("there are two clusters: {0} was left out by a restore, and serves cluster {1}")]
+    Rival(OtherHost, ClusterId),
 }
 
 impl Problem {
     /// Whether clients get different data, depending on the member that they ask.
     #[must_use]
     pub fn splits_data(&self) -> bool {
-        matches!(self, Self::Clusters(..) | Self::Data(_))
+        matches!(self, Self::Clusters(..) | Self::Data(_) | Self::Rival(..))
     }
 
     /// Whether the problem usually disappears by itself. An election or a membership change takes some time to reach

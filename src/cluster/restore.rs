@@ -1,26 +1,42 @@
 //! The state of a restore, put together from all hosts.
 
-use crate::host::{HostFacts, RestoreRecord, Stage};
-use std::collections::BTreeSet;
+use super::health::quorum;
+use crate::host::{HostFacts, OtherHost, RestoreRecord, Stage};
+use crate::inventory::Host;
 use std::path::PathBuf;
 
 /// What the user wants to do with a restore.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
     Restore,
+    /// Swap the data from before back in, as it is.
     Undo,
+    /// Delete what a restore has staged that stopped no member.
+    Cancel,
 }
 
 /// The restore that a run works on.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Restore {
     pub action: Action,
     pub record: RestoreRecord,
     /// The snapshot on the controller. Not needed once all hosts have it.
     pub file: Option<PathBuf>,
+    /// Whether it takes the place of an unfinished restore.
+    pub supersedes: bool,
+    /// The hosts that take no part, and may still have data.
+    pub left_out: Vec<OtherHost>,
+    /// Those of them that can be reached, and have a member of this cluster.
+    pub to_disable: Vec<Host>,
 }
 
 impl Restore {
+    /// The request to work on a restore that the hosts know.
+    #[must_use]
+    pub fn of(action: Action, record: RestoreRecord) -> Self {
+        Self { action, record, file: None, supersedes: false, left_out: Vec::new(), to_disable: Vec::new() }
+    }
+
     /// Whether the run puts a survivor's data in place.
     #[must_use]
     pub fn recovers(&self) -> bool {
@@ -33,7 +49,7 @@ impl Restore {
 pub struct LastRestore<'a> {
     pub record: &'a RestoreRecord,
     /// The stages of the hosts that know of it.
-    stages: BTreeSet<Stage>,
+    stages: Vec<Stage>,
 }
 
 impl<'a> LastRestore<'a> {
@@ -46,7 +62,7 @@ impl<'a> LastRestore<'a> {
     /// Whether some host has come this far.
     #[must_use]
     pub fn reached(&self, stage: Stage) -> bool {
-        self.stages.last() >= Some(&stage)
+        self.stages.iter().max() >= Some(&stage)
     }
 
     /// Whether it has not touched any member yet.
@@ -67,17 +83,25 @@ impl<'a> LastRestore<'a> {
         self.unfinished().is_none_or(|unfinished| !unfinished.undoing && self.reached(Stage::Verified))
     }
 
+    /// Whether too few of its hosts are left for the restored cluster to get a quorum.
+    #[must_use]
+    pub fn is_stranded(&self) -> bool {
+        self.stages.len() < quorum(self.record.members)
+    }
+
     /// What has to be finished before anything else may change the cluster.
     #[must_use]
     pub fn unfinished(&self) -> Option<Unfinished> {
         let rests = self.is_only_staged() || self.is_at(Stage::Done) || self.is_at(Stage::Undone);
-        (!rests).then(|| Unfinished { what: self.record.to_string(), undoing: self.reached(Stage::Undoing) })
+        let (record, swaps_back) = (self.record, self.reached(Stage::Undoing));
+        let what = if swaps_back { format!("the undo of {record}") } else { record.to_string() };
+        (!rests).then_some(Unfinished { what, undoing: swaps_back || record.undoes })
     }
 }
 
 /// A restore or its undo was interrupted, or is running.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{}{what} is not finished", if *undoing { "the undo of " } else { "" })]
+#[error("{what} is not finished")]
 pub struct Unfinished {
     what: String,
     pub undoing: bool,
@@ -90,7 +114,7 @@ impl common::error::Explain for Unfinished {
         } else {
             "`etcd-ha restore --continue` finishes it, and `etcd-ha restore --undo` returns to the data from before"
         };
-        Some(hint.to_owned())
+        Some(format!("{hint}; if that fails, `etcd-ha restore FILE --again` begins another restore"))
     }
 
     fn exit(&self) -> common::error::ExitStatus {

@@ -20,6 +20,8 @@ pub const CLUSTER_ID: &str = "HA_CLUSTER_ID";
 pub const PREFIX: &str = "ETCD_";
 /// The prefix of the variables for a member's first start. etcd ignores them once it has data.
 const FIRST_START: &str = "ETCD_INITIAL_CLUSTER";
+/// The line of an environment file before the options that the user has set.
+const SETTINGS: &str = "# From the inventory's settings.\n";
 
 #[must_use]
 pub fn client_url(host: &Host) -> String {
@@ -128,7 +130,7 @@ pub fn environment(host: &Host, facts: &HostFacts, version: &Version, cluster: &
     let mut text = format!("{MARK}\n");
     for (index, (option, value)) in options.iter().enumerate() {
         if index == own {
-            text.push_str("# From the inventory's settings.\n");
+            text.push_str(SETTINGS);
         }
         let _ = writeln!(text, "{}={}", environment_name(option), quoted(value));
     }
@@ -199,14 +201,22 @@ pub struct OptionChange {
     pub new: Option<String>,
 }
 
+/// The options in the lines of an environment file, by the names of their flags.
+fn values(text: &str) -> BTreeMap<String, String> {
+    let options = options_in(text);
+    let pairs = options.iter().filter_map(|line| line.split_once('='));
+    pairs.map(|(name, value)| (option_name(name), value.to_owned())).collect()
+}
+
+/// The inventory's settings from which an environment file was made.
+#[must_use]
+pub fn settings_in(environment: &str) -> BTreeMap<String, String> {
+    values(environment.split_once(SETTINGS).unwrap_or_default().1)
+}
+
 /// The options that differ between two environment files.
 #[must_use]
 pub fn option_changes(old: &str, new: &str) -> Vec<OptionChange> {
-    let values = |text: &str| -> BTreeMap<String, String> {
-        let options = options_in(text);
-        let pairs = options.iter().filter_map(|line| line.split_once('='));
-        pairs.map(|(name, value)| (option_name(name), value.to_owned())).collect()
-    };
     let (old, new) = (values(old), values(new));
     let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
     let change =

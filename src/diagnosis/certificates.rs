@@ -65,7 +65,9 @@ impl PortProblem {
                 "check whether the member runs with `etcd-ha status`; `etcd-ha start` starts it"
             }
             Self::NoAnswer(CallError::Tls(_)) => "check which program listens on this port of the host",
-            Self::NoAnswer(CallError::Timeout { .. } | CallError::Broken { .. } | CallError::Refused { .. })
+            Self::NoAnswer(
+                CallError::Timeout { .. } | CallError::Broken { .. } | CallError::Refused { .. } | CallError::Stray(_),
+            )
             | Self::Untested(_) => "`etcd-ha health` shows the state of the member; `--timeout` waits longer",
             Self::Certificate(flaw) => flaw.hint(),
             Self::NoConnection(_) => "`etcd-ha deploy` replaces the certificate with the one in the PKI folder",

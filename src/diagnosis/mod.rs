@@ -9,6 +9,7 @@ pub mod explain;
 pub mod logs;
 mod status;
 pub mod survivors;
+pub mod undo;
 
 #[cfg(test)]
 mod tests;

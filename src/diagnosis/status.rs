@@ -4,6 +4,7 @@ use super::backups::BackupStatus;
 use super::drift::{Drift, drift};
 use crate::cluster::bootstrap::Found;
 use crate::cluster::health::{ClusterHealth, HealthIssue, Verdict, quorum};
+use crate::cluster::left_out::left_out;
 use crate::cluster::problem::Problem;
 use crate::cluster::restore::LastRestore;
 use crate::cluster::space::quota_in_use;
@@ -37,6 +38,8 @@ pub enum MemberState {
     Failed,
     /// It has lost its data, or the disk is not mounted.
     NoData,
+    /// It was removed from the cluster, and its data was put aside.
+    Removed,
     Stopped,
     /// The host has no unit for it.
     NotDeployed,
@@ -63,6 +66,8 @@ impl MemberState {
             Self::Unhealthy(HealthIssue::Call(_)) => "unhealthy",
             Self::Unhealthy(HealthIssue::Unreachable(_)) => "no answer",
             Self::Unhealthy(HealthIssue::Diverged) => "wrong data",
+            Self::Unhealthy(HealthIssue::Stray(_)) => "other cluster",
+            Self::Removed => "removed",
             Self::Starting => "starting",
             Self::Failed => "failed",
             Self::NoData => "no data",
@@ -212,6 +217,9 @@ impl ClusterStatus {
         problems.extend(
             doomed.map(|(host, _)| format!("{}: its data files are gone, so etcd cannot start again", host.name)),
         );
+        problems.extend(left_out(inventory, observed().map(|(_, facts)| facts)).iter().map(|host| {
+            format!("{} may still have the data from before a restore; `etcd-ha remove {host}` retires it", host.name)
+        }));
         let backups = backups(inventory, observed(), at);
         problems.extend(backups.iter().flat_map(|backups| backups.problems.clone()));
         let leader = health.and_then(ClusterHealth::leader);
@@ -349,6 +357,8 @@ fn state(host: &Host, facts: &Facts, health: Option<&ClusterHealth>) -> (MemberS
     let found = Found::on(host, facts);
     let (state, cause) = if unit.load == "not-found" || unit.load.is_empty() {
         (MemberState::NotDeployed, format!("there is no unit {name} on the host"))
+    } else if found.retired {
+        (MemberState::Removed, "its member was removed from the cluster".to_owned())
     } else if let Some(damage) = found.damage {
         (MemberState::NoData, format!("the member has {}, so etcd does not start", damage.describe()))
     } else if found.is_lost() {

@@ -1,7 +1,7 @@
 //! Decides whether a cluster has lost its quorum for good, and which member has the newest data.
 
 use crate::cluster::Cluster;
-use crate::cluster::bootstrap::{Damage, Found};
+use crate::cluster::bootstrap::{Damage, Found, STALE_INVENTORY};
 use crate::cluster::health::{ClusterHealth, quorum};
 use crate::desired::config::{peer_url, value_of};
 use crate::fleet::TaskError;
@@ -59,11 +59,21 @@ pub fn best<'a>(
 ) -> Result<&'a Host, TaskError> {
     let refuse = |problem: &str, hint: &str| Err(TaskError::problem(ExitStatus::Refused, problem, hint));
     let members = cluster.members.as_deref();
-    if members.is_some_and(ClusterHealth::has_quorum) {
+    if members.is_some_and(|members| members.undecided().is_some()) {
+        if from.is_none() {
+            return refuse(
+                "the members have different data",
+                "`etcd-ha explain` compares them, and `--from HOST` names the one to keep",
+            );
+        }
+    } else if members.is_some_and(ClusterHealth::has_quorum) {
         return refuse(
             "the cluster has a quorum, so there is nothing to recover",
             "`etcd-ha replace HOST` brings back a lost member",
         );
+    }
+    if survivors.is_empty() && cluster.facts.values().any(|facts| facts.is_retired()) {
+        return refuse("no host has data, and some were removed from the cluster", STALE_INVENTORY);
     }
     let Some(best) = survivors.iter().find(|survivor| from.is_none_or(|name| name == survivor.host.name)) else {
         let problem = from.map_or("no host has data of a member".to_owned(), |name| format!("`{name}` has no data"));

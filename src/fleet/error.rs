@@ -152,6 +152,16 @@ impl TaskError {
         Self::Problems { problems, hint: Some(hint.to_owned()), exit: ExitStatus::Unhealthy }
     }
 
+    /// The restore on the hosts is not the one on which this run has decided.
+    #[must_use]
+    pub fn overtaken() -> Self {
+        Self::problem(
+            ExitStatus::Refused,
+            "another run has worked on a restore in the meantime",
+            "`etcd-ha history` shows it",
+        )
+    }
+
     /// The facts about `host` are missing.
     #[must_use]
     pub(crate) fn unobserved(host: &Host) -> Self {

@@ -301,7 +301,7 @@ impl Fleet {
 
     /// Drops all cached facts, answers and connection failures. Open connections are kept.
     pub async fn refresh(&self) {
-        self.compared.lock().await.outdate();
+        *self.compared.lock().await = Compared::default();
         for state in self.hosts.values() {
             *state.facts.lock().await = None;
             state.connection.lock().await.take_if(|connection| connection.is_err());

@@ -2,6 +2,8 @@
 
 use super::{Depth, Fleet, TaskError};
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberProbe};
+use crate::cluster::restore::Restore;
+use crate::cluster::strays::set_apart;
 use crate::desired::config::{client_address, fence_address, own_address};
 use crate::host::Connection;
 use crate::inventory::Host;
@@ -41,7 +43,7 @@ impl Fleet {
         let asked = Instant::now();
         let access = self.access().await?;
         let probes = self.inventory.hosts.iter().map(|host| self.probe_member(host, &access));
-        let mut health = ClusterHealth::assess(join_all(probes).await);
+        let mut health = ClusterHealth::assess(set_apart(join_all(probes).await, &self.strays().await));
         if let Some(host) = &self.options.leaving {
             health = health.after_leaving(host);
         }
@@ -123,8 +125,8 @@ impl Fleet {
             self.progress(&host.name, "connect", "connecting");
         }
         let _ = tokio::join!(hosts, self.standing_cluster(None));
-        // A restore replaces the data, whatever it is.
-        if self.options.restore.is_none() {
+        // A restore replaces the data, whatever it is. A recovery has to know whether the members agree.
+        if self.options.restore.as_ref().is_none_or(Restore::recovers) {
             let _ = self.verdict(Depth::Quick).await;
         }
     }
@@ -185,7 +187,7 @@ impl Fleet {
     }
 
     /// The report of a member that is not on one of these hosts, through the first of them that reaches it.
-    async fn report_to(
+    pub(super) async fn report_to(
         &self,
         hosts: impl Iterator<Item = &Host>,
         member: &MemberAddress,

@@ -5,6 +5,7 @@ mod error;
 mod host_log;
 mod hosts;
 mod last_inventory;
+mod left_out;
 mod local;
 mod lock;
 mod member_list;

@@ -5,10 +5,12 @@ use super::{Fleet, TaskError};
 use crate::cluster::compare::{Answer, Comparison, shared_revision};
 use crate::cluster::health::ClusterHealth;
 use crate::cluster::space::quota_in_use;
+use crate::host::OtherHost;
 use crate::inventory::Host;
 use etcd::client::{CallError, MemberClient};
 use futures::future::join_all;
 use futures::{StreamExt as _, stream};
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -31,6 +33,8 @@ pub(super) struct Compared {
     /// The hosts of the last comparison, and whether it was by hash. `None` after a change.
     current: Option<(Vec<String>, bool)>,
     pub has_hashed: bool,
+    /// The hosts that a restore left out, and that did not answer.
+    silent: BTreeSet<OtherHost>,
 }
 
 impl Compared {
@@ -54,15 +58,17 @@ impl Fleet {
     /// # Errors
     /// There are no certificates to ask the members with.
     pub async fn verdict(&self, depth: Depth) -> Result<Arc<ClusterHealth>, TaskError> {
-        let health = self.standing_cluster(None).await?;
+        // The members may have been asked before their hosts were observed.
+        let again = !self.strays().await.is_empty();
+        let health = self.standing_cluster(again.then(Instant::now)).await?;
         let (hosts, by_hash) = (readable(&health), depth == Depth::Hashes || is_small(&health));
         let mut compared = self.compared.lock().await;
         if !compared.current.as_ref().is_some_and(|(last, hashed)| *last == hosts && (*hashed || !by_hash)) {
-            let comparison = self.compare(&health, by_hash).await;
+            let (comparison, rivals) = tokio::join!(self.compare(&health, by_hash), self.rivals(&mut compared.silent));
             let at_quota = self.at_quota(&health).await;
             let mut findings = self.findings.lock().await;
             findings.record(&comparison, &health);
-            findings.at_quota = at_quota;
+            (findings.at_quota, findings.rivals) = (at_quota, rivals);
             compared.has_hashed |= by_hash && !hosts.is_empty();
             compared.current = Some((hosts, by_hash));
         }

@@ -1,6 +1,7 @@
 //! The facts about a host that one observation collects.
 
 use super::backup_timer::BackupTimer;
+use super::other_host::OtherHost;
 use super::restore::HostRestore;
 use super::unit::UnitState;
 use semver::Version;
@@ -101,6 +102,14 @@ pub struct HostFacts {
     pub data: Option<DataDir>,
     /// The last restore.
     pub restore: Option<HostRestore>,
+    /// The restore before that one.
+    pub previous_restore: Option<HostRestore>,
+    /// The hosts that restores have left out.
+    pub left_out: Vec<OtherHost>,
+    /// The members that stayed when this host's member was removed.
+    pub successors: Vec<OtherHost>,
+    /// Whether the data of a removed member lies beside the member's.
+    pub old_data: bool,
     /// Whether a restore has put data beside the member's.
     pub restore_data: bool,
     /// Whether the next start keeps clients out.
@@ -208,6 +217,12 @@ impl HostFacts {
     #[must_use]
     pub fn has_data(&self) -> bool {
         self.has_wal() && !self.without_database
+    }
+
+    /// Whether the host's member was removed from its cluster, and stopped for good.
+    #[must_use]
+    pub fn is_retired(&self) -> bool {
+        !self.can_start() && self.unit.enabled == "disabled" && (self.old_data || !self.successors.is_empty())
     }
 
     /// Whether the unit starts etcd: there is data, or the first start is allowed.

@@ -59,7 +59,7 @@ if [ -d "$CONFIG" ]; then
     case ${f##*/} in
       generations) ;;
       active) t record "$f";;
-      fallback|newer|previous|join|rollback.sh|rolled-back|restore|fence|backup-job|.*.new) t config "$f";;
+      fallback|newer|previous|join|rollback.sh|rolled-back|restore|restore.previous|left-out|successors|fence|backup-job|.*.new) t config "$f";;
       *) whole=; t other "$f";;
     esac
   done

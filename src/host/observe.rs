@@ -4,6 +4,7 @@ use super::connection::Connection;
 use super::error::HostError;
 use super::facts::{DataDir, FileKind, FileState, HostFacts, OtherEtcd, Package, Process, Release, Space};
 use super::layout::{HostLayout, MARK, USER};
+use super::other_host::OtherHost;
 use super::restore::RESTORE_DATA;
 use super::run::Script;
 use super::script::{OF_DISK, WORK, with_parameters};
@@ -135,6 +136,10 @@ impl HostFacts {
                 "variable" => _ = process.variables.insert(value.to_owned()),
                 "journal" => facts.journal = decode(value),
                 "restore" => facts.restore = serde_json::from_str(value).ok(),
+                "restore.previous" => facts.previous_restore = serde_json::from_str(value).ok(),
+                "left-out" => facts.left_out.extend(OtherHost::read(value)),
+                "successors" => facts.successors.extend(OtherHost::read(value)),
+                "old-data" => facts.old_data = true,
                 "restore-data" => facts.restore_data = true,
                 "fenced" => facts.fenced = true,
                 "backup" => facts.backup_timer.get_or_insert_default().read(value),

@@ -125,12 +125,25 @@ if [ -d "$DATA" ]; then
     if [ -e "$entry" ]; then v data present; break; fi
   done
 fi
-if [ -f "$CONFIG/restore/stage" ]; then
-  read -r name <"$CONFIG/restore/folder" || name=none
-  there=false
+# The previous restore is the last one until the next has a stage.
+key=restore
+for at in "$CONFIG/restore" "$CONFIG/restore.previous"; do
+  if [ ! -f "$at/stage" ]; then continue; fi
+  read -r name <"$at/folder" || name=none
+  there=false old=false release='' options=''
   if [ -d "$DATA/$name" ] && { [ "$WAL" = "$DATA/member/wal" ] || [ -d "${WAL%/*}/$name" ]; }; then there=true; fi
-  v restore "{\"stage\": \"$(cat "$CONFIG/restore/stage")\", \"has_data\": $there, \"record\": $(cat "$CONFIG/restore/record")}"
-fi
+  if [ -s "$DATA/$name/old/snap/db" ]; then old=$there; fi
+  for entry in "$at"/generation/*; do
+    if [ -f "$entry/etcd.conf" ]; then release=$(readlink "$entry/bin") || :; options=$(base64 -w 0 <"$entry/etcd.conf"); fi
+  done
+  line="\"has_data\": $there, \"has_old\": $old, \"old_release\": \"${release##*/}\", \"old_environment\": \"$options\""
+  v "$key" "{\"stage\": \"$(cat "$at/stage")\", $line, \"record\": $(cat "$at/record")}"
+  key=restore.previous
+done
+for key in left-out successors; do
+  if [ -f "$CONFIG/$key" ]; then while IFS= read -r line; do v "$key" "$line"; done <"$CONFIG/$key"; fi
+done
+for entry in "$DATA/$OLD_DATA"*; do if [ -d "$entry" ]; then v old-data yes; break; fi; done
 for entry in "$DATA/$RESTORE_DATA"*; do if [ -d "$entry" ]; then v restore-data yes; fi; done
 if [ -e "$CONFIG/fence" ]; then v fenced yes; fi
 if [ -d "$BACKUP_JOB" ]; then

@@ -3,10 +3,12 @@
 //! ```text
 //! /etc/etcd/restore/{record,stage}      the restore, and how far this host has come
 //! /etc/etcd/restore/generation/         a copy of the generation from before
+//! /etc/etcd/restore.previous/           the same of the restore before, which counts again if this one stops no member
 //! /etc/etcd/fence                       makes etcd listen for clients only where none of them looks
 //! /var/lib/etcd/restore-ID/{new,old}    the restored data before the swap, and the old data after it
 //! ```
 
+use super::other_host::OtherHost;
 use semver::Version;
 use serde::{Deserialize, Serialize};
 use time::OffsetDateTime;
@@ -45,10 +47,39 @@ pub struct RestoreRecord {
     pub compacted: i64,
     /// The number of members that served before.
     pub serving: usize,
+    /// The cluster that the restore replaces. Older records lack it.
+    #[serde(default)]
+    pub former: Former,
+    /// Whether the data is that from before the previous restore, which `source` describes then.
+    #[serde(default)]
+    pub undoes: bool,
+}
+
+/// The cluster before a restore, as far as it was known.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Former {
+    pub cluster_id: Option<u64>,
+    /// Its voters.
+    pub members: Vec<OtherHost>,
+    /// The hosts whose members served.
+    pub served: Vec<String>,
+    /// Its hosts that take no part in the restore.
+    pub left_out: Vec<OtherHost>,
+}
+
+impl RestoreRecord {
+    /// The name of the restore's folder beside the member's data.
+    #[must_use]
+    pub fn folder(&self) -> String {
+        format!("{RESTORE_DATA}{:x}", self.cluster_id)
+    }
 }
 
 impl std::fmt::Display for RestoreRecord {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if self.undoes {
+            return write!(f, "the undo of {}", self.source.escape_debug());
+        }
         let (date, hour, minute) = (self.begun.date(), self.begun.hour(), self.begun.minute());
         write!(f, "the restore of `{}` from {date} {hour:02}:{minute:02} UTC", self.source.escape_debug())
     }
@@ -80,4 +111,10 @@ pub struct HostRestore {
     pub stage: Stage,
     /// Whether its folders are there. A disk may be lost, or not mounted.
     pub has_data: bool,
+    /// Whether they have the data from before.
+    pub has_old: bool,
+    /// The name of the release from before. Empty until the member is stopped, and on a new host.
+    pub old_release: String,
+    /// The environment file from before, in Base64.
+    pub old_environment: String,
 }

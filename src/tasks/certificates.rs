@@ -65,6 +65,7 @@ pub(crate) fn same_ca(
         return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
     }
     let hint = "put back the PKI folder with which the cluster was created (`pki.dir`, `pki.ca_cert`); a deploy cannot replace the CA of a \
-                running cluster";
+                running cluster. If the folder is lost, `etcd-ha destroy --no-snapshot` and then `etcd-ha deploy` make a new CA and keep \
+                the data, with an outage";
     Err(TaskError::problem(ExitStatus::Refused, problem, hint))
 }

@@ -24,15 +24,19 @@ fn refused(problem: impl Into<String>, hint: impl Into<String>) -> Result<(), Ta
 /// The request was made before the hosts were locked.
 fn is_current(cluster: &Cluster<'_>, restore: &Restore) -> bool {
     match cluster.last_restore() {
-        Some(last) if *last.record == restore.record => restore.action == Action::Undo || !last.reached(Stage::Undoing),
-        Some(last) => last.record.number < restore.record.number && last.allows_another(),
+        Some(last) if *last.record == restore.record => match restore.action {
+            Action::Restore => !last.reached(Stage::Undoing),
+            Action::Undo => true,
+            Action::Cancel => last.is_only_staged(),
+        },
+        Some(last) => last.record.number < restore.record.number && (last.allows_another() || restore.supersedes),
         None => restore.file.is_some(),
     }
 }
 
 fn check_members(cluster: &Cluster<'_>, restore: &Restore) -> Result<(), TaskError> {
     let Some(members) = &cluster.members else { return Ok(()) };
-    if restore.recovers() && members.has_quorum() {
+    if restore.recovers() && members.has_quorum() && members.undecided().is_none() {
         return refused(
             "the cluster has a quorum again, and may have newer data",
             "`etcd-ha restore --undo` takes back what was begun",
@@ -69,7 +73,10 @@ impl HostTask for CheckRestore {
         let (cluster, name) = (node.cluster, &node.host.name);
         let restore = request(cluster)?;
         if !is_current(cluster, restore) {
-            refused("another run has worked on a restore in the meantime", "`etcd-ha history` shows it")?;
+            return Err(TaskError::overtaken());
+        }
+        if restore.action == Action::Cancel {
+            return Ok(Decision::Nothing);
         }
         if cluster.is_before_swap() {
             check_members(cluster, restore)?;

@@ -49,6 +49,9 @@ pub(super) fn data_problems(node: &Node<'_>) -> Vec<BootstrapError> {
 pub(super) fn unusable_data(node: &Node<'_>, cluster: ClusterId) -> Option<BootstrapError> {
     let found = Found::on(node.host, node.facts);
     let quorum = node.cluster.members.as_deref().is_some_and(ClusterHealth::can_elect);
+    if let Some(wal) = found.wal.filter(|wal| wal.cluster != cluster) {
+        return Some(found.error(DataProblem::Stray { cluster: wal.cluster, live: cluster }));
+    }
     let problem = match node.member_state() {
         MemberState::Lost { learner: false, .. } => DataProblem::Lost { cluster, quorum, damage: found.damage },
         MemberState::Unknown if found.is_lost() => DataProblem::Lost { cluster, quorum: false, damage: found.damage },

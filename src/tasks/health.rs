@@ -3,6 +3,7 @@
 use super::compare_members::{compared, require_sound};
 use super::{ControllerTask, Decision, ObservedIn};
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth, Verdict};
+use crate::cluster::problem::Problem;
 use crate::cluster::{Cluster, Needs};
 use crate::fleet::{Depth, Fleet, TaskError};
 use common::error::ExitStatus;
@@ -23,6 +24,9 @@ impl ControllerTask for Health {
         if members.verdict == Verdict::Healthy {
             return Ok(Decision::Probe);
         }
+        if cluster.leaving().is_some() && has_only_hosts_to_retire(members) {
+            return Ok(Decision::Nothing);
+        }
         require_working(members)?;
         let unhealthy: Vec<_> = members.members.iter().filter(|member| member.issue.is_some()).collect();
         let is_learner = |member: &&MemberHealth| member.issue == Some(HealthIssue::Learner);
@@ -41,6 +45,13 @@ impl ControllerTask for Health {
         let depth = if fleet.has_changed() { Depth::Hashes } else { Depth::Quick };
         require_working(&*compared(fleet, depth).await?)
     }
+}
+
+/// Whether all problems are hosts of another cluster. They are removed one by one, and the last line of each run names the rest.
+fn has_only_hosts_to_retire(members: &ClusterHealth) -> bool {
+    let is_outside = |member: &MemberHealth| member.id.is_none() && matches!(member.issue, Some(HealthIssue::Stray(_)));
+    members.members.iter().all(|member| member.issue.is_none() || is_outside(member))
+        && members.problems.iter().all(|problem| matches!(problem, Problem::Rival(..) | Problem::NoMember { .. }))
 }
 
 /// Fails for problems that do not end by waiting.

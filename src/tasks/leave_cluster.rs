@@ -30,6 +30,20 @@ fn leaving<'a>(cluster: &Cluster<'a>) -> Result<Option<(&'a Host, MemberId)>, Ta
     }
 }
 
+/// Fails for a host that a restore left out and that cannot be reached. Only its own host can stop its member.
+fn require_reached(cluster: &Cluster<'_>) -> Result<(), TaskError> {
+    let Some(host) = cluster.leaving().filter(|host| !cluster.facts.contains_key(host.name.as_str())) else {
+        return Ok(());
+    };
+    if !cluster.facts.values().flat_map(|facts| &facts.left_out).any(|other| other.address == host.address) {
+        return Ok(());
+    }
+    let problem = format!("`{}` cannot be reached, so it may still serve the data from before a restore", host.name);
+    let hint =
+        "run this again when it is back; if it is gone for good, take it out of the inventory, and add `--forget`";
+    Err(TaskError::problem(ExitStatus::Refused, problem, hint))
+}
+
 impl ControllerTask for LeaveCluster {
     fn needs(&self) -> Needs {
         Needs { members: true, ..Needs::default() }
@@ -41,13 +55,21 @@ impl ControllerTask for LeaveCluster {
                 let summary = format!("remove member `{}` ({id}) from the cluster", host.name);
                 Decision::one(Change::RemoveMember, summary)
             }
-            None => Decision::Nothing,
+            None => {
+                require_reached(cluster)?;
+                Decision::Nothing
+            }
         })
     }
 
+    fn verify(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        if leaving(cluster)?.is_none() { Ok(Decision::Nothing) } else { self.check(cluster) }
+    }
+
     fn warnings(&self, cluster: &Cluster<'_>) -> Vec<String> {
-        let Some(Host { name, address, .. }) =
-            cluster.leaving().filter(|host| !cluster.facts.contains_key(host.name.as_str()))
+        let Some(Host { name, address, .. }) = cluster
+            .leaving()
+            .filter(|host| !cluster.facts.contains_key(host.name.as_str()) && self.check(cluster).is_ok())
         else {
             return Vec::new();
         };

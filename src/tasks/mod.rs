@@ -91,7 +91,7 @@ tasks! {
         open_fence::OpenFence,
         /// Restore: note that it is complete.
         finish_restore::FinishRestore,
-        /// Restore: return to the data from before.
+        /// Restore: return to the data from before. With `staged`, to a copy of it that was restored anew.
         swap_back::SwapBack,
         /// Delete the data that restores have put aside.
         discard_old_data::DiscardOldData,
@@ -139,6 +139,10 @@ tasks! {
         disarm_alarm::DisarmAlarm,
         /// If etcd has found different data and all members have the same again, have the cluster accept writes.
         disarm_corrupt::DisarmCorrupt,
+        /// Restore: disable the hosts that take no part, and note them on the others.
+        leave_out::LeaveOut,
+        /// Stop looking for the host that `etcd-ha remove` names. With `gone`, also if it cannot be reached.
+        forget_left_out::ForgetLeftOut,
         /// Restore: compare the members with the backup, and disarm its alarms.
         verify_restore::VerifyRestore,
         /// Check that all members are healthy.

@@ -40,7 +40,12 @@ impl HostTask for Preflight {
             own.retain(|error| {
                 let is_rest = error.problem == DataProblem::NotEtcd && node.has_rest();
                 !is_rest
-                    && !matches!(error.problem, DataProblem::Lost { quorum: true, .. } | DataProblem::Removed { .. })
+                    && !matches!(
+                        error.problem,
+                        DataProblem::Lost { quorum: true, .. }
+                            | DataProblem::Removed { .. }
+                            | DataProblem::Stray { .. }
+                    )
             });
             intact(node)?;
             has_space(node)?;

@@ -6,6 +6,7 @@ use super::leave_cluster::remove;
 use super::stop::stop;
 use super::wait_healthy::crash_cause;
 use super::{Decision, HostTask, TaskContext};
+use crate::cluster::health::HealthIssue;
 use crate::cluster::{Change, MemberState, Node};
 use crate::fleet::TaskError;
 use etcd::client::CORRUPT;
@@ -48,7 +49,8 @@ impl HostTask for RemoveMember {
     async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let Some((id, _)) = unusable(node) else { return Ok(()) };
         // Only a member that runs shows that its data differs, so the next run needs it if this one is interrupted.
-        let answers = node.member().is_some_and(|member| member.probe.report.is_ok());
+        let answers =
+            node.member().is_some_and(|member| !matches!(member.probe.issue(), Some(HealthIssue::Unreachable(_))));
         if !answers && !node.facts.unit.stopped() {
             stop(node, context).await?;
         }

@@ -5,7 +5,7 @@ use super::rollback::parameters;
 use crate::cluster::restore::Restore;
 use crate::cluster::{Cluster, Node};
 use crate::fleet::TaskError;
-use crate::host::{AS_USER, RESTORE_DATA, RestoreRecord, Script, USER};
+use crate::host::{AS_USER, RESTORE_DATA, Script, USER};
 use common::error::ExitStatus;
 use std::time::Duration;
 
@@ -18,11 +18,6 @@ pub(super) fn request<'a>(cluster: &Cluster<'a>) -> Result<&'a Restore, TaskErro
     cluster.local.restore.ok_or_else(|| TaskError::problem(ExitStatus::Usage, "there is nothing to restore", hint))
 }
 
-/// The name of a restore's folder beside the member's data.
-pub(super) fn folder(record: &RestoreRecord) -> String {
-    format!("{RESTORE_DATA}{:x}", record.cluster_id)
-}
-
 /// A script that calls functions of `restoring.sh`.
 pub(super) fn script(node: &Node<'_>, calls: &str) -> String {
     let status = node.member().and_then(|member| member.probe.report.as_ref().ok()).map(|report| &report.status);
@@ -33,7 +28,7 @@ pub(super) fn script(node: &Node<'_>, calls: &str) -> String {
             ("ACCOUNT", &USER),
             ("DATA", &node.host.paths.data),
             ("WAL", &node.host.paths.wal.as_deref().unwrap_or_default()),
-            ("ASIDE", &node.cluster.local.restore.map_or(RESTORE_DATA.to_owned(), |restore| folder(&restore.record))),
+            ("ASIDE", &node.cluster.local.restore.map_or(RESTORE_DATA.to_owned(), |restore| restore.record.folder())),
             ("LEADS", &if leads { "yes" } else { "" }),
         ],
         &[AS_USER, include_str!("restoring.sh"), calls, "\n"].concat(),

@@ -5,6 +5,13 @@
 
 as_etcd() { as_user "$ACCOUNT" "$@"; }
 
+# Makes the previous restore the last one again, if the next one has no stage.
+reinstate() { if [ ! -e restore/stage ] && [ -d restore.previous ]; then rm -rf restore; mv -T restore.previous restore; sync .; fi; }
+reinstate
+
+# drop_record FOLDER: without its stage, the rest does not count.
+drop_record() { rm -f "$1/stage"; rm -rf "$1"; }
+
 # write FILE TEXT: in one step, and durably.
 write() { printf '%s\n' "$2" >.restore.new; sync .restore.new; mv -T .restore.new "$1"; sync . restore; }
 
@@ -17,8 +24,8 @@ on_data() {
 
 # stage_data RECORD ABANDONED RELEASE SHA256 OPTION...: restores the snapshot on stdin beside the member's data.
 stage_data() {
-  if [ -n "$2" ]; then (ASIDE=$2; on_data 'rm -rf "$2"'); fi
-  rm -f restore/stage
+  if [ -n "$2" ]; then (ASIDE=$2; cancel); fi
+  if [ -e restore/stage ]; then drop_record restore.previous; mv -T restore restore.previous; fi
   rm -rf restore
   mkdir restore
   write restore/record "$1"
@@ -86,6 +93,9 @@ open_fence() {
 # Deletes data that was only staged.
 unstage() { write restore/stage staging; on_data 'rm -rf "$2"'; write restore/stage undone; }
 
+# The same if no member was stopped on any host. Nothing is left of the restore.
+cancel() { write restore/stage staging; on_data 'rm -rf "$2"'; drop_record restore; reinstate; }
+
 # Returns to the data and the generation from before, and starts the member if there was one.
 swap_back() {
   require_stopped
@@ -115,4 +125,4 @@ swap_back() {
 }
 
 # The record goes first: without it, no run tries to return to the data.
-discard_old_data() { rm -f restore/stage; rm -rf restore; sync .; on_data 'rm -rf "$2"*'; }
+discard_old_data() { drop_record restore.previous; drop_record restore; sync .; on_data 'rm -rf "$2"*'; }

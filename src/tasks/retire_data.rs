@@ -5,9 +5,11 @@ use super::stop::LIMIT;
 use super::{Decision, HostTask, ObservedIn, TaskContext};
 use crate::cluster::bootstrap::Found;
 use crate::cluster::health::ClusterHealth;
+use crate::cluster::left_out::host_of;
+use crate::cluster::strays::strays;
 use crate::cluster::{Change, MemberState, Node};
 use crate::fleet::TaskError;
-use crate::host::{ENTER, HostLayout, OLD_DATA, Script};
+use crate::host::{ENTER, HostLayout, OLD_DATA, OtherHost, Script};
 use common::error::ExitStatus;
 use serde::Deserialize;
 use std::fmt::Display;
@@ -16,6 +18,13 @@ use std::fmt::Display;
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RetireData {}
+
+/// Whether the host has served this cluster under another ID.
+fn was_ours(node: &Node<'_>) -> bool {
+    let (all, own) = (node.cluster.found(), Found::on(node.host, node.facts));
+    let left_out = |other: &Found| other.left_out.contains(&own.address) && other.cluster_name() == own.cluster_name();
+    strays(&all).contains_key(&own.host) || all.iter().any(left_out)
+}
 
 impl HostTask for RetireData {
     fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
@@ -40,8 +49,10 @@ impl HostTask for RetireData {
         };
         let clusters = node.cluster.members.iter().flat_map(|members| members.reports());
         let here = clusters.map(|(_, report)| report.status.cluster).next();
-        if let Some((there, here)) =
-            Found::on(node.host, node.facts).cluster().zip(here).filter(|(there, here)| there != here)
+        if let Some((there, here)) = Found::on(node.host, node.facts)
+            .cluster()
+            .zip(here)
+            .filter(|(there, here)| there != here && !was_ours(node))
         {
             let problem = format!("the etcd there belongs to cluster {there}, not to {here}");
             let hint = "check the host's address; nothing was changed there";
@@ -60,8 +71,15 @@ impl HostTask for RetireData {
         let text = [ENTER, include_str!("retire_data.sh")].concat();
         let rest_of =
             if node.has_rest() && node.facts.without_wal { HostLayout::of(node.host).wal } else { String::new() };
-        let own: [(&str, &dyn Display); 4] =
-            [("DATA", &node.host.paths.data), ("WAL", &wal), ("OLD", &OLD_DATA), ("REST_OF", &rest_of)];
+        let members = node.cluster.members.iter().filter(|_| node.cluster.leaving().is_some());
+        let staying: Vec<OtherHost> = members.flat_map(|members| members.list()).filter_map(host_of).collect();
+        let own: [(&str, &dyn Display); 5] = [
+            ("DATA", &node.host.paths.data),
+            ("WAL", &wal),
+            ("OLD", &OLD_DATA),
+            ("REST_OF", &rest_of),
+            ("SUCCESSORS", &OtherHost::lines(&staying)),
+        ];
         let script = parameters(node.host, &own, &text);
         context.run(Script::new("move the old data aside", &script).extend_limit(LIMIT)).await
     }

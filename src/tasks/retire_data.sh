@@ -12,6 +12,8 @@ elif [ -e "$UNIT_FILE" ]; then
   # A removed member may exit with an error. `systemctl --failed` does not have to list it.
   systemctl reset-failed "$UNIT" 2>/dev/null || :
 fi
+# An old copy of the inventory still names this host, and must not lead to a second cluster.
+if [ -n "$SUCCESSORS" ] && [ -d "$CONFIG" ]; then printf %s "$SUCCESSORS" >"$CONFIG/successors"; rm -f "$CONFIG/left-out"; sync "$CONFIG/successors"; fi
 now=$(date -u +%Y%m%dT%H%M%SZ)
 # The write-ahead log first: without it, etcd does not start.
 if [ -n "$WAL" ] && [ -d "$WAL" ]; then enter "$WAL"; if [ -e wal ]; then mv -T wal "$OLD$now"; sync .; fi; fi

@@ -1,6 +1,6 @@
 //! `stage_data`: uploads the snapshot, and restores it beside the member's data. The member keeps serving.
 
-use super::restoring::{LIMIT, folder, request, script};
+use super::restoring::{LIMIT, request, script};
 use super::{Decision, HostTask, TaskContext};
 use crate::cluster::{Change, Needs, Node};
 use crate::desired::Founding;
@@ -27,10 +27,9 @@ impl HostTask for StageData {
             return Ok(Decision::Nothing);
         }
         let (keys, size) = (count(record.keys as usize, "key"), human_bytes(record.size));
-        Ok(Decision::one(
-            Change::Stage,
-            format!("restore `{}` ({keys}, {size}) beside the current data", record.source),
-        ))
+        let source = &record.source;
+        let what = if record.undoes { format!("the data from before {source}") } else { format!("`{source}`") };
+        Ok(Decision::one(Change::Stage, format!("restore {what} ({keys}, {size}) beside the current data")))
     }
 
     async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
@@ -40,7 +39,7 @@ impl HostTask for StageData {
         let abandoned = node.facts.restore.as_ref().filter(|earlier| earlier.stage <= Stage::Staged);
         let mut words = vec![
             serde_json::json!(record).to_string(),
-            abandoned.map(|earlier| folder(&earlier.record)).unwrap_or_default(),
+            abandoned.map(|earlier| earlier.record.folder()).unwrap_or_default(),
             desired.release_folder(host, node.facts),
             record.sha256.clone(),
             format!("--name={}", host.name),

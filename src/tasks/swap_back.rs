@@ -1,18 +1,31 @@
 //! `swap_back`: returns a host to the data and the generation from before a restore. Restored data that etcd has used is kept.
 
 use super::restoring::{request, run};
+use super::swap_data::SwapData;
 use super::{Decision, HostTask, TaskContext};
-use crate::cluster::{Change, Node};
+use crate::cluster::restore::Action;
+use crate::cluster::{Change, Needs, Node};
 use crate::fleet::TaskError;
 use crate::host::Stage;
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct SwapBack {}
+pub struct SwapBack {
+    /// Whether the data from before was restored anew, with a higher revision, and waits beside the member's.
+    #[serde(default)]
+    pub staged: bool,
+}
 
 impl HostTask for SwapBack {
+    fn needs(&self) -> Needs {
+        Needs { desired: self.staged, ..Needs::default() }
+    }
+
     fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+        if self.staged {
+            return SwapData {}.check(node);
+        }
         let record = &request(node.cluster)?.record;
         Ok(match node.restore_stage() {
             None | Some(Stage::Undone) => Decision::Nothing,
@@ -24,7 +37,14 @@ impl HostTask for SwapBack {
     }
 
     async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        let untouched = node.restore_stage() <= Some(Stage::Staged);
-        run(node, context, "undo the restore", if untouched { "unstage" } else { "swap_back" }).await
+        if self.staged {
+            return SwapData {}.apply(node, context).await;
+        }
+        let call = match request(node.cluster)?.action {
+            Action::Cancel => "cancel",
+            _ if node.restore_stage() <= Some(Stage::Staged) => "unstage",
+            _ => "swap_back",
+        };
+        run(node, context, "undo the restore", call).await
     }
 }

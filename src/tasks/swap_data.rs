@@ -4,7 +4,7 @@
 //! and those that verify no certificates.
 
 use super::activate::activation;
-use super::restoring::{folder, request, run};
+use super::restoring::{request, run};
 use super::{Decision, HostTask, TaskContext};
 use crate::cluster::{Change, Needs, Node};
 use crate::desired::config::fence_address;
@@ -23,7 +23,7 @@ impl HostTask for SwapData {
 
     fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
         node.desired().ok_or_else(|| TaskError::unobserved(node.host))?;
-        let folder = folder(&request(node.cluster)?.record);
+        let folder = request(node.cluster)?.record.folder();
         if node.restore_stage() >= Some(Stage::Swapped) {
             return Ok(Decision::Nothing);
         }

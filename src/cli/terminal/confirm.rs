@@ -58,11 +58,16 @@ pub(crate) fn require_name(
 /// Has the user type the cluster's name before all its members stop. Returns false for any other answer.
 pub(crate) fn confirm_stop(context: &Context, members: usize, cluster: &str) -> Result<bool, NoTerminal> {
     require_terminal(context, "stop", "without a terminal, use `--yes`")?;
-    context.output.err(&format!(
-        "This stops all {members} members of cluster {cluster}. No client can read or write until `etcd-ha start`.\n\
-         Type the cluster's name, `{cluster}`, to continue: "
-    ));
+    let effect = format!(
+        "This stops all {members} members of cluster {cluster}. No client can read or write until `etcd-ha start`."
+    );
+    context.output.err(&name_question(&effect, cluster));
     Ok(read_line().trim() == cluster)
+}
+
+/// The question whose right answer is the cluster's name.
+pub(crate) fn name_question(effect: &str, cluster: &str) -> String {
+    format!("{effect}\nType the cluster's name, `{cluster}`, to continue: ")
 }
 
 /// Asks a question with the answers yes and no. Ctrl-C means no.

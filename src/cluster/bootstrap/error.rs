@@ -5,6 +5,10 @@ use common::error::{ExitStatus, Explain};
 use etcd::identity::{ClusterId, MemberId};
 use std::fmt;
 
+/// What to do if the inventory has only hosts that were removed.
+pub const STALE_INVENTORY: &str =
+    "this inventory may be an old copy, and the cluster may run on other hosts by now: get the current inventory";
+
 /// Why the data directory of a host does not fit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BootstrapError {
@@ -48,6 +52,10 @@ pub enum DataProblem {
     Lost { cluster: ClusterId, quorum: bool, damage: Option<Damage> },
     #[error("holds member {member}, which was removed from cluster {cluster}")]
     Removed { member: MemberId, cluster: ClusterId },
+    #[error("has no member any more: the host was removed from its cluster")]
+    Retired,
+    #[error("belongs to cluster {cluster}, but the other members to cluster {live}")]
+    Stray { cluster: ClusterId, live: ClusterId },
 }
 
 impl BootstrapError {
@@ -93,7 +101,15 @@ impl Explain for BootstrapError {
             DataProblem::NotEtcd => format!(
                 "a deploy never deletes data: look at `{data_dir}` on `{host}`, move it aside or set another `paths.data`"
             ),
-            DataProblem::Foreign(_) | DataProblem::Different { .. } => format!(
+            DataProblem::Retired => STALE_INVENTORY.to_owned(),
+            DataProblem::Stray { .. } => {
+                format!("`etcd-ha replace {host}` puts that data aside, and has the other members send theirs")
+            }
+            DataProblem::Different { .. } => format!(
+                "leave every data dir as it is, and check the addresses in the inventory: `{host}` may be a host of another \
+                 cluster. If all hosts are this cluster's, `etcd-ha recover --from HOST` gives them the data of that one"
+            ),
+            DataProblem::Foreign(_) => format!(
                 "a deploy never deletes data: if it is no longer needed, move `{data_dir}` on `{host}` aside and run again"
             ),
             DataProblem::Unrecorded { other_host, .. } => format!(

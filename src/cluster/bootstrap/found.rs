@@ -2,7 +2,7 @@
 
 use super::error::{BootstrapError, DataProblem};
 use crate::desired::Founding;
-use crate::desired::config::{CLUSTER_ID, client_url, value_of};
+use crate::desired::config::{CLUSTER, CLUSTER_ID, client_url, value_of};
 use crate::host::{HostFacts, HostLayout, MARK};
 use crate::inventory::Host;
 use etcd::identity::{ClusterId, WalHead, read_wal_head};
@@ -32,6 +32,7 @@ impl Damage {
 #[derive(Debug, Clone, Default)]
 pub struct Found {
     pub host: String,
+    pub address: String,
     pub data_dir: String,
     pub client_url: String,
     /// The folder with the write-ahead log.
@@ -56,6 +57,14 @@ pub struct Found {
     pub first_start: bool,
     /// The new cluster that the member forms with its first start.
     pub founding: Option<Founding>,
+    /// The number of the restore that made the cluster of its data.
+    pub restored: Option<u64>,
+    /// The addresses of the hosts that restores have left out.
+    pub left_out: Vec<String>,
+    /// The SHA-256 of the CA certificates in its active generation.
+    pub ca: Option<String>,
+    /// Whether the member was removed from its cluster.
+    pub retired: bool,
 }
 
 impl Found {
@@ -69,6 +78,8 @@ impl Found {
             None => Some(Damage::UnreadableLog),
             Some(_) => facts.without_database.then_some(Damage::NoDatabase),
         };
+        let mut restores = facts.restore.iter().chain(&facts.previous_restore).map(|restore| &restore.record);
+        let restored = restores.find(|record| wal.is_some_and(|wal| wal.cluster.0 == record.cluster_id));
         Self {
             host: host.name.clone(),
             data_dir: host.paths.data.clone(),
@@ -84,6 +95,11 @@ impl Found {
             environment,
             first_start: facts.join.is_some(),
             founding: facts.join.as_deref().and_then(Founding::read),
+            address: host.address.clone(),
+            restored: restored.map(|record| record.number),
+            left_out: facts.left_out.iter().map(|other| other.address.clone()).collect(),
+            ca: facts.generation().and_then(|active| active.sha256("ssl/ca.pem")).map(str::to_owned),
+            retired: facts.is_retired(),
         }
     }
 
@@ -119,8 +135,24 @@ impl Found {
         self.wal.map(|wal| wal.cluster).or_else(|| self.recorded())
     }
 
+    /// The cluster's name in the environment file.
+    #[must_use]
+    pub fn cluster_name(&self) -> Option<&str> {
+        value_of(self.environment.as_deref()?, CLUSTER)
+    }
+
+    /// Whether both hosts were set up with the same cluster name and CA.
+    pub(crate) fn has_owner_of(&self, other: &Self) -> bool {
+        self.cluster_name() == other.cluster_name() && self.ca == other.ca
+    }
+
+    /// Whether it has data of the cluster for which it was set up.
+    pub(crate) fn is_as_recorded(&self) -> bool {
+        self.wal.is_some_and(|wal| Some(wal.cluster) == self.recorded())
+    }
+
     /// The cluster's ID in the environment file.
-    pub(super) fn recorded(&self) -> Option<ClusterId> {
+    pub(crate) fn recorded(&self) -> Option<ClusterId> {
         value_of(self.environment.as_deref()?, CLUSTER_ID)?.parse().ok()
     }
 }

@@ -4,17 +4,21 @@
 
 use super::error::{BootstrapError, DataProblem};
 use super::found::{Found, moved};
-use crate::desired::config::{CLUSTER, value_of};
+use crate::cluster::strays::live_cluster;
 
 /// Why not everything on the hosts belongs to the cluster with this name. With `data`, this includes the data
 /// directories.
 #[must_use]
 pub fn of_others(found: &[Found], cluster: &str, data: bool) -> Vec<BootstrapError> {
     let mut problems = Vec::new();
-    let mut first = None;
+    let live = live_cluster(found);
+    let mut first = found
+        .iter()
+        .find(|host| host.cluster() == live && host.is_as_recorded() && !host.first_start)
+        .map(|host| host.host.clone())
+        .zip(live);
     for host in found {
-        let name = host.environment.as_deref().and_then(|text| value_of(text, CLUSTER));
-        if let Some(was) = name.filter(|was| *was != cluster) {
+        if let Some(was) = host.cluster_name().filter(|was| *was != cluster) {
             problems.push(host.error(DataProblem::OtherName { was: was.to_owned(), now: cluster.to_owned() }));
             continue;
         }

@@ -1,6 +1,7 @@
 //! What is wrong with one member.
 
 use etcd::client::{CallError, NOSPACE, Report};
+use etcd::identity::ClusterId;
 
 /// Why a member is not healthy.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -20,6 +21,8 @@ pub enum HealthIssue {
     Call(CallError),
     #[error("its data differs from the majority's")]
     Diverged,
+    #[error("{}", CallError::Stray(*.0))]
+    Stray(ClusterId),
 }
 
 impl HealthIssue {
@@ -48,7 +51,7 @@ impl HealthIssue {
     /// Whether only a new member can take its place.
     #[must_use]
     pub fn is_wrong_data(&self) -> bool {
-        matches!(self, Self::Diverged)
+        matches!(self, Self::Diverged | Self::Stray(_))
     }
 
     /// Whether only the database is full. The member votes, serves reads, and can be restarted.

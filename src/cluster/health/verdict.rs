@@ -2,8 +2,9 @@
 
 use super::{ClusterHealth, HealthIssue, MemberHealth, Problem};
 use crate::cluster::compare::Comparison;
+use crate::host::OtherHost;
 use etcd::client::{CORRUPT, NOSPACE};
-use etcd::identity::MemberId;
+use etcd::identity::{ClusterId, MemberId};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,6 +27,8 @@ pub struct Findings {
     not_compared: Vec<String>,
     /// The hosts whose database has reached its quota.
     pub at_quota: Vec<String>,
+    /// The hosts that a restore left out and that answer, with their cluster.
+    pub rivals: Vec<(OtherHost, ClusterId)>,
 }
 
 impl Findings {
@@ -75,7 +78,10 @@ impl ClusterHealth {
         let is_member = |id: &MemberId| self.members.iter().any(|member| member.id == Some(*id));
         let contradiction = findings.contradiction.as_ref().filter(|(_, suspects)| suspects.iter().any(is_member));
         found.extend(contradiction.map(|(problem, _)| problem.clone()));
-        self.problems.retain(|problem| !matches!(problem, Problem::Alarm(_) | Problem::AtQuota(_) | Problem::Data(_)));
+        found.extend(findings.rivals.iter().map(|(host, cluster)| Problem::Rival(host.clone(), *cluster)));
+        self.problems.retain(|problem| {
+            !matches!(problem, Problem::Alarm(_) | Problem::AtQuota(_) | Problem::Data(_) | Problem::Rival(..))
+        });
         self.problems.extend(found);
         self.not_compared.clone_from(&findings.not_compared);
         self.judged()
@@ -118,6 +124,11 @@ impl ClusterHealth {
     /// What to do about members with different data.
     #[must_use]
     pub fn data_remedy(&self) -> String {
+        if let Some(Problem::Rival(host, _)) =
+            self.problems.iter().find(|problem| matches!(problem, Problem::Rival(..)))
+        {
+            return format!("`etcd-ha remove {host}` stops its etcd for good, and keeps its data");
+        }
         let Some(MemberHealth { probe, .. }) = self.with_wrong_data().next() else {
             return "`etcd-ha explain` compares the members, and names the next step".to_owned();
         };

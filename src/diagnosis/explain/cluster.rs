@@ -3,7 +3,9 @@
 use super::data;
 use super::finding::{Finding, Severity, Step};
 use super::view::{ClusterView, has_no_unit};
+use crate::cluster::bootstrap::STALE_INVENTORY;
 use crate::cluster::health::{Verdict, quorum};
+use crate::cluster::left_out::outside;
 use crate::cluster::problem::Problem;
 use crate::cluster::restore::LastRestore;
 use crate::cluster::space::setting_for;
@@ -38,6 +40,24 @@ pub(super) fn not_deployed(view: &ClusterView) -> Option<Finding> {
         .all(|found| found.as_ref().is_ok_and(|found| has_no_unit(&found.facts) && found.facts.data.is_none()));
     let cause = "nothing is deployed: no host has a member or data";
     is_empty.then(|| Finding::fault("not-deployed", cause).next([view.deploy()]))
+}
+
+/// The finding if hosts were removed from the cluster, and no other has a member.
+pub(super) fn moved_away(view: &ClusterView) -> Option<Finding> {
+    let facts = || view.hosts.iter().flatten().map(|found| &found.facts);
+    if !facts().any(|facts| facts.is_retired()) || facts().any(|facts| facts.has_wal()) {
+        return None;
+    }
+    let successors = outside(&view.inventory, facts().flat_map(|facts| facts.successors.clone()));
+    if successors.is_empty() && view.hosts.iter().any(Result::is_err) {
+        return None;
+    }
+    let evidence = successors.into_iter().map(|host| format!("the cluster went on with {host}"));
+    Some(
+        Finding::fault("removed", "the inventory's hosts were removed from the cluster")
+            .because(evidence)
+            .next([Step::text(STALE_INVENTORY)]),
+    )
 }
 
 /// The finding if another run is changing the cluster. The other findings may be its temporary effects.
@@ -125,7 +145,10 @@ fn problem(view: &ClusterView, problem: &Problem) -> Option<Finding> {
             let is_ready = |host: &Host| view.host(host).is_some_and(|found| found.facts.unit.ready());
             let runs = view.inventory.hosts.iter().any(|other| other.name == *host && is_ready(other));
             // Otherwise the finding about its host is enough.
-            if !view.has_quorum() || (!runs && view.health.members.len() > 1) {
+            if !view.has_quorum()
+                || view.health.with_wrong_data().any(|member| member.probe.host == *host)
+                || (!runs && view.health.members.len() > 1)
+            {
                 return None;
             }
             let cause = format!("{host} is in the inventory, but is not a member of the cluster");
@@ -146,6 +169,12 @@ fn problem(view: &ClusterView, problem: &Problem) -> Option<Finding> {
         Problem::Clusters(..) => data::undecided(view, "two-clusters", "the members belong to different clusters"),
         Problem::Data(_) if view.health.undecided() == Some(problem) => {
             data::undecided(view, "different-data", "the members have different data, and no majority agrees")
+        }
+        Problem::Rival(host, _) => {
+            Finding::fault("two-clusters", format!("{} serves the data from before a restore", host.name)).next([
+                Step::text("clients that reach it use another cluster. Stop it for good; its data stays on the host:"),
+                view.run("remove", &host.to_string()),
+            ])
         }
         Problem::AtQuota(host) => no_space(view, &[host.clone()].into()),
         // The alarm or the member has a finding of its own.
@@ -231,14 +260,18 @@ fn learners(view: &ClusterView) -> Vec<Finding> {
 
 /// The finding for an unfinished restore, which explains everything else.
 pub(super) fn restoring(view: &ClusterView) -> Option<Finding> {
-    let restore = LastRestore::on(view.hosts.iter().flatten().map(|host| &*host.facts))?.unfinished()?;
+    let last = LastRestore::on(view.hosts.iter().flatten().map(|host| &*host.facts))?;
+    let restore = last.unfinished()?;
     let go_on =
         [Step::text("finish it:"), view.run("restore", "--continue"), Step::text("or return to the data from before:")];
     let steps = go_on.into_iter().filter(|_| !restore.undoing).chain([view.run("restore", "--undo")]);
-    let silent = view.hosts().filter(|(_, found)| found.is_err()).map(|(host, _)| &host.name);
+    let silent = view.hosts().filter(|(_, found)| found.is_err() && !last.is_stranded()).map(|(host, _)| &host.name);
     let silent = silent
         .map(|name| Step::text(format!("{name} does not answer; if it is gone for good, add `--without {name}`")));
-    Some(Finding::fault("restoring", restore.to_string()).next(steps).next(silent))
+    let anew = last.is_stranded().then(|| {
+        Step::text("the hosts that answer are no quorum. If the others are gone, only a new `etcd-ha restore FILE --without HOSTS` helps")
+    });
+    Some(Finding::fault("restoring", restore.to_string()).next(steps).next(silent).next(anew))
 }
 
 /// The finding if scheduled backups fail.

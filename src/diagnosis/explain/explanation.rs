@@ -14,7 +14,7 @@ pub fn explain(view: &ClusterView) -> Explanation {
         let findings = cluster::running(view).into_iter().chain([finding]).collect();
         return Explanation { summary: cluster::summary(view, false), findings };
     }
-    if let Some(finding) = cluster::not_deployed(view) {
+    if let Some(finding) = cluster::not_deployed(view).or_else(|| cluster::moved_away(view)) {
         return Explanation { summary: cluster::summary(view, false), findings: vec![finding] };
     }
     let members: Vec<(&Host, Diagnosis)> =

@@ -123,7 +123,9 @@ fn relevant_message(view: &ClusterView, host: &Host, facts: &HostFacts) -> Optio
     let from_known_address =
         why.from.as_ref().is_none_or(|from| *from == host.address || host.extra_names.contains(from));
     let fixed = remedy::is_certificate(&why) && from_known_address && certificates::are_valid(view, host);
-    (!refuted && !fixed).then_some(why)
+    // A stray and the majority log the same about each other.
+    let is_about_stray = why.told.signature.name == "other-cluster" && view.health.with_wrong_data().next().is_some();
+    (!refuted && !fixed && !is_about_stray).then_some(why)
 }
 
 /// Whether the member's process still reads its data, by the last message that it logged.

@@ -4,12 +4,16 @@ use super::finding::{Finding, Step};
 use super::view::{ClusterView, HostView};
 use crate::cluster::bootstrap::{Damage, Found};
 use crate::cluster::{MemberState, member_state};
-use crate::host::{HostLayout, OLD_DATA};
+use crate::host::HostLayout;
 use crate::inventory::Host;
 use etcd::identity::MemberId;
 
 /// The finding for a member without data. Its unit does not start etcd.
 pub(super) fn data_lost(view: &ClusterView, host: &Host, found: &HostView) -> Finding {
+    if found.facts.is_retired() && !view.is_listed(host) {
+        let advice = "take the host out of the inventory, or give the cluster a new member there:";
+        return Finding::fault("removed", "it was removed from the cluster").on(host).next(replace(view, host, advice));
+    }
     let (data, wal) = (&host.paths.data, HostLayout::of(host).wal);
     let cause = match Found::on(host, &found.facts).damage {
         None => format!("it has lost its data: there is no write-ahead log in {wal}"),
@@ -68,19 +72,4 @@ pub(super) fn replace(view: &ClusterView, host: &Host, advice: &str) -> Vec<Step
         return vec![quorum_first()];
     }
     vec![Step::text(advice), view.run("replace", &host.name)]
-}
-
-/// The same for a member with data of another cluster, which `replace` does not touch.
-pub(super) fn replace_foreign(view: &ClusterView, host: &Host, advice: &str) -> Vec<Step> {
-    let mut next = replace(view, host, advice);
-    if next.len() > 1 {
-        let (data, HostLayout { unit, wal, .. }) = (&host.paths.data, HostLayout::of(host));
-        let own_wal = host.paths.wal.as_ref().map(|_| view.exec(host, &format!("mv {wal} {wal}.old")));
-        let aside = [
-            view.exec(host, &format!("systemctl stop {unit}")),
-            view.exec(host, &format!("mv {data}/member {data}/{OLD_DATA}1")),
-        ];
-        next.splice(1..1, aside.into_iter().chain(own_wal));
-    }
-    next
 }

@@ -2,7 +2,7 @@
 
 use super::disk::{make_room, usage};
 use super::finding::{Finding, Step};
-use super::rejoin::{replace, replace_foreign, replace_lost};
+use super::rejoin::{replace, replace_lost};
 use super::view::{ClusterView, HostView};
 use crate::diagnosis::drift::{Drift, drift};
 use crate::fleet::Why;
@@ -93,10 +93,11 @@ fn remedy(view: &ClusterView, host: &Host, found: &HostView, why: &Why) -> (Opti
             (Some(cause.to_owned()), replace(advice))
         }
         "other-cluster" => {
-            let advice = "delete nothing. If the other members have the right data, add this one to their cluster:";
+            let advice =
+                "leave every data dir as it is, and check the addresses in the inventory. This compares the hosts:";
             (
                 Some(format!("its data in {data} belongs to another cluster than that of its peers")),
-                replace_foreign(view, host, advice),
+                vec![Step::text(advice), view.run("plan", "")],
             )
         }
         "broken-db" | "broken-wal" | "db-missing" => {

@@ -6,7 +6,7 @@ use crate::cluster::restore::{Action, Restore};
 use crate::cluster::testing::State::*;
 use crate::desired::BackupJob;
 use crate::host::Stage::{self, Done, Staged, Staging, Stopped, Swapped, Undoing, Undone, Verified};
-use crate::host::{BackupTimer, HostFacts, HostRestore, RestoreRecord};
+use crate::host::{BackupTimer, Former, HostFacts, HostRestore, OtherHost, RestoreRecord};
 use std::sync::Arc;
 
 fn record() -> RestoreRecord {
@@ -27,6 +27,8 @@ fn record() -> RestoreRecord {
         members: 3,
         compacted: -1,
         serving: 3,
+        former: Former::default(),
+        undoes: false,
     }
 }
 
@@ -35,9 +37,19 @@ fn at(stages: &[Stage]) -> Scene {
     let mut scene = Scene::deployed();
     for (facts, &stage) in scene.facts.values_mut().zip(stages) {
         let facts = Arc::make_mut(facts);
-        (facts.restore, facts.restore_data) = (Some(HostRestore { record: record(), stage, has_data: true }), true);
+        (facts.restore, facts.restore_data) = (
+            Some(HostRestore {
+                record: record(),
+                stage,
+                has_data: true,
+                has_old: false,
+                old_release: String::new(),
+                old_environment: String::new(),
+            }),
+            true,
+        );
     }
-    Scene { restore: Some(Restore { action: Action::Restore, record: record(), file: Some("a.db".into()) }), ..scene }
+    Scene { restore: Some(Restore { file: Some("a.db".into()), ..Restore::of(Action::Restore, record()) }), ..scene }
 }
 
 fn asking(mut scene: Scene, change: impl FnOnce(&mut Restore)) -> Scene {
@@ -47,6 +59,14 @@ fn asking(mut scene: Scene, change: impl FnOnce(&mut Restore)) -> Scene {
 
 fn undo(stages: &[Stage]) -> Scene {
     asking(at(stages), |restore| restore.action = Action::Undo)
+}
+
+/// `etcd-ha remove` of a host that a restore left out.
+fn retiring(reached: bool) -> Scene {
+    let mut scene = Scene { leaving: Some("node03".into()), ..Scene::deployed() };
+    scene.facts.retain(|name, _| reached || *name != "node03");
+    let host = OtherHost::of(&scene.inventory.hosts[2]);
+    scene.facts(|facts| facts.left_out = vec![host])
 }
 
 fn unmounted(facts: &mut HostFacts) {
@@ -96,6 +116,15 @@ pub(super) fn cases() -> Vec<Case> {
         case("check_restore", "an undo without the disk", undo(&[Swapped; 3]).facts(unmounted),
             fails("it does not have the data from before the restore")),
         case("check_restore", "a new restore after clients had access", asking(at(&[Verified]), |restore| restore.record.number = 3), nothing()),
+        case("check_restore", "the unfinished one is given up",
+            asking(at(&[Swapped]), |restore| (restore.record.number, restore.supersedes) = (3, true)), nothing()),
+        case("check_restore", "members were stopped before it is cancelled",
+            asking(at(&[Staged, Stopped]), |restore| restore.action = Action::Cancel), other_run()),
+        case("leave_out", "all hosts take part", at(&[Staged; 3]), nothing()),
+        case("leave_out", "one is gone", asking(at(&[Staged; 3]), |restore| restore.left_out.extend(OtherHost::new("a", "b", 1))),
+            changes(["note the hosts that are left out"])),
+        case("forget_left_out", "it was retired", retiring(true), changes(["stop looking for `node03`, which a restore left out"])),
+        case("forget_left_out", "it cannot be reached", retiring(false), nothing()),
         case("stage_data", "interrupted", at(&[Staging]), changes(["restore `a.db` (7 keys, 1.00 MiB) beside the current data"])),
         case("stage_data", "complete", at(&[Staged]), nothing()),
         case("stop_for_swap", "the member is down anyway", at(&[Staged]).facts(disabled), stops()),

@@ -1,0 +1,42 @@
+# What `etcd-ha restore --undo` does once clients had access to the restored data: the data from before is restored like a backup, so
+# that the revision rises.
+name: restore-return
+plays:
+  - name: Check the hosts
+    tasks: [check_restore]
+
+  - name: Check the network, prepare the files
+    hosts: controller
+    tasks: [check_peers, fetch_release, certificates]
+
+  # The restored cluster still serves.
+  - name: Restore beside the current data
+    tasks: [prepare_host, stage_release, stage_config, stage_data]
+
+  - name: Take a last snapshot
+    hosts: controller
+    tasks:
+      - snapshot: { before: restore }
+
+  - name: Disable the hosts that are left out
+    hosts: controller
+    tasks: [leave_out]
+
+  - name: Stop all members
+    tasks: [stop_for_swap]
+
+  # Clients cannot reach the members yet.
+  - name: Start with the data from before
+    tasks:
+      - swap_back: { staged: true }
+      - start_restored
+
+  - name: Compare the members with that data
+    hosts: controller
+    tasks: [verify_restore]
+
+  - name: Open to clients
+    tasks: [open_fence, start_restored]
+
+  - name: Finish
+    tasks: [finish_restore]

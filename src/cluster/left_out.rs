@@ -1,0 +1,35 @@
+//! The hosts that restores have left out. With their old data, they could form a second cluster.
+
+use crate::host::{HostFacts, OtherHost};
+use crate::inventory::Inventory;
+use etcd::client::{Listed, MemberUrl};
+use std::collections::BTreeMap;
+
+/// More hosts than a cluster ever has. A host could name any number.
+const MAX_HOSTS: usize = 32;
+
+/// Those of `hosts` that the inventory lacks, each once, under names that it does not use.
+#[must_use]
+pub fn outside(inventory: &Inventory, hosts: impl IntoIterator<Item = OtherHost>) -> Vec<OtherHost> {
+    let mut by_address = BTreeMap::new();
+    for mut host in hosts.into_iter().filter(|host| inventory.hosts.iter().all(|own| own.address != host.address)) {
+        if inventory.hosts.iter().any(|own| own.name == host.name) {
+            host.name.insert_str(0, "former-");
+        }
+        by_address.entry(host.address.clone()).or_insert(host);
+    }
+    by_address.into_values().take(MAX_HOSTS).collect()
+}
+
+/// The hosts that are still to be retired, by the lists on these hosts.
+#[must_use]
+pub fn left_out<'a>(inventory: &Inventory, hosts: impl Iterator<Item = &'a HostFacts>) -> Vec<OtherHost> {
+    outside(inventory, hosts.filter(|facts| !facts.is_retired()).flat_map(|facts| facts.left_out.clone()))
+}
+
+/// The host of a member, unless that has never started.
+#[must_use]
+pub fn host_of(member: &Listed) -> Option<OtherHost> {
+    let url: MemberUrl = member.client_urls.first()?.parse().ok()?;
+    OtherHost::new(&member.name, url.host(), url.port())
+}

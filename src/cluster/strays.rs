@@ -1,0 +1,127 @@
+//! Decides which cluster is the live one if the hosts have several, and which members stray from it.
+//!
+//! The majority decides, never the order of the inventory. Hosts that a restore left out have no say.
+
+use super::bootstrap::Found;
+use super::health::{MemberProbe, quorum};
+use etcd::client::{CallError, Report};
+use etcd::identity::ClusterId;
+use std::collections::BTreeMap;
+
+/// Whether a restore has replaced the host's cluster without the host.
+fn is_left_out(host: &Found, all: &[Found]) -> bool {
+    all.iter().any(|other| {
+        let is_later = other.restored > host.restored || other.left_out.contains(&host.address);
+        is_later && other.is_as_recorded() && other.recorded() != host.recorded() && other.has_owner_of(host)
+    })
+}
+
+/// The cluster to which most hosts belong or, in a tie, for which all of them were set up. `None` if only the user can tell.
+#[must_use]
+pub fn live_cluster(found: &[Found]) -> Option<ClusterId> {
+    let voters = || found.iter().filter(|host| !is_left_out(host, found));
+    let votes: Vec<ClusterId> = voters().filter_map(Found::cluster).collect();
+    let has_majority =
+        |cluster: &&ClusterId| votes.iter().filter(|vote| vote == cluster).count() >= quorum(votes.len());
+    let is_recorded = |cluster: &&ClusterId| voters().filter_map(Found::recorded).all(|recorded| recorded == **cluster);
+    let is_ours = voters().any(|host| host.recorded().is_some());
+    let live = votes.iter().find(has_majority).or_else(|| votes.iter().find(is_recorded).filter(|_| is_ours))?;
+    // Data that is left may be the only good copy.
+    found.iter().any(|host| host.wal.is_some_and(|wal| wal.cluster == *live)).then_some(*live)
+}
+
+/// The hosts that were set up for this cluster, and have data of another one now, with its ID.
+#[must_use]
+pub fn strays(found: &[Found]) -> BTreeMap<String, ClusterId> {
+    let Some(live) = live_cluster(found) else { return BTreeMap::new() };
+    let members = || found.iter().filter(|host| host.cluster() == Some(live) && !host.first_start);
+    let stray = |host: &Found| {
+        let (cluster, recorded) = (host.wal?.cluster, host.recorded()?);
+        let is_ours = members().any(|member| member.recorded() == Some(recorded)) || is_left_out(host, found);
+        (cluster != live && is_ours).then(|| (host.host.clone(), cluster))
+    };
+    found.iter().filter_map(stray).collect()
+}
+
+/// Discards the answers of strays, so that no decision rests on their member list.
+///
+/// This includes a member that was started with `--force-new-cluster`. It keeps its IDs, and leads a cluster of its own.
+#[must_use]
+pub fn set_apart(mut probes: Vec<MemberProbe>, strays: &BTreeMap<String, ClusterId>) -> Vec<MemberProbe> {
+    let serving = || probes.iter().filter_map(|probe| probe.report.as_ref().ok()).filter(|report| report.read.is_ok());
+    let has_split_off = |own: &&Report| {
+        let is_apart = |other: &&Report| {
+            other.status.cluster == own.status.cluster
+                && own.members.as_ref().is_ok_and(|list| list.len() == 1 && other.status.leader != Some(list[0].id))
+                && other.members.as_ref().is_ok_and(|list| list.len() > 1)
+        };
+        own.status.leader == Some(own.status.member) && serving().filter(is_apart).count() >= quorum(probes.len())
+    };
+    let split_off = |probe: &MemberProbe| Some(probe.report.as_ref().ok().filter(has_split_off)?.status.cluster);
+    let clusters: Vec<_> =
+        probes.iter().map(|probe| strays.get(&probe.host).copied().or_else(|| split_off(probe))).collect();
+    for (probe, cluster) in probes.iter_mut().zip(clusters) {
+        if let Some(cluster) = cluster {
+            probe.report = Err(CallError::Stray(cluster));
+        }
+    }
+    probes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::health::{ClusterHealth, Verdict};
+    use crate::cluster::testing::State::*;
+    use crate::cluster::testing::{name, probes};
+    use etcd::identity::{MemberId, WalHead};
+
+    /// One word per host: the cluster of its data or `-`, the recorded cluster, then `r` after a restore, `l` if that left out all
+    /// others, and `o` for another CA.
+    fn hosts(text: &str) -> Vec<Found> {
+        let host = |(place, word): (usize, &str)| Found {
+            host: name(place),
+            address: name(place),
+            wal: word[..1].parse().ok().map(|cluster| WalHead { member: MemberId(1), cluster, had_leader: true }),
+            environment: Some(format!("HA_CLUSTER_ID={}\n", &word[1..2])),
+            restored: word.contains('r').then_some(1),
+            left_out: (1..=5).filter(|_| word.contains('l')).map(name).collect(),
+            ca: Some(word.contains('o').to_string()),
+            ..Found::default()
+        };
+        (1..).zip(text.split(' ')).map(host).collect()
+    }
+
+    #[test]
+    fn the_majority_decides_whatever_the_order_of_hosts() {
+        for (what, text, live, want) in [
+            ("the first host was restored by hand", "21 11 11", Some(1), "node01"),
+            ("most were restored by hand", "11 21 21", Some(2), "node01"),
+            ("each differently", "21 31 11", Some(1), "node01 node02"),
+            ("a tie", "21 11", Some(1), "node01"),
+            ("the others lost their data", "21 -1 -1", None, ""),
+            ("a host of another cluster", "22 11 11", Some(1), ""),
+            ("two clusters", "22 11", None, ""),
+            ("most were left out by a recovery", "11 11 22r", Some(2), "node01 node02"),
+            ("the same after its old data was discarded", "11 11 22l", Some(2), "node01 node02"),
+            ("they joined again before it strayed", "22 22 32l", Some(2), "node03"),
+            ("a restored host of another cluster", "11 11 22ro", Some(1), ""),
+        ] {
+            let mut found = hosts(text);
+            for _ in 0..found.len() {
+                let strays = strays(&found).into_keys().collect::<Vec<_>>().join(" ");
+                assert_eq!((live_cluster(&found), strays.as_str()), (live.map(ClusterId), want), "{what}");
+                found.rotate_left(1);
+            }
+        }
+    }
+
+    #[test]
+    fn a_forced_new_cluster_strays_although_it_has_the_same_id() {
+        let mut probes = probes(&[Elsewhere, Leads, Follows]);
+        probes[0].report.as_mut().unwrap().status.cluster = ClusterId(0xc1);
+        let health = ClusterHealth::assess(set_apart(probes, &BTreeMap::new()));
+        assert_eq!((health.verdict, health.list().len(), health.serving()), (Verdict::Unhealthy, 3, 2));
+        assert!(health.data_remedy().contains("replace node01"));
+    }
+}

@@ -1,0 +1,64 @@
+//! Finds members that serve apart from the cluster: on the inventory's hosts, and on those that a restore left out.
+
+use super::{Fleet, TaskError};
+use crate::cluster::bootstrap::Found;
+use crate::cluster::left_out::left_out;
+use crate::cluster::strays::strays;
+use crate::host::{HostFacts, OtherHost, Script, with_parameters};
+use crate::inventory::Host;
+use etcd::client::{MemberAddress, Report};
+use etcd::identity::ClusterId;
+use futures::future::join_all;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+impl Fleet {
+    /// The hosts that were observed, with their latest facts.
+    async fn observed_hosts(&self) -> Vec<(&Host, Arc<HostFacts>)> {
+        let hosts = self.inventory.hosts.iter().map(async |host| Some((host, self.last_facts(host).await?)));
+        join_all(hosts).await.into_iter().flatten().collect()
+    }
+
+    /// The hosts with data of another cluster. None during a restore, when that is expected.
+    pub(super) async fn strays(&self) -> BTreeMap<String, ClusterId> {
+        let hosts = if self.options.restore.is_some() { Vec::new() } else { self.observed_hosts().await };
+        strays(&hosts.iter().map(|(host, facts)| Found::on(host, facts)).collect::<Vec<_>>())
+    }
+
+    /// Those of the hosts on which an etcd answers that trusts this cluster's CA.
+    pub async fn answering(&self, hosts: &[OtherHost]) -> Vec<(OtherHost, Report)> {
+        let Ok(access) = self.standing_access().await else { return Vec::new() };
+        let reports = hosts.iter().map(async |host| {
+            let member = MemberAddress { name: host.name.clone(), address: host.address.clone(), port: host.port };
+            Some((host.clone(), self.report_to(self.inventory.hosts.iter(), &member, &access).await.ok()?))
+        });
+        join_all(reports).await.into_iter().flatten().collect()
+    }
+
+    /// The hosts that a restore left out and that serve another cluster. Those in `silent` are not asked again, since each attempt
+    /// may wait for a timeout.
+    pub(super) async fn rivals(&self, silent: &mut BTreeSet<OtherHost>) -> Vec<(OtherHost, ClusterId)> {
+        let observed = self.observed_hosts().await;
+        let mut hosts = left_out(&self.inventory, observed.iter().map(|(_, facts)| &**facts));
+        hosts.retain(|host| !silent.contains(host));
+        let answering = self.answering(&hosts).await;
+        silent.extend(hosts.into_iter().filter(|host| answering.iter().all(|(other, _)| other != host)));
+        let own: Vec<ClusterId> =
+            observed.iter().filter_map(|(host, facts)| Some(Found::on(host, facts).wal?.cluster)).collect();
+        let clusters = answering.into_iter().map(|(host, report)| (host, report.status.cluster));
+        clusters.filter(|(_, cluster)| !own.contains(cluster)).collect()
+    }
+
+    /// Replaces a host's list of the hosts that were left out.
+    pub(crate) async fn write_left_out(&self, host: &Host, list: &[OtherHost]) -> Result<(), TaskError> {
+        let text = with_parameters(
+            &[("CONFIG", &host.paths.config), ("LIST", &OtherHost::lines(list))],
+            "cd \"$CONFIG\"\nprintf %s \"$LIST\" >.left-out.new\nsync .left-out.new\nmv -T .left-out.new left-out\nsync .\n",
+        );
+        let connection = self.connection(host).await?;
+        self.note_begin(host, &connection).await?;
+        connection.run(Script::new("note the hosts that are left out", &text)).await?;
+        self.forget(host).await;
+        Ok(())
+    }
+}
