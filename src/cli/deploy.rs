@@ -98,7 +98,7 @@ impl Deploy {
             let mut playbook = playbook("remove", None)?;
             if !host.serves {
                 // The deploy repairs the others, and checks their health.
-                playbook.plays.retain(|play| play.name != "Check health");
+                playbook = playbook.without_health();
             }
             let options = RunOptions {
                 rolling: RollingArgs { dry_run, ..RollingArgs::default() },

@@ -136,7 +136,12 @@ pub(super) fn remove(
         // A host that was named with its address is not in the file.
         let Some(new) = edit(&text) else { return Ok(Vec::new()) };
         rewrite(&file, &text, &new, &by_hand)?;
-        Ok(vec![format!("removed {name} from {}", file.display())])
+        let done = if without_host(&new, &name).is_some() {
+            format!("changed the address of {name} in")
+        } else {
+            format!("removed {name} from")
+        };
+        Ok(vec![format!("{done} {}", file.display())])
     };
     let leaving = Some(host.name.clone());
     operation.run_on(inventory, context, RunOptions { leaving, on_success: Box::new(on_success), ..options })

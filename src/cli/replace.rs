@@ -1,7 +1,7 @@
 //! `etcd-ha replace`
 
 use crate::cli::context::Context;
-use crate::cli::flags::common::{RollingArgs, select_hosts};
+use crate::cli::flags::common::RollingArgs;
 use crate::cli::flags::named_host::NamedHost;
 use crate::cli::flags::provisioning::Provisioning;
 use crate::cli::inventory_file::rewrite;
@@ -10,10 +10,14 @@ use crate::cli::operation::run_options::{RunOptions, playbook};
 use crate::cli::query::Patience;
 use crate::cli::remove::remove;
 use clap::Args;
-use common::error::{Error, ExitStatus, Explain};
-use etcd_ha::cluster::health::MemberHealth;
-use etcd_ha::inventory::{Inventory, with_host, without_host};
+use common::error::{Error, ExitStatus};
+use etcd_ha::cluster::Needs;
+use etcd_ha::cluster::bootstrap::Found;
+use etcd_ha::cluster::health::{ClusterHealth, MemberHealth};
+use etcd_ha::cluster::replacement::{Order, Refused, Replacement};
+use etcd_ha::inventory::{Inventory, with_address, with_host, without_host};
 use std::path::Path;
+use std::sync::Arc;
 
 /// Replace a member whose disk or host is gone, or move it to another host.
 #[derive(Debug, Args)]
@@ -21,7 +25,7 @@ use std::path::Path;
 pub(super) struct Replace {
     /// The host of the member.
     host: String,
-    /// Put the new member on another host, which takes the old one's place in the inventory.
+    /// Put the new member on another host, which takes the old one's place in the inventory. It may have the same name.
     #[arg(long, value_name = "NAME=ADDRESS")]
     with: Option<NamedHost>,
     #[command(flatten)]
@@ -30,36 +34,6 @@ pub(super) struct Replace {
     provisioning: Provisioning,
     #[command(flatten)]
     rolling: RollingArgs,
-}
-
-/// The member cannot move to the other host.
-#[derive(Debug, thiserror::Error)]
-enum Refused {
-    #[error("`--with {0}` has no address, and the inventory has no such host")]
-    NoAddress(String),
-    #[error("the inventory's `hosts` cannot be edited")]
-    NoPlace,
-    #[error("the member on `{0}` is stopped, and its host is up")]
-    Stopped(String),
-}
-
-impl Explain for Refused {
-    fn hint(&self) -> Option<String> {
-        Some(match self {
-            Self::NoAddress(name) => format!("add it: `--with {name}=ADDRESS`"),
-            Self::NoPlace => {
-                "write the new host into it, and run `etcd-ha deploy`; then `etcd-ha remove` the old one".into()
-            }
-            Self::Stopped(name) => format!(
-                "`etcd-ha start --limit {name}` starts it; then the cluster can spare a member all the time while it moves. If its \
-                 data is damaged, `etcd-ha explain` says so"
-            ),
-        })
-    }
-
-    fn exit(&self) -> ExitStatus {
-        if matches!(self, Self::Stopped(_)) { ExitStatus::Refused } else { ExitStatus::Usage }
-    }
 }
 
 impl Replace {
@@ -83,39 +57,63 @@ impl Replace {
         let text = Inventory::text(&path)?;
         let inventory = Inventory::parse(&path, &text)?;
         let has = |name: &str| inventory.hosts.iter().any(|host| host.name == name);
-        if !has(&self.host) && has(&new.name) {
-            // The old member has left already.
-            return self.join(&path, &new.name, &text, context);
+        if !has(&new.name) && new.address.is_none() {
+            return Err(Refused::NoAddress(new.name.clone()).into());
         }
-        select_hosts(&inventory, std::slice::from_ref(&self.host))?;
+        let (order, members) = self.order(inventory.clone(), new, context)?;
         let with_new = match &new.address {
-            _ if has(&new.name) => text,
-            None => return Err(Refused::NoAddress(new.name.clone()).into()),
-            Some(address) => with_host(&text, &new.name, address).ok_or(Refused::NoPlace)?,
+            _ if order == Order::JoinOnly => return self.join(&path, &new.name, &text, context),
+            Some(address) if !has(&new.name) => with_host(&text, &new.name, address),
+            Some(address) if new.name == self.host => with_address(&text, &new.name, address),
+            _ => Some(text),
         };
-        let moved = without_host(&with_new, &self.host).ok_or(Refused::NoPlace)?;
-        let serves = self.serves(inventory, context)?;
-        let old = NamedHost { name: self.host.clone(), address: None };
-        let leave = || remove(&path, &old, self.operation.clone(), context, self.leaving()?, &|_| Some(moved.clone()));
+        let with_new = with_new.ok_or(Refused::NoPlace)?;
+        let has_both = has(&self.host) && new.name != self.host;
+        let moved =
+            if has_both { without_host(&with_new, &self.host).ok_or(Refused::NoPlace)? } else { with_new.clone() };
+        let after = Inventory::parse(&path, &moved)?;
+        self.require_other_data(after.clone(), &new.name, &members, context)?;
+        // The user may have taken the old host out of the inventory already.
+        let address = members.unknown_hosts().into_iter().find(|host| host.name == self.host).map(|host| host.address);
+        let old = NamedHost { name: self.host.clone(), address };
+        let rolling = RollingArgs { dry_run: self.rolling.dry_run, ..RollingArgs::default() };
+        let leave = |playbook| {
+            let options = RunOptions { rolling, ..RunOptions::new("replace", playbook) };
+            remove(&path, &old, self.operation.clone(), context, options, &|_| Some(moved.clone()))
+        };
+        let prepare = || {
+            let options = RunOptions {
+                rolling,
+                provisioning: Some(self.provisioning.clone()),
+                ends: Some("unchanged, and the new host is ready"),
+                ..RunOptions::new("replace", playbook("replace", None)?.preparation())
+            };
+            self.on(&new.name).run_on(after.clone(), context, options)
+        };
         let join = |text: &str| self.join(&path, &new.name, text, context);
-        match if serves { join(&with_new)? } else { leave()? } {
-            ExitStatus::Done if serves => leave(),
-            ExitStatus::Done => join(&moved),
-            stopped => Ok(stopped),
-        }
+        let steps: &[&dyn Fn() -> Result<ExitStatus, Error>] = if order == Order::JoinFirst {
+            &[&|| join(&with_new), &|| leave(playbook("remove", None)?)]
+        } else {
+            &[&prepare, &|| leave(playbook("remove", None)?.without_health()), &|| join(&moved)]
+        };
+        steps
+            .iter()
+            .map(|step| step())
+            .find(|ended| !matches!(ended, Ok(ExitStatus::Done)))
+            .unwrap_or(Ok(ExitStatus::Done))
     }
 
-    fn leaving(&self) -> Result<RunOptions<'static>, Error> {
-        let rolling = RollingArgs { dry_run: self.rolling.dry_run, ..RollingArgs::default() };
-        Ok(RunOptions { rolling, ..RunOptions::new("replace", playbook("remove", None)?) })
+    /// The operation, limited to one host.
+    fn on(&self, host: &str) -> Operation {
+        let mut operation = self.operation.clone();
+        operation.limit = vec![host.to_owned()];
+        operation
     }
 
     /// Has the new host join the cluster, and writes this text into the inventory.
     fn join(&self, path: &Path, new: &str, text: &str, context: &Context) -> Result<ExitStatus, Error> {
         let old = Inventory::text(path)?;
         let inventory = Inventory::parse(path, text)?;
-        let mut operation = self.operation.clone();
-        operation.limit = vec![new.to_owned()];
         let on_success = Box::new(|_: &_| {
             if text != old {
                 rewrite(path, &old, text, &format!("add `{new}` to its `hosts` by hand"))?;
@@ -129,23 +127,49 @@ impl Replace {
             // The host may have data of a member that was removed.
             ..RunOptions::new("replace", playbook("replace", None)?)
         };
-        operation.run_on(inventory, context, options)
+        self.on(new).run_on(inventory, context, options)
     }
 
-    /// Whether the member serves, if not for this machine, then for the other hosts. Fails if it is only stopped.
-    fn serves(&self, inventory: Inventory, context: &Context) -> Result<bool, Error> {
-        let name = self.host.clone();
-        let state = self.operation.query().ask(context, inventory, Patience::default(), |fleet, _| async move {
+    /// Observes the cluster, and decides on the order of the steps.
+    fn order(
+        &self,
+        inventory: Inventory,
+        new: &NamedHost,
+        context: &Context,
+    ) -> Result<(Order, Arc<ClusterHealth>), Error> {
+        let old = self.host.as_str();
+        self.operation.query().ask(context, inventory, Patience::default(), |fleet, _| async move {
+            let cluster = fleet.observe(None, Needs { hashes: true, ..Needs::default() }, None).await?;
             let members = fleet.standing_cluster(None).await?;
-            let host = fleet.inventory.hosts.iter().find(|host| host.name == name);
-            let Some(host) = host else { return Ok((false, false)) };
-            let serves = members.member(&name).is_some_and(MemberHealth::serves) || fleet.serves_others(host).await;
-            let intact = fleet.facts(host).await.is_ok_and(|facts| facts.has_data() && facts.unit.stopped());
-            Ok::<_, Error>((serves, intact))
+            let is_wrong = members.with_wrong_data().any(|member| member.probe.host == old);
+            let host = fleet.inventory.hosts.iter().find(|host| host.name == old).filter(|_| !is_wrong);
+            let serves = match host {
+                Some(host) => members.member(old).is_some_and(MemberHealth::serves) || fleet.serves_others(host).await,
+                None => members.unknown_hosts().iter().any(|host| host.name == old && host.serves),
+            };
+            let stopped = host.zip(cluster.facts.get(old)).is_some_and(|(host, facts)| {
+                facts.has_wal() && facts.unit.stopped() && !Found::on(host, facts).is_lost()
+            });
+            let replacement = Replacement { old, name: &new.name, address: new.address.as_deref(), serves, stopped };
+            Ok((replacement.order(&fleet.inventory, &members)?, members))
+        })?
+    }
+
+    /// Fails if the new host is the old one under another address, or a clone of it.
+    fn require_other_data(
+        &self,
+        inventory: Inventory,
+        new: &str,
+        members: &ClusterHealth,
+        context: &Context,
+    ) -> Result<(), Error> {
+        let there = self.operation.query().ask(context, inventory, Patience::default(), |fleet, _| async move {
+            let host = fleet.inventory.hosts.iter().find(|host| host.name == new)?;
+            Some(Found::on(host, &*fleet.facts(host).await.ok()?).wal?.member)
         })?;
-        match state? {
-            (false, true) => Err(Refused::Stopped(self.host.clone()).into()),
-            (serves, _) => Ok(serves),
+        if members.list().iter().any(|member| member.name == self.host && Some(member.id) == there) {
+            return Err(Refused::SameData(self.host.clone()).into());
         }
+        Ok(())
     }
 }

@@ -10,6 +10,7 @@ pub mod health;
 pub mod left_out;
 mod member_state;
 pub mod problem;
+pub mod replacement;
 pub mod restore;
 mod restore_progress;
 pub mod space;

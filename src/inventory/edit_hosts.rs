@@ -39,6 +39,19 @@ pub fn without_host(text: &str, name: &str) -> Option<String> {
     (names(&new)? == before).then_some(new)
 }
 
+/// Changes the address of a host, and keeps its other keys. `None` if the address is not written there as one word.
+#[must_use]
+pub fn with_address(text: &str, name: &str, address: &str) -> Option<String> {
+    let root = parse(text).ok()?;
+    let host = hosts(&root.value)?.iter().find(|host| name_of(host) == name)?;
+    let Node::Map(entries) = &host.value else { return None };
+    let (key, old) = entries.iter().find(|(key, _)| key.value.text() == "address")?;
+    let is_plain = text.get(key.span.end..old.span.start)?.trim() == ":"
+        && text.get(old.span.start..old.span.end)?.trim_matches(['"', '\'']) == old.value.text();
+    let address = if address.contains(':') { format!("\"{address}\"") } else { address.to_owned() };
+    is_plain.then(|| [&text[..old.span.start], &address, &text[old.span.end..]].concat())
+}
+
 fn hosts(root: &Node) -> Option<&[At<Node>]> {
     let Node::Map(entries) = root else { return None };
     let (_, hosts) = entries.iter().find(|(key, _)| key.value.text() == "hosts")?;
@@ -131,6 +144,23 @@ mod tests {
         assert_eq!(without_host(first, "a").as_deref(), Some("hosts: [{ name: b, address: 10.0.0.2 }]"));
         let six = with_host("hosts:\n  - { name: a, address: \"fd00::1\" }\n", "b", "fd00::2").unwrap();
         assert!(six.ends_with("  - { name: b, address: \"fd00::2\" }\n"), "{six}");
+    }
+
+    #[test]
+    fn an_address_is_changed_in_place() {
+        for (old, new) in [
+            (
+                "hosts: [{ name: a, address: 10.0.0.1, paths: { wal: /w } }]",
+                Some("hosts: [{ name: a, address: b, paths: { wal: /w } }]"),
+            ),
+            (
+                "# é\r\nhosts:\r\n- address: 'fd00::1' # old\r\n  name: a",
+                Some("# é\r\nhosts:\r\n- address: b # old\r\n  name: a"),
+            ),
+            ("x: &x 10.0.0.1\nhosts: [{ name: a, address: *x }]", None),
+        ] {
+            assert_eq!(with_address(old, "a", "b").as_deref(), new);
+        }
     }
 
     #[test]

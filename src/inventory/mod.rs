@@ -16,7 +16,7 @@ mod values;
 pub use crate::yaml::{DocumentError, Problem};
 pub use backup::{BackupSettings, BackupTarget, Place, Retention};
 pub use edit::{with_digests, with_version};
-pub use edit_hosts::{with_host, without_host};
+pub use edit_hosts::{with_address, with_host, without_host};
 pub use model::{Become, Hardening, Host, Inventory, Metrics, Paths};
 pub use schema::json_schema;
 pub use starter::{SCHEMA_FILE, starter};

@@ -9,6 +9,24 @@ pub struct Playbook {
     pub plays: Vec<Play>,
 }
 
+impl Playbook {
+    /// The playbook without the plays that check the cluster's health, for a step that others follow.
+    #[must_use]
+    pub fn without_health(mut self) -> Self {
+        let is_health = |named: &NamedTask<ControllerTaskKind>| matches!(named.task, ControllerTaskKind::Health(_));
+        self.plays.retain(|play| !matches!(&play.tasks, Tasks::Controller(tasks) if tasks.iter().any(is_health)));
+        self
+    }
+
+    /// The plays before the first rolling one, which check and prepare the hosts.
+    #[must_use]
+    pub fn preparation(mut self) -> Self {
+        let first = self.plays.iter().position(|play| matches!(play.tasks, Tasks::Hosts { mode: Mode::Rolling, .. }));
+        self.plays.truncate(first.unwrap_or(self.plays.len()));
+        self
+    }
+}
+
 /// The name of the host whose member leads when the playbook begins.
 pub const LEADER: &str = "leader";
 
