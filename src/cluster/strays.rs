@@ -3,7 +3,7 @@
 //! The majority decides, never the order of the inventory. Hosts that a restore left out have no say.
 
 use super::bootstrap::Found;
-use super::health::{MemberProbe, quorum};
+use super::health::{ClusterHealth, MemberProbe, quorum};
 use etcd::client::{CallError, Report};
 use etcd::identity::ClusterId;
 use std::collections::BTreeMap;
@@ -45,7 +45,8 @@ pub fn strays(found: &[Found]) -> BTreeMap<String, ClusterId> {
 
 /// Discards the answers of strays, so that no decision rests on their member list.
 ///
-/// This includes a member that was started with `--force-new-cluster`. It keeps its IDs, and leads a cluster of its own.
+/// This includes a member that was started with `--force-new-cluster`. It keeps its IDs, and leads a cluster of its own for
+/// as long as the others cannot reach it.
 #[must_use]
 pub fn set_apart(mut probes: Vec<MemberProbe>, strays: &BTreeMap<String, ClusterId>) -> Vec<MemberProbe> {
     let serving = || probes.iter().filter_map(|probe| probe.report.as_ref().ok()).filter(|report| report.read.is_ok());
@@ -66,6 +67,20 @@ pub fn set_apart(mut probes: Vec<MemberProbe>, strays: &BTreeMap<String, Cluster
         }
     }
     probes
+}
+
+/// What to do if a single member turns away most hosts with data as removed ones, which is the effect of `--force-new-cluster`.
+#[must_use]
+pub fn forced_out(found: &[Found], members: &ClusterHealth) -> Option<String> {
+    let [only] = members.list() else { return None };
+    let host = members.hosts_by_id().remove(&only.id)?;
+    let removed = found.iter().filter(|host| host.wal.is_some_and(|wal| wal.member != only.id)).count();
+    (removed >= quorum(found.len())).then(|| {
+        format!(
+            "leave every data dir as it is: `{host}` turns most members away, as after `--force-new-cluster`. If that was a \
+             mistake, `etcd-ha stop --limit {host}` lets them form their cluster again. Replace them only if `{host}` has the right data"
+        )
+    })
 }
 
 #[cfg(test)]

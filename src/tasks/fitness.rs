@@ -6,6 +6,7 @@ use super::rollback::rolled_back;
 use crate::cluster::bootstrap::{BootstrapError, DataProblem, Found};
 use crate::cluster::health::{ClusterHealth, MemberHealth};
 use crate::cluster::space::{quota_in_settings, quota_in_use, setting_for};
+use crate::cluster::strays::forced_out;
 use crate::cluster::{Cluster, MemberState, Node};
 use crate::desired::config::listening;
 use crate::desired::{Membership, upgrade};
@@ -55,7 +56,10 @@ pub(super) fn unusable_data(node: &Node<'_>, cluster: ClusterId) -> Option<Boots
     let problem = match node.member_state() {
         MemberState::Lost { learner: false, .. } => DataProblem::Lost { cluster, quorum, damage: found.damage },
         MemberState::Unknown if found.is_lost() => DataProblem::Lost { cluster, quorum: false, damage: found.damage },
-        MemberState::Removed(member) => DataProblem::Removed { member, cluster },
+        MemberState::Removed(member) => {
+            let advice = node.cluster.members.as_deref().and_then(|members| forced_out(&node.cluster.found(), members));
+            DataProblem::Removed { member, cluster, advice }
+        }
         _ if node.has_rest() => DataProblem::NotEtcd,
         _ => return None,
     };

@@ -51,7 +51,7 @@ pub enum DataProblem {
     )]
     Lost { cluster: ClusterId, quorum: bool, damage: Option<Damage> },
     #[error("holds member {member}, which was removed from cluster {cluster}")]
-    Removed { member: MemberId, cluster: ClusterId },
+    Removed { member: MemberId, cluster: ClusterId, advice: Option<String> },
     #[error("has no member any more: the host was removed from its cluster")]
     Retired,
     #[error("belongs to cluster {cluster}, but the other members to cluster {live}")]
@@ -131,6 +131,7 @@ impl Explain for BootstrapError {
                 "if the disk is not mounted, mount it; if the data is gone, `etcd-ha replace {host}` has the other members send \
                  it again"
             ),
+            DataProblem::Removed { advice: Some(advice), .. } => advice.clone(),
             DataProblem::Removed { .. } => format!(
                 "`etcd-ha replace {host}` puts the old data aside, and adds a new member; or take the host out of the inventory"
             ),

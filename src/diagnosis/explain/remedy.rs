@@ -4,6 +4,8 @@ use super::disk::{make_room, usage};
 use super::finding::{Finding, Step};
 use super::rejoin::{replace, replace_lost};
 use super::view::{ClusterView, HostView};
+use crate::cluster::bootstrap::Found;
+use crate::cluster::strays::forced_out;
 use crate::diagnosis::drift::{Drift, drift};
 use crate::fleet::Why;
 use crate::host::{Holder, USER};
@@ -90,7 +92,10 @@ fn remedy(view: &ClusterView, host: &Host, found: &HostView, why: &Why) -> (Opti
         "removed" => {
             let cause = "it was removed from the cluster, but still has its old data";
             let advice = "remove the host from the inventory, or give the cluster a new member there:";
-            (Some(cause.to_owned()), replace(advice))
+            let found: Vec<_> =
+                view.hosts().filter_map(|(host, found)| Some(Found::on(host, &found.as_ref().ok()?.facts))).collect();
+            let forced = forced_out(&found, &view.health);
+            (Some(cause.to_owned()), forced.map_or_else(|| replace(advice), |advice| vec![Step::text(advice)]))
         }
         "other-cluster" => {
             let advice =
