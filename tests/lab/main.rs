@@ -36,6 +36,7 @@ mod membership;
 mod metrics;
 mod mishaps;
 mod networks;
+mod one_cluster;
 mod outage;
 mod packages;
 mod playbooks;
@@ -58,6 +59,7 @@ mod surroundings;
 mod terminal;
 mod upgrades;
 mod waiting;
+mod wrong_data;
 
 use libtest_mimic::{Arguments, Trial};
 use std::process::ExitCode;
@@ -86,6 +88,11 @@ fn main() -> ExitCode {
         restore::a_restore_goes_on_after_a_kill_at_each_step,
         restore::a_backup_is_restored_onto_other_hosts,
         restore::the_survivor_with_the_newest_log_brings_the_cluster_back,
+        wrong_data::members_with_other_data_are_named_and_replaced,
+        wrong_data::members_without_a_database_or_a_log_count_as_lost,
+        one_cluster::hosts_that_a_recovery_leaves_out_are_disabled_found_and_retired,
+        one_cluster::an_undo_raises_the_revision_and_a_stranded_restore_can_be_replaced,
+        one_cluster::a_member_keeps_its_name_on_a_new_host_and_the_old_inventory_does_no_harm,
         broken::ctrl_c_and_a_closed_terminal_stop_the_run_after_the_current_task,
         broken::members_that_were_never_started_are_started_by_the_next_run,
         broken::the_next_run_completes_a_host_that_lost_power_during_an_upload,

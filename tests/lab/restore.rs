@@ -8,12 +8,12 @@ use crate::terminal::Terminal;
 use crate::waiting::eventually;
 use std::time::Duration;
 
-const RESTORE: &str = "restore latest --yes-restore lab";
-const UNDO: &str = "restore --undo --yes-restore lab";
-const RECOVER: &str = "recover --yes-restore lab";
+pub const RESTORE: &str = "restore latest --yes-restore lab";
+pub const UNDO: &str = "restore --undo --yes-restore lab";
+pub const RECOVER: &str = "recover --yes-restore lab";
 
 /// Kills the command as soon as the first host has done a task.
-fn kill_after(site: &Site, words: &str, task: &str) {
+pub fn kill_after(site: &Site, words: &str, task: &str) {
     let mut run = site.start(words);
     run.read_until(task);
     run.signal("KILL");
@@ -21,17 +21,17 @@ fn kill_after(site: &Site, words: &str, task: &str) {
     eventually("the lock is free", Duration::from_secs(30), || site.run("lock status").code != Some(5));
 }
 
-fn value(members: &Members<'_>) -> String {
+pub fn value(members: &Members<'_>) -> String {
     members.etcdctl(members.hosts[0], "get key --print-value-only")
 }
 
-fn revision(members: &Members<'_>) -> i64 {
+pub fn revision(members: &Members<'_>) -> i64 {
     let answer: serde_json::Value = serde_json::from_str(&members.etcdctl(1, "get key -w json")).unwrap();
     answer["header"]["revision"].as_i64().unwrap()
 }
 
 /// A cluster whose `key` is `saved` in a backup, and `later` now.
-fn backed_up<'a>(site: &'a Site, inventory: &Inventory) -> Members<'a> {
+pub fn backed_up<'a>(site: &'a Site, inventory: &Inventory) -> Members<'a> {
     site.write(inventory);
     site.run("deploy").exits(0);
     let members = Members::of(site, inventory.hosts.len());

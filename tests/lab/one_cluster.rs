@@ -1,0 +1,104 @@
+//! Hosts that leave, or that a restore leaves out, never form a second cluster unnoticed.
+
+use crate::members::Members;
+use crate::restore::{RECOVER, RESTORE, UNDO, backed_up, kill_after, revision, value};
+use crate::site::Site;
+use crate::terminal::Terminal;
+use crate::waiting::eventually;
+use std::time::Duration;
+
+pub fn hosts_that_a_recovery_leaves_out_are_disabled_found_and_retired() {
+    let site = Site::up(3);
+    let members = backed_up(&site, &site.inventory(1..=3));
+    site.run("stop --limit node01").exits(0);
+    members.etcdctl(2, "put key missed");
+    site.run("backup").exits(0);
+    site.lab.run(&["cut", "node03"]);
+    site.lab.read("node02", "systemctl kill -s KILL etcd; systemctl stop etcd");
+
+    let mut terminal = Terminal::open(&site, "etcd-ha recover --without node02,node03");
+    terminal.wait_for("and node01 has only", 1);
+    terminal.wait_for("Type the cluster's name", 1);
+    assert_eq!(site.lab.read("node01", "ls /var/lib/etcd; journalctl -q -u etcd-salvage"), "member");
+    terminal.press("lab\n");
+    terminal.wait_for("`--from node01`", 1);
+    assert_eq!(terminal.end().0, Some(4));
+    site.run(&format!("{RECOVER} --without node02,node03 --from node01")).exits(0).is_healthy(1);
+    assert_eq!(site.lab.read("node02", "systemctl is-enabled etcd || :"), "disabled");
+    site.run("status --strict").exits(3).says(&["lab: healthy", "`etcd-ha remove node03="]);
+    site.run("remove node03").exits(4).says(&["`--forget`"]);
+
+    site.lab.run(&["heal", "node03"]);
+    site.lab.read("node02", "systemctl start etcd");
+    site.run("restore --discard-old --yes-restore lab").exits(0).ends("there are two clusters");
+    for command in ["status", "health", "explain", "deploy"] {
+        site.run(command).exits(3).says(&["there are two clusters"]);
+    }
+    site.run("remove node03 --forget").exits(4);
+    // Back in the inventory, they outnumber the recovered member.
+    site.write(&site.inventory(1..=3));
+    site.run("deploy").exits(4).says(&["`etcd-ha replace node02`"]).never_says(&["replace node01"]);
+    site.write(&site.inventory(1..=1));
+    site.run("remove node03").exits(0).ends("there are two clusters: node02");
+    assert_eq!(site.pid(3), 0);
+    site.write(&site.inventory(1..=2));
+    site.run("replace node02").exits(0).is_healthy(2);
+    assert_eq!(value(&members), "later");
+    site.run("status --strict").exits(0);
+}
+
+pub fn an_undo_raises_the_revision_and_a_stranded_restore_can_be_replaced() {
+    let site = Site::up(3);
+    let members = backed_up(&site, &site.inventory(1..=3));
+    site.write_settings("max-txn-ops: 200");
+    site.run(RESTORE).exits(0);
+    kill_after(&site, &format!("{RESTORE} --again"), "stage_data: changed");
+    site.run(UNDO).exits(0).says(&["only its staged files were deleted"]).never_says(&["data from before"]);
+    assert_eq!(value(&members), "saved");
+    let seen = revision(&members);
+    kill_after(&site, UNDO, "stage_data: changed");
+    site.run(UNDO).exits(0).is_healthy(3);
+    assert!(value(&members) == "later" && revision(&members) > seen);
+    members.assert_variable("ETCD_MAX_TXN_OPS", None);
+    site.run(UNDO).exits(0).is_unchanged(3);
+
+    kill_after(&site, RESTORE, "swap_data: changed");
+    site.lab.run(&["kill", "node02"]);
+    site.lab.run(&["kill", "node03"]);
+    for words in ["restore --continue --yes-restore lab", UNDO] {
+        site.run(&format!("{words} --without node02,node03")).exits(4).says(&["quorum", "`etcd-ha restore FILE`"]);
+    }
+    site.run(&format!("{RESTORE} --without node02,node03")).exits(0).is_healthy(1);
+    assert_eq!(value(&members), "saved");
+    site.run("remove node02 --forget").exits(0);
+    site.run("status").exits(0).says(&["node03"]).never_says(&["node02"]);
+}
+
+pub fn a_member_keeps_its_name_on_a_new_host_and_the_old_inventory_does_no_harm() {
+    let site = Site::up(4);
+    let members = backed_up(&site, &site.inventory(1..=3));
+    let to = |host| format!("replace node03 --with node03={}", site.lab.address(host));
+    let is_at = |host| {
+        let list = members.etcdctl(1, "member list");
+        list.lines().count() == 3 && list.contains(&format!("node03, https://{}:", site.lab.address(host)))
+    };
+    site.lab.read("node04", "mv /usr/bin/tar /root");
+    site.run(&to(4)).exits(1).says(&["commands are missing: tar"]);
+    assert!(is_at(3));
+    site.lab.read("node04", "mv /root/tar /usr/bin");
+    site.run(&to(4)).exits(0).is_healthy(3);
+    site.run(&to(4)).exits(0).is_unchanged(3);
+    assert!(is_at(4) && site.pid(3) == 0);
+
+    let current = std::fs::read_to_string(site.path("lab.yaml")).unwrap();
+    site.write(&site.inventory(3..=3));
+    site.run("explain").exits(3).says(&["were removed from the cluster"]).never_says(&["recover"]);
+    site.run(RECOVER).exits(4).says(&["old copy"]);
+    site.run(RESTORE).exits(4).says(&["the member node01=", "would go on serving"]);
+    site.write_file("lab.yaml", &current);
+
+    site.lab.run(&["kill", "node04"]);
+    eventually("the others serve", Duration::from_secs(60), || site.run("status").contains("2 of 3 voters"));
+    site.run(&to(3)).exits(0).is_healthy(3);
+    Members::of(&site, 3).assert_healthy();
+}
