@@ -1,23 +1,21 @@
 //! The part of the backups' upkeep that needs a controller: verifies those that the members took, and deletes old ones.
 
-use super::catalog::Stored;
+use super::catalog::{LATEST, Listing, Stored, time_in_name};
+use super::choose::has_several_clusters;
 use super::manifest::{Proof, manifest_name};
-use super::retention::{expired, kept};
+use super::retention::next;
 use super::session::Backups;
 use super::store::Store;
 use crate::desired::sha256;
 use crate::fleet::TaskError;
-use crate::inventory::{Place, Retention};
-use common::error::line;
-use time::OffsetDateTime;
-
-fn states(backups: &[Stored]) -> Vec<(OffsetDateTime, &Proof)> {
-    backups.iter().flat_map(|backup| &backup.manifest).map(|manifest| (manifest.taken, &manifest.proof)).collect()
-}
+use crate::inventory::Place;
+use crate::report::count;
+use common::error::{ExitStatus, line};
+use etcd::snapshot::history::{Condition, Entry, Step, breaks};
 
 impl Backups<'_> {
     /// Verifies the backups that stay at a place, and deletes the others. Returns those. Without rules, and in the folders that the
-    /// members prune themselves, it only verifies the newest one. A dry run assumes that all backups pass.
+    /// members prune themselves, it only verifies the newest one. A dry run reads the same backups, and writes nothing.
     ///
     /// # Errors
     /// The place or a backup cannot be read. Nothing was deleted then.
@@ -28,30 +26,98 @@ impl Backups<'_> {
         let ca = Some(sha256(self.fleet.pki().await?.ca_pem()));
         backups.retain(|backup| backup.manifest.as_ref().is_some_and(|manifest| manifest.ca == ca));
         let rules = self.fleet.inventory.backup.keep.filter(|_| !matches!(place, Place::Member { .. }));
-        let keep = rules.unwrap_or(Retention { last: 1, ..Retention::default() });
-        let unverified = |backups: &[Stored]| {
-            let states = states(backups);
-            kept(&states, keep).into_iter().find(|index| *states[*index].1 == Proof::Unverified)
+        let live = if rules.is_some() && has_several_clusters(&backups) { self.live().await } else { None };
+        let mut entries: Vec<Entry> = backups.iter().map(Stored::entry).collect();
+        let expired = loop {
+            match next(&backups, &entries, rules, live.map(|live| live.cluster)) {
+                Step::Read(index) => entries[index] = self.examine(&store, &mut backups[index], dry_run).await?,
+                Step::Delete(expired) => break expired,
+            }
         };
-        while let Some(backup) = unverified(&backups).map(|index| &mut backups[index]) {
-            if dry_run {
-                backup.manifest.iter_mut().for_each(|manifest| manifest.proof = Proof::Checksum);
-            } else if let proof @ Proof::Damaged { .. } = self.verify(backup).await? {
-                self.warn(format!("{backup}: {proof}"));
+        if rules.is_some() {
+            self.mark_breaks(&store, &mut backups, &entries, dry_run).await?;
+            let is_unknown = |entry: &&Entry| entry.condition == Condition::Intact && !entry.point.is_known();
+            if let unknown @ 1.. = entries.iter().filter(is_unknown).count() {
+                let unknown = count(unknown, "encrypted backup");
+                self.warn(format!("`{place}` keeps {unknown} of unknown content until `etcd-ha backup prune --identity FILE`"));
             }
         }
         let mut deleted = Vec::new();
-        for backup in rules.into_iter().flat_map(|keep| expired(&states(&backups), keep)).map(|index| &backups[index]) {
-            if !dry_run {
-                // An object lock may protect it.
-                if let Err(error) = store.delete(&backup.file).await {
-                    self.warn(line(&error));
-                    continue;
-                }
-                store.delete(&manifest_name(&backup.file)).await?;
+        for backup in expired.into_iter().map(|index| &backups[index]) {
+            // An object lock may protect it.
+            match if dry_run { Ok(()) } else { remove(&store, backup).await } {
+                Ok(()) => deleted.push(backup.clone()),
+                Err(error) => self.warn(line(&error)),
             }
-            deleted.push(backup.clone());
         }
         Ok(deleted)
     }
+
+    async fn examine(&self, store: &Store<'_>, backup: &mut Stored, dry_run: bool) -> Result<Entry, TaskError> {
+        let condition = match self.verify_in(store, backup, !dry_run).await {
+            Ok(proof @ Proof::Damaged { .. }) => {
+                self.warn(format!("{backup}: {proof}"));
+                Condition::Damaged
+            }
+            // Only the key can clear that note.
+            result if backup.manifest.as_ref().is_some_and(|manifest| manifest.wrong_key) => {
+                self.warn(result.map_or_else(|error| line(&error), |_| format!("{backup}: {}", backup.state())));
+                Condition::Unreadable
+            }
+            result => result.map(|_| Condition::Intact)?,
+        };
+        Ok(Entry { condition, ..backup.entry() })
+    }
+
+    /// Notes each new break in the manifest of the last backup before it.
+    async fn mark_breaks(&self, store: &Store<'_>, backups: &mut [Stored], entries: &[Entry], dry_run: bool) -> Result<(), TaskError> {
+        for (backup, found) in backups.iter_mut().zip(breaks(entries)) {
+            let name = backup.summary();
+            let unmarked = backup.manifest.as_mut().filter(|manifest| manifest.before_break.is_none());
+            let (Some(manifest), Some(kind)) = (unmarked, found) else { continue };
+            self.warn(format!("{name} is the last backup before {kind}; it stays until you name it to `etcd-ha backup delete`"));
+            manifest.before_break = found;
+            if !dry_run {
+                self.write_manifest(store, manifest).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// What `backup delete` deletes: all copies for a name, and one for a path or a URL.
+    ///
+    /// # Errors
+    /// The name is not that of a backup of this cluster.
+    pub async fn deletable(&self, name: &str) -> Result<Listing, TaskError> {
+        let cluster = &self.fleet.inventory.cluster;
+        let mut listing = if name.contains('/') {
+            Listing { backups: self.copies(name).await?, failures: Vec::new() }
+        } else {
+            self.list(&self.all_places(&[])).await
+        };
+        listing.backups.retain(|backup| {
+            let is_ours = backup.manifest.as_ref().map(|manifest| manifest.cluster == *cluster);
+            name.rsplit('/').next() == Some(&backup.file)
+                && is_ours.unwrap_or_else(|| time_in_name(&backup.file).is_some_and(|(owner, _)| owner.is_empty() || owner == cluster))
+        });
+        if listing.backups.is_empty() && (listing.failures.is_empty() || name == LATEST) {
+            let problem = format!("`{name}` is not the name of a backup of `{cluster}`");
+            return Err(TaskError::problem(ExitStatus::Usage, problem, "`etcd-ha backup list` shows the names"));
+        }
+        Ok(listing)
+    }
+
+    /// Deletes a copy with its manifest.
+    ///
+    /// # Errors
+    /// The place does not allow it.
+    pub async fn delete(&self, backup: &Stored) -> Result<(), TaskError> {
+        remove(&Store::new(self, &backup.place), backup).await
+    }
+}
+
+/// The manifest goes last, so that the next run finishes an interrupted deletion.
+async fn remove(store: &Store<'_>, backup: &Stored) -> Result<(), TaskError> {
+    store.delete(&backup.file).await?;
+    store.delete(&manifest_name(&backup.file)).await
 }

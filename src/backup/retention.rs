@@ -1,69 +1,54 @@
-//! Decides which backups of one place are deleted.
+//! Decides which backups of one place are read, and which are deleted.
 
+use super::catalog::Stored;
 use super::manifest::Proof;
 use crate::inventory::Retention;
+use etcd::snapshot::history::{Condition, Entry, Step, next_step};
 use std::collections::BTreeSet;
 use time::OffsetDateTime;
 
 const HOUR: i64 = 3600;
 const DAY: i64 = 24 * HOUR;
 
-/// The positions of the backups that the rules keep. `backups` has the newest first. Damaged ones take no other's place.
-pub(super) fn kept(backups: &[(OffsetDateTime, &Proof)], keep: Retention) -> BTreeSet<usize> {
-    let usable = backups.iter().enumerate().filter(|(_, (_, proof))| !matches!(proof, Proof::Damaged { .. }));
+/// The positions that the rules keep.
+fn kept(usable: impl Iterator<Item = (usize, OffsetDateTime)> + Clone, keep: Retention) -> BTreeSet<usize> {
     let mut kept: BTreeSet<usize> = usable.clone().map(|(place, _)| place).take(keep.last as usize).collect();
     for (length, count) in [(HOUR, keep.hourly), (DAY, keep.daily), (7 * DAY, keep.weekly)] {
         // Weeks begin on Monday, and 1970 began on a Thursday.
         let period = |time: &OffsetDateTime| (time.unix_timestamp() + 3 * DAY).div_euclid(length);
         let mut periods = BTreeSet::new();
-        let newest = usable.clone().filter(|(_, (time, _))| periods.insert(period(time)));
+        let newest = usable.clone().filter(|(_, time)| periods.insert(period(time)));
         kept.extend(newest.take(count as usize).map(|(place, _)| place));
     }
     kept
 }
 
-/// The positions of the backups to delete: those that no rule keeps, if a newer one is verified.
-pub(super) fn expired(backups: &[(OffsetDateTime, &Proof)], keep: Retention) -> Vec<usize> {
-    let kept = kept(backups, keep);
-    let verified = backups.iter().position(|(_, proof)| proof.is_good()).unwrap_or(backups.len());
-    (verified + 1..backups.len()).filter(|place| !kept.contains(place)).collect()
+/// The next step of a run. `backups` has the newest first, and `entries` what the run knows of each. Neither damaged backups nor those
+/// of other clusters take the place of one of the `live` cluster. If that is unknown, it can be any.
+pub(super) fn next(backups: &[Stored], entries: &[Entry], rules: Option<Retention>, live: Option<u64>) -> Step {
+    let keep = rules.unwrap_or(Retention { last: 1, ..Retention::default() });
+    let usable = (0..backups.len()).filter(|index| entries[*index].is_usable());
+    let timed = usable.clone().filter_map(|index| Some((index, backups[index].taken()?)));
+    let mut wanted = kept(timed.clone(), keep);
+    let clusters: BTreeSet<_> = entries.iter().map(|entry| live.or(entry.point.cluster)).collect();
+    for cluster in clusters {
+        wanted.extend(kept(timed.clone().filter(|(index, _)| entries[*index].point.cluster == cluster), keep));
+    }
+    // Later ones may all come from a member with wrong data.
+    wanted.extend(usable.clone().find(|index| backups[*index].proof().is_confirmed()));
+    let is_due = |index: &&usize| entries[**index].condition == Condition::Unread && backups[**index].is_unchecked();
+    match wanted.iter().find(is_due) {
+        Some(index) => Step::Read(*index),
+        None if rules.is_some() => next_step(entries, &wanted),
+        None => Step::Delete(Vec::new()),
+    }
+}
+
+impl Stored {
+    fn is_unchecked(&self) -> bool {
+        self.manifest.as_ref().is_some_and(|manifest| manifest.proof == Proof::Unverified || manifest.wrong_key)
+    }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use proptest::prelude::*;
-    use time::macros::datetime;
-
-    /// `states` has a letter for each backup: verified, unverified or damaged. The newest is from a Monday at 01:30.
-    fn deleted(states: &str, minutes: i64, [last, hourly, daily, weekly]: [u32; 4]) -> Vec<usize> {
-        let proofs = [Proof::Checksum, Proof::Unverified, Proof::Damaged { reason: String::new() }];
-        let time = |place: i64| datetime!(2026-12-21 01:30 UTC) - time::Duration::minutes(place * minutes);
-        let backups =
-            (0..).zip(states.chars()).map(|(place, state)| (time(place), &proofs["vud".find(state).unwrap()]));
-        expired(&backups.collect::<Vec<_>>(), Retention { last, hourly, daily, weekly })
-    }
-
-    #[test]
-    fn rules() {
-        for (what, states, minutes, keep, want) in [
-            ("the last two", "vvvv", 1, [2, 0, 0, 0], &[2, 3][..]),
-            ("none is verified", "uuuu", 1, [1, 0, 0, 0], &[]),
-            ("an old one is verified", "uuvu", 1, [1, 0, 0, 0], &[3]),
-            ("damaged ones do not count", "dvdvv", 1, [2, 0, 0, 0], &[2, 4]),
-            ("hours", "vvvvvv", 30, [1, 2, 0, 0], &[1, 3, 4, 5]),
-            ("days", "vvvvv", 60, [1, 0, 5, 0], &[1, 3, 4]),
-            ("weeks begin on Monday", "vvvvvvvvvv", 1440, [1, 0, 0, 3], &[2, 3, 4, 5, 6, 7, 9]),
-        ] {
-            assert_eq!(deleted(states, minutes, keep), want, "{what}");
-        }
-    }
-
-    proptest! {
-        #[test]
-        fn a_newer_verified_backup_always_stays(states in "[vud]{0,30}", minutes in 1..3000i64, keep in [0..4u32, 0..4, 0..4, 0..4]) {
-            let deleted = deleted(&states, minutes, keep);
-            prop_assert!(deleted.first().is_none_or(|newest| states[..*newest].contains('v')));
-        }
-    }
-}
+mod tests;

@@ -399,7 +399,9 @@ fn other_snapshots_do_not_push_out_that_of_an_upgrade() {
     let (path, upgrade) = save(&store, datetime!(2026-11-24 02:15:00 UTC)).unwrap();
     for hour in 1..=6 {
         let file = file_name(upgrade.taken + time::Duration::hours(hour), &TO, &TO);
-        store.create().unwrap().save(&Manifest { file, from: TO, size: 0, ..upgrade.clone() }).unwrap();
+        let mut snapshot = store.create().unwrap();
+        snapshot.write(REAL).unwrap();
+        snapshot.save(&Manifest { file, from: TO, ..upgrade.clone() }).unwrap();
     }
     assert_eq!((path.exists(), store.list().unwrap().len()), (true, 6));
 }
