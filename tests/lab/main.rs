@@ -25,6 +25,7 @@ mod disks;
 mod explain;
 mod faults;
 mod fixture;
+mod hashes;
 mod health;
 mod host_keys;
 mod inventories;
@@ -84,6 +85,7 @@ fn main() -> ExitCode {
     let tests = tests![
         soak::the_same_command_finishes_a_killed_run_without_data_loss,
         backups::a_backup_is_proven_and_a_bad_one_is_refused,
+        hashes::our_hash_is_that_of_etcd,
         backups::backups_reach_s3_and_ssh_targets_that_restart,
         restore::a_restore_goes_on_after_a_kill_at_each_step,
         restore::a_backup_is_restored_onto_other_hosts,

@@ -47,13 +47,7 @@ impl Keyspace {
         let (mut current, mut compacted, mut version, mut peer_urls) = (HashMap::new(), -1, None, Vec::new());
         entries(&file, |bucket, name, value| {
             match (bucket, name) {
-                (b"key", _) => {
-                    let key = key_value(value)?.bytes(KEY);
-                    match EntryName::try_from(name) {
-                        Ok(name) => current.insert(key.to_vec(), name),
-                        Err(_) => current.remove(key),
-                    };
-                }
+                (b"key", _) => apply(&mut current, name, value)?,
                 (b"meta", b"scheduledCompactRev" | b"finishedCompactRev") => {
                     compacted = revision(value).unwrap_or(-1).max(compacted);
                 }
@@ -86,7 +80,9 @@ impl Keyspace {
     /// The hash at the snapshot's newest revision, for a member that is compacted up to this revision (etcd,
     /// `server/storage/mvcc/hash.go`).
     pub fn hash(&self, compacted: i64) -> Result<u32, SnapshotError> {
-        let current: HashSet<&[u8]> = self.current.values().map(EntryName::as_slice).collect();
+        // Without any key, etcd hashes all that the compaction has left.
+        let left = if self.current.is_empty() { &self.keys_at(compacted)? } else { &self.current };
+        let current: HashSet<&[u8]> = left.values().map(EntryName::as_slice).collect();
         let mut hash = crc32c(b"key");
         entries(&self.file, |bucket, name, entry| {
             if bucket == b"key" && (revision(name) > Some(compacted) || current.contains(name)) {
@@ -107,6 +103,15 @@ impl Keyspace {
         Ok(crc32c_append(hash, &[&revision.to_be_bytes()[..], b"_", &[0; 8]].concat()))
     }
 
+    /// The newest entry of each key that existed at a revision.
+    fn keys_at(&self, at: i64) -> Result<HashMap<Vec<u8>, EntryName>, SnapshotError> {
+        let mut keys = HashMap::new();
+        entries(&self.file, |bucket, name, entry| {
+            if bucket == b"key" && revision(name) <= Some(at) { apply(&mut keys, name, entry) } else { Ok(()) }
+        })?;
+        Ok(keys)
+    }
+
     fn current_entries(&self, mut visit: impl FnMut(&[u8], &[u8]) -> io::Result<()>) -> Result<(), SnapshotError> {
         let of_clients = self.current.iter().filter(|(key, _)| !key.is_empty());
         let current: HashSet<&[u8]> = of_clients.map(|(_, name)| name.as_slice()).collect();
@@ -117,6 +122,16 @@ impl Keyspace {
             },
         )
     }
+}
+
+/// Applies a put or a deletion to an index.
+fn apply(keys: &mut HashMap<Vec<u8>, EntryName>, name: &[u8], entry: &[u8]) -> io::Result<()> {
+    let key = key_value(entry)?.bytes(KEY);
+    match EntryName::try_from(name) {
+        Ok(name) => keys.insert(key.to_vec(), name),
+        Err(_) => keys.remove(key),
+    };
+    Ok(())
 }
 
 fn key_value(entry: &[u8]) -> io::Result<Message<'_>> {
