@@ -5,11 +5,14 @@ use super::session::Backups;
 use super::store::Store;
 use crate::fleet::TaskError;
 use crate::inventory::Place;
-use common::error::{ExitStatus, line};
+use crate::report::{count, one_line};
+use etcd::snapshot::history::{Break, Condition, Entry, breaks};
 use futures::future::join_all;
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::fmt;
-use std::path::Path;
+use time::macros::format_description;
+use time::{OffsetDateTime, PrimitiveDateTime};
 
 /// The word for the newest backup.
 pub const LATEST: &str = "latest";
@@ -31,20 +34,105 @@ impl fmt::Display for Stored {
 }
 
 impl Stored {
+    /// The result of the last verification.
+    #[must_use]
+    pub fn proof(&self) -> Proof {
+        self.manifest.as_ref().map(|manifest| manifest.proof.clone()).unwrap_or_default()
+    }
+
+    /// The same in words, unless it does not apply.
+    #[must_use]
+    pub fn state(&self) -> String {
+        match &self.manifest {
+            None => "no readable manifest".to_owned(),
+            Some(manifest) if manifest.wrong_key && self.entry().is_usable() => {
+                "NOT DECRYPTED: the key of the last verification did not fit".to_owned()
+            }
+            Some(manifest) => match (&manifest.proof, self.content()) {
+                (proof @ (Proof::Unverified | Proof::Checksum), Some(content)) => format!("{content}, {proof}"),
+                (proof, _) => proof.to_string(),
+            },
+        }
+    }
+
+    fn content(&self) -> Option<String> {
+        let point = self.entry().point;
+        Some(format!("{} at revision {}", count(point.keys? as usize, "key"), point.revision?))
+    }
+
+    /// The name, with what tells it from other backups.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        let content = self.content().filter(|_| self.entry().is_usable()).unwrap_or_else(|| self.state());
+        let cluster = self.entry().point.cluster.map(|id| format!(", cluster {id:x}")).unwrap_or_default();
+        one_line(&format!("{self} ({content}{cluster})"))
+    }
+
+    #[must_use]
+    pub fn taken(&self) -> Option<OffsetDateTime> {
+        self.manifest.as_ref().map(|manifest| manifest.taken).or_else(|| Some(time_in_name(&self.file)?.1))
+    }
+
+    /// Sorts the newest first. Members record whole seconds, so within a second the revision decides. Without a manifest, a backup may
+    /// be the last of its second.
+    pub(super) fn order(&self) -> impl Ord + use<> {
+        let second = self.taken().map(OffsetDateTime::unix_timestamp);
+        Reverse((second, self.manifest.is_none(), self.entry().point.revision, self.taken()))
+    }
+
+    /// What is known without reading the file.
+    pub(super) fn entry(&self) -> Entry {
+        let manifest = self.manifest.as_ref();
+        let condition = match manifest.map(|manifest| &manifest.proof) {
+            None => Condition::Unreadable,
+            Some(Proof::Damaged { .. }) => Condition::Damaged,
+            Some(_) => Condition::Unread,
+        };
+        let mark = manifest.and_then(|manifest| manifest.before_break);
+        Entry { point: manifest.map(Manifest::point).unwrap_or_default(), condition, mark }
+    }
+
     /// Why the file cannot be the one that its manifest describes.
     pub(super) fn wrong_size(&self) -> Option<String> {
         let expected = self.manifest.as_ref().map(|manifest| manifest.size).filter(|size| *size != self.size)?;
-        let what = if self.size < expected { "truncated" } else { "too long" };
+        let what = if self.size == 0 {
+            "missing or truncated"
+        } else if self.size < expected {
+            "truncated"
+        } else {
+            "too long"
+        };
         Some(format!("it is {what}: it has {} bytes, and its manifest says {expected}", self.size))
     }
 }
 
 /// The backups of several places.
 pub struct Listing {
-    /// The newest first. Each has a manifest.
+    /// The newest first.
     pub backups: Vec<Stored>,
     /// The places that could not be read.
     pub failures: Vec<(Place, TaskError)>,
+}
+
+impl Listing {
+    /// For each backup, the break before which it is the last one at its place.
+    #[must_use]
+    pub fn breaks(&self) -> Vec<Option<Break>> {
+        let mut places: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+        for (index, backup) in self.backups.iter().enumerate() {
+            places.entry(backup.place.to_string()).or_default().push(index);
+            // Members take turns, so their folders also form one series.
+            if matches!(backup.place, Place::Member { .. }) {
+                places.entry(String::new()).or_default().push(index);
+            }
+        }
+        let mut found = vec![None; self.backups.len()];
+        for indices in places.into_values() {
+            let entries: Vec<Entry> = indices.iter().map(|index| self.backups[*index].entry()).collect();
+            indices.into_iter().zip(breaks(&entries)).for_each(|(index, kind)| found[index] = found[index].or(kind));
+        }
+        found
+    }
 }
 
 impl Backups<'_> {
@@ -69,8 +157,19 @@ impl Backups<'_> {
         self.targets(named).into_iter().chain(members).collect()
     }
 
+    /// The folders with the snapshots that other commands take.
+    pub(super) fn snapshot_places(&self) -> [Place; 2] {
+        ["snapshots", "recovered"].map(|name| Place::Folder(self.state.join(name)))
+    }
+
+    /// [`Backups::places`] with those folders, unless the user names places.
+    #[must_use]
+    pub fn all_places(&self, named: &[Place]) -> Vec<Place> {
+        self.places(named).into_iter().chain(self.snapshot_places().into_iter().filter(|_| named.is_empty())).collect()
+    }
+
     /// Completes a place of the command line from the inventory, or else from the environment.
-    fn configured(&self, mut place: Place) -> Place {
+    pub(super) fn configured(&self, mut place: Place) -> Place {
         if let Some(known) = self.places(&[]).into_iter().find(|known| known.to_string() == place.to_string()) {
             return known;
         }
@@ -99,69 +198,77 @@ impl Backups<'_> {
                 Err(error) => listing.failures.push((place.clone(), error)),
             }
         }
-        newest_first(&mut listing.backups);
+        share_contradictions(&mut listing.backups);
+        listing.backups.sort_by_key(Stored::order);
         listing
     }
 
     /// The cluster's backups at one place, the newest first.
     pub(super) async fn backups_in(&self, store: &Store<'_>) -> Result<Vec<Stored>, TaskError> {
         let cluster = &self.fleet.inventory.cluster;
-        let is_backup =
-            |name: &str| name.starts_with(&format!("{cluster}-")) && name.trim_end_matches(ENCRYPTED).ends_with(".db");
+        let has_owner = |name: &str, owner: &str| time_in_name(name).is_some_and(|(found, _)| found == owner);
+        let has_snapshots = self.snapshot_places().contains(&store.place);
+        let is_backup = |name: &str| {
+            (name.starts_with(&format!("{cluster}-")) || (has_snapshots && has_owner(name, "")))
+                && name.trim_end_matches(ENCRYPTED).ends_with(".db")
+        };
         let mut backups = files(store, is_backup).await?;
-        backups.retain(|backup| backup.manifest.as_ref().is_some_and(|manifest| manifest.cluster == *cluster));
-        newest_first(&mut backups);
-        Ok(backups)
-    }
-
-    /// All copies of the backup that the user names: by [`LATEST`], its name, its path or its URL.
-    pub(super) async fn find(&self, name: &str) -> Result<Vec<Stored>, TaskError> {
-        let here = (name != LATEST && Path::new(name).is_file()).then_some((".", name));
-        if let Some((folder, file)) = name.rsplit_once('/').or(here) {
-            let is_host = |name: &str| self.fleet.inventory.hosts.iter().any(|host| host.name == name);
-            let place = match folder.split_once(':') {
-                Some((host, folder)) if is_host(host) => Place::Member { host: host.into(), folder: folder.into() },
-                _ => self.configured(Place::parse(&format!("{folder}/"))?),
-            };
-            return files(&Store::new(self, &place), |other| other == file).await;
-        }
-        let Listing { mut backups, failures } = self.list(&self.places(&[])).await;
-        for (place, error) in failures {
-            if name == LATEST && !matches!(place, Place::Member { .. }) {
-                let problem = format!("it is not known which backup is the latest: {}", line(&error));
-                return Err(TaskError::problem(
-                    ExitStatus::Failed,
-                    problem,
-                    "name one that `etcd-ha backup list` shows",
-                ));
-            }
-            self.warn(line(&error));
-        }
-        let file = backups.first().filter(|_| name == LATEST).map_or(name, |newest| &newest.file).to_owned();
-        backups.retain(|backup| backup.file == file);
+        backups.retain(|backup| match &backup.manifest {
+            Some(manifest) => manifest.cluster == *cluster,
+            None => has_snapshots || has_owner(&backup.file, cluster),
+        });
+        backups.sort_by_key(Stored::order);
         Ok(backups)
     }
 }
 
-fn newest_first(backups: &mut [Stored]) {
-    backups.sort_by_key(|backup| Reverse(backup.manifest.as_ref().map(|manifest| manifest.taken)));
+/// The cluster and the time in the name of a backup. That of a snapshot begins with the time.
+pub(super) fn time_in_name(file: &str) -> Option<(&str, OffsetDateTime)> {
+    let name = file.trim_end_matches(ENCRYPTED).strip_suffix(".db")?;
+    let format = format_description!("[year][month][day]T[hour][minute][second]Z");
+    name.split('-').find_map(|word| {
+        let time = PrimitiveDateTime::parse(word, format).ok()?.assume_utc();
+        Some((name.split_once(word)?.0.strip_suffix('-').unwrap_or_default(), time))
+    })
 }
 
-/// Some files of a place, with their manifests.
-async fn files(store: &Store<'_>, select: impl Fn(&str) -> bool) -> Result<Vec<Stored>, TaskError> {
-    let all = store.list().await?;
-    let selected = || all.iter().filter(|(name, _)| select(name));
+/// If members have contradicted one copy, that holds for all copies that none has confirmed.
+fn share_contradictions(backups: &mut [Stored]) {
+    let wrong = backups.iter().flat_map(|backup| &backup.manifest).filter(|manifest| manifest.proof.is_contradicted());
+    let wrong: BTreeMap<String, Proof> =
+        wrong.map(|manifest| (manifest.sha256.clone(), manifest.proof.clone())).collect();
+    for manifest in backups.iter_mut().flat_map(|backup| &mut backup.manifest) {
+        if let Some(proof) = wrong.get(&manifest.sha256).filter(|_| !manifest.proof.is_confirmed()) {
+            manifest.set_proof(proof.clone());
+        }
+    }
+}
+
+/// Some files of a place, with their manifests. A file of which only the manifest is left counts as empty.
+pub(super) async fn files(store: &Store<'_>, select: impl Fn(&str) -> bool) -> Result<Vec<Stored>, TaskError> {
+    let mut all = store.list().await?;
+    let is_selected = |stem: &str| ["", ".db", ENCRYPTED, ".db.age"].iter().any(|end| select(&format!("{stem}{end}")));
     let names: Vec<String> =
-        selected().map(|(name, _)| manifest_name(name)).filter(|name| all.contains_key(name)).collect();
-    let manifests: Vec<Manifest> =
-        store.read(&names).await?.iter().flat_map(|json| serde_json::from_slice(json)).collect();
-    let stored = |(file, size): (&String, &u64)| {
-        let manifest = manifests.iter().find(|manifest| manifest.file == *file).cloned();
-        let mut stored = Stored { place: store.place.clone(), file: file.clone(), size: *size, manifest };
+        all.keys().filter(|name| name.strip_suffix(".json").is_some_and(is_selected)).cloned().collect();
+    let parse = |(name, json): (&String, Vec<u8>)| {
+        let manifest: Manifest = serde_json::from_slice(&json).ok()?;
+        (manifest_name(&manifest.file) == *name).then(|| (manifest.file.clone(), manifest))
+    };
+    let mut manifests: BTreeMap<String, Manifest> =
+        names.iter().zip(store.read(&names).await?).filter_map(parse).collect();
+    for (file, manifest) in &mut manifests {
+        // The members' job leaves this mark.
+        if all.contains_key(&format!(".{file}.before-break")) {
+            manifest.before_break.get_or_insert(Break::Unknown);
+        }
+        all.entry(file.clone()).or_default();
+    }
+    let stored = |(file, size): (String, u64)| {
+        let mut stored = Stored { place: store.place.clone(), manifest: manifests.remove(&file), file, size };
         if let (Some(reason), Some(manifest)) = (stored.wrong_size(), &mut stored.manifest) {
-            manifest.proof = Proof::Damaged { reason };
+            manifest.set_proof(Proof::Damaged { reason });
         }
         stored
     };
-    Ok(selected().map(stored).collect())
+    Ok(all.into_iter().filter(|(name, _)| select(name)).map(stored).collect())
 }

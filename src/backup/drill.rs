@@ -39,8 +39,10 @@ impl Backups<'_> {
         let (archive, revision) = (self.fleet.archive(arch).await?, opened.contents.newest);
         self.step(format!("restoring it into a private etcd {}", archive.version));
         let expected = (opened.read(|keys| keys.hash(keys.compacted)).await?, opened.keys.count());
+        // This creates the folder for temporary files.
+        self.temporary()?;
         // A CA of its own keeps all others out. Nothing writes its folder.
-        let dir = self.temporary()?.path().with_extension("pki");
+        let dir = self.scratch().join(format!("{:016x}.pki", rand::random::<u64>()));
         let settings = Settings { dir, external_ca: None, encrypt_ca_key: false, ..self.fleet.inventory.pki.clone() };
         let member = Member { name: "drill".to_owned(), names: Vec::new() };
         let pki = Pki::load_or_issue(&settings, "drill", &[member], None, OffsetDateTime::now_utc())?;

@@ -35,8 +35,11 @@ impl Opened {
 ///
 /// # Errors
 /// A file cannot be read any more.
-pub async fn differences(old: &Opened, new: &Opened, prefix: &str) -> Result<BTreeMap<Vec<u8>, Difference>, TaskError> {
-    let prefix = prefix.as_bytes().to_vec();
+pub async fn differences(
+    old: &Opened,
+    new: &Opened,
+    prefix: Vec<u8>,
+) -> Result<BTreeMap<Vec<u8>, Difference>, TaskError> {
     let digest = move |key: &[u8], value: &[u8]| key.starts_with(&prefix).then(|| Sha256::digest(value));
     let (old, mut new) = tokio::try_join!(old.select(digest.clone()), new.select(digest))?;
     let compare = |(key, before)| match new.remove(&key) {

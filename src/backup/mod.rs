@@ -1,9 +1,11 @@
 //! Backups: how they are taken, stored, verified and thinned out, and the data with which a restore begins.
 
 mod catalog;
+mod choose;
 mod drill;
 mod former;
 mod keys;
+mod latest;
 mod manifest;
 mod proof;
 mod prune;
@@ -13,6 +15,8 @@ mod salvage;
 mod session;
 mod store;
 mod take;
+#[cfg(test)]
+mod testing;
 mod verify;
 
 pub use catalog::{LATEST, Listing, Stored};

@@ -1,40 +1,73 @@
 //! Compares a snapshot with living members, by the hash of all keys.
 
-use super::manifest::Proof;
+use super::manifest::{DIFFERS, Proof};
 use super::session::{Backups, Opened};
 use crate::fleet::TaskError;
 use crate::inventory::Host;
-use etcd::client::KeyHash;
+use futures::future::join_all;
+use std::collections::BTreeMap;
 
 /// The number of members that have to confirm a backup, if there are so many.
 const WITNESSES: usize = 2;
 
+/// The revisions that members had acknowledged just before a snapshot, by host.
+pub(super) type Revisions = BTreeMap<String, i64>;
+
+/// Whether a member's revisions contradict that of a new snapshot, which must lie between its linearizable reads before and after.
+fn is_apart(before: i64, snapshot: i64, after: i64) -> bool {
+    !(before..=after).contains(&snapshot)
+}
+
+/// Whether the source and the members that confirm it fail to outnumber those that contradict it.
+fn is_outvoted(confirming: usize, differing: usize) -> bool {
+    differing > confirming
+}
+
 impl Backups<'_> {
+    pub(super) async fn revisions(&self, source: &str, cluster_id: &str) -> Revisions {
+        let ask = async |host: &Host| {
+            Some((host.name.clone(), self.fleet.member(host).await.ok()?.acknowledged_revision().await.ok()?))
+        };
+        join_all(self.witnesses(source, cluster_id).await.into_iter().map(ask)).await.into_iter().flatten().collect()
+    }
+
     /// Compares a snapshot that was taken from `source` with the other members, if they still belong to the cluster with this ID.
     ///
     /// # Errors
-    /// Members have other data, and none has the same.
+    /// More of them have other data than the same.
     pub(super) async fn prove(&self, opened: &Opened, source: &str, cluster_id: &str) -> Result<Proof, TaskError> {
+        self.prove_new(opened, source, cluster_id, &Revisions::new()).await
+    }
+
+    /// The same for a snapshot that was just taken. For a stored one, revisions prove nothing: it is the members that may have lost data.
+    pub(super) async fn prove_new(
+        &self,
+        opened: &Opened,
+        source: &str,
+        cluster_id: &str,
+        before: &Revisions,
+    ) -> Result<Proof, TaskError> {
         let (revision, compacted) = (opened.contents.newest, opened.keys.compacted);
         let hash = opened.read(move |keys| keys.hash(compacted)).await?;
         let (mut confirmed_by, mut differing) = (Vec::new(), Vec::new());
         for host in self.witnesses(source, cluster_id).await {
-            let Some(theirs) = self.hash_of(host, revision, compacted).await else { continue };
-            // The member may have compacted since then.
-            let ours = if theirs.compacted == compacted {
-                hash
-            } else {
-                opened.read(move |keys| keys.hash(theirs.compacted)).await?
-            };
-            if ours == theirs.hash { &mut confirmed_by } else { &mut differing }.push(host.name.clone());
-            if confirmed_by.len() == WITNESSES {
+            match self.agrees(host, opened, hash, before.get(&host.name).copied()).await {
+                Ok(Some(true)) => confirmed_by.push(host.name.clone()),
+                Ok(Some(false)) => differing.push(host.name.clone()),
+                Ok(None) => {}
+                Err(TaskError::Member { source, .. }) => {
+                    self.warn(format!("the backup was not compared with {}: {source}", host.name))
+                }
+                Err(error) => return Err(error),
+            }
+            if confirmed_by.len() == WITNESSES && differing.is_empty() {
                 break;
             }
         }
         if !differing.is_empty() {
             let others = differing.join(" and ");
-            let reason = format!("at revision {revision}, the data of {source} differs from that of {others}");
-            if confirmed_by.is_empty() {
+            let reason = format!("at revision {revision}, the data of {source} {DIFFERS} {others}");
+            if is_outvoted(confirmed_by.len(), differing.len()) {
                 return Err(TaskError::BadBackup { name: opened.name.clone(), reason });
             }
             self.warn(format!("{reason}, which is stale or damaged: {} confirms {source}", confirmed_by.join(" and ")));
@@ -57,16 +90,52 @@ impl Backups<'_> {
         hosts
     }
 
-    /// A member's hash at a revision. `None` if it does not have that revision any more, or cannot tell.
-    async fn hash_of(&self, host: &Host, revision: i64, compacted: i64) -> Option<KeyHash> {
-        let member = self.fleet.member(host).await.ok()?;
+    /// Whether a member has the data of a snapshot with this hash. `None` if it does not have that revision any more.
+    async fn agrees(
+        &self,
+        host: &Host,
+        opened: &Opened,
+        hash: u32,
+        before: Option<i64>,
+    ) -> Result<Option<bool>, TaskError> {
+        let (revision, compacted) = (opened.contents.newest, opened.keys.compacted);
+        let failed = |source| TaskError::Member { member: host.name.clone(), source };
+        let Ok(member) = self.fleet.member(host).await else { return Ok(None) };
         // After a linearizable read, it has caught up.
-        let hash = async {
-            member.acknowledged_revision().await?;
-            member.comparable_hash(revision, compacted).await
+        let after = member.acknowledged_revision().await.map_err(failed)?;
+        if before.is_some_and(|before| is_apart(before, revision, after)) {
+            return Ok(Some(false));
+        }
+        let Some(theirs) = member.comparable_hash(revision, compacted).await.map_err(failed)? else { return Ok(None) };
+        // The member may have compacted since then.
+        let ours = if theirs.compacted == compacted {
+            hash
+        } else {
+            opened.read(move |keys| keys.hash(theirs.compacted)).await?
         };
-        hash.await
-            .inspect_err(|error| self.warn(format!("the backup was not compared with {}: {error}", host.name)))
-            .ok()?
+        // Without keys, etcd's hash also covers what a running compaction has not deleted yet.
+        Ok(Some(
+            ours == theirs.hash
+                || (opened.keys.count() == 0 && member.count_keys(revision).await.map_err(failed)? == 0),
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_source_or_a_witness_that_stays_behind_is_a_contradiction() {
+        for (before, snapshot, after, want) in [(5, 5, 5, false), (5, 6, 9, false), (5, 1, 5, true), (1, 5, 2, true)] {
+            assert_eq!(is_apart(before, snapshot, after), want, "{before} {snapshot} {after}");
+        }
+    }
+
+    #[test]
+    fn the_source_must_be_in_the_majority() {
+        for (confirming, differing, want) in [(0, 0, false), (0, 1, true), (1, 1, false), (1, 3, true), (2, 2, false)] {
+            assert_eq!(is_outvoted(confirming, differing), want, "{confirming} {differing}");
+        }
     }
 }

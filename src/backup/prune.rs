@@ -39,7 +39,9 @@ impl Backups<'_> {
             let is_unknown = |entry: &&Entry| entry.condition == Condition::Intact && !entry.point.is_known();
             if let unknown @ 1.. = entries.iter().filter(is_unknown).count() {
                 let unknown = count(unknown, "encrypted backup");
-                self.warn(format!("`{place}` keeps {unknown} of unknown content until `etcd-ha backup prune --identity FILE`"));
+                self.warn(format!(
+                    "`{place}` keeps {unknown} of unknown content until `etcd-ha backup prune --identity FILE`"
+                ));
             }
         }
         let mut deleted = Vec::new();
@@ -70,12 +72,20 @@ impl Backups<'_> {
     }
 
     /// Notes each new break in the manifest of the last backup before it.
-    async fn mark_breaks(&self, store: &Store<'_>, backups: &mut [Stored], entries: &[Entry], dry_run: bool) -> Result<(), TaskError> {
+    async fn mark_breaks(
+        &self,
+        store: &Store<'_>,
+        backups: &mut [Stored],
+        entries: &[Entry],
+        dry_run: bool,
+    ) -> Result<(), TaskError> {
         for (backup, found) in backups.iter_mut().zip(breaks(entries)) {
             let name = backup.summary();
             let unmarked = backup.manifest.as_mut().filter(|manifest| manifest.before_break.is_none());
             let (Some(manifest), Some(kind)) = (unmarked, found) else { continue };
-            self.warn(format!("{name} is the last backup before {kind}; it stays until you name it to `etcd-ha backup delete`"));
+            self.warn(format!(
+                "{name} is the last backup before {kind}; it stays until you name it to `etcd-ha backup delete`"
+            ));
             manifest.before_break = found;
             if !dry_run {
                 self.write_manifest(store, manifest).await?;
@@ -98,7 +108,9 @@ impl Backups<'_> {
         listing.backups.retain(|backup| {
             let is_ours = backup.manifest.as_ref().map(|manifest| manifest.cluster == *cluster);
             name.rsplit('/').next() == Some(&backup.file)
-                && is_ours.unwrap_or_else(|| time_in_name(&backup.file).is_some_and(|(owner, _)| owner.is_empty() || owner == cluster))
+                && is_ours.unwrap_or_else(|| {
+                    time_in_name(&backup.file).is_some_and(|(owner, _)| owner.is_empty() || owner == cluster)
+                })
         });
         if listing.backups.is_empty() && (listing.failures.is_empty() || name == LATEST) {
             let problem = format!("`{name}` is not the name of a backup of `{cluster}`");
@@ -119,5 +131,6 @@ impl Backups<'_> {
 /// The manifest goes last, so that the next run finishes an interrupted deletion.
 async fn remove(store: &Store<'_>, backup: &Stored) -> Result<(), TaskError> {
     store.delete(&backup.file).await?;
-    store.delete(&manifest_name(&backup.file)).await
+    // The manifest beside a file that was decrypted by hand belongs to the encrypted one.
+    if backup.manifest.is_some() { store.delete(&manifest_name(&backup.file)).await } else { Ok(()) }
 }

@@ -89,6 +89,9 @@ impl Backups<'_> {
         let cluster_id = Found::on(host, &*self.fleet.facts(host).await?).cluster().map(|id| id.to_string());
         let proof = self.prove(&opened, &host.name, "").await?;
         opened.manifest = Some(self.describe(&opened, host, cluster_id.unwrap_or_default(), proof).await?);
+        if let Err(error) = self.fleet.check_identity().await {
+            self.warn(line(&error));
+        }
         for stored in self.store(&opened, &[Place::Folder(self.state.join("recovered"))]).await? {
             opened.name = stored?.to_string();
         }

@@ -4,10 +4,8 @@ use super::manifest::Manifest;
 use crate::fleet::{Fleet, TaskError, blocking};
 use common::error::{ExitStatus, Explain, line};
 use etcd::snapshot::{Contents, Keyspace, NewSnapshot, SnapshotError, SnapshotStore, read};
-use sha2::{Digest as _, Sha256};
 use std::fmt::Display;
 use std::fs::File;
-use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -43,7 +41,7 @@ impl Backups<'_> {
     pub(super) fn temporary(&self) -> Result<NewSnapshot, TaskError> {
         let hint = "free disk space, or set `XDG_STATE_HOME` to another folder";
         SnapshotStore::new(self.scratch())
-            .create()
+            .create_unnamed()
             .map_err(|error| TaskError::problem(ExitStatus::Failed, line(&error), hint))
     }
 }
@@ -106,12 +104,6 @@ pub(super) fn during(what: impl Display, error: &TaskError) -> TaskError {
 /// The size of a file in bytes, and its SHA-256.
 pub(super) async fn measure(path: &Path) -> Result<(u64, String), TaskError> {
     let file = path.to_owned();
-    let measured = blocking(move || {
-        let (mut file, mut hash, mut buffer) = (File::open(file)?, Sha256::new(), vec![0; 256 << 10]);
-        while let length @ 1.. = file.read(&mut buffer)? {
-            hash.update(&buffer[..length]);
-        }
-        Ok((file.metadata()?.len(), data_encoding::HEXLOWER.encode(&hash.finalize())))
-    });
+    let measured = blocking(move || etcd::snapshot::measure(&file));
     measured.await?.map_err(|source| TaskError::Local { path: path.display().to_string(), source })
 }

@@ -147,7 +147,7 @@ impl<'a> Store<'a> {
         self.attempt(&format!("delete `{name}` from"), &[], async |access| {
             let name = name.to_owned();
             match access {
-                Access::Folder(path) => on_thread(move || Ok(std::fs::remove_file(path.join(name))?)).await,
+                Access::Folder(path) => on_thread(move || folder::delete(&path.join(name))).await,
                 Access::Shell(connection, folder) => shell::delete(&connection, &folder, &name).await,
                 Access::S3(bucket) => on_thread(move || bucket.delete(&name)).await,
             }

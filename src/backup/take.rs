@@ -2,28 +2,54 @@
 
 use super::catalog::Stored;
 use super::manifest::{ENCRYPTED, Manifest, Proof, manifest_name};
-use super::session::{Backups, Opened, measure};
-use super::store::{Store, on_thread};
+use super::session::{Backups, Opened};
+use super::store::Store;
 use crate::cluster::health::{ClusterHealth, MemberHealth};
 use crate::desired::sha256;
-use crate::fleet::{Taken, TaskError};
+use crate::fleet::{Taken, TaskError, main_cluster};
 use crate::inventory::{Host, Place};
 use common::error::{ExitStatus, line};
 use etcd::snapshot::timestamp;
 use storage::StorageError;
-use storage::encryption::encrypt;
 use time::OffsetDateTime;
 
-/// The member to take a backup from: the one that the user names, or else a follower. Without a leader, it may lack writes.
+/// The member to take a backup from: the one that the user names, or else a follower in the cluster of most members. Without a
+/// leader, it may lack writes.
 fn source<'a>(members: &'a ClusterHealth, named: Option<&str>) -> Result<&'a MemberHealth, TaskError> {
     let candidates = members.members.iter().filter(|member| named.is_none_or(|name| name == member.probe.host));
-    let serving = candidates.clone().filter(|member| member.serves());
-    serving.min_by_key(|member| member.id == members.leader()).ok_or_else(|| {
+    let main = main_cluster(members);
+    if named.is_none() && main.is_none() && members.reports().next().is_some() {
+        let problem = format!("the members belong to several clusters: {}", clusters(members));
+        return Err(TaskError::problem(ExitStatus::Refused, problem, "choose one with `etcd-ha backup --from HOST`"));
+    }
+    let usable = candidates.clone().filter_map(|member| {
+        let status = &member.probe.report.as_ref().ok()?.status;
+        // The user may want to save the data of the other cluster, too.
+        let is_chosen = named.is_some() && status.leader.is_some() && !status.learner;
+        let is_usable = if Some(status.cluster) == main { member.serves() } else { is_chosen };
+        is_usable.then_some((member, status.leader == Some(status.member)))
+    });
+    usable.min_by_key(|(_, leads)| *leads).map(|(member, _)| member).ok_or_else(|| {
         let states: Vec<String> = candidates.map(MemberHealth::line).collect();
         let problem = format!("a backup needs a member that is up to date:\n    {}", states.join("\n    "));
         let hint = "`etcd-ha explain` says what to repair; if the quorum is lost for good, `etcd-ha recover` saves the newest data";
         TaskError::problem(ExitStatus::Unhealthy, problem, hint)
     })
+}
+
+fn clusters(members: &ClusterHealth) -> String {
+    let each = members.reports().map(|(probe, report)| format!("{} to {}", probe.host, report.status.cluster));
+    each.collect::<Vec<_>>().join(", ")
+}
+
+/// Replaces the advice to deploy, which cannot make new certificates for members that run.
+fn without_certificates(error: TaskError) -> TaskError {
+    if !matches!(&error, TaskError::Pki(cause) if matches!(**cause, pki::PkiError::NoCertificates(_))) {
+        return error;
+    }
+    let hint = "put back the PKI folder, or renew expired certificates with `etcd-ha deploy`; if the folder is lost for good, \
+                `etcd-ha destroy --no-snapshot` and then `etcd-ha deploy` keep the data and make a new CA, with an outage";
+    TaskError::problem(ExitStatus::Failed, line(&error), hint)
 }
 
 impl Backups<'_> {
@@ -40,19 +66,33 @@ impl Backups<'_> {
     /// # Errors
     /// The member is not up to date, or has other data than the others.
     pub async fn take(&self, from: Option<&str>) -> Result<Opened, TaskError> {
-        let members = self.fleet.standing_cluster(None).await?;
+        let members = self.fleet.standing_cluster(None).await.map_err(without_certificates)?;
         let probe = &source(&members, from)?.probe;
         let host = self.fleet.inventory.hosts.iter().find(|host| host.name == probe.host);
         let (Some(host), Ok(report)) = (host, &probe.report) else {
             return Err(TaskError::Unobserved { host: probe.host.clone() });
         };
-        let (mut opened, cluster_id) = (self.snapshot_of(host).await?, report.status.cluster.to_string());
-        let proof = self.prove(&opened, &host.name, &cluster_id).await.map_err(|error| {
+        if members.reports().any(|(_, other)| other.status.cluster != report.status.cluster) {
+            self.warn(format!(
+                "the members belong to several clusters: {}; this is the data of {}",
+                clusters(&members),
+                host.name
+            ));
+        }
+        let cluster_id = report.status.cluster.to_string();
+        let before = self.revisions(&host.name, &cluster_id).await;
+        // The time of the data, so that a timer's backup during the download counts as the later one.
+        let taken = OffsetDateTime::now_utc();
+        let mut opened = self.snapshot_of(host).await?;
+        let proof = self.prove_new(&opened, &host.name, &cluster_id, &before).await.map_err(|error| {
             let hint =
                 "that member is stale or damaged; `etcd-ha backup --from HOST` takes the backup from another one";
             TaskError::problem(ExitStatus::Refused, line(&error), hint)
         })?;
-        opened.manifest = Some(self.describe(&opened, host, cluster_id, proof).await?);
+        if !proof.is_confirmed() {
+            self.warn(format!("no member has confirmed the data of {}", host.name));
+        }
+        opened.manifest = Some(Manifest { taken, ..self.describe(&opened, host, cluster_id, proof).await? });
         Ok(opened)
     }
 
@@ -76,6 +116,11 @@ impl Backups<'_> {
             size: opened.contents.size,
             sha256: opened.contents.sha256.clone(),
             proof,
+            revision: Some(opened.contents.newest),
+            keys: Some(opened.keys.count()),
+            before_break: None,
+            wrong_key: false,
+            more: serde_json::Map::new(),
         })
     }
 
@@ -86,24 +131,31 @@ impl Backups<'_> {
     pub async fn store(&self, opened: &Opened, places: &[Place]) -> Result<Vec<Result<Stored, TaskError>>, TaskError> {
         let Some(mut manifest) = opened.manifest.clone() else { return Ok(Vec::new()) };
         let (encrypted, mut path) = (self.temporary()?, opened.path.as_path());
-        let recipients = self.fleet.inventory.backup.recipients.clone();
-        if !recipients.is_empty() {
-            let (from, to) = (path.to_owned(), encrypted.path().to_owned());
-            on_thread(move || encrypt(&recipients, &from, &to)).await?;
+        if !self.fleet.inventory.backup.recipients.is_empty() {
+            (manifest.size, manifest.sha256) = self.fleet.encrypt(path, encrypted.path()).await?;
             path = encrypted.path();
-            (manifest.size, manifest.sha256) = measure(path).await?;
             manifest.file += ENCRYPTED;
         }
         let put = async |place: &Place| {
             self.step(format!("copying it to {place}"));
             let store = Store::new(self, place);
+            let mut manifest = manifest.clone();
+            // Another backup of the same second may have other data.
+            let (names, first) = (store.list().await.unwrap_or_default(), manifest.file.clone());
+            let (stem, end) = first.split_at(first.rfind(".db").unwrap_or_default());
+            for number in 2.. {
+                if !names.contains_key(&manifest_name(&manifest.file)) {
+                    break;
+                }
+                manifest.file = format!("{stem}-{number}{end}");
+            }
             store.put(&manifest.file, path, &(manifest.size, manifest.sha256.clone())).await?;
             self.write_manifest(&store, &manifest).await?;
             Ok(Stored {
                 place: place.clone(),
                 file: manifest.file.clone(),
                 size: manifest.size,
-                manifest: Some(manifest.clone()),
+                manifest: Some(manifest),
             })
         };
         Ok(futures::future::join_all(places.iter().map(put)).await)
@@ -130,6 +182,10 @@ mod tests {
             (&[Leads], None, Some("node01")),
             (&[Leads, Follows, Follows], Some("node01"), Some("node01")),
             (&[Leads, NoLeader, Follows], Some("node02"), None),
+            (&[Elsewhere, Leads, Follows], None, Some("node03")),
+            (&[Elsewhere, Leads, Follows], Some("node01"), Some("node01")),
+            (&[Elsewhere, Leads, Down], None, None),
+            (&[Elsewhere, NoLeader, NoLeader], None, None),
             (&[NoLeader, Down, Down], None, None),
         ] {
             assert_eq!(source(&cluster(states), named).ok().map(|member| member.probe.host.as_str()), want);

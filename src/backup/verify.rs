@@ -1,6 +1,7 @@
 //! Fetches stored backups, and verifies them.
 
 use super::catalog::{LATEST, Stored};
+use super::choose::Purpose;
 use super::manifest::{ENCRYPTED, Proof};
 use super::session::{Backups, Opened, during, measure};
 use super::store::{Store, on_thread};
@@ -10,6 +11,7 @@ use crate::report::human_bytes;
 use common::error::{ExitStatus, line};
 use etcd::snapshot::NewSnapshot;
 use std::path::PathBuf;
+use storage::StorageError;
 use storage::encryption::decrypt;
 
 impl Backups<'_> {
@@ -18,7 +20,9 @@ impl Backups<'_> {
     /// # Errors
     /// There is no such backup.
     pub async fn copies(&self, name: &str) -> Result<Vec<Stored>, TaskError> {
-        Some(self.find(name).await?).filter(|copies| !copies.is_empty()).ok_or_else(|| self.missing(name))
+        Some(self.find(name, Purpose::Read).await?)
+            .filter(|copies| !copies.is_empty())
+            .ok_or_else(|| self.missing(name))
     }
 
     fn missing(&self, name: &str) -> TaskError {
@@ -29,20 +33,44 @@ impl Backups<'_> {
         TaskError::problem(ExitStatus::Usage, format!("there is no backup {which}"), hint)
     }
 
-    /// The first intact copy of the backup that the user names.
+    /// The first intact copy of the backup that the user names for a restore.
     ///
     /// # Errors
-    /// There is no such backup, or no copy can be used.
+    /// There is no such backup, `latest` is in doubt, or no copy can be used.
     pub async fn open(&self, name: &str) -> Result<Opened, TaskError> {
+        self.open_for(name, Purpose::Restore).await
+    }
+
+    /// The same for looking into a backup, where most doubts are only warnings.
+    ///
+    /// # Errors
+    /// As [`Backups::open`].
+    pub async fn open_to_read(&self, name: &str) -> Result<Opened, TaskError> {
+        let opened = self.open_for(name, Purpose::Read).await?;
+        if let Some(manifest) = opened.manifest.as_ref().filter(|manifest| manifest.proof.is_contradicted()) {
+            self.warn(format!("{}: {}", opened.name, manifest.proof));
+        }
+        Ok(opened)
+    }
+
+    async fn open_for(&self, name: &str, purpose: Purpose) -> Result<Opened, TaskError> {
         let mut failure: Option<TaskError> = None;
-        for copy in self.find(name).await? {
+        let mut copies = self.find(name, purpose).await?;
+        copies.sort_by_key(|copy| (!copy.entry().is_usable(), copy.manifest.is_none()));
+        for mut copy in copies {
             if let Some(error) = &failure {
                 self.warn(format!("{}; trying another copy", line(error)));
             }
-            match self.open_copy(&Store::new(self, &copy.place), &copy).await {
+            match self.open_copy(&Store::new(self, &copy.place), &mut copy).await {
                 Ok(opened) => return Ok(opened),
                 Err(error) => failure = Some(error),
             }
+        }
+        if name == LATEST
+            && matches!(failure, Some(TaskError::BadBackup { .. }))
+            && let Some(other) = self.before_latest().await
+        {
+            self.warn(format!("the newest backup is damaged; the next candidate is {}", other.summary()));
         }
         Err(failure.unwrap_or_else(|| self.missing(name)))
     }
@@ -67,7 +95,8 @@ impl Backups<'_> {
         Ok((path, temporary))
     }
 
-    async fn open_copy(&self, store: &Store<'_>, stored: &Stored) -> Result<Opened, TaskError> {
+    /// Reads a copy, and completes its manifest in memory.
+    pub(super) async fn open_copy(&self, store: &Store<'_>, stored: &mut Stored) -> Result<Opened, TaskError> {
         if self.lacks_key_for(stored) {
             let hint = "name the private key with `--identity FILE`, or in the inventory's `backup.encrypt.identity`";
             return Err(TaskError::problem(ExitStatus::Usage, format!("`{stored}` is encrypted"), hint));
@@ -78,10 +107,24 @@ impl Backups<'_> {
         {
             let plain = self.temporary()?;
             let to = plain.path().to_owned();
-            on_thread(move || decrypt(&identity, &path, &to)).await.map_err(|error| during(stored, &error))?;
+            let decrypted = on_thread(move || decrypt(&identity, &path, &to)).await;
+            if let (Some(manifest), Ok(()) | Err(TaskError::Storage(StorageError::WrongKey))) =
+                (&mut stored.manifest, &decrypted)
+            {
+                manifest.wrong_key = decrypted.is_err();
+            }
+            decrypted.map_err(|error| match error {
+                TaskError::Storage(StorageError::Damaged(_)) => {
+                    TaskError::BadBackup { name: stored.to_string(), reason: line(&error) }
+                }
+                error => during(&stored, &error),
+            })?;
             (path, temporary) = (plain.path().to_owned(), Some(plain));
         }
         let mut opened = Opened::of(stored.to_string(), path, temporary).await?;
+        if let Some(manifest) = &mut stored.manifest {
+            manifest.set_content(opened.contents.newest, opened.keys.count());
+        }
         opened.manifest.clone_from(&stored.manifest);
         Ok(opened)
     }
@@ -98,7 +141,8 @@ impl Backups<'_> {
             return Ok(manifest.proof.clone());
         }
         let proof = self.prove(opened, &manifest.member, &manifest.cluster_id).await?;
-        let stays_damaged = matches!(manifest.proof, Proof::Damaged { .. }) && !proof.is_confirmed();
+        let stays_damaged =
+            matches!(manifest.proof, Proof::Damaged { .. }) && !manifest.proof.is_mismatch() && !proof.is_confirmed();
         Ok(if stays_damaged { manifest.proof.clone() } else { proof })
     }
 
@@ -107,25 +151,37 @@ impl Backups<'_> {
     /// # Errors
     /// The copy cannot be fetched or decrypted. A damaged one is no error.
     pub async fn verify(&self, stored: &mut Stored) -> Result<Proof, TaskError> {
-        let store = Store::new(self, &stored.place);
-        let checked = match &stored.manifest {
-            Some(_) if self.lacks_key_for(stored) => self.fetch(&store, stored).await.map(|_| Proof::Checksum),
-            _ => async { self.prove_again(&self.open_copy(&store, stored).await?).await }.await,
+        self.verify_in(&Store::new(self, &stored.place), stored, true).await
+    }
+
+    pub(super) async fn verify_in(
+        &self,
+        store: &Store<'_>,
+        stored: &mut Stored,
+        notes: bool,
+    ) -> Result<Proof, TaskError> {
+        let before = stored.manifest.clone();
+        let checked = if before.is_some() && self.lacks_key_for(stored) {
+            // The right checksum does not refute what a verification with the key has found.
+            let proof = if stored.entry().is_usable() { Proof::Checksum } else { stored.proof() };
+            self.fetch(store, stored).await.map(|_| proof)
+        } else {
+            async { self.prove_again(&self.open_copy(store, stored).await?).await }.await
         };
-        let proof = match checked {
-            Err(TaskError::BadBackup { reason, .. }) => Proof::Damaged { reason },
-            checked => checked?,
+        let checked = match checked {
+            Err(TaskError::BadBackup { reason, .. }) => Ok(Proof::Damaged { reason }),
+            checked => checked,
         };
-        // The snapshots that other commands take have another kind of manifest, without a CA.
-        if let Some(manifest) =
-            stored.manifest.as_mut().filter(|manifest| manifest.ca.is_some() && manifest.proof != proof)
-            && (proof != Proof::Checksum || manifest.proof == Proof::Unverified)
+        if let (Some(manifest), Ok(proof)) = (&mut stored.manifest, &checked)
+            && (*proof != Proof::Checksum || manifest.proof == Proof::Unverified)
         {
-            manifest.proof = proof.clone();
-            if let Err(error) = self.write_manifest(&store, manifest).await {
-                self.warn(format!("the result is not noted in the manifest: {}", line(&error)));
-            }
+            manifest.set_proof(proof.clone());
         }
-        Ok(proof)
+        if let Some(manifest) = stored.manifest.as_ref().filter(|_| notes && stored.manifest != before)
+            && let Err(error) = self.write_manifest(store, manifest).await
+        {
+            self.warn(format!("the result is not noted in the manifest: {}", line(&error)));
+        }
+        checked
     }
 }

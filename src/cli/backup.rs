@@ -1,5 +1,7 @@
 //! `etcd-ha backup`
 
+mod escapes;
+pub(super) mod existing;
 mod keys;
 mod stored;
 
@@ -38,6 +40,8 @@ enum BackupCommand {
     Verify(stored::Verify),
     /// Verify the backups that `backup.keep` keeps, and delete the others.
     Prune(stored::Prune),
+    /// Delete backups by name, also those that `prune` keeps.
+    Delete(stored::Delete),
     /// Print keys from a backup, without restoring it.
     Get(keys::Get),
     /// List the keys that were deleted, changed or added since a backup.
@@ -51,6 +55,7 @@ impl Backup {
             Some(BackupCommand::List(list)) => list.run(&context),
             Some(BackupCommand::Verify(verify)) => verify.run(&context),
             Some(BackupCommand::Prune(prune)) => prune.run(&context),
+            Some(BackupCommand::Delete(delete)) => delete.run(&context),
             Some(BackupCommand::Get(get)) => get.run(&context),
             Some(BackupCommand::Diff(diff)) => diff.run(&context),
         }
@@ -60,11 +65,12 @@ impl Backup {
         let inventory = self.query.target.load()?;
         select_hosts(&inventory, self.from.as_slice())?;
         with_backups(self.query, context, inventory, async |backups| {
+            backups.fleet.check_identity().await?;
             let snapshot = backups.take(self.from.as_deref()).await?;
             let mut exit = ExitStatus::Done;
             for copy in backups.store(&snapshot, &backups.targets(&self.to)).await? {
                 match copy {
-                    Ok(copy) => stored::print(context, &copy, &stored::proof(&copy))?,
+                    Ok(copy) => stored::print(context, &copy, &copy.proof())?,
                     Err(error) => exit = stored::report(context, error),
                 }
             }

@@ -1,5 +1,6 @@
 //! `etcd-ha explain`
 
+use crate::cli::backup::existing;
 use crate::cli::context::Context;
 use crate::cli::query::{Patience, Query};
 use clap::Args;
@@ -27,10 +28,16 @@ impl Explain {
     pub(super) fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
         let patience = Patience { call: Duration::from_secs(self.timeout), ..Patience::of(CONNECT) };
-        let scene = self
-            .query
-            .ask(&context, inventory, patience, |fleet, _| async move { explain::observe(&fleet).await })??;
-        let explanation = explain::explain(&scene);
+        let (scene, backups) = self.query.ask(&context, inventory, patience, |fleet, _| async move {
+            let scene = explain::observe(&fleet).await?;
+            let backups = existing::finding(&fleet, &scene).await;
+            Ok::<_, Error>((scene, backups))
+        })??;
+        let mut explanation = explain::explain(&scene);
+        if let Some(finding) = backups {
+            explanation.summary = explanation.summary.replace("; nothing to explain", "");
+            explanation.findings.push(finding);
+        }
         let columns = context.around.columns.unwrap_or(COLUMNS).clamp(40, 120);
         context.output.out(&if context.is_json() {
             explanation.json()

@@ -85,6 +85,12 @@ impl Operation {
         select_hosts(&inventory, &self.limit)?;
         limits::allow_connections(inventory.hosts.len())?;
         let upgrade = options.upgrade.as_ref().map(|upgrade| upgrade.choice(&inventory)).transpose()?;
+        // The members would replace the backups that the key can read. A command might ask for a passphrase at every deploy.
+        if let (Some(_), Some(_), Some(storage::SecretSource::File(_))) =
+            (&options.upgrade, &inventory.backup.schedule, &inventory.backup.identity)
+        {
+            inventory.backup.check_identity()?;
+        }
         let become_password = self.become_password.read(context)?;
         let password = self.login.read(context)?;
         let RollingArgs { probe, pause: pauses, .. } = options.rolling;

@@ -335,6 +335,7 @@ impl Explain for TaskError {
             Self::Gate { .. } | Self::NotSpared { .. } | Self::BadBackup { .. } => ExitStatus::Refused,
             Self::RollbackFailed { .. } | Self::StartsTooLong { .. } => ExitStatus::Unhealthy,
             Self::Interrupted => ExitStatus::Interrupted,
+            Self::Storage(error) => error.exit(),
             _ => ExitStatus::Failed,
         }
     }

@@ -27,7 +27,7 @@ pub use hosts::{Fleet, FleetOptions, ports};
 pub use local::certificate_names;
 pub(crate) use members::admin_access;
 pub use port_probe::{NARROW_HINT, Port, PortProbe, PortState, Reach, narrow_paths, probe_peers, probe_ports};
-pub(crate) use snapshot::{Taken, on_disk};
+pub(crate) use snapshot::{Taken, main_cluster, on_disk};
 pub use verdict::Depth;
 pub use why::{Journal, last_said, why};
 pub use writer::{Tally, Writer};

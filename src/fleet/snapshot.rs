@@ -1,12 +1,16 @@
 //! Downloads a member's snapshot.
 
 use super::{Fleet, TaskError, blocking};
+use crate::cluster::health::ClusterHealth;
 use crate::inventory::Host;
 use crate::report::Event;
 use etcd::client::{CallError, Download};
-use etcd::snapshot::{Contents, NewSnapshot, SnapshotError, SnapshotStore};
+use etcd::identity::ClusterId;
+use etcd::snapshot::{Contents, NewSnapshot, SnapshotError, SnapshotStore, measure};
 use std::path::Path;
 use std::time::Duration;
+use storage::StorageError;
+use storage::encryption::encrypt;
 
 /// The maximum pause of a member while it sends a snapshot.
 const SILENCE: Duration = Duration::from_secs(30);
@@ -20,8 +24,31 @@ pub(crate) struct Taken {
     pub applied: u64,
 }
 
+/// The cluster to which more of the answering members belong than to any other.
+pub(crate) fn main_cluster(members: &ClusterHealth) -> Option<ClusterId> {
+    let ids: Vec<ClusterId> = members.reports().map(|(_, report)| report.status.cluster).collect();
+    let count = |id: &ClusterId| ids.iter().filter(|other| *other == id).count();
+    ids.iter().copied().find(|id| ids.iter().all(|other| other == id || count(other) < count(id)))
+}
+
 impl Fleet {
-    /// Downloads a member's snapshot into a temporary file in `folder`, and verifies it.
+    /// Checks that the inventory's private key can decrypt new backups.
+    ///
+    /// # Errors
+    /// It cannot.
+    pub async fn check_identity(&self) -> Result<(), TaskError> {
+        let inventory = self.inventory.clone();
+        Ok(blocking(move || inventory.backup.check_identity()).await??)
+    }
+
+    /// Encrypts a file for the inventory's recipients. Returns the size and the SHA-256 of the result.
+    pub(crate) async fn encrypt(&self, from: &Path, to: &Path) -> Result<(u64, String), TaskError> {
+        let (recipients, from, to) = (self.inventory.backup.recipients.clone(), from.to_owned(), to.to_owned());
+        Ok(blocking(move || encrypt(&recipients, &from, &to).and_then(|()| measure(&to).map_err(StorageError::Io)))
+            .await??)
+    }
+
+    /// Downloads a member's snapshot into a temporary file in `folder`, and verifies it. If backups are encrypted, the file cannot be saved.
     pub(crate) async fn take_snapshot(&self, host: &Host, folder: &Path) -> Result<Taken, TaskError> {
         let member = self.member(host).await?;
         let failed = |source| TaskError::Member { member: host.name.clone(), source };
@@ -34,7 +61,8 @@ impl Fleet {
         };
         let applied = member.report().await.map_err(failed)?.status.applied_index;
         let store = SnapshotStore::new(folder.to_path_buf());
-        let mut draft = on_disk(host, move || store.create()).await?;
+        let is_plain = self.inventory.backup.recipients.is_empty();
+        let mut draft = on_disk(host, move || if is_plain { store.create() } else { store.create_unnamed() }).await?;
         let mut download = member.snapshot(SILENCE).await.map_err(failed)?;
         let mut done = 0;
         loop {

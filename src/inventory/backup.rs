@@ -4,7 +4,7 @@ use super::rules;
 use common::words::{Finding, quoted};
 use std::fmt;
 use std::path::PathBuf;
-use storage::{BucketSettings, SecretSource};
+use storage::{BucketSettings, SecretSource, StorageError};
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct BackupSettings {
@@ -21,6 +21,20 @@ pub struct BackupSettings {
     /// The private key that decrypts them.
     pub identity: Option<SecretSource>,
     pub targets: Vec<BackupTarget>,
+}
+
+impl BackupSettings {
+    /// Checks the private key against the recipients. A controller can take backups without having that key.
+    ///
+    /// # Errors
+    /// The key can be read, and fits none of them.
+    pub fn check_identity(&self) -> Result<(), StorageError> {
+        let Some(identity) = self.identity.as_ref().filter(|_| !self.recipients.is_empty()) else { return Ok(()) };
+        match storage::encryption::check_identity(identity, &self.recipients) {
+            Err(StorageError::Unreadable { .. }) => Ok(()),
+            checked => checked,
+        }
+    }
 }
 
 /// Which backups to keep: the `last` ones, and the newest one of so many hours, days and weeks that have a backup.

@@ -3,13 +3,14 @@
 use super::version_change::{VersionChange, pending, standing, unanswered};
 use super::{ControllerTask, Decision};
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
-use crate::cluster::restore::Restore;
+use crate::cluster::restore::{Action, Restore};
 use crate::cluster::{Change, Cluster, Needs, SnapshotPlace};
-use crate::fleet::{Fleet, Taken, TaskError, on_disk};
+use crate::fleet::{Fleet, Taken, TaskError, main_cluster, on_disk};
 use crate::host::{DataDir, Stage, UnitState};
-use common::error::ExitStatus;
-use etcd::identity::read_wal_head;
-use etcd::snapshot::{Manifest, file_name};
+use crate::report::Event;
+use common::error::{ExitStatus, line};
+use etcd::identity::{ClusterId, read_wal_head};
+use etcd::snapshot::{ENCRYPTED, Keyspace, Manifest, SnapshotStore, file_name};
 use serde::Deserialize;
 use std::cmp::Reverse;
 use std::path::Path;
@@ -38,17 +39,41 @@ pub enum Occasion {
     Restore,
 }
 
+/// The cluster whose data is at stake: for an undo the restored one, and otherwise that of most members.
+fn cluster_to_save(cluster: &Cluster<'_>, members: &ClusterHealth) -> Option<ClusterId> {
+    let undone = cluster.local.restore.filter(|restore| restore.action == Action::Undo);
+    undone.map(|restore| ClusterId(restore.record.cluster_id)).or_else(|| main_cluster(members))
+}
+
+/// Names the members whose data the snapshot lacks.
+fn other_cluster(cluster: &Cluster<'_>) -> Option<String> {
+    let members = cluster.members.as_deref()?;
+    let id = cluster_to_save(cluster, members)?;
+    let others = members.reports().filter(|(_, report)| report.status.cluster != id);
+    let hosts = others.map(|(probe, _)| probe.host.as_str()).collect::<Vec<_>>().join(", ");
+    (!hosts.is_empty()).then(|| format!("the snapshot is of cluster {id}, not of the other cluster on {hosts}"))
+}
+
 /// The member to take the snapshot from: preferably a healthy follower with the old version. Any member that answers will
 /// do, since a snapshot needs neither a quorum nor free space.
-fn source<'a>(cluster: &'a ClusterHealth, change: &VersionChange) -> Option<&'a MemberHealth> {
+fn source<'a>(cluster: &'a ClusterHealth, id: Option<ClusterId>, change: &VersionChange) -> Option<&'a MemberHealth> {
     let reports =
         cluster.members.iter().filter_map(|member| Some((member, &member.probe.report.as_ref().ok()?.status)));
+    let reports = reports.filter(|(_, status)| id.is_none_or(|id| id == status.cluster));
     let intact =
         reports.filter(|(member, _)| !matches!(&member.issue, Some(HealthIssue::Alarm(kind)) if kind == "CORRUPT"));
     let best = intact.max_by_key(|(member, status)| {
         let follows = status.leader != Some(status.member);
         let old = status.version == change.from.to_string();
-        (member.issue.is_none(), !status.learner, follows, old, status.applied_index, Reverse(status.member))
+        (
+            member.issue.is_none(),
+            member.serves(),
+            !status.learner,
+            follows,
+            old,
+            status.applied_index,
+            Reverse(status.member),
+        )
     });
     best.map(|(member, _)| member)
 }
@@ -109,7 +134,9 @@ impl Snapshot {
             Some(Occasion::Destroy) => has_no_data(cluster) || last(cluster).is_some(),
             Some(Occasion::Restore) => {
                 let members = cluster.members.as_deref().zip(standing(cluster));
-                let answers = members.is_some_and(|(members, change)| source(members, &change).is_some());
+                let answers = members.is_some_and(|(members, change)| {
+                    source(members, cluster_to_save(cluster, members), &change).is_some()
+                });
                 // An interrupted run has taken it before it stopped the members.
                 let stopping = cluster.restore_reached(Stage::Stopped)
                     && cluster.facts.values().any(|facts| facts.unit.active == "deactivating");
@@ -139,7 +166,13 @@ impl Snapshot {
             let hint = "set `XDG_STATE_HOME`, or continue without a snapshot: `--no-snapshot`";
             return Err(TaskError::problem(ExitStatus::Failed, problem, hint));
         };
-        let Some(from) = source(members, &change) else {
+        let id = cluster_to_save(cluster, members);
+        if id.is_none() && members.reports().next().is_some() {
+            let problem = "cannot take a snapshot: the members belong to several clusters, and none has the most";
+            let hint = "save each with `etcd-ha backup --from HOST`, and continue without a snapshot: `--no-snapshot`";
+            return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+        }
+        let Some(from) = source(members, id, &change) else {
             let problem = "all members that answer have the alarm CORRUPT";
             return Err(if self.is_for_upgrade() {
                 TaskError::unsound(vec![format!("cannot take a snapshot: {problem}")])
@@ -147,7 +180,8 @@ impl Snapshot {
                 impossible(problem)
             });
         };
-        let file = file_name(local.begun, &change.from, &change.to);
+        let suffix = if cluster.inventory.backup.recipients.is_empty() { "" } else { ENCRYPTED };
+        let file = file_name(local.begun, &change.from, &change.to) + suffix;
         Ok(Some(Plan { change, from, folder, file }))
     }
 }
@@ -194,7 +228,7 @@ impl ControllerTask for Snapshot {
                 "no member runs, and the snapshot of an earlier run has all data: `{}`",
                 folder.join(&last.file).display()
             )),
-            _ => None,
+            _ => other_cluster(cluster).filter(|_| matches!(self.plan(cluster), Ok(Some(_)))),
         };
         warning.into_iter().collect()
     }
@@ -204,8 +238,17 @@ impl ControllerTask for Snapshot {
         let host = cluster.inventory.hosts.iter().find(|host| host.name == plan.from.probe.host);
         let (Some(host), Ok(report)) = (host, &plan.from.probe.report) else { return Ok(()) };
         let member = fleet.member(host).await?;
-        let Taken { draft, contents, applied } = fleet.take_snapshot(host, plan.folder).await?;
-        let manifest = Manifest {
+        let key_fits = match fleet.check_identity().await {
+            // The backup to restore may need an earlier key.
+            Err(error) if self.before == Some(Occasion::Restore) => {
+                fleet.reporter.emit(Event::Warning { host: None, message: line(&error) });
+                false
+            }
+            checked => checked.map(|()| true)?,
+        };
+        let Taken { mut draft, contents, applied } = fleet.take_snapshot(host, plan.folder).await?;
+        let plain = draft.path().to_owned();
+        let mut manifest = Manifest {
             file: plan.file,
             cluster: cluster.inventory.cluster.clone(),
             cluster_id: report.status.cluster.to_string(),
@@ -218,13 +261,22 @@ impl ControllerTask for Snapshot {
             applied: Some(applied),
             revision: contents.revision,
             keys: contents.keys,
+            client_revision: Some(contents.newest),
+            client_keys: Some(on_disk(host, move || Ok(Keyspace::open(&plain)?.count())).await?),
+            before_break: None,
             hash: format!("{:08x}", contents.hash),
             size: contents.size,
             sha256: contents.sha256,
             taken: OffsetDateTime::now_utc(),
             etcd_ha: env!("CARGO_PKG_VERSION").to_owned(),
         };
-        let path = on_disk(host, move || draft.save(&manifest)).await?;
+        if manifest.file.ends_with(ENCRYPTED) {
+            let store = SnapshotStore::new(plan.folder.to_owned());
+            let encrypted = on_disk(host, move || store.create()).await?;
+            (manifest.size, manifest.sha256) = fleet.encrypt(draft.path(), encrypted.path()).await?;
+            draft = encrypted;
+        }
+        let path = on_disk(host, move || if key_fits { draft.save(&manifest) } else { draft.add(&manifest) }).await?;
         let _ = fleet.snapshot.set(path);
         Ok(())
     }

@@ -46,6 +46,7 @@ mod privilege;
 mod probe;
 mod refusals;
 mod restore;
+mod retention;
 mod rollback;
 mod s3;
 mod secrets;
@@ -85,6 +86,7 @@ fn main() -> ExitCode {
     let tests = tests![
         soak::the_same_command_finishes_a_killed_run_without_data_loss,
         backups::a_backup_is_proven_and_a_bad_one_is_refused,
+        retention::the_last_good_backup_outlives_damage_wipes_and_wrong_keys,
         hashes::our_hash_is_that_of_etcd,
         backups::backups_reach_s3_and_ssh_targets_that_restart,
         restore::a_restore_goes_on_after_a_kill_at_each_step,

@@ -4,8 +4,8 @@
 
 use crate::credentials::SecretSource;
 use crate::error::StorageError;
-use age::x25519::Recipient;
-use age::{Decryptor, Encryptor, IdentityFile};
+use age::x25519::{Identity, Recipient};
+use age::{DecryptError, Decryptor, Encryptor, IdentityFile};
 use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, BufReader};
@@ -15,6 +15,17 @@ use std::path::Path;
 #[must_use]
 pub fn is_recipient(text: &str) -> bool {
     text.parse::<Recipient>().is_ok()
+}
+
+/// Checks that the identity can decrypt what is encrypted for the recipients.
+///
+/// # Errors
+/// It cannot, or the identity cannot be read.
+pub fn check_identity(identity: &SecretSource, recipients: &[String]) -> Result<(), StorageError> {
+    let text = identity.read()?;
+    let mut public = text.lines().flat_map(str::parse::<Identity>).map(|key| key.to_public().to_string());
+    let fits = public.any(|key| recipients.iter().any(|recipient| recipient.eq_ignore_ascii_case(&key)));
+    if fits { Ok(()) } else { Err(StorageError::NoRecipient(identity.to_string())) }
 }
 
 /// Encrypts a file so that each of the recipients can decrypt it.
@@ -42,7 +53,16 @@ pub fn decrypt(identity: &SecretSource, from: &Path, to: &Path) -> Result<(), St
     }
     let keys = IdentityFile::from_buffer(identity.read()?.as_bytes()).map_err(failed)?;
     let keys = keys.into_identities().map_err(failed)?;
-    let decryptor = Decryptor::new_buffered(BufReader::new(File::open(from)?)).map_err(failed)?;
-    let mut reader = decryptor.decrypt(keys.iter().map(|key| &**key as _)).map_err(failed)?;
-    io::copy(&mut reader, &mut File::create(to)?).map(drop).map_err(failed)
+    let decryptor = Decryptor::new_buffered(BufReader::new(File::open(from)?)).map_err(cause)?;
+    let mut reader = decryptor.decrypt(keys.iter().map(|key| &**key as _)).map_err(cause)?;
+    io::copy(&mut reader, &mut File::create(to)?).map(drop).map_err(|error| cause(DecryptError::Io(error)))
+}
+
+/// Tells damage from a wrong key and from a full disk.
+fn cause(error: DecryptError) -> StorageError {
+    match error {
+        DecryptError::NoMatchingKeys => StorageError::WrongKey,
+        DecryptError::Io(error) if error.raw_os_error().is_some() => StorageError::Io(error),
+        error => StorageError::Damaged(error.to_string()),
+    }
 }

@@ -1,6 +1,6 @@
 //! Errors. None of them contains a secret or a signed URL.
 
-use common::error::Explain;
+use common::error::{ExitStatus, Explain};
 use std::io;
 
 #[derive(Debug, thiserror::Error)]
@@ -20,6 +20,12 @@ pub enum StorageError {
     NotS3,
     #[error("it cannot be decrypted: {0}")]
     Decrypt(String),
+    #[error("it cannot be decrypted: it was encrypted for another key")]
+    WrongKey,
+    #[error("its encryption is damaged: {0}")]
+    Damaged(String),
+    #[error("{0} has no private key for any of `backup.encrypt.recipients`, so it could not decrypt new backups")]
+    NoRecipient(String),
     #[error(transparent)]
     Io(#[from] io::Error),
 }
@@ -33,6 +39,10 @@ impl StorageError {
 }
 
 impl Explain for StorageError {
+    fn exit(&self) -> ExitStatus {
+        if matches!(self, Self::NoRecipient(_)) { ExitStatus::Usage } else { ExitStatus::Failed }
+    }
+
     fn hint(&self) -> Option<String> {
         let hint = match self {
             Self::NoCredentials(_) => "set both variables, or name a file or a command in the target's `credentials`",
@@ -44,7 +54,10 @@ impl Explain for StorageError {
             Self::Status { status: 300..=404, .. } => {
                 "check the bucket's name, and the target's `region` and `path_style`"
             }
-            Self::Decrypt(_) => "check that `backup.encrypt.identity` has the key for this backup",
+            Self::NoRecipient(_) => {
+                "add its public key, which `age-keygen -y` prints, to the recipients, or correct `backup.encrypt.identity`"
+            }
+            Self::Decrypt(_) | Self::WrongKey => "check that `backup.encrypt.identity` has the key for this backup",
             _ => return None,
         };
         Some(hint.to_owned())

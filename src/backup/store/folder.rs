@@ -34,3 +34,10 @@ pub(super) fn put(folder: &Path, name: &str, from: &Path) -> Result<(), StorageE
     file.persist(folder.join(name)).map_err(|failed| failed.error)?;
     Ok(File::open(folder)?.sync_all()?)
 }
+
+pub(super) fn delete(path: &Path) -> Result<(), StorageError> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        deleted => Ok(deleted?),
+    }
+}

@@ -55,8 +55,11 @@ pub(super) async fn put(
     Ok(())
 }
 
+/// Deletes a file, and the marks that the members' job keeps beside it.
 pub(super) async fn delete(connection: &Connection, folder: &str, name: &str) -> Result<(), TaskError> {
-    connection.run(Script::new("delete a backup", &format!("rm -f {}\n", quote(&format!("{folder}/{name}"))))).await?;
+    let text =
+        with_parameters(&[("FOLDER", &folder), ("NAME", &name)], "rm -f \"$FOLDER/$NAME\" \"$FOLDER/.$NAME\".*\n");
+    connection.run(Script::new("delete a backup", &text)).await?;
     Ok(())
 }
 

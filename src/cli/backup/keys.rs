@@ -1,5 +1,6 @@
 //! `etcd-ha backup get` and `diff`.
 
+use super::escapes::{escape, unescape};
 use crate::cli::backups::{Identity, with_backups};
 use crate::cli::context::Context;
 use crate::cli::query::Query;
@@ -9,9 +10,12 @@ use common::error::{Error, ExitStatus};
 use common::words::quoted;
 use data_encoding::BASE64;
 use etcd_ha::backup::{Difference, differences};
-use etcd_ha::report::{json, visible};
+use etcd_ha::fleet::TaskError;
+use etcd_ha::report::json;
 use serde_json::json;
 use ssh::Said;
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt as _;
 
 #[derive(Debug, Args)]
 pub(super) struct Get {
@@ -19,10 +23,12 @@ pub(super) struct Get {
     file: String,
     /// The key. Its value is printed as it is, so that `etcd-ha etcdctl put KEY` can read it.
     #[arg(required_unless_present = "prefix", conflicts_with = "prefix")]
-    key: Option<String>,
+    key: Option<OsString>,
     /// Print all keys that begin with this, each followed by its value. With `-o json`, both are in Base64.
     #[arg(long)]
-    prefix: Option<String>,
+    prefix: Option<OsString>,
+    #[command(flatten)]
+    spelling: Spelling,
     #[command(flatten)]
     identity: Identity,
     #[command(flatten)]
@@ -37,27 +43,59 @@ pub(super) struct Diff {
     later: Option<String>,
     /// Compare only the keys that begin with this.
     #[arg(long)]
-    prefix: Option<String>,
+    prefix: Option<OsString>,
+    #[command(flatten)]
+    spelling: Spelling,
     #[command(flatten)]
     identity: Identity,
     #[command(flatten)]
     query: Query,
 }
 
+#[derive(Debug, Args)]
+struct Spelling {
+    /// The key or prefix is written as `backup diff` prints it: `\xNN` is a byte, and `\\` a backslash.
+    #[arg(long)]
+    escaped: bool,
+}
+
+impl Spelling {
+    fn bytes(&self, key: Option<OsString>) -> Result<Vec<u8>, TaskError> {
+        let key = key.unwrap_or_default().into_vec();
+        if !self.escaped {
+            return Ok(key);
+        }
+        unescape(&key).ok_or_else(|| {
+            let problem = format!("{} has an invalid escape", quoted(&String::from_utf8_lossy(&key)));
+            TaskError::problem(ExitStatus::Usage, problem, r"write `\xNN` for a byte, and `\\` for a backslash")
+        })
+    }
+}
+
 impl Get {
     pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
         let inventory = self.identity.applied_to(self.query.target.load()?);
-        let (exact, name) = (self.key.is_some(), self.key.or(self.prefix).unwrap_or_default());
-        let start = name.clone().into_bytes();
+        let (exact, start) = (self.key.is_some(), self.spelling.bytes(self.key.or(self.prefix))?);
+        let name = escape(&start);
+        let hint = if start.contains(&b'\\') && !self.spelling.escaped {
+            "; for a key as `backup diff` prints it, add `--escaped`"
+        } else {
+            ""
+        };
         let select = move |key: &[u8], value: &[u8]| {
             (key == start || (!exact && key.starts_with(&start))).then(|| value.to_vec())
         };
         with_backups(self.query, context, inventory, async |backups| {
-            let found = backups.open(&self.file).await?.select(select).await?;
+            let found = backups.open_to_read(&self.file).await?.select(select).await?;
             if found.is_empty() {
                 let which = if exact { "" } else { "that begins with " };
-                context.output.err(&format!("the backup has no key {which}{}\n", quoted(&name)));
+                context.output.err(&format!("the backup has no key {which}{}{hint}\n", quoted(&name)));
                 return Ok(ExitStatus::Failed);
+            }
+            if exact && !context.is_json() && found.values().all(Vec::is_empty) {
+                context.output.warn(
+                    "the value is empty, which etcdctl does not read from a pipe; use `etcd-ha etcdctl put KEY ''`",
+                );
             }
             let mut output = Passthrough::new(context);
             for (key, value) in found {
@@ -67,7 +105,7 @@ impl Get {
                     }
                     (true, false) => value,
                     (true, true) => [&value[..], b"\n"].concat(),
-                    (false, _) => [&key[..], b"\n", &value, b"\n"].concat(),
+                    (false, _) => [escape(&key).as_bytes(), b"\n", &value, b"\n"].concat(),
                 };
                 if !output.write(Said::Out(bytes.into())).await? {
                     break;
@@ -84,19 +122,20 @@ const KINDS: [(Difference, &str); 3] =
 impl Diff {
     pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
         let inventory = self.identity.applied_to(self.query.target.load()?);
+        let prefix = self.spelling.bytes(self.prefix)?;
         let found = with_backups(self.query, context, inventory, async |backups| {
-            let old = backups.open(&self.file).await?;
+            let old = backups.open_to_read(&self.file).await?;
             let new = match &self.later {
-                Some(file) => backups.open(file).await?,
+                Some(file) => backups.open_to_read(file).await?,
                 None => backups.take(None).await?,
             };
-            Ok(differences(&old, &new, &self.prefix.unwrap_or_default()).await?)
+            Ok(differences(&old, &new, prefix).await?)
         })?;
         let mut counts = Vec::new();
         for (kind, word) in KINDS {
             let line = |(key, _): (&Vec<u8>, _)| match context.is_json() {
                 true => json(&json!({ "v": 1, "change": word, "key": BASE64.encode(key) })),
-                false => format!("{word:7}  {}\n", visible(&String::from_utf8_lossy(key))),
+                false => format!("{word:7}  {}\n", escape(key)),
             };
             let lines: Vec<String> = found.iter().filter(|(_, other)| **other == kind).map(line).collect();
             context.output.out(&lines.concat())?;

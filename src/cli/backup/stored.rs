@@ -5,6 +5,7 @@ use crate::cli::context::Context;
 use crate::cli::query::Query;
 use clap::Args;
 use common::error::{Error, ExitStatus};
+use etcd::snapshot::history::Break;
 use etcd_ha::backup::{Listing, Proof, Stored};
 use etcd_ha::fleet::TaskError;
 use etcd_ha::inventory::Place;
@@ -14,7 +15,7 @@ use time::OffsetDateTime;
 
 #[derive(Debug, Args)]
 pub(super) struct List {
-    /// Where to look. The default is the inventory's targets and the members' folders, or the current folder.
+    /// Where to look. The default is the inventory's targets or the current folder, the members' folders, and the snapshots of other commands.
     #[arg(value_name = "TARGET", value_parser = place)]
     places: Vec<Place>,
     #[command(flatten)]
@@ -45,8 +46,22 @@ pub(super) struct Prune {
     query: Query,
 }
 
-pub(super) fn proof(backup: &Stored) -> Proof {
-    backup.manifest.as_ref().map(|manifest| manifest.proof.clone()).unwrap_or_default()
+#[derive(Debug, Args)]
+pub(super) struct Delete {
+    /// The name of a backup for all its copies, or the path or URL of one copy.
+    #[arg(value_name = "NAME", required = true)]
+    names: Vec<String>,
+    /// Show what would be deleted, without changing anything.
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    query: Query,
+}
+
+fn as_json(backup: &Stored, proof: &Proof) -> serde_json::Value {
+    let manifest = json!(backup.manifest);
+    json!({ "v": 1, "backup": backup.to_string(), "size": backup.size, "taken": manifest["taken"], "proof": proof,
+        "cluster_id": manifest["cluster_id"], "wrong_key": manifest["wrong_key"] == true })
 }
 
 /// Prints a line of the result, as text or as JSON.
@@ -55,7 +70,7 @@ fn print_line(context: &Context, text: &str, value: &serde_json::Value) -> Resul
 }
 
 pub(super) fn print(context: &Context, backup: &Stored, proof: &Proof) -> Result<(), Error> {
-    let value = json!({ "v": 1, "backup": backup.to_string(), "size": backup.size, "taken": json!(backup.manifest)["taken"], "proof": proof });
+    let value = as_json(backup, proof);
     print_line(context, &format!("{backup}: {}, {proof}", human_bytes(backup.size)), &value)
 }
 
@@ -80,25 +95,32 @@ pub(super) fn report(context: &Context, error: TaskError) -> ExitStatus {
 impl List {
     pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
-        let Listing { backups, failures } = with_backups(self.query, context, inventory, async |backups| {
-            Ok(backups.list(&backups.places(&self.places)).await)
+        let listing = with_backups(self.query, context, inventory, async |backups| {
+            Ok(backups.list(&backups.all_places(&self.places)).await)
         })?;
-        let row = |backup: &Stored| {
-            let age =
-                backup.manifest.as_ref().map(|manifest| (OffsetDateTime::now_utc() - manifest.taken).as_seconds_f64());
+        let (breaks, Listing { backups, failures }) = (listing.breaks(), listing);
+        let row = |(backup, found): (&Stored, Option<Break>)| {
+            let age = backup.taken().map(|taken| (OffsetDateTime::now_utc() - taken).as_seconds_f64());
+            let mark = found.map(|kind| format!("; the last before {kind}")).unwrap_or_default();
             let cells = [
                 backup.to_string(),
                 age.map(whole_seconds).unwrap_or_default(),
                 human_bytes(backup.size),
-                proof(backup).to_string(),
+                backup.state() + &mark,
             ];
-            cells.map(|cell| visible(&cell)).to_vec()
+            cells.map(|cell| visible(&cell).replace('\n', " ")).to_vec()
         };
         if context.is_json() {
-            backups.iter().try_for_each(|backup| print(context, backup, &proof(backup)))?;
+            for (backup, found) in backups.iter().zip(breaks) {
+                let mut value = as_json(backup, &backup.proof());
+                value["before_break"] = json!(found);
+                context.output.out(&json(&value))?;
+            }
         } else if !backups.is_empty() {
             let head = ["BACKUP", "AGE", "SIZE", "STATE"].map(str::to_owned).to_vec();
-            context.output.out(&table(&std::iter::once(head).chain(backups.iter().map(row)).collect::<Vec<_>>()))?;
+            context
+                .output
+                .out(&table(&std::iter::once(head).chain(backups.iter().zip(breaks).map(row)).collect::<Vec<_>>()))?;
         } else if failures.is_empty() {
             context
                 .output
@@ -150,6 +172,27 @@ impl Prune {
             for place in backups.places(&[]) {
                 match backups.prune(&place, self.dry_run).await {
                     Ok(deleted) => print_deleted(context, &deleted, self.dry_run)?,
+                    Err(error) => exit = exit.max(report(context, error)),
+                }
+            }
+            Ok(exit)
+        })
+    }
+}
+
+impl Delete {
+    pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
+        let inventory = self.query.target.load()?;
+        with_backups(self.query, context, inventory, async |backups| {
+            let (mut exit, mut copies) = (ExitStatus::Done, Vec::new());
+            for name in &self.names {
+                let found = backups.deletable(name).await?;
+                copies.extend(found.backups);
+                exit = found.failures.into_iter().map(|(_, error)| report(context, error)).fold(exit, Ord::max);
+            }
+            for copy in copies {
+                match if self.dry_run { Ok(()) } else { backups.delete(&copy).await } {
+                    Ok(()) => print_deleted(context, &[copy], self.dry_run)?,
                     Err(error) => exit = exit.max(report(context, error)),
                 }
             }

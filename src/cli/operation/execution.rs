@@ -1,5 +1,6 @@
 //! One run of a playbook: from the lock on the hosts to the result.
 
+use crate::cli::backup::existing;
 use crate::cli::context::Context;
 use crate::cli::operation::confirm_plan::Confirmation;
 use crate::cli::operation::not_started::NotStarted;
@@ -61,6 +62,7 @@ impl Execution<'_> {
         stop: watch::Receiver<bool>,
     ) -> Finished {
         let Self { options, reporter, .. } = self;
+        let begun = time::OffsetDateTime::now_utc();
         let passes = |dry| Passes {
             request: self.request,
             playbook: &options.playbook,
@@ -96,6 +98,12 @@ impl Execution<'_> {
         };
         if let (true, Some(_), Ok(run)) = (options.rolling.dry_run, &options.upgrade, &run)
             && let Some(message) = fleet.would_undo(&run.plan.hosts()).await
+        {
+            reporter.emit(Event::Warning { host: None, message });
+        }
+        if options.upgrade.is_some()
+            && run.as_ref().is_ok_and(|run| run.founded)
+            && let Some(message) = existing::warning(&fleet, begun).await
         {
             reporter.emit(Event::Warning { host: None, message });
         }

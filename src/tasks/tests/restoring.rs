@@ -69,6 +69,11 @@ fn retiring(reached: bool) -> Scene {
     scene.facts(|facts| facts.left_out = vec![host])
 }
 
+fn undo_of(cluster_id: u64) -> Scene {
+    asking(undo(&[Done]), |restore| restore.record.cluster_id = cluster_id)
+        .facts(|facts| facts.restore.iter_mut().for_each(|restore| restore.record.cluster_id = cluster_id))
+}
+
 fn unmounted(facts: &mut HostFacts) {
     facts.restore.as_mut().unwrap().has_data = false;
 }
@@ -101,6 +106,12 @@ pub(super) fn cases() -> Vec<Case> {
         case(remove, "all hosts leave", installed, changes(["remove the backup timer and its credentials"])),
         case("snapshot", "in any playbook", Scene::deployed(), changes([&format!("take a snapshot of member `node01`: {file}")])),
         case(last_snapshot, "no member answers", at(&[]).members(&[Down, Down, Down]), nothing()),
+        case(last_snapshot, "the first host strays", at(&[]).members(&[Elsewhere, Leads, NoLeader]),
+            changes([&format!("take a snapshot of member `node02` before its data is replaced: {file}")])),
+        case(last_snapshot, "two equal clusters", at(&[]).members(&[Elsewhere, Leads, Down]),
+            fails("cannot take a snapshot: the members belong to several clusters, and none has the most")),
+        case(last_snapshot, "an undo saves the restored cluster", undo_of(0xbad).members(&[Elsewhere, Leads, Follows]),
+            changes([&format!("take a snapshot of member `node01` before its data is replaced: {file}")])),
         case(last_snapshot, "the data is swapped", at(&[Swapped; 3]), nothing()),
         case("check_restore", "a living cluster", at(&[]), nothing()),
         case("check_restore", "new hosts", Scene { restore: at(&[]).restore, ..Scene::fresh() }, nothing()),

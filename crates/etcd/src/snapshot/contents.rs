@@ -6,7 +6,7 @@ use crc32c::crc32c_append;
 use data_encoding::HEXLOWER;
 use sha2::{Digest, Sha256};
 use std::io::{self, BufReader, Read, Seek};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The length of the SHA-256 in bytes.
 const CHECKSUM: u64 = 32;
@@ -111,6 +111,18 @@ impl Contents {
         let newest = self.newest;
         if newest < required { Err(SnapshotError::Old { newest, required }) } else { Ok(()) }
     }
+}
+
+/// The size of a file in bytes, and its SHA-256.
+///
+/// # Errors
+/// The file cannot be read.
+pub fn measure(path: &Path) -> io::Result<(u64, String)> {
+    let (mut file, mut hash, mut buffer) = (std::fs::File::open(path)?, Sha256::new(), vec![0; 256 << 10]);
+    while let length @ 1.. = file.read(&mut buffer)? {
+        hash.update(&buffer[..length]);
+    }
+    Ok((file.metadata()?.len(), HEXLOWER.encode(&hash.finalize())))
 }
 
 /// The main revision, which is in the first eight bytes of a key.

@@ -2,11 +2,12 @@
 
 mod bolt;
 mod contents;
+pub mod history;
 mod keyspace;
 mod store;
 #[cfg(test)]
 mod tests;
 
-pub use contents::{Contents, SnapshotError, read};
+pub use contents::{Contents, SnapshotError, measure, read};
 pub use keyspace::Keyspace;
-pub use store::{Manifest, NewSnapshot, SnapshotStore, file_name, timestamp};
+pub use store::{ENCRYPTED, Manifest, NewSnapshot, SnapshotStore, file_name, timestamp};

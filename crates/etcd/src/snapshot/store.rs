@@ -1,11 +1,14 @@
 //! The folder on the controller where snapshots are kept, each with a manifest. Only its owner has access.
 
-use super::contents::{Contents, SnapshotError, read};
+use super::contents::{Contents, SnapshotError, measure, read};
+use super::history::{Break, Condition, Entry, Point, Step, breaks, next_step};
+use super::keyspace::Keyspace;
 use common::files;
 use semver::Version;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io::{self, Write as _};
+use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -13,6 +16,8 @@ use tempfile::NamedTempFile;
 use time::macros::format_description;
 use time::{OffsetDateTime, UtcOffset};
 
+/// The end of the names of encrypted snapshots.
+pub const ENCRYPTED: &str = ".age";
 const MAX_SNAPSHOTS: usize = 5;
 /// The maximum size of a manifest in bytes.
 const MAX_MANIFEST: u64 = 1 << 20;
@@ -48,6 +53,14 @@ pub struct Manifest {
     pub revision: i64,
     /// See [`Contents::keys`].
     pub keys: u64,
+    /// [`Contents::newest`] and [`Keyspace::count`]. Older versions of etcd-ha did not record them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_revision: Option<i64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_keys: Option<u64>,
+    /// The break before which it is the last snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub before_break: Option<Break>,
     /// [`Contents::hash`] in hexadecimal.
     pub hash: String,
     /// The size of the file in bytes.
@@ -59,6 +72,16 @@ pub struct Manifest {
     pub taken: OffsetDateTime,
     /// The version of etcd-ha that took the snapshot.
     pub etcd_ha: String,
+}
+
+impl Manifest {
+    fn entry(&self, condition: Condition) -> Entry {
+        Entry {
+            point: Point::new(&self.cluster_id, self.client_revision, self.client_keys),
+            condition,
+            mark: self.before_break,
+        }
+    }
 }
 
 /// The name of a snapshot file, such as `20261124T021500Z-3.4.23-to-3.5.16.db`. The names sort by time.
@@ -101,7 +124,23 @@ impl SnapshotStore {
         let error = write_error(&self.folder);
         DirBuilder::new().recursive(true).mode(0o700).create(&self.folder).map_err(&error)?;
         fs::set_permissions(&self.folder, Permissions::from_mode(0o700)).map_err(&error)?;
-        Ok(NewSnapshot { store: self.clone(), file: self.incomplete_file().map_err(&error)? })
+        let file = self.incomplete_file().map_err(&error)?;
+        Ok(NewSnapshot { store: self.clone(), path: file.path().to_owned(), file })
+    }
+
+    /// Creates a snapshot that cannot be saved. Where there is a `/proc`, it has no name in the folder, so that even a killed process
+    /// leaves nothing behind.
+    ///
+    /// # Errors
+    /// The folder cannot be created or written to.
+    pub fn create_unnamed(&self) -> Result<NewSnapshot, SnapshotError> {
+        let mut new = self.create()?;
+        // Child processes can open this path, too.
+        let path = fs::canonicalize("/proc/self/fd").map(|folder| folder.join(new.file.as_raw_fd().to_string()));
+        let Ok(path) = path else { return Ok(new) };
+        fs::remove_file(std::mem::replace(&mut new.path, path)).map_err(write_error(&self.folder))?;
+        // Not every file system can open a deleted file again.
+        if File::open(&new.path).is_ok() { Ok(new) } else { self.create() }
     }
 
     /// Creates a temporary file that only this user can read. If this run is killed, a later one deletes it.
@@ -157,11 +196,53 @@ impl SnapshotStore {
         (metadata.is_file() && metadata.len() == manifest.size && manifest.file == name).then_some(manifest)
     }
 
+    /// Reads a snapshot, and completes its manifest. Of an encrypted one, it checks the SHA-256.
+    fn examine(&self, manifest: &mut Manifest) -> Result<Condition, SnapshotError> {
+        let path = self.path(&manifest.file);
+        if measure(&path)?.1 != manifest.sha256 {
+            return Ok(Condition::Damaged);
+        }
+        if manifest.client_keys.is_none() {
+            manifest.client_revision = Some(read(&mut File::open(&path)?)?.newest);
+            manifest.client_keys = Some(Keyspace::open(&path)?.count());
+        }
+        Ok(Condition::Intact)
+    }
+
+    /// A manifest in a temporary file.
+    fn draft_of(&self, manifest: &Manifest) -> io::Result<NamedTempFile> {
+        let mut file = self.incomplete_file()?;
+        file.write_all((serde_json::to_string_pretty(manifest)? + "\n").as_bytes())?;
+        file.as_file().sync_all()?;
+        Ok(file)
+    }
+
     /// Deletes the oldest snapshots, but never `new`, which may have an older name if the clock was set back.
     fn delete_oldest(&self, new: &Manifest) -> Result<(), SnapshotError> {
-        // Snapshots from before an upgrade are counted apart, so that others never push them out.
-        let same_kind = |old: &&Manifest| (old.from == old.to) == (new.from == new.to);
-        for old in self.list()?.iter().filter(same_kind).filter(|old| old.file != new.file).skip(MAX_SNAPSHOTS - 1) {
+        let mut all = self.list()?;
+        all.sort_by_key(|manifest| manifest.file != new.file);
+        let mut entries: Vec<Entry> = all.iter().map(|manifest| manifest.entry(Condition::Unread)).collect();
+        let expired = loop {
+            // Snapshots from before an upgrade are counted apart, so that others never push them out.
+            let same_kind = |index: &usize| (all[*index].from == all[*index].to) == (new.from == new.to);
+            let newest =
+                (0..all.len()).filter(same_kind).filter(|index| entries[*index].is_usable()).take(MAX_SNAPSHOTS);
+            let wanted = (0..all.len()).filter(|index| !same_kind(index)).chain(newest).collect();
+            match next_step(&entries, &wanted) {
+                Step::Read(index) => {
+                    let condition = self.examine(&mut all[index]).unwrap_or(Condition::Unreadable);
+                    entries[index] = all[index].entry(condition);
+                }
+                Step::Delete(expired) => break expired,
+            }
+        };
+        for (manifest, found) in all.iter_mut().zip(breaks(&entries)).filter(|(old, found)| old.before_break != *found)
+        {
+            manifest.before_break = found;
+            let path = manifest_path(&self.path(&manifest.file));
+            self.draft_of(manifest).and_then(|file| Ok(file.persist(&path)?)).map_err(write_error(&path))?;
+        }
+        for old in expired.into_iter().map(|index| &all[index]) {
             let path = self.path(&old.file);
             // The manifest is deleted last, because a snapshot without one would never be deleted.
             for path in [&path, &manifest_path(&path)] {
@@ -177,13 +258,14 @@ impl SnapshotStore {
 pub struct NewSnapshot {
     store: SnapshotStore,
     file: NamedTempFile,
+    path: PathBuf,
 }
 
 impl NewSnapshot {
     /// The temporary file.
     #[must_use]
     pub fn path(&self) -> &Path {
-        self.file.path()
+        &self.path
     }
 
     /// Appends `bytes`.
@@ -210,27 +292,35 @@ impl NewSnapshot {
     /// # Errors
     /// The files cannot be written, or exist already.
     pub fn save(self, manifest: &Manifest) -> Result<PathBuf, SnapshotError> {
-        let Self { store, file } = self;
+        let store = self.store.clone();
+        let path = self.add(manifest)?;
+        store.delete_oldest(manifest)?;
+        Ok(path)
+    }
+
+    /// Saves the snapshot with its manifest, and deletes none.
+    ///
+    /// # Errors
+    /// The files cannot be written, or exist already.
+    pub fn add(self, manifest: &Manifest) -> Result<PathBuf, SnapshotError> {
+        let Self { store, file, .. } = self;
+        file.as_file().sync_all().map_err(write_error(&store.folder))?;
         let path = store.path(&manifest.file);
         let manifest_path = manifest_path(&path);
         let error = write_error(&manifest_path);
-        let mut json = serde_json::to_vec_pretty(manifest).map_err(|source| error(source.into()))?;
-        json.push(b'\n');
         // The manifest is saved first, so that every snapshot has one.
-        let mut manifest_file =
-            tempfile::Builder::new().prefix(INCOMPLETE).tempfile_in(&store.folder).map_err(&error)?;
-        manifest_file.write_all(&json).and_then(|()| manifest_file.as_file().sync_all()).map_err(&error)?;
+        let manifest_file = store.draft_of(manifest).map_err(&error)?;
         manifest_file.persist_noclobber(&manifest_path).map_err(|failed| error(failed.error))?;
         file.persist_noclobber(&path).map_err(|failed| write_error(&path)(failed.error))?;
         // The directory entries have to be on the disk before the cluster changes.
         File::open(&store.folder).and_then(|folder| folder.sync_all()).map_err(write_error(&store.folder))?;
-        store.delete_oldest(manifest)?;
         Ok(path)
     }
 }
 
 fn manifest_path(snapshot: &Path) -> PathBuf {
-    snapshot.with_extension("json")
+    let name = snapshot.file_name().unwrap_or_default().to_string_lossy();
+    snapshot.with_file_name(name.trim_end_matches(ENCRYPTED)).with_extension("json")
 }
 
 fn write_error(path: &Path) -> impl Fn(io::Error) -> SnapshotError {

@@ -1,4 +1,6 @@
 use super::bolt::{self, Item};
+mod retention;
+
 use super::*;
 use common::error::Error;
 use data_encoding::HEXLOWER;
@@ -295,6 +297,9 @@ fn save(store: &SnapshotStore, at: OffsetDateTime) -> Result<(std::path::PathBuf
         applied: Some(9),
         revision: contents.revision,
         keys: contents.keys,
+        client_revision: None,
+        client_keys: None,
+        before_break: None,
         hash: format!("{:08x}", contents.hash),
         size: contents.size,
         sha256: contents.sha256,

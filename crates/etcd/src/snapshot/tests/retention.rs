@@ -1,0 +1,35 @@
+use super::*;
+
+fn day(day: u8) -> OffsetDateTime {
+    datetime!(2026-11-01 12:00 UTC).replace_day(day).unwrap()
+}
+
+fn days(store: &SnapshotStore) -> Vec<u8> {
+    store.list().unwrap().iter().map(|manifest| manifest.taken.day()).collect()
+}
+
+/// The manifests of `save` lack the number of keys, as those of earlier versions do.
+#[test]
+fn the_last_snapshot_before_a_break_outlives_those_that_showed_it() {
+    for (keys, revision, cluster, want) in [(0, 9, "c1", &[2][..]), (4, 1, "c1", &[2]), (4, 9, "c2", &[3, 2])] {
+        let state = tempfile::tempdir().unwrap();
+        let store = SnapshotStore::new(state.path().to_owned());
+        let [_, (_, last)] = [1, 2].map(|number| save(&store, day(number)).unwrap());
+        let (mut snapshot, file) = (store.create().unwrap(), file_name(day(3), &FROM, &TO) + ".age");
+        snapshot.write(REAL).unwrap();
+        let (client_keys, client_revision, cluster_id) = (Some(keys), Some(revision), cluster.to_owned());
+        snapshot.save(&Manifest { file, taken: day(3), client_keys, client_revision, cluster_id, ..last }).unwrap();
+        (4..=12).for_each(|number| drop(save(&store, day(number)).unwrap()));
+        assert_eq!(days(&store), [&[12, 11, 10, 9, 8], want].concat());
+    }
+}
+
+#[test]
+fn a_damaged_snapshot_replaces_none() {
+    let state = tempfile::tempdir().unwrap();
+    let store = SnapshotStore::new(state.path().to_owned());
+    let [_, (second, _), ..] = [1, 2, 3, 4, 5].map(|number| save(&store, day(number)).unwrap());
+    std::fs::write(second, vec![0; REAL.len()]).unwrap();
+    save(&store, day(6)).unwrap();
+    assert_eq!(days(&store), [6, 5, 4, 3, 1]);
+}

@@ -1,0 +1,188 @@
+//! Finds the backup that the user names, and tells of those that the user may want instead.
+
+use super::catalog::{LATEST, Listing, Stored, files};
+use super::latest::{Doubt, Live, doubt};
+use super::session::Backups;
+use super::store::Store;
+use crate::cluster::restore::LastRestore;
+use crate::fleet::{TaskError, main_cluster};
+use crate::host::Stage;
+use crate::inventory::Place;
+use crate::report::{count, one_line};
+use common::error::{ExitStatus, line};
+use etcd::snapshot::history::breaks;
+use futures::future::join_all;
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+use time::OffsetDateTime;
+
+/// How many backups a restore reads because their manifests do not say what they contain, and after how many bytes it stops.
+const MAX_READ: (usize, u64) = (50, 2 << 30);
+/// The time limit for listing a place if backups are only mentioned.
+const MENTION_LIMIT: Duration = Duration::from_secs(4);
+
+/// What a backup is needed for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Read,
+    Restore,
+}
+
+/// The most informative copy of each backup, the newest first.
+fn distinct(backups: &[Stored]) -> Vec<Stored> {
+    let rank = |copy: &&Stored| {
+        let entry = copy.entry();
+        (!entry.is_usable(), copy.manifest.is_none(), entry.mark.is_none(), !entry.point.is_known())
+    };
+    let mut best: Vec<&Stored> = backups.iter().collect();
+    best.sort_by_key(|copy| (&copy.file, rank(copy)));
+    best.dedup_by_key(|copy| copy.file.clone());
+    best.sort_by_key(|copy| copy.order());
+    best.into_iter().cloned().collect()
+}
+
+/// A problem with `latest`, and a line for each candidate: the newest backup, `other`, and those before the last breaks.
+fn with_candidates(problem: &str, backups: &[Stored], other: Option<usize>) -> String {
+    let breaks = breaks(&backups.iter().map(Stored::entry).collect::<Vec<_>>());
+    let positions: BTreeSet<usize> =
+        (0..backups.len()).filter(|index| breaks[*index].is_some()).take(3).chain(other).chain([0]).collect();
+    let candidates = positions.into_iter().filter_map(|index| backups.get(index));
+    candidates.fold(problem.to_owned(), |text, backup| format!("{text}\n    {}", backup.summary()))
+}
+
+impl Backups<'_> {
+    /// All copies of the backup that the user names: by [`LATEST`], its name, its path or its URL.
+    pub(super) async fn find(&self, name: &str, purpose: Purpose) -> Result<Vec<Stored>, TaskError> {
+        if name == LATEST {
+            return self.latest(purpose).await;
+        }
+        if let Some((folder, file)) = name.rsplit_once('/').or(Path::new(name).is_file().then_some((".", name))) {
+            let is_host = |name: &str| self.fleet.inventory.hosts.iter().any(|host| host.name == name);
+            let place = match folder.split_once(':') {
+                Some((host, folder)) if is_host(host) => Place::Member { host: host.into(), folder: folder.into() },
+                _ => self.configured(Place::parse(&format!("{folder}/"))?),
+            };
+            return files(&Store::new(self, &place), |other| other == file).await;
+        }
+        let Listing { mut backups, failures } = self.list(&self.all_places(&[])).await;
+        failures.iter().for_each(|(_, error)| self.warn(line(error)));
+        backups.retain(|backup| backup.file == name);
+        Ok(backups)
+    }
+
+    async fn latest(&self, purpose: Purpose) -> Result<Vec<Stored>, TaskError> {
+        let hint = "name the backup instead of `latest`; `etcd-ha backup list` shows all";
+        let Listing { backups: mut copies, failures } = self.list(&self.places(&[])).await;
+        let mut backups = distinct(&copies);
+        for (place, error) in failures {
+            if !matches!(place, Place::Member { .. }) {
+                let problem = format!("it is not known which backup is the latest: {}", line(&error));
+                return Err(TaskError::problem(ExitStatus::Failed, with_candidates(&problem, &backups, None), hint));
+            }
+            self.warn(format!("{}; a newer backup may be there", line(&error)));
+        }
+        let Some(newest) = backups.first().cloned() else { return Ok(Vec::new()) };
+        let restores = purpose == Purpose::Restore;
+        if restores {
+            self.read_unknown(&mut backups).await;
+            let snapshots = self.list(&self.snapshot_places()).await.backups;
+            if let Some(snapshot) = snapshots.first().filter(|snapshot| snapshot.taken() > newest.taken()) {
+                self.step(format!("`latest` leaves out a newer snapshot: {}", snapshot.summary()));
+            }
+        }
+        // Reading the controller's own backups of a single cluster needs no host.
+        let asks = restores || self.fleet.inventory.backup.schedule.is_some() || has_several_clusters(&backups);
+        if let Some((doubt, other)) = doubt(&backups, if asks { self.live().await } else { None }) {
+            let (what, refuses) = match doubt {
+                Doubt::Abandoned => ("is from a stray member, or from a cluster that was replaced".to_owned(), true),
+                Doubt::Damaged => ("is marked as damaged".to_owned(), restores),
+                Doubt::Undescribed => ("has no readable manifest".to_owned(), restores),
+                Doubt::Empty => ("has no keys".to_owned(), restores),
+                Doubt::Lost(kind) => (format!("was taken after {kind}"), restores),
+                Doubt::Settled(kind) => (format!("was taken after {kind}"), false),
+            };
+            let problem = with_candidates(&format!("the newest backup {what}; the candidates are:"), &backups, other);
+            if refuses {
+                return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+            }
+            let text = format!("{problem}\n    `latest` takes the first one");
+            if matches!(doubt, Doubt::Settled(_)) && !restores { self.step(text) } else { self.warn(text) }
+        }
+        copies.retain(|copy| copy.file == newest.file);
+        Ok(copies)
+    }
+
+    /// The backup to try if the latest one turns out to be unusable.
+    pub(super) async fn before_latest(&self) -> Option<Stored> {
+        let backups = distinct(&self.list(&self.places(&[])).await.backups);
+        backups.into_iter().skip(1).find(|backup| backup.entry().is_usable())
+    }
+
+    /// Reads the backups whose manifests lack the revision or the number of keys.
+    async fn read_unknown(&self, backups: &mut [Stored]) {
+        if backups.len() < 2 {
+            return;
+        }
+        let is_unknown = |backup: &Stored| backup.entry().is_usable() && !backup.entry().point.is_known();
+        let mut bytes = 0u64;
+        for (index, backup) in backups.iter_mut().filter(|backup| is_unknown(backup)).take(MAX_READ.0).enumerate() {
+            bytes = bytes.saturating_add(backup.size);
+            if index < 2 || bytes <= MAX_READ.1 {
+                // After an error it stays unknown, which the warning below says.
+                let _ = self.open_copy(&Store::new(self, &backup.place), backup).await;
+            }
+        }
+        if let left @ 1.. = backups.iter().filter(|backup| is_unknown(backup)).count() {
+            let left = count(left, "backup");
+            self.warn(format!("`latest` was not compared with {left} of unknown content; see `etcd-ha backup list`"));
+        }
+    }
+
+    /// The cluster that the last restore created, unless the members have left it; otherwise that of most members.
+    pub(super) async fn live(&self) -> Option<Live> {
+        let facts = join_all(self.fleet.inventory.hosts.iter().map(|host| self.fleet.facts(host)));
+        let (facts, members) = tokio::join!(facts, self.fleet.standing_cluster(None));
+        let reports = || members.iter().flat_map(|members| members.reports());
+        let runs = |id| reports().next().is_none() || reports().any(|(_, report)| report.status.cluster.0 == id);
+        match LastRestore::on(facts.iter().flatten().map(|facts| &**facts)) {
+            Some(last)
+                if last.reached(Stage::Verified) && !last.reached(Stage::Undoing) && runs(last.record.cluster_id) =>
+            {
+                Some(Live { cluster: last.record.cluster_id, restored: Some(last.record.begun) })
+            }
+            _ => Some(Live { cluster: main_cluster(members.as_ref().ok()?)?.0, restored: None }),
+        }
+    }
+
+    /// The newest backup or snapshot with data that was taken before a time.
+    ///
+    /// # Errors
+    /// None was found, but a target did not answer within a few seconds. The text says so.
+    pub async fn existing(&self, before: OffsetDateTime) -> Result<Option<Stored>, String> {
+        let places = self.all_places(&[]);
+        let list = async |place| tokio::time::timeout(MENTION_LIMIT, self.backups_in(&Store::new(self, place))).await;
+        let (mut backups, mut silent) = (Vec::new(), None);
+        for (place, list) in places.iter().zip(join_all(places.iter().map(list)).await) {
+            match list {
+                Ok(Ok(found)) => backups.extend(found),
+                _ if matches!(place, Place::Member { .. }) => {}
+                _ => silent = Some(one_line(&format!("`{place}` could not be searched for backups of this cluster"))),
+            }
+        }
+        backups.retain(|backup| {
+            let point = backup.entry().point;
+            backup.taken() < Some(before) && point.keys != Some(0) && point.revision != Some(1)
+        });
+        let backups = distinct(&backups);
+        let better = doubt(&backups, None).filter(|(doubt, _)| !matches!(doubt, Doubt::Settled(_)));
+        match (backups.into_iter().nth(better.and_then(|(_, other)| other).unwrap_or(0)), silent) {
+            (None, Some(problem)) => Err(problem),
+            (found, _) => Ok(found),
+        }
+    }
+}
+
+pub(super) fn has_several_clusters(backups: &[Stored]) -> bool {
+    backups.windows(2).any(|pair| pair[0].entry().point.cluster != pair[1].entry().point.cluster)
+}

@@ -1,0 +1,55 @@
+//! Points to the backups of a cluster that has no data, or may have lost it.
+
+use etcd_ha::backup::{Backups, Stored};
+use etcd_ha::diagnosis::explain::{ClusterView, Finding, Severity, Step};
+use etcd_ha::fleet::Fleet;
+use etcd_ha::report::{cluster_folder, one_line, state_folder};
+use time::OffsetDateTime;
+
+async fn search(fleet: &Fleet, before: OffsetDateTime) -> Option<Result<Stored, String>> {
+    let state = cluster_folder(&state_folder(|name| std::env::var_os(name))?, &fleet.inventory.cluster);
+    Box::pin(Backups { fleet, state, tell: &drop }.existing(before)).await.transpose()
+}
+
+fn list_command(fleet: &Fleet) -> String {
+    format!("etcd-ha backup list -i {}", fleet.inventory.shell_path())
+}
+
+fn restore_command(fleet: &Fleet, backup: &Stored) -> String {
+    format!("etcd-ha restore -i {} {}", fleet.inventory.shell_path(), ssh::quote(&one_line(&backup.to_string())))
+}
+
+/// The warning of a run that creates a cluster, and began at this time.
+pub(in crate::cli) async fn warning(fleet: &Fleet, begun: OffsetDateTime) -> Option<String> {
+    Some(match search(fleet, begun).await? {
+        Ok(backup) => format!(
+            "a new cluster starts empty, but backups exist, such as {}; `{}` restores it, and `{}` shows all",
+            backup.summary(),
+            restore_command(fleet, &backup),
+            list_command(fleet)
+        ),
+        Err(problem) => format!("a new cluster starts empty, and {problem}; try `{}`", list_command(fleet)),
+    })
+}
+
+/// The notice of `explain`, if the cluster has no quorum or was never written to.
+pub(in crate::cli) async fn finding(fleet: &Fleet, view: &ClusterView) -> Option<Finding> {
+    let serves = view.health.can_elect();
+    if serves && view.revision != Some(1) {
+        return None;
+    }
+    let mut next = vec![Step::Command(list_command(fleet))];
+    let (kind, cause, evidence) = match search(fleet, OffsetDateTime::now_utc()).await? {
+        Ok(backup) => {
+            next.push(Step::Text(
+                "if no member has the data any more, restore a backup; that also sets up empty hosts:".to_owned(),
+            ));
+            next.push(Step::Command(restore_command(fleet, &backup)));
+            let cause = if serves { "the cluster is empty, but backups exist" } else { "backups exist" };
+            ("backups-exist", cause.to_owned(), vec![format!("there is {}", backup.summary())])
+        }
+        Err(_) if serves => return None,
+        Err(problem) => ("backups-unknown", problem, Vec::new()),
+    };
+    Some(Finding { host: None, kind, cause, evidence, next, severity: Severity::Notice })
+}
