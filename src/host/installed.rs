@@ -3,7 +3,7 @@
 use super::connection::Connection;
 use super::error::HostError;
 use super::layout::{HostLayout, MARK};
-use super::observe::TRASH_DIR;
+use super::observe::{OLD_DATA, TRASH_DIR};
 use super::restore::RESTORE_DATA;
 use super::run::Script;
 use super::script::{OF_DISK, with_parameters};
@@ -83,6 +83,7 @@ impl InstalledFiles {
                 ("UNIT_FILE", &layout.unit_file()),
                 ("MARK", &MARK),
                 ("TRASH", &TRASH_DIR),
+                ("OLD_DATA", &OLD_DATA),
                 ("RESTORE_DATA", &RESTORE_DATA),
             ],
             &[OF_DISK, include_str!("installed.sh")].concat(),
@@ -124,7 +125,10 @@ fn may_be(layout: &HostLayout, kind: InstalledKind, path: &str) -> bool {
             _ => false,
         },
         InstalledKind::Data => {
-            let aside = |name: &str| name == TRASH_DIR || name.starts_with(RESTORE_DATA);
+            // `explain` advises the name `wal.old`.
+            let aside = |name: &str| {
+                [TRASH_DIR, "wal.old"].contains(&name) || name.starts_with(RESTORE_DATA) || name.starts_with(OLD_DATA)
+            };
             let is = |folder: &str, own: &str| matches!(&below(folder)[..], [name] if name == own || aside(name));
             is(data, "member") || wal.as_ref().is_some_and(|wal| is(wal, "wal"))
         }

@@ -15,7 +15,7 @@ data() {
   for f in "$1"/* "$1"/.[!.]*; do
     there "$f" || continue
     case ${f##*/} in
-      "$2"|"$TRASH"|"$RESTORE_DATA"*) t data "$f";;
+      "$2"|"$TRASH"|wal.old|"$OLD_DATA"*|"$RESTORE_DATA"*) t data "$f";;
       *) whole=; of_disk "${f##*/}" || t other "$f";;
     esac
   done

@@ -88,6 +88,10 @@ impl HostTask for RemoveMemberFiles {
                 node.layout().environment_file(),
             ));
         }
+        let backup = &node.cluster.inventory.backup;
+        if self.data && !data.is_empty() && backup.schedule.is_some() {
+            warnings.push(format!("the backups that it took stay in `{}`", backup.member_folder));
+        }
         let others: Vec<&str> = installed.others.iter().map(String::as_str).collect();
         let drop_ins = node.facts.unit.drop_ins.as_str();
         for stays in [&others[..], &[drop_ins]].into_iter().filter(|all| all.iter().any(|path| !path.is_empty())) {
