@@ -2,6 +2,8 @@
 
 use crate::fixture::version_of;
 use crate::site::Site;
+use crate::waiting::eventually;
+use std::time::Duration;
 
 /// Whatever is done to one cluster leaves the other one alone.
 pub fn two_clusters_live_on_the_same_hosts() {
@@ -37,6 +39,16 @@ pub fn two_clusters_live_on_the_same_hosts() {
     let refused = site.run("reboot --all --limit node01 --health-timeout 3").exits(4);
     refused.says(&["its `etcd-events.service` may be needed, since that of `node02` is down"]);
     events("start").exits(0).is_healthy(3);
+    // The same if that member runs, but does not serve. Authentication does not hide it.
+    for words in ["user add root:x", "role add root", "user grant-role root root", "auth enable"] {
+        site.run_with(&format!("etcdctl -i events.yaml {words}")).exits(0);
+    }
+    site.lab.read("node03", "systemctl kill -s STOP etcd-events");
+    let healthy = || events("health").contains("2 of 3");
+    eventually("the other two serve", Duration::from_secs(60), healthy);
+    site.run("reboot --all --limit node01").exits(4).says(&["`etcd-events.service` would have no quorum"]);
+    site.lab.read("node03", "systemctl kill -s CONT etcd-events");
+    eventually("it serves again", Duration::from_secs(60), || events("health").contains("cluster is healthy"));
     site.run("reboot --all").exits(0).is_healthy(3);
     events("health").exits(0).says(&["cluster is healthy"]);
 
