@@ -2,7 +2,8 @@
 //!
 //! Every run that deploys records a digest of its inventory on the hosts ([`Note::inventory`]). A different digest alone
 //! means little, since every edit causes one. An inventory may be older if it was deployed before the last one, or if
-//! another user or machine deployed the last one.
+//! another user or machine deployed the last one. `replace` and `remove` leave no record on the hosts that stay, so their
+//! changes are told from the members.
 
 use super::host_log::Note;
 use crate::desired::config;
@@ -46,6 +47,29 @@ pub(super) fn warning(notes: &[Note], digest: &str, by: &str, options: &[String]
     let (user, day, version) = (&last.by, day(last.time), &last.version);
     Some(format!(
         "the last deploy, by {user} on {day}, used a different inventory, with etcd {version}; {effect}{options}"
+    ))
+}
+
+/// The warning if this inventory brings back a host that left the cluster. `joining` are its hosts without data, `logs` the
+/// records of all its hosts, and `unknown` the members that it lacks.
+///
+/// Each sign alone has an everyday cause, such as a host that is used again, or an edit that exchanges two hosts.
+#[must_use]
+pub(super) fn returning(
+    joining: &[&str],
+    logs: &[(&str, Vec<Note>)],
+    unknown: &[String],
+    digest: &str,
+) -> Option<String> {
+    let mut notes = logs.iter().flat_map(|(_, notes)| notes.iter().rev().take_while(|note| note.command != "destroy"));
+    let deployed = notes.any(|note| note.exit == Some(0) && note.inventory.as_deref() == Some(digest));
+    let (host, _) = logs.iter().filter(|(host, _)| joining.contains(host)).find(|(_, notes)| {
+        let left = notes.last().is_some_and(|note| ["replace", "remove"].contains(&note.command.as_str()));
+        [deployed, left, !unknown.is_empty()].into_iter().filter(|sign| *sign).count() >= 2
+    })?;
+    let lacks = if unknown.is_empty() { String::new() } else { format!(", and lacks {}", unknown.join(", ")) };
+    Some(format!(
+        "this inventory has {host}, which left the cluster{lacks}; if it is an older copy, it reverts later changes"
     ))
 }
 
@@ -102,6 +126,27 @@ mod tests {
         let options = ["quota-backend-bytes".to_owned()];
         let text = warning(&notes("bob:two"), "this", "ada", &options).unwrap();
         assert!(text.ends_with("later changes (changed options: quota-backend-bytes)"), "{text}");
+    }
+
+    #[test]
+    fn a_copy_from_before_a_change_of_members_is_told_from_an_edit() {
+        let log = |text: &str| -> Vec<Note> {
+            notes(text).into_iter().map(|note| Note { command: note.by.clone(), exit: Some(0), ..note }).collect()
+        };
+        for (what, stays, joins, lacks_one, want) in [
+            ("replaced", "deploy:this", "deploy:this replace:", true, true),
+            ("replaced, and installed anew", "deploy:this", "", true, true),
+            ("a copy from between two replacements", "deploy:one", "replace: replace:", true, true),
+            ("removed", "deploy:this", "deploy:this remove:", false, true),
+            ("an edit exchanges two hosts", "deploy:one", "", true, false),
+            ("a host is used again", "deploy:one", "deploy:one remove:", false, false),
+            ("the rest after `--limit`", "deploy:this", "", false, false),
+            ("an earlier cluster", "deploy:this destroy: deploy:one", "deploy:this destroy:", true, false),
+        ] {
+            let unknown = if lacks_one { vec!["c".to_owned()] } else { Vec::new() };
+            let warning = returning(&["b"], &[("a", log(stays)), ("b", log(joins))], &unknown, "this");
+            assert_eq!(warning.is_some(), want, "{what}");
+        }
     }
 
     #[test]

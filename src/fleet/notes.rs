@@ -1,7 +1,7 @@
 //! The records that a run appends to the logs of the hosts that it changes.
 
 use super::host_log::{Note, append, file, tail};
-use super::last_inventory::{digest, warning};
+use super::last_inventory::{digest, returning, warning};
 use super::{Fleet, TaskError};
 use crate::desired::config;
 use crate::host::{Connection, RunName, Script};
@@ -81,6 +81,9 @@ impl Fleet {
         if !deploys(run) {
             return None;
         }
+        if let Some(warning) = self.brings_back().await {
+            return Some(warning);
+        }
         let notes = self.notes(host).await.ok()?;
         let facts = self.last_facts(host).await;
         let current = facts.as_ref().and_then(|facts| facts.environment.as_deref());
@@ -91,6 +94,24 @@ impl Fleet {
         let changes = current.zip(desired).map(|(current, desired)| config::option_changes(current, &desired));
         let options: Vec<String> = changes.into_iter().flatten().map(|change| change.name).collect();
         warning(&notes, &digest(&self.inventory), &run.by, &options)
+    }
+
+    /// The warning if the inventory has a host that left the cluster.
+    async fn brings_back(&self) -> Option<String> {
+        let (mut joining, mut observed) = (Vec::new(), Vec::new());
+        for host in &self.inventory.hosts {
+            let Some(facts) = self.last_facts(host).await else { continue };
+            observed.push(host);
+            joining.extend((!facts.has_wal()).then_some(host.name.as_str()));
+        }
+        if joining.is_empty() || joining.len() == observed.len() {
+            return None;
+        }
+        let unknown = self.standing_cluster(None).await.ok()?.unknown_hosts().into_iter().map(|host| host.name);
+        let unknown: Vec<String> = unknown.chain(self.options.leaving.clone()).collect();
+        let logs =
+            observed.into_iter().map(async |host| (host.name.as_str(), self.notes(host).await.unwrap_or_default()));
+        returning(&joining, &join_all(logs).await, &unknown, &digest(&self.inventory))
     }
 
     /// The same warning for a plan that changes these hosts. Reads the log of the first one.
