@@ -12,7 +12,7 @@ pub struct BackupStatus {
     pub age: Option<i64>,
     /// Whether two backups are overdue.
     pub overdue: bool,
-    /// Timers that are missing, and failures since the last good backup.
+    /// Timers that are missing, and jobs that fail, even if another member steps in. Each names its remedy.
     pub problems: Vec<String>,
 }
 
@@ -28,8 +28,15 @@ impl BackupStatus {
             |(host, timer): &(&str, Option<&BackupTimer>)| match timer.filter(|timer| !timer.digest.is_empty()) {
                 None => Some(format!("{host}: its backup timer does not run; `etcd-ha deploy` installs it")),
                 Some(timer) => {
-                    let (_, why) = timer.failed.as_ref().filter(|(time, _)| Some(*time) >= good)?;
-                    Some(format!("{host}: its last backup failed: {why}"))
+                    let (what, why) = match (&timer.untried, &timer.failed) {
+                        (_, Some((_, why))) => ("its last backup failed", why),
+                        (Some(why), None) => ("its backup job has not worked yet", why),
+                        (None, None) => return None,
+                    };
+                    Some(format!(
+                        "{host}: {what}: {why}; {}; then `etcd-ha deploy` tries it again",
+                        BackupTimer::remedy(why)
+                    ))
                 }
             };
         Self {
@@ -53,15 +60,40 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_problem_names_its_remedy() {
+        let works = BackupTimer { digest: "a".into(), good: Some(900), ..BackupTimer::default() };
+        for (why, remedy) in [
+            ("Error: etcdserver: user name is empty", "set `backup.client`"),
+            ("Error: etcdserver: permission denied", "set `backup.client`"),
+            ("cannot copy to ssh://a/b: Permission denied (publickey).", "`member_credentials`"),
+            ("cannot copy to s3://a: run.sh: 9: curl: not found", "install"),
+            ("/b needs 256 MiB of space", "make room"),
+            ("cannot write to /b: Permission denied", "`backup.member_folder` writable"),
+            ("this member's data differs from that of the other members", "`etcd-ha replace"),
+        ] {
+            let failed = BackupTimer { failed: Some((500, why.into())), ..works.clone() };
+            for timer in [failed, BackupTimer { untried: Some(why.into()), ..works.clone() }] {
+                let problems = BackupStatus::of(&[("a", Some(&timer)), ("b", Some(&works))], 1000).problems;
+                assert!(matches!(&problems[..], [one] if one.contains(why) && one.contains(remedy)), "{problems:?}");
+            }
+        }
+    }
+
+    #[test]
     fn the_newest_backup_of_any_member_counts() {
-        let timer =
-            |good, due| BackupTimer { digest: "a".into(), good, due: Some(due), failed: Some((500, "full".into())) };
+        let timer = |good, due| BackupTimer {
+            digest: "a".into(),
+            good,
+            due: Some(due),
+            failed: Some((500, "full".into())),
+            ..BackupTimer::default()
+        };
         for (what, one, other, want) in [
             ("just installed", timer(None, 2000), timer(None, 2000), (None, false, 2)),
             ("never worked", timer(None, 900), timer(None, 2000), (None, true, 2)),
-            ("another member took over", timer(Some(100), 300), timer(Some(900), 1100), (Some(100), false, 0)),
+            ("another member took over", timer(Some(100), 300), timer(Some(900), 1100), (Some(100), false, 2)),
             ("a new member hides nothing", timer(Some(100), 300), timer(None, 2000), (Some(900), true, 2)),
-            ("a stopped timer", timer(Some(900), 1100), BackupTimer::default(), (Some(100), false, 1)),
+            ("a stopped timer", timer(Some(900), 1100), BackupTimer::default(), (Some(100), false, 2)),
         ] {
             let status = BackupStatus::of(&[("a", Some(&one)), ("b", Some(&other))], 1000);
             assert_eq!((status.age, status.overdue, status.problems.len()), want, "{what}");

@@ -150,8 +150,10 @@ if [ -d "$BACKUP_JOB" ]; then
   v backup present
   if systemctl is-active --quiet "$BACKUP_UNIT.timer" && systemctl is-enabled --quiet "$BACKUP_UNIT.timer"; then
     v backup "digest $(cat "$BACKUP_JOB"/* "${UNIT_FILE%/*}/$BACKUP_UNIT.service" "${UNIT_FILE%/*}/$BACKUP_UNIT.timer" | sha256sum)"
+  elif systemctl is-enabled --quiet "$BACKUP_UNIT.timer"; then
+    v backup "paused yes"
   fi 2>/dev/null
-  for name in good due failed; do
+  for name in good due failed untried; do
     if [ -f "$BACKUP_JOB/.$name" ] && read -r line <"$BACKUP_JOB/.$name"; then v backup "$name $line"; fi
   done
 fi
