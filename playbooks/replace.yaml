@@ -5,7 +5,6 @@ plays:
     mode: parallel
     tasks:
       - preflight: { replaces: true }
-      - check_backup_job
 
   - name: Connect members at their former addresses
     mode: sequence
@@ -30,7 +29,8 @@ plays:
 
   - name: Schedule backups
     mode: parallel
-    tasks: [schedule_backups]
+    tasks:
+      - schedule_backups: { optional: true }
 
   - name: Check health
     hosts: controller

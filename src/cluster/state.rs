@@ -35,6 +35,8 @@ pub struct Needs {
     pub snapshots: bool,
     /// The members' backup job, with its credentials.
     pub backup_job: bool,
+    /// Credentials that cannot be read are no error: [`Local::backup_job`] is `None` then.
+    pub backup_job_is_optional: bool,
 }
 
 /// The observed state of a cluster. Hosts that could not be observed are missing in the maps.

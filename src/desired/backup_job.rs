@@ -9,6 +9,16 @@ use std::collections::BTreeMap;
 use storage::{Credentials, SecretSource, StorageError};
 use zeroize::Zeroizing;
 
+/// The job's script, without its parameters.
+const SCRIPT: [&str; 6] = [
+    ENTER,
+    include_str!("backup_job/folder.sh"),
+    include_str!("backup_job/members.sh"),
+    include_str!("backup_job/turns.sh"),
+    include_str!("backup_job/targets.sh"),
+    include_str!("backup_job.sh"),
+];
+
 /// Files by their names.
 pub type JobFiles = BTreeMap<String, Zeroizing<String>>;
 
@@ -16,7 +26,7 @@ pub type JobFiles = BTreeMap<String, Zeroizing<String>>;
 #[derive(Clone, Default)]
 pub struct BackupJob {
     files: JobFiles,
-    /// For each target's number, the command that copies a file there.
+    /// For each target's number, the shell functions that name it and reach it.
     senders: BTreeMap<usize, String>,
 }
 
@@ -45,7 +55,7 @@ impl BackupJob {
                         "curl",
                         format!("aws-sigv4 = \"aws:amz:{region}:s3\"\nuser = \"{}:{}\"\n{token}", *key, *secret).into(),
                     );
-                    let send = format!("to_s3 {number} {}", quote(&bucket.url()?));
+                    let send = format!(r#"URL={}; "${{action}}_s3""#, quote(&bucket.url()?));
                     if let Some(path) = &bucket.ca {
                         add("ca.pem", read(path)?);
                         format!("export CURL_CA_BUNDLE=\"$JOB/{number}.ca.pem\"; {send}")
@@ -59,11 +69,13 @@ impl BackupJob {
                     let receive = ["set -eu\nread -r NAME SHA256\n", RECEIVE].concat();
                     add("receive.sh", with_parameters(&[("FOLDER", folder), ("REPLACE", &"")], &receive).into());
                     let destination = format!("{}@{}", ssh.user.as_deref().unwrap_or("root"), ssh.address);
-                    format!("to_ssh {number} {} {}", quote(&destination), ssh.port.unwrap_or(22))
+                    format!(r#"DESTINATION={} PORT={}; "${{action}}_ssh""#, quote(&destination), ssh.port.unwrap_or(22))
                 }
                 _ => continue,
             };
-            senders.insert(number, sender);
+            let name = format!("name_{number}() {{ printf %s {}; }}", quote(&target.place.to_string()));
+            let reach = format!("target_{number}() (NUMBER={number} action=$1; shift; {sender} \"$@\")");
+            senders.insert(number, format!("{name}\n{reach}\n"));
         }
         Ok(Self { files, senders })
     }
@@ -75,8 +87,6 @@ impl BackupJob {
         let (job, cluster, schedule) =
             (layout.backup_folder(), &inventory.cluster, settings.schedule.as_deref().unwrap_or_default());
         let client = if settings.client.is_some() { format!("{job}/client") } else { layout.certificate("server") };
-        let senders: String =
-            self.senders.iter().map(|(number, send)| format!("send_{number}() ({send} \"$1\")\n")).collect();
         let script = with_parameters(
             &[
                 ("JOB", &job),
@@ -93,7 +103,7 @@ impl BackupJob {
                 ("KEEP", &settings.keep.unwrap_or_default().last),
                 ("TARGETS", &self.senders.keys().map(|number| format!("{number} ")).collect::<String>()),
             ],
-            &[&senders, ENTER, include_str!("backup_job.sh")].concat(),
+            &self.senders.values().map(String::as_str).chain(SCRIPT).collect::<String>(),
         );
         let head = format!("{MARK}\n[Unit]\nDescription=backup of etcd cluster {cluster}\n");
         let service =
@@ -112,3 +122,6 @@ impl BackupJob {
         data_encoding::HEXLOWER.encode(&hash.finalize())
     }
 }
+
+#[cfg(test)]
+mod tests;

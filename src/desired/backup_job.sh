@@ -1,12 +1,14 @@
-# shellcheck shell=sh disable=SC2164,SC2154,SC2317
+# shellcheck shell=sh disable=SC2164,SC2154,SC2317,SC2034
 # Takes a backup if it is this member's turn, and copies it to the targets. A timer runs this on all members at the same time.
-# `send_N FILE` copies a file to the target with this number.
+# The functions of the scripts in `backup_job/` come before it. The last line of the output says why a run failed.
 set -eu
 umask 077
 export LC_ALL=C
 
-# note NAME TEXT: for `etcd-ha status`.
-note() { printf '%s\n' "$2" >"$JOB/.new"; mv "$JOB/.new" "$JOB/.$1"; }
+fail() { printf '%s\n' "$1" >&2; exit 1; }
+
+# note NAME TEXT: for `etcd-ha status`, and for the next run.
+note() { printf '%s\n' "$2" >"$JOB/.new-$$"; mv "$JOB/.new-$$" "$JOB/.$1"; }
 
 # Notes when the second backup from now is due. systemd before 242 cannot tell.
 note_due() {
@@ -14,110 +16,130 @@ note_due() {
   if [ -n "$due" ]; then note due "$(date -d "$due" +%s)"; fi
 }
 
-ctl() { NO_PROXY='*' "$ACTIVE/bin/etcdctl" --endpoints "$ENDPOINT" --cacert "$ACTIVE/ssl/ca.pem" --cert "$CERT" --key "$KEY" "$@"; }
+# Sets `surplus` to the backups that have to go before the next one fits. The folder may be on the disk that etcd needs.
+plan_space() {
+  size=$(stat -c %s "$DATABASE")
+  needed=$((size / 512 + 262144)) free=$(df --output=avail -k . | tail -n 1) surplus=
+  if [ "$free" -ge "$needed" ]; then return; fi
+  if [ -n "$TARGETS" ]; then surplus=$(to_free $((needed - free))); fi
+  if [ -z "$surplus" ]; then fail "$FOLDER needs $((needed / 1024)) MiB of space"; fi
+}
 
-digest() { set -- "$(sha256sum <"$1")"; echo "${1%% *}"; }
-
-# Prints a line for each voter that has a leader, in the order of their turns: followers first, by their IDs.
-candidates() {
-  while read -r field _ value; do
-    case $field in
-      '"MemberID"') id=$value;;
-      '"Leader"') leader=$value;;
-      '"IsLearner"') if [ "$value" = false ] && [ "$leader" != 0 ]; then
-          if [ "$id" = "$leader" ]; then echo "leader $id"; else echo "follower $id"; fi
-        fi;;
-    esac
-  done | sort
+# Saves a snapshot as `$private/db`. It is at `revision` or a little later, and has about `keys` keys.
+snapshot() {
+  for attempt in 1 2 3 none; do
+    if [ "$attempt" = none ]; then fail "most keys were deleted during the snapshot"; fi
+    counted=$(count_keys)
+    revision=$(printf '%s\n' "$counted" | field Revision) keys=$(printf '%s\n' "$counted" | field Count)
+    ctl --command-timeout 2h snapshot save "$private/db" >/dev/null
+    counted=$(count_keys)
+    # Otherwise an empty snapshot could pass for the last one before the loss.
+    if [ $(($(printf '%s\n' "$counted" | field Count) * 2)) -ge "$keys" ]; then break; fi
+  done
+  if [ "$(head -c -32 "$private/db" | sha256sum)" != "$(tail -c 32 "$private/db" | od -An -v -tx1 | tr -d ' \n')  -" ]; then
+    fail "the snapshot has a wrong checksum"
+  fi
+  suffix=db
+  if [ -e "$JOB/recipients" ]; then
+    age -R "$JOB/recipients" -o "$private/age" "$private/db" || fail "age cannot encrypt the snapshot"
+    mv "$private/age" "$private/db"
+    suffix=db.age
+  fi
 }
 
 take() {
-  if [ -e "$FENCE" ]; then return; fi
-  own=$(ctl endpoint status -w fields)
-  first=$({ echo "$own"; ctl endpoint status --cluster -w fields 2>/dev/null; } | candidates | head -n 1)
-  if [ -z "$first" ]; then echo "the cluster has no leader" >&2; exit 1; fi
-  if [ "$first" != "$(echo "$own" | candidates)" ]; then return; fi
-  # The folder may be on the disk that etcd needs.
-  needed=$(($(stat -c %s "$DATABASE") / 512 + 262144))
-  if [ "$(df --output=avail -k . | tail -n 1)" -lt "$needed" ]; then echo "$FOLDER needs $((needed / 1024)) MiB of space" >&2; exit 1; fi
-  # After a linearizable read, the member has all acknowledged writes.
-  ctl get health >/dev/null
-  ctl snapshot save "$new" >/dev/null
-  if [ "$(head -c -32 "$new" | sha256sum)" != "$(tail -c 32 "$new" | od -An -v -tx1 | tr -d ' \n')  -" ]; then
-    echo "the snapshot has a wrong checksum" >&2; exit 1
-  fi
+  compare
+  plan_space
+  for file in $surplus; do echo "deleting $file to make room"; delete "$file"; done
+  now=$(date +%s)
   name=$CLUSTER-$(date -u -d "@$now" +%Y%m%dT%H%M%SZ)-$MEMBER
-  file=$name.db
-  if [ -e "$JOB/recipients" ]; then age -R "$JOB/recipients" -o "$new.age" "$new"; mv "$new.age" "$new"; file=$file.age; fi
-  cat >"$new.json" <<END
+  # Never replace a backup of the same second.
+  if [ -e "$name.json" ]; then sleep 1; take; return; fi
+  snapshot
+  file=$name.$suffix
+  cat >"$private/json" <<END
 {
   "file": "$file",
   "cluster": "$CLUSTER",
-  "cluster_id": "$(sed -n 's/^HA_CLUSTER_ID=//p' "$ACTIVE/etcd.conf")",
+  "cluster_id": "$cluster_id",
   "ca": "$(digest "$ACTIVE/ssl/ca.pem")",
   "member": "$MEMBER",
   "taken": "$(date -u -d "@$now" +%Y-%m-%dT%H:%M:%SZ)",
-  "size": $(stat -c %s "$new"),
-  "sha256": "$(digest "$new")"
+  "revision": $revision,
+  "keys": $keys,
+  "size": $(stat -c %s "$private/db"),
+  "sha256": "$(digest "$private/db")"
 }
 END
-  for target in $TARGETS; do : >".$file.to-$target"; done
-  sync "$new" "$new.json"
-  mv "$new" "$file"
-  mv "$new.json" "$name.json"
+  for target in $TARGETS; do mark "$file" "to-$target"; done
+  if [ "$same" = 0 ] && [ "$endpoints" != "${endpoints#* }" ]; then mark "$file" uncompared; fi
+  sync "$private/db" "$private/json"
+  mv -T "$private/db" "$file"
+  mv -T "$private/json" "$name.json"
   sync .
+  echo "$now" >"$private/taken"
 }
 
-# This member's backups, the newest first.
-backups() { for file in "$CLUSTER"-????????T??????Z-"$MEMBER".db*; do if [ -e "$file" ]; then echo "$file"; fi; done | sort -r; }
-
-# to_s3 NUMBER URL FILE. The credentials are in a file of options.
-to_s3() {
-  md5=$(md5sum <"$3" | head -c 32 | tr a-f A-F | basenc --base16 -d | base64)
-  status=$(curl -q --config "$JOB/$1.curl" --silent --show-error --fail --connect-timeout 30 --speed-time 30 --output /dev/null \
-    --write-out '%{http_code}' --header "x-amz-content-sha256: $(digest "$3")" --header "content-md5: $md5" --upload-file "$3" "$2$3") || return
-  if [ "$status" != 200 ]; then echo "$2 answered with HTTP status $status" >&2; return 1; fi
+# Takes a backup, unless a member before this one does.
+take_in_turn() {
+  survey
+  if ! another_took_it; then take; fi
 }
 
-# to_ssh NUMBER DESTINATION PORT FILE
-to_ssh() {
-  { echo "$4 $(digest "$4")"; cat "$4"; } | ssh -F /dev/null -T -i "$JOB/$1.key" -p "$3" -o BatchMode=yes -o IdentitiesOnly=yes \
-    -o StrictHostKeyChecking=yes -o HostKeyAlias=target -o UserKnownHostsFile="$JOB/$1.known_hosts" -o ConnectTimeout=15 \
-    -o ServerAliveInterval=5 -- "$2" "$(cat "$JOB/$1.receive.sh")"
-}
-
-# deliver NUMBER: copies all backups that the target lacks, each manifest last. The target has a minute to restart.
-deliver() {
-  for file in $(backups); do
-    manifest=${file%.db*}.json
-    if [ ! -e ".$file.to-$1" ] || [ ! -e "$manifest" ]; then continue; fi
-    for pause in 1 2 4 8 15 15 15 never; do
-      if "send_$1" "$file" && "send_$1" "$manifest"; then break; fi
-      if [ "$pause" = never ]; then return 1; fi
-      sleep "$pause"
-    done
-    rm ".$file.to-$1"
-  done
-}
-
-work() {
-  enter "$FOLDER" 700
-  if ! only_ours .; then echo "other users than root can write to $FOLDER" >&2; exit 1; fi
-  new=.incoming-$CLUSTER-$MEMBER.db before=$(backups) now=$(date +%s)
-  rm -f "$new"*
+round() {
+  open_folder round
+  trap 'end_turn; close_folder' EXIT
+  failed=0
+  # During a restore, and after the undo of one on a new host, there is no member to ask.
+  if [ ! -e "$FENCE" ] && [ -e "$ACTIVE" ]; then
+    begin_turn
+    set +e; (set -e; take_in_turn); failed=$?; set -e
+  fi
+  if [ ! -e "$private/taken" ]; then end_turn; fi
   # Earlier backups have to reach the targets all the more if the member is down.
-  set +e; (set -e; take); failed=$?; set -e
-  rm -f "$new"*
   for target in $TARGETS; do deliver "$target" || failed=1; done
-  if [ "$failed" = 0 ] && [ "$(backups)" != "$before" ]; then note good "$now"; note_due; fi
-  for file in $(backups | tail -n "+$((KEEP + 1))"); do rm -f "$file" "${file%.db*}.json" ".$file".to-*; done
+  if [ -e "$private/taken" ]; then
+    if [ "$failed" = 0 ]; then
+      announce_backup
+      note good "$(cat "$private/taken")"
+      note_due
+      # The job may have been changed while this one ran.
+      if [ "$(job_files)" = "$started_with" ]; then rm -f "$JOB/.untried"; fi
+    fi
+    rotate
+  fi
   return "$failed"
 }
 
-if [ "${1:-}" = installed ]; then note_due; exit; fi
+# Goes through the steps of a backup, but keeps none and deletes none.
+trial() {
+  open_folder trial
+  trap close_folder EXIT
+  survey
+  compare
+  plan_space
+  if [ -z "$surplus" ]; then snapshot; fi
+  for target in $TARGETS; do at_target "$target" try; done
+  rm -f "$JOB/.untried"
+}
+
+job_files() { cat "$JOB"/* | sha256sum; }
+
+case ${1:-} in
+  installed) note_due; exit;;
+  denied) is_denied; exit;;
+  trial) work=trial;;
+  *) work=round;;
+esac
+started_with=$(job_files)
+# systemd ends a run that hangs.
+trap 'note failed "$(date +%s) it was stopped, or took too long"; exit 1' TERM
 set +e
-messages=$(set -e; work 2>&1)
+messages=$(set -e; "$work" 2>&1)
 code=$?
 printf '%s\n' "$messages"
-if [ "$code" = 0 ]; then rm -f "$JOB/.failed"; else note failed "$(date +%s) $(printf '%s' "$messages" | tail -n 1 | head -c 300)"; fi
+if [ "$code" = 0 ]; then rm -f "$JOB/.failed"; exit; fi
+why=$(printf '%s' "$messages" | tail -n 1 | head -c 300)
+note failed "$(date +%s) $why"
+if [ "$work" = trial ] && [ -e "$JOB/.untried" ]; then note untried "$why"; fi
 exit "$code"

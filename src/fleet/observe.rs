@@ -112,7 +112,8 @@ impl Fleet {
         if needs.backup_job && self.inventory.backup.schedule.is_some() {
             let inventory = self.inventory.clone();
             let load = async || Ok::<_, TaskError>(blocking(move || BackupJob::load(&inventory.backup)).await??);
-            local.backup_job = Some(self.backup_job.get_or_try_init(load).await?);
+            let job = self.backup_job.get_or_try_init(load).await;
+            local.backup_job = if needs.backup_job_is_optional { job.ok() } else { Some(job?) };
         }
         if needs.releases {
             for arch in self.architectures().await {

@@ -75,7 +75,7 @@ tasks! {
         remove_member_files::RemoveMemberFiles,
         /// Check that the host has the programs for scheduled backups.
         check_backup_job::CheckBackupJob,
-        /// Install the backup timer if the inventory has a schedule. Otherwise, or with `remove`, remove it.
+        /// Install the backup timer if the inventory has a schedule, and try its job; with `optional`, a failure is only a warning. Without a schedule, or with `remove`, remove it.
         schedule_backups::ScheduleBackups,
         /// Restore: check that the host can take part.
         check_restore::CheckRestore,

@@ -18,7 +18,9 @@ for file in $FILES; do
   head -c "${file%:*}" >".incoming/${file#*:}"
   if [ "$(stat -c %s ".incoming/${file#*:}")" != "${file%:*}" ]; then echo "the files arrived incomplete" >&2; exit 1; fi
 done
-sync .incoming/*
+# It stays until the job has worked once.
+echo "it was not tried to the end" >.untried
+sync .incoming/* .untried .
 for file in *; do if [ ! -e ".incoming/$file" ]; then rm -f "$file"; fi; done
 mv .incoming/* .
 rmdir .incoming

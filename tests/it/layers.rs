@@ -29,7 +29,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     // Their settings types are part of the inventory.
     ("inventory", &["storage", "ssh", "pki", "release", "etcd", "yaml", "words"]),
     ("host", &["error", "inventory", "ssh", "testing", "timing"]),
-    ("desired", &["storage", "inventory", "host", "etcd", "pki", "release", "words"]),
+    ("desired", &["storage", "inventory", "host", "etcd", "pki", "release", "testing", "words"]),
     ("cluster", &["error", "inventory", "host", "desired", "etcd", "release"]),
     (
         "fleet",

@@ -49,6 +49,7 @@ mod restore;
 mod retention;
 mod rollback;
 mod s3;
+mod schedule;
 mod secrets;
 mod side_by_side;
 mod site;
@@ -89,6 +90,8 @@ fn main() -> ExitCode {
         retention::the_last_good_backup_outlives_damage_wipes_and_wrong_keys,
         hashes::our_hash_is_that_of_etcd,
         backups::backups_reach_s3_and_ssh_targets_that_restart,
+        schedule::an_accepted_schedule_produces_backups,
+        schedule::repairs_set_up_the_timer_despite_a_broken_target,
         restore::a_restore_goes_on_after_a_kill_at_each_step,
         restore::a_backup_is_restored_onto_other_hosts,
         restore::the_survivor_with_the_newest_log_brings_the_cluster_back,

@@ -1,0 +1,116 @@
+# shellcheck shell=sh disable=SC2154
+# This member's backups in the working folder, and which of them to delete.
+#
+# On a share, other users may write to that folder. So root writes only into a private folder, and renames the files from there.
+
+# open_folder PURPOSE: enters the folder of the backups, and sets `private`.
+open_folder() {
+  (enter "$FOLDER" 700) || fail "cannot write to $FOLDER: $(enter "$FOLDER" 700 2>&1 | head -n 1)"
+  enter "$FOLDER"
+  incoming=.incoming-$CLUSTER-$MEMBER.$1 private=/proc/self/fd/4
+  rm -rf "$incoming" ".incoming-$CLUSTER-$MEMBER.db"*
+  said=$(mkdir "$incoming" 2>&1) || fail "cannot write to $FOLDER: ${said##*: }"
+  exec 4<"$incoming"
+  # A share that squashes root gives its files to another user.
+  owner=$(stat -c %u "$(mktemp "$private/XXXXXX")")
+  if ! is_open 4 "$incoming" || [ "$(stat -c %u "$private/.")" != "$owner" ]; then fail "another user changed $FOLDER/$incoming"; fi
+  if [ "$owner" = 0 ] && [ $(($(stat -c 0%a .) & 2)) != 0 ]; then close_folder; fail "all users can write to $FOLDER"; fi
+}
+
+close_folder() { rm -rf "$incoming"; }
+
+# is_open DESCRIPTOR NAME: whether it is that entry of the working folder, and not the target of a link.
+is_open() { [ "$(readlink "/proc/self/fd/$1")" = "$(pwd -P)/$2" ]; }
+
+digest() { set -- "$(sha256sum <"$1")"; echo "${1%% *}"; }
+
+# number NAME, word NAME: the first value of that name in JSON, at any depth.
+number() { sed -n "/.*\"$1\": *\([0-9]\{1,18\}\).*/{s//\1/p;q;}"; }
+word() { sed -n "/.*\"$1\": *\"\([0-9a-z]*\)\".*/{s//\1/p;q;}"; }
+
+# The backups that have a manifest, the newest first.
+backups() {
+  for file in "$CLUSTER"-????????T??????Z-"$MEMBER".db "$CLUSTER"-????????T??????Z-"$MEMBER".db.age; do
+    case $file in *[!A-Za-z0-9._-]*) continue;; esac
+    if [ -f "$file" ] && [ ! -L "$file" ] && [ -f "${file%.db*}.json" ]; then echo "$file"; fi
+  done | sort -r
+}
+
+# mark FILE MARK
+mark() { : >"$private/mark" && mv -T "$private/mark" ".$1.$2"; }
+
+delete() { rm -f "$1" "${1%.db*}.json" ".$1".*; }
+
+is_marked_damaged() { grep -q '"state": *"damaged"' "${1%.db*}.json"; }
+
+is_intact() { ! is_marked_damaged "$1" && [ "$(digest "$1")" = "$(word sha256 <"${1%.db*}.json")" ]; }
+
+# position FILE: prints `CLUSTER_ID:REVISION:KEYS`. What the manifest lacks is empty.
+position() {
+  set -- "${1%.db*}.json"
+  echo "$(word cluster_id <"$1"):$(number revision <"$1"):$(number keys <"$1")"
+}
+
+# is_break OLDER NEWER: whether the history is known to break between two positions.
+is_break() {
+  if [ "${1%%:*}" != "${2%%:*}" ]; then return 0; fi
+  set -- "${1#*:}" "${2#*:}"
+  set -- "${1%:*}" "${2%:*}" "${1#*:}" "${2#*:}"
+  { [ -n "$1" ] && [ -n "$2" ] && [ "$2" -lt "$1" ]; } || { [ -n "$3" ] && [ -n "$4" ] && [ $(($4 * 2)) -lt "$3" ]; }
+}
+
+# expendable COUNT: prints the backups that may go if so many stay, the oldest first. These stay as well:
+# - all up to the newest that is read and found intact now, and the newest intact one that was compared with other members;
+# - the last intact one before each break. It gets a mark, since the backups that show the break go later;
+# - those whose manifests lack the numbers, and their neighbours, since there may be a break between them.
+expendable() {
+  kept=0 intact='' compared='' broken='' newer='' unknown='' candidate='' result=''
+  for file in $(backups); do
+    here=$(position "$file") stays=
+    if [ "$kept" -lt "$1" ] || [ -z "$intact" ]; then stays=yes; fi
+    for other in $newer; do if is_break "$here" "$other"; then broken=yes; fi; done
+    # The controller may know of a break that only the backups of other members show.
+    if [ -e ".$file.before-break" ] || grep -q '"before_break":' "${file%.db*}.json"; then broken=yes; fi
+    if [ -n "$broken" ]; then
+      stays=yes
+      [ -e ".$file.before-break" ] || mark "$file" before-break || return
+    fi
+    usable=yes
+    if [ -n "$broken" ] || [ -z "$intact" ] || { [ -z "$compared" ] && [ ! -e ".$file.uncompared" ]; }; then
+      if is_intact "$file"; then
+        intact=yes broken='' stays=yes
+        if [ ! -e ".$file.uncompared" ]; then compared=yes; fi
+      else
+        usable=
+      fi
+    elif is_marked_damaged "$file"; then
+      usable=
+    fi
+    if [ -z "$usable" ]; then
+      newer="$newer $here"
+      if [ -z "$stays" ]; then result="$result $file"; fi
+      continue
+    fi
+    if [ -n "$unknown" ]; then stays=yes; fi
+    case $here in *::*|*:) unknown=yes stays=yes candidate='';; *) unknown='';; esac
+    kept=$((kept + 1)) newer=$here result="$result $candidate" candidate=
+    if [ -z "$stays" ]; then candidate=$file; fi
+  done
+  sync . || return
+  for file in $result $candidate; do echo "$file"; done | sort
+}
+
+rotate() {
+  old=$(expendable "$KEEP")
+  for file in $old; do delete "$file"; done
+}
+
+# to_free KIB: prints the oldest backups that have reached all targets and free that much, or nothing if they are not enough.
+to_free() {
+  lacking=$1 chosen=
+  for file in $(expendable 1); do
+    for target in $TARGETS; do if [ -e ".$file.to-$target" ]; then continue 2; fi; done
+    lacking=$((lacking - $(stat -c %s "$file") / 1024)) chosen="$chosen $file"
+    if [ "$lacking" -le 0 ]; then echo "$chosen"; return; fi
+  done
+}

@@ -1,0 +1,98 @@
+# shellcheck shell=sh disable=SC2154,SC2034,SC2153
+# Asks the members whether this one has the cluster's data.
+
+# ctl_at ENDPOINTS ARGUMENT...
+ctl_at() {
+  NO_PROXY='*' "$ACTIVE/bin/etcdctl" --cacert "$ACTIVE/ssl/ca.pem" --cert "$CERT" --key "$KEY" --dial-timeout 5s --endpoints "$@"
+}
+
+ctl() { ctl_at "$ENDPOINT" --command-timeout 15s "$@"; }
+
+# field NAME: its values in the output of `-w fields`.
+field() { sed -n "s/^\"$1\" : //p" | tr -d '"'; }
+
+# Whether etcd's authentication keeps the job out.
+is_denied() { ctl_at "$ENDPOINT" get health --consistency s 2>&1 >/dev/null | grep -q -e 'etcdserver: permission denied' -e 'etcdserver: user name'; }
+
+# etcdctl 3.4 has no `--count-only`.
+count_keys() { ctl --command-timeout 2m get '' --from-key --keys-only --limit 1 -w fields; }
+
+# revision_at ENDPOINT: after this linearizable read, the member has all acknowledged writes.
+revision_at() { ctl_at "$1" --command-timeout 15s get health --keys-only -w fields | field Revision | grep .; }
+
+# Reads `endpoint status`, and prints `ROLE ID ENDPOINT` for each voter that has a leader: followers first, by their IDs.
+serving() {
+  tr -d '"' | while read -r key _ value; do
+    case $key in
+      MemberID) id=$value;;
+      Leader) leader=$value;;
+      IsLearner) learner=$value;;
+      Endpoint) if [ "$learner" = false ] && [ "$leader" != 0 ]; then
+          if [ "$id" = "$leader" ]; then echo "leader $id $value"; else echo "follower $id $value"; fi
+        fi;;
+    esac
+  done | sort -u -k 1,2
+}
+
+# Sets `own_id`, `cluster_id`, the `endpoints` of all members, and `voters` as `serving` prints them.
+survey() {
+  revision_at "$ENDPOINT" >/dev/null
+  own=$(ctl endpoint status -w fields)
+  list=$(ctl member list -w fields)
+  own_id=$(echo "$own" | field MemberID)
+  cluster_id=$(env printf %x "$(echo "$own" | field ClusterID)")
+  endpoints=$(echo "$list" | field ClientURL | paste -s -d ' ')
+  refuse_stray
+  voters=$({ echo "$own"; ctl_at "$(echo "$endpoints" | tr ' ' ,)" endpoint status -w fields 2>/dev/null || :; } | serving)
+}
+
+# A member that was restored or forced into a new cluster by hand agrees with itself. The members of the last run decide.
+refuse_stray() {
+  recorded=$(sed -n 's/^HA_CLUSTER_ID=//p' "$ACTIVE/etcd.conf")
+  all=0 with=0 apart=0
+  former=$(sed -n "s/^$recorded //p" "$JOB/.members" 2>/dev/null) || :
+  set -f
+  for endpoint in $former; do
+    all=$((all + 1))
+    case " $endpoints " in *" $endpoint "*) with=$((with + 1)); continue;; esac
+    id=$(ctl_at "$endpoint" endpoint status -w fields 2>/dev/null | serving | cut -d ' ' -f 2)
+    if [ -n "$id" ] && ! echo "$list" | field ID | grep -qx "$id"; then apart=$((apart + 1)); fi
+  done
+  set +f
+  if [ $((apart * 2)) -gt "$all" ] || { [ "$cluster_id" != "$recorded" ] && [ $((with * 2)) -le "$all" ]; }; then
+    fail "this member is not in the same cluster as the other members"
+  fi
+  note members "$recorded $endpoints"
+}
+
+# hash_at ENDPOINT REVISION: prints `COMPACTED-REVISION HASH`. Only hashes of the same range can be compared.
+hash_at() {
+  upto=$2
+  if ! json=$(ctl_at "$1" --command-timeout 5m endpoint hashkv --rev "$2" -w json); then
+    # Older versions refuse the revision of the last compaction, even if it is the current one.
+    json=$(ctl_at "$1" --command-timeout 5m endpoint hashkv -w json) || return
+    upto=$(echo "$json" | number revision)
+  fi
+  echo "$(echo "$json" | number compact_revision)-$upto $(echo "$json" | number hash)"
+}
+
+# opinion ENDPOINT: prints `same` or `differs`, or nothing if that member cannot be compared. A compaction may come in between.
+opinion() {
+  for _ in 1 2 3; do
+    if ! { early=$(revision_at "$1") && at=$(revision_at "$ENDPOINT") && late=$(revision_at "$1"); }; then return; fi
+    if [ "$at" -lt "$early" ] || [ "$at" -gt "$late" ]; then echo differs; return; fi
+    if ours=$(hash_at "$ENDPOINT" "$at") && theirs=$(hash_at "$1" "$at") && [ "${ours% *}" = "${theirs% *}" ]; then
+      if [ "$ours" = "$theirs" ]; then echo same; else echo differs; fi
+      return
+    fi
+  done
+}
+
+# Fails unless most of the members that can be compared have this one's data. Sets `same` to the number of others that do.
+compare() {
+  opinions=$(echo "$voters" | while read -r _ id endpoint; do
+    if [ -n "$id" ] && [ "$id" != "$own_id" ]; then opinion "$endpoint" 2>/dev/null </dev/null || :; fi
+  done)
+  same=$(echo "$opinions" | grep -c same) || :
+  if [ "$(echo "$opinions" | grep -c differs)" -gt "$same" ]; then fail "this member's data differs from that of the other members"; fi
+}
