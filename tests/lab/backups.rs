@@ -114,8 +114,7 @@ pub fn backups_reach_s3_and_ssh_targets_that_restart() {
         write(&format!("{more}\n  encrypt: {{ recipients: {recipient}, identity: {{ file: backup.key }} }}"))
     };
     encrypted("schedule: '2099-01-01'");
-    site.run("deploy").exits(0).says(&["install the backup timer"]).never_says(&[SECRET]);
-    site.run("deploy").exits(0).is_unchanged(3);
+    site.run("deploy").exits(1).says(&["cannot copy to ssh://"]).never_says(&[SECRET]);
     let find = format!("grep -rl {SECRET} /etc /var/log | xargs stat -c '%a %U'");
     assert_eq!(site.lab.read("node01", &find), "600 root");
     // The members' key can only add backups, as the guide describes it.
@@ -125,6 +124,8 @@ pub fn backups_reach_s3_and_ssh_targets_that_restart() {
         "node04",
         &format!("echo 'restrict,command=\"sh receive.sh\" {member_key}' >>/home/ops/.ssh/authorized_keys"),
     );
+    site.run("deploy").exits(0).says(&["try the backup job again"]).never_says(&[SECRET]);
+    site.run("deploy").exits(0).is_unchanged(3);
     let members = Members::of(&site, 3);
     members.etcdctl(1, "put key in-plain-text");
 
