@@ -61,11 +61,15 @@ plays:
     mode: parallel
     tasks: [former_addresses]
 
+  # Only after a full database got a higher quota. A backup job that fails must not hold this up.
+  - name: Allow writes again
+    hosts: controller
+    tasks: [disarm_alarm]
+
   - name: Schedule backups
     mode: parallel
     tasks: [schedule_backups]
 
-  # `disarm_alarm` does something only after a full database got a higher quota.
   - name: Check health
     hosts: controller
-    tasks: [disarm_alarm, health]
+    tasks: [health]

@@ -38,5 +38,9 @@ plays:
   - name: Open to clients
     tasks: [open_fence, start_restored]
 
+  - name: Schedule backups
+    tasks:
+      - schedule_backups: { optional: true }
+
   - name: Finish
     tasks: [finish_restore]

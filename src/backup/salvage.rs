@@ -128,10 +128,9 @@ impl Backups<'_> {
         let cluster = Found::on(host, &*self.fleet.facts(host).await.ok()?).cluster()?.to_string();
         let backups = self.list(&self.places(&[])).await.backups;
         let revisions = backups.iter().filter_map(|backup| {
-            match backup.manifest.as_ref().filter(|manifest| manifest.cluster_id == cluster)?.proof {
-                Proof::Verified { revision, .. } => Some((revision, backup)),
-                _ => None,
-            }
+            let manifest =
+                backup.manifest.as_ref().filter(|manifest| !matches!(manifest.proof, Proof::Damaged { .. }))?;
+            Some((manifest.point().revision.filter(|_| manifest.cluster_id == cluster)?, backup))
         });
         let (newest, backup) = revisions.max_by_key(|(revision, _)| *revision)?;
         let own = if revision.is_some() { revision } else { self.revision_on(host).await };

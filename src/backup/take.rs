@@ -4,6 +4,7 @@ use super::catalog::Stored;
 use super::manifest::{ENCRYPTED, Manifest, Proof, manifest_name};
 use super::session::{Backups, Opened};
 use super::store::Store;
+use crate::cluster::Needs;
 use crate::cluster::health::{ClusterHealth, MemberHealth};
 use crate::desired::sha256;
 use crate::fleet::{Taken, TaskError, main_cluster};
@@ -66,7 +67,12 @@ impl Backups<'_> {
     /// # Errors
     /// The member is not up to date, or has other data than the others.
     pub async fn take(&self, from: Option<&str>) -> Result<Opened, TaskError> {
-        let members = self.fleet.standing_cluster(None).await.map_err(without_certificates)?;
+        let mut members = self.fleet.standing_cluster(None).await.map_err(without_certificates)?;
+        if from.is_none() && members.undecided().is_some() {
+            // The hosts know if a restore has replaced the cluster of the majority.
+            members = self.fleet.observe(None, Needs::default(), None).await?.members.unwrap_or(members);
+            members.with_wrong_data().for_each(|member| self.warn(member.line()));
+        }
         let probe = &source(&members, from)?.probe;
         let host = self.fleet.inventory.hosts.iter().find(|host| host.name == probe.host);
         let (Some(host), Ok(report)) = (host, &probe.report) else {

@@ -52,6 +52,8 @@ pub(super) struct Steps<'a, W> {
     disrupting: Mutex<()>,
     /// The user declined to continue with the next member.
     pub declined: Cell<bool>,
+    /// A change has failed, possibly after a part of it took effect.
+    pub half_applied: Cell<bool>,
 }
 
 /// The state of a member right after it was taken down in its turn.
@@ -106,6 +108,7 @@ impl<'a, W: World> Steps<'a, W> {
             stuck: RefCell::default(),
             disrupting: Mutex::default(),
             declined: Cell::default(),
+            half_applied: Cell::default(),
         }
     }
 
@@ -354,7 +357,8 @@ impl<'a, W: World> Steps<'a, W> {
             return Ok(());
         }
         self.engine.world.forget(host, true).await;
-        let look_now = applied?;
+        let look_now =
+            applied.inspect_err(|_| self.half_applied.set(self.half_applied.get() || change != Change::Stage))?;
         if !task.comes_up_later() {
             return self.verify(host, task).await;
         }
