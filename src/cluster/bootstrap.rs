@@ -13,8 +13,8 @@ mod error;
 mod found;
 mod owner;
 
-pub use error::{BootstrapError, DataProblem, STALE_INVENTORY};
-pub use found::{Damage, Found};
+pub use error::{BootstrapError, Damage, DataProblem, STALE_INVENTORY};
+pub use found::Found;
 pub use owner::of_others;
 
 /// Whether the host has data of a cluster that had a quorum. The member need not run.

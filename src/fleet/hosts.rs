@@ -4,13 +4,12 @@
 //! connection, one observation and one status request per host.
 
 use super::error::TaskError;
-use super::verdict::Compared;
 use crate::cluster::SnapshotPlace;
 use crate::cluster::bootstrap::BootstrapError;
 use crate::cluster::health::{ClusterHealth, Findings};
 use crate::cluster::restore::Restore;
 use crate::desired::{BackupJob, Desired, Founding, Membership};
-use crate::host::{Connection, HostError, HostFacts, HostLayout, HostLock, Password, RunName, observe};
+use crate::host::{Connection, HostError, HostFacts, HostLayout, HostLock, OtherHost, Password, RunName, observe};
 use crate::inventory::{Host, Inventory};
 use crate::report::{Event, Reporter};
 use common::error::Explain as _;
@@ -38,6 +37,16 @@ pub(super) struct Lock {
     pub held: HostLock,
     /// A connection of its own, for hosts that allow only one session per connection.
     pub own: Option<Connection>,
+}
+
+/// The comparisons of a run.
+#[derive(Default)]
+pub(super) struct Compared {
+    /// The hosts of the last comparison, and whether it was by hash. `None` after a change.
+    pub current: Option<(Vec<String>, bool)>,
+    pub has_hashed: bool,
+    /// The hosts that a restore left out, and that did not answer.
+    pub silent: BTreeSet<OtherHost>,
 }
 
 /// Options from the command line.
@@ -268,7 +277,7 @@ impl Fleet {
     /// Drops the cached facts of a host after a change.
     pub async fn forget(&self, host: &Host) {
         self.changed.store(true, Ordering::Relaxed);
-        self.compared.lock().await.outdate();
+        self.compared.lock().await.current = None;
         self.findings.lock().await.at_quota.retain(|name| *name != host.name);
         self.observe_again(host).await;
         // Its certificates may have changed, so the next call needs a new handshake.

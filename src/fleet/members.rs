@@ -1,5 +1,6 @@
 //! Calls to the members, through their hosts' SSH connections or directly.
 
+use super::verdict::PAUSE;
 use super::{Depth, Fleet, TaskError};
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberProbe};
 use crate::cluster::restore::Restore;
@@ -16,8 +17,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
-/// The pause between two comparisons of the members.
-pub(super) const PAUSE: Duration = Duration::from_millis(300);
 /// How long a comparison waits for members that are starting.
 const START_LIMIT: Duration = Duration::from_secs(10);
 

@@ -1,22 +1,23 @@
 //! Collects all evidence for the verdict on a cluster: also that which the members' usual answers lack.
 
-use super::members::PAUSE;
 use super::{Fleet, TaskError};
 use crate::cluster::compare::{Answer, Comparison, shared_revision};
 use crate::cluster::health::ClusterHealth;
 use crate::cluster::space::quota_in_use;
-use crate::host::OtherHost;
 use crate::inventory::Host;
 use etcd::client::{CallError, MemberClient};
 use futures::future::join_all;
 use futures::{StreamExt as _, stream};
-use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// The size in bytes up to which a database is always hashed. A member reads all its data for a hash, which delays its writes.
 const SMALL_DATABASE: u64 = 128 << 20;
+
+/// The pause between two comparisons of the members.
+pub(super) const PAUSE: Duration = Duration::from_millis(300);
 
 /// How closely the members' data is compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,22 +26,6 @@ pub enum Depth {
     Quick,
     /// By revision and by hash.
     Hashes,
-}
-
-/// The comparisons of a run.
-#[derive(Default)]
-pub(super) struct Compared {
-    /// The hosts of the last comparison, and whether it was by hash. `None` after a change.
-    current: Option<(Vec<String>, bool)>,
-    pub has_hashed: bool,
-    /// The hosts that a restore left out, and that did not answer.
-    silent: BTreeSet<OtherHost>,
-}
-
-impl Compared {
-    pub fn outdate(&mut self) {
-        self.current = None;
-    }
 }
 
 /// The hosts whose members serve linearizable reads.

@@ -74,6 +74,11 @@ pub(super) fn require_sound(members: &ClusterHealth) -> Result<(), TaskError> {
     if problems.is_empty() {
         return Ok(());
     }
+    if members.with_wrong_data().next().is_none()
+        && !members.problems.iter().any(|problem| matches!(problem, Problem::Rival(..)))
+    {
+        return Err(TaskError::unsound(problems));
+    }
     Err(TaskError::Problems { problems, hint: Some(members.data_remedy()), exit: ExitStatus::Unhealthy })
 }
 

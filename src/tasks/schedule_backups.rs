@@ -126,6 +126,9 @@ impl HostTask for ScheduleBackups {
         let installed = self.installed(node);
         let work = async {
             if installed.is_none() {
+                if !self.optional && !self.files(node).is_empty() {
+                    context.fleet.check_identity().await?;
+                }
                 self.install(node, context).await?;
             }
             if self.files(node).is_empty() { Ok(None) } else { trial(node, context).await }

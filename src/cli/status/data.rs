@@ -20,8 +20,6 @@ pub(super) fn of(status: &ClusterStatus) -> Value {
         "health": verdict,
         "voters": status.voters,
         "healthy_members": status.healthy,
-        "serving_members": status.serving,
-        "alarm": status.alarm,
         "quorum": status.needed(),
         "leader": status.leader,
         "raft_term": status.term,

@@ -327,7 +327,13 @@ mod tests {
     }
 
     fn unhealthy() -> ClusterStatus {
-        let mut status = ClusterStatus { verdict: Some(Verdict::Unhealthy), healthy: 1, serving: 1, ..healthy() };
+        let mut status = ClusterStatus {
+            verdict: Some(Verdict::Unhealthy),
+            healthy: 1,
+            serving: 1,
+            alarm: Some("NOSPACE".into()),
+            ..healthy()
+        };
         let [first, second, third] = &mut status.members[..] else { panic!() };
         first.state = MemberState::Unreachable;
         first.cause = Some("host `node01`: no answer from `10.19.0.55:22` within 2 s".into());

@@ -1,6 +1,5 @@
 //! Why the hosts' data directories do not fit together, and what to do about it.
 
-use super::found::Damage;
 use common::error::{ExitStatus, Explain};
 use etcd::identity::{ClusterId, MemberId};
 use std::fmt;
@@ -15,6 +14,24 @@ pub struct BootstrapError {
     pub host: String,
     pub data_dir: String,
     pub problem: DataProblem,
+}
+
+/// What a member with a write-ahead log lacks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Damage {
+    NoDatabase,
+    UnreadableLog,
+}
+
+impl Damage {
+    /// What the data directory has: `no database`.
+    #[must_use]
+    pub fn describe(self) -> &'static str {
+        match self {
+            Self::NoDatabase => "no database",
+            Self::UnreadableLog => "a damaged write-ahead log",
+        }
+    }
 }
 
 /// What is wrong with a data directory.

@@ -1,6 +1,6 @@
 //! What a host shows about the cluster to which its member belongs.
 
-use super::error::{BootstrapError, DataProblem};
+use super::error::{BootstrapError, Damage, DataProblem};
 use crate::desired::Founding;
 use crate::desired::config::{CLUSTER, CLUSTER_ID, client_url, value_of};
 use crate::host::{HostFacts, HostLayout, MARK};
@@ -9,24 +9,6 @@ use etcd::identity::{ClusterId, WalHead, read_wal_head};
 
 pub(super) const DATA_DIR: &str = "data dir";
 pub(super) const WAL_DIR: &str = "write-ahead log";
-
-/// What a member with a write-ahead log lacks.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Damage {
-    NoDatabase,
-    UnreadableLog,
-}
-
-impl Damage {
-    /// What the data directory has: `no database`.
-    #[must_use]
-    pub fn describe(self) -> &'static str {
-        match self {
-            Self::NoDatabase => "no database",
-            Self::UnreadableLog => "a damaged write-ahead log",
-        }
-    }
-}
 
 /// A member's state on a host.
 #[derive(Debug, Clone, Default)]
