@@ -278,7 +278,14 @@ fn how_a_run_ends_and_what_to_do_next() {
                      writes the rest",
                 ),
             ),
-            "data of a foreign member" | "data of another cluster" => (
+            "data of another cluster" => (
+                ExitStatus::Refused,
+                Some(
+                    "leave every data dir as it is, and check the addresses in the inventory: `node01` may be a host of another \
+                     cluster. If all hosts are this cluster's, `etcd-ha recover --from HOST` gives them the data of that one",
+                ),
+            ),
+            "data of a foreign member" => (
                 ExitStatus::Refused,
                 Some(
                     "a deploy never deletes data: if it is no longer needed, move `/var/lib/etcd` on `node01` aside \
