@@ -1,9 +1,9 @@
-# `make` lists what can be made. demo and test need root: they run hosts of their own, in namespaces on this machine.
+# `make` lists what can be made. The demo and the lab tests need root: they run hosts of their own, in namespaces on this machine.
 SHELL := /bin/bash
 # rustup puts cargo where not every shell looks.
 export PATH := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin:$(PATH)
 
-.PHONY: help demo demo-down test histories all-but-histories official-releases faults soak fuzz bench build docs release lint deny clean
+.PHONY: help demo demo-down test official-releases faults soak fuzz bench build docs release lint deny clean
 
 ROOT = [ "$$(id -u)" = 0 ] || { echo "make $@ needs root for the lab's hosts; \`cargo test\` runs all that needs none" >&2; exit 1; }
 
@@ -16,28 +16,15 @@ demo: ## three hosts on this machine, and a real etcd cluster deployed to them (
 demo-down: ## remove the demo's hosts, cluster and certificates (root)
 	@tests/lab/demo down
 
-test: ## all tests: unit, hermetic, and on lab hosts with real etcd (root)
-	@$(ROOT)
-	@tests/lab/install-needs lab build test
-	@tests/lab/lab rootfs >/dev/null
-	@tests/lab/lab rootfs clients >/dev/null
-	@tests/lab/lab releases >/dev/null
+test: ## all tests, or those with T=NAME in their names; lab tests need root
+	@# The runner reports what it has to leave out for lack of these.
+	-@tests/lab/install-needs lab build test
+	-@[ "$$(id -u)" != 0 ] || { tests/lab/lab rootfs && tests/lab/lab rootfs clients && tests/lab/lab releases; } >/dev/null
 	@# The S3 server for the tests of backups.
-	@command -v s3s-fs >/dev/null || CARGO_PROFILE_DEV_DEBUG=0 cargo install --locked --quiet --debug --version 0.14.1 --features binary s3s-fs
-	cargo test --locked --no-run
-	@# Lab tests wait most of the time, for which the simulation has use.
-	@$(MAKE) --no-print-directory -j2 histories all-but-histories
-
-# What it says is kept together, for the end.
-HISTORIES = $${CARGO_TARGET_DIR:-target}/histories.log
-histories:
-	@mkdir -p "$${CARGO_TARGET_DIR:-target}"
-	@echo "the simulation plays beside the other tests, and is heard of when it has ended"
-	@ETCD_HA_SIM_HISTORIES=5000 nice -n 19 cargo test --locked --test sim no_history -- --nocapture >$(HISTORIES) 2>&1; \
-	  status=$$?; cat $(HISTORIES); exit $$status
-
-all-but-histories:
-	ETCD_HA_LAB=1 cargo test --locked -- --skip no_history
+	-@[ "$$(id -u)" != 0 ] || command -v s3s-fs >/dev/null || \
+	  CARGO_PROFILE_DEV_DEBUG=0 cargo install --locked --quiet --debug --version 0.14.1 --features binary s3s-fs
+	@built=$$(cargo test --locked --no-run --message-format json-render-diagnostics) && \
+	  ETCD_HA_SIM_HISTORIES=20000 cargo test --locked --quiet --test runner -- $(T) <<<"$$built"
 
 official-releases: ## etcd's newest releases into target/releases, for `LAB_RELEASES=target/releases make test`
 	tests/lab/official-releases target/releases
@@ -45,7 +32,7 @@ official-releases: ## etcd's newest releases into target/releases, for `LAB_RELE
 faults: ## every fault of the catalogue on lab hosts, and docs/faults.md, the table of what came of it (root)
 	@$(ROOT)
 	@tests/lab/install-needs lab build test
-	ETCD_HA_LAB=1 ETCD_HA_LAB_FAULTS_PAGE=docs/faults.md cargo test --locked --test lab faults:: -- --nocapture
+	ETCD_HA_LAB=1 ETCD_HA_LAB_ALONE=1 ETCD_HA_LAB_FAULTS_PAGE=docs/faults.md cargo test --locked --test lab faults:: -- --nocapture --test-threads 1
 
 # `make soak N=20 SEED=7`: so many rounds, and those of that seed.
 N ?= 200
@@ -53,7 +40,7 @@ soak: ## N=200 controllers killed at random moments, and a million new simulated
 	@$(ROOT)
 	@tests/lab/install-needs lab build test
 	ETCD_HA_SIM_HISTORIES=1000000 ETCD_HA_SIM_SEED=$$(date +%s)000000 CARGO_PROFILE_TEST_OPT_LEVEL=1 cargo test --locked --test sim no_history -- --nocapture
-	ETCD_HA_LAB=1 ETCD_HA_SOAK_LABS=2 ETCD_HA_SOAK_ROUNDS=$(N) $(if $(SEED),ETCD_HA_SOAK_SEED=$(SEED)) \
+	ETCD_HA_LAB=1 ETCD_HA_LAB_ALONE=1 ETCD_HA_SOAK_LABS=2 ETCD_HA_SOAK_ROUNDS=$(N) ETCD_HA_SOAK_SEED=$(or $(SEED),$$RANDOM) \
 	  ETCD_HA_SOAK_REPORT=docs/soak.md cargo test --locked --test lab soak::the_same_command
 
 fuzz: ## whatever reads files and answers of hosts, fuzzed, FUZZ_SECONDS=60 for each of the targets in fuzz/
@@ -94,7 +81,7 @@ lint: ## formatting, clippy, shellcheck
 	cargo fmt --all --check
 	@# A macro declares these, where cargo fmt does not look.
 	rustfmt --check --edition 2024 src/tasks/*.rs
-	cargo clippy --workspace --all-targets --locked -- -D warnings
+	cargo clippy --workspace --all-targets --test runner --locked -- -D warnings
 	find src -name '*.sh' -exec shellcheck -s sh {} +
 	shellcheck -x .ci/run benches/openssh fuzz/run packaging/{packages,release} tests/lab/{baseline,bench,debian.sh,demo,install-needs,lab,official-releases,record,recording,releases,rootfs}
 

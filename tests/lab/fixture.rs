@@ -4,8 +4,12 @@ use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
-use std::thread;
+use std::sync::mpsc::{self, RecvTimeoutError, Sender};
+use std::thread::{self, JoinHandle};
 use std::time::Duration;
+
+/// How long a test may use a lab.
+const DEADLINE: Duration = Duration::from_secs(600);
 
 /// Whether `ETCD_HA_LAB` is set.
 pub fn enabled() -> bool {
@@ -48,12 +52,45 @@ fn script(name: &str) -> Command {
     command
 }
 
+fn lab(id: u8) -> Command {
+    let mut command = script("lab");
+    command.env("LAB_ID", id.to_string());
+    command
+}
+
+fn save_journals(id: u8) {
+    let logs = std::env::var_os("ETCD_HA_LAB_LOGS").unwrap_or_else(|| env!("CARGO_TARGET_TMPDIR").into());
+    let folder = Path::new(&logs).join(format!("lab-{id}"));
+    let _ = lab(id).arg("journals").arg(&folder).status();
+    eprintln!("the hosts' journals are in {}", folder.display());
+}
+
+fn watchdog(id: u8) -> (Sender<()>, JoinHandle<bool>) {
+    let (end, ended) = mpsc::channel();
+    let watch = move || {
+        let is_late = ended.recv_timeout(DEADLINE) == Err(RecvTimeoutError::Timeout);
+        if is_late {
+            eprintln!("the test has passed its deadline of {DEADLINE:?}");
+            save_journals(id);
+            let _ = lab(id).arg("down").status();
+        }
+        is_late
+    };
+    (end, thread::spawn(watch))
+}
+
+pub fn a_host_starts() {
+    assert_eq!(Lab::up(1, "bookworm").read("node01", "systemctl is-active systemd-journald"), "active");
+}
+
 /// Hosts node01 to nodeN in a network of their own. They are removed when this is dropped, unless `ETCD_HA_LAB_KEEP` is
 /// set.
 pub struct Lab {
     id: u8,
     /// A lock that the kernel releases when this process ends.
     _lease: File,
+    /// Removes the hosts at the deadline, which ends all that waits for them. Returns whether it did.
+    watchdog: Option<(Sender<()>, JoinHandle<bool>)>,
 }
 
 impl Lab {
@@ -72,12 +109,13 @@ impl Lab {
     // Lab 0 is used by the demo and by inventories/prod.yaml.
     fn lease() -> Self {
         fs::create_dir_all(base()).expect("the folder of labs cannot be made");
+        let is_sweep = std::env::var_os("ETCD_HA_SOAK_ROUNDS").is_some();
         loop {
             for id in 1..=9 {
                 let lease = File::create(base().join(format!("lease-{id}"))).expect("a lease cannot be made");
                 let folder = base().join(id.to_string());
                 if lease.try_lock().is_ok() && (!folder.exists() || folder.join("test").exists()) {
-                    return Self { id, _lease: lease };
+                    return Self { id, _lease: lease, watchdog: (!is_sweep).then(|| watchdog(id)) };
                 }
             }
             thread::sleep(Duration::from_millis(200));
@@ -110,9 +148,7 @@ impl Lab {
 
     /// `tests/lab/lab` for this lab, for commands without a method here.
     pub fn command(&self) -> Command {
-        let mut command = script("lab");
-        command.env("LAB_ID", self.id.to_string());
-        command
+        lab(self.id)
     }
 
     /// Runs a command of `tests/lab/lab`, for example `["kill", "node02"]`. Panics if it fails.
@@ -138,6 +174,15 @@ impl Lab {
 
 impl Drop for Lab {
     fn drop(&mut self) {
+        let is_late = self.watchdog.take().is_some_and(|(end, watch)| {
+            drop(end);
+            watch.join().unwrap_or(true)
+        });
+        assert!(!is_late || thread::panicking(), "the test took too long");
+        if thread::panicking() && !is_late {
+            save_journals(self.id);
+        }
+        let _ = self.command().arg("cpu").status();
         if std::env::var_os("ETCD_HA_LAB_KEEP").is_none() {
             // Ignore errors here, so that they do not hide the failure of the test.
             let _ = self.command().arg("down").output();

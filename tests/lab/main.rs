@@ -66,14 +66,13 @@ mod wrong_data;
 
 use libtest_mimic::{Arguments, Trial};
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::sync::RwLock;
 
 /// Number of labs that run at once, unless `--test-threads` sets another one.
 const LABS: usize = 4;
 
-/// Number of slow tests that are listed at the end.
-const SLOWEST_LISTED: usize = 12;
+/// The tests in `quiet` hold this alone.
+static MACHINE: RwLock<()> = RwLock::new(());
 
 macro_rules! tests {
     ($($($part:ident)::+),* $(,)?) => {
@@ -201,6 +200,7 @@ fn main() -> ExitCode {
         connecting::hosts_with_only_ipv6_addresses_can_be_deployed,
         sizes::plaintext_is_served_only_on_the_loopback_address,
         playbooks::the_deploy_playbook_can_be_extended,
+        fixture::a_host_starts,
     ];
     let mut arguments = Arguments::from_args();
     arguments.test_threads.get_or_insert(LABS);
@@ -209,7 +209,7 @@ fn main() -> ExitCode {
     if !enabled {
         eprintln!("\nskipped the lab tests, which run hosts on this machine: ETCD_HA_LAB=1 as root, or `make test`");
     } else if !fixture::is_root() && !list {
-        eprintln!("\nETCD_HA_LAB is set, but lab tests need root");
+        eprintln!("\nlab tests need root");
         return ExitCode::FAILURE;
     }
     // Tests of the soak test's own code. They need no lab.
@@ -222,13 +222,11 @@ fn main() -> ExitCode {
         soak::quorum::a_quorum_loss_is_excused_only_by_a_single_host_fault,
         soak::report::the_report_counts_the_results_of_each_kind_of_round,
     ];
-    let times = Arc::new(Mutex::new(Vec::new()));
     let trial = |(name, test): (String, fn())| {
-        let (times, timed) = (times.clone(), name.clone());
+        let is_quiet = name.starts_with("quiet::");
         let run = move || {
-            let begun = Instant::now();
+            let _held = (is_quiet.then(|| MACHINE.write()), (!is_quiet).then(|| MACHINE.read()));
             test();
-            times.lock().unwrap().push((begun.elapsed(), timed));
             Ok(())
         };
         Trial::test(name, run)
@@ -238,18 +236,5 @@ fn main() -> ExitCode {
     if let (Some(page), false) = (std::env::var_os("ETCD_HA_LAB_FAULTS_PAGE"), ended.has_failed()) {
         faults::publish(page.as_ref());
     }
-    if enabled && !list {
-        print_slowest(&mut times.lock().unwrap());
-    }
     ended.exit_code()
-}
-
-/// Lists the slowest tests.
-fn print_slowest(times: &mut [(Duration, String)]) {
-    let labs: Duration = times.iter().map(|(took, _)| *took).sum();
-    times.sort_unstable_by(|one, other| other.cmp(one));
-    eprintln!("the slowest, of {:.0} s of lab time:", labs.as_secs_f64());
-    for (took, name) in times.iter().take(SLOWEST_LISTED) {
-        eprintln!("{:6.1} s  {name}", took.as_secs_f64());
-    }
 }

@@ -27,7 +27,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-/// The default number of histories. `make test` runs 10,000.
+/// The default number of histories. `make test` runs 20,000.
 const HISTORIES: u64 = 1_000;
 
 fn from_environment(name: &str) -> Option<u64> {

@@ -1,5 +1,5 @@
 //! Helpers for tests of shell scripts.
-#![allow(clippy::expect_used, reason = "only tests use it")]
+#![allow(clippy::expect_used, clippy::print_stderr, reason = "only tests use it")]
 
 use std::io::Write as _;
 use std::path::Path;
@@ -24,7 +24,8 @@ pub fn command(shell: &str) -> Command {
 #[must_use]
 pub fn shells<'a>(names: &[&'a str]) -> Vec<&'a str> {
     let is_installed = |shell: &&str| command(shell).args(["-c", ":"]).output().is_ok();
-    let found: Vec<_> = names.iter().copied().filter(is_installed).collect();
+    let (found, missing): (Vec<_>, Vec<_>) = names.iter().copied().partition(is_installed);
+    missing.iter().for_each(|shell| eprintln!("skipped: {shell} is not installed"));
     assert!(found.contains(&"sh"), "{found:?}");
     found
 }

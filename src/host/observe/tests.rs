@@ -69,7 +69,8 @@ fn files_links_and_digests_are_observed() {
         assert_eq!(facts.clock.map(|clock| clock > 1.7e9), Some(true));
         assert!(!facts.unit.runs() && !facts.unit.crashed());
         // This needs iproute2.
-        let has_ip = Command::new("ip").arg("-V").output().is_ok();
+        let has_ip =
+            Command::new("ip").arg("-V").output().inspect_err(|_| eprintln!("skipped: ip is not installed")).is_ok();
         assert_eq!(facts.sources, has_ip.then_some((LOOPBACK, LOOPBACK)).into_iter().collect());
     }
 }

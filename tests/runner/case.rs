@@ -1,0 +1,118 @@
+//! Finds the tests of all test programs, and runs one of them.
+
+use serde_json::Value;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Instant;
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Group {
+    /// Unit and hermetic tests.
+    Plain,
+    /// They only compute, and get the CPU time that the labs leave.
+    Simulation,
+    Lab,
+    /// Lab tests that need the machine to themselves.
+    Quiet,
+}
+
+pub struct Case {
+    pub name: String,
+    pub group: Group,
+    program: PathBuf,
+    /// The folder of its crate.
+    folder: PathBuf,
+}
+
+pub struct Outcome {
+    pub name: String,
+    pub passed: bool,
+    pub output: String,
+    /// Seconds. The CPU time includes that of the lab's hosts.
+    pub wall: f64,
+    pub cpu: f64,
+}
+
+/// The tests of the programs that cargo's messages name, without the ignored ones.
+pub fn list(messages: &str) -> Vec<Case> {
+    let mut cases = Vec::new();
+    for message in messages.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()) {
+        let Some(program) = message["executable"].as_str().filter(|_| message["profile"]["test"] == true) else {
+            continue;
+        };
+        let folder = Path::new(message["manifest_path"].as_str().unwrap()).parent().unwrap();
+        let names = |flags: &[&str]| -> Vec<String> {
+            let output = Command::new(program).args(flags).env("ETCD_HA_LAB", "1").output().unwrap();
+            assert!(output.status.success(), "{program} does not list its tests: {output:?}");
+            String::from_utf8_lossy(&output.stdout)
+                .lines()
+                .filter_map(|line| line.strip_suffix(": test"))
+                .map(str::to_owned)
+                .collect()
+        };
+        let ignored = names(&["--list", "--ignored"]);
+        for name in names(&["--list"]).into_iter().filter(|name| !ignored.contains(name)) {
+            let group = match message["target"]["name"].as_str() {
+                Some("sim") => Group::Simulation,
+                Some("lab") if name.starts_with("quiet::") => Group::Quiet,
+                // The modules of the soak test have unit tests.
+                Some("lab") if !name.starts_with("soak::") || name.matches("::").count() == 1 => Group::Lab,
+                _ => Group::Plain,
+            };
+            cases.push(Case { name, group, program: program.into(), folder: folder.into() });
+        }
+    }
+    cases
+}
+
+impl Case {
+    /// Runs the test. Its output stays in a folder below `logs` if it fails.
+    pub fn run(&self, logs: &Path, shared: &Path, alone: bool) -> Outcome {
+        let prefix = format!("{}-", self.name.replace("::", "-"));
+        let own = tempfile::Builder::new().prefix(&prefix).tempdir_in(logs).unwrap();
+        let log = own.path().join("output");
+        // A lab ends its test after 600 s, and cleans up.
+        let (deadline, prefix) = match self.group {
+            Group::Plain => ("300", ""),
+            Group::Simulation => ("3600", "nice -n 19"),
+            Group::Lab | Group::Quiet => ("900", ""),
+        };
+        // The kernel shares the CPU between sessions, and each service of a host has one. The test ends with the runner.
+        let script = format!(
+            "[ -z '{prefix}' ] || echo 19 2>/dev/null >/proc/self/autogroup; TIMEFORMAT=$'\\ncpu seconds: %U %S'; time {prefix} \"$@\""
+        );
+        let mut command = Command::new("setpriv");
+        command.args([
+            "--pdeathsig",
+            "TERM",
+            "setsid",
+            "timeout",
+            "-v",
+            "-k",
+            "10",
+            deadline,
+            "bash",
+            "-c",
+            &script,
+            "test",
+        ]);
+        command.arg(&self.program).args(["--exact", &self.name, "--nocapture"]);
+        command.current_dir(&self.folder).env("CARGO_MANIFEST_DIR", &self.folder).env_remove("ETCD_HA_LAB");
+        if matches!(self.group, Group::Lab | Group::Quiet) {
+            command.env("ETCD_HA_LAB", "1").env("ETCD_HA_LAB_SHARED", shared).env("ETCD_HA_LAB_LOGS", own.path());
+            command.envs(alone.then_some(("ETCD_HA_LAB_ALONE", "1")));
+        }
+        let (file, begun) = (File::create(&log).unwrap(), Instant::now());
+        let status = command.stdin(Stdio::null()).stdout(file.try_clone().unwrap()).stderr(file).status().unwrap();
+        let wall = begun.elapsed().as_secs_f64();
+        let mut output = String::from_utf8_lossy(&fs::read(&log).unwrap()).into_owned();
+        let times = output.lines().filter_map(|line| Some(line.split_once("cpu seconds: ")?.1));
+        let cpu = times.flat_map(str::split_whitespace).filter_map(|seconds| seconds.parse::<f64>().ok()).sum();
+        let passed = status.success() && output.contains("ok. 1 passed");
+        if !passed {
+            output += &format!("output and journals: {}\n", own.keep().display());
+        }
+        Outcome { name: self.name.clone(), passed, output, wall, cpu }
+    }
+}
