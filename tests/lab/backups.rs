@@ -16,8 +16,7 @@ fn name(ran: Ran) -> String {
 }
 
 pub fn a_backup_is_proven_and_a_bad_one_is_refused() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     for words in ["put a/1 one", "put a/2 two", "put truth the-whole-truth", "put b x", "del b", "compact 6"] {
         members.etcdctl(1, words);
@@ -92,7 +91,7 @@ fn wait_for_jobs(site: &Site) {
 }
 
 pub fn backups_reach_s3_and_ssh_targets_that_restart() {
-    let site = Site::up_from(4, "clients");
+    let site = Site::up_from(4, "clients").with_release();
     let mut s3 = S3::up(&site);
     site.write_file("backup.key", &site.lab.read("node04", "age-keygen | tee /root/key"));
     let (recipient, ssh) = (

@@ -23,7 +23,7 @@ fn client_shell(site: &Site, etcdctl: &Path, script: &str) -> (bool, String) {
 }
 
 pub fn client_certificates_work_and_served_certificates_are_verified() {
-    let site = Site::up(3);
+    let site = Site::up(3).with_release();
     the_ca_key_is_encrypted(&site);
     let etcdctl = local_etcdctl(&site);
     for words in ["certs verify", "certs verify --direct"] {
@@ -252,7 +252,7 @@ fn wrong_server_certificates_are_reported(site: &Site) {
 
 /// The CA is one of several below a company's root. Certificates that the root issued to others must not open the cluster.
 pub fn only_clients_of_the_issuing_ca_are_accepted() {
-    let site = Site::up(3);
+    let site = Site::up(3).with_release();
     shell(
         &site.path(""),
         "new() { openssl ecparam -name prime256v1 -genkey -noout -out $1.key; }

@@ -39,10 +39,9 @@ fn deploy_under_load(members: &Members<'_>, inventory: &Inventory, prefix: &str)
     site.write(inventory);
     let pids: Vec<_> = members.hosts.iter().map(|&host| site.pid(host)).collect();
     let leader = members.leader();
-    let writers =
-        members.hosts.iter().map(|&host| members.writer(host, &format!("{prefix}{host}"))).collect::<Vec<_>>();
+    let writers = members.hosts.iter().map(|&host| members.writer(&format!("{prefix}{host}"))).collect::<Vec<_>>();
     let ran = site.run("deploy");
-    let written: usize = writers.into_iter().map(crate::members::Writer::stop).sum();
+    let written: usize = writers.into_iter().map(crate::writer::Writer::stop).sum();
     ran.exits(0).says(&["move leadership to", "restart etcd: its "]);
     assert!(written > members.hosts.len() * 5, "only {written} writes got through");
     assert_restarted_one_by_one(members, &pids, leader);
@@ -51,8 +50,7 @@ fn deploy_under_load(members: &Members<'_>, inventory: &Inventory, prefix: &str)
 }
 
 pub fn settings_and_versions_change_one_member_at_a_time() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     members.etcdctl(1, "put before kept");
 
@@ -83,8 +81,7 @@ pub fn settings_and_versions_change_one_member_at_a_time() {
 }
 
 pub fn a_host_specific_setting_restarts_only_that_host() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     let pids = site.pids();
     let mut inventory = site.inventory(1..=3);
@@ -129,8 +126,7 @@ pub fn a_host_specific_setting_restarts_only_that_host() {
 
 /// A change that etcd does not start with stops at the first member, and the others stay as they are.
 pub fn a_change_that_prevents_the_start_stops_at_the_first_member() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     let pids = site.pids();
     let mut inventory = site.inventory(1..=3);
@@ -161,8 +157,7 @@ pub fn a_change_that_prevents_the_start_stops_at_the_first_member() {
 
 /// The controller dies during a member's turn. The host rolls back a bad change by itself, and keeps a good one.
 pub fn a_host_without_a_controller_rolls_back_only_a_bad_change() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     let first = members.first_follower();
     let on = |script: &str| site.lab.read(&node(first), script);
@@ -195,15 +190,14 @@ pub fn a_host_without_a_controller_rolls_back_only_a_bad_change() {
 }
 
 pub fn members_are_restarted_stopped_started_and_rolled_back() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     let before = site.pids();
     let leader = members.leader();
     let plan = site.run("restart --dry-run").exits(0).says(&["3 members to change; nothing was changed"]);
     assert_order(&plan, leader);
     assert_eq!(site.pids(), before);
-    let writer = members.writer(1, "restart");
+    let writer = members.writer("restart");
     site.run("restart").exits(0).is_healthy(3);
     writer.stop();
     assert_restarted_one_by_one(&members, &before, leader);
@@ -267,8 +261,7 @@ pub fn members_are_restarted_stopped_started_and_rolled_back() {
 
 /// If a hook before a member's turn fails, the member is not touched.
 pub fn hooks_run_before_and_after_each_member_s_turn() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let book = |before: &str| {
         format!(
             "name: hooked\nplays:\n  - name: Restart\n    mode: rolling\n    before:\n      - command: {{ argv: {before}, on: controller }}\n    \

@@ -90,7 +90,7 @@ for host in sys.argv[1:] * 4:
 
 /// Patroni demotes its primary when it cannot use etcd, or gets an error that it does not know.
 pub fn patroni_keeps_its_primary_while_authentication_is_enabled() {
-    let site = Site::up_from(3, "clients");
+    let site = Site::up_from(3, "clients").with_release();
     site.run("deploy").exits(0);
     // The certificate has a common name, as it has for most clients.
     site.run("certs issue --name patroni").exits(0);
@@ -201,7 +201,7 @@ pub fn patroni_keeps_its_primary_while_authentication_is_enabled() {
 }
 
 pub fn prometheus_has_data_for_the_dashboard() {
-    let site = Site::up_from(3, "clients");
+    let site = Site::up_from(3, "clients").with_release();
     site.run("deploy").exits(0);
     let section = site.run("connect prometheus").exits(0).stdout;
     copy_files(&site, 1, &section, "prometheus");

@@ -49,8 +49,7 @@ fn signal(child: &Child, name: &str) {
 }
 
 pub fn ctl_runs_etcdctl_and_proxy_forwards_ports_to_members() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     data_and_exit_codes_are_passed_through(&site);
     a_watch_leaves_nothing_behind(&site);
     the_administrator_is_root(&site);

@@ -9,8 +9,7 @@ use std::time::Duration;
 const ELECTIONS: &str = "journalctl -u etcd -b -o cat | grep -c 'is starting a new election' || true";
 
 pub fn a_member_that_lost_its_disk_does_not_vote_and_can_rejoin() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     for host in ["node01", "node02", "node03"] {
         assert_eq!(site.lab.read(host, "ls /etc/etcd"), "active\ngenerations", "the first start is allowed only once");

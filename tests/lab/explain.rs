@@ -55,7 +55,7 @@ fn certificate(site: &Site, names: &str, from: &str, to: &str) -> String {
 }
 
 pub fn explain_names_the_cause_of_each_fault_and_its_remedy() {
-    let site = Site::up(3);
+    let site = Site::up(3).with_release();
     site.run("explain").exits(1).says(&["there are no usable certificates in"]);
     site.run("deploy").exits(0);
     let ran = site.run("explain").exits(0);

@@ -96,13 +96,27 @@ pub struct Lab {
 impl Lab {
     /// Starts new hosts in the first free lab. Waits if all labs are in use.
     pub fn up(hosts: usize, suite: &str) -> Self {
+        let lab = Self::empty();
+        lab.start(hosts, suite, &[]);
+        lab
+    }
+
+    /// Starts hosts with these variables of `tests/lab/lab`.
+    pub fn start(&self, hosts: usize, suite: &str, variables: &[(&str, &str)]) {
+        let mut command = self.command();
+        command.args(["up", &hosts.to_string(), suite]).env("LAB_DISK", "memory").envs(variables.iter().copied());
+        let output = command.output().expect("tests/lab/lab cannot be run");
+        assert!(output.status.success(), "lab up failed: {}", String::from_utf8_lossy(&output.stderr));
+    }
+
+    /// The first free lab, without hosts.
+    pub fn empty() -> Self {
         let lab = Self::lease();
         lab.run(&["down"]);
         // This file marks a lab that a killed test left behind. Labs without it belong to a user.
         let folder = lab.folder();
         fs::create_dir_all(&folder).expect("the lab's folder cannot be made");
         File::create(folder.join("test")).expect("the lab cannot be marked as a test's");
-        lab.run(&["up", &hosts.to_string(), suite]);
         lab
     }
 

@@ -10,7 +10,7 @@ use std::fs;
 use std::time::Duration;
 
 pub fn health_reports_the_state_of_each_member() {
-    let site = Site::up(3);
+    let site = Site::up(3).with_release();
     // Before the first deploy.
     site.run("health").exits(1).says(&["there are no usable certificates in", "`etcd-ha deploy` makes them"]);
     site.run("deploy").exits(0);
@@ -129,7 +129,7 @@ fn health_names_the_cause_of_a_fault(site: &Site, members: &Members<'_>) {
 
 /// When the database is full, a deploy changes nothing but the quota. A higher quota makes etcd accept writes again.
 pub fn a_full_database_gets_a_higher_quota() {
-    let site = Site::up(3);
+    let site = Site::up(3).with_release();
     let mut inventory = site.inventory(1..=3);
     inventory.settings = "quota-backend-bytes: 16777216".to_owned();
     site.write(&inventory);

@@ -15,7 +15,7 @@ struct UnknownHosts {
 
 impl UnknownHosts {
     fn up(config: &str) -> Self {
-        let site = Site::up(3);
+        let site = Site::up(3).with_release();
         let mut inventory = site.inventory(1..=3);
         fs::write(site.path("known_hosts"), "").unwrap();
         let config = format!("{config}Host node01\n  HostName {}\n", site.lab.address(1));

@@ -140,8 +140,7 @@ note='"run":"x","by":"eve@host","command":"deploy","version":"3.5.16"'
 echo "{\"time\":\"9999-12-31T23:59:59-23:59\",$note}" >>/var/log/etcd-ha/lab.log"#;
 
 pub fn the_next_run_ends_processes_of_a_killed_run() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0).is_healthy(3);
+    let site = Site::deployed();
     site.write_file("slow.yaml", SLOW);
     let running = site.start("playbook run slow.yaml");
     let runs = || site.lab.read("node02", "pgrep -fc 'touch /run/[l]ate' || true") != "0";

@@ -42,6 +42,7 @@ mod outage;
 mod packages;
 mod playbooks;
 mod power;
+mod prepared;
 mod privilege;
 mod probe;
 mod refusals;
@@ -62,6 +63,7 @@ mod surroundings;
 mod terminal;
 mod upgrades;
 mod waiting;
+mod writer;
 mod wrong_data;
 
 use libtest_mimic::{Arguments, Trial};

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 /// The members of a site's cluster, and the paths of their files.
@@ -168,19 +168,6 @@ impl<'a> Members<'a> {
         (value("ActiveExitTimestampMonotonic"), value("ActiveEnterTimestampMonotonic"))
     }
 
-    /// Writes keys in a loop until it is stopped, through any member that answers.
-    pub fn writer(&self, from: usize, prefix: &str) -> Writer<'_> {
-        let etcdctl = self.etcdctl_with(&self.endpoints());
-        // The loop also ends when the host stops, so a failed test does not leave it behind.
-        let script = format!(
-            "i=0; while [ ! -e /run/{prefix}.stop ]; do i=$((i+1)); \
-             if {etcdctl} --command-timeout=3s put {prefix}/$i $i >/dev/null 2>&1; then echo {prefix}/$i; fi; done"
-        );
-        let mut command = self.site.lab.command();
-        command.args(["exec", &node(from), "sh", "-c", &script]).stdout(Stdio::piped()).stderr(Stdio::null());
-        Writer { members: self, from, prefix: prefix.to_owned(), child: command.spawn().unwrap() }
-    }
-
     /// Sends a request over TLS with OpenSSL's client, and returns its whole output. `certificate` contains the paths
     /// of a certificate and its key.
     pub fn tls(&self, host: usize, port: u16, certificate: Option<(PathBuf, PathBuf)>, request: &str) -> String {
@@ -232,34 +219,6 @@ pub fn plaintext(address: &str, port: u16) -> String {
     let mut said = Vec::new();
     let _ = stream.write_all(HEALTH.as_bytes()).and_then(|()| stream.read_to_end(&mut said));
     String::from_utf8_lossy(&said).into_owned()
-}
-
-/// A running writer.
-pub struct Writer<'a> {
-    members: &'a Members<'a>,
-    from: usize,
-    prefix: String,
-    child: Child,
-}
-
-impl Writer<'_> {
-    /// Stops the writer. Checks that every member has all acknowledged writes, and returns their number.
-    #[track_caller]
-    pub fn stop(self) -> usize {
-        let Self { members, from, prefix, child } = self;
-        members.site.lab.read(&node(from), &format!("touch /run/{prefix}.stop"));
-        let output = child.wait_with_output().unwrap();
-        members.site.lab.read(&node(from), &format!("rm /run/{prefix}.stop"));
-        let acknowledged: BTreeSet<_> = String::from_utf8(output.stdout).unwrap().lines().map(str::to_owned).collect();
-        assert!(!acknowledged.is_empty(), "no write succeeded");
-        for &host in &members.hosts {
-            let there = members.etcdctl(host, &format!("get {prefix}/ --prefix --keys-only"));
-            let there: BTreeSet<_> = there.lines().map(str::to_owned).collect();
-            let lost: Vec<_> = acknowledged.difference(&there).collect();
-            assert!(lost.is_empty(), "acknowledged, but missing on {}: {lost:?}", node(host));
-        }
-        acknowledged.len()
-    }
 }
 
 pub fn node(host: usize) -> String {

@@ -8,11 +8,11 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 pub fn a_cluster_grows_from_one_host_to_five() {
-    let site = Site::up(5);
+    let site = Site::up(5).with_release();
     site.write(&site.inventory(1..=1));
     site.run("deploy").exits(0).is_healthy(1);
     let one = Members::of(&site, 1);
-    let writer = one.writer(1, "grown");
+    let writer = one.writer("grown");
     for hosts in [3, 5] {
         site.write(&site.inventory(1..=hosts));
         let votes = if hosts == 3 { "voters: 1 → 2 → 3\n" } else { "voters: 3 → 4 → 5\n" };
@@ -33,7 +33,7 @@ pub fn a_cluster_grows_from_one_host_to_five() {
     site.run("deploy").exits(0).is_unchanged(3).says(&[&lacks, "`etcd-ha deploy --prune` removes them"]);
     all.assert_healthy();
     let left = Members::of(&site, 3);
-    let writer = left.writer(1, "pruned");
+    let writer = left.writer("pruned");
     killed_until_done(&site, "deploy --prune", 3);
     writer.stop();
     left.assert_healthy();
@@ -54,8 +54,7 @@ pub fn lose_disk(site: &Site, host: usize) {
 /// Each host loses its disk in turn, the leader's included.
 fn every_host_gets_a_new_disk(site: &Site, members: &Members<'_>) {
     for host in 1..=5 {
-        let from = if host == 1 { 2 } else { 1 };
-        let writer = members.writer(from, &format!("disk{host}"));
+        let writer = members.writer(&format!("disk{host}"));
         lose_disk(site, host);
         if host == 1 {
             let hint = "if the data is gone, `etcd-ha replace node01`";
@@ -86,7 +85,7 @@ pub fn members_move_and_leave() {
     let leader = staying.leader();
     let stay: Vec<usize> = (1..=4).filter(|host| *host != leader).collect();
     let others = members(&stay);
-    let writer = others.writer(stay[0], "left");
+    let writer = others.writer("left");
     site.run(&format!("remove {}", node(leader))).exits(0).is_healthy(3);
     writer.stop();
     has(&stay);
@@ -98,7 +97,7 @@ pub fn members_move_and_leave() {
     // A member that works moves to another host. The new one joins first.
     let (moves, last) = (stay[2], [stay[0], stay[1], 5]);
     let others = members(&stay[..2]);
-    let writer = others.writer(stay[0], "moved");
+    let writer = others.writer("moved");
     let with = format!("node05={}", site.lab.address(5));
     let words = format!("replace {} --with {with}", node(moves));
     let ran = site.run(&words).exits(0).is_healthy(3);
@@ -180,8 +179,7 @@ fn write_addresses(site: &Site, moved: &[usize], more: &str) {
 }
 
 pub fn members_get_other_addresses() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0).is_healthy(3);
+    let site = Site::deployed();
     let members = Members { hosts: vec![1], ..Members::of(&site, 3) };
     members.etcdctl(1, "put before kept");
     let (old, new) = (|host: usize| site.lab.address(host), |host: usize| new_address(&site, host));
@@ -199,7 +197,7 @@ pub fn members_get_other_addresses() {
     let names = format!("extra_names: [\"{}\"]", old(3));
     site.run("deploy").exits(4).says(&[&format!("it connects to the others from {}", old(3)), &names]);
     write_addresses(&site, &[2, 3], &names);
-    let writer = members.writer(1, "moved");
+    let writer = members.writer("moved");
     site.run("deploy").exits(0).is_healthy(3).says(&["node03  moved, "]);
     writer.stop();
     site.run("deploy").exits(0).is_unchanged(3);
@@ -210,7 +208,7 @@ pub fn members_get_other_addresses() {
 
 /// No member reaches another, and none can learn the new addresses without a quorum.
 pub fn all_members_get_other_addresses_at_once() {
-    let site = Site::up(4);
+    let site = Site::up(4).with_release();
     site.write(&site.inventory(1..=3));
     site.run("deploy").exits(0).is_healthy(3);
     let members = Members::of(&site, 3);

@@ -52,15 +52,14 @@ fn make_release(site: &Site, version: &str, body: &str) {
         top=etcd-v{version}-linux-$arch; mkdir -p v{version} work/$top
         tar -xzf {real}/v3.5.16/etcd-*.tar.gz -C work --strip-components=1
         cp work/etcdctl work/etcdutl work/$top; cc -static -o work/$top/etcd {version}.c
-        tar -C work -czf v{version}/$top.tar.gz $top; cd v{version}; sha256sum *.tar.gz >SHA256SUMS",
+        tar -C work -I 'gzip -1' -cf v{version}/$top.tar.gz $top; cd v{version}; sha256sum *.tar.gz >SHA256SUMS",
         real = releases().display(),
     );
     shell(&site.path("mirror"), &script);
 }
 
 pub fn a_binary_that_crashes_or_hangs_is_rolled_back() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     members.etcdctl(1, "put before kept");
     let pids = site.pids();
@@ -114,8 +113,7 @@ pub fn a_binary_that_crashes_or_hangs_is_rolled_back() {
 /// The reboot removed the rollback timer. The next run keeps or rolls back the active files, depending on the member's
 /// health.
 pub fn the_next_run_repairs_a_host_that_lost_power_during_its_turn() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     members.etcdctl(1, "put before kept");
     for (settings, good) in [(GOOD, true), (REFUSED, false)] {
@@ -154,8 +152,7 @@ pub fn the_next_run_repairs_a_host_that_lost_power_during_its_turn() {
 
 /// A host without a connection rolls back a bad change. It keeps a good one if the connection is restored in time.
 pub fn a_disconnected_host_rolls_back_a_bad_change_by_itself() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     members.etcdctl(1, "put before kept");
     let out_of_reach = "the connection to the host was lost; it rolls the change back within ";
@@ -195,8 +192,7 @@ pub fn a_disconnected_host_rolls_back_a_bad_change_by_itself() {
 /// While a member is down, no other member may be restarted. A deploy repairs it first, and then continues with the
 /// others.
 pub fn a_stopped_member_is_repaired_before_others_are_restarted() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     members.etcdctl(1, "put before kept");
     let pids = site.pids();
@@ -238,13 +234,12 @@ pub fn a_stopped_member_is_repaired_before_others_are_restarted() {
 }
 
 pub fn a_setting_can_change_the_systemd_unit() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     let pids = site.pids();
     site.write_settings("log-outputs: stderr,/var/log/etcd/etcd.log");
     site.run("plan").exits(0).says(&["+LogsDirectory=etcd", "write /etc/systemd/system/etcd.service"]);
-    let writer = members.writer(1, "unit");
+    let writer = members.writer("unit");
     site.run("deploy").exits(0).is_healthy(3);
     writer.stop();
     for host in 1..=3 {
@@ -259,8 +254,7 @@ pub fn a_setting_can_change_the_systemd_unit() {
 
 /// A different build of the same version is installed next to the running one, so that a rollback is possible.
 pub fn another_build_of_the_same_version_is_rolled_out_and_rolled_back() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     let pids = site.pids();
     make_release(&site, "3.5.16", "fputs(\"this build is broken\\n\", stderr); return 3;");
@@ -283,8 +277,7 @@ pub fn another_build_of_the_same_version_is_rolled_out_and_rolled_back() {
 /// etcd reads new certificates without a restart. That matters, because the gate would not allow a restart of
 /// unreachable members.
 pub fn expired_certificates_are_renewed_without_a_restart() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     members.etcdctl(1, "put before kept");
     let pids = site.pids();
@@ -310,8 +303,7 @@ pub fn expired_certificates_are_renewed_without_a_restart() {
 
 /// Without a quorum, there is none to lose: the reachable member is repaired, and two members are a quorum again.
 pub fn a_member_is_repaired_while_another_host_is_down() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     members.etcdctl(1, "put before kept");
     site.lab.read(

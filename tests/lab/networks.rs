@@ -5,7 +5,7 @@ use crate::site::Site;
 
 /// node01 is behind NAT: it does not have the address at which the others reach it, and cannot use it.
 pub fn a_member_behind_nat_listens_on_the_addresses_of_its_host() {
-    let site = Site::up(3);
+    let site = Site::up(3).with_release();
     site.lab.run(&["nat", "node01"]);
     let mut inventory = site.inventory(1..=3);
     let own = site.lab.address(1);
@@ -46,7 +46,7 @@ pub fn a_member_behind_nat_listens_on_the_addresses_of_its_host() {
 /// Small packets pass between node02 and the others, and large ones do not. The members would start, and lose each other with the
 /// first large value.
 pub fn a_path_for_small_packets_only_is_found_beforehand() {
-    let site = Site::up(3);
+    let site = Site::up(3).with_release();
     site.lab.run(&["mtu", "node02", "1400"]);
     let words = ["does not reach `node02`", "large packets do not arrive", "smaller MTU"];
     site.run("deploy").exits(1).says(&words);
@@ -71,7 +71,7 @@ pub fn a_path_for_small_packets_only_is_found_beforehand() {
 
 /// Security rules for sshd often forbid forwarding.
 pub fn hosts_that_forbid_ssh_forwarding_can_be_managed() {
-    let site = Site::up(3);
+    let site = Site::up(3).with_release();
     for host in 1..=3 {
         site.lab
             .read(&node(host), "echo 'AllowTcpForwarding no' >/etc/ssh/sshd_config.d/no.conf; systemctl restart ssh");

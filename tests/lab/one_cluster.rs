@@ -8,7 +8,7 @@ use crate::waiting::eventually;
 use std::time::Duration;
 
 pub fn hosts_that_a_recovery_leaves_out_are_disabled_found_and_retired() {
-    let site = Site::up(3);
+    let site = Site::up(3).with_release();
     let members = backed_up(&site, &site.inventory(1..=3));
     site.run("stop --limit node01").exits(0);
     members.etcdctl(2, "put key missed");
@@ -48,7 +48,7 @@ pub fn hosts_that_a_recovery_leaves_out_are_disabled_found_and_retired() {
 }
 
 pub fn an_undo_raises_the_revision_and_a_stranded_restore_can_be_replaced() {
-    let site = Site::up(3);
+    let site = Site::up(3).with_release();
     let members = backed_up(&site, &site.inventory(1..=3));
     site.write_settings("max-txn-ops: 200");
     site.run(RESTORE).exits(0);
@@ -75,7 +75,7 @@ pub fn an_undo_raises_the_revision_and_a_stranded_restore_can_be_replaced() {
 }
 
 pub fn a_member_keeps_its_name_on_a_new_host_and_the_old_inventory_does_no_harm() {
-    let site = Site::up(4);
+    let site = Site::up(4).with_release();
     let members = backed_up(&site, &site.inventory(1..=3));
     let to = |host| format!("replace node03 --with node03={}", site.lab.address(host));
     let is_at = |host| {

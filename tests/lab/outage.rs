@@ -48,7 +48,7 @@ fn assert_interval(members: &Members<'_>, interval: &str) {
 }
 
 pub fn changes_can_be_deployed_and_rolled_back_while_members_are_down() {
-    let site = Site::up(3);
+    let site = Site::up(3).with_release();
     deploy(&site, "heartbeat-interval: 120", "").exits(0).is_healthy(3);
     let members = Members::of(&site, 3);
     members.etcdctl(1, "put before kept");

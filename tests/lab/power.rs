@@ -6,8 +6,7 @@ use crate::waiting::eventually;
 use std::time::{Duration, Instant};
 
 pub fn members_recover_after_a_reboot_or_power_loss() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     members.etcdctl(1, "put before kept");
     for host in 1..=3 {
@@ -60,8 +59,7 @@ pub fn members_recover_after_a_reboot_or_power_loss() {
 }
 
 pub fn hosts_reboot_one_after_the_other() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     let boots =
         || [1, 2, 3].map(|host| site.lab.read(&node(host), "stat -c %Y /proc/1; cat /proc/sys/kernel/random/boot_id"));
@@ -89,15 +87,14 @@ pub fn hosts_reboot_one_after_the_other() {
     site.run("reboot --if-required").exits(0);
     assert_eq!(boots(), after);
 
-    let writer = members.writer(1, "reboot");
+    let writer = members.writer("reboot");
     site.run("reboot --all --limit node02,node03").exits(0).is_healthy(3);
     writer.stop();
 }
 
 /// With a large database, a start takes longer than `--health-timeout`, since etcd reads its data first.
 pub fn a_deploy_waits_for_a_member_that_starts_slowly() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     // A process that is busy before it becomes etcd. It prints a line that etcd prints while it reads its data.
     let slow = |seconds: u32| {

@@ -24,7 +24,7 @@ fn keys(members: &Members<'_>) -> String {
 }
 
 pub fn the_probe_reports_failed_and_delayed_writes() {
-    let site = Site::up(3);
+    let site = Site::up(3).with_release();
     // The probe starts when the cluster exists.
     site.run("deploy --probe").exits(0).served_clients();
     let members = Members::of(&site, 3);
@@ -78,8 +78,7 @@ pub fn the_probe_reports_failed_and_delayed_writes() {
 }
 
 pub fn a_drill_kills_the_leader_and_starts_it_again() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let before = site.pids();
     site.run("drill").exits(2).says(&["without a terminal, use `--yes`"]);
     let ran = site.run("drill --yes --svg drill.svg").exits(0).is_healthy(3);

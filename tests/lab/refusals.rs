@@ -192,8 +192,7 @@ fn failed_connections_change_nothing(site: &Site) {
 }
 
 pub fn a_deploy_does_not_touch_data_of_another_cluster() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     members.etcdctl(1, "put before kept");
     let pids = [site.pid(1), site.pid(2)];

@@ -44,7 +44,7 @@ pub fn backed_up<'a>(site: &'a Site, inventory: &Inventory) -> Members<'a> {
 }
 
 pub fn a_restore_goes_on_after_a_kill_at_each_step() {
-    let site = Site::up(3);
+    let site = Site::up(3).with_release();
     let mut inventory = site.inventory(1..=3);
     inventory.hosts[1].2 = "paths: { wal: /srv/wal }".to_owned();
     let members = backed_up(&site, &inventory);
@@ -135,7 +135,7 @@ pub fn a_backup_is_restored_onto_other_hosts() {
 }
 
 pub fn the_survivor_with_the_newest_log_brings_the_cluster_back() {
-    let site = Site::up(4);
+    let site = Site::up(4).with_release();
     site.run("deploy").exits(0);
     let members = Members::of(&site, 4);
     site.run(RECOVER).exits(4).says(&["the cluster has a quorum"]);
@@ -166,7 +166,7 @@ pub fn the_survivor_with_the_newest_log_brings_the_cluster_back() {
 
     // Two disks fail while a client writes. The survivor runs, and has led, so it has every acknowledged write.
     let leader = members.leader();
-    let writer = members.writer(leader, "during");
+    let writer = members.writer("during");
     eventually("the client writes", Duration::from_secs(30), || !members.etcdctl(1, "get during/9").is_empty());
     (1..=3).filter(|host| *host != leader).for_each(|host| drop(lose_disk(host)));
     eventually("the quorum is lost", Duration::from_secs(30), || site.run("explain").contains("`etcd-ha recover`"));

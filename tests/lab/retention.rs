@@ -39,7 +39,7 @@ fn configure(site: &Site, more: &str) {
 }
 
 pub fn the_last_good_backup_outlives_damage_wipes_and_wrong_keys() {
-    let site = Site::up_from(1, "clients");
+    let site = Site::up_from(1, "clients").with_release();
     configure(&site, "");
     site.run("deploy").exits(0).never_says(&["starts empty"]);
     let members = Members::of(&site, 1);

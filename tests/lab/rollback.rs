@@ -21,8 +21,7 @@ fn assert_interval(members: &Members<'_>, interval: &str) {
 /// The rollback is killed during the first member's turn. The next one follows at once, or after the host has decided
 /// by itself.
 pub fn the_next_rollback_finishes_one_that_was_killed() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     members.etcdctl(1, "put before kept");
     for (interval, wait) in [(120, false), (140, true)] {
@@ -52,8 +51,7 @@ pub fn the_next_rollback_finishes_one_that_was_killed() {
 
 /// A deploy cancels an interrupted rollback. Later, it can be rolled back itself.
 pub fn a_deploy_after_a_killed_rollback_can_be_rolled_back() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     deploy(&site, 120);
     deploy(&site, 130);
@@ -76,8 +74,7 @@ pub fn a_deploy_after_a_killed_rollback_can_be_rolled_back() {
 
 /// A confirmed change can still turn out to be bad. Then a rollback repairs the member.
 pub fn a_rollback_repairs_a_member_that_is_down() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     deploy(&site, 120);
     deploy(&site, 130);
@@ -97,8 +94,7 @@ pub fn a_rollback_repairs_a_member_that_is_down() {
 /// A stopped member may be under maintenance. The host must not start it because an earlier run left a change
 /// unconfirmed.
 pub fn a_member_that_was_stopped_stays_stopped() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     for (by_hand, interval) in [(false, 120), (true, 130)] {
         site.write_settings(&format!("heartbeat-interval: {interval}"));

@@ -46,7 +46,7 @@ fn trial(site: &Site, host: usize) -> String {
 }
 
 pub fn an_accepted_schedule_produces_backups() {
-    let site = Site::up_from(4, "clients");
+    let site = Site::up_from(4, "clients").with_release();
     let on = |host, script: &str| site.lab.read(&node(host), script);
     ALL.iter().for_each(|host| drop(on(*host, "install -d -m 2770 -o nobody -g backup /mnt/share")));
     schedule(&site, &ALL, "member_folder: /mnt/share");
@@ -124,7 +124,7 @@ pub fn an_accepted_schedule_produces_backups() {
 }
 
 pub fn repairs_set_up_the_timer_despite_a_broken_target() {
-    let site = Site::up_from(4, "clients");
+    let site = Site::up_from(4, "clients").with_release();
     site.write(&site.inventory(1..=3));
     site.run("deploy").exits(0);
     let file = site.run("backup").exits(0).stdout.split_once(": ").unwrap().0.to_owned();

@@ -7,8 +7,7 @@ use std::time::Duration;
 
 /// Whatever is done to one cluster leaves the other one alone.
 pub fn two_clusters_live_on_the_same_hosts() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0).is_healthy(3);
+    let site = Site::deployed();
     let first = site.inventory(1..=3);
     let mut second = first.clone();
     second.cluster = "events".to_owned();

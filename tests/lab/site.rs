@@ -73,8 +73,13 @@ impl Site {
 
     /// Starts hosts with the image of this suite.
     pub fn up_from(hosts: usize, suite: &str) -> Self {
+        Self::on(Lab::up(hosts, suite), hosts)
+    }
+
+    /// The site of a lab whose hosts run.
+    pub fn on(lab: Lab, hosts: usize) -> Self {
         let folder = tempfile::Builder::new().prefix("etcd-ha-lab-").tempdir().unwrap();
-        let site = Self { lab: Lab::up(hosts, suite), folder };
+        let site = Self { lab, folder };
         site.write(&site.inventory(1..=hosts));
         site
     }

@@ -7,7 +7,7 @@ use crate::waiting::eventually;
 use std::time::Duration;
 
 pub fn clusters_of_five_members_and_of_one_work() {
-    let site = Site::up(6);
+    let site = Site::up(6).with_release();
     site.write(&site.inventory(1..=5));
     site.run("deploy").exits(0).is_healthy(5);
     let five = Members::of(&site, 5);
@@ -43,7 +43,7 @@ pub fn clusters_of_five_members_and_of_one_work() {
 }
 
 pub fn two_members_cause_a_warning_and_seven_work() {
-    let site = Site::up(9);
+    let site = Site::up(9).with_release();
     site.write(&site.inventory(1..=7));
     site.run("deploy").exits(0).is_healthy(7);
     Members::of(&site, 7).assert_healthy();

@@ -27,7 +27,7 @@ fn copy(site: &Site, from: &PathBuf, host: usize, to: &str) {
 
 /// A cluster of this version, without a snapshot.
 fn deployed(version: &str) -> (Site, Inventory) {
-    let site = Site::up(3);
+    let site = Site::up(3).with_releases(&[version]);
     let mut inventory = site.inventory(1..=3);
     inventory.version = version.to_owned();
     site.write(&inventory);
@@ -213,8 +213,7 @@ pub fn an_incomplete_snapshot_is_not_kept() {
 
 /// The cluster was restored by etcd's own steps, which give it a new ID.
 pub fn a_cluster_restored_by_hand_is_managed_further() {
-    let site = Site::up(3);
-    site.run("deploy").exits(0).is_healthy(3);
+    let site = Site::deployed();
     let members = Members::of(&site, 3);
     members.etcdctl(1, "put kept yes");
     members.etcdctl(1, "snapshot save /root/snapshot.db");

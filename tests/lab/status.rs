@@ -22,7 +22,7 @@ fn row(name: &str, state: &str, drift: &str) -> (String, String, String) {
 }
 
 pub fn status_shows_the_state_and_drift_of_each_member() {
-    let site = Site::up(3);
+    let site = Site::up(3).with_release();
     let before = site.manifest(1);
     site.run("status").exits(3).says(&["cluster lab: the members were not asked", "node01  -     not deployed"]);
     assert_eq!(before, site.manifest(1), "it left something behind");

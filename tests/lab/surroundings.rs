@@ -47,7 +47,7 @@ pub fn another_etcd_on_the_hosts_is_left_alone() {
 /// hosts their members.
 pub fn a_proxy_of_the_host_is_not_used_between_members() {
     const PROXY: &str = "http://127.0.0.1:9";
-    let site = Site::up(3);
+    let site = Site::up(3).with_release();
     for host in 1..=3 {
         site.lab.read(
             &node(host),
@@ -135,7 +135,7 @@ pub fn a_container_without_mounts_runs_etcd_with_less_hardening() {
 
 /// The data and the log each have a disk, on which file systems and quota tools keep files of their own.
 pub fn the_write_ahead_log_can_have_its_own_disk() {
-    let site = Site::up(3);
+    let site = Site::up(3).with_release();
     for host in 1..=3 {
         site.lab.read(
             &node(host),

@@ -73,7 +73,7 @@ fn newest_releases(old: &Version) -> Vec<Version> {
 /// a later minor version of etcd does not understand.
 pub fn a_used_cluster_reaches_the_newest_series() {
     for suite in ["bookworm", "trixie"] {
-        let site = Site::up(3);
+        let site = Site::up(3).with_releases(&[&version_of(suite), &version_of("sid")]);
         let old = version_of(suite);
         let mut steps = newest_releases(&old.parse().unwrap());
         let newest = steps.pop().unwrap();
@@ -93,7 +93,7 @@ pub fn a_used_cluster_reaches_the_newest_series() {
             site.run("backup").exits(0);
             site.run("restore latest --yes-restore lab").exits(0).says(&["cannot bump the revision"]);
         }
-        let writer = members.writer(2, "during");
+        let writer = members.writer("during");
         let over = AtomicBool::new(false);
         thread::scope(|scope| {
             scope.spawn(|| {
@@ -119,7 +119,7 @@ pub fn a_used_cluster_reaches_the_newest_series() {
 
 /// etcd 3.5 marks members as removed if it reads how 3.4 added them. `upgrade` prevents that by raft snapshots.
 pub fn a_member_that_is_marked_as_removed_joins_again_before_3_6() {
-    let site = Site::up(3);
+    let site = Site::up(3).with_releases(&[&version_of("bookworm"), &version_of("sid")]);
     let (old, marking) = (version_of("bookworm"), version_of("sid"));
     let mut inventory = site.inventory(1..=3);
     inventory.version = old;
@@ -174,7 +174,7 @@ pub fn a_member_that_is_marked_as_removed_joins_again_before_3_6() {
 }
 
 pub fn upgrade_writes_the_version_once_all_members_run_it() {
-    let site = Site::up(3);
+    let site = Site::up(3).with_releases(&[&version_of("bookworm")]);
     let (old, next, newest) = (version_of("bookworm"), version_of("trixie"), version_of("sid"));
     let mut inventory = site.inventory(1..=3);
     inventory.version.clone_from(&old);
@@ -275,7 +275,7 @@ fn mirror_with_a_made_up_version(site: &Site, of: &str) -> (String, String) {
         cd '{folder}/work'; tar -xzf ../v{of}/etcd-v{of}-linux-*.tar.gz
         old=$(echo etcd-v{of}-linux-*) new=$(echo etcd-v{of}-linux-* | sed 's/{of}/{made_up}/')
         sed -i 's/{was}/{made_up}/g; s/3\\.1\\.0/3.{next}.0/g' \"$old\"/etcd*
-        mv \"$old\" \"$new\"; tar -czf ../v{made_up}/\"$new\".tar.gz \"$new\"
+        mv \"$old\" \"$new\"; tar -I 'gzip -1' -cf ../v{made_up}/\"$new\".tar.gz \"$new\"
         cd ../v{made_up}; sha256sum *.tar.gz >SHA256SUMS",
         folder = folder.display(),
         real = releases().display(),
@@ -286,7 +286,7 @@ fn mirror_with_a_made_up_version(site: &Site, of: &str) -> (String, String) {
 }
 
 pub fn an_upgrade_over_two_minor_versions_takes_two_passes() {
-    let site = Site::up(3);
+    let site = Site::up(3).with_releases(&[&version_of("bookworm")]);
     let (old, stop) = (version_of("bookworm"), version_of("sid"));
     assert!(stop.starts_with("3.5."), "Debian has a later minor version by now: it can take the made-up one's place");
     let (wanted, release) = mirror_with_a_made_up_version(&site, &stop);
@@ -329,7 +329,7 @@ pub fn an_upgrade_over_two_minor_versions_takes_two_passes() {
     first.read_lines(45);
     first.signal("KILL");
     let first = first.wait();
-    let writer = members.writer(1, "hops");
+    let writer = members.writer("hops");
     let second = site.run(&format!("deploy --via {stop}")).exits(0);
     assert!(writer.stop() > 10);
     for words in [

@@ -15,7 +15,8 @@ fn within(limit: Duration, mut holds: impl FnMut() -> bool) -> bool {
         if begun.elapsed() >= limit {
             return false;
         }
-        std::thread::sleep(Duration::from_millis(100));
+        // Most conditions start programs, so a long wait would keep a core busy.
+        std::thread::sleep((begun.elapsed() / 8).clamp(Duration::from_millis(100), Duration::from_secs(2)));
     }
     true
 }

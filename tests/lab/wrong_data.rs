@@ -36,7 +36,7 @@ fn is_replaced(members: &Members<'_>, host: usize, cause: &str) {
 }
 
 pub fn members_with_other_data_are_named_and_replaced() {
-    let site = Site::up(3);
+    let site = Site::up(3).with_release();
     let inventory = site.inventory(1..=3);
     let option =
         if inventory.version.as_str() < "3.6" { "experimental-corrupt-check-time" } else { "corrupt-check-time" };
@@ -68,7 +68,7 @@ pub fn members_with_other_data_are_named_and_replaced() {
 }
 
 pub fn members_without_a_database_or_a_log_count_as_lost() {
-    let site = Site::up(3);
+    let site = Site::up(3).with_release();
     let mut inventory = site.inventory(1..=3);
     inventory.hosts[2].2 = "paths: { wal: /srv/wal }".to_owned();
     site.write(&inventory);

@@ -1,10 +1,9 @@
 //! Clients that write to the cluster, and a record of their writes.
 
 use super::schedule::HOSTS;
-use etcd_client::{Certificate, Client, ConnectOptions, GetOptions, Identity, SortOrder, SortTarget, TlsOptions};
+use etcd_client::{Client, GetOptions, SortOrder, SortTarget};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -108,14 +107,7 @@ pub struct Access {
 impl Access {
     /// Reads the certificates each time, because a first deploy creates them while the clients already run.
     async fn connect(&self, member: usize) -> Option<Client> {
-        let read = |name: &str| fs::read(Path::new(&self.pki).join(name)).ok();
-        let address = &self.addresses[member - 1];
-        let tls = TlsOptions::new()
-            .ca_certificate(Certificate::from_pem(read("ca.pem")?))
-            .identity(Identity::from_pem(read("admin.pem")?, read("admin-key.pem")?))
-            .domain_name(address);
-        let options = ConnectOptions::new().with_tls(tls).with_connect_timeout(Duration::from_secs(1));
-        Client::connect([format!("https://{address}:2379")], Some(options)).await.ok()
+        crate::writer::connect(&self.pki, &self.addresses[member - 1]).await
     }
 
     /// All keys of the ledger. With `own`, the member returns its local data without asking the others.
