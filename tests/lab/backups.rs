@@ -41,7 +41,7 @@ pub fn a_backup_is_proven_and_a_bad_one_is_refused() {
     drill.read_until("restoring it");
     let drills = || shell(&site.path("state/etcd-ha/lab"), "ls incoming 2>/dev/null || :").contains("drill-");
     eventually("the drill has begun", LIMIT, drills);
-    drill.signal("KILL");
+    drill.kill();
     site.run("backup verify latest --drill").exits(0).says(&["drill passed: the restored etcd serves 3 keys"]);
     eventually("nothing is left", LIMIT, || !drills());
 

@@ -174,8 +174,7 @@ pub fn a_host_without_a_controller_rolls_back_only_a_bad_change() {
         eventually("the change is active", Duration::from_secs(60), || {
             on("cat /etc/etcd/active/etcd.conf") != before && on(armed) == "yes"
         });
-        running.signal("KILL");
-        running.wait();
+        running.kill();
         // The controller may leave this state: the change is active and the member was restarted.
         on("systemctl restart --no-block etcd");
         eventually("the host keeps or rolls back the change", Duration::from_secs(90), || on(armed) == "no");

@@ -39,8 +39,7 @@ pub fn a_destroyed_cluster_can_be_deployed_again() {
     killed.read_until("Delete members");
     let begun = || site.lab.read("node01", "grep -c destroy /var/log/etcd-ha/lab.log || true") == "1";
     eventually("node01 has noted the run", Duration::from_secs(10), begun);
-    killed.signal("KILL");
-    killed.wait();
+    killed.kill();
     // The hosts finish what the killed run started. A member that is stopping cannot give a snapshot.
     let busy = |node: usize| {
         site.lab.read(&format!("node{node:02}"), "systemctl list-jobs --no-legend; pgrep -fc 'head -c [0-9]' || true")

@@ -71,9 +71,8 @@ pub fn a_lock_names_its_holder_and_ends_with_it() {
 
     // A killed run releases its locks.
     let before = holders(&site);
-    running.signal("KILL");
+    running.kill();
     let killed = Instant::now();
-    running.wait();
     let next = site.start("deploy");
     let entered = |(holder, before): (&String, &String)| !holder.is_empty() && holder != before;
     eventually("the next one enters", Duration::from_secs(5), || holders(&site).iter().zip(&before).all(entered));
@@ -146,8 +145,7 @@ pub fn the_next_run_ends_processes_of_a_killed_run() {
     let runs = || site.lab.read("node02", "pgrep -fc 'touch /run/[l]ate' || true") != "0";
     eventually("the step runs", Duration::from_secs(10), runs);
     site.lab.read("node02", FORGERY);
-    running.signal("KILL");
-    running.wait();
+    running.kill();
     assert!(runs());
 
     let entered = Instant::now();

@@ -1,6 +1,7 @@
 //! Growing clusters, and replacing members that lost their data, while clients write.
 
 use crate::members::{Members, node};
+use crate::restore::kill_after;
 use crate::site::Site;
 use crate::waiting::eventually;
 use std::fmt::Write as _;
@@ -17,7 +18,7 @@ pub fn a_cluster_grows_from_one_host_to_five() {
         site.write(&site.inventory(1..=hosts));
         let votes = if hosts == 3 { "voters: 1 → 2 → 3\n" } else { "voters: 3 → 4 → 5\n" };
         site.run("plan --detailed-exitcode").exits(10).says(&[votes, "add a member to the cluster"]);
-        killed_until_done(&site, "deploy", hosts);
+        killed_until_done(&site, "deploy", &["stage_config", "add_member", "promote_member"], hosts);
     }
     writer.stop();
     let all = Members::of(&site, 5);
@@ -34,7 +35,7 @@ pub fn a_cluster_grows_from_one_host_to_five() {
     all.assert_healthy();
     let left = Members::of(&site, 3);
     let writer = left.writer("pruned");
-    killed_until_done(&site, "deploy --prune", 3);
+    killed_until_done(&site, "deploy --prune", &["leave_cluster"], 3);
     writer.stop();
     left.assert_healthy();
     site.run("deploy --prune").exits(0).is_unchanged(3).never_says(&["--prune"]);
@@ -53,14 +54,16 @@ pub fn lose_disk(site: &Site, host: usize) {
 
 /// Each host loses its disk in turn, the leader's included.
 fn every_host_gets_a_new_disk(site: &Site, members: &Members<'_>) {
-    for host in 1..=5 {
+    let kills: [&[&str]; 5] =
+        [&["remove_member"], &["add_member"], &["activate"], &["restart"], &["remove_member", "add_member"]];
+    for (host, tasks) in (1..).zip(kills) {
         let writer = members.writer(&format!("disk{host}"));
         lose_disk(site, host);
         if host == 1 {
             let hint = "if the data is gone, `etcd-ha replace node01`";
             site.run("deploy").exits(4).says(&["has no write-ahead log, but cluster", hint]);
         }
-        killed_until_done(site, &format!("replace {}", node(host)), 5);
+        killed_until_done(site, &format!("replace {}", node(host)), tasks, 5);
         writer.stop();
     }
     members.assert_healthy();
@@ -133,13 +136,11 @@ pub fn members_move_and_leave() {
     site.run("deploy").exits(0).is_unchanged(3);
 }
 
-/// Kills the command with SIGKILL a few times, each time a little later, and then lets it end.
-fn killed_until_done(site: &Site, words: &str, members: usize) {
-    for after in [1500, 2500, 4000] {
-        let run = site.start(words);
-        std::thread::sleep(Duration::from_millis(after));
-        run.signal("KILL");
-        drop(run.wait());
+/// Kills the command after each of these tasks, and then lets it end.
+fn killed_until_done(site: &Site, words: &str, tasks: &[&str], members: usize) {
+    for task in tasks {
+        let flag = if words.starts_with("replace") { " -v" } else { "" };
+        kill_after(site, &format!("{words}{flag}"), &format!(" {task}: changed"));
     }
     site.run(words).exits(0).is_healthy(members);
 }
@@ -239,8 +240,7 @@ pub fn all_members_get_other_addresses_at_once() {
     site.run("deploy --limit node01 --health-timeout 5").exits(3);
     let mut running = site.start("deploy");
     running.read_until("move_member: changed");
-    running.signal("KILL");
-    drop(running);
+    running.kill();
     site.run("deploy").exits(0).is_healthy(3);
     let list = site.run_with("etcdctl -i lab.yaml member list").stdout;
     assert!((1..=3).all(|host| list.contains(&new_address(&site, host))), "{list}");

@@ -75,8 +75,7 @@ pub fn hosts_reboot_one_after_the_other() {
     let leader = node(members.leader());
     let mut running = site.start("reboot --if-required");
     running.read_until(" reboot: changed");
-    running.signal("KILL");
-    drop(running.wait());
+    running.kill();
     eventually("the host is back", Duration::from_secs(60), || site.run("exec -- true").code == Some(0));
     let ran = site.run("reboot --if-required").exits(0).is_healthy(3);
     assert!(ran.stderr.matches(" reboot: changed").count() <= 2, "{}", ran.report());
@@ -128,7 +127,7 @@ pub fn a_deploy_waits_for_a_member_that_starts_slowly() {
     let mut running = deploy(160);
     running.read_until(&format!("{} activate: changed", node(last)));
     eventually("etcd is starting", Duration::from_secs(20), starts);
-    running.signal("KILL");
+    running.kill();
     let timer = "systemctl is-active etcd-rollback.timer etcd-rollback.service || :";
     eventually("the host keeps or rolls back the change", Duration::from_secs(120), || {
         !site.lab.read(&node(last), timer).lines().any(|state| state == "active" || state == "activating")

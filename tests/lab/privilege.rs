@@ -259,8 +259,7 @@ pub fn an_interrupted_command_leaves_no_processes_or_files() {
     for host in 1..=3 {
         eventually("an upload is under way", Duration::from_secs(60), || !left(host).is_empty());
     }
-    deploy.signal("KILL");
-    deploy.wait();
+    deploy.kill();
     // The brackets keep pgrep's own shell out of the result. On a terminal, sudo itself waits forever if the connection ends in
     // the moment before it starts the command (seen with 1.9.13), so that only the commands count.
     let gone = "pgrep -fa '^sh -c st[t]y|doas [s]h|^head [-]c' || true";

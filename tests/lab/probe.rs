@@ -71,8 +71,7 @@ pub fn the_probe_reports_failed_and_delayed_writes() {
     let run = site.start("playbook run wait.yaml --probe");
     let another = || keys(&members).lines().any(|key| !left.contains(key));
     eventually("the probe writes", Duration::from_secs(20), another);
-    run.signal("KILL");
-    drop(run);
+    run.kill();
     nothing_left("keys", Duration::from_secs(120), || keys(&members));
     assert_eq!(members.etcdctl(1, "lease list"), "found 0 leases");
 }
@@ -96,8 +95,7 @@ pub fn a_drill_kills_the_leader_and_starts_it_again() {
     let down =
         || ["inactive", "failed"].contains(&site.lab.read("node02", "systemctl is-active etcd || true").as_str());
     eventually("the member is down", Duration::from_secs(30), down);
-    run.signal("KILL");
-    drop(run);
+    run.kill();
     eventually("the member is up", Duration::from_secs(40), || site.run("health").code == Some(0));
     site.run("deploy").exits(0).is_unchanged(3);
     let timers = "systemctl list-units --all --no-legend '*crash*'";

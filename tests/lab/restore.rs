@@ -14,10 +14,7 @@ pub const RECOVER: &str = "recover --yes-restore lab";
 
 /// Kills the command as soon as the first host has done a task.
 pub fn kill_after(site: &Site, words: &str, task: &str) {
-    let mut run = site.start(words);
-    run.read_until(task);
-    run.signal("KILL");
-    drop(run.wait());
+    site.start(words).kill_at(task);
     eventually("the lock is free", Duration::from_secs(30), || site.run("lock status").code != Some(5));
 }
 

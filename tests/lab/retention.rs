@@ -138,8 +138,7 @@ fn encryption(site: &Site) {
     assert!(snapshot.ends_with(".db.age") && site.run("backup list").line_with(snapshot).contains("3 keys"));
     let mut run = site.start(&format!("restore {snapshot} --dry-run"));
     run.read_until("the backup: ");
-    run.signal("KILL");
-    drop(run.wait());
+    run.kill();
     assert_eq!(shell(&site.path("state"), "grep -rl in-plain-text . || :"), "");
     site.run(&format!("restore {snapshot} --yes-restore lab")).exits(0).is_healthy(1);
     assert_eq!(Members::of(site, 1).etcdctl(1, "get /a --print-value-only"), "in-plain-text");

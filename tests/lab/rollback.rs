@@ -30,8 +30,7 @@ pub fn the_next_rollback_finishes_one_that_was_killed() {
         let first = members.first_follower();
         let mut running = site.start("rollback --health-timeout 3");
         running.read_until(&format!("{} activate_previous: changed", node(first)));
-        running.signal("KILL");
-        running.wait();
+        running.kill();
         if wait {
             // The member was never restarted, or it was and is healthy. In both cases, the host ends the pending
             // rollback.
@@ -101,8 +100,7 @@ pub fn a_member_that_was_stopped_stays_stopped() {
         let first = members.first_follower();
         let mut running = site.start("deploy --health-timeout 3");
         running.read_until(&format!("{} activate: changed", node(first)));
-        running.signal("KILL");
-        running.wait();
+        running.kill();
         if by_hand {
             site.lab.read(&node(first), "systemctl stop etcd");
         } else {

@@ -262,8 +262,7 @@ pub fn keys_and_passwords_are_only_in_their_own_files() {
     // The run is killed while it copies keys to the hosts.
     let mut broken = site.start("deploy -v --become-pass-command cat<password");
     broken.read_until(" stage_config: changed");
-    broken.signal("KILL");
-    let broken = broken.wait();
+    let broken = broken.kill();
     secrets.extend(keys(&site));
     let searcher = Searcher::new(&secrets);
     let found = searcher.search(&site, &[&broken], &own);

@@ -257,6 +257,12 @@ pub fn local_etcdctl(site: &Site) -> PathBuf {
     folder.join("etcdctl")
 }
 
+#[track_caller]
+fn host_before(text: &str, words: &str) -> usize {
+    let host = text.split_once(words).and_then(|(before, _)| before.rsplit_once("node")?.1.trim().parse().ok());
+    host.unwrap_or_else(|| panic!("no host before {words:?} in\n{text}"))
+}
+
 /// A running `etcd-ha`.
 pub struct Running {
     words: String,
@@ -274,6 +280,29 @@ impl Running {
         let _ = Command::new("kill").args([format!("-{name}"), pid.to_string()]).stderr(Stdio::null()).status();
     }
 
+    /// Kills the run, and checks that it had not ended before.
+    #[track_caller]
+    pub fn kill(mut self) -> Ran {
+        self.child.as_mut().unwrap().kill().unwrap();
+        let ran = self.wait();
+        assert!(ran.code.is_none(), "it ended before the kill\n{}", ran.report());
+        ran
+    }
+
+    /// Kills the run as soon as it prints this text.
+    #[track_caller]
+    pub fn kill_at(mut self, words: &str) -> Ran {
+        self.read_until(words);
+        self.kill()
+    }
+
+    /// Waits for the first line like `node02 activate: changed`, and returns its host.
+    #[track_caller]
+    pub fn first_host(&mut self, words: &str) -> usize {
+        self.read_until(words);
+        host_before(&String::from_utf8_lossy(&self.read), words)
+    }
+
     /// Waits until stderr has this many lines in all, or has ended.
     pub fn read_lines(&mut self, lines: usize) {
         self.read_while(|read| read.iter().filter(|&&byte| byte == b'\n').count() < lines);
@@ -283,7 +312,9 @@ impl Running {
     #[track_caller]
     pub fn read_until(&mut self, words: &str) {
         let there = |read: &[u8]| read.windows(words.len()).any(|window| window == words.as_bytes());
-        self.read_while(|read| !there(read));
+        if !there(&self.read) {
+            self.read_while(|read| !read.ends_with(words.as_bytes()));
+        }
         assert!(there(&self.read), "it ended without {words:?}: {}", String::from_utf8_lossy(&self.read));
     }
 

@@ -182,8 +182,7 @@ pub fn an_incomplete_snapshot_is_not_kept() {
                 && files_below(&folder).iter().any(|file| fs::metadata(file).is_ok_and(|file| file.len() > 0))
         });
         if kills_the_controller {
-            run.signal("KILL");
-            drop(run);
+            run.kill();
         } else {
             // The snapshot is one of a follower.
             for host in (1..=3).filter(|host| *host != leader) {

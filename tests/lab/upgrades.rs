@@ -326,9 +326,8 @@ pub fn an_upgrade_over_two_minor_versions_takes_two_passes() {
 
     // The run is killed during the upgrade. The next run continues from the members' current versions.
     let mut first = site.start(&format!("deploy --via {stop}"));
-    first.read_lines(45);
-    first.signal("KILL");
-    let first = first.wait();
+    first.read_until(" restart: changed");
+    let first = first.kill();
     let writer = members.writer("hops");
     let second = site.run(&format!("deploy --via {stop}")).exits(0);
     assert!(writer.stop() > 10);

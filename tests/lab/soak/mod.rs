@@ -3,7 +3,7 @@
 //! it succeeds. Clients write all the time, and no acknowledged write may be lost.
 //!
 //! Environment variables: `ETCD_HA_SOAK_ROUNDS` is the number of rounds, and `ETCD_HA_SOAK_LABS` the number of labs at
-//! once. `ETCD_HA_SOAK_SEED` repeats an earlier schedule, and `ETCD_HA_SOAK_ROUND` selects one round of it.
+//! once. `ETCD_HA_SOAK_SEED` selects the schedule, and `ETCD_HA_SOAK_ROUND` selects one round of it.
 //! `ETCD_HA_SOAK_OPERATIONS=replacement,join,removal` selects the rounds of some operations.
 //! `ETCD_HA_SOAK_REPORT` is a file for the report.
 //!
@@ -32,7 +32,7 @@ fn number(name: &str) -> Option<u64> {
 
 pub fn the_same_command_finishes_a_killed_run_without_data_loss() {
     let count = number("ETCD_HA_SOAK_ROUNDS").unwrap_or(8) as usize;
-    let seed = number("ETCD_HA_SOAK_SEED").unwrap_or_else(|| u64::from(rand::random::<u16>()));
+    let seed = number("ETCD_HA_SOAK_SEED").unwrap_or(1);
     let labs = number("ETCD_HA_SOAK_LABS").unwrap_or(1) as usize;
     eprintln!("ETCD_HA_SOAK_SEED={seed} ETCD_HA_SOAK_ROUNDS={count}");
     let mut rounds = schedule(seed, count);
@@ -63,6 +63,7 @@ pub fn the_same_command_finishes_a_killed_run_without_data_loss() {
             "# Results of the last soak test\n\nWritten by `make soak`; `tests/lab/soak` describes the test.\n\n";
         std::fs::write(file, format!("{head}{text}")).unwrap();
     }
+    assert!(count != report.outcomes.len() || report.outcomes.iter().any(|outcome| outcome.killed), "no kill hit");
     let failed: Vec<_> = report.failures().map(|outcome| outcome.round.number).collect();
     assert!(failed.is_empty(), "rounds {failed:?} failed; ETCD_HA_SOAK_SEED={seed} ETCD_HA_SOAK_ROUNDS={count} again");
 }
