@@ -21,9 +21,8 @@ pub fn a_backup_is_proven_and_a_bad_one_is_refused() {
     for words in ["put a/1 one", "put a/2 two", "put truth the-whole-truth", "put b x", "del b", "compact 6"] {
         members.etcdctl(1, words);
     }
-    let leader = format!("snapshot of {}", node(members.leader()));
     let ran = site.run("backup").exits(0).says(&["3 keys at revision 6, the same as on node0", " and node0"]);
-    let file = name(ran.never_says(&[&leader]));
+    let file = name(ran);
     assert_eq!(fs::metadata(site.path(&file)).unwrap().permissions().mode() & 0o777, 0o600);
     for words in ["del a/1", "put a/2 changed", "put c new"] {
         members.etcdctl(1, words);

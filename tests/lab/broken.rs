@@ -2,7 +2,7 @@
 
 use crate::members::{Members, node};
 use crate::site::Site;
-use crate::waiting::eventually;
+use crate::waiting::{eventually, in_time};
 use std::thread;
 use std::time::Duration;
 
@@ -115,7 +115,7 @@ pub fn ctrl_c_and_a_closed_terminal_stop_the_run_after_the_current_task() {
     let second = std::time::Instant::now();
     running.signal("INT");
     running.wait().exits(130).says(&["interrupted; run the same command again to continue"]);
-    assert!(second.elapsed() < Duration::from_secs(1), "{:?}", second.elapsed());
+    in_time(second.elapsed(), 1);
     for host in 1..=3 {
         site.lab.run(&["rate", &node(host), "off"]);
     }
@@ -128,7 +128,7 @@ pub fn ctrl_c_and_a_closed_terminal_stop_the_run_after_the_current_task() {
     thread::sleep(Duration::from_secs(8));
     running.signal("INT");
     let ran = running.wait().exits(130).says(&["warning: lab: stopped"]);
-    assert!(ran.took < Duration::from_secs(16), "{ran:?}");
+    in_time(ran.took, 16);
     site.lab.read("node02", "systemctl kill -s CONT etcd");
     site.wait_until_healthy();
     site.run("deploy").exits(0).is_unchanged(3);
@@ -151,7 +151,7 @@ pub fn the_next_run_completes_a_host_that_lost_power_during_an_upload() {
         "node03 stage_config: changed",
         "stopped at `Copy files to the hosts`",
     ]);
-    assert!(ran.took < Duration::from_secs(40), "{ran:?}");
+    in_time(ran.took, 40);
     for host in [1, 3] {
         assert_eq!(site.lab.read(&node(host), "ls /etc/systemd/system/etcd.service 2>/dev/null || true"), "");
     }
@@ -175,7 +175,7 @@ pub fn an_upload_is_repeated_after_a_lost_connection() {
     site.lab.read("node02", "pkill -KILL -f '^sshd: root'");
     site.lab.run(&["rate", "node02", "off"]);
     let ran = running.wait().exits(0).says(&["node02 stage_release: changed", "the connection broke"]).is_healthy(3);
-    assert!(ran.took < Duration::from_secs(60), "{ran:?}");
+    in_time(ran.took, 60);
     assert_no_leftovers(&site);
     Members::of(&site, 3).assert_healthy();
 }

@@ -5,7 +5,7 @@ use crate::fixture::version_of;
 use crate::members::Members;
 use crate::site::{Site, local_etcdctl, shell};
 use crate::terminal::Terminal;
-use crate::waiting::eventually;
+use crate::waiting::{eventually, in_time};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -247,7 +247,7 @@ fn wrong_server_certificates_are_reported(site: &Site) {
         "node03, peer port 2380:\n  ssh: host `node03`: ",
         "2 of 6 ports as they should be, 4 not reached",
     ]);
-    assert!(ran.took.as_secs() < 10, "{ran:?}");
+    in_time(ran.took, 10);
 }
 
 /// The CA is one of several below a company's root. Certificates that the root issued to others must not open the cluster.

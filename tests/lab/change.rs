@@ -1,83 +1,25 @@
 //! Changes of a running cluster: settings and versions, one member at a time.
 
 use crate::members::{Members, node};
-use crate::site::{Inventory, Ran, Site};
+use crate::site::Site;
 use crate::waiting::eventually;
 use std::time::Duration;
 
-/// Checks that each member was restarted once, one at a time, and the former leader last. `pids` are the processes from
-/// before.
+/// Checks that each member was restarted once, one at a time. `pids` are the processes from before. Returns the last host.
 #[track_caller]
-fn assert_restarted_one_by_one(members: &Members<'_>, pids: &[u32], leader: usize) {
+pub fn assert_restarted_one_by_one(members: &Members<'_>, pids: &[u32]) -> usize {
     let mut pauses: Vec<_> = members.hosts.iter().map(|&host| (members.last_pause(host), host)).collect();
     pauses.sort_unstable();
     for pair in pauses.windows(2) {
         let [((_, up), first), ((down, _), second)] = pair else { unreachable!() };
         assert!(up < down, "{} went down before {} was up again: {pauses:?}", node(*second), node(*first));
     }
-    assert_eq!(pauses.last().unwrap().1, leader, "the former leader was not last: {pauses:?}");
     for (&host, before) in members.hosts.iter().zip(pids) {
         assert_ne!(members.site.pid(host), *before, "{} was not restarted", node(host));
         let restarts = members.site.lab.read(&node(host), "systemctl show etcd -p NRestarts --value");
         assert_eq!(restarts, "0", "{} crashed", node(host));
     }
-}
-
-/// Checks that a plan changes the leader last.
-#[track_caller]
-fn assert_order(plan: &Ran, leader: usize) {
-    let others = (1..=3).filter(|&host| host != leader);
-    let order: Vec<String> = others.chain([leader]).map(node).collect();
-    let line = format!("one member at a time: {}", order.join(", "));
-    assert!(plan.stdout.lines().any(|said| said == line), "expected {line:?}\n{}", plan.report());
-}
-
-/// Deploys an inventory while clients write.
-#[track_caller]
-fn deploy_under_load(members: &Members<'_>, inventory: &Inventory, prefix: &str) {
-    let site = members.site;
-    site.write(inventory);
-    let pids: Vec<_> = members.hosts.iter().map(|&host| site.pid(host)).collect();
-    let leader = members.leader();
-    let writers = members.hosts.iter().map(|&host| members.writer(&format!("{prefix}{host}"))).collect::<Vec<_>>();
-    let ran = site.run("deploy");
-    let written: usize = writers.into_iter().map(crate::writer::Writer::stop).sum();
-    ran.exits(0).says(&["move leadership to", "restart etcd: its "]);
-    assert!(written > members.hosts.len() * 5, "only {written} writes got through");
-    assert_restarted_one_by_one(members, &pids, leader);
-    members.assert_healthy();
-    site.run("deploy").exits(0).is_unchanged(3);
-}
-
-pub fn settings_and_versions_change_one_member_at_a_time() {
-    let site = Site::deployed();
-    let members = Members::of(&site, 3);
-    members.etcdctl(1, "put before kept");
-
-    let mut inventory = site.inventory(1..=3);
-    inventory.settings = "heartbeat-interval: 150\nelection-timeout: 1500".to_owned();
-    site.write(&inventory);
-    let before = site.host_states(1..=3);
-    let leader = members.leader();
-    let plan = site.run("plan --detailed-exitcode").exits(10).says(&[
-        "+ETCD_HEARTBEAT_INTERVAL=150",
-        "+ETCD_ELECTION_TIMEOUT=1500",
-        "restart etcd: its configuration was changed",
-        "nothing was changed",
-    ]);
-    assert_order(&plan, leader);
-    site.assert_unchanged(&before);
-    deploy_under_load(&members, &inventory, "settings");
-    members.assert_variable("ETCD_HEARTBEAT_INTERVAL", Some("150"));
-    assert_eq!(members.etcdctl(2, "get before --print-value-only"), "kept");
-
-    inventory.version = crate::fixture::version_of("sid");
-    deploy_under_load(&members, &inventory, "version");
-    for host in 1..=3 {
-        let version = members.binary(host);
-        assert_eq!(version, format!("/opt/etcd/releases/{}/etcd", inventory.version));
-    }
-    assert_eq!(members.etcdctl(2, "get before --print-value-only"), "kept");
+    pauses.last().unwrap().1
 }
 
 pub fn a_host_specific_setting_restarts_only_that_host() {
@@ -133,9 +75,10 @@ pub fn a_change_that_prevents_the_start_stops_at_the_first_member() {
     // A valid URL, but with an address that no host has.
     inventory.settings = "listen-metrics-urls: \"http://192.0.2.1:2381\"".to_owned();
     site.write(&inventory);
-    let first = members.first_follower();
-    let before = site.lab.read(&node(first), "cat /etc/etcd/active/etcd.conf");
-    site.run("deploy --health-timeout 20").exits(6).says(&[
+    let before = [1, 2, 3].map(|host| site.lab.read(&node(host), "cat /etc/etcd/active/etcd.conf"));
+    let ran = site.run("deploy --health-timeout 20").exits(6);
+    let first = ran.first_host(" activate: changed");
+    ran.says(&[
         " were not changed",
         &format!("{} restart: failed", node(first)),
         "etcd does not stay up",
@@ -144,7 +87,7 @@ pub fn a_change_that_prevents_the_start_stops_at_the_first_member() {
         &format!("{} rollback: changed", node(first)),
         "rolled back, healthy with its previous configuration",
     ]);
-    assert_eq!(site.lab.read(&node(first), "cat /etc/etcd/active/etcd.conf"), before);
+    assert_eq!(site.lab.read(&node(first), "cat /etc/etcd/active/etcd.conf"), before[first - 1]);
     assert_eq!(members.variable(first, "ETCD_LISTEN_METRICS_URLS"), None);
     for host in (1..=3).filter(|&host| host != first) {
         assert_eq!(site.pid(host), pids[host - 1], "{} was touched", node(host));
@@ -159,7 +102,7 @@ pub fn a_change_that_prevents_the_start_stops_at_the_first_member() {
 pub fn a_host_without_a_controller_rolls_back_only_a_bad_change() {
     let site = Site::deployed();
     let members = Members::of(&site, 3);
-    let first = members.first_follower();
+    let first = 2;
     let on = |script: &str| site.lab.read(&node(first), script);
     let armed = "test -L /etc/etcd/fallback && echo yes || echo no";
     for (setting, kept) in
@@ -170,11 +113,8 @@ pub fn a_host_without_a_controller_rolls_back_only_a_bad_change() {
         site.write(&inventory);
         let before = on("cat /etc/etcd/active/etcd.conf");
         let pid = site.pid(first);
-        let running = site.start("deploy --health-timeout 3");
-        eventually("the change is active", Duration::from_secs(60), || {
-            on("cat /etc/etcd/active/etcd.conf") != before && on(armed) == "yes"
-        });
-        running.kill();
+        site.start("deploy --limit node02 --health-timeout 3").kill_at(" activate: changed");
+        assert!(on("cat /etc/etcd/active/etcd.conf") != before && on(armed) == "yes");
         // The controller may leave this state: the change is active and the member was restarted.
         on("systemctl restart --no-block etcd");
         eventually("the host keeps or rolls back the change", Duration::from_secs(90), || on(armed) == "no");
@@ -192,14 +132,12 @@ pub fn members_are_restarted_stopped_started_and_rolled_back() {
     let site = Site::deployed();
     let members = Members::of(&site, 3);
     let before = site.pids();
-    let leader = members.leader();
-    let plan = site.run("restart --dry-run").exits(0).says(&["3 members to change; nothing was changed"]);
-    assert_order(&plan, leader);
+    site.run("restart --dry-run").exits(0).says(&["3 members to change; nothing was changed"]);
     assert_eq!(site.pids(), before);
     let writer = members.writer("restart");
     site.run("restart").exits(0).is_healthy(3);
     writer.stop();
-    assert_restarted_one_by_one(&members, &before, leader);
+    assert_restarted_one_by_one(&members, &before);
 
     // One member can be stopped, two cannot.
     let running = site.pids();

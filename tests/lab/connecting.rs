@@ -2,7 +2,7 @@
 
 use crate::members::{Members, node};
 use crate::site::Site;
-use crate::waiting::eventually;
+use crate::waiting::{eventually, in_time};
 use std::fs;
 use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt as _;
@@ -106,7 +106,7 @@ pub fn hosts_behind_bastions_can_be_deployed() {
     site.lab.read("node04", "sed -i '/AllowTcpForwarding/d' /etc/ssh/sshd_config; systemctl restart ssh");
     site.lab.run(&["kill", "node05"]);
     let ran = site.run("plan").exits(1).says(&["the jump host before"]);
-    assert!(ran.took < Duration::from_secs(30), "{ran:?}");
+    in_time(ran.took, 30);
 }
 
 pub fn unusual_sshd_settings_are_supported() {
@@ -144,7 +144,7 @@ pub fn unusual_sshd_settings_are_supported() {
     let pid = site.lab.read("node03", "systemctl show ssh -p MainPID --value");
     site.lab.read("node03", &format!("kill -STOP {pid}"));
     let ran = site.run("plan").exits(1).says(&["node03", "sent no SSH banner within 3 s"]);
-    assert!(ran.took < Duration::from_secs(15), "{ran:?}");
+    in_time(ran.took, 15);
     site.lab.read("node03", &format!("kill -CONT {pid}"));
 
     // A read-only file system.

@@ -1,7 +1,7 @@
 //! `ctl` and `proxy`: etcdctl on a member, and on the controller.
 
 use crate::site::{Ran, Site, local_etcdctl};
-use crate::waiting::{eventually, nothing_left};
+use crate::waiting::{eventually, in_time, nothing_left};
 use serde_json::Value;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Child, Command, Output, Stdio};
@@ -156,7 +156,7 @@ fn another_host_is_used_if_one_fails(site: &Site) {
     // An unreachable host costs only the connection timeout.
     site.lab.run(&["cut", "node01"]);
     let ran = ctl_text(site, "get data --keys-only").exits(0).says(&["data"]);
-    assert!(ran.took < Duration::from_secs(6), "{ran:?}");
+    in_time(ran.took, 6);
     site.lab.run(&["heal", "node01"]);
     site.lab.read("node03", "mv /etc/etcd/active/bin /root/");
     let ran = ctl(site, "--on node03", "get data", b"");

@@ -3,7 +3,7 @@
 use crate::deploy::foreign_certificate;
 use crate::members::Members;
 use crate::site::Site;
-use crate::waiting::eventually;
+use crate::waiting::{eventually, in_time};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs;
@@ -70,7 +70,7 @@ fn health_names_the_cause_of_a_fault(site: &Site, members: &Members<'_>) {
         .run("health --timeout 2")
         .exits(3)
         .says(&[&format!("no result from {url}: no answer to `connect` within 2 s"), degraded]);
-    assert!(ran.took < Duration::from_secs(15), "{ran:?}");
+    in_time(ran.took, 15);
     site.lab.read("node02", "systemctl kill -s CONT etcd");
     site.wait_until_healthy();
 
@@ -93,7 +93,7 @@ fn health_names_the_cause_of_a_fault(site: &Site, members: &Members<'_>) {
 
     site.lab.run(&["cut", "node02"]);
     let ran = site.run("health").exits(3).says(&[&format!("no result from {url}: ssh: "), degraded]);
-    assert!(ran.took < Duration::from_secs(15), "{ran:?}");
+    in_time(ran.took, 15);
     site.lab.run(&["heal", "node02"]);
     site.wait_until_healthy();
 

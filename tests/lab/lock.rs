@@ -3,7 +3,7 @@
 use crate::broken::reset_hosts;
 use crate::members::{Members, node};
 use crate::site::{Running, Site, assert_same_files};
-use crate::waiting::eventually;
+use crate::waiting::{eventually, in_time};
 use std::time::{Duration, Instant};
 
 pub fn only_one_of_twenty_concurrent_deploys_makes_changes() {
@@ -152,7 +152,9 @@ pub fn the_next_run_ends_processes_of_a_killed_run() {
     site.run("deploy").exits(0).is_unchanged(3);
     let entered = entered.elapsed();
     eprintln!("the next run ended the step after {entered:?}");
-    assert!(!runs() && entered < Duration::from_secs(8), "{entered:?}");
+    assert!(!runs());
+    assert!(!site.lab.exec("node02", "test -e /run/late").status.success(), "the step ran to its end");
+    in_time(entered, 8);
     assert_eq!(site.lab.read("node02", "systemctl is-active forger victim"), "active\nactive");
 
     site.lab.read("node03", ABSURD);

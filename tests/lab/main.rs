@@ -45,6 +45,7 @@ mod power;
 mod prepared;
 mod privilege;
 mod probe;
+mod quiet;
 mod refusals;
 mod restore;
 mod retention;
@@ -123,7 +124,6 @@ fn main() -> ExitCode {
         upgrades::upgrade_writes_the_version_once_all_members_run_it,
         upgrades::a_downgrade_needs_the_user_s_consent,
         inventories::prod_yaml_can_be_deployed_unchanged,
-        change::settings_and_versions_change_one_member_at_a_time,
         snapshots::an_upgrade_leaves_a_snapshot_that_can_be_restored,
         membership::a_cluster_grows_from_one_host_to_five,
         membership::members_move_and_leave,
@@ -203,6 +203,9 @@ fn main() -> ExitCode {
         sizes::plaintext_is_served_only_on_the_loopback_address,
         playbooks::the_deploy_playbook_can_be_extended,
         fixture::a_host_starts,
+        quiet::no_write_fails_in_a_rolling_change_or_an_upgrade,
+        quiet::no_write_fails_in_a_replacement_and_silent_hosts_cost_only_a_timeout,
+        quiet::a_power_cut_loses_nothing_that_a_run_has_reported,
     ];
     let mut arguments = Arguments::from_args();
     arguments.test_threads.get_or_insert(LABS);

@@ -79,12 +79,6 @@ impl<'a> Members<'a> {
         *self.hosts.iter().find(|&&host| self.endpoint(host) == endpoint).unwrap()
     }
 
-    /// The host whose member a rolling play changes first.
-    #[track_caller]
-    pub fn first_follower(&self) -> usize {
-        if self.leader() == 1 { 2 } else { 1 }
-    }
-
     /// The path of the binary that etcd runs from.
     #[track_caller]
     pub fn binary(&self, host: usize) -> String {

@@ -5,7 +5,7 @@ use crate::certs::an_expired_client_certificate_is_reported;
 use crate::fixture::{release_url, releases};
 use crate::members::{Members, node};
 use crate::site::{Inventory, Running, Site, shell};
-use crate::waiting::eventually;
+use crate::waiting::{eventually, in_time};
 use std::time::Duration;
 
 /// No host has this address, so etcd exits at once.
@@ -18,11 +18,10 @@ fn active(site: &Site, host: usize) -> String {
 
 /// Starts to deploy these settings, and waits until they are active on the first host.
 #[track_caller]
-fn deploy_up_to_activation(site: &Site, members: &Members<'_>, settings: &str, flags: &str) -> (Running, usize) {
+fn deploy_up_to_activation(site: &Site, settings: &str, flags: &str) -> (Running, usize) {
     site.write_settings(settings);
-    let first = members.first_follower();
     let mut running = site.start(&format!("deploy {flags}"));
-    running.read_until(&format!("{} activate: changed", node(first)));
+    let first = running.first_host(" activate: changed");
     (running, first)
 }
 
@@ -71,10 +70,10 @@ pub fn a_binary_that_crashes_or_hangs_is_rolled_back() {
         ("3.5.97", ["etcd does not stay up", "last message: this etcd is broken"]),
         ("3.5.98", ["timed out after 10 s", "tcp: "]),
     ] {
-        let first = members.first_follower();
-        let before = active(&site, first);
+        let before = [1, 2, 3].map(|host| active(&site, host));
         site.write(&Inventory { version: version.to_owned(), release: release.clone(), ..site.inventory(1..=3) });
         let ran = site.run("deploy --health-timeout 10").exits(6);
+        let first = ran.first_host(" activate: changed");
         ran.says(&words).says(&["rolled back, healthy with its previous configuration"]);
         for host in 1..=3 {
             let exe = members.binary(host);
@@ -82,7 +81,7 @@ pub fn a_binary_that_crashes_or_hangs_is_rolled_back() {
             assert_eq!(site.pid(host) != seen[host - 1], host == first, "{version}: {}", node(host));
             assert_no_pending_rollback(&site, host);
         }
-        assert_eq!(active(&site, first), before);
+        assert_eq!(active(&site, first), before[first - 1]);
         members.assert_healthy();
         seen = site.pids();
     }
@@ -118,13 +117,13 @@ pub fn the_next_run_repairs_a_host_that_lost_power_during_its_turn() {
     members.etcdctl(1, "put before kept");
     for (settings, good) in [(GOOD, true), (REFUSED, false)] {
         let pids = site.pids();
-        let (running, first) = deploy_up_to_activation(&site, &members, settings, "");
+        let (running, first) = deploy_up_to_activation(&site, settings, "");
         site.lab.run(&["kill", &node(first)]);
         let ran = running.wait().exits(1).says(&[
             "the connection to the host was lost; it rolls the change back within 90 s, unless the member becomes healthy",
             "check the host and the network, then run the same command again",
         ]);
-        assert!(ran.took < Duration::from_secs(45), "{ran:?}");
+        in_time(ran.took, 45);
         for host in (1..=3).filter(|host| *host != first) {
             assert_eq!(site.pid(host), pids[host - 1], "{} was touched", node(host));
         }
@@ -157,7 +156,7 @@ pub fn a_disconnected_host_rolls_back_a_bad_change_by_itself() {
     members.etcdctl(1, "put before kept");
     let out_of_reach = "the connection to the host was lost; it rolls the change back within ";
 
-    let (running, first) = deploy_up_to_activation(&site, &members, REFUSED, "--health-timeout 3");
+    let (running, first) = deploy_up_to_activation(&site, REFUSED, "--health-timeout 3");
     site.lab.run(&["cut", &node(first)]);
     running.wait().exits(1).says(&[out_of_reach]);
     // The connection may break before or after the restart. This is the worse case.
@@ -173,7 +172,7 @@ pub fn a_disconnected_host_rolls_back_a_bad_change_by_itself() {
     site.run("deploy").exits(0).says(&[reported, "its member did not become healthy with it"]);
     site.run("deploy").exits(0).never_says(&[reported]).is_unchanged(3);
 
-    let (running, first) = deploy_up_to_activation(&site, &members, GOOD, "");
+    let (running, first) = deploy_up_to_activation(&site, GOOD, "");
     site.lab.run(&["cut", &node(first)]);
     running.wait().exits(1).says(&[out_of_reach]);
     site.lab.run(&["heal", &node(first)]);
@@ -260,8 +259,11 @@ pub fn another_build_of_the_same_version_is_rolled_out_and_rolled_back() {
     make_release(&site, "3.5.16", "fputs(\"this build is broken\\n\", stderr); return 3;");
     let release = format!("{{ url: \"{}\" }}", release_url(&site.path("mirror")));
     site.write(&Inventory { release, ..site.inventory(1..=3) });
-    let first = members.first_follower();
-    site.run("deploy --health-timeout 10").exits(6).says(&["another build of etcd 3.5.16", "this build is broken"]);
+    let first = site
+        .run("deploy --health-timeout 10")
+        .exits(6)
+        .says(&["another build of etcd 3.5.16", "this build is broken"])
+        .first_host(" activate: changed");
     for host in 1..=3 {
         assert_eq!(site.pid(host) != pids[host - 1], host == first, "{}", node(host));
         assert_eq!(site.lab.read(&node(host), "readlink -f /usr/local/bin/etcd"), "/opt/etcd/releases/3.5.16/etcd");

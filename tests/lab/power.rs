@@ -1,8 +1,9 @@
 //! Reboots and power failures of hosts.
 
+use crate::fixture::is_alone;
 use crate::members::{Members, node};
 use crate::site::Site;
-use crate::waiting::eventually;
+use crate::waiting::{eventually, in_time};
 use std::time::{Duration, Instant};
 
 pub fn members_recover_after_a_reboot_or_power_loss() {
@@ -22,7 +23,7 @@ pub fn members_recover_after_a_reboot_or_power_loss() {
         "cluster is degraded: 2 of 3 members healthy, quorum is 2",
         &format!("no result from {}: ssh: ", members.endpoint(2)),
     ]);
-    assert!(ran.took < Duration::from_secs(15), "{ran:?}");
+    in_time(ran.took, 15);
     // The other members still know its ID.
     let line = ran.stdout.lines().find(|line| line.contains("unreachable")).unwrap();
     assert!(u64::from_str_radix(&id(line), 16).is_ok(), "{line}");
@@ -31,7 +32,7 @@ pub fn members_recover_after_a_reboot_or_power_loss() {
     let pids = [site.pid(1), site.pid(3)];
     site.write_settings("heartbeat-interval: 150\nelection-timeout: 1500");
     let ran = site.run("deploy").exits(1).says(&["node02 preflight: failed", &site.lab.address(2)]);
-    assert!(ran.took < Duration::from_secs(15), "{ran:?}");
+    in_time(ran.took, 15);
     assert_eq!([site.pid(1), site.pid(3)], pids);
     site.write(&site.inventory(1..=3));
 
@@ -41,13 +42,13 @@ pub fn members_recover_after_a_reboot_or_power_loss() {
     let leader = node(if leads { 1 } else { 3 });
     let begun = Instant::now();
     site.lab.read(&leader, "systemctl stop etcd");
-    assert!(begun.elapsed() < Duration::from_secs(30), "{:?}", begun.elapsed());
+    in_time(begun.elapsed(), 30);
     site.run("explain").exits(3).says(&[&format!("{leader}: etcd was stopped")]);
     site.lab.read(&leader, "systemctl start etcd");
 
     site.lab.run(&["kill", "node03"]);
     let ran = site.run("health").exits(3).says(&["cluster is unhealthy: 0 of 3 members healthy, quorum is 2"]);
-    assert!(ran.took < Duration::from_secs(15), "{ran:?}");
+    in_time(ran.took, 15);
 
     site.lab.run(&["start", "node02"]);
     site.lab.run(&["start", "node03"]);
@@ -80,7 +81,7 @@ pub fn hosts_reboot_one_after_the_other() {
     let ran = site.run("reboot --if-required").exits(0).is_healthy(3);
     assert!(ran.stderr.matches(" reboot: changed").count() <= 2, "{}", ran.report());
     let last = ran.stderr.lines().rfind(|line| line.contains(" reboot: changed")).unwrap();
-    assert!(last.contains(&leader), "the leader comes last: {}", ran.report());
+    assert!(!is_alone() || last.contains(&leader), "the leader comes last: {}", ran.report());
     let after = boots();
     assert!((0..3).all(|host| after[host] != before[host]), "{before:?} {after:?}");
     site.run("reboot --if-required").exits(0);

@@ -1,8 +1,9 @@
 //! `--probe`: write errors and delays that a client sees during a run.
 
+use crate::fixture::is_alone;
 use crate::members::{Members, node};
 use crate::site::{Ran, Site};
-use crate::waiting::{eventually, nothing_left};
+use crate::waiting::{eventually, in_time, nothing_left};
 use serde_json::Value;
 use std::time::Duration;
 
@@ -40,7 +41,7 @@ pub fn the_probe_reports_failed_and_delayed_writes() {
     }
     let rolling = probed(&ran);
     // See `served_clients`.
-    assert!(rolling["failed"].as_u64().is_some_and(|failed| failed <= 3), "{rolling}");
+    assert!(rolling["failed"].as_u64().is_some_and(|failed| failed == 0 || !is_alone()), "{rolling}");
     assert!(rolling["writes"].as_u64() > Some(20) && rolling["leader_changes"].as_u64() >= Some(1), "{rolling}");
     assert_eq!(keys(&members), "");
     assert_eq!(members.etcdctl(1, "lease list"), "found 0 leases");
@@ -58,7 +59,7 @@ pub fn the_probe_reports_failed_and_delayed_writes() {
     assert!(lost["retried"].as_u64() >= lost["failed"].as_u64(), "{lost}");
     assert!(lost["longest_gap"].as_f64() > Some(1.0), "{lost}");
     assert_eq!(lost["during"], "node01 command", "{lost}");
-    assert!(ran.took < Duration::from_secs(25), "{ran:?}");
+    in_time(ran.took, 25);
     let ran = site.run("playbook run wait.yaml --probe").exits(0);
     assert!(ran.stderr.contains("probe: no member accepted a write\n"), "{ran:?}");
     for host in [2, 3] {

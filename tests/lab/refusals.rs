@@ -2,8 +2,8 @@
 
 use crate::members::{Members, node};
 use crate::site::{Inventory, Ran, Site};
+use crate::waiting::in_time;
 use std::fs;
-use std::time::Duration;
 
 /// A state in which a deploy must change nothing.
 struct Case {
@@ -183,7 +183,7 @@ fn failed_connections_change_nothing(site: &Site) {
         &format!("no answer from `{}:22` within 3 s", site.lab.address(2)),
         "stopped at `Check the hosts`",
     ]);
-    assert!(ran.took < Duration::from_secs(15), "{ran:?}");
+    in_time(ran.took, 15);
     site.lab.run(&["heal", "node02"]);
     for host in 1..=3 {
         let there = site.lab.read(&node(host), "ls -d /etc/etcd /opt/etcd /var/lib/etcd 2>/dev/null || true");

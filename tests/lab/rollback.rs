@@ -27,9 +27,8 @@ pub fn the_next_rollback_finishes_one_that_was_killed() {
     for (interval, wait) in [(120, false), (140, true)] {
         deploy(&site, interval);
         deploy(&site, interval + 10);
-        let first = members.first_follower();
         let mut running = site.start("rollback --health-timeout 3");
-        running.read_until(&format!("{} activate_previous: changed", node(first)));
+        let first = running.first_host(" activate_previous: changed");
         running.kill();
         if wait {
             // The member was never restarted, or it was and is healthy. In both cases, the host ends the pending
@@ -97,9 +96,8 @@ pub fn a_member_that_was_stopped_stays_stopped() {
     let members = Members::of(&site, 3);
     for (by_hand, interval) in [(false, 120), (true, 130)] {
         site.write_settings(&format!("heartbeat-interval: {interval}"));
-        let first = members.first_follower();
         let mut running = site.start("deploy --health-timeout 3");
-        running.read_until(&format!("{} activate: changed", node(first)));
+        let first = running.first_host(" activate: changed");
         running.kill();
         if by_hand {
             site.lab.read(&node(first), "systemctl stop etcd");

@@ -1,7 +1,7 @@
 //! `status` on a healthy cluster, and on one with faults.
 
 use crate::site::{Ran, Site};
-use crate::waiting::eventually;
+use crate::waiting::{eventually, in_time};
 use serde_json::Value;
 use std::time::Duration;
 
@@ -57,7 +57,7 @@ pub fn status_shows_the_state_and_drift_of_each_member() {
     site.lab.exec("node02", "systemctl stop etcd");
     site.lab.run(&["kill", "node03"]);
     let ill = site.run("status -o json").exits(3);
-    assert!(ill.took < Duration::from_secs(8), "{ill:?}");
+    in_time(ill.took, 8);
     let states = rows(&ill);
     assert_eq!(states[1..], [row("node02", "stopped", ""), row("node03", "unreachable", "?")]);
     site.run("status").exits(3).says(&[

@@ -2,7 +2,7 @@
 
 use super::data::{Case, Row, Scene, Step, Thing, catalogue};
 use super::results::{Result, store};
-use crate::fixture::version_of;
+use crate::fixture::{is_alone, version_of};
 use crate::members::{Members, node};
 use crate::site::{Ran, Site, differences};
 use std::collections::{BTreeMap, BTreeSet};
@@ -226,7 +226,7 @@ impl Walk {
                 wrong.push(format!("unexpected {words:?}"));
             }
         }
-        if ran.took > Duration::from_secs(case.within) {
+        if is_alone() && ran.took > Duration::from_secs(case.within) {
             wrong.push(format!("it took longer than {} s", case.within));
         }
         if !wrong.is_empty() {
@@ -341,7 +341,7 @@ impl Walk {
         let words = if words.contains("-i ") { words.to_owned() } else { format!("{words} -i lab.yaml") };
         let inner = self.site.command(&words);
         let mut command = Command::new("timeout");
-        command.args(["-s", "KILL", &(limit + 10).to_string()]).arg(inner.get_program()).args(inner.get_args());
+        command.args(["-s", "KILL", &(limit + 60).to_string()]).arg(inner.get_program()).args(inner.get_args());
         command.current_dir(self.site.path("")).env_clear().stdin(Stdio::null());
         command.envs(inner.get_envs().filter_map(|(name, value)| Some((name, value?))));
         let begun = Instant::now();

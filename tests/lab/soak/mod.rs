@@ -8,7 +8,7 @@
 //! `ETCD_HA_SOAK_REPORT` is a file for the report.
 //!
 //! The test detects a loss of the quorum in two ways. It checks 50 times per second whether two members run on
-//! reachable hosts ([`quorum::losses`]). And it checks that no gap between acknowledged writes is longer than an
+//! reachable hosts ([`quorum::losses`]). If it runs alone, it also checks that no gap between acknowledged writes is longer than an
 //! election ([`quorum::too_long`]).
 
 pub mod ledger;

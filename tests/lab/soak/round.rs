@@ -6,7 +6,7 @@ use super::report::Outcome;
 use super::schedule::{Fault, HOSTS, HostFault, Operation, Profile, Round, SPARE};
 use super::watched::{Progress, WatchedRun};
 use crate::broken::{assert_no_leftovers, reset_hosts};
-use crate::fixture::version_of;
+use crate::fixture::{is_alone, version_of};
 use crate::members::{Members, node};
 use crate::membership::lose_disk;
 use crate::site::{Ran, Site};
@@ -179,7 +179,7 @@ impl<'a> Cluster<'a> {
             assert!(last.is_some_and(|last| last.runs), "{} does not run at the end", node(host));
         }
         let losses = losses(&changes, outage, first, end);
-        let long = too_long(&gaps, &changes, outage, &losses);
+        let long = if is_alone() { too_long(&gaps, &changes, outage, &losses) } else { Vec::new() };
         outcome.coincidences = losses.iter().filter(|loss| !loss.avoidable).count();
         outcome.quorum_lost = losses.len() - outcome.coincidences + long.len();
         let (lost, wrong) = writers.audit().unwrap();

@@ -1,0 +1,137 @@
+//! Tests that have the machine to themselves. They require that no write fails, that the leader goes last, and that time limits hold.
+
+use crate::change::assert_restarted_one_by_one;
+use crate::fixture::Lab;
+use crate::members::{Members, node};
+use crate::site::{Inventory, Ran, Site};
+use crate::waiting::eventually;
+use std::process::Command;
+use std::time::Duration;
+
+#[track_caller]
+fn without_failed_writes(ran: Ran) -> Ran {
+    let ran = ran.exits(0).is_healthy(3);
+    assert_eq!(ran.failed_writes(), 0, "{}", ran.report());
+    ran
+}
+
+/// Checks that a plan changes the leader last.
+#[track_caller]
+fn assert_order(plan: &Ran, leader: usize) {
+    let others = (1..=3).filter(|&host| host != leader);
+    let order: Vec<String> = others.chain([leader]).map(node).collect();
+    let line = format!("one member at a time: {}", order.join(", "));
+    assert!(plan.stdout.lines().any(|said| said == line), "expected {line:?}\n{}", plan.report());
+}
+
+/// Deploys an inventory while clients write.
+#[track_caller]
+fn deploy_under_load(members: &Members<'_>, inventory: &Inventory, prefix: &str) {
+    let site = members.site;
+    site.write(inventory);
+    let pids: Vec<_> = members.hosts.iter().map(|&host| site.pid(host)).collect();
+    let leader = members.leader();
+    let writers = members.hosts.iter().map(|&host| members.writer(&format!("{prefix}{host}"))).collect::<Vec<_>>();
+    let ran = site.run("deploy --probe");
+    let written: usize = writers.into_iter().map(crate::writer::Writer::stop).sum();
+    without_failed_writes(ran).says(&["move leadership to", "restart etcd: its "]);
+    assert!(written > members.hosts.len() * 5, "only {written} writes got through");
+    assert_eq!(assert_restarted_one_by_one(members, &pids), leader, "the former leader was not last");
+    members.assert_healthy();
+    site.run("deploy").exits(0).is_unchanged(3);
+}
+
+pub fn no_write_fails_in_a_rolling_change_or_an_upgrade() {
+    let site = Site::deployed();
+    let members = Members::of(&site, 3);
+    members.etcdctl(1, "put before kept");
+
+    let mut inventory = site.inventory(1..=3);
+    inventory.settings = "heartbeat-interval: 150\nelection-timeout: 1500".to_owned();
+    site.write(&inventory);
+    let before = site.host_states(1..=3);
+    let leader = members.leader();
+    let plan = site.run("plan --detailed-exitcode").exits(10).says(&[
+        "+ETCD_HEARTBEAT_INTERVAL=150",
+        "+ETCD_ELECTION_TIMEOUT=1500",
+        "restart etcd: its configuration was changed",
+        "nothing was changed",
+    ]);
+    assert_order(&plan, leader);
+    for command in ["restart --dry-run", "reboot --all --dry-run"] {
+        assert_order(&site.run(command).exits(0), leader);
+    }
+    site.assert_unchanged(&before);
+    deploy_under_load(&members, &inventory, "settings");
+    members.assert_variable("ETCD_HEARTBEAT_INTERVAL", Some("150"));
+    assert_eq!(members.etcdctl(2, "get before --print-value-only"), "kept");
+
+    inventory.version = crate::fixture::version_of("sid");
+    deploy_under_load(&members, &inventory, "version");
+    for host in 1..=3 {
+        let version = members.binary(host);
+        assert_eq!(version, format!("/opt/etcd/releases/{}/etcd", inventory.version));
+    }
+    assert_eq!(members.etcdctl(2, "get before --print-value-only"), "kept");
+}
+
+pub fn no_write_fails_in_a_replacement_and_silent_hosts_cost_only_a_timeout() {
+    let site = Site::deployed();
+    let members = Members::of(&site, 3);
+    let leader = members.leader();
+    let follower = node(leader % 3 + 1);
+    site.run("backup").exits(0).says(&["snapshot of node"]).never_says(&[&format!("snapshot of {}", node(leader))]);
+    let writer = members.writer("replaced");
+    site.lab.read(&follower, "systemctl stop etcd; rm -r /var/lib/etcd/member");
+    without_failed_writes(site.run(&format!("replace {follower} --probe")));
+    writer.stop();
+    members.assert_healthy();
+
+    let ends_within = |words, code, seconds| {
+        let ran = site.run(words).exits(code);
+        assert!(ran.took < Duration::from_secs(seconds), "{}", ran.report());
+    };
+    site.lab.read(&follower, "systemctl kill -s STOP etcd");
+    ends_within("health --timeout 2", 3, 15);
+    site.lab.run(&["kill", &follower]);
+    ends_within("status", 3, 8);
+    ends_within("health", 3, 15);
+    ends_within("deploy", 1, 15);
+}
+
+/// The host's disk loses what was not synced. A host that shuts down in another lab would sync it, too.
+pub fn a_power_cut_loses_nothing_that_a_run_has_reported() {
+    if !Command::new("losetup").arg("--find").output().is_ok_and(|output| output.status.success()) {
+        eprintln!("skipped: there is no loop device");
+        return;
+    }
+    let lab = Lab::empty();
+    lab.start(1, "bookworm", &[("LAB_DISK", "loop")]);
+    let site = Site::on(lab, 1);
+    let members = Members::of(&site, 1);
+    let cut_power = || ["kill", "start"].map(|verb| site.lab.run(&[verb, "node01"]));
+    let survives = |words: &str| {
+        site.run(words).exits(0).is_healthy(1);
+        cut_power();
+        eventually("etcd starts by itself", Duration::from_secs(60), || {
+            site.lab.exec("node01", "systemctl is-active etcd").status.success()
+        });
+        site.run("plan --detailed-exitcode").exits(0);
+    };
+    let set = |settings: &str| site.write(&Inventory { settings: settings.to_owned(), ..site.inventory(1..=1) });
+    survives("deploy");
+    members.etcdctl(1, "put key saved");
+    site.run("backup").exits(0);
+    members.etcdctl(1, "put key later");
+    set("heartbeat-interval: 120");
+    survives("deploy");
+    survives("restore latest --yes-restore lab");
+    assert_eq!(members.etcdctl(1, "get key --print-value-only"), "saved");
+
+    // The control: without `sync`, the same cut loses the change.
+    site.lab.read("node01", "mount --bind /usr/bin/true /usr/bin/sync");
+    set("heartbeat-interval: 130");
+    site.run("deploy").exits(0);
+    cut_power();
+    assert!(!site.lab.exec("node01", "grep INTERVAL=130 /etc/etcd/active/etcd.conf").status.success());
+}
