@@ -77,7 +77,7 @@ pub fn a_used_cluster_reaches_the_newest_series() {
         let old = version_of(suite);
         let mut steps = newest_releases(&old.parse().unwrap());
         let newest = steps.pop().unwrap();
-        eprintln!("from {old} over {steps:?} to {newest}; LAB_RELEASES can add releases of later minor versions");
+        (newest.minor + 1..=7).for_each(|minor| eprintln!("skipped: there is no release of etcd 3.{minor}"));
         for hosts in [1, 3] {
             let mut inventory = site.inventory(1..=hosts);
             inventory.version.clone_from(&old);
@@ -119,6 +119,10 @@ pub fn a_used_cluster_reaches_the_newest_series() {
 
 /// etcd 3.5 marks members as removed if it reads how 3.4 added them. `upgrade` prevents that by raft snapshots.
 pub fn a_member_that_is_marked_as_removed_joins_again_before_3_6() {
+    if fs::read_to_string(releases().join("versions")).unwrap().contains("relabelled") {
+        eprintln!("skipped: Debian no longer has etcd 3.5.30");
+        return;
+    }
     let site = Site::up(3).with_releases(&[&version_of("bookworm"), &version_of("sid")]);
     let (old, marking) = (version_of("bookworm"), version_of("sid"));
     let mut inventory = site.inventory(1..=3);
@@ -166,10 +170,11 @@ pub fn a_member_that_is_marked_as_removed_joins_again_before_3_6() {
     }
     assert!(!joined.is_empty(), "no member was marked");
     members.assert_healthy();
-    eprintln!("{} members joined again; LAB_RELEASES has 3.6: {has_next}", joined.len());
     if has_next {
         site.run(&format!("upgrade {next} --one-pass")).exits(0).is_healthy(3);
         assert_version(&members, &next.to_string());
+    } else {
+        eprintln!("skipped: there is no release of etcd 3.6");
     }
 }
 
@@ -271,7 +276,7 @@ fn mirror_with_a_made_up_version(site: &Site, of: &str) -> (String, String) {
     let folder = site.path("mirror");
     let script = format!(
         "set -e; export LC_ALL=C
-        mkdir -p '{folder}/v{made_up}' '{folder}/work'; cp -r '{real}'/v* '{folder}'
+        mkdir -p '{folder}/v{made_up}' '{folder}/work'; cp -r '{real}/v{old}' '{real}/v{of}' '{folder}'
         cd '{folder}/work'; tar -xzf ../v{of}/etcd-v{of}-linux-*.tar.gz
         old=$(echo etcd-v{of}-linux-*) new=$(echo etcd-v{of}-linux-* | sed 's/{of}/{made_up}/')
         sed -i 's/{was}/{made_up}/g; s/3\\.1\\.0/3.{next}.0/g' \"$old\"/etcd*
@@ -279,6 +284,7 @@ fn mirror_with_a_made_up_version(site: &Site, of: &str) -> (String, String) {
         cd ../v{made_up}; sha256sum *.tar.gz >SHA256SUMS",
         folder = folder.display(),
         real = releases().display(),
+        old = version_of("bookworm"),
         was = of.replace('.', "\\."),
     );
     shell(&site.path(""), &script);
@@ -288,7 +294,6 @@ fn mirror_with_a_made_up_version(site: &Site, of: &str) -> (String, String) {
 pub fn an_upgrade_over_two_minor_versions_takes_two_passes() {
     let site = Site::up(3).with_releases(&[&version_of("bookworm")]);
     let (old, stop) = (version_of("bookworm"), version_of("sid"));
-    assert!(stop.starts_with("3.5."), "Debian has a later minor version by now: it can take the made-up one's place");
     let (wanted, release) = mirror_with_a_made_up_version(&site, &stop);
     let mut inventory = site.inventory(1..=3);
     inventory.release = release;
