@@ -39,7 +39,8 @@ N ?= 200
 soak: ## N=200 controllers killed at random moments, and a million new simulated histories; writes docs/soak.md (root)
 	@$(ROOT)
 	@tests/lab/install-needs lab build test
-	ETCD_HA_SIM_HISTORIES=1000000 ETCD_HA_SIM_SEED=$$(date +%s)000000 CARGO_PROFILE_TEST_OPT_LEVEL=1 cargo test --locked --test sim no_history -- --nocapture
+	PROPTEST_RNG_SEED=$$RANDOM cargo test --locked
+	ETCD_HA_SIM_HISTORIES=1000000 ETCD_HA_SIM_SEED=$$(date +%s)000000 cargo test --locked --test sim no_history -- --nocapture
 	ETCD_HA_LAB=1 ETCD_HA_LAB_ALONE=1 ETCD_HA_SOAK_LABS=2 ETCD_HA_SOAK_ROUNDS=$(N) ETCD_HA_SOAK_SEED=$(or $(SEED),$$RANDOM) \
 	  ETCD_HA_SOAK_REPORT=docs/soak.md cargo test --locked --test lab soak::the_same_command
 
