@@ -9,10 +9,10 @@ mod walk;
 use data::Scene;
 pub use results::publish;
 
-pub fn faults_before_the_first_deploy_are_reported() {
-    walk::walk(Scene::Fresh);
+pub fn before_the_first_deploy<const PART: usize>() {
+    walk::walk(Scene::Fresh, PART);
 }
 
-pub fn faults_of_a_running_cluster_are_reported() {
-    walk::walk(Scene::Cluster);
+pub fn of_a_running_cluster<const PART: usize>() {
+    walk::walk(Scene::Cluster, PART);
 }

@@ -74,6 +74,9 @@ use std::sync::RwLock;
 /// Number of labs that run at once, unless `--test-threads` sets another one.
 const LABS: usize = 4;
 
+/// The number of tests into which each scene of the fault catalogue is split.
+const PARTS: usize = 2;
+
 /// The tests in `quiet` hold this alone.
 static MACHINE: RwLock<()> = RwLock::new(());
 
@@ -135,8 +138,6 @@ fn main() -> ExitCode {
         power::a_deploy_waits_for_a_member_that_starts_slowly,
         probe::the_probe_reports_failed_and_delayed_writes,
         probe::a_drill_kills_the_leader_and_starts_it_again,
-        faults::faults_of_a_running_cluster_are_reported,
-        faults::faults_before_the_first_deploy_are_reported,
         refusals::a_deploy_does_not_touch_unsuitable_hosts,
         refusals::a_deploy_does_not_touch_data_of_another_cluster,
         refusals::a_disk_that_fills_up_is_reported_and_the_next_run_continues,
@@ -236,7 +237,20 @@ fn main() -> ExitCode {
         };
         Trial::test(name, run)
     };
-    let labs = tests.into_iter().map(|test| trial(test).with_ignored_flag(!enabled));
+    let parts: [(&str, [fn(); PARTS]); 2] = [
+        (
+            "faults::faults_of_a_running_cluster_are_reported",
+            [faults::of_a_running_cluster::<0>, faults::of_a_running_cluster::<1>],
+        ),
+        (
+            "faults::faults_before_the_first_deploy_are_reported",
+            [faults::before_the_first_deploy::<0>, faults::before_the_first_deploy::<1>],
+        ),
+    ];
+    let parts = parts
+        .into_iter()
+        .flat_map(|(name, parts)| (1..).zip(parts).map(move |(part, test)| (format!("{name}_{part}"), test)));
+    let labs = parts.chain(tests).map(|test| trial(test).with_ignored_flag(!enabled));
     let ended = libtest_mimic::run(&arguments, labs.chain(pure.into_iter().map(trial)).collect());
     if let (Some(page), false) = (std::env::var_os("ETCD_HA_LAB_FAULTS_PAGE"), ended.has_failed()) {
         faults::publish(page.as_ref());

@@ -136,7 +136,7 @@ fn encryption(site: &Site) {
     let line = site.run("destroy --data --yes-destroy lab").exits(0).line_with("snapshot from before: ");
     let snapshot = line.rsplit('/').next().unwrap();
     assert!(snapshot.ends_with(".db.age") && site.run("backup list").line_with(snapshot).contains("3 keys"));
-    let mut run = site.start(&format!("restore {snapshot} --dry-run"));
+    let mut run = site.start(&format!("restore {snapshot} --yes-restore lab"));
     run.read_until("the backup: ");
     run.kill();
     assert_eq!(shell(&site.path("state"), "grep -rl in-plain-text . || :"), "");

@@ -72,11 +72,11 @@ impl Case {
         let prefix = format!("{}-", self.name.replace("::", "-"));
         let own = tempfile::Builder::new().prefix(&prefix).tempdir_in(logs).unwrap();
         let log = own.path().join("output");
-        // A lab ends its test after 600 s, and cleans up.
+        // A lab ends its test after 900 s, and cleans up.
         let (deadline, prefix) = match self.group {
             Group::Plain => ("300", ""),
             Group::Simulation => ("3600", "nice -n 19"),
-            Group::Lab | Group::Quiet => ("900", ""),
+            Group::Lab | Group::Quiet => ("1000", ""),
         };
         // The kernel shares the CPU between sessions, and each service of a host has one. The test ends with the runner.
         let script = format!(

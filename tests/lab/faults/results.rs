@@ -2,6 +2,7 @@
 
 use super::data::{Scene, catalogue};
 use super::table;
+use crate::PARTS;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,23 +16,23 @@ pub struct Result {
     pub seconds: f64,
 }
 
-fn file(scene: Scene) -> PathBuf {
-    PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("faults-{scene:?}.json").to_lowercase())
+fn file(scene: Scene, part: usize) -> PathBuf {
+    PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("faults-{scene:?}-{part}.json").to_lowercase())
 }
 
 /// Stores the results of a scene. If only some cases ran (`all` is false), keeps the earlier results of the others.
-pub fn store(scene: Scene, results: BTreeMap<String, Result>, all: bool) {
-    let before = fs::read(file(scene)).ok().filter(|_| !all).and_then(|text| serde_json::from_slice(&text).ok());
+pub fn store(scene: Scene, part: usize, results: BTreeMap<String, Result>, all: bool) {
+    let before = fs::read(file(scene, part)).ok().filter(|_| !all).and_then(|text| serde_json::from_slice(&text).ok());
     let mut stored: BTreeMap<String, Result> = before.unwrap_or_default();
     stored.extend(results);
-    fs::write(file(scene), serde_json::to_vec_pretty(&stored).unwrap()).unwrap();
+    fs::write(file(scene, part), serde_json::to_vec_pretty(&stored).unwrap()).unwrap();
 }
 
 /// Writes `docs/faults.md` from the results of all scenes.
 pub fn publish(page: &Path) {
     let mut all = BTreeMap::new();
-    for scene in [Scene::Fresh, Scene::Cluster] {
-        let text = fs::read_to_string(file(scene)).unwrap();
+    for (scene, part) in (0..PARTS).flat_map(|part| [(Scene::Fresh, part), (Scene::Cluster, part)]) {
+        let text = fs::read_to_string(file(scene, part)).unwrap();
         let results: BTreeMap<String, Result> = serde_json::from_str(&text).unwrap();
         all.extend(results);
     }

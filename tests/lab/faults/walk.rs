@@ -2,6 +2,7 @@
 
 use super::data::{Case, Row, Scene, Step, Thing, catalogue};
 use super::results::{Result, store};
+use crate::PARTS;
 use crate::fixture::{is_alone, version_of};
 use crate::members::{Members, node};
 use crate::site::{Ran, Site, differences};
@@ -44,11 +45,11 @@ struct Walk {
     failures: Vec<String>,
 }
 
-pub fn walk(scene: Scene) {
+/// Runs one of the [`PARTS`] of the scene's cases.
+pub fn walk(scene: Scene, part: usize) {
     let kinds = catalogue();
-    let site = Site::up(HOSTS);
+    let site = if scene == Scene::Cluster { Site::deployed() } else { Site::up(HOSTS) };
     let content = (scene == Scene::Cluster).then(|| {
-        site.run("deploy").exits(0);
         let members = Members::of(&site, HOSTS);
         for key in 1..=20 {
             members.etcdctl(1, &format!("put kept/{key} value-{key}"));
@@ -63,7 +64,8 @@ pub fn walk(scene: Scene) {
     let mut walk = Walk { site, scene, begun, content, seen: None, failures: Vec::new() };
     let mut results = BTreeMap::new();
     let cases = kinds.iter().flat_map(|kind| &kind.rows).flat_map(|row| row.cases.iter().map(move |case| (row, case)));
-    for (row, case) in cases.filter(|(_, case)| case.scene == scene && selected(&case.id)) {
+    let cases = cases.filter(|(_, case)| case.scene == scene).skip(part).step_by(PARTS);
+    for (row, case) in cases.filter(|(_, case)| selected(&case.id)) {
         let failed = walk.failures.len();
         let result = walk.case(row, case);
         let restored = walk.restore(case);
@@ -75,7 +77,7 @@ pub fn walk(scene: Scene) {
             break;
         }
     }
-    store(scene, results, selected(""));
+    store(scene, part, results, selected(""));
     assert!(walk.failures.is_empty(), "{} failures\n{}", walk.failures.len(), walk.failures.join("\n\n"));
 }
 
