@@ -111,6 +111,11 @@ pub fn gate(scene: &GateInput<'_>, host: &str) -> Gate {
     if scene.change.changes_list() {
         return may_change_list(scene, margin, target_healthy);
     }
+    if let Some(problem) = health.problems.iter().find(|problem| matches!(problem, Problem::FilesGone(_)))
+        && target_healthy
+    {
+        return Gate::Refuse { reason: problem.to_string(), fix: Some("`etcd-ha explain` says what to do".to_owned()) };
+    }
     if voters <= 1 {
         return Gate::Go(margin);
     }

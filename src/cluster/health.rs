@@ -302,9 +302,20 @@ impl ClusterHealth {
         }
     }
 
+    /// `2 of 3 members healthy, quorum is 2`. Says so if members that are not healthy make up the quorum.
+    #[must_use]
+    pub fn tally(&self) -> String {
+        let (healthy, all, quorum) = (self.healthy(), self.members.len(), quorum(self.voters()));
+        let serving = if healthy < quorum && self.has_quorum() {
+            format!(", and {} vote", self.serving())
+        } else {
+            String::new()
+        };
+        format!("{healthy} of {all} members healthy, quorum is {quorum}{serving}")
+    }
+
     fn causes(&self) -> String {
-        let (healthy, all) = (self.healthy(), self.members.len());
-        let mut causes = vec![format!("{healthy} of {all} members healthy, quorum is {}", quorum(self.voters()))];
+        let mut causes = vec![self.tally()];
         causes.extend(self.problems.iter().map(ToString::to_string));
         causes.join("; ")
     }

@@ -31,6 +31,8 @@ pub enum Problem {
     /// etcd raises its alarm only with the next write.
     #[error("the database of `{0}` has reached its quota, so the member refuses writes")]
     AtQuota(String),
+    #[error("the data files of `{0}` are gone, so its member cannot start again")]
+    FilesGone(String),
     /// Contains what each member has.
     #[error("the members have different data {0}")]
     Data(String),

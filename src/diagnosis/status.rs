@@ -213,10 +213,6 @@ impl ClusterStatus {
         problems.extend(restore.map(|restore| restore.to_string()));
         let observed =
             || inventory.hosts.iter().zip(hosts).filter_map(|(host, facts)| Some((host, facts.as_deref().ok()?)));
-        let doomed = observed().filter(|(_, facts)| facts.unit.ready() && facts.active.is_some() && !facts.can_start());
-        problems.extend(
-            doomed.map(|(host, _)| format!("{}: its data files are gone, so etcd cannot start again", host.name)),
-        );
         problems.extend(left_out(inventory, observed().map(|(_, facts)| facts)).iter().map(|host| {
             format!("{} may still have the data from before a restore; `etcd-ha remove {host}` retires it", host.name)
         }));

@@ -30,8 +30,8 @@ pub struct Run {
     pub plan: Plan,
     /// The number of changes that were made.
     pub changes: usize,
-    /// Whether a change has failed, possibly after a part of it took effect.
-    pub half_applied: bool,
+    /// Whether a change has begun. If it failed, a part of it may have taken effect.
+    pub touched: bool,
     /// Whether the run set up a new cluster.
     pub founded: bool,
     /// The number of passes that began.
@@ -130,7 +130,7 @@ impl<W: World> Engine<'_, W> {
         let place = |failure: &Failure| self.inventory.hosts.iter().position(|host| host.name == failure.host);
         run.failures.sort_by_key(place);
         run.changes = steps.record.changes.get();
-        run.half_applied = steps.half_applied.get();
+        run.touched = steps.touched.get();
         run.plan = steps.record.plan.into_inner();
         Ok(run)
     }

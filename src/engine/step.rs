@@ -52,8 +52,8 @@ pub(super) struct Steps<'a, W> {
     disrupting: Mutex<()>,
     /// The user declined to continue with the next member.
     pub declined: Cell<bool>,
-    /// A change has failed, possibly after a part of it took effect.
-    pub half_applied: Cell<bool>,
+    /// A change has begun. If it failed, a part of it may have taken effect.
+    pub touched: Cell<bool>,
 }
 
 /// The state of a member right after it was taken down in its turn.
@@ -108,7 +108,7 @@ impl<'a, W: World> Steps<'a, W> {
             stuck: RefCell::default(),
             disrupting: Mutex::default(),
             declined: Cell::default(),
-            half_applied: Cell::default(),
+            touched: Cell::default(),
         }
     }
 
@@ -357,8 +357,8 @@ impl<'a, W: World> Steps<'a, W> {
             return Ok(());
         }
         self.engine.world.forget(host, true).await;
-        let look_now =
-            applied.inspect_err(|_| self.half_applied.set(self.half_applied.get() || change != Change::Stage))?;
+        self.touched.set(self.touched.get() || change != Change::Stage);
+        let look_now = applied?;
         if !task.comes_up_later() {
             return self.verify(host, task).await;
         }

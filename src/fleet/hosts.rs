@@ -278,7 +278,7 @@ impl Fleet {
     pub async fn forget(&self, host: &Host) {
         self.changed.store(true, Ordering::Relaxed);
         self.compared.lock().await.current = None;
-        self.findings.lock().await.at_quota.retain(|name| *name != host.name);
+        self.findings.lock().await.forget(&host.name);
         self.observe_again(host).await;
         // Its certificates may have changed, so the next call needs a new handshake.
         self.forget_client(host).await;

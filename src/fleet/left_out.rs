@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 impl Fleet {
     /// The hosts that were observed, with their latest facts.
-    async fn observed_hosts(&self) -> Vec<(&Host, Arc<HostFacts>)> {
+    pub(super) async fn observed_hosts(&self) -> Vec<(&Host, Arc<HostFacts>)> {
         let hosts = self.inventory.hosts.iter().map(async |host| Some((host, self.last_facts(host).await?)));
         join_all(hosts).await.into_iter().flatten().collect()
     }

@@ -1,6 +1,7 @@
 //! Collects all evidence for the verdict on a cluster: also that which the members' usual answers lack.
 
 use super::{Fleet, TaskError};
+use crate::cluster::bootstrap::Found;
 use crate::cluster::compare::{Answer, Comparison, shared_revision};
 use crate::cluster::health::ClusterHealth;
 use crate::cluster::space::quota_in_use;
@@ -51,9 +52,12 @@ impl Fleet {
         if !compared.current.as_ref().is_some_and(|(last, hashed)| *last == hosts && (*hashed || !by_hash)) {
             let (comparison, rivals) = tokio::join!(self.compare(&health, by_hash), self.rivals(&mut compared.silent));
             let at_quota = self.at_quota(&health).await;
+            let observed = self.observed_hosts().await;
+            let gone = observed.iter().filter(|(host, facts)| Found::runs_without_files(host, facts));
             let mut findings = self.findings.lock().await;
             findings.record(&comparison, &health);
             (findings.at_quota, findings.rivals) = (at_quota, rivals);
+            findings.files_gone = gone.map(|(host, _)| host.name.clone()).collect();
             compared.has_hashed |= by_hash && !hosts.is_empty();
             compared.current = Some((hosts, by_hash));
         }

@@ -58,6 +58,6 @@ fn has_only_hosts_to_retire(members: &ClusterHealth) -> bool {
 fn require_working(members: &ClusterHealth) -> Result<(), TaskError> {
     require_sound(members)?;
     let Some(alarm) = members.refuses_writes() else { return Ok(()) };
-    let problem = format!("the cluster refuses writes (alarm {alarm})");
+    let problem = format!("the cluster refuses writes ({alarm})");
     Err(TaskError::problem(ExitStatus::Unhealthy, problem, "`etcd-ha explain` says what to do"))
 }

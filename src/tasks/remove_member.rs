@@ -6,6 +6,7 @@ use super::leave_cluster::remove;
 use super::stop::stop;
 use super::wait_healthy::crash_cause;
 use super::{Decision, HostTask, TaskContext};
+use crate::cluster::bootstrap::Found;
 use crate::cluster::health::HealthIssue;
 use crate::cluster::{Change, MemberState, Node};
 use crate::fleet::TaskError;
@@ -33,6 +34,9 @@ pub(super) fn unusable(node: &Node<'_>) -> Option<(MemberId, String)> {
     }
     if wrong.contains(&id) {
         return Some((id, "has other data than the others".to_owned()));
+    }
+    if Found::runs_without_files(node.host, node.facts) {
+        return Some((id, "has lost its data files".to_owned()));
     }
     let cause = crash_cause(node.facts).filter(|cause| cause.needs_new_member)?;
     Some((id, format!("cannot start: {}", cause.cause)))

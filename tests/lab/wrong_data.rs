@@ -89,4 +89,10 @@ pub fn members_without_a_database_or_a_log_count_as_lost() {
     is_replaced(&members, 3, "it has lost its data: there is a write-ahead log, but no database");
     tamper(&site, 1, "dd if=/dev/zero of=$(ls member/wal/*.wal) bs=256K count=1 conv=notrunc; touch notes.txt");
     is_replaced(&members, 1, "its write-ahead log in /var/lib/etcd/member/wal is damaged");
+
+    site.lab.read("node02", "rm /var/lib/etcd/member/snap/db");
+    site.run("explain").exits(3).says(&["etcd-ha replace -i lab.yaml node02"]);
+    site.run("restart").exits(4).says(&["the data files of `node02` are gone"]);
+    site.run("replace node02").exits(0).is_healthy(3);
+    site.run("status --strict").exits(0);
 }

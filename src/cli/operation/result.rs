@@ -71,7 +71,7 @@ fn stopped(run: &Run, exit: ExitStatus) -> Vec<String> {
         parts.push(format!("stopped at `{play}`{pass}"));
     }
     match run.failures.first() {
-        _ if run.changes == 0 && !run.half_applied => parts.push("nothing was changed".to_owned()),
+        _ if run.changes == 0 && !run.touched => parts.push("nothing was changed".to_owned()),
         Some(failure) if run.stopped_in.is_none() => parts.push(line(&failure.source)),
         _ => {}
     }

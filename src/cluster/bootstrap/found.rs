@@ -107,6 +107,12 @@ impl Found {
         self.damage.is_some() || (self.environment.is_some() && !self.first_start && !self.has_wal && !self.runs)
     }
 
+    /// Whether the member serves from files that were deleted, so that it cannot start again.
+    pub(crate) fn runs_without_files(host: &Host, facts: &HostFacts) -> bool {
+        let is_ours = facts.uid == Some(0) && facts.runs_active();
+        is_ours && facts.unit.ready() && !facts.can_start() && moved(&Self::on(host, facts)).is_empty()
+    }
+
     /// Whether a new member is about to join an existing cluster here. Files beside its folder do not disturb it.
     pub(super) fn joins(&self) -> bool {
         self.environment.is_some() && self.first_start && self.founding.is_none() && !self.without_wal && !self.has_wal

@@ -27,6 +27,8 @@ pub struct Findings {
     not_compared: Vec<String>,
     /// The hosts whose database has reached its quota.
     pub at_quota: Vec<String>,
+    /// The hosts whose member serves from deleted files.
+    pub files_gone: Vec<String>,
     /// The hosts that a restore left out and that answer, with their cluster.
     pub rivals: Vec<(OtherHost, ClusterId)>,
 }
@@ -46,6 +48,12 @@ impl Findings {
             self.contradiction = found;
         }
         self.not_compared.clone_from(&comparison.unknown);
+    }
+
+    /// Drops what was known of a host that has changed.
+    pub fn forget(&mut self, host: &str) {
+        self.at_quota.retain(|name| name != host);
+        self.files_gone.retain(|name| name != host);
     }
 
     fn issue_of(&self, member: &MemberHealth) -> Option<HealthIssue> {
@@ -75,12 +83,18 @@ impl ClusterHealth {
         let alarms: BTreeSet<&String> = self.alarms().map(|alarm| &alarm.kind).filter(|kind| !is_shown(kind)).collect();
         let mut found: Vec<Problem> = alarms.into_iter().cloned().map(Problem::Alarm).collect();
         found.extend(findings.at_quota.iter().filter(|_| !self.is_full()).cloned().map(Problem::AtQuota));
+        found.extend(
+            findings.files_gone.iter().filter(|host| self.member(host).is_some()).cloned().map(Problem::FilesGone),
+        );
         let is_member = |id: &MemberId| self.members.iter().any(|member| member.id == Some(*id));
         let contradiction = findings.contradiction.as_ref().filter(|(_, suspects)| suspects.iter().any(is_member));
         found.extend(contradiction.map(|(problem, _)| problem.clone()));
         found.extend(findings.rivals.iter().map(|(host, cluster)| Problem::Rival(host.clone(), *cluster)));
         self.problems.retain(|problem| {
-            !matches!(problem, Problem::Alarm(_) | Problem::AtQuota(_) | Problem::Data(_) | Problem::Rival(..))
+            !matches!(
+                problem,
+                Problem::Alarm(_) | Problem::AtQuota(_) | Problem::FilesGone(_) | Problem::Data(_) | Problem::Rival(..)
+            )
         });
         self.problems.extend(found);
         self.not_compared.clone_from(&findings.not_compared);

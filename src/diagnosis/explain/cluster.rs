@@ -28,8 +28,7 @@ pub(super) fn summary(view: &ClusterView, no_findings: bool) -> String {
         Verdict::Degraded => "degraded",
         Verdict::Unhealthy => "unhealthy",
     };
-    let quorum = quorum(health.voters());
-    format!("cluster {name} is {verdict}: {healthy} of {all} members healthy, quorum is {quorum}")
+    format!("cluster {name} is {verdict}: {}", health.tally())
 }
 
 /// The finding if no host has a member or data.
@@ -126,6 +125,12 @@ fn narrow(view: &ClusterView) -> Option<Finding> {
 /// The findings about alarms, learners, member lists and the network.
 pub(super) fn problems(view: &ClusterView) -> Vec<Finding> {
     let mut findings = alarms(view);
+    let at_quota = view.health.problems.iter().filter_map(|problem| match problem {
+        Problem::AtQuota(host) => Some(host.clone()),
+        _ => None,
+    });
+    let at_quota: BTreeSet<String> = at_quota.collect();
+    findings.extend((!at_quota.is_empty()).then(|| no_space(view, &at_quota)));
     findings.extend(narrow(view));
     findings.extend(learners(view));
     let problems = view.health.problems.iter();
@@ -176,9 +181,9 @@ fn problem(view: &ClusterView, problem: &Problem) -> Option<Finding> {
                 view.run("remove", &host.to_string()),
             ])
         }
-        Problem::AtQuota(host) => no_space(view, &[host.clone()].into()),
+        Problem::FilesGone(host) => data::files_gone(view, host),
         // The alarm or the member has a finding of its own.
-        Problem::Alarm(_) | Problem::Data(_) => return None,
+        Problem::Alarm(_) | Problem::AtQuota(_) | Problem::Data(_) => return None,
         Problem::Lists | Problem::Leaders => {
             let cause = "the members disagree; if this lasts longer than a few seconds, they cannot reach each other";
             Finding::fault("disagreement", cause).next([view.run("check", "")])

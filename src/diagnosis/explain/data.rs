@@ -49,6 +49,19 @@ pub(super) fn corrupt(view: &ClusterView, named: &BTreeSet<String>) -> Finding {
     Finding::fault("corrupt", "etcd has found damaged data; the cluster refuses writes").next(next)
 }
 
+/// The finding for a member that serves from deleted files.
+pub(super) fn files_gone(view: &ClusterView, host: &str) -> Finding {
+    let next = if view.health.voters() > 1 {
+        [Step::text("do not stop it; have the others send their data:"), view.run("replace", host)]
+    } else {
+        [
+            Step::text("do not stop it: its process has the only copy. Save the keys before you restore a backup:"),
+            view.ctl("get '' --from-key -w json"),
+        ]
+    };
+    Finding::fault("files-gone", format!("{host}: it serves from deleted files")).next(next)
+}
+
 /// The notice if a member that serves did not report its hash.
 pub(super) fn not_compared(view: &ClusterView) -> Option<Finding> {
     let reasons = &view.health.not_compared;
