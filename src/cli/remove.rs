@@ -128,7 +128,10 @@ pub(super) fn remove(
         (_, None) => inventory,
         (None, Some(error)) => return Err(error.into()),
         // The host gets the settings that all hosts have.
-        (Some(address), Some(error)) => Inventory::parse(path, &with_host(&text, &name, address).ok_or(error)?)?,
+        (Some(address), Some(error)) => Inventory {
+            warnings: inventory.warnings,
+            ..Inventory::parse(path, &with_host(&text, &name, address).ok_or(error)?)?
+        },
     };
     let file: PathBuf = path.to_owned();
     let on_success = move |_: &_| {

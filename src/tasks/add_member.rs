@@ -11,6 +11,7 @@ use common::error::ExitStatus;
 use etcd::client::{MemberUrl, NoMemberUrl};
 use etcd::identity::MemberId;
 use serde::Deserialize;
+use std::collections::BTreeSet;
 
 /// Add a member to an existing cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -29,6 +30,19 @@ fn lost_learner(node: &Node<'_>) -> Option<MemberId> {
     if let MemberState::Lost { id, learner: true } = node.member_state() { Some(id) } else { None }
 }
 
+/// Gives the new host the list of those that restores left out, so that it outlasts the present members. The host itself leaves it.
+async fn pass_on_left_out(node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    let known: BTreeSet<_> = node.cluster.facts.values().flat_map(|facts| &facts.left_out).collect();
+    let list: Vec<_> = known.into_iter().filter(|other| other.address != node.host.address).cloned().collect();
+    for host in &node.cluster.inventory.hosts {
+        let Some(own) = node.cluster.facts.get(host.name.as_str()).map(|facts| &facts.left_out) else { continue };
+        if *own != list && (host.name == node.host.name || !own.is_empty()) {
+            context.fleet.write_left_out(host, &list).await?;
+        }
+    }
+    Ok(())
+}
+
 impl HostTask for AddMember {
     fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
         if node.turn.is_none() || !node.is_to_be_added() {
@@ -45,6 +59,7 @@ impl HostTask for AddMember {
 
     async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let url = peer_address(node.host)?;
+        pass_on_left_out(node, context).await?;
         if let Some(id) = lost_learner(node) {
             context.change_list(async |leader| leader.remove_member(id).await).await?;
         }

@@ -38,12 +38,13 @@ pub fn hosts_that_a_recovery_leaves_out_are_disabled_found_and_retired() {
     // Back in the inventory, they outnumber the recovered member.
     site.write(&site.inventory(1..=3));
     site.run("deploy").exits(4).says(&["`etcd-ha replace node02`"]).never_says(&["replace node01"]);
-    site.write(&site.inventory(1..=1));
-    site.run("remove node03").exits(0).ends("there are two clusters: node02");
-    assert_eq!(site.pid(3), 0);
     site.write(&site.inventory(1..=2));
-    site.run("replace node02").exits(0).is_healthy(2);
-    assert_eq!(value(&members), "later");
+    site.run("replace node02").exits(3).says(&["there are two clusters: node03"]);
+    // The member that joined later still knows of the last host.
+    site.run("remove node01").exits(0).ends("there are two clusters: node03");
+    site.run("remove node03").exits(0).is_healthy(1);
+    assert_eq!(site.pid(3), 0);
+    assert_eq!(value(&Members { hosts: vec![2], ..members }), "later");
     site.run("status --strict").exits(0);
 }
 
