@@ -85,7 +85,8 @@ impl Backups<'_> {
     pub async fn restore_of(&self, opened: &Opened, recovers: bool, without: &[Host]) -> Result<Restore, TaskError> {
         self.check_version(opened)?;
         let (inventory, contents) = (&self.fleet.inventory, &opened.contents);
-        let cluster = self.fleet.observe(None, Needs::default(), None).await?;
+        // An undo takes its data from a member that agrees with the others now.
+        let cluster = self.fleet.observe(None, Needs { hashes: true, ..Needs::default() }, None).await?;
         if inventory.hosts.iter().any(|host| quota_in_settings(&host.settings) <= contents.size) {
             let problem = format!("the data has {}, so the members would refuse writes", human_bytes(contents.size));
             let hint = format!("write `{}` into the inventory's `etcd.settings`", setting_for(contents.size));

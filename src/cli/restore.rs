@@ -122,8 +122,7 @@ impl Restore {
                     }
                     let opened =
                         backups.salvage_old(&record, &holders).await.map_err(|error| with_other_way(&error))?;
-                    let mut request =
-                        backups.restore_of(&opened, false, gone).await.map_err(|error| with_other_way(&error))?;
+                    let mut request = backups.restore_of(&opened, false, gone).await?;
                     (request.record.undoes, request.record.source) = (true, record.to_string());
                     Ok((request, Some(opened)))
                 })?

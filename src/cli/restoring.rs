@@ -218,6 +218,7 @@ fn notes(Restore { action, record, .. }: &Restore, inventory: &Inventory) -> Vec
     if *action == Action::Undo {
         return vec![
             "if clients saw the restored data, restart those that watch keys: the revision has gone back".to_owned(),
+            "or raise it again: `etcd-ha start` starts members that the restore disabled; then take a backup, and restore it".to_owned(),
             former.to_owned(),
         ];
     }

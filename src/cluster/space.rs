@@ -8,7 +8,7 @@ use etcd::client::{NOSPACE, Report};
 use etcd::options::DEFAULT_QUOTA_BYTES;
 use std::collections::{BTreeMap, BTreeSet};
 
-const OPTION: &str = "quota-backend-bytes";
+pub(crate) const OPTION: &str = "quota-backend-bytes";
 const VARIABLE: &str = "ETCD_QUOTA_BACKEND_BYTES";
 
 /// A database that is too large for a quota.

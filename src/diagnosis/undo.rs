@@ -4,6 +4,7 @@ use crate::cluster::Cluster;
 use crate::cluster::bootstrap::Found;
 use crate::cluster::health::quorum;
 use crate::cluster::restore::LastRestore;
+use crate::cluster::space::{OPTION as QUOTA_OPTION, quota_in_settings};
 use crate::desired::config::settings_in;
 use crate::fleet::TaskError;
 use crate::host::{HostFacts, HostRestore, RestoreRecord, Stage};
@@ -41,6 +42,7 @@ fn to_undo(facts: &HostFacts) -> Option<&HostRestore> {
 }
 
 /// The inventory with this version, and with the settings that each host had before the restore that is being undone.
+/// A higher quota stays.
 #[must_use]
 pub fn former_inventory(cluster: &Cluster<'_>, version: &Version) -> Inventory {
     let mut inventory = Inventory { version: version.clone(), ..cluster.inventory.clone() };
@@ -48,7 +50,12 @@ pub fn former_inventory(cluster: &Cluster<'_>, version: &Version) -> Inventory {
         let restore = cluster.facts.get(host.name.as_str()).and_then(|facts| to_undo(facts));
         let environment = restore.and_then(|restore| BASE64.decode(restore.old_environment.as_bytes()).ok());
         if let Some(environment) = environment.filter(|text| !text.is_empty()) {
-            host.settings = settings_in(&String::from_utf8_lossy(&environment));
+            let now = std::mem::replace(&mut host.settings, settings_in(&String::from_utf8_lossy(&environment)));
+            // The old database may have been full.
+            if quota_in_settings(&now) > quota_in_settings(&host.settings) {
+                host.settings.remove(QUOTA_OPTION);
+                host.settings.extend(now.into_iter().filter(|(option, _)| option == QUOTA_OPTION));
+            }
         }
     }
     inventory
@@ -157,6 +164,14 @@ mod tests {
     fn second(stage: Stage, undoes: bool) -> Vec<HostRestore> {
         let record = RestoreRecord { number: 2, undoes, ..restored(stage).record };
         vec![HostRestore { record, ..restored(stage) }, restored(Done)]
+    }
+
+    #[test]
+    fn a_higher_quota_makes_room_for_the_old_data() {
+        let mut scene = Scene::deployed().facts(|facts| facts.restore = Some(restored(Done)));
+        scene.inventory.hosts[0].settings.insert(QUOTA_OPTION.into(), (8_u64 << 30).to_string());
+        let former = former_inventory(&scene.cluster(), &Version::new(3, 5, 12));
+        assert_eq!(quota_in_settings(&former.hosts[0].settings), 8 << 30);
     }
 
     #[test]
