@@ -64,7 +64,7 @@ is_break() {
 # - the last intact one before each break. It gets a mark, since the backups that show the break go later;
 # - those whose manifests lack the numbers, and their neighbours, since there may be a break between them.
 expendable() {
-  kept=0 intact='' compared='' broken='' newer='' unknown='' candidate='' result=''
+  kept=0 intact='' compared='' broken='' newer='' fewest='' unknown='' candidate='' result=''
   for file in $(backups); do
     here=$(position "$file") stays=
     if [ "$kept" -lt "$1" ] || [ -z "$intact" ]; then stays=yes; fi
@@ -72,7 +72,7 @@ expendable() {
     # The controller may know of a break that only the backups of other members show.
     if [ -e ".$file.before-break" ] || grep -q '"before_break":' "${file%.db*}.json"; then broken=yes; fi
     if [ -n "$broken" ]; then
-      stays=yes
+      stays=yes fewest=''
       [ -e ".$file.before-break" ] || mark "$file" before-break || return
     fi
     usable=yes
@@ -93,7 +93,9 @@ expendable() {
     fi
     if [ -n "$unknown" ]; then stays=yes; fi
     case $here in *::*|*:) unknown=yes stays=yes candidate='';; *) unknown='';; esac
-    kept=$((kept + 1)) newer=$here result="$result $candidate" candidate=
+    # A deletion may have lasted for several rounds, so the fewest keys since the last break count.
+    if [ -n "${here##*:}" ] && [ "${here##*:}" -le "${fewest:-${here##*:}}" ]; then fewest=${here##*:}; fi
+    kept=$((kept + 1)) newer=${here%:*}:$fewest result="$result $candidate" candidate=
     if [ -z "$stays" ]; then candidate=$file; fi
   done
   sync . || return

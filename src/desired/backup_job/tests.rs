@@ -86,6 +86,7 @@ fn rotation_keeps_what_may_be_the_last_good_backup() {
         ("no break", &[full, of(Verified), full][..], &[2][..]),
         ("half of the keys are left", &[full, (Plain, 1, 9, 5)], &[1]),
         ("fewer", &[full, of(Verified), (Plain, 1, 9, 4)], &[1, 2]),
+        ("fewer, over two rounds", &[full, full, (Plain, 1, 9, 6), (Plain, 1, 9, 4)], &[1, 3]),
         ("another cluster", &[full, full, (Plain, u64::MAX, 9, 10)], &[1, 2]),
         ("a lower revision", &[full, full, (Plain, 1, 8, 10)], &[1, 2]),
         ("the newest are damaged", &[full, full, of(Marked), of(Rotten)], &[1, 2, 3]),
