@@ -72,7 +72,7 @@ pub fn a_backup_is_proven_and_a_bad_one_is_refused() {
     site.write(&site.inventory(1..=3));
     let change = "systemctl stop etcd; sed -i s/the-whole-truth/another-truth!!/ /var/lib/etcd/member/snap/db; systemctl start etcd";
     site.lab.read("node03", change);
-    site.wait_until_healthy();
+    eventually("node03 serves its other data", LIMIT, || site.run("health").contains("differs from the majority's"));
     site.run("backup --from node03")
         .exits(4)
         .says(&["the data of node03 differs from that of node0", "`etcd-ha backup --from HOST`"]);
