@@ -3,7 +3,7 @@
 use super::{Fleet, TaskError};
 use crate::cluster::bootstrap::Found;
 use crate::cluster::left_out::left_out;
-use crate::cluster::strays::strays;
+use crate::cluster::strays::{live_cluster, strays};
 use crate::host::{HostFacts, OtherHost, Script, with_parameters};
 use crate::inventory::Host;
 use etcd::client::{MemberAddress, Report};
@@ -43,10 +43,9 @@ impl Fleet {
         hosts.retain(|host| !silent.contains(host));
         let answering = self.answering(&hosts).await;
         silent.extend(hosts.into_iter().filter(|host| answering.iter().all(|(other, _)| other != host)));
-        let own: Vec<ClusterId> =
-            observed.iter().filter_map(|(host, facts)| Some(Found::on(host, facts).wal?.cluster)).collect();
+        let live = live_cluster(&observed.iter().map(|(host, facts)| Found::on(host, facts)).collect::<Vec<_>>());
         let clusters = answering.into_iter().map(|(host, report)| (host, report.status.cluster));
-        clusters.filter(|(_, cluster)| !own.contains(cluster)).collect()
+        clusters.filter(|(_, cluster)| Some(*cluster) != live).collect()
     }
 
     /// Replaces a host's list of the hosts that were left out.

@@ -165,9 +165,10 @@ find "$@" ! -type l ! -user "$ACCOUNT" \( -type d -o -links 1 \) -print -quit 2>
 }
 wal=
 for entry in "$WAL"/*.wal; do if [ -f "$entry" ]; then wal=$entry; fi; done
-if [ ! -s "$wal" ] && [ -e "$DATA/member" ]; then v without-wal yes; fi
-if [ -s "$wal" ] && [ ! -s "$DATA/member/snap/db" ]; then v without-database yes; fi
-if [ -n "$wal" ]; then v wal "$(head -c "$length" "$wal" | base64 -w 0)"; fi
+if [ -z "$wal" ] && [ -e "$DATA/member" ]; then v without-wal yes; fi
+if [ -n "$wal" ] && [ ! -s "$DATA/member/snap/db" ]; then v without-database yes; fi
+# An empty log counts as one of zeros. etcd truncates such a log for a moment at each start.
+if [ -n "$wal" ]; then line=$(head -c "$length" "$wal" | base64 -w 0); v wal "${line:-AA==}"; fi
 # Their names are numbers of the same length, so the last one is the newest.
 snap=
 for entry in "$DATA"/member/snap/*.snap; do if [ -f "$entry" ]; then snap=${entry##*/}; fi; done
