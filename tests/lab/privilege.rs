@@ -1,5 +1,6 @@
 //! sudo and doas with a password.
 
+use crate::fixture::is_alone;
 use crate::members::{Members, node};
 use crate::site::{Inventory, Ran, Site};
 use crate::waiting::{eventually, nothing_left};
@@ -139,9 +140,10 @@ pub fn only_sudo_and_doas_get_the_password() {
 /// Measures the cost of the password in a run without changes.
 fn print_times(site: &Site) {
     let median = |deploy: &dyn Fn() -> Ran| {
-        let mut times: Vec<_> = (0..5).map(|_| deploy().exits(0).is_healthy(3).took).collect();
+        let mut times: Vec<_> =
+            (0..if is_alone() { 5 } else { 1 }).map(|_| deploy().exits(0).is_healthy(3).took).collect();
         times.sort();
-        times[2]
+        times[times.len() / 2]
     };
     let with = median(&|| with_command(site, "deploy"));
     set(site, RULES_WITHOUT);
