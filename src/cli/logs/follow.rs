@@ -13,8 +13,8 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// How long an entry waits for older ones of other hosts.
-const WINDOW: Duration = Duration::from_millis(300);
+/// How long an entry waits for older ones of other hosts. journald alone can take 250 ms to announce an entry.
+const WINDOW: Duration = Duration::from_millis(750);
 /// How many entries wait at most.
 const WINDOW_ENTRIES: usize = 4096;
 /// The first and the longest pause before another connection attempt.
