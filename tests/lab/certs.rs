@@ -23,7 +23,7 @@ fn client_shell(site: &Site, etcdctl: &Path, script: &str) -> (bool, String) {
 }
 
 pub fn client_certificates_work_and_served_certificates_are_verified() {
-    let site = Site::up(3).with_release();
+    let site = Site::up(3);
     the_ca_key_is_encrypted(&site);
     let etcdctl = local_etcdctl(&site);
     for words in ["certs verify", "certs verify --direct"] {
