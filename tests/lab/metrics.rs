@@ -27,7 +27,7 @@ fn over_tls(site: &Site, host: usize, with_certificate: bool) -> String {
 const LEADER: &str = "\netcd_server_has_leader 1\n";
 
 pub fn metrics_are_served_only_if_configured() {
-    let site = Site::up(3).with_release();
+    let site = Site::up(3);
     let mut inventory = site.inventory(1..=3);
     let ran = site.run("deploy -v").exits(0).says(&[
         "node01 connect: ",
