@@ -44,7 +44,8 @@ pub(super) struct Lock {
 pub(super) struct Compared {
     /// The hosts of the last comparison, and whether it was by hash. `None` after a change.
     pub current: Option<(Vec<String>, bool)>,
-    pub has_hashed: bool,
+    /// The hosts of the last comparison by hash.
+    pub hashed: Vec<String>,
     /// The hosts that a restore left out, and that did not answer.
     pub silent: BTreeSet<OtherHost>,
 }

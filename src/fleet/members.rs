@@ -85,12 +85,14 @@ impl Fleet {
         let mut cluster = self.cluster(None).await?;
         while started.elapsed() < START_LIMIT {
             let mut starting = None;
+            let issue = |host: &Host| cluster.member(&host.name).and_then(|member| member.probe.issue());
             let silent = |host: &&Host| {
-                cluster.members.iter().any(|member| member.probe.host == host.name && member.probe.report.is_err())
+                matches!(issue(host), Some(HealthIssue::Unreachable(_) | HealthIssue::NoLeader | HealthIssue::Call(_)))
             };
             for host in self.inventory.hosts.iter().filter(silent) {
                 self.observe_again(host).await;
-                if self.facts(host).await.is_ok_and(|facts| facts.unit.comes_up()) {
+                // It may have become ready since it was asked.
+                if self.facts(host).await.is_ok_and(|facts| facts.unit.comes_up() || facts.unit.ready()) {
                     starting = Some(host);
                 }
             }

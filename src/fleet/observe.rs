@@ -1,7 +1,7 @@
 //! Collects the state of the cluster.
 
 use super::hosts::{Fleet, HostState};
-use super::{Depth, TaskError, blocking};
+use super::{TaskError, blocking};
 use crate::cluster::{Cluster, Local, Needs, SnapshotPlace};
 use crate::desired::{BackupJob, sha256};
 use crate::host::{HostFacts, HostLayout, InstalledFiles};
@@ -31,9 +31,9 @@ impl Fleet {
             // A host that cannot be observed fails in its own task.
             None => self.observe_all().await,
         }
-        if needs.hashes && !self.compared.lock().await.has_hashed {
+        if needs.hashes {
             // Members that cannot be asked are reported below.
-            let _ = self.verdict(Depth::Hashes).await;
+            let _ = self.hash_all(since).await;
         }
         let membership = self.membership().await.ok();
         let deployed = |facts: &Arc<HostFacts>| facts.unit_text.is_some() || facts.unit.runs();

@@ -58,13 +58,26 @@ impl Fleet {
             findings.record(&comparison, &health);
             (findings.at_quota, findings.rivals) = (at_quota, rivals);
             findings.files_gone = gone.map(|(host, _)| host.name.clone()).collect();
-            compared.has_hashed |= by_hash && !hosts.is_empty();
+            if by_hash {
+                compared.hashed.clone_from(&hosts);
+            }
             compared.current = Some((hosts, by_hash));
         }
         if let Some((_, cached)) = &mut *self.cluster.lock().await {
             *cached = Arc::new(ClusterHealth::clone(cached).with_findings(&*self.findings.lock().await));
         }
         self.cluster(None).await
+    }
+
+    /// Compares the members' hashes if one serves that the last such comparison has missed.
+    pub(super) async fn hash_all(&self, since: Option<Instant>) -> Result<(), TaskError> {
+        let hosts = readable(&*self.standing_cluster(since).await?);
+        let hashed = self.compared.lock().await.hashed.clone();
+        if hosts.iter().all(|host| hashed.contains(host)) {
+            Ok(())
+        } else {
+            self.verdict(Depth::Hashes).await.map(drop)
+        }
     }
 
     /// The hosts whose database has reached the quota with which its member runs.

@@ -3,7 +3,7 @@
 use super::version_change::{pending, unanswered};
 use super::{ControllerTask, Decision, ObservedIn};
 use crate::cluster::compare::unsound;
-use crate::cluster::health::ClusterHealth;
+use crate::cluster::health::{ClusterHealth, MemberHealth};
 use crate::cluster::problem::Problem;
 use crate::cluster::{Cluster, SnapshotPlace};
 use crate::fleet::{Depth, Fleet, TaskError};
@@ -54,7 +54,11 @@ impl ControllerTask for CompareMembers {
     }
 
     async fn apply(&self, _cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
-        fleet.starting_members().await?;
+        for MemberHealth { probe, .. } in &fleet.starting_members().await?.members {
+            if let Err(error) = probe.report.as_ref().and_then(|report| report.read.as_ref()) {
+                fleet.warn("controller", format!("member `{}` could not be compared: {error}", probe.host));
+            }
+        }
         require_sound(&*compared(fleet, Depth::Hashes).await?)
     }
 }
