@@ -6,7 +6,9 @@ use super::store::download;
 use crate::cluster::bootstrap::Found;
 use crate::cluster::space::quota_in_settings;
 use crate::fleet::TaskError;
-use crate::host::{AS_USER, HostLayout, RESTORE_DATA, RestoreRecord, Script, USER, with_parameters};
+use crate::host::{
+    AS_USER, Generation, HostFacts, HostLayout, RESTORE_DATA, RestoreRecord, Script, USER, with_parameters,
+};
 use crate::inventory::{Host, Place};
 use common::error::{ExitStatus, line};
 use data_encoding::{BASE64, HEXLOWER};
@@ -32,12 +34,13 @@ struct Files<'a> {
 }
 
 impl<'a> Files<'a> {
-    fn current(host: &'a Host) -> Self {
+    fn current(host: &'a Host, facts: &HostFacts) -> Self {
         let layout = HostLayout::of(host);
+        let release = facts.generation().and_then(Generation::release_folder);
         Self {
             host,
             member: format!("{}/member", host.paths.data),
-            etcd: format!("{}/bin/etcd", layout.active()),
+            etcd: release.map_or_else(|| format!("{}/bin/etcd", layout.active()), |release| format!("{release}/etcd")),
             wal: layout.wal,
         }
     }
@@ -75,7 +78,7 @@ impl Backups<'_> {
     /// # Errors
     /// The member's data is damaged, or cannot be copied.
     pub async fn salvage(&self, host: &Host) -> Result<Opened, TaskError> {
-        let replayed = self.replay(&Files::current(host)).await;
+        let replayed = self.replay(&Files::current(host, &*self.fleet.facts(host).await?)).await;
         let mut opened = match replayed {
             Ok(opened) => opened,
             Err(error) => {
@@ -141,10 +144,11 @@ impl Backups<'_> {
 
     /// The revision of a member, whether it runs or not. Its log may have later ones.
     async fn revision_on(&self, host: &Host) -> Option<i64> {
-        if self.fleet.facts(host).await.ok()?.unit.runs() {
+        let facts = self.fleet.facts(host).await.ok()?;
+        if facts.unit.runs() {
             return self.fleet.member(host).await.ok()?.revision().await.ok();
         }
-        let text = script(&Files::current(host), "revision");
+        let text = script(&Files::current(host, &facts), "revision");
         let answer =
             self.fleet.connection(host).await.ok()?.run(Script::read_only("read the revision", &text)).await.ok()?;
         String::from_utf8_lossy(&answer).trim().parse().ok()
@@ -156,8 +160,9 @@ impl Backups<'_> {
     /// A host cannot be reached.
     pub async fn discard_copies(&self) -> Result<(), TaskError> {
         for host in &self.fleet.inventory.hosts {
-            if self.fleet.facts(host).await?.account {
-                let text = script(&Files::current(host), "discard");
+            let facts = self.fleet.facts(host).await?;
+            if facts.account {
+                let text = script(&Files::current(host, &facts), "discard");
                 self.fleet.connection(host).await?.run(Script::new("delete the copy", &text)).await?;
             }
         }

@@ -15,6 +15,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 pub const CLUSTER: &str = "HA_CLUSTER";
 /// The variable with the cluster's ID.
 pub const CLUSTER_ID: &str = "HA_CLUSTER_ID";
+/// The variable with the token of a new cluster.
+pub const TOKEN: &str = "ETCD_INITIAL_CLUSTER_TOKEN";
 
 /// The prefix of etcd's environment variables.
 pub const PREFIX: &str = "ETCD_";
@@ -179,10 +181,10 @@ pub fn value_of<'a>(environment: &'a str, name: &str) -> Option<&'a str> {
     environment.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='))
 }
 
-/// The lines of an environment file that set options of etcd.
+/// The lines of an environment file that set options of etcd. Layout 1 also has those for the first start there, which do not count.
 #[must_use]
 pub fn effective(environment: &str) -> Vec<&str> {
-    environment.lines().filter(|line| line.starts_with(PREFIX)).collect()
+    environment.lines().filter(|line| line.starts_with(PREFIX) && !line.starts_with(FIRST_START)).collect()
 }
 
 /// The variables in an environment file that set options of etcd, as `NAME=value`.

@@ -1,6 +1,6 @@
 //! The cluster that members form or belong to.
 
-use super::config::{peer_url, value_of};
+use super::config::{TOKEN, peer_url, value_of};
 use crate::host::MARK;
 use crate::inventory::{Host, Inventory};
 use etcd::client::Listed;
@@ -52,7 +52,6 @@ pub(super) fn join_file(host: &Host, members: &[Listed]) -> String {
 }
 
 const PEERS: &str = "ETCD_INITIAL_CLUSTER";
-const TOKEN: &str = "ETCD_INITIAL_CLUSTER_TOKEN";
 
 /// The settings that all members of a new cluster must share. etcd derives all IDs from them.
 #[derive(Debug, Clone, PartialEq, Eq)]

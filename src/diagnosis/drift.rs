@@ -1,7 +1,7 @@
 //! The differences between a host and the inventory, as far as they can be told without the release.
 
 use crate::desired::{CertificateFile, config, unit};
-use crate::host::{HostFacts, HostLayout, MARK};
+use crate::host::{HostFacts, HostLayout, is_ours};
 use crate::inventory::{Host, Inventory};
 use etcd::identity::ClusterId;
 use pki::Pki;
@@ -31,10 +31,8 @@ impl Drift {
 /// The differences between `host` and the inventory. Certificates are only compared if `pki` is given.
 #[must_use]
 pub fn drift(inventory: &Inventory, host: &Host, pki: Option<&Pki>, facts: &HostFacts) -> Vec<Drift> {
-    if !facts.files.contains_key(&HostLayout::of(host).unit_file())
-        && facts.active.is_none()
-        && facts.releases.is_empty()
-    {
+    let layout = HostLayout::of(host);
+    if !facts.files.contains_key(&layout.unit_file()) && facts.active.is_none() && facts.releases.is_empty() {
         return vec![Drift { kind: "not_deployed", message: "nothing is deployed here yet".to_owned() }];
     }
     let (unit, desired) = (&facts.unit, &inventory.version);
@@ -48,14 +46,19 @@ pub fn drift(inventory: &Inventory, host: &Host, pki: Option<&Pki>, facts: &Host
     let actual = version.as_ref().map_or_else(|| "an unknown version".to_owned(), |actual| format!("version {actual}"));
     add_if(version.as_ref() != Some(desired), "version", &format!("{actual} instead of {desired}"));
     let active = facts.environment.as_deref().unwrap_or_default();
-    let is_foreign = !active.is_empty() && !active.starts_with(MARK);
+    let is_foreign = !active.is_empty() && !is_ours(active);
     add_if(is_foreign, "foreign_environment", "an environment file that etcd-ha did not write");
     // The cluster ID in the file is not an option of etcd, so its value does not matter.
     let environment = config::environment(host, facts, desired, &inventory.cluster, ClusterId(0));
-    let options: Vec<String> =
-        config::option_changes(active, &environment).into_iter().map(|change| change.name).collect();
+    let is_old = facts.has_layout1();
+    add_if(is_old, "layout", "the files of an older etcd-ha (host layout 1)");
+    // The other paths and the other unit belong to that layout.
+    let moved = active.replace(&format!("={}/ssl/", host.paths.config), &format!("={}", layout.certificate("")));
+    let changes = config::option_changes(if is_old { &moved } else { active }, &environment);
+    let options: Vec<String> = changes.into_iter().map(|change| change.name).collect();
     add_if(!options.is_empty(), "options", &format!("options {}", options.join(", ")));
-    add_if(facts.unit_text.as_deref() != Some(&unit::unit(host)), "unit", "the unit file");
+    let has_old_unit = is_old && facts.unit_text.as_deref().is_some_and(is_ours);
+    add_if(!has_old_unit && facts.unit_text.as_deref() != Some(&unit::unit(host)), "unit", "the unit file");
     add_if(!unit.drop_ins.is_empty(), "drop_ins", &format!("drop-ins of the unit ({})", unit.drop_ins));
     if let Some(pki) = pki {
         let has = |file: &CertificateFile| facts.generation().is_some_and(|active| file.is_in(active));

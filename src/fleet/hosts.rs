@@ -241,7 +241,7 @@ impl Fleet {
     /// The current facts about the host. Observes it if that was not done since the last change.
     ///
     /// # Errors
-    /// The host cannot be reached.
+    /// The host cannot be reached, or a newer etcd-ha has set it up.
     pub async fn facts(&self, host: &Host) -> Result<Arc<HostFacts>, TaskError> {
         let state = self.state(host).ok_or_else(|| TaskError::unobserved(host))?;
         let mut slot = state.facts.lock().await;
@@ -264,9 +264,10 @@ impl Fleet {
             facts => facts?,
         };
         let facts = Arc::new(facts);
+        *state.last.lock().await = Some(facts.clone());
+        facts.require_known_layout(&host.name)?;
         *slot = Some(facts.clone());
         self.epoch.fetch_add(1, Ordering::SeqCst);
-        *state.last.lock().await = Some(facts.clone());
         Ok(facts)
     }
 

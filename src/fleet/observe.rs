@@ -36,6 +36,10 @@ impl Fleet {
             let _ = self.hash_all(since).await;
         }
         let membership = self.membership().await.ok();
+        // Such a host must not count as one that is down.
+        for host in &self.inventory.hosts {
+            self.last_facts(host).await.map_or(Ok(()), |facts| facts.require_known_layout(&host.name))?;
+        }
         let deployed = |facts: &Arc<HostFacts>| facts.unit_text.is_some() || facts.unit.runs();
         let members = if needs.members {
             Some(self.standing_cluster(since).await?)

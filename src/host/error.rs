@@ -1,5 +1,6 @@
 //! What can go wrong on a host.
 
+use super::layout::LAYOUT;
 use super::lock_holder::LockHolder;
 use super::lock_script::SILENCE;
 use super::privilege::Refusal;
@@ -39,6 +40,10 @@ pub enum HostError {
     NotRoot { host: String },
     #[error("host `{host}` cannot be locked: {why}")]
     NoLock { host: String, why: String },
+    #[error(
+        "host `{host}`: a newer etcd-ha has set it up with host layout {layout}, and this one knows layouts up to {LAYOUT}"
+    )]
+    NewerLayout { host: String, layout: u32 },
 }
 
 impl HostError {
@@ -142,6 +147,7 @@ impl Explain for HostError {
             Self::NoLock { .. } => {
                 Some("a run needs the lock, to exclude others; fix the host (a reboot ends a process that cannot be killed) and run the command again".to_owned())
             }
+            Self::NewerLayout { .. } => Some("use a newer etcd-ha".to_owned()),
             Self::Script { .. } | Self::Garbled { .. } => None,
         }
     }
@@ -149,7 +155,7 @@ impl Explain for HostError {
     fn exit(&self) -> ExitStatus {
         match self {
             Self::Locked { .. } | Self::LockLost { .. } => ExitStatus::Locked,
-            Self::InputLogged { .. } => ExitStatus::Refused,
+            Self::InputLogged { .. } | Self::NewerLayout { .. } => ExitStatus::Refused,
             _ => ExitStatus::Failed,
         }
     }

@@ -1,6 +1,8 @@
 //! The facts about a host that one observation collects.
 
 use super::backup_timer::BackupTimer;
+use super::error::HostError;
+use super::layout::{LAYOUT, LAYOUT1_MARK};
 use super::other_host::OtherHost;
 use super::restore::HostRestore;
 use super::unit::UnitState;
@@ -74,6 +76,8 @@ pub struct HostFacts {
     pub read_only: Vec<String>,
     /// The existing files, folders and links, by path.
     pub files: BTreeMap<String, FileState>,
+    /// The version of the layout, if the host has a file that names it.
+    pub layout: Option<u32>,
     /// The generations, by name.
     pub generations: BTreeMap<String, Generation>,
     /// The generation that the next start uses.
@@ -241,6 +245,23 @@ impl HostFacts {
     #[must_use]
     pub fn running_generation(&self) -> Option<&str> {
         self.process.as_ref()?.generation.as_deref()
+    }
+
+    /// Checks that this program knows the host's layout. Otherwise the other facts may be wrong.
+    ///
+    /// # Errors
+    /// A newer etcd-ha has set it up.
+    pub fn require_known_layout(&self, host: &str) -> Result<(), HostError> {
+        match self.layout {
+            Some(layout) if layout > LAYOUT => Err(HostError::NewerLayout { host: host.to_owned(), layout }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether the next start uses files that were written for layout 1.
+    #[must_use]
+    pub fn has_layout1(&self) -> bool {
+        self.environment.as_deref().is_some_and(|text| text.starts_with(LAYOUT1_MARK))
     }
 
     /// The active generation.

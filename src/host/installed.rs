@@ -2,11 +2,11 @@
 
 use super::connection::Connection;
 use super::error::HostError;
-use super::layout::{HostLayout, MARK};
+use super::layout::{HostLayout, LAYOUT1_MARK, MARK};
 use super::observe::{OLD_DATA, TRASH_DIR};
 use super::restore::RESTORE_DATA;
 use super::run::Script;
-use super::script::{OF_DISK, with_parameters};
+use super::script::{LAYOUT1, OF_DISK, with_parameters};
 use crate::inventory::Paths;
 use serde::Deserialize;
 use serde::de::value::StrDeserializer;
@@ -82,11 +82,12 @@ impl InstalledFiles {
                 ("BIN", &bin),
                 ("UNIT_FILE", &layout.unit_file()),
                 ("MARK", &MARK),
+                ("LAYOUT1_MARK", &LAYOUT1_MARK),
                 ("TRASH", &TRASH_DIR),
                 ("OLD_DATA", &OLD_DATA),
                 ("RESTORE_DATA", &RESTORE_DATA),
             ],
-            &[OF_DISK, include_str!("installed.sh")].concat(),
+            &[OF_DISK, LAYOUT1, include_str!("installed.sh")].concat(),
         )
     }
 

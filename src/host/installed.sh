@@ -7,7 +7,7 @@ t() {
   printf '%s %s %s\n' "$1" "${size:-0}" "$2"
 }
 there() { [ -e "$1" ] || [ -L "$1" ]; }
-ours() { [ -f "$1" ] && IFS= read -r line <"$1" && [ "$line" = "$MARK" ]; }
+ours() { [ -f "$1" ] && IFS= read -r line <"$1" && { [ "$line" = "$MARK" ] || [ "$line" = "$LAYOUT1_MARK" ]; }; }
 folder() { if [ -d "$1" ] && [ ! -L "$1" ] && [ "$(stat -c %m "$1")" != "$1" ]; then t folder "$1"; fi; }
 # data FOLDER NAME: prints etcd's data, which has that name in the folder, and what else is there.
 data() {
@@ -25,7 +25,7 @@ if ours "$UNIT_FILE"; then t unit "$UNIT_FILE"; fi
 if there "$UNIT_FILE.new"; then t unit "$UNIT_FILE.new"; fi
 for f in etcd etcdctl etcdutl; do
   f=$BIN/$f
-  if [ -L "$f" ]; then case $(readlink "$f") in "$CONFIG"/active/*) t link "$f";; esac; fi
+  if [ -L "$f" ]; then case $(readlink "$f") in "$CONFIG"/active/*) t link "$f";; "$INSTALL"/releases/*) if is_layout1; then t link "$f"; fi;; esac; fi
 done
 if [ -d "$INSTALL" ]; then
   whole=yes
@@ -60,6 +60,10 @@ if [ -d "$CONFIG" ]; then
       generations) ;;
       active) t record "$f";;
       fallback|newer|previous|join|rollback.sh|rolled-back|restore|restore.previous|left-out|successors|fence|backup-job|.*.new) t config "$f";;
+      layout) t record "$f";;
+      etcd.conf) if is_layout1 || [ "$(readlink "$f")" = active/etcd.conf ]; then t record "$f"; else whole=; t other "$f"; fi;;
+      ssl) case $(readlink "$f") in active/ssl|.ssl-*) t config "$f";; *) whole=; t other "$f";; esac;;
+      .ssl-*|.next|.previous|.previous.old|.failed|.taken-back) if is_layout1; then t config "$f"; else whole=; t other "$f"; fi;;
       *) whole=; t other "$f";;
     esac
   done

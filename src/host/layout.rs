@@ -7,12 +7,21 @@
 //! /etc/etcd/newer      the same after `etcd-ha rollback`, whose other generation is not kept
 //! /etc/etcd/previous   links to the generation that `etcd-ha rollback` returns to
 //! /etc/etcd/join       allows a first start without data; the unit deletes it after that
+//! /etc/etcd/layout     the version of this layout
+//! /etc/etcd/{etcd.conf,ssl}   link into `active`
 //! ```
+//!
+//! This is layout 2. An observation shows a host with layout 1 as if it had generations (`layout1.sh`), and the first script that
+//! changes its member creates them.
 
 use crate::inventory::{Host, Paths};
 
 /// The first line of every text file that etcd-ha writes on a host. Files without it are foreign.
 pub const MARK: &str = "# Written by etcd-ha; changes made here are undone by the next deploy.";
+/// The same in layout 1.
+pub const LAYOUT1_MARK: &str = "# Written by etcd-ha; changes made here are taken back by the next deploy.";
+/// The version of the layout that this program writes.
+pub const LAYOUT: u32 = 2;
 /// The unit of a member, unless the inventory's `service` says otherwise.
 pub const UNIT: &str = "etcd.service";
 /// The system user of etcd.
@@ -22,6 +31,12 @@ pub const USER: &str = "etcd";
 pub const GENERATION: &str = "HA_GENERATION";
 /// The programs of a release.
 pub const BINARIES: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
+
+/// Whether a release of etcd-ha wrote this text file.
+#[must_use]
+pub fn is_ours(text: &str) -> bool {
+    text.starts_with(MARK) || text.starts_with(LAYOUT1_MARK)
+}
 
 /// The paths and names of a member on its host.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,6 +83,13 @@ impl HostLayout {
     #[must_use]
     pub fn environment_file(&self) -> String {
         format!("{}/etcd.conf", self.active())
+    }
+
+    /// Whether this unit, which etcd-ha wrote, starts the member of this config folder.
+    #[must_use]
+    pub fn is_started_by(&self, unit: &str) -> bool {
+        let folder = if unit.starts_with(LAYOUT1_MARK) { self.paths.config.clone() } else { self.active() };
+        unit.contains(&format!("EnvironmentFile={folder}/etcd.conf"))
     }
 
     /// An active certificate or key: `server.pem`.

@@ -39,7 +39,7 @@ pub use facts::{
 pub use held::Held;
 pub use installed::{InstalledFile, InstalledFiles, InstalledKind};
 pub use journal::{Begin, Entry, Journal, PATIENCE, Part};
-pub use layout::{BINARIES, GENERATION, HostLayout, MARK, UNIT, USER};
+pub use layout::{BINARIES, GENERATION, HostLayout, LAYOUT, LAYOUT1_MARK, MARK, UNIT, USER, is_ours};
 pub use lock::HostLock;
 pub use lock_holder::{LockHolder, RunName};
 pub use lock_script::apart;

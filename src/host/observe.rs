@@ -3,11 +3,11 @@
 use super::connection::Connection;
 use super::error::HostError;
 use super::facts::{DataDir, FileKind, FileState, HostFacts, OtherEtcd, Package, Process, Release, Space};
-use super::layout::{HostLayout, MARK, USER};
+use super::layout::{HostLayout, LAYOUT1_MARK, MARK, USER};
 use super::other_host::OtherHost;
 use super::restore::RESTORE_DATA;
 use super::run::Script;
-use super::script::{OF_DISK, WORK, with_parameters};
+use super::script::{LAYOUT1, OF_DISK, WORK, with_parameters};
 use super::unit::UnitState;
 use crate::inventory::Paths;
 use common::error::Explain as _;
@@ -57,6 +57,7 @@ fn script(layout: &HostLayout, account: &str, ports: &[u16], addresses: &[IpAddr
     with_parameters(
         &[
             ("MARK", &MARK),
+            ("LAYOUT1_MARK", &LAYOUT1_MARK),
             ("UNIT", &layout.unit),
             ("UNIT_FILE", &layout.unit_file()),
             ("ACCOUNT", &account),
@@ -81,6 +82,8 @@ fn script(layout: &HostLayout, account: &str, ports: &[u16], addresses: &[IpAddr
             include_str!("packages.sh"),
             include_str!("input_logged.sh"),
             include_str!("never_started.sh"),
+            LAYOUT1,
+            include_str!("layout1_observe.sh"),
             include_str!("observe.sh"),
         ]
         .concat(),
@@ -162,6 +165,7 @@ impl HostFacts {
                     }
                 }
                 "sha256" => digests.extend(value.split_once("  ")),
+                "layout" => facts.layout = value.parse().ok(),
                 "rolled-back" => facts.rolled_back = Some(value.to_owned()),
                 "odd" => facts.odd.push(value.to_owned()),
                 "unit-text" => facts.unit_text = Some(decode(value)),
@@ -310,5 +314,7 @@ fn stat(line: &str) -> Option<(String, FileState, String)> {
     Some((path.to_owned(), FileState { kind, mode, owner: format!("{owner}:{group}") }, stamp))
 }
 
+#[cfg(test)]
+mod layout1_tests;
 #[cfg(test)]
 mod tests;

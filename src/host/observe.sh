@@ -29,7 +29,8 @@ if [ -d /run/systemd/system ]; then
   fi
   # The members of other clusters that etcd-ha set up.
   for other in /etc/systemd/system/etcd*.service; do
-    if [ "$other" = "$UNIT_FILE" ] || [ ! -f "$other" ] || ! read -r line <"$other" || [ "$line" != "$MARK" ]; then continue; fi
+    if [ "$other" = "$UNIT_FILE" ] || [ ! -f "$other" ] || ! read -r line <"$other"; then continue; fi
+    case $line in "$MARK"|"$LAYOUT1_MARK") ;; *) continue;; esac
     other=${other##*/}
     case $(systemctl show "$other" -p ActiveState,UnitFileState) in
       *=active*) v neighbour "$other runs";;
@@ -109,15 +110,19 @@ stat -c 'stat %n|%F|%a|%U|%G|%s|%Y|%N' "$@" 2>/dev/null || :
 set --
 for f in "$UNIT_FILE" "$CONFIG"/generations/*/etcd.* "$CONFIG"/generations/*/ssl/*; do if [ -f "$f" ]; then set -- "$@" "$f"; fi; done
 [ $# = 0 ] || sha256sum "$@" 2>/dev/null | while IFS= read -r line; do v sha256 "$line"; done || :
+if [ -f "$CONFIG/layout" ]; then read -r line <"$CONFIG/layout" || :; v layout "$line"; fi
+files=$CONFIG/active
+if is_layout1; then files=$CONFIG; each_found report_found; fi
 if [ -f "$CONFIG/rolled-back" ]; then read -r line <"$CONFIG/rolled-back" || :; v rolled-back "$line"; fi
 if [ -f "$UNIT_FILE" ]; then v unit-text "$(base64 -w 0 <"$UNIT_FILE")"; elif [ -e "$UNIT_FILE" ]; then v odd "$UNIT_FILE"; fi
 for name in ca server peer; do
-  if [ -f "$CONFIG/active/ssl/$name.pem" ]; then v certificate "$name $(base64 -w 0 <"$CONFIG/active/ssl/$name.pem")"; fi
+  if [ -f "$files/ssl/$name.pem" ]; then v certificate "$name $(base64 -w 0 <"$files/ssl/$name.pem")"; fi
 done
-if [ -f "$CONFIG/active/etcd.conf" ]; then v environment "$(base64 -w 0 <"$CONFIG/active/etcd.conf")"; fi
+if [ -f "$files/etcd.conf" ]; then v environment "$(base64 -w 0 <"$files/etcd.conf")"; fi
 # Before the data: the unit deletes the file once there is some.
 length=1024
 if [ -f "$CONFIG/join" ]; then v join "$(base64 -w 0 <"$CONFIG/join")"; length=16384; fi
+if [ "$files" = "$CONFIG" ] && line=$(found_join); then v join "$(printf '%s\n' "$line" | base64 -w 0)"; length=16384; fi
 if [ -d "$DATA" ]; then
   for entry in "$DATA"/* "$DATA"/.[!.]*; do
     case ${entry##*/} in "$TRASH"|"$OLD_DATA"*|"$RESTORE_DATA"*) continue;; esac
@@ -184,7 +189,7 @@ grep -h ' 0A ' /proc/net/tcp /proc/net/tcp6 2>/dev/null | while read -r _ local 
 done || :
 if [ -n "$ROUTES" ] && command -v ip >/dev/null 2>&1; then
   # The others know the member at this address. The inventory may have another one by now.
-  own=$(sed -n 's|^ETCD_INITIAL_ADVERTISE_PEER_URLS=https://\[\{0,1\}\([0-9a-f.:]*[0-9a-f]\)\]\{0,1\}:[0-9]*$|route get \1|p' "$CONFIG/active/etcd.conf" 2>/dev/null) || :
+  own=$(sed -n 's|^ETCD_INITIAL_ADVERTISE_PEER_URLS=https://\[\{0,1\}\([0-9a-f.:]*[0-9a-f]\)\]\{0,1\}:[0-9]*$|route get \1|p' "$files/etcd.conf" 2>/dev/null) || :
   printf '%s\n' "$ROUTES" "$own" | ip -o -force -batch - 2>/dev/null | while IFS= read -r line; do v route "$line"; done || :
   ip -o route show table all proto "$FORMER_ROUTES" 2>/dev/null | while IFS= read -r line; do v former-route "$line"; done || :
 fi

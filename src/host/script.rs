@@ -1,6 +1,6 @@
 //! Shell scripts with parameters, and the functions that they share.
 
-use super::layout::HostLayout;
+use super::layout::{HostLayout, LAYOUT1_MARK};
 use crate::inventory::Host;
 use ssh::quote;
 use std::fmt::Display;
@@ -19,6 +19,8 @@ pub const RECEIVE: &str = include_str!("receive.sh");
 pub(super) const OF_DISK: &str = include_str!("of_disk.sh");
 /// `work`: how much process `$pid` has worked.
 pub(super) const WORK: &str = include_str!("work.sh");
+/// `is_layout1` and `each_found`: the generations of a host with layout 1.
+pub(super) const LAYOUT1: &str = include_str!("layout1.sh");
 /// Functions to start, ask and roll back a member.
 const MEMBER: &str = include_str!("member.sh");
 
@@ -30,10 +32,10 @@ pub fn with_parameters(parameters: &[(&str, &dyn Display)], text: &str) -> Strin
 }
 
 /// A script that works on a member: in the folder with its generations, and with the functions of `member.sh`. `endpoint`
-/// is the member's client URL.
+/// is the member's client URL. A host with layout 1 gets its generations first.
 #[must_use]
 pub fn member_script(host: &Host, endpoint: &str, parameters: &[(&str, &dyn Display)], text: &str) -> String {
-    let text = ["cd \"$CONFIG\"\n", LISTENS, MEMBER, text].concat();
+    let text = ["cd \"$CONFIG\"\n", LISTENS, MEMBER, LAYOUT1, include_str!("layout1_keep.sh"), text].concat();
     with_member(host, endpoint, &with_parameters(parameters, &text))
 }
 
@@ -49,8 +51,10 @@ pub fn rollback_script(host: &Host, endpoint: &str, longest: u64, busy: u64) -> 
 /// Adds the parameters of `member.sh`.
 fn with_member(host: &Host, endpoint: &str, text: &str) -> String {
     let layout = HostLayout::of(host);
-    let parameters: [(&str, &dyn Display); 6] = [
+    let parameters: [(&str, &dyn Display); 8] = [
         ("CONFIG", &layout.paths.config),
+        ("BIN", &layout.paths.bin),
+        ("LAYOUT1_MARK", &LAYOUT1_MARK),
         ("UNIT", &layout.unit),
         ("UNIT_FILE", &layout.unit_file()),
         ("TIMER", &layout.timer()),

@@ -10,7 +10,7 @@ use crate::cluster::health::HealthIssue;
 use crate::cluster::{Change, MemberState, Needs, Node};
 use crate::desired::{Desired, Founding, Membership, sha256};
 use crate::fleet::TaskError;
-use crate::host::{BINARIES, Generation, Script};
+use crate::host::{BINARIES, Generation, LAYOUT, Script};
 use serde::Deserialize;
 use std::fmt::Display;
 
@@ -56,6 +56,9 @@ fn changes(node: &Node<'_>, desired: &Desired) -> Vec<Summary> {
     let (facts, layout) = (node.facts, node.layout());
     let active = facts.generation();
     let mut changes = Vec::new();
+    if facts.has_layout1() {
+        changes.push(Summary::new(format!("move to host layout {LAYOUT}, and keep the old files for a rollback")));
+    }
     let release = desired.release_folder(node.host, facts);
     if active.and_then(Generation::release_folder) != Some(&release) {
         changes.push(Summary::new(format!("use the release in {release}")));
@@ -128,7 +131,7 @@ pub(super) fn activation(node: &Node<'_>, generation: &str, fallback: &str, join
         ("ROLLBACK", &rollback),
         ("UNCONFIRMED", &yes(node.facts.kept().is_some())),
         ("ENABLED", &yes(node.facts.unit.enabled == "enabled")),
-        ("BIN", &node.host.paths.bin),
+        ("LAYOUT", &LAYOUT),
         ("BINARIES", &BINARIES.join(" ")),
     ];
     parameters(node.host, &own, include_str!("activate.sh"))

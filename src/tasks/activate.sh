@@ -26,6 +26,9 @@ fi
 link active "generations/$GENERATION"
 if [ "$FALLBACK" = newer ]; then rm -f previous; fi
 install_unit "$ENABLED"
+# Users' scripts and playbooks know these paths.
+for name in etcd.conf ssl; do if [ ! -e "$name" ] && [ ! -L "$name" ]; then ln -s "active/$name" "$name"; fi; done
+if [ ! -s layout ]; then echo "$LAYOUT" >layout; fi
 mkdir -p "$BIN"
 for name in $BINARIES; do
   # An older release may lack one of the programs.

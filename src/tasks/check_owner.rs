@@ -4,7 +4,7 @@ use super::{ControllerTask, Decision};
 use crate::cluster::Cluster;
 use crate::cluster::bootstrap::{Found, of_others};
 use crate::fleet::TaskError;
-use crate::host::{HostFacts, HostLayout, MARK};
+use crate::host::{HostFacts, HostLayout, is_ours};
 use crate::inventory::{Host, Inventory};
 use common::error::ExitStatus;
 use serde::Deserialize;
@@ -37,14 +37,14 @@ pub(super) fn objections<'a>(
     let mut all: Vec<Found> = Vec::new();
     for (host, facts) in hosts {
         all.push(Found::on(host, facts));
-        let ours = |text: &Option<String>| text.as_ref().is_some_and(|text| text.starts_with(MARK));
+        let ours = |text: &Option<String>| text.as_deref().is_some_and(is_ours);
         let layout = HostLayout::of(host);
         let (file, record, name) = (layout.unit_file(), layout.environment_file(), &host.name);
         match &facts.unit_text {
-            Some(text) if !text.starts_with(MARK) => {
+            Some(text) if !is_ours(text) => {
                 problems.push(format!("host `{name}`: `{file}` was not written by etcd-ha"));
             }
-            Some(text) if !text.contains(&format!("EnvironmentFile={record}")) => problems.push(format!(
+            Some(text) if !layout.is_started_by(text) => problems.push(format!(
                 "host `{name}`: `{file}` belongs to a member with another `paths.config` than `{}`",
                 host.paths.config
             )),

@@ -1,7 +1,7 @@
 //! What is on a host that etcd-ha did not set up: another etcd, packages, units, files, links and listeners.
 
 use super::objection::{Objection, Subject};
-use crate::host::{BINARIES, FileKind, HostFacts, HostLayout, MARK, USER};
+use crate::host::{BINARIES, FileKind, HostFacts, HostLayout, USER, is_ours};
 use crate::inventory::Host;
 
 /// What uses the host already: another etcd, or a package that manages one. Everything else that is foreign there belongs to it.
@@ -33,7 +33,7 @@ fn other_etcd(host: &Host, facts: &HostFacts) -> Option<Objection> {
 }
 
 fn has_our_unit(facts: &HostFacts) -> bool {
-    facts.unit_text.as_ref().is_some_and(|text| text.starts_with(MARK))
+    facts.unit_text.as_deref().is_some_and(is_ours)
 }
 
 /// A package that was installed beside the member. That is no reason to refuse a deploy, which changes nothing about it.
@@ -80,13 +80,12 @@ pub(super) fn foreign(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     }
     let texts = [(&unit_file, &facts.unit_text), (&layout.environment_file(), &facts.environment)];
     for (path, text) in texts {
-        if text.as_ref().is_some_and(|text| !text.starts_with(MARK)) {
+        if text.as_ref().is_some_and(|text| !is_ours(text)) {
             found(Subject::Foreign, format!("`{path}` is there and was not written by etcd-ha"));
         }
     }
-    let reads = format!("EnvironmentFile={}", layout.environment_file());
     if has_our_unit(facts)
-        && !facts.unit_text.as_ref().is_some_and(|text| text.contains(&reads))
+        && !facts.unit_text.as_ref().is_some_and(|text| layout.is_started_by(text))
         && facts.never_started.is_none()
     {
         let config = &host.paths.config;
@@ -96,6 +95,7 @@ pub(super) fn foreign(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     for path in &facts.odd {
         found(Subject::Foreign, format!("`{path}` is not a file (is the unit masked?)"));
     }
+    let releases = format!("{}/releases/", host.paths.install);
     for binary in BINARIES {
         let path = format!("{}/{binary}", host.paths.bin);
         let ours = [Some(&host.paths.config), facts.never_started.as_ref()];
@@ -103,6 +103,7 @@ pub(super) fn foreign(host: &Host, facts: &HostFacts) -> Vec<Objection> {
         match facts.files.get(&path).map(|state| &state.kind) {
             None => {}
             Some(FileKind::Link { target }) if ours(target) => {}
+            Some(FileKind::Link { target }) if facts.has_layout1() && target.starts_with(&releases) => {}
             Some(_) => {
                 let message = format!("`{path}` is there and does not belong to a release of etcd-ha");
                 found(Subject::Foreign, message);

@@ -3,7 +3,7 @@
 # status is FIRST + 3 * its place in UNITS + the result of `ask`.
 
 ctl() {
-  NO_PROXY='*' "$active/bin/etcdctl" --cacert "$active/ssl/ca.pem" --cert "$client.pem" --key "$client-key.pem" \
+  NO_PROXY='*' "${program}ctl" --cacert "$active/ssl/ca.pem" --cert "$client.pem" --key "$client-key.pem" \
     --dial-timeout 5s --command-timeout 8s --endpoints "$@" </dev/null
 }
 
@@ -18,6 +18,7 @@ setting() { sed -n "s/^$1=//p" "$active/etcd.conf"; }
 # ask UNIT: prints 0 if its cluster needs it now, 1 if that is unknown, 2 if it is the only voter, or nothing.
 ask() {
   active=$(sed -n 's|^EnvironmentFile=\(/.*\)/etcd.conf$|\1|p' "/etc/systemd/system/$1")
+  program=$(sed -n 's/^ExecStart=//p' "/etc/systemd/system/$1")
   own=$(setting ETCD_LISTEN_CLIENT_URLS | tr , '\n' | grep ^https | tail -n 1 | sed 's/\/0\.0\.0\.0:/\/127.0.0.1:/; s/\[::\]/127.0.0.1/')
   # With authentication, newer versions list the members only for a certificate with a name.
   list=

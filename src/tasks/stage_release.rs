@@ -69,6 +69,7 @@ pub(super) fn script(host: &Host, archive: &Archive, name: &str, gently: bool) -
         &[
             ("RELEASES", &format!("{}/releases", host.paths.install)),
             ("CONFIG", &host.paths.config),
+            ("BIN", &host.paths.bin),
             ("VERSION", &archive.version),
             ("NAME", &name),
             ("SHA256", &archive.sha256),

@@ -44,7 +44,7 @@ for dir in $(ls -1dt [0-9]*/ 2>/dev/null); do
   count=$((count + 1))
   if [ "$count" -le "$KEPT" ] || [ "$dir" = "$NAME" ]; then continue; fi
   used=
-  for link in /proc/[0-9]*/exe "$CONFIG"/generations/*/bin "$CONFIG"/restore*/generation/*/bin; do
+  for link in /proc/[0-9]*/exe "$CONFIG"/generations/*/bin "$CONFIG"/restore*/generation/*/bin "$BIN/etcd" "$CONFIG/.previous/binary"; do
     case $(readlink "$link" 2>/dev/null || :) in "$RELEASES/$dir"|"$RELEASES/$dir/"*) used=yes;; esac
   done
   if [ -z "$used" ]; then rm -rf "$dir"; fi

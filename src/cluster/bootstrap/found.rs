@@ -2,8 +2,8 @@
 
 use super::error::{BootstrapError, Damage, DataProblem};
 use crate::desired::Founding;
-use crate::desired::config::{CLUSTER, CLUSTER_ID, client_url, value_of};
-use crate::host::{HostFacts, HostLayout, MARK};
+use crate::desired::config::{CLUSTER, CLUSTER_ID, TOKEN, client_url, value_of};
+use crate::host::{HostFacts, HostLayout, is_ours};
 use crate::inventory::Host;
 use etcd::identity::{ClusterId, WalHead, read_wal_head};
 
@@ -54,7 +54,7 @@ impl Found {
     #[must_use]
     pub fn on(host: &Host, facts: &HostFacts) -> Self {
         let wal = facts.data.as_ref().and_then(|data| read_wal_head(&data.wal));
-        let environment = facts.environment.clone().filter(|text| text.starts_with(MARK));
+        let environment = facts.environment.clone().filter(|text| is_ours(text));
         let damage = match wal {
             _ if !facts.has_wal() || environment.is_none() || facts.join.is_some() || facts.unit.ready() => None,
             None => Some(Damage::UnreadableLog),
@@ -109,8 +109,8 @@ impl Found {
 
     /// Whether the member serves from files that were deleted, so that it cannot start again.
     pub(crate) fn runs_without_files(host: &Host, facts: &HostFacts) -> bool {
-        let is_ours = facts.uid == Some(0) && facts.runs_active();
-        is_ours && facts.unit.ready() && !facts.can_start() && moved(&Self::on(host, facts)).is_empty()
+        let runs_ours = facts.uid == Some(0) && facts.runs_active();
+        runs_ours && facts.unit.ready() && !facts.can_start() && moved(&Self::on(host, facts)).is_empty()
     }
 
     /// Whether a new member is about to join an existing cluster here. Files beside its folder do not disturb it.
@@ -123,10 +123,11 @@ impl Found {
         self.wal.map(|wal| wal.cluster).or_else(|| self.recorded())
     }
 
-    /// The cluster's name in the environment file.
+    /// The cluster's name in the environment file. Layout 1 has it only in the token: `prod-0123456789abcdef`.
     #[must_use]
     pub fn cluster_name(&self) -> Option<&str> {
-        value_of(self.environment.as_deref()?, CLUSTER)
+        let environment = self.environment.as_deref()?;
+        value_of(environment, CLUSTER).or_else(|| Some(value_of(environment, TOKEN)?.rsplit_once('-')?.0))
     }
 
     /// Whether both hosts were set up with the same cluster name and CA.
@@ -139,9 +140,13 @@ impl Found {
         self.wal.is_some_and(|wal| Some(wal.cluster) == self.recorded())
     }
 
-    /// The cluster's ID in the environment file.
+    /// The cluster's ID in the environment file. Layout 1 has it only after the first deploy, but also what it follows from.
     pub(crate) fn recorded(&self) -> Option<ClusterId> {
-        value_of(self.environment.as_deref()?, CLUSTER_ID)?.parse().ok()
+        let environment = self.environment.as_deref()?;
+        match value_of(environment, CLUSTER_ID) {
+            Some(id) => id.parse().ok(),
+            None => Founding::read(environment).map(|founding| founding.cluster_id()),
+        }
     }
 }
 
