@@ -123,8 +123,9 @@ fn the_procedure_of_a_deploy() {
             "controller: take_raft_snapshots",
             "rolling: add_member move_member activate former_addresses restart promote_member",
             "parallel: former_addresses",
+            "controller: disarm_alarm",
             "parallel: schedule_backups",
-            "controller: disarm_alarm health",
+            "controller: health",
         ]
     );
 }

@@ -351,6 +351,9 @@ fn how_a_run_ends_and_what_to_do_next() {
                      /var/lib/etcd/member /var/lib/etcd/member.old-1`, then `etcd-ha replace node02`",
                 ),
             ),
+            "no room beside the old data" => {
+                (ExitStatus::Refused, Some("free some space; the old data is kept beside the new"))
+            }
             "a member of ours with another paths.config" => (ExitStatus::Refused, Some(stop_and_move)),
             "two minor versions at once" => {
                 (ExitStatus::Refused, Some("deploy 3.6.14 first: etcd upgrades one minor version at a time"))
