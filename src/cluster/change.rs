@@ -16,6 +16,8 @@ pub enum Change {
     MoveLeadership,
     /// Removes a member that cannot serve any more.
     RemoveMember,
+    /// Stops a removed member for good, and puts its data aside.
+    Retire,
     /// Adds a member without a vote.
     AddMember,
     /// Tells the other members a new address.
@@ -49,7 +51,7 @@ impl Change {
             Self::Reboot => "rebooted",
             Self::Crash => "killed and started again",
             Self::Stop => "stopped",
-            Self::Fetch | Self::Harmless | Self::Stage => return None,
+            Self::Fetch | Self::Harmless | Self::Stage | Self::Retire => return None,
         })
     }
 

@@ -105,6 +105,9 @@ pub fn gate(scene: &GateInput<'_>, host: &str) -> Gate {
     if let Some(problem) = health.problems.iter().find(|problem| matches!(problem, Problem::Clusters(..))) {
         return Gate::refuse(problem.to_string());
     }
+    if scene.change == Change::Retire {
+        return may_retire(health, host, margin);
+    }
     if let Some(refusal) = would_spread_wrong_data(scene, host) {
         return refusal;
     }
@@ -256,6 +259,14 @@ fn may_change_list(scene: &GateInput<'_>, margin: Margin, target_healthy: bool) 
             fix: issue.is_wrong_data().then(|| health.data_remedy()),
         },
     }
+}
+
+/// Decides whether a host's data may be put aside. Whatever that data is, the cluster must serve without it.
+fn may_retire(health: &ClusterHealth, host: &str, margin: Margin) -> Gate {
+    if health.member(host).is_some_and(|member| member.serves() && health.votes(member)) {
+        return Gate::refuse(format!("member `{host}` is still a voter ({margin})"));
+    }
+    if margin.has_quorum() { Gate::Go(margin) } else { may_get_quorum(health, margin) }
 }
 
 /// Decides on a removal while there is no quorum. If enough members only lack a leader, they may elect one soon.

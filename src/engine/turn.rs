@@ -245,12 +245,14 @@ fn quota(cluster: &Cluster<'_>, host: &Host, change: Change) -> Option<u64> {
 }
 
 impl<W: World> Steps<'_, W> {
-    /// The change that the tasks would make on the host now. If the host joins the cluster, or gets other files, it is that.
+    /// The change that the tasks would make on the host now. If the host leaves or joins the cluster, or gets other files, it is that.
     async fn due_of(&self, host: &Host, tasks: &[NamedTask<HostTaskKind>]) -> Result<Option<Change>, TaskError> {
         let mut first = None;
         for NamedTask { task, .. } in tasks {
             match self.due(host, task).await {
-                Ok(Some(change)) if change.changes_list() || change.activates() => return Ok(Some(change)),
+                Ok(Some(change)) if change.changes_list() || change.activates() || change == Change::Retire => {
+                    return Ok(Some(change));
+                }
                 Ok(change) => first = first.or(change),
                 // It may need the change that an earlier task makes.
                 Err(_) if first.is_some() => break,

@@ -63,7 +63,7 @@ impl HostTask for RetireData {
             let waiting = "without a quorum, it is not certain that the others have removed the member";
             return Ok(Decision::unhealthy(waiting, ObservedIn::Cluster));
         }
-        Ok(Decision::one(Change::Harmless, text))
+        Ok(Decision::one(Change::Retire, text))
     }
 
     async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {

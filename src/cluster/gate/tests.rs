@@ -304,6 +304,23 @@ fn no_member_leaves_if_the_quorum_needs_it() {
 }
 
 #[test]
+fn data_is_put_aside_only_if_the_cluster_serves_without_it() {
+    let retire = |health: &ClusterHealth| {
+        words(&gate(&GateInput { change: Change::Retire, health, processes: &BTreeMap::new(), quota: QUOTA }, "node03"))
+    };
+    let mut strays = probes(&[Leads, Follows, Down]);
+    strays[2].report = Err(etcd::client::CallError::Stray(etcd::identity::ClusterId(7)));
+    for (health, want) in [
+        (ClusterHealth::assess(strays), "go: "),
+        (cluster(&[Leads, Follows, Follows]), "refuse: member `node03` is still a voter"),
+        (cluster(&[NoLeader, NoLeader, Down]), "wait: there is no quorum"),
+        (cluster(&[NoLeader, Down, Down]), "refuse: there is no quorum"),
+    ] {
+        assert!(retire(&health).starts_with(want), "{}", retire(&health));
+    }
+}
+
+#[test]
 fn the_member_list_changes_only_with_all_voters() {
     let margin = "(3 voters, 2 healthy, 2 needed: 0 to spare)";
     let go = |healthy| format!("go: 3 voters, {healthy} healthy, 2 needed: {} to spare", healthy - 2);
