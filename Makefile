@@ -3,7 +3,7 @@ SHELL := /bin/bash
 # rustup puts cargo where not every shell looks.
 export PATH := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin:$(PATH)
 
-.PHONY: help demo demo-down test official-releases faults soak fuzz bench build docs release lint deny clean
+.PHONY: help demo demo-down test official-releases faults compat soak fuzz bench build docs release lint deny clean
 
 ROOT = [ "$$(id -u)" = 0 ] || { echo "make $@ needs root for the lab's hosts; \`cargo test\` runs all that needs none" >&2; exit 1; }
 
@@ -33,6 +33,12 @@ faults: ## every fault of the catalogue on lab hosts, and docs/faults.md, the ta
 	@$(ROOT)
 	@tests/lab/install-needs lab build test
 	ETCD_HA_LAB=1 ETCD_HA_LAB_ALONE=1 ETCD_HA_LAB_FAULTS_PAGE=docs/faults.md cargo test --locked --test lab faults:: -- --nocapture --test-threads 1
+
+compat: ## builds the released commits, deploys with each, and manages those clusters with this program (root)
+	@$(ROOT)
+	@tests/lab/install-needs lab build test
+	tests/lab/build-released target/released
+	ETCD_HA_LAB=1 ETCD_HA_RELEASED=$$PWD/target/released cargo test --locked --test lab released::
 
 # `make soak N=20 SEED=7`: so many rounds, and those of that seed.
 N ?= 200
@@ -84,7 +90,7 @@ lint: ## formatting, clippy, shellcheck
 	rustfmt --check --edition 2024 src/tasks/*.rs
 	cargo clippy --workspace --all-targets --test runner --locked -- -D warnings
 	find src -name '*.sh' -exec shellcheck -s sh {} +
-	shellcheck -x .ci/run benches/openssh fuzz/run packaging/{packages,release} tests/lab/{baseline,bench,debian.sh,demo,install-needs,lab,official-releases,record,recording,releases,rootfs}
+	shellcheck -x .ci/run benches/openssh fuzz/run packaging/{packages,release} tests/lab/{baseline,bench,build-released,debian.sh,demo,install-needs,lab,official-releases,record,recording,releases,rootfs}
 
 clean: ## what was built here, and the lab's base images and release archives
 	tests/lab/lab clean

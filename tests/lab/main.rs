@@ -29,6 +29,7 @@ mod hashes;
 mod health;
 mod host_keys;
 mod inventories;
+mod layout1;
 mod lock;
 mod login;
 mod logs;
@@ -47,6 +48,7 @@ mod privilege;
 mod probe;
 mod quiet;
 mod refusals;
+mod released;
 mod restore;
 mod retention;
 mod rollback;
@@ -97,6 +99,8 @@ fn main() -> ExitCode {
         backups::backups_reach_s3_and_ssh_targets_that_restart,
         schedule::an_accepted_schedule_produces_backups,
         schedule::repairs_set_up_the_timer_despite_a_broken_target,
+        layout1::a_cluster_is_read_and_moved_with_one_restart_each,
+        layout1::a_cluster_is_rolled_back_repaired_and_destroyed,
         restore::a_restore_goes_on_after_a_kill_at_each_step,
         restore::a_backup_is_restored_onto_other_hosts,
         restore::the_survivor_with_the_newest_log_brings_the_cluster_back,
@@ -251,7 +255,10 @@ fn main() -> ExitCode {
         .into_iter()
         .flat_map(|(name, parts)| (1..).zip(parts).map(move |(part, test)| (format!("{name}_{part}"), test)));
     let labs = parts.chain(tests).map(|test| trial(test).with_ignored_flag(!enabled));
-    let ended = libtest_mimic::run(&arguments, labs.chain(pure.into_iter().map(trial)).collect());
+    // `make compat` builds the programs for these.
+    let released = tests![released::a_cluster_of_5154f56_is_managed, released::a_cluster_of_b637715_is_managed];
+    let released = released.map(|test| trial(test).with_ignored_flag(!enabled || released::programs().is_none()));
+    let ended = libtest_mimic::run(&arguments, labs.chain(released).chain(pure.into_iter().map(trial)).collect());
     if let (Some(page), false) = (std::env::var_os("ETCD_HA_LAB_FAULTS_PAGE"), ended.has_failed()) {
         faults::publish(page.as_ref());
     }

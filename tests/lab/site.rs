@@ -124,9 +124,14 @@ impl Site {
 
     /// `etcd-ha` with these arguments, in the operator's folder and with an environment of its own.
     pub fn command(&self, words: &str) -> Command {
+        self.command_of(env!("CARGO_BIN_EXE_etcd-ha").as_ref(), words)
+    }
+
+    /// The same with another build of the program.
+    pub fn command_of(&self, program: &Path, words: &str) -> Command {
         // `nohup` may have set SIGHUP to be ignored.
         let mut command = Command::new("env");
-        command.args(["--default-signal=HUP", env!("CARGO_BIN_EXE_etcd-ha")]);
+        command.arg("--default-signal=HUP").arg(program);
         command.args(words.split_whitespace()).current_dir(self.folder.path()).stdin(Stdio::null());
         command.env_clear().env("PATH", std::env::var_os("PATH").unwrap_or_default());
         command.env("HOME", self.path("home"));

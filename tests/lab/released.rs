@@ -1,0 +1,78 @@
+//! Clusters that the released programs have deployed. `make compat` builds those programs, and runs these tests.
+
+use crate::layout1;
+use crate::members::Members;
+use crate::site::{Ran, Site};
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// The folder with the released programs.
+pub fn programs() -> Option<PathBuf> {
+    std::env::var_os("ETCD_HA_RELEASED").map(PathBuf::from)
+}
+
+#[track_caller]
+fn run_released(site: &Site, commit: &str, words: &str) -> Ran {
+    let program = programs().unwrap().join(format!("etcd-ha-{commit}"));
+    let output = site.command_of(&program, &format!("{words} -i lab.yaml")).output().unwrap();
+    Ran::new(words, &output, Duration::ZERO).exits(0)
+}
+
+/// A cluster that the release has deployed, and then upgraded and changed.
+fn deployed_by(commit: &str) -> Site {
+    let site = Site::up(3);
+    let mut inventory = site.inventory(1..=3);
+    inventory.version = "3.4.23".to_owned();
+    site.write(&inventory);
+    run_released(&site, commit, "deploy");
+    for interval in [110, 120] {
+        site.write_settings(&format!("heartbeat-interval: {interval}"));
+        run_released(&site, commit, "deploy");
+    }
+    site
+}
+
+/// Changes, rolls back, backs up and restores the cluster with the present program.
+fn manage(site: &Site) {
+    let members = Members::of(site, 3);
+    site.run("backup list").exits(0).says(&["upgrade"]);
+    assert!(site.run("history").exits(0).stdout.matches("deploy").count() >= 3);
+    site.run("deploy").exits(0).is_healthy(3);
+    let writer = members.writer("changed");
+    site.write_settings("heartbeat-interval: 130");
+    site.run("deploy").exits(0).is_healthy(3);
+    members.assert_variable("ETCD_HEARTBEAT_INTERVAL", Some("130"));
+    site.run("rollback").exits(0).is_healthy(3);
+    members.assert_variable("ETCD_HEARTBEAT_INTERVAL", Some("120"));
+    members.etcdctl(1, "put key saved");
+    site.run("backup").exits(0);
+    writer.stop();
+    members.etcdctl(1, "put key later");
+    site.run("restore latest --yes-restore lab").exits(0).is_healthy(3);
+    assert_eq!(members.etcdctl(2, "get key --print-value-only"), "saved");
+    members.assert_healthy();
+}
+
+pub fn a_cluster_of_5154f56_is_managed() {
+    let site = deployed_by("5154f56");
+    let read = |path: &str| site.lab.read("node01", &format!("cat {path}")) + "\n";
+    let written = read("/etc/etcd/etcd.conf");
+    let value = |name: &str| written.lines().find_map(|line| line.strip_prefix(name)).unwrap();
+    let own = ["ETCD_INITIAL_CLUSTER_TOKEN=", "HA_CLUSTER_ID=", "HA_GENERATION="].map(value);
+    assert_eq!(written, layout1::environment(&site, 1, 120, own));
+    assert_eq!(read("/etc/systemd/system/etcd.service"), layout1::UNIT);
+    layout1::read_and_move(&site);
+    manage(&site);
+}
+
+pub fn a_cluster_of_b637715_is_managed() {
+    let site = deployed_by("b637715");
+    let members = Members::of(&site, 3);
+    run_released(&site, "b637715", "backup");
+    members.etcdctl(1, "put undone kept");
+    run_released(&site, "b637715", "restore latest --yes-restore lab");
+    site.run("backup verify latest").exits(0);
+    site.run("restore --undo --yes-restore lab").exits(0).is_healthy(3);
+    assert_eq!(members.etcdctl(2, "get undone --print-value-only"), "kept");
+    manage(&site);
+}
