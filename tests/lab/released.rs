@@ -35,7 +35,7 @@ fn deployed_by(commit: &str) -> Site {
 /// Changes, rolls back, backs up and restores the cluster with the present program.
 fn manage(site: &Site) {
     let members = Members::of(site, 3);
-    site.run("backup list").exits(0).says(&["upgrade"]);
+    site.run("backup list").exits(0).says(&["3.4.23-to-3.5.16.db"]);
     assert!(site.run("history").exits(0).stdout.matches("deploy").count() >= 3);
     site.run("deploy").exits(0).is_healthy(3);
     let writer = members.writer("changed");
