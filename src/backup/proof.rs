@@ -23,6 +23,11 @@ fn is_outvoted(confirming: usize, differing: usize) -> bool {
     differing > confirming
 }
 
+/// Whether one member contradicts a stored backup, and no other says which is right. The member may have been damaged since.
+fn is_undecided(is_stored: bool, confirming: usize, differing: usize) -> bool {
+    is_stored && (confirming, differing) == (0, 1)
+}
+
 impl Backups<'_> {
     pub(super) async fn revisions(&self, source: &str, cluster_id: &str) -> Revisions {
         let ask = async |host: &Host| {
@@ -67,10 +72,13 @@ impl Backups<'_> {
         if !differing.is_empty() {
             let others = differing.join(" and ");
             let reason = format!("at revision {revision}, the data of {source} {DIFFERS} {others}");
-            if is_outvoted(confirmed_by.len(), differing.len()) {
+            self.warn(if is_undecided(before.is_empty(), confirmed_by.len(), differing.len()) {
+                format!("{reason}, and no other member can say which is right")
+            } else if is_outvoted(confirmed_by.len(), differing.len()) {
                 return Err(TaskError::BadBackup { name: opened.name.clone(), reason });
-            }
-            self.warn(format!("{reason}, which is stale or damaged: {} confirms {source}", confirmed_by.join(" and ")));
+            } else {
+                format!("{reason}, which is stale or damaged: {} confirms {source}", confirmed_by.join(" and "))
+            });
         }
         Ok(Proof::Verified { revision, compacted, hash, keys: opened.keys.count(), confirmed_by })
     }
@@ -129,6 +137,15 @@ mod tests {
     fn a_source_or_a_witness_that_stays_behind_is_a_contradiction() {
         for (before, snapshot, after, want) in [(5, 5, 5, false), (5, 6, 9, false), (5, 1, 5, true), (1, 5, 2, true)] {
             assert_eq!(is_apart(before, snapshot, after), want, "{before} {snapshot} {after}");
+        }
+    }
+
+    #[test]
+    fn one_member_alone_does_not_condemn_a_stored_backup() {
+        for (is_stored, confirming, differing, want) in
+            [(true, 0, 1, true), (false, 0, 1, false), (true, 0, 2, false), (true, 1, 1, false)]
+        {
+            assert_eq!(is_undecided(is_stored, confirming, differing), want, "{is_stored} {confirming} {differing}");
         }
     }
 

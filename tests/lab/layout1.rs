@@ -56,7 +56,11 @@ pub fn read_and_move(site: &Site) {
     let members = Members::of(site, 3);
     let before = site.host_states(1..=3);
     site.run_with("etcdctl -i lab.yaml put old kept").exits(0);
-    site.run("status --timeout 20").exits(0).says(&["host layout 1"]).never_says(&["options", "the unit file", "did not"]);
+    site.run("status --timeout 20").exits(0).says(&["host layout 1"]).never_says(&[
+        "options",
+        "the unit file",
+        "did not",
+    ]);
     for command in ["health", "explain", "logs", "backup", "rollback --dry-run", "destroy --data --dry-run"] {
         site.run(command).exits(0).never_says(&["not created by", "aside"]);
     }
