@@ -56,7 +56,9 @@ fn other_cluster(cluster: &Cluster<'_>) -> Option<String> {
 
 /// The member to take the snapshot from: preferably a healthy follower with the old version. Any member that answers will
 /// do, since a snapshot needs neither a quorum nor free space.
-fn source<'a>(cluster: &'a ClusterHealth, id: Option<ClusterId>, change: &VersionChange) -> Option<&'a MemberHealth> {
+///
+/// A restore compares the members before it begins, and not in its run. `agreed` has those that served the majority's data then.
+fn source<'a>(cluster: &'a ClusterHealth, id: Option<ClusterId>, change: &VersionChange, agreed: &[String]) -> Option<&'a MemberHealth> {
     let reports =
         cluster.members.iter().filter_map(|member| Some((member, &member.probe.report.as_ref().ok()?.status)));
     let reports = reports.filter(|(_, status)| id.is_none_or(|id| id == status.cluster));
@@ -66,6 +68,7 @@ fn source<'a>(cluster: &'a ClusterHealth, id: Option<ClusterId>, change: &Versio
         let follows = status.leader != Some(status.member);
         let old = status.version == change.from.to_string();
         (
+            agreed.contains(&member.probe.host),
             member.issue.is_none(),
             member.serves(),
             !status.learner,
@@ -135,7 +138,7 @@ impl Snapshot {
             Some(Occasion::Restore) => {
                 let members = cluster.members.as_deref().zip(standing(cluster));
                 let answers = members.is_some_and(|(members, change)| {
-                    source(members, cluster_to_save(cluster, members), &change).is_some()
+                    source(members, cluster_to_save(cluster, members), &change, &[]).is_some()
                 });
                 // An interrupted run has taken it before it stopped the members.
                 let stopping = cluster.restore_reached(Stage::Stopped)
@@ -172,7 +175,9 @@ impl Snapshot {
             let hint = "save each with `etcd-ha backup --from HOST`, and continue without a snapshot: `--no-snapshot`";
             return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
         }
-        let Some(from) = source(members, id, &change) else {
+        let restore = local.restore.filter(|restore| restore.action == Action::Restore);
+        let agreed = restore.map_or(&[][..], |restore| &restore.record.former.served);
+        let Some(from) = source(members, id, &change, agreed) else {
             let problem = "all members that answer have the alarm CORRUPT";
             return Err(if self.is_for_upgrade() {
                 TaskError::unsound(vec![format!("cannot take a snapshot: {problem}")])
@@ -188,7 +193,8 @@ impl Snapshot {
 
 impl ControllerTask for Snapshot {
     fn needs(&self) -> Needs {
-        Needs { snapshots: self.before == Some(Occasion::Destroy), ..Needs::default() }
+        let destroys = self.before == Some(Occasion::Destroy);
+        Needs { snapshots: destroys, hashes: destroys, ..Needs::default() }
     }
 
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {

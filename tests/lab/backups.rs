@@ -77,6 +77,7 @@ pub fn a_backup_is_proven_and_a_bad_one_is_refused() {
         .exits(4)
         .says(&["the data of node03 differs from that of node0", "`etcd-ha backup --from HOST`"]);
     site.run("backup --from node01").exits(0).says(&["that of node03, which is stale or damaged"]);
+    site.run("restore latest --dry-run").exits(0).says(&["take a snapshot of member"]).never_says(&["member `node03`"]);
 }
 
 /// Has the members take a backup as their timers would, without waiting.
