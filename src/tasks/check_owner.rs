@@ -3,8 +3,9 @@
 use super::{ControllerTask, Decision};
 use crate::cluster::Cluster;
 use crate::cluster::bootstrap::{Found, of_others};
+use crate::cluster::left_out::left_out;
 use crate::fleet::TaskError;
-use crate::host::{HostFacts, HostLayout, is_ours};
+use crate::host::{HostFacts, HostLayout, OtherHost, is_ours};
 use crate::inventory::{Host, Inventory};
 use common::error::ExitStatus;
 use serde::Deserialize;
@@ -24,6 +25,17 @@ impl ControllerTask for CheckOwner {
         let hosts = inventory.hosts.iter().filter_map(|host| Some((host, &**cluster.facts.get(host.name.as_str())?)));
         let problems = objections(inventory, hosts, self.data);
         if problems.is_empty() { Ok(Decision::Nothing) } else { Err(refused(problems)) }
+    }
+
+    fn warnings(&self, cluster: &Cluster<'_>) -> Vec<String> {
+        let warning = |host: OtherHost| {
+            format!(
+                "{} may still have the data from before a restore, and nothing looks for it after this; `etcd-ha remove {host}` \
+                 retires it",
+                host.name
+            )
+        };
+        left_out(cluster.inventory, cluster.facts.values().map(AsRef::as_ref)).into_iter().map(warning).collect()
     }
 }
 

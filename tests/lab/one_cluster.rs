@@ -27,6 +27,7 @@ pub fn hosts_that_a_recovery_leaves_out_are_disabled_found_and_retired() {
     assert_eq!(site.lab.read("node02", "systemctl is-enabled etcd || :"), "disabled");
     site.run("status --strict").exits(3).says(&["lab: healthy", "`etcd-ha remove node03="]);
     site.run("remove node03").exits(4).says(&["`--forget`"]);
+    site.run("destroy --dry-run").exits(0).says(&["nothing looks for it after this; `etcd-ha remove node03="]);
 
     site.lab.run(&["heal", "node03"]);
     site.lab.read("node02", "systemctl start etcd");
