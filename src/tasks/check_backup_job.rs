@@ -18,8 +18,10 @@ fn tests(settings: &BackupSettings) -> Vec<(String, &'static str)> {
     let has = |is: fn(&Place) -> bool| settings.targets.iter().any(|target| is(&target.place));
     let (s3, ssh) = (has(|place| matches!(place, Place::S3(_))), has(|place| matches!(place, Place::Ssh { .. })));
     let calendar = format!("systemd-analyze calendar -- {}", quote(schedule));
+    let elapses = format!("! LC_ALL=C {calendar} | grep 'Next elapse: never'");
     let all = [
         (true, calendar.as_str(), "`systemd-analyze calendar` does not accept `backup.schedule`"),
+        (true, elapses.as_str(), "`backup.schedule` names no time in the future"),
         (s3, "curl --help all | grep -e --aws-sigv4", "backups to S3 need `curl` 7.75 or later"),
         (s3, "command -v basenc", "backups to S3 need `basenc` of coreutils 8.31 or later"),
         (ssh, "command -v ssh", "backups to another host need `ssh`"),
