@@ -39,6 +39,8 @@ pub enum Begin {
     Oldest,
     /// A time.
     Since(OffsetDateTime),
+    /// The last boot of the host.
+    Boot,
     /// After the entry with this [`Entry::cursor`].
     After(String),
 }
@@ -66,6 +68,7 @@ fn script(unit: &str, part: &Part) -> String {
     match &part.begin {
         Begin::Oldest => {}
         Begin::Since(time) => options.push(format!("--since=@{}", time.unix_timestamp())),
+        Begin::Boot => options.push("--boot".to_owned()),
         Begin::After(cursor) => options.push(format!("--after-cursor={cursor}")),
     }
     options.extend(part.until.map(|time| format!("--until=@{}", time.unix_timestamp())));
@@ -249,6 +252,7 @@ mod tests {
         let since = || Begin::Since(datetime!(2026-11-26 02:53:25 UTC));
         for (part, expected) in [
             (part(Begin::Oldest, None, false), ""),
+            (part(Begin::Boot, None, false), " --boot"),
             (part(Begin::Oldest, Some(200), false), " '--lines=200'"),
             (part(since(), Some(1), false), " '--since=@1795661605' '--lines=1'"),
             (
