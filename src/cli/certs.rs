@@ -2,6 +2,7 @@
 
 mod ca_key;
 pub(super) mod export;
+mod export_password;
 pub(super) mod issue;
 mod refused;
 mod show;
@@ -24,7 +25,7 @@ enum CertsCommand {
     Show(show::Show),
     /// Issue a client certificate for an application.
     Issue(issue::Issue),
-    /// Write a client's certificate, key and CA into one PEM file.
+    /// Write a client's certificate, key and CA into one file, as PEM or PKCS#12.
     Export(export::Export),
     /// Encrypt the CA key with a passphrase, or change the passphrase.
     EncryptCa(ca_key::EncryptCa),

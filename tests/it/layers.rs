@@ -126,6 +126,7 @@ const LIMITED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("md5", &["storage"]),
     ("miette", &["yaml"]),
     ("p256", &["pki"]),
+    ("p12-keystore", &["pki"]),
     ("pkcs8", &["pki"]),
     ("rcgen", &["pki"]),
     ("rlimit", &["cli"]),

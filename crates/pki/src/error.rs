@@ -51,6 +51,8 @@ pub enum PkiError {
     RootNotConfirmed,
     #[error("`{file}` cannot be used: {problem}")]
     Unusable { file: PathBuf, problem: String },
+    #[error("cannot encode `{name}` as PKCS#12: {reason}")]
+    Pkcs12 { name: String, reason: String },
 }
 
 /// Why a CA cannot be used.
@@ -137,7 +139,7 @@ impl Explain for PkiError {
     fn exit(&self) -> ExitStatus {
         match self {
             Self::Read { .. } | Self::Write { .. } | Self::Failed { .. } => ExitStatus::Failed,
-            Self::NoCertificates(_) | Self::Unusable { .. } => ExitStatus::Failed,
+            Self::NoCertificates(_) | Self::Unusable { .. } | Self::Pkcs12 { .. } => ExitStatus::Failed,
             Self::CaLost { .. } => ExitStatus::Refused,
             Self::Ca { files, .. } if !files.external => ExitStatus::Refused,
             Self::CaExists(_) => ExitStatus::Locked,

@@ -1,10 +1,11 @@
-//! `etcd-ha certs export`: a client's certificate, key and CA in one PEM file.
+//! `etcd-ha certs export`: a client's certificate, key and CA in one file.
 
+use crate::cli::certs::export_password::ExportPassword;
 use crate::cli::certs::refused::Refused;
 use crate::cli::context::Context;
 use crate::cli::flags::common::OutputFormat;
 use crate::cli::flags::target::Target;
-use clap::Args;
+use clap::{Args, ValueEnum};
 use common::error::{Error, ExitStatus};
 use etcd_ha::inventory::Inventory;
 use pki::{ClientCertificate, ClientName, PkiError};
@@ -20,12 +21,25 @@ pub(super) struct Export {
     /// `admin`, or the name of an issued client certificate.
     #[arg(long, default_value = "admin")]
     name: ClientName,
-    /// The file to write; `-` is stdout. The default is NAME.pem in the current directory.
+    /// The format of the file.
+    #[arg(long, value_enum, default_value_t = Format::Pem)]
+    format: Format,
+    /// The file to write; `-` is stdout. The default is NAME.pem or NAME.p12 in the current directory.
     #[arg(long, value_name = "PATH")]
     to: Option<PathBuf>,
     /// Replace an existing file.
     #[arg(long)]
     force: bool,
+    #[command(flatten)]
+    password: ExportPassword,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Format {
+    /// Certificate, key and CA as PEM text.
+    Pem,
+    /// The same as PKCS#12 with a password, for Java, browsers and Windows.
+    Pkcs12,
 }
 
 /// Reads a client certificate, and prints the warnings about it.
@@ -43,14 +57,26 @@ pub(crate) fn client_certificate(
 
 impl Export {
     pub(super) fn run(self, context: &Context) -> Result<ExitStatus, Error> {
-        let to = self.to.unwrap_or_else(|| PathBuf::from(format!("{}.pem", self.name)));
+        let (format, suffix) = match self.format {
+            Format::Pem if self.password.is_given() => return Err(Refused::PasswordForPem.into()),
+            Format::Pem => ("pem", "pem"),
+            Format::Pkcs12 => ("pkcs12", "p12"),
+        };
+        let to = self.to.unwrap_or_else(|| PathBuf::from(format!("{}.{suffix}", self.name)));
         let to_stdout = to == Path::new("-");
         if to_stdout && context.around.stdout_tty {
             return Err(Refused::Terminal.into());
         }
+        // Before the user types a password.
+        if !to_stdout && !self.force && to.symlink_metadata().is_ok() {
+            return Err(Refused::Exists(to).into());
+        }
         let inventory = self.target.load()?;
         let client = client_certificate(context, &inventory, &self.name)?;
-        let bundle = pki::pem_bundle(&client);
+        let bundle = match self.format {
+            Format::Pem => pki::pem_bundle(&client),
+            Format::Pkcs12 => pki::pkcs12(&client, &self.password.read(context)?)?,
+        };
         if to_stdout {
             context.output.pass(&bundle)?;
             return Ok(ExitStatus::Done);
@@ -61,15 +87,17 @@ impl Export {
             }
             other => other.into(),
         })?;
+        let encrypted = self.format == Format::Pkcs12 && !self.password.no_export_pass;
         match context.global.output {
             OutputFormat::Json => {
-                let line = json!({ "v": 1, "name": self.name.to_string(), "file": to });
+                let line = json!({ "v": 1, "name": self.name.to_string(), "format": format, "file": to });
                 context.output.out(&format!("{line}\n"))?;
             }
             _ => context.output.err(&format!(
-                "wrote {}: certificate, key and CA of `{}`; its key is not encrypted\n",
+                "wrote {}: certificate, key and CA of `{}`{}\n",
                 to.display(),
-                self.name
+                self.name,
+                if encrypted { "" } else { "; its key is not encrypted" }
             )),
         }
         Ok(ExitStatus::Done)

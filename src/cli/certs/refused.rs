@@ -14,6 +14,10 @@ pub(super) enum Refused {
     Terminal,
     #[error("`{0}` is there already")]
     Exists(PathBuf),
+    #[error("a password needs `--format pkcs12`")]
+    PasswordForPem,
+    #[error("the two passwords differ")]
+    PasswordsDiffer,
 }
 
 impl Explain for Refused {
@@ -25,6 +29,8 @@ impl Explain for Refused {
                  the user that is named like a host"
             }
             Self::Terminal => "name a file with `--to`, or send the output into a file or a pipe",
+            Self::PasswordForPem => "the key in a PEM file is not encrypted, because few programs could read it",
+            Self::PasswordsDiffer => "nothing was written; run the same command again",
             Self::Exists(_) => "nothing was overwritten; `--force` does so, `--to` names another file",
         };
         Some(hint.to_owned())

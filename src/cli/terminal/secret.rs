@@ -77,7 +77,7 @@ impl Flags {
         if secret.is_empty() { Err(NoSecret::Empty(flag).into()) } else { Ok(Some(secret)) }
     }
 
-    fn asked(self, context: &Context) -> Result<Zeroizing<String>, Error> {
+    pub fn asked(self, context: &Context) -> Result<Zeroizing<String>, Error> {
         require_terminal(context, self.ask, self.instead)?;
         let secret = ask::secret(&context.output, self.question)?.unwrap_or_default();
         if secret.is_empty() { Err(NoSecret::Empty(self.ask).into()) } else { Ok(secret) }
