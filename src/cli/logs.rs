@@ -10,7 +10,7 @@ use crate::cli::query::{Patience, Query};
 use crate::cli::terminal::interrupt::stopped;
 use crate::cli::terminal::times;
 use clap::Args;
-use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser, TypedValueParser};
 use common::error::{Error, ExitStatus};
 use etcd::log::Level;
 use etcd_ha::diagnosis::logs::LogFormatter;
@@ -23,7 +23,7 @@ use time::OffsetDateTime;
 
 /// The default number of lines that are read from each host.
 const LINES: u32 = 200;
-/// The same with `--level`, which shows only some of the lines.
+/// The same with `--level` or `--grep`, which show only some of the lines.
 const LINES_TO_FILTER: u32 = 10_000;
 
 /// Show the journals of all members, merged by time.
@@ -41,18 +41,29 @@ pub(super) struct Logs {
     /// Continue with new lines until Ctrl-C. Lost connections are restored.
     #[arg(short, long)]
     follow: bool,
-    /// Read lines since this time: an age such as `30m`, `1h` or `2d`, or `2026-11-26T10:14:30Z`.
-    #[arg(long, value_name = "TIME", value_parser = times::parse)]
-    since: Option<OffsetDateTime>,
+    /// Read lines since this time: an age such as `30m`, `1h` or `2d`; `today`, `10:14`, `2026-11-26` or
+    /// `2026-11-26T10:14:30Z`, in UTC unless it has an offset; or `boot` for each host's last boot.
+    #[arg(long, value_name = "TIME", value_parser = since)]
+    since: Option<Begin>,
     /// Read lines until this time.
     #[arg(long, value_name = "TIME", value_parser = times::parse, conflicts_with = "follow")]
     until: Option<OffsetDateTime>,
-    /// Read only the last lines of each host. Without `--since`, the default is 200, or 10000 with `--level`.
+    /// Read only the last lines of each host. Without `--since`, the default is 200, or 10000 with `--level` or `--grep`.
     #[arg(short = 'n', long, value_name = "N")]
     lines: Option<u32>,
     /// Show only lines of this level or a more severe one, and those without a level, such as stack traces.
     #[arg(long, value_parser = level_parser())]
     level: Option<Level>,
+    /// Show only lines that contain this text, in upper or lower case. It is not a regular expression.
+    #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
+    grep: Option<String>,
+    /// Print the messages as they were written. With several hosts, each line starts with the name of its host.
+    #[arg(long)]
+    raw: bool,
+}
+
+fn since(text: &str) -> Result<Begin, String> {
+    if text == "boot" { Ok(Begin::Boot) } else { times::parse(text).map(Begin::Since) }
 }
 
 fn level_parser() -> impl TypedValueParser<Value = Level> {
@@ -80,7 +91,7 @@ impl Logs {
                 ));
             }
         }
-        let mut printer = Printer::new(output, renderer, self.level);
+        let mut printer = Printer::new(output, renderer, self.level, self.grep.as_deref(), self.raw);
         self.query.ask(&context, inventory, Patience::default(), |fleet, stop| async move {
             let work = async {
                 // With `-n 0`, one entry is read and hidden, because following starts after a known entry.
@@ -102,9 +113,9 @@ impl Logs {
 
     /// The part of the journals that is read before new lines are followed.
     fn part(&self) -> Part {
-        let default = if self.level.is_some() { LINES_TO_FILTER } else { LINES };
+        let default = if self.level.is_some() || self.grep.is_some() { LINES_TO_FILTER } else { LINES };
         Part {
-            begin: self.since.map_or(Begin::Oldest, Begin::Since),
+            begin: self.since.clone().unwrap_or(Begin::Oldest),
             until: self.until,
             last: self.lines.map(|lines| lines.max(1)).or(self.since.is_none().then_some(default)),
             follow: false,

@@ -15,18 +15,29 @@ pub(super) struct Printer<'a> {
     renderer: LogFormatter,
     /// The minimum level.
     level: Option<Level>,
+    /// The text that a message must contain, in lower case.
+    text: Option<String>,
+    raw: bool,
     buffer: Vec<u8>,
 }
 
 impl<'a> Printer<'a> {
-    pub fn new(output: &'a Output, renderer: LogFormatter, level: Option<Level>) -> Self {
-        Self { output, renderer, level, buffer: Vec::new() }
+    pub fn new(
+        output: &'a Output,
+        renderer: LogFormatter,
+        level: Option<Level>,
+        text: Option<&str>,
+        raw: bool,
+    ) -> Self {
+        Self { output, renderer, level, text: text.map(str::to_lowercase), raw, buffer: Vec::new() }
     }
 
-    /// Prints an entry, unless its level is too low. Returns false once stdout is closed.
+    /// Prints an entry, unless a filter hides it. Returns false once stdout is closed.
     pub async fn print(&mut self, entry: &LogEntry) -> Result<bool, Error> {
-        if entry.is_at_least(self.level) {
-            self.buffer.extend(self.renderer.render(entry).into_bytes());
+        if entry.is_at_least(self.level) && self.text.as_ref().is_none_or(|text| entry.contains(text)) {
+            let line =
+                if self.raw { self.renderer.render_raw(entry) } else { self.renderer.render(entry).into_bytes() };
+            self.buffer.extend(line);
         }
         if self.buffer.len() < BUFFER { Ok(true) } else { self.flush().await }
     }

@@ -2,7 +2,7 @@
 
 use time::format_description::well_known::Rfc3339;
 use time::macros::format_description;
-use time::{Duration, OffsetDateTime, UtcOffset};
+use time::{Date, Duration, OffsetDateTime, Time, UtcOffset};
 
 /// The time in this machine's zone: `2026-11-22 11:14:30 +01:00`.
 pub(crate) fn local(time: OffsetDateTime) -> String {
@@ -49,14 +49,35 @@ pub(crate) fn parse(text: &str) -> Result<OffsetDateTime, String> {
             "m" => 60,
             "h" => 3600,
             "d" => 86_400,
+            "w" => 604_800,
             _ => return None,
         };
         OffsetDateTime::now_utc().checked_sub(Duration::seconds(i64::from(number.parse::<u32>().ok()?) * seconds))
     };
-    let time = OffsetDateTime::parse(text, &Rfc3339).ok().or_else(age);
+    let time = OffsetDateTime::parse(&text.replacen(' ', "T", 1), &Rfc3339).ok().or_else(age).or_else(|| in_utc(text));
     time.filter(|time| *time >= OffsetDateTime::UNIX_EPOCH).ok_or_else(|| {
         "expected an age such as `30m`, `1h` or `2d`, or a time such as `2026-11-26T10:14:30Z`".to_owned()
     })
+}
+
+/// Parses `today`, a time of today, a day, or a day and a time.
+fn in_utc(text: &str) -> Option<OffsetDateTime> {
+    let clock = |text: &str| {
+        let formats = [
+            format_description!("[hour]:[minute]"),
+            format_description!("[hour]:[minute]:[second]"),
+            format_description!("[hour]:[minute]:[second].[subsecond]"),
+        ];
+        formats.into_iter().find_map(|format| Time::parse(text, format).ok())
+    };
+    if let Some(time) = if text == "today" { Some(Time::MIDNIGHT) } else { clock(text) } {
+        return Some(OffsetDateTime::now_utc().replace_time(time));
+    }
+    let (day, time) = match text.split_once(['T', ' ']) {
+        Some((day, time)) => (day, clock(time)?),
+        None => (text, Time::MIDNIGHT),
+    };
+    Some(Date::parse(day, format_description!("[year]-[month]-[day]")).ok()?.with_time(time).assume_utc())
 }
 
 #[cfg(test)]
@@ -96,16 +117,24 @@ mod tests {
 
     #[test]
     fn parses_ages_and_times() {
-        for (text, seconds) in [("0s", 0), ("90s", 90), ("30m", 1800), ("1h", 3600), ("2d", 172_800)] {
+        for (text, seconds) in [("0s", 0), ("90s", 90), ("30m", 1800), ("1h", 3600), ("2d", 172_800), ("1w", 604_800)] {
             let age = OffsetDateTime::now_utc() - parse(text).unwrap();
             // The clock may be set meanwhile.
             assert!((seconds - 5..seconds + 10).contains(&age.whole_seconds()), "{text}: {age}");
         }
-        for text in ["2026-11-25T10:14:30Z", "2026-11-25T11:14:30+01:00"] {
+        for text in
+            ["2026-11-25T10:14:30Z", "2026-11-25T11:14:30+01:00", "2026-11-25 11:14:30+01:00", "2026-11-25 10:14:30"]
+        {
             assert_eq!(parse(text), Ok(datetime!(2026-11-25 10:14:30 UTC)));
         }
+        assert_eq!(parse("2026-11-25"), Ok(datetime!(2026-11-25 0:00 UTC)));
+        for (text, hms) in [("today", (0, 0, 0)), ("10:14", (10, 14, 0)), ("10:14:30.5", (10, 14, 30))] {
+            let time = parse(text).unwrap();
+            assert_eq!(time.to_hms(), hms);
+            assert!((OffsetDateTime::now_utc() - time).abs() < Duration::hours(25), "{text}");
+        }
         for text in
-            ["", "h", "1", "-1h", "1.5h", "1y", "99999999999d", "4294967295d", "today", "1969-12-31T00:00:00Z", "é"]
+            ["", "h", "1", "-1h", "1.5h", "1y", "99999999999d", "4294967295d", "24:00", "1969-12-31T00:00:00Z", "é"]
         {
             assert!(parse(text).is_err(), "{text}");
         }

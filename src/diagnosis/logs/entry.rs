@@ -31,6 +31,13 @@ impl LogEntry {
         level.is_none_or(|least| self.line.level.is_none_or(|level| level >= least))
     }
 
+    /// Whether the message contains `text`, as it was written or as it is shown. `text` is in lower case.
+    #[must_use]
+    pub fn contains(&self, text: &str) -> bool {
+        String::from_utf8_lossy(&self.entry.message).to_lowercase().contains(text)
+            || self.message().to_lowercase().contains(text)
+    }
+
     /// Whether another program than etcd wrote it, such as systemd.
     fn is_foreign(&self) -> bool {
         self.entry.from != BINARIES[0] && !self.entry.from.is_empty()

@@ -48,6 +48,28 @@ impl LogFormatter {
         if self.json { json(entry, &host) } else { self.text(entry, &host) }
     }
 
+    /// Renders an entry with its message as it was written. Only a terminal gets control characters escaped.
+    #[must_use]
+    pub fn render_raw(&self, entry: &LogEntry) -> Vec<u8> {
+        let host = self.hosts.get(entry.host).map_or("", String::as_str);
+        let message = String::from_utf8_lossy(&entry.entry.message);
+        if self.json {
+            let mut line = json_head(entry, host);
+            line["message"] = json!(message);
+            return report::json(&line).into_bytes();
+        }
+        let mut line = Vec::new();
+        if self.hosts.len() > 1 {
+            line.extend(format!("{} ", self.style.tint(entry.host, pad(host, self.names))).into_bytes());
+        }
+        match self.terminal {
+            Some(_) => line.extend(report::visible(&message).into_bytes()),
+            None => line.extend(&entry.entry.message),
+        }
+        line.push(b'\n');
+        line
+    }
+
     fn text(&mut self, entry: &LogEntry, host: &str) -> String {
         let time = time(entry);
         let mut heading = String::new();
@@ -97,15 +119,20 @@ fn wrap_behind(text: &str, columns: usize, used: usize) -> Vec<String> {
 }
 
 fn json(entry: &LogEntry, host: &str) -> String {
-    report::json(&json!({
+    let mut line = json_head(entry, host);
+    line["message"] = json!(entry.line.message);
+    line["fields"] = json!(entry.line.fields);
+    report::json(&line)
+}
+
+fn json_head(entry: &LogEntry, host: &str) -> serde_json::Value {
+    json!({
         "v": 1,
         "time": time(entry).format(PRECISE).unwrap_or_default(),
         "host": host,
         "from": entry.entry.from,
         "level": entry.line.level.map(Level::name),
-        "message": entry.line.message,
-        "fields": entry.line.fields,
-    }))
+    })
 }
 
 #[cfg(test)]
@@ -131,6 +158,25 @@ mod tests {
             (1, 90_000_000_000, "systemd", Some(4), b"etcd.service: Failed with result 'exit-code'."),
         ];
         lines.into_iter().map(|(host, at, from, priority, text)| entry(host, at, from, priority, text)).collect()
+    }
+
+    #[test]
+    fn raw_messages() {
+        let raw = |json, terminal, hosts: &[&str]| {
+            let hosts = hosts.iter().map(ToString::to_string).collect();
+            LogFormatter::new(json, Style::new(false), terminal, hosts).render_raw(&entry(
+                0,
+                0,
+                "etcd",
+                None,
+                b"a\x1b\xff",
+            ))
+        };
+        assert_eq!(raw(false, None, &["n1"]), b"a\x1b\xff\n");
+        assert_eq!(raw(false, None, &["n1", "node02"]), b"n1     a\x1b\xff\n");
+        assert!(!raw(false, Some(80), &["n1"]).contains(&0x1b));
+        let line: serde_json::Value = serde_json::from_slice(&raw(true, None, &["n1"])).unwrap();
+        assert_eq!((&line["message"], line.get("fields")), (&json!("a\u{1b}\u{fffd}"), None));
     }
 
     fn render(json: bool, color: bool, terminal: Option<usize>, hosts: &[&str]) -> String {
