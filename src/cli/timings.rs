@@ -1,19 +1,24 @@
-//! `-vv`: reports every round trip.
+//! `-vv`, and `-v` with `-o json`: reports every round trip.
 
 use crate::cli::context::Context;
 use common::timing::{Trip, listen};
-use etcd_ha::report::{Detail, Event, Reporter};
+use etcd_ha::report::{Detail, Event, Reporter, TripPart};
 
 /// Reports every round trip from now on, if the user asked for it.
 pub(super) fn report_round_trips(context: &Context, reporter: &Reporter) {
-    if context.global.detail() == Detail::RoundTrips {
+    let pairs = context.global.detail() == Detail::RoundTrips;
+    if pairs || (context.is_json() && context.global.detail() == Detail::Tasks) {
         let reporter = reporter.clone();
-        listen(move |trip| reporter.emit(event(trip)));
+        listen(move |trip| reporter.emit(event(trip, pairs)));
     }
 }
 
-fn event(trip: Trip) -> Event {
+fn event(trip: Trip, pairs: bool) -> Event {
     let Trip { host, what, took, parts, sent, got, failed } = trip;
-    let parts = parts.into_iter().map(|(what, took)| (what.to_owned(), took.as_secs_f64())).collect();
+    let parts = parts.into_iter().map(|(what, took)| match pairs {
+        true => TripPart::Pair(what.to_owned(), took.as_secs_f64()),
+        false => TripPart::Object { what: what.to_owned(), seconds: took.as_secs_f64() },
+    });
+    let parts = parts.collect();
     Event::RoundTrip { host, what, seconds: took.as_secs_f64(), parts, sent, got, failed }
 }

@@ -18,9 +18,12 @@ pub enum Event {
         by: Option<String>,
     },
     /// One of several passes over all members begins.
+    #[serde(alias = "hop_started")]
     PassStarted {
         /// Its number, from 1.
+        #[serde(alias = "hop")]
         pass: usize,
+        #[serde(alias = "hops")]
         passes: usize,
         /// The version that it deploys.
         version: String,
@@ -92,7 +95,7 @@ pub enum Event {
         /// A sentence without a full stop.
         message: String,
     },
-    /// A connection, a script on a host or a call to a member (`-vv` only).
+    /// A connection, a script on a host or a call to a member (`-vv`, or `-v` with `-o json`).
     RoundTrip {
         /// The host, or the name of a jump host.
         host: String,
@@ -101,8 +104,8 @@ pub enum Event {
         #[serde(serialize_with = "to_the_millisecond")]
         seconds: f64,
         /// Parts of that time, for example `key exchange`, in seconds.
-        #[serde(skip_serializing_if = "Vec::is_empty")]
-        parts: Vec<(String, f64)>,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        parts: Vec<TripPart>,
         /// Bytes of files and other input.
         sent: u64,
         /// Bytes of the answer.
@@ -142,6 +145,18 @@ pub enum Event {
     },
 }
 
+/// A part of a round trip, and its seconds. Programs read both forms: pairs from `-vv`, and objects from `-v`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum TripPart {
+    Pair(String, f64),
+    Object {
+        what: String,
+        #[serde(serialize_with = "to_the_millisecond")]
+        seconds: f64,
+    },
+}
+
 /// How long a client had to wait for its writes.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Waits {
@@ -149,7 +164,7 @@ pub struct Waits {
     #[serde(default, rename = "waits", skip_serializing_if = "Vec::is_empty")]
     pub longest: Vec<f64>,
     /// How long the client wrote.
-    #[serde(serialize_with = "to_the_millisecond")]
+    #[serde(default, serialize_with = "to_the_millisecond")]
     pub seconds: f64,
 }
 

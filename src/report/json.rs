@@ -1,5 +1,6 @@
 //! Events as JSON lines, for programs and for the run log.
 
+use super::encoder::Encoder;
 use super::{Event, ReportError, Sink};
 use common::error::paints;
 use serde::Serialize;
@@ -17,16 +18,21 @@ const RFC3339: &[BorrowedFormatItem<'_>] =
     format_description!("[year]-[month]-[day]T[hour]:[minute]:[second].[subsecond digits:3]Z");
 
 #[derive(Serialize)]
-struct Line<'a> {
+struct Line<'a, T> {
     v: u8,
     time: String,
     #[serde(flatten)]
-    event: &'a Event,
+    event: &'a T,
 }
 
 /// `event` as one line of JSON with its line end: `{"v":1,"time":"…","event":"…",…}`.
 #[must_use]
 pub fn json_line(at: OffsetDateTime, event: &Event) -> String {
+    stamped(at, event)
+}
+
+/// The fields of `event` after the version and the time, as one line.
+pub(super) fn stamped(at: OffsetDateTime, event: &impl Serialize) -> String {
     let line = Line {
         v: VERSION,
         // A date that cannot be formatted leaves the time empty.
@@ -59,6 +65,7 @@ pub fn json(value: &impl Serialize) -> String {
 #[derive(Debug)]
 pub struct JsonLines<W> {
     out: Option<W>,
+    encoder: Encoder,
 }
 
 impl JsonLines<io::Stdout> {
@@ -71,8 +78,8 @@ impl JsonLines<io::Stdout> {
 
 impl<W: Write> JsonLines<W> {
     /// On any writer.
-    pub const fn new(out: W) -> Self {
-        Self { out: Some(out) }
+    pub fn new(out: W) -> Self {
+        Self { out: Some(out), encoder: Encoder::default() }
     }
 }
 
@@ -81,7 +88,7 @@ impl<W: Write + Send> Sink for JsonLines<W> {
         let Some(out) = &mut self.out else {
             return Ok(());
         };
-        let written = out.write_all(json_line(at, event).as_bytes());
+        let written = out.write_all(self.encoder.lines(at, event).as_bytes());
         match written.and_then(|()| out.flush()) {
             Ok(()) => Ok(()),
             // The reader has ended, as with `| head -1`. The run continues.

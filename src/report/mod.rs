@@ -4,6 +4,7 @@
 mod activity;
 pub mod chart;
 mod diff;
+mod encoder;
 mod error;
 mod event;
 mod human;
@@ -24,7 +25,7 @@ mod yaml;
 pub use activity::Activity;
 pub use diff::diff;
 pub use error::ReportError;
-pub use event::{Event, Outcome, Waits};
+pub use event::{Event, Outcome, TripPart, Waits};
 pub use human::{count, host_names, human_bytes, human_seconds, whole_seconds};
 pub use json::{JsonLines, json, json_line};
 pub use output::Output;

@@ -1,6 +1,6 @@
 //! The run log: the events of each run, in the user's state folder.
 
-use super::json::json_line;
+use super::encoder::Encoder;
 use super::{Event, ReportError, Sink};
 use std::ffi::OsString;
 use std::fs::{DirBuilder, File, OpenOptions};
@@ -56,6 +56,7 @@ fn component(name: &str) -> String {
 pub struct RunLog {
     path: PathBuf,
     file: File,
+    encoder: Encoder,
     /// The last progress of each running task.
     progress: Vec<(OffsetDateTime, Event)>,
 }
@@ -79,11 +80,11 @@ impl RunLog {
         let mut private = OpenOptions::new();
         private.append(true).create_new(true).mode(0o600);
         let file = private.open(&path).map_err(fault(&path))?;
-        Ok(Self { path, file, progress: Vec::new() })
+        Ok(Self { path, file, encoder: Encoder::default(), progress: Vec::new() })
     }
 
     fn write(&mut self, at: OffsetDateTime, event: &Event) -> Result<(), ReportError> {
-        let line = json_line(at, event);
+        let line = self.encoder.lines(at, event);
         self.file.write_all(line.as_bytes()).map_err(|source| ReportError::RunLog { path: self.path.clone(), source })
     }
 

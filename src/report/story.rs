@@ -3,7 +3,7 @@
 use super::chart::bars;
 use super::human::{count, human_seconds, human_span};
 use super::text::{one_line, pad, visible, wrap};
-use super::{Event, Outcome, Style, Symbols};
+use super::{Event, Outcome, Style, Symbols, TripPart};
 use common::error::ExitStatus;
 use indicatif::ProgressStyle;
 use std::path::PathBuf;
@@ -132,7 +132,9 @@ impl Story {
                 }
             }
             Event::RoundTrip { host, what, seconds, parts, failed, .. } if self.detail >= Detail::RoundTrips => {
-                let parts = parts.iter().map(|(part, seconds)| format!(", {part} {}", human_span(*seconds)));
+                let parts = parts.iter().map(|(TripPart::Pair(what, seconds) | TripPart::Object { what, seconds })| {
+                    format!(", {what} {}", human_span(*seconds))
+                });
                 let failed = if *failed { ", failed" } else { "" };
                 let text = format!(
                     "  {} {what}: {}{}{failed}",
