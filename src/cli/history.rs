@@ -1,17 +1,23 @@
 //! `etcd-ha history`
 
+mod local;
+mod replay;
+
 use crate::cli::context::Context;
 use crate::cli::query::{Patience, Query};
 use crate::cli::terminal::times;
-use clap::Args;
+use clap::{Args, ValueEnum};
 use common::error::{self, Error, ExitStatus};
 use etcd_ha::fleet::{Note, host_log_file};
-use etcd_ha::report::{cluster_folder, json, one_line, state_folder, table};
+use etcd_ha::report::{ReportError, cluster_folder, json, one_line, state_folder, table};
 use futures::future::join_all;
+use local::{Log, LogError};
 use serde_json::json;
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
-use time::OffsetDateTime;
+use time::macros::format_description;
+use time::{OffsetDateTime, PrimitiveDateTime};
 
 /// The time limit for connecting to a host.
 const CONNECT: Duration = Duration::from_secs(10);
@@ -20,11 +26,25 @@ const CONNECT: Duration = Duration::from_secs(10);
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The hosts record every run that changes them, whichever machine it comes from. The machine of the
-run has a complete log of it, as JSON lines: this command prints the folder of the logs on this
-machine.")]
+run has a complete log of it, as JSON lines. `--local` lists the logs on this machine, and
+`etcd-ha history show N` prints one of them.")]
 pub(super) struct History {
     #[command(flatten)]
     query: Query,
+    /// `show` prints a run again from its log on this machine.
+    #[arg(value_enum, hide_possible_values = true, value_name = "show")]
+    action: Option<Action>,
+    /// The number of the run in the list of `--local`. The default is the last one.
+    #[arg(value_name = "N", requires = "action")]
+    number: Option<usize>,
+    /// List the runs of this machine from their logs, also those that changed nothing. No host is asked.
+    #[arg(long)]
+    local: bool,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Action {
+    Show,
 }
 
 /// A run, as the hosts recorded it.
@@ -40,6 +60,12 @@ impl History {
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
         let cluster = inventory.cluster.clone();
+        let folder =
+            state_folder(|name| std::env::var_os(name)).map(|state| cluster_folder(&state, &cluster).join("runs"));
+        if self.local || self.action.is_some() {
+            context.output.out(&self.read_logs(&context, folder.ok_or(ReportError::NoStateFolder)?)?)?;
+            return Ok(ExitStatus::Done);
+        }
         let answers = self.query.ask(&context, inventory, Patience::of(CONNECT), |fleet, _| async move {
             let hosts = fleet.inventory.hosts.iter();
             join_all(hosts.map(|host| async { (host.name.clone(), fleet.notes(host).await) })).await
@@ -53,19 +79,42 @@ impl History {
         }
         let runs = merge(records);
         if context.is_json() {
-            context.output.out(&as_json(&runs))?;
+            let logs = folder.as_deref().and_then(|folder| local::list(folder).ok()).unwrap_or_default();
+            context.output.out(&as_json(&runs, &logs))?;
         } else if runs.is_empty() {
             context.output.out(&format!("the hosts have no record of a run in `{}`\n", host_log_file(&cluster)))?;
         } else {
             context.output.out(&table(&rows(&runs, OffsetDateTime::now_utc())))?;
         }
         errors.iter().for_each(|line| context.output.err(line));
-        let logs =
-            state_folder(|name| std::env::var_os(name)).map(|state| cluster_folder(&state, &cluster).join("runs"));
-        if let Some(logs) = logs.filter(|logs| logs.exists() && !context.is_json()) {
+        if let Some(logs) = folder.filter(|logs| logs.exists() && !context.is_json()) {
             context.output.err(&format!("logs of the runs from this machine: {}\n", logs.display()));
         }
         Ok(if errors.is_empty() { ExitStatus::Done } else { ExitStatus::Failed })
+    }
+
+    /// The output of `show` or `--local`.
+    fn read_logs(&self, context: &Context, folder: PathBuf) -> Result<String, LogError> {
+        let logs = local::list(&folder)?;
+        if self.action.is_some() {
+            let number = self.number.unwrap_or(logs.len().max(1));
+            let log = number.checked_sub(1).and_then(|index| logs.get(index)).ok_or(LogError::NoSuchRun { number })?;
+            return replay::replay(context, number, log);
+        }
+        let runs = logs.into_iter().map(|log| log.summary().map(|summary| (log, summary)));
+        let runs = runs.collect::<Result<Vec<_>, _>>()?;
+        if context.is_json() {
+            let lines = runs.iter().enumerate().rev().map(|(index, (log, summary))| {
+                let time = times::rfc3339(summary.started.unwrap_or(log.time));
+                let line = json!({ "v": 1, "run": index + 1, "time": time, "command": log.command, "by": summary.by });
+                json(&local::with_details(line, Some((log, summary))))
+            });
+            Ok(lines.collect())
+        } else if runs.is_empty() {
+            Ok(format!("there is no log of a run in `{}`\n", folder.display()))
+        } else {
+            Ok(table(&local::rows(&runs, OffsetDateTime::now_utc())))
+        }
     }
 }
 
@@ -112,17 +161,29 @@ fn rows(runs: &[Run], now: OffsetDateTime) -> Vec<Vec<String>> {
     std::iter::once(head).chain(runs.iter().map(row)).collect()
 }
 
-fn as_json(runs: &[Run]) -> String {
+/// The log of a run, if it ran on this machine. The ID of a run starts with the second in which its log was created, or the next.
+fn log_of<'a>(run: &Note, logs: &'a [Log]) -> Option<(&'a Log, local::Summary)> {
+    let format = format_description!("[year][month][day]T[hour][minute][second]Z");
+    let second = PrimitiveDateTime::parse(run.run.split_once('-')?.0, format).ok()?.assume_utc().unix_timestamp();
+    let fits = |log: &&Log| log.command == run.command && (0..=1).contains(&(second - log.time.unix_timestamp()));
+    let mut runs = logs.iter().filter(fits).filter_map(|log| Some((log, log.summary().ok()?)));
+    // Two runs in the same second cannot be told apart.
+    runs.next().filter(|(_, summary)| summary.by.as_ref() == Some(&run.by) && runs.next().is_none())
+}
+
+fn as_json(runs: &[Run], logs: &[Log]) -> String {
     let line = |run: &Run| {
         let host = |(host, end): (&String, &Option<(u8, String)>)| {
             let end = end.as_ref();
             json!({ "host": host, "exit": end.map(|(exit, _)| exit), "result": end.map(|(_, result)| result) })
         };
         let Note { time, run: id, by, from, command, version, .. } = &run.first;
-        json(&json!({
+        let line = json!({
             "v": 1, "run": id, "time": times::rfc3339(*time), "command": command, "by": by, "from": from,
             "version": version, "hosts": run.hosts.iter().map(host).collect::<Vec<_>>(),
-        }))
+        });
+        let log = log_of(&run.first, logs);
+        json(&local::with_details(line, log.as_ref().map(|(log, summary)| (*log, summary))))
     };
     runs.iter().map(line).collect()
 }
