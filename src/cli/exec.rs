@@ -13,10 +13,12 @@ use etcd_ha::report::{json, visible};
 use futures::{StreamExt as _, TryStreamExt as _};
 use serde_json::json;
 use ssh::{Said, quote};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The longest line that is kept in memory, in bytes. Longer ones are split.
 const MAX_LINE: usize = 64 << 10;
+/// The number of bytes of stdout, and of stderr, in the last JSON object of a host.
+const MAX_KEPT: usize = 4 << 20;
 
 /// Run a command on hosts, as root and in parallel.
 #[derive(Debug, Args)]
@@ -25,7 +27,8 @@ The words after `--` are passed to the command unchanged. To use pipes, run a sh
 `-- sh -c 'ls /var/lib/etcd | wc -l'`. The command runs as root, and its stdin is empty.
 
 The output of one host is passed on unchanged. With several hosts, each line starts with the name
-of its host. With `-o json`, each line is an object, and so is the exit status of each host.
+of its host. With `-o json`, each line is an object. A last object for each host has its `status`,
+and again all of its `stdout` and `stderr`, up to 4 MiB of each.
 
 Exit code: the highest exit code of the command on any host; 124 if `--timeout` ended it, 255 if a
 host could not be reached or did not report an exit code, 130 after Ctrl-C, which ends it on all
@@ -145,12 +148,24 @@ struct Printer<'a> {
     passthrough: Option<Passthrough>,
     /// Unfinished lines of stdout and stderr.
     lines: [Vec<u8>; 2],
+    /// For JSON: the start of both streams, and the number of bytes after that.
+    kept: [Vec<u8>; 2],
+    left_out: usize,
+    started: Instant,
 }
 
 impl<'a> Printer<'a> {
     fn new(context: &'a Context, host: &'a Host, labelled: bool) -> Self {
         let passthrough = (!labelled).then(|| Passthrough::new(context));
-        Self { context, host: &host.name, passthrough, lines: Default::default() }
+        Self {
+            context,
+            host: &host.name,
+            passthrough,
+            lines: Default::default(),
+            kept: Default::default(),
+            left_out: 0,
+            started: Instant::now(),
+        }
     }
 
     /// Prints what is complete. Returns false once stdout is closed.
@@ -162,6 +177,11 @@ impl<'a> Printer<'a> {
             Said::Out(bytes) => (0, bytes),
             Said::Err(bytes) => (1, bytes),
         };
+        if self.context.is_json() {
+            let room = bytes.len().min(MAX_KEPT - self.kept[stream].len());
+            self.kept[stream].extend_from_slice(&bytes[..room]);
+            self.left_out += bytes.len() - room;
+        }
         let buffer = &mut self.lines[stream];
         buffer.extend_from_slice(&bytes);
         let end = buffer.iter().rposition(|byte| *byte == b'\n').map(|end| end + 1);
@@ -193,7 +213,12 @@ impl<'a> Printer<'a> {
         }
         if self.context.is_json() {
             let code = if let Status::Exited(code) = status { Some(code) } else { None };
-            let line = json!({ "v": 1, "host": self.host, "status": code, "error": status.error() });
+            let [stdout, stderr] = self.kept.each_ref().map(|bytes| String::from_utf8_lossy(bytes));
+            let seconds = (self.started.elapsed().as_secs_f64() * 1000.0).round() / 1000.0;
+            let line = json!({
+                "v": 1, "host": self.host, "status": code, "error": status.error(), "stdout": stdout, "stderr": stderr,
+                "left_out": self.left_out, "seconds": seconds,
+            });
             return Ok(self.context.output.out(&json(&line))?);
         }
         let Some(error) = status.error() else { return Ok(()) };

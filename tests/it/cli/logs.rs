@@ -62,10 +62,13 @@ fn hosts_that_cannot_be_reached_are_named() {
     assert_eq!(desk.run("exec -i prod.yaml node02 -- true"), said(255, "", &(refused(2) + &hint(2))));
     let ended = desk.run("-o json exec -i prod.yaml node02 -- true");
     assert_eq!(ended.status, 255);
+    let mut lines = json(&ended.stdout);
+    assert!(lines[0]["seconds"].take().is_number(), "{}", ended.stdout);
     assert_eq!(
-        json(&ended.stdout),
+        lines,
         [serde_json::json!({
             "v": 1, "host": "node02", "status": null, "error": "host `node02`: `127.0.0.1:2` refused the connection",
+            "stdout": "", "stderr": "", "left_out": 0, "seconds": null,
         })]
     );
     // These commands write no run log.
