@@ -5,6 +5,7 @@
 
 use super::error::TaskError;
 use super::hosts::Fleet;
+use super::latency::{self, Latency};
 use crate::desired::config::listening;
 use crate::host::{Connection, Held, HostError, HostFacts, LISTENS, Script, with_parameters};
 use crate::inventory::Host;
@@ -183,6 +184,16 @@ pub async fn narrow_paths(fleet: &Fleet) -> Vec<(String, String)> {
 
 /// Probes whether members can listen on their ports, then whether every host reaches those of the others.
 pub async fn probe_ports(fleet: &Fleet, hosts: &[&Host], ports: &[Port]) -> Vec<PortProbe> {
+    probe_and_measure(fleet, hosts, ports, false).await.0
+}
+
+/// Like [`probe_ports`]. With `measure`, also returns the round trip times between the peer ports.
+pub async fn probe_and_measure(
+    fleet: &Fleet,
+    hosts: &[&Host],
+    ports: &[Port],
+    measure: bool,
+) -> (Vec<PortProbe>, Vec<Latency>) {
     let listeners = (0..hosts.len()).flat_map(|to| ports.iter().map(move |port| (to, *port)));
     let listeners = listeners.map(|(to, port)| async move {
         let (state, listener) = listen(fleet, hosts[to], port.of(hosts[to])).await;
@@ -213,10 +224,11 @@ pub async fn probe_ports(fleet: &Fleet, hosts: &[&Host], ports: &[Port]) -> Vec<
             })
         });
     let attempts = join_all(attempts).await;
+    let latencies = if measure { latency::measure(fleet, hosts, &attempts).await } else { Vec::new() };
     let (mut probes, listeners): (Vec<_>, Vec<_>) = listeners.into_iter().unzip();
     join_all(listeners.into_iter().flatten().map(Held::end)).await;
     probes.extend(attempts);
-    probes
+    (probes, latencies)
 }
 
 /// Makes sure that something listens on a port of `host`, if possible: the member, or a listener that lives until it is

@@ -1,0 +1,53 @@
+//! Measures the round trip times between hosts.
+
+use super::hosts::Fleet;
+use super::port_probe::{Port, PortProbe, PortState};
+use crate::inventory::Host;
+use futures::future::join_all;
+use std::time::{Duration, Instant};
+
+/// The number of connections for each measurement.
+const SAMPLES: usize = 5;
+/// The time limit of one connection.
+const LIMIT: Duration = Duration::from_secs(3);
+
+/// The round trip time from one host to the peer port of another. Hosts are indexes into the list of probed hosts.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Latency {
+    pub from: usize,
+    pub to: usize,
+    pub seconds: f64,
+}
+
+/// Measures the paths to the peer ports that are open. Something has to listen on them.
+pub(super) async fn measure(fleet: &Fleet, hosts: &[&Host], probes: &[PortProbe]) -> Vec<Latency> {
+    let from_each = (0..hosts.len()).map(|from| {
+        let open = probes.iter().filter(|probe| probe.port == Port::Peer && probe.state == PortState::Open);
+        let others = open.filter(|probe| probe.from == from && probe.to != from).map(|probe| probe.to);
+        measure_from(fleet, hosts, from, others.collect())
+    });
+    join_all(from_each).await.concat()
+}
+
+/// A connection through the host's SSH server to another host takes one round trip longer than one to the host itself. The
+/// connections are made one after the other, or they would wait for each other.
+async fn measure_from(fleet: &Fleet, hosts: &[&Host], from: usize, others: Vec<usize>) -> Vec<Latency> {
+    let Ok(connection) = fleet.connection(hosts[from]).await else { return Vec::new() };
+    if others.is_empty() {
+        return Vec::new();
+    }
+    let mut samples = vec![Vec::new(); hosts.len()];
+    for _ in 0..SAMPLES {
+        for to in std::iter::once(from).chain(others.iter().copied()) {
+            let started = Instant::now();
+            let tunnel = connection.session().reach(&hosts[to].address, hosts[to].peer_port);
+            if let Ok(Ok(_)) = tokio::time::timeout(LIMIT, tunnel).await {
+                samples[to].push(started.elapsed());
+            }
+        }
+    }
+    samples.iter_mut().for_each(|samples| samples.sort_unstable());
+    let median = |to: usize| samples[to].get(samples[to].len() / 2).copied();
+    let latency = |to| Some(Latency { from, to, seconds: median(to)?.saturating_sub(median(from)?).as_secs_f64() });
+    others.into_iter().filter_map(latency).collect()
+}
