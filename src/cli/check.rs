@@ -57,6 +57,8 @@ impl Check {
         }
         let disk = (!self.no_disk).then_some(DISK);
         let (output, interactive) = (context.output.clone(), context.around.stderr_tty);
+        // Only JSON has the round trip times.
+        let latency = context.is_json();
         let report = self.query.ask(&context, inventory, Patience::default(), |fleet, stop| async move {
             let hosts: Vec<&Host> = hosts.iter().collect();
             let progress = |step: &str| {
@@ -65,7 +67,7 @@ impl Check {
                 }
             };
             tokio::select! {
-                report = check(&fleet, &hosts, disk, progress) => Some(report),
+                report = check(&fleet, &hosts, disk, latency, progress) => Some(report),
                 () = stopped(stop) => None,
             }
         })?;

@@ -7,7 +7,7 @@ use crate::report::count;
 const SLOW: f64 = 0.010;
 
 /// The median and the 99th percentile of some durations. `None` without any.
-fn percentiles(times: &[f64]) -> Option<(f64, f64)> {
+pub(super) fn percentiles(times: &[f64]) -> Option<(f64, f64)> {
     let mut sorted = times.to_vec();
     sorted.sort_by(f64::total_cmp);
     let nth = |percent: usize| sorted.get((sorted.len() * percent).div_ceil(100).max(1) - 1).copied();

@@ -1,5 +1,6 @@
 //! The results of a check.
 
+use super::paths::{PeerPath, Timing};
 use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -104,9 +105,11 @@ impl Finding {
 }
 
 /// The results for all checked hosts, in the inventory's order.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Report {
     pub findings: Vec<Finding>,
+    pub paths: Vec<PeerPath>,
+    pub timing: Option<Timing>,
 }
 
 impl Report {

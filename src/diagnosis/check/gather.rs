@@ -2,10 +2,10 @@
 
 use super::finding::{Finding, Report, Verdict};
 use super::host::HostCheck;
-use super::network;
+use super::{disk, network, paths};
 use crate::cluster::{Needs, Node};
 use crate::desired::unit::OPEN_FILES;
-use crate::fleet::{Fleet, Port, TaskError, probe_ports};
+use crate::fleet::{Fleet, Port, TaskError, probe_and_measure};
 use crate::host::{HostFacts, Resources, sync_times};
 use crate::inventory::{Host, Inventory};
 use crate::report::count;
@@ -25,7 +25,14 @@ struct Answer {
 }
 
 /// Checks `hosts`. Measures their disks for up to `disk`, if given. `progress` gets a message before each slow step.
-pub async fn check(fleet: &Fleet, hosts: &[&Host], disk: Option<Duration>, progress: impl Fn(&str)) -> Report {
+/// With `latency`, it also measures the round trips between the hosts.
+pub async fn check(
+    fleet: &Fleet,
+    hosts: &[&Host],
+    disk: Option<Duration>,
+    latency: bool,
+    progress: impl Fn(&str),
+) -> Report {
     let measures = disk.map(|limit| format!(", measuring disks for up to {} s", limit.as_secs()));
     progress(&format!("checking {}{}", count(hosts.len(), "host"), measures.unwrap_or_default()));
     let answers = join_all(hosts.iter().map(|host| ask(fleet, host, disk))).await;
@@ -39,9 +46,11 @@ pub async fn check(fleet: &Fleet, hosts: &[&Host], disk: Option<Duration>, progr
     let compared = all && cluster.as_ref().is_some_and(|cluster| cluster.membership.is_some());
     let valid_from = valid_from(&fleet.inventory).await;
     progress(&format!("probing the ports of {}", count(reached.len(), "host")));
-    let probes = probe_ports(fleet, &reached, &[Port::Peer, Port::Client]).await;
+    let (probes, latencies) = probe_and_measure(fleet, &reached, &[Port::Peer, Port::Client], latency).await;
     let releases = releases(fleet, answers.iter().flatten().map(|answer| &*answer.facts), &progress).await;
-    let mut report = Report { findings: Vec::new() };
+    let paths = paths::paths(&reached, &probes, &latencies);
+    let timing = paths::timing(&paths, slowest_disk(hosts, &answers));
+    let mut report = Report { findings: Vec::new(), paths, timing };
     for (host, answer) in hosts.iter().zip(answers) {
         let findings = match answer {
             Err(error) => vec![unreachable(&error)],
@@ -58,6 +67,15 @@ pub async fn check(fleet: &Fleet, hosts: &[&Host], disk: Option<Duration>, progr
         report.findings.extend(findings.into_iter().map(|finding| Finding { host: host.name.clone(), ..finding }));
     }
     report
+}
+
+/// The host whose synced writes have the highest 99th percentile, and that in seconds.
+fn slowest_disk(hosts: &[&Host], answers: &[Result<Answer, TaskError>]) -> Option<(String, f64)> {
+    let disks = hosts.iter().zip(answers).filter_map(|(host, answer)| {
+        let times = answer.as_ref().ok()?.disk.as_ref()?.as_ref().ok()?;
+        Some((host.name.clone(), disk::percentiles(times)?.1))
+    });
+    disks.max_by(|a, b| a.1.total_cmp(&b.1))
 }
 
 async fn ask(fleet: &Fleet, host: &Host, disk: Option<Duration>) -> Result<Answer, TaskError> {

@@ -6,6 +6,8 @@ mod finding;
 mod gather;
 mod host;
 mod network;
+mod paths;
 
 pub use finding::{Finding, Report, Source, Verdict};
 pub use gather::check;
+pub use paths::{PeerPath, Timing};
