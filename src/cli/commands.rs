@@ -2,6 +2,7 @@
 
 use crate::cli::context::{Context, print_clap};
 use crate::cli::flags::common::Global;
+use crate::cli::old_spellings::CommandLine;
 use crate::cli::overview::with_overview;
 use crate::cli::{completions, limits};
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
@@ -90,12 +91,26 @@ fn run(args: impl Iterator<Item = OsString>, output: Output) -> ExitStatus {
         return completions::answer(parser(), &shell, args, &output);
     }
     let around = Surroundings::look();
-    let cli = match parser().try_get_matches_from(args).and_then(|matches| Cli::from_arg_matches(&matches)) {
+    let line = CommandLine::new(args);
+    if let Some(warning) = &line.warning {
+        output.warn(warning);
+    }
+    let cli = match line
+        .with_version(parser())
+        .try_get_matches_from(&line.args)
+        .and_then(|matches| Cli::from_arg_matches(&matches))
+    {
         Ok(cli) => cli,
         Err(error) => return print_clap(&error, &around, &output),
     };
-    let context =
-        Context { global: cli.global, output: output.clone(), around, parser, secrets: std::sync::Mutex::default() };
+    let context = Context {
+        global: cli.global,
+        output: output.clone(),
+        around,
+        parser,
+        old_name: line.old_name.is_some(),
+        secrets: std::sync::Mutex::default(),
+    };
     cli.command.run(context).unwrap_or_else(|error| {
         // Users who interrupt a command need no message about it.
         if error.exit() != ExitStatus::Interrupted {

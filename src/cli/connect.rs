@@ -3,6 +3,7 @@
 mod client;
 mod dashboard;
 mod kubeadm;
+mod old_prometheus;
 mod patroni;
 mod prometheus;
 mod role;

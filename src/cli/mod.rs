@@ -24,6 +24,7 @@ mod limits;
 mod lock;
 mod logs;
 mod man;
+mod old_spellings;
 mod operation;
 mod overview;
 mod playbook;

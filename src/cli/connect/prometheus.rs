@@ -2,6 +2,7 @@
 
 use crate::cli::connect::client::{client, copies};
 use crate::cli::connect::dashboard::dashboard;
+use crate::cli::connect::old_prometheus;
 use crate::cli::context::Context;
 use crate::cli::flags::ca_passphrase::CaPassphrase;
 use crate::cli::flags::target::Target;
@@ -40,7 +41,10 @@ pub(super) struct Prometheus {
 impl Prometheus {
     pub(super) fn run(self, context: Context) -> Result<ExitStatus, Error> {
         if self.rules {
-            context.output.out(include_str!("prometheus-rules.yaml"))?;
+            context.output.out(&match context.old_name {
+                true => old_prometheus::rules(&self.target.load()?),
+                false => include_str!("prometheus-rules.yaml").to_owned(),
+            })?;
             return Ok(ExitStatus::Done);
         }
         if self.dashboard {
@@ -50,6 +54,10 @@ impl Prometheus {
         let inventory = self.target.load()?;
         // All hosts have the same setting for metrics.
         let tls = inventory.hosts.iter().all(|host| host.metrics.is_none_or(|metrics| metrics.tls));
+        if context.old_name {
+            context.output.out(&old_prometheus::scrape_config(&inventory, tls))?;
+            return Ok(ExitStatus::Done);
+        }
         if tls {
             client(&context, &inventory, &self.name, None, &self.passphrase)?;
         }
@@ -65,16 +73,21 @@ fn quoted(text: &str) -> String {
 
 /// An item of `scrape_configs`. Members that serve metrics over HTTP need no certificate.
 fn scrape_config(inventory: &Inventory, client: Option<&ClientName>) -> String {
+    let files = [CA, CERTIFICATE, KEY];
+    let comment = client.map(|name| copies(inventory, name, "Prometheus, readable by its user", files));
+    comment.unwrap_or_default() + &scrape_job(inventory, client.map(|_| files))
+}
+
+/// `files` are the paths of CA, certificate and key, as YAML.
+pub(super) fn scrape_job(inventory: &Inventory, files: Option<[&str; 3]>) -> String {
     let cluster = &inventory.cluster;
-    let (mut text, mut tls) = (String::new(), String::new());
-    if let Some(name) = client {
-        text = copies(inventory, name, "Prometheus, readable by its user", [CA, CERTIFICATE, KEY]);
-        tls = format!("    tls_config:\n      ca_file: {CA}\n      cert_file: {CERTIFICATE}\n      key_file: {KEY}\n");
-    }
-    text += &format!(
+    let tls = files.map_or_else(String::new, |[ca, certificate, key]| {
+        format!("    tls_config:\n      ca_file: {ca}\n      cert_file: {certificate}\n      key_file: {key}\n")
+    });
+    let mut text = format!(
         "scrape_configs:\n  - job_name: {}\n    scheme: {}\n{tls}    static_configs:\n",
         quoted(&format!("etcd-{cluster}")),
-        if client.is_some() { "https" } else { "http" },
+        if files.is_some() { "https" } else { "http" },
     );
     for host in &inventory.hosts {
         let port = host.metrics.map_or(host.client_port, |metrics| metrics.port);

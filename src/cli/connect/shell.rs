@@ -17,6 +17,9 @@ use std::path::PathBuf;
 /// The variables that etcdctl reads (`etcdctl --help`).
 const VARIABLES: [&str; 4] = ["ETCDCTL_ENDPOINTS", "ETCDCTL_CACERT", "ETCDCTL_CERT", "ETCDCTL_KEY"];
 
+/// Only `etcd-ha env`, the old spelling, sets this too. etcdctl needed it before 3.4.
+const API: (&str, &str) = ("ETCDCTL_API", "3");
+
 /// Print the environment variables for an etcdctl on this machine.
 #[derive(Debug, Args)]
 #[command(after_help = "Use:
@@ -62,9 +65,10 @@ impl Shell {
         if !self.unset {
             return self.set(&context);
         }
+        let names: Vec<&str> = context.old_name.then_some(API.0).into_iter().chain(VARIABLES).collect();
         context.output.out(&match context.global.output {
-            OutputFormat::Json => format!("{}\n", json!({ "v": 1, "unset": VARIABLES })),
-            _ => VARIABLES.map(|name| self.shell.unset(name)).concat(),
+            OutputFormat::Json => format!("{}\n", json!({ "v": 1, "unset": names })),
+            _ => names.iter().map(|name| self.shell.unset(name)).collect(),
         })?;
         Ok(ExitStatus::Done)
     }
@@ -75,7 +79,8 @@ impl Shell {
         let client = client_certificate(context, &inventory, &self.name)?;
         let folder = cluster_folder(&state, &inventory.cluster).join("client");
         let files = pki::write_client_files(&client, &folder)?;
-        let values = values(&inventory, &files);
+        let api = context.old_name.then(|| (API.0, API.1.to_owned()));
+        let values: Vec<_> = api.into_iter().chain(values(&inventory, &files)).collect();
         let text = match context.global.output {
             OutputFormat::Json => {
                 let values: Map<_, _> =

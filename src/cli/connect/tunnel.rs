@@ -11,7 +11,7 @@ use etcd_ha::report::{Output, json, table};
 use futures::future::join_all;
 use serde_json::json;
 use ssh::{Connector, ErrorKind, Session, SshError};
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::copy_bidirectional;
@@ -37,6 +37,9 @@ pub(crate) struct Tunnel {
     /// The first member's port; the others follow. 0 chooses free ports.
     #[arg(long, value_name = "PORT", default_value_t = 12379)]
     port: u16,
+    /// The address to listen on. With any but a loopback address, other machines can connect too.
+    #[arg(long, value_name = "ADDRESS", default_value_t = IpAddr::V4(Ipv4Addr::LOCALHOST))]
+    address: IpAddr,
 }
 
 impl Tunnel {
@@ -46,33 +49,43 @@ impl Tunnel {
         let context = &context;
         self.query.ask(context, inventory, Patience::of(CONNECT), |fleet, stop| async move {
             let inventory = &fleet.inventory;
-            let mut listeners = Vec::new();
+            let (mut listeners, mut addresses) = (Vec::new(), Vec::new());
             for port in ports {
-                let listen = async {
-                    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
-                    Ok((format!("https://{}", listener.local_addr()?), listener))
-                };
-                listeners.push(listen.await.map_err(|source| TunnelError::Listen { port, source })?);
+                let address = SocketAddr::new(self.address, port);
+                let failed = |source| TunnelError::Listen { address, source };
+                let listener = TcpListener::bind(address).await.map_err(failed)?;
+                addresses.push(listener.local_addr().map_err(failed)?);
+                listeners.push(listener);
             }
-            let urls: Vec<&str> = listeners.iter().map(|(url, _)| url.as_str()).collect();
-            context.output.out(&if context.is_json() {
-                as_json(inventory, &urls)
-            } else {
-                as_text(inventory, &urls)
-            })?;
+            if !self.address.is_loopback() {
+                let address = self.address;
+                context
+                    .output
+                    .warn(&format!("other machines can connect to {address}; they need a client certificate"));
+            }
+            if !context.is_json() {
+                context.output.out(&as_text(inventory, &addresses))?;
+            }
             let forwards: Vec<_> = inventory
                 .hosts
                 .iter()
                 .map(|host| Arc::new(Forward::new(host, &fleet.options.connector, &context.output)))
                 .collect();
             let mut accepting = JoinSet::new();
-            for (forward, (_, listener)) in forwards.iter().zip(listeners) {
+            for (forward, listener) in forwards.iter().zip(listeners) {
                 accepting.spawn(forward.clone().accept(listener));
             }
-            // Connect now, so that questions and errors come before the first tool connects.
-            let connect = join_all(forwards.iter().map(|forward| forward.tunnel()));
+            let serve = async {
+                // Connect now, so that questions and errors come before the first tool connects.
+                drop(join_all(forwards.iter().map(|forward| forward.tunnel())).await);
+                if context.is_json() {
+                    context.output.out(&as_json(&forwards, &addresses))?;
+                }
+                accepting.join_all().await;
+                Ok::<_, Error>(())
+            };
             tokio::select! {
-                () = async { drop(connect.await); accepting.join_all().await; } => {}
+                served = serve => served?,
                 () = stopped(stop) => {}
             }
             Ok(ExitStatus::Done)
@@ -90,10 +103,11 @@ fn ports(first: u16, members: usize) -> Result<Vec<u16>, TunnelError> {
 }
 
 /// A table, and the settings for etcdctl on this machine.
-fn as_text(inventory: &Inventory, urls: &[&str]) -> String {
+fn as_text(inventory: &Inventory, addresses: &[SocketAddr]) -> String {
+    let urls: Vec<String> = addresses.iter().map(url).collect();
     let head = ["MEMBER", "HERE", "THERE"].map(str::to_owned).to_vec();
-    let rows = inventory.hosts.iter().zip(urls);
-    let rows = rows.map(|(host, url)| vec![host.name.clone(), (*url).to_owned(), client_url(host)]);
+    let rows = inventory.hosts.iter().zip(&urls);
+    let rows = rows.map(|(host, url)| vec![host.name.clone(), url.clone(), client_url(host)]);
     let table = table(&std::iter::once(head).chain(rows).collect::<Vec<_>>());
     let dir = std::path::absolute(&inventory.pki.dir).unwrap_or_else(|_| inventory.pki.dir.clone());
     let ca = inventory.pki.ca_files().certificate;
@@ -108,23 +122,44 @@ fn as_text(inventory: &Inventory, urls: &[&str]) -> String {
     )
 }
 
-fn as_json(inventory: &Inventory, urls: &[&str]) -> String {
-    let rows = inventory.hosts.iter().zip(urls);
-    rows.map(|(host, url)| json(&json!({ "v": 1, "member": host.name, "local": url, "remote": client_url(host) })))
-        .collect()
+fn as_json(forwards: &[Arc<Forward>], addresses: &[SocketAddr]) -> String {
+    let line = |(forward, address): (&Arc<Forward>, &SocketAddr)| {
+        let problem = forward.problem.lock().unwrap_or_else(std::sync::PoisonError::into_inner).clone();
+        json(&json!({
+            "v": 1, "member": forward.host.name, "local": url(address), "address": address.ip(), "port": address.port(),
+            "remote": client_url(&forward.host), "reachable": problem.is_none(), "problem": problem,
+        }))
+    };
+    forwards.iter().zip(addresses).map(line).collect()
+}
+
+/// The URL of a port. For one on all addresses, that is the loopback address, which the members' certificates have.
+fn url(address: &SocketAddr) -> String {
+    let ip = match address.ip() {
+        IpAddr::V4(ip) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.into(),
+        IpAddr::V6(ip) if ip.is_unspecified() => Ipv6Addr::LOCALHOST.into(),
+        ip => ip,
+    };
+    format!("https://{}", SocketAddr::new(ip, address.port()))
 }
 
 #[derive(Debug, thiserror::Error)]
 enum TunnelError {
     #[error("there are no ports for {members} members from {first} on: 65535 is the highest")]
     TooHigh { first: u16, members: usize },
-    #[error("cannot listen on 127.0.0.1:{port}")]
-    Listen { port: u16, source: std::io::Error },
+    #[error("cannot listen on {address}")]
+    Listen { address: SocketAddr, source: std::io::Error },
 }
 
 impl Explain for TunnelError {
     fn hint(&self) -> Option<String> {
-        Some("`--port` chooses the first port; `--port 0` takes any that are free".to_owned())
+        let hint = match self {
+            Self::Listen { source, .. } if source.kind() == std::io::ErrorKind::AddrNotAvailable => {
+                "`--address` takes an address of this machine"
+            }
+            _ => "`--port` chooses the first port; `--port 0` takes any that are free",
+        };
+        Some(hint.to_owned())
     }
 
     fn exit(&self) -> ExitStatus {

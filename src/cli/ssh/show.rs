@@ -26,15 +26,19 @@ impl Show {
         let connector = Connector::default();
         for host in select_hosts(&inventory, std::slice::from_ref(&self.host))? {
             let route = interrupt::run(None, None, |_| connector.route(&host.ssh))??;
-            let text = if context.is_json() { as_json(&host.name, &route) } else { as_text(&host.name, &route) };
+            let text = if context.is_json() {
+                as_json(&host.name, &route)
+            } else {
+                as_text(&host.name, &route, context.old_name)
+            };
             context.output.out(&text)?;
         }
         Ok(ExitStatus::Done)
     }
 }
 
-/// One table per jump host, then one for the host.
-fn as_text(host: &str, route: &Route) -> String {
+/// One table per jump host, then one for the host. `etcd-ha ssh-config`, the old spelling, has `values_first`.
+fn as_text(host: &str, route: &Route, values_first: bool) -> String {
     let mut text = String::new();
     let jumps = route.settings.len().saturating_sub(1);
     for (index, (name, settings)) in route.settings.iter().enumerate() {
@@ -45,6 +49,13 @@ fn as_text(host: &str, route: &Route) -> String {
         let rows: Vec<Vec<String>> = settings
             .iter()
             .map(|setting| {
+                if values_first {
+                    return vec![
+                        format!("  {}", setting.keyword),
+                        setting.value.clone(),
+                        format!("# {}", setting.source),
+                    ];
+                }
                 // Values come last, since those of algorithms are long.
                 vec![format!("  {}", setting.keyword), setting.source.to_string(), setting.value.clone()]
             })
