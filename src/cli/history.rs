@@ -229,9 +229,11 @@ mod tests {
         let row = "1 h ago deploy ada@desk 10.0.0.1 3.5.16";
         assert_eq!(cells, ["AGE COMMAND BY FROM ETCD", row, row]);
         assert_eq!(
-            as_json(&runs[..1]),
+            as_json(&runs[..1], &[]),
             "{\"v\":1,\"run\":\"b\",\"time\":\"2026-11-22T10:05:00Z\",\"command\":\"deploy\",\"by\":\"ada@desk\",\
-             \"from\":\"10.0.0.1\",\"version\":\"3.5.16\",\"hosts\":[{\"host\":\"node01\",\"exit\":null,\"result\":null}]}\n"
+             \"from\":\"10.0.0.1\",\"version\":\"3.5.16\",\"hosts\":[{\"host\":\"node01\",\"exit\":null,\"result\":null}],\
+             \"changes\":null,\"exit\":null,\"message\":null,\"seconds\":null,\"goes_on\":null,\"last_host\":null,\
+             \"last_task\":null,\"unreadable_lines\":null,\"log\":null,\"bytes\":null}\n"
         );
     }
 }

@@ -275,9 +275,9 @@ hosts:
   - { name: member02, address: \"fd00::2\", etcd: { client_port: 4001 } }
 ";
         let inventory = Inventory::parse(std::path::Path::new("x.yaml"), text).unwrap();
-        let urls = ["https://127.0.0.1:12379", "https://127.0.0.1:12380"];
+        let addresses = ["127.0.0.1:12379", "0.0.0.0:12380"].map(|address| address.parse().unwrap());
         assert_eq!(
-            as_text(&inventory, &urls),
+            as_text(&inventory, &addresses),
             "MEMBER    HERE                     THERE
 a         https://127.0.0.1:12379  https://192.0.2.1:2379
 member02  https://127.0.0.1:12380  https://[fd00::2]:4001
@@ -289,9 +289,12 @@ for an etcdctl on this machine:
   export ETCDCTL_KEY='/p k/i/admin-key.pem'
 "
         );
+        let (connector, output) = (Connector::default(), Output::new(Vec::new(), Vec::new()));
+        let forwards: Vec<_> =
+            inventory.hosts.iter().map(|host| Arc::new(Forward::new(host, &connector, &output))).collect();
         assert_eq!(
-            as_json(&inventory, &urls).lines().nth(1).unwrap(),
-            r#"{"v":1,"member":"member02","local":"https://127.0.0.1:12380","remote":"https://[fd00::2]:4001"}"#
+            as_json(&forwards, &addresses).lines().nth(1).unwrap(),
+            r#"{"v":1,"member":"member02","local":"https://127.0.0.1:12380","address":"0.0.0.0","port":12380,"remote":"https://[fd00::2]:4001","reachable":true,"problem":null}"#
         );
     }
 }
