@@ -1,6 +1,7 @@
 //! Tests that need neither a lab nor root, and use only the loopback network. One file per subject.
 
 mod cli;
+mod compat;
 mod cycles;
 mod docs;
 mod faults;

@@ -37,6 +37,7 @@ mod membership;
 mod metrics;
 mod mishaps;
 mod networks;
+mod old_commands;
 mod one_cluster;
 mod outage;
 mod packages;
@@ -158,6 +159,7 @@ fn main() -> ExitCode {
         ctl::ctl_runs_etcdctl_and_proxy_forwards_ports_to_members,
         host_keys::trust_learns_host_keys_through_a_jump_host,
         host_keys::certified_and_pinned_host_keys_need_no_known_hosts_line,
+        old_commands::old_command_lines_have_their_json_fields,
         logs::logs_merges_journals_and_exec_leaves_no_processes,
         change::a_change_that_prevents_the_start_stops_at_the_first_member,
         change::a_host_without_a_controller_rolls_back_only_a_bad_change,

@@ -1,0 +1,3 @@
+//! What was written against a release keeps working.
+
+mod commands;

@@ -1,0 +1,73 @@
+//! Compares JSON output with what a release printed, as recorded in `RELEASE-json.txt`. Never remove an entry.
+//!
+//! A case starts with a line that has `local` or `lab`, the exit code, and the command line. Each indented line has the name of
+//! an event, or `-` for other objects, and fields as `path:type`. The type `null` stands for any type.
+
+use serde_json::Value;
+use std::collections::BTreeSet;
+
+pub const RELEASES: [&str; 2] = [include_str!("5154f56-json.txt"), include_str!("b637715-json.txt")];
+
+/// A command line, and what a release answered.
+pub struct Case {
+    pub line: &'static str,
+    code: i32,
+    /// Event, path and type.
+    fields: Vec<(&'static str, &'static str, &'static str)>,
+}
+
+/// The cases of a release for `place`, in the order in which they have to run.
+pub fn cases(release: &'static str, place: &str) -> Vec<Case> {
+    let mut cases = Vec::new();
+    let mut lines = release.lines().peekable();
+    while let Some(head) = lines.next() {
+        let Some(head) = head.strip_prefix(place) else { continue };
+        let (code, line) = head.trim_start().split_once(' ').unwrap();
+        let mut fields = Vec::new();
+        while let Some(row) = lines.next_if(|row| row.starts_with(' ')) {
+            let (event, row) = row.trim_start().split_once(' ').unwrap();
+            let row = row.split(' ').map(|field| field.split_once(':').unwrap());
+            fields.extend(row.map(|(path, kind)| (event, path, kind)));
+        }
+        assert!(!fields.is_empty(), "{line}");
+        cases.push(Case { line, code: code.parse().unwrap(), fields });
+    }
+    assert!(cases.len() > 5, "{}", cases.len());
+    cases
+}
+
+impl Case {
+    /// Panics if the exit code differs, or if a field is missing or has another type.
+    pub fn check(&self, code: Option<i32>, stdout: &str, stderr: &str) {
+        assert_eq!(code, Some(self.code), "{}\n{stdout}{stderr}", self.line);
+        let mut found = BTreeSet::new();
+        for line in stdout.lines() {
+            let value: Value = serde_json::from_str(line).unwrap_or_else(|_| panic!("{}: {line}", self.line));
+            collect(value["event"].as_str().unwrap_or("-"), "", &value, &mut found);
+        }
+        let is_there = |&(event, path, kind): &(&str, &str, &str)| {
+            found.iter().any(|has| has.0 == event && has.1 == path && (has.2 == kind || kind == "null"))
+        };
+        let missing: Vec<_> = self.fields.iter().filter(|field| !is_there(field)).collect();
+        assert!(missing.is_empty(), "`{}` lacks {missing:?}\n{stdout}", self.line);
+    }
+}
+
+fn collect(event: &str, path: &str, value: &Value, found: &mut BTreeSet<(String, String, &'static str)>) {
+    let kind = match value {
+        Value::Null => "null",
+        Value::Bool(_) => "bool",
+        Value::Number(_) => "number",
+        Value::String(_) => "string",
+        Value::Array(items) => {
+            items.iter().for_each(|item| collect(event, &format!("{path}[]"), item, found));
+            "array"
+        }
+        Value::Object(fields) => {
+            let dot = if path.is_empty() { "" } else { "." };
+            fields.iter().for_each(|(name, field)| collect(event, &format!("{path}{dot}{name}"), field, found));
+            "object"
+        }
+    };
+    found.insert((event.to_owned(), path.to_owned(), kind));
+}
