@@ -1,7 +1,6 @@
 //! Measures the round trip times between hosts.
 
 use super::hosts::Fleet;
-use super::port_probe::{Port, PortProbe, PortState};
 use crate::inventory::Host;
 use futures::future::join_all;
 use std::time::{Duration, Instant};
@@ -19,11 +18,10 @@ pub struct Latency {
     pub seconds: f64,
 }
 
-/// Measures the paths to the peer ports that are open. Something has to listen on them.
-pub(super) async fn measure(fleet: &Fleet, hosts: &[&Host], probes: &[PortProbe]) -> Vec<Latency> {
+/// Measures `paths`, each from a host to a peer port on which something listens.
+pub(super) async fn measure(fleet: &Fleet, hosts: &[&Host], paths: &[(usize, usize)]) -> Vec<Latency> {
     let from_each = (0..hosts.len()).map(|from| {
-        let open = probes.iter().filter(|probe| probe.port == Port::Peer && probe.state == PortState::Open);
-        let others = open.filter(|probe| probe.from == from && probe.to != from).map(|probe| probe.to);
+        let others = paths.iter().filter(|path| path.0 == from).map(|(_, to)| *to);
         measure_from(fleet, hosts, from, others.collect())
     });
     join_all(from_each).await.concat()

@@ -224,7 +224,9 @@ pub async fn probe_and_measure(
             })
         });
     let attempts = join_all(attempts).await;
-    let latencies = if measure { latency::measure(fleet, hosts, &attempts).await } else { Vec::new() };
+    let open = attempts.iter().filter(|probe| probe.port == Port::Peer && probe.state == PortState::Open);
+    let open: Vec<_> = open.map(|probe| (probe.from, probe.to)).collect();
+    let latencies = if measure { latency::measure(fleet, hosts, &open).await } else { Vec::new() };
     let (mut probes, listeners): (Vec<_>, Vec<_>) = listeners.into_iter().unzip();
     join_all(listeners.into_iter().flatten().map(Held::end)).await;
     probes.extend(attempts);

@@ -1,11 +1,9 @@
-//! Encodes the events of one run as JSON lines, and adds what only programs read: totals per host, and the older names of
+//! Encodes the events of one run as JSON objects, and adds what only programs read: totals per host, and the older names of
 //! events.
 
-use super::json::stamped;
 use super::{Event, Outcome};
 use serde::Serialize;
-use serde_json::json;
-use time::OffsetDateTime;
+use serde_json::{Value, json};
 
 /// The tasks of one host: an item of `recap` in `run_finished`.
 #[derive(Debug, Default, Serialize)]
@@ -35,28 +33,21 @@ pub(super) struct Encoder {
 }
 
 impl Encoder {
-    /// One or two lines, each with its line end.
-    pub fn lines(&mut self, at: OffsetDateTime, event: &Event) -> String {
+    /// One or two objects, without version and time.
+    pub fn objects(&mut self, event: &Event) -> Vec<Value> {
         self.count(event);
-        let hop = |name: &str, pass: &usize, passes: &usize, version: &str| {
-            stamped(at, &json!({ "event": name, "hop": pass, "hops": passes, "version": version }))
-        };
+        let mut object = json!(event);
+        let hop = |name: &str, pass: &usize, passes: &usize, version: &str| json!({ "event": name, "hop": pass, "hops": passes, "version": version });
         match event {
-            Event::PassStarted { pass, passes, version } => {
-                stamped(at, event) + &hop("hop_started", pass, passes, version)
-            }
-            Event::PassPending { pass, passes, version } => {
-                stamped(at, event) + &hop("hop_pending", pass, passes, version)
-            }
+            Event::PassStarted { pass, passes, version } => vec![object, hop("hop_started", pass, passes, version)],
+            Event::PassPending { pass, passes, version } => vec![object, hop("hop_pending", pass, passes, version)],
             Event::RunFinished { .. } => {
-                let mut last = json!(event);
-                last["recap"] = json!(self.tasks);
+                object["recap"] = json!(self.tasks);
                 let hosts: Vec<_> = self.round_trips.iter().filter(|host| host.round_trips > 0).collect();
-                let totals = json!({ "event": "round_trips", "hosts": hosts });
-                let totals = if hosts.is_empty() { String::new() } else { stamped(at, &totals) };
-                totals + &stamped(at, &last)
+                let totals = (!hosts.is_empty()).then(|| json!({ "event": "round_trips", "hosts": hosts }));
+                totals.into_iter().chain([object]).collect()
             }
-            _ => stamped(at, event),
+            _ => vec![object],
         }
     }
 

@@ -31,8 +31,13 @@ pub fn json_line(at: OffsetDateTime, event: &Event) -> String {
     stamped(at, event)
 }
 
+/// The lines for the next event of a run.
+pub(super) fn json_lines(encoder: &mut Encoder, at: OffsetDateTime, event: &Event) -> String {
+    encoder.objects(event).iter().map(|object| stamped(at, object)).collect()
+}
+
 /// The fields of `event` after the version and the time, as one line.
-pub(super) fn stamped(at: OffsetDateTime, event: &impl Serialize) -> String {
+fn stamped(at: OffsetDateTime, event: &impl Serialize) -> String {
     let line = Line {
         v: VERSION,
         // A date that cannot be formatted leaves the time empty.
@@ -88,7 +93,7 @@ impl<W: Write + Send> Sink for JsonLines<W> {
         let Some(out) = &mut self.out else {
             return Ok(());
         };
-        let written = out.write_all(self.encoder.lines(at, event).as_bytes());
+        let written = out.write_all(json_lines(&mut self.encoder, at, event).as_bytes());
         match written.and_then(|()| out.flush()) {
             Ok(()) => Ok(()),
             // The reader has ended, as with `| head -1`. The run continues.

@@ -1,6 +1,7 @@
 //! The run log: the events of each run, in the user's state folder.
 
 use super::encoder::Encoder;
+use super::json::json_lines;
 use super::{Event, ReportError, Sink};
 use std::ffi::OsString;
 use std::fs::{DirBuilder, File, OpenOptions};
@@ -84,7 +85,7 @@ impl RunLog {
     }
 
     fn write(&mut self, at: OffsetDateTime, event: &Event) -> Result<(), ReportError> {
-        let line = self.encoder.lines(at, event);
+        let line = json_lines(&mut self.encoder, at, event);
         self.file.write_all(line.as_bytes()).map_err(|source| ReportError::RunLog { path: self.path.clone(), source })
     }
 

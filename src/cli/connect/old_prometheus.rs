@@ -1,7 +1,6 @@
 //! The output of `etcd-ha prometheus`, the old spelling of `connect prometheus`. It names the files of the PKI folder, issues no
 //! certificate, and has rules for one cluster. Its comments stay as they are too, because users generate files from it.
 
-use crate::cli::connect::prometheus::scrape_job;
 use etcd_ha::cluster::health::quorum;
 use etcd_ha::inventory::Inventory;
 use etcd_ha::report::wrap;
@@ -17,8 +16,10 @@ pub(super) fn rules(inventory: &Inventory) -> String {
         .replace("{CLUSTER}", &inventory.cluster)
 }
 
+/// The comment before the scrape job, and the paths of CA, certificate and key as YAML.
+///
 /// With `tls`, Prometheus uses the client certificate `prometheus` if there is one, and otherwise the administrator's.
-pub(super) fn scrape_config(inventory: &Inventory, tls: bool) -> String {
+pub(super) fn comment_and_files(inventory: &Inventory, tls: bool) -> (String, Option<[String; 3]>) {
     let alerts: Vec<&str> = RULES.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")).collect();
     let about = format!(
         "For prometheus.yml: the members of the etcd cluster {}. Alerts to go with it, by the names that etcd's own \
@@ -28,7 +29,7 @@ pub(super) fn scrape_config(inventory: &Inventory, tls: bool) -> String {
     );
     let mut text: String = wrap(&about, 98).iter().map(|line| format!("# {line}\n")).collect();
     if !tls {
-        return text + &scrape_job(inventory, None);
+        return (text, None);
     }
     text += "# The files are those on this machine; Prometheus needs copies that only it can read.\n";
     let dir = std::path::absolute(&inventory.pki.dir).unwrap_or_else(|_| inventory.pki.dir.clone());
@@ -44,5 +45,5 @@ pub(super) fn scrape_config(inventory: &Inventory, tls: bool) -> String {
     };
     let files = ["ca.pem".to_owned(), format!("{name}.pem"), format!("{name}-key.pem")];
     let files = files.map(|file| serde_json::Value::from(dir.join(file).display().to_string()).to_string());
-    text + &scrape_job(inventory, Some(files.each_ref().map(String::as_str)))
+    (text, Some(files))
 }

@@ -55,7 +55,9 @@ impl Prometheus {
         // All hosts have the same setting for metrics.
         let tls = inventory.hosts.iter().all(|host| host.metrics.is_none_or(|metrics| metrics.tls));
         if context.old_name {
-            context.output.out(&old_prometheus::scrape_config(&inventory, tls))?;
+            let (comment, files) = old_prometheus::comment_and_files(&inventory, tls);
+            let files = files.as_ref().map(|files| files.each_ref().map(String::as_str));
+            context.output.out(&(comment + &scrape_job(&inventory, files)))?;
             return Ok(ExitStatus::Done);
         }
         if tls {
@@ -79,7 +81,7 @@ fn scrape_config(inventory: &Inventory, client: Option<&ClientName>) -> String {
 }
 
 /// `files` are the paths of CA, certificate and key, as YAML.
-pub(super) fn scrape_job(inventory: &Inventory, files: Option<[&str; 3]>) -> String {
+fn scrape_job(inventory: &Inventory, files: Option<[&str; 3]>) -> String {
     let cluster = &inventory.cluster;
     let tls = files.map_or_else(String::new, |[ca, certificate, key]| {
         format!("    tls_config:\n      ca_file: {ca}\n      cert_file: {certificate}\n      key_file: {key}\n")

@@ -178,7 +178,7 @@ fn topics_variables_exit_codes_and_playbooks_stay() {
             assert_eq!(home.run(&format!("help {topic}")).code, 0, "{topic}");
         }
         for variable in names("variables") {
-            assert!(environment.split([' ', ',', ':']).any(|word| word == variable), "{variable}");
+            assert!(environment.split([' ', ',', ':', '\n']).any(|word| word == variable), "{variable}");
         }
         for playbook in names("playbooks") {
             assert!(playbooks.lines().any(|name| name == playbook), "{playbook}");
