@@ -3,6 +3,7 @@
 mod backup_job;
 pub mod config;
 mod files;
+pub mod kept_version;
 mod membership;
 mod next_pass;
 pub mod unit;

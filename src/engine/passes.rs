@@ -38,13 +38,22 @@ impl Passes<'_> {
     /// connections, and the sum of all passes.
     pub async fn run(&self, mut fleet: Arc<Fleet>) -> (Arc<Fleet>, Result<Run, PlanError>) {
         let mut total = Run::default();
+        let mut request = self.request.clone();
+        match fleet.with_kept_version().await {
+            Ok(None) => {}
+            Ok(Some(kept)) => (request.inventory, fleet) = (kept.inventory.clone(), Arc::new(kept)),
+            Err(error) => {
+                refuse(&fleet, &mut total, error);
+                return (fleet, Ok(total));
+            }
+        }
         loop {
             // If a host cannot be observed, its first task reports that.
             let members = match self.request.upgrade {
                 Some(_) => fleet.observe(None, Needs::default(), None).await.map(|cluster| cluster.versions()),
                 None => Ok(Vec::new()),
             };
-            let Pass { inventory, versions, warnings } = match next_pass(self.request, &members.unwrap_or_default()) {
+            let Pass { inventory, versions, warnings } = match next_pass(&request, &members.unwrap_or_default()) {
                 Ok(pass) if total.is_closer(pass.versions.len()) => pass,
                 Ok(pass) => {
                     let version = &pass.versions[0];
@@ -82,13 +91,14 @@ impl Passes<'_> {
     }
 
     fn engine<'f>(&'f self, fleet: &'f Fleet) -> Engine<'f, Fleet> {
+        let hosts: Vec<&str> = fleet.inventory.hosts.iter().map(|host| host.name.as_str()).collect();
         Engine {
             world: fleet,
             inventory: &fleet.inventory,
             reporter: &fleet.reporter,
             health_timeout: fleet.options.health_timeout,
             gate,
-            outage: self.outage,
+            outage: self.outage || (self.request.limit.is_empty() && self.playbook.stops_all(&hosts)),
             playbook: self.playbook,
             dry: self.dry,
             forks: self.forks,
@@ -100,9 +110,9 @@ impl Passes<'_> {
 }
 
 /// Ends the run because no pass leads on from here.
-fn refuse(fleet: &Fleet, run: &mut Run, finding: Finding) {
+fn refuse(fleet: &Fleet, run: &mut Run, reason: impl Into<TaskError>) {
     let (host, task) = ("controller".to_owned(), "next_pass".to_owned());
-    let source = TaskError::from(finding);
+    let source: TaskError = reason.into();
     let outcome = Outcome::Failed { error: source.to_string(), hint: source.hint() };
     fleet.reporter.emit(Event::TaskFinished { host: host.clone(), task: task.clone(), outcome, seconds: 0.0 });
     run.failures.push(Failure { host, task, source });

@@ -138,6 +138,10 @@ impl<W: World> Engine<'_, W> {
     /// The host of the leader, if a play wants to know it.
     async fn leader(&self) -> Option<String> {
         let wants = |play: &Play| matches!(&play.tasks, Tasks::Hosts { hosts: Some(names), .. } if *names == [LEADER]);
+        // The name of a host takes precedence.
+        if self.inventory.hosts.iter().any(|host| host.name == LEADER) {
+            return Some(LEADER.to_owned());
+        }
         if !self.playbook.plays.iter().any(wants) {
             return None;
         }

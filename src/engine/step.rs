@@ -242,7 +242,7 @@ impl<'a, W: World> Steps<'a, W> {
                 self.foreseen.borrow_mut().insert(host.name.clone(), Arc::new(after(&node, change)));
                 Ok(parts)
             }
-            Decision::Do(change, parts) if change.takes_down() && !(self.engine.outage && change == Change::Stop) => {
+            Decision::Do(change, parts) if change.takes_down() && !self.is_outage(change) => {
                 let taken_down = self.take_down(host, task, change, &node).await?;
                 if taken_down {
                     self.record.changed(&host.name, change);
@@ -266,6 +266,11 @@ impl<'a, W: World> Steps<'a, W> {
                 Ok(parts)
             }
         }
+    }
+
+    /// Whether the change stops the cluster on purpose. A rolling play never does.
+    fn is_outage(&self, change: Change) -> bool {
+        self.engine.outage && change == Change::Stop && !self.rolling.get()
     }
 
     /// Takes a member down, and usually starts it again: behind the gate, and never two members at once. Returns false if that

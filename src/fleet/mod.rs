@@ -4,6 +4,7 @@ mod boot;
 mod error;
 mod host_log;
 mod hosts;
+mod kept_version;
 mod last_inventory;
 mod left_out;
 mod local;

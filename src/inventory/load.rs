@@ -2,12 +2,16 @@
 
 use super::check::check;
 use super::model::Inventory;
+use super::unversioned::Unversioned;
 use crate::yaml::{DocumentError, Format};
+use etcd::version;
+use semver::Version;
 use std::path::Path;
 
 const FORMAT: Format = Format {
     name: "inventory",
     starter: "`etcd-ha init --cluster NAME --host ADDRESS …` writes a starter inventory",
+    yes_and_no: false,
 };
 
 impl Inventory {
@@ -34,6 +38,19 @@ impl Inventory {
     /// # Errors
     /// The text has problems. The error has all of them.
     pub fn parse(path: &Path, text: &str) -> Result<Self, DocumentError> {
-        FORMAT.parse(path, text, |written, span, problems| check(path, written, &span, problems))
+        // Without a version, the settings may be those of a cluster that runs another minor version than the default.
+        Self::parse_for(path, text, &version::recommended()).or_else(|error| {
+            let mut others = version::all_series().iter().rev().map(|series| &series.newest);
+            others.find_map(|version| Self::parse_for(path, text, version).ok()).ok_or(error)
+        })
+    }
+
+    /// The same with the version for an inventory that names none.
+    pub(super) fn parse_for(path: &Path, text: &str, default: &Version) -> Result<Self, DocumentError> {
+        FORMAT.parse(path, text, |written: super::schema::Inventory, span, problems| {
+            let has_version = written.etcd.at.as_ref().is_some_and(|etcd| etcd.value.version.at.is_some());
+            let unversioned = Unversioned((!has_version).then(|| text.into()));
+            Self { unversioned, ..check(path, written, default, &span, problems) }
+        })
     }
 }

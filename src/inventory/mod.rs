@@ -11,13 +11,15 @@ mod model;
 mod rules;
 mod schema;
 mod starter;
+mod unversioned;
 mod values;
 
 pub use crate::yaml::{DocumentError, Problem};
 pub use backup::{BackupSettings, BackupTarget, Place, Retention};
 pub use edit::{with_digests, with_version};
 pub use edit_hosts::{with_address, with_host, without_host};
-pub use model::{Become, Hardening, Host, Inventory, Metrics, Paths};
+pub use model::{Become, Hardening, Host, Inventory, Metrics, Paths, ROOT, WHY_NOT_ROOT};
 pub use schema::json_schema;
 pub use starter::{SCHEMA_FILE, starter};
+pub use unversioned::Unversioned;
 pub use values::duration;

@@ -1,6 +1,7 @@
 //! The checked inventory, with every default filled in.
 
 use super::backup::BackupSettings;
+use super::unversioned::Unversioned;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -14,6 +15,7 @@ pub struct Inventory {
     pub cluster: String,
     /// The desired version of etcd.
     pub version: semver::Version,
+    pub unversioned: Unversioned,
     /// The source of the binaries.
     pub release: release::Source,
     /// SHA-256 digests of release archives by version, in lower-case hex.
@@ -42,6 +44,13 @@ impl Inventory {
         }
     }
 }
+
+/// The name that no new member may have.
+pub const ROOT: &str = "root";
+
+/// etcd's HTTP gateway treats a client without a common name as the user that the server's certificate names.
+pub const WHY_NOT_ROOT: &str =
+    "etcd treats some clients as the user with the member's name, and its user `root` has all permissions";
 
 /// A host, which runs one member.
 #[derive(Debug, Clone, PartialEq)]

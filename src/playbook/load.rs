@@ -1,6 +1,7 @@
 //! Loads playbooks.
 
 use super::model::{Hooks, LEADER, NamedTask, Play, Playbook, Tasks};
+use super::old_plays;
 use crate::tasks::{Entry, HostTaskKind, Mode, TaskKind};
 use crate::yaml::{At, DocumentError, Field, Format, Problem, Texts};
 use common::words::quoted;
@@ -11,6 +12,7 @@ use std::path::Path;
 const FORMAT: Format = Format {
     name: "playbook",
     starter: "`etcd-ha playbook show deploy` prints the one that `etcd-ha deploy` runs, to begin with",
+    yes_and_no: true,
 };
 
 #[derive(Deserialize)]
@@ -35,6 +37,19 @@ struct WrittenPlay {
     after: Field<Entries>,
 }
 
+impl WrittenPlay {
+    /// Whether it has a name or a parameter that only the first release had.
+    fn is_old(&self) -> bool {
+        let hooks = [&self.before, &self.after].into_iter().flat_map(|hook| &hook.at).flat_map(|hook| &hook.value);
+        self.tasks.value.iter().chain(hooks).flat_map(|entry| &entry.at).any(|entry| entry.value.is_old)
+    }
+
+    fn host_tasks(&self) -> Vec<&HostTaskKind> {
+        let tasks = self.tasks.value.iter().flat_map(|entry| &entry.at).map(|entry| &entry.value.task);
+        tasks.filter_map(|task| if let TaskKind::Host(task) = task { Some(task) } else { None }).collect()
+    }
+}
+
 impl Playbook {
     /// Loads a playbook file.
     ///
@@ -53,16 +68,18 @@ impl Playbook {
             if written.plays.value.is_empty() {
                 problems.push(Problem::new("there are no plays", written.plays.span));
             }
-            let plays = written.plays.value.into_iter().filter_map(Field::value).map(|play| check(play, problems));
-            Self { name: written.name, plays: plays.collect() }
+            let plays: Vec<WrittenPlay> = written.plays.value.into_iter().filter_map(Field::value).collect();
+            let is_old = plays.iter().any(WrittenPlay::is_old);
+            let plays = plays.into_iter().map(|play| check(play, is_old, problems)).collect();
+            Self { name: written.name, plays: if is_old { old_plays::translate(plays) } else { plays } }
         })
     }
 }
 
 /// Checks a play. The result is only valid if there are no problems.
-fn check(play: WrittenPlay, problems: &mut Vec<Problem>) -> Play {
+fn check(play: WrittenPlay, is_old: bool, problems: &mut Vec<Problem>) -> Play {
     if play.tasks.value.is_empty() {
-        problems.push(Problem::new(format!("play {} has no tasks", quoted(&play.name)), play.tasks.span));
+        problems.push(Problem::new(format!("play {} has no tasks", quoted(&play.name)), play.tasks.span.clone()));
     }
     let mode = play.mode.at.as_ref().map(|mode| mode.value).unwrap_or_default();
     for (key, tasks) in [("before", &play.before), ("after", &play.after)] {
@@ -71,6 +88,7 @@ fn check(play: WrittenPlay, problems: &mut Vec<Problem>) -> Play {
             problems.push(Problem::new(message, tasks.span.clone()));
         }
     }
+    let mode = if is_old { old_plays::mode(mode, &play.host_tasks()) } else { mode };
     let hosts = hosts(play.hosts, problems);
     if hosts.as_deref() == Some(&["controller".to_owned()]) {
         if let Some(mode) = play.mode.at {
@@ -127,7 +145,7 @@ fn tasks<T>(
     check: impl Fn(TaskKind) -> Result<T, String>,
 ) -> Vec<NamedTask<T>> {
     let mut tasks = Vec::new();
-    for At { value: Entry { title, task }, span } in entries.into_iter().filter_map(|entry| entry.at) {
+    for At { value: Entry { title, task, .. }, span } in entries.into_iter().filter_map(|entry| entry.at) {
         match check(task) {
             Ok(task) => tasks.push(NamedTask { title, task }),
             Err(message) => problems.push(Problem::new(message, span)),

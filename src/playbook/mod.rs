@@ -3,6 +3,7 @@
 mod embedded;
 mod load;
 mod model;
+mod old_plays;
 
 pub use crate::yaml::DocumentError;
 pub use embedded::{embedded, names};

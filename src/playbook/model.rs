@@ -18,6 +18,19 @@ impl Playbook {
         self
     }
 
+    /// Whether a play stops the members on all these hosts at once, which is an outage on purpose.
+    #[must_use]
+    pub fn stops_all(&self, all: &[&str]) -> bool {
+        self.plays.iter().any(|play| {
+            let Tasks::Hosts { hosts, mode, tasks, .. } = &play.tasks else { return false };
+            let is_for_all =
+                hosts.as_ref().is_none_or(|names| all.iter().all(|host| names.iter().any(|name| name == host)));
+            is_for_all
+                && *mode != Mode::Rolling
+                && tasks.iter().any(|named| matches!(named.task, HostTaskKind::Stop(_)))
+        })
+    }
+
     /// The plays before the first rolling one, which check and prepare the hosts.
     #[must_use]
     pub fn preparation(mut self) -> Self {

@@ -1,7 +1,9 @@
 //! An entry in a playbook's list of tasks.
 
-use super::{ControllerTaskKind, HostTaskKind};
+use super::old_names::{self, Parameters, Written};
+use super::{ControllerTaskKind, HostTaskKind, none};
 use serde::Deserialize;
+use std::marker::PhantomData;
 
 /// A task.
 #[derive(Debug, Clone, PartialEq)]
@@ -42,6 +44,36 @@ impl TaskKind {
     }
 }
 
+/// No parameters: the entry is only a name.
+struct Bare<E>(PhantomData<E>);
+
+impl<'de, E: serde::de::Error> Parameters<'de> for Bare<E> {
+    type Error = E;
+
+    fn read<T: Deserialize<'de>>(self) -> Result<T, E> {
+        T::deserialize(none())
+    }
+}
+
+/// The value of the key that was just read.
+struct Value<'m, A>(&'m mut A);
+
+impl<'de, A: serde::de::MapAccess<'de>> Parameters<'de> for Value<'_, A> {
+    type Error = A::Error;
+
+    fn read<T: Deserialize<'de>>(self) -> Result<T, A::Error> {
+        self.0.next_value::<Option<T>>()?.map_or_else(|| T::deserialize(none()), Ok)
+    }
+}
+
+fn bare<E: serde::de::Error>(name: &str) -> Result<Written, E> {
+    old_names::read(name, Bare(PhantomData)).unwrap_or_else(|| Ok((TaskKind::bare(name)?, false)))
+}
+
+fn read<'de, A: serde::de::MapAccess<'de>>(name: &str, map: &mut A) -> Result<Written, A::Error> {
+    old_names::read(name, Value(map)).unwrap_or_else(|| Ok((TaskKind::read(name, map)?, false)))
+}
+
 fn unknown<E: serde::de::Error>(name: &str) -> E {
     if HostTaskKind::OWN.iter().chain(ControllerTaskKind::OWN).any(|own| *own == name) {
         return E::custom(format_args!("`{name}` is part of each member's turn; leave it out"));
@@ -63,6 +95,8 @@ pub struct Entry {
     pub title: Option<String>,
     /// The task.
     pub task: TaskKind,
+    /// Whether it has a name or a parameter that only the first release had.
+    pub is_old: bool,
 }
 
 impl<'de> Deserialize<'de> for Entry {
@@ -78,7 +112,8 @@ impl<'de> Deserialize<'de> for Entry {
             }
 
             fn visit_str<E: serde::de::Error>(self, name: &str) -> Result<Entry, E> {
-                Ok(Entry { title: None, task: TaskKind::bare(name)? })
+                let (task, is_old) = bare(name)?;
+                Ok(Entry { title: None, task, is_old })
             }
 
             fn visit_map<A: serde::de::MapAccess<'de>>(self, mut map: A) -> Result<Entry, A::Error> {
@@ -87,12 +122,12 @@ impl<'de> Deserialize<'de> for Entry {
                 while let Some(key) = map.next_key::<String>()? {
                     match key.as_str() {
                         "title" => title = Some(map.next_value()?),
-                        name if task.is_none() => task = Some(TaskKind::read(name, &mut map)?),
+                        name if task.is_none() => task = Some(read(name, &mut map)?),
                         name => return Err(A::Error::custom(format_args!("a second task `{name}` in one entry"))),
                     }
                 }
-                let task = task.ok_or_else(|| A::Error::custom("an entry without a task"))?;
-                Ok(Entry { title, task })
+                let (task, is_old) = task.ok_or_else(|| A::Error::custom("an entry without a task"))?;
+                Ok(Entry { title, task, is_old })
             }
         }
         deserializer.deserialize_any(Visitor)

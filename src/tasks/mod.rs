@@ -13,6 +13,7 @@ mod foreign;
 mod marked_removed;
 mod member_unit;
 mod objection;
+mod old_names;
 mod restoring;
 mod rollback;
 mod task;
@@ -111,6 +112,12 @@ tasks! {
         wait_healthy::WaitHealthy,
         /// Stop the rollback timer of a healthy member.
         confirm::Confirm,
+        /// Move leadership to another member if a restart is due.
+        hand_over_leadership::HandOverLeadership,
+        /// Do nothing.
+        record_cluster::RecordCluster,
+        /// Activate the staged files of a member that is down, or start it.
+        revive::Revive,
     }
 }
 

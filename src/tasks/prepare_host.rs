@@ -4,7 +4,8 @@ use super::{Decision, HostTask, Summary, TaskContext};
 use crate::cluster::{Change, Node};
 use crate::fleet::TaskError;
 use crate::host::{ENTER, FileKind, Script, USER, with_parameters};
-use crate::inventory::Host;
+use crate::inventory::{Host, ROOT, WHY_NOT_ROOT};
+use common::error::ExitStatus;
 use serde::Deserialize;
 
 /// Create the system user and the folders.
@@ -37,6 +38,10 @@ fn folders(host: &Host) -> Vec<Folder> {
 
 impl HostTask for PrepareHost {
     fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+        if node.host.name == ROOT && node.facts.data.is_none() {
+            let problem = format!("a new member cannot be named `{ROOT}`");
+            return Err(TaskError::problem(ExitStatus::Usage, problem, WHY_NOT_ROOT));
+        }
         let mut changes = Vec::new();
         if !node.facts.account {
             changes.push(Summary::new(format!("create the system user `{USER}`")));

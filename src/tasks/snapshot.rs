@@ -37,6 +37,9 @@ pub enum Occasion {
     Destroy,
     /// Only if a member of the old cluster answers.
     Restore,
+    /// As before a `destroy`, whatever follows.
+    #[serde(skip)]
+    Anything,
 }
 
 /// The cluster whose data is at stake: for an undo the restored one, and otherwise that of most members.
@@ -131,7 +134,7 @@ impl Snapshot {
     fn is_needless(&self, cluster: &Cluster<'_>) -> bool {
         match self.before {
             None | Some(Occasion::Upgrade) => false,
-            Some(Occasion::Destroy) => has_no_data(cluster) || last(cluster).is_some(),
+            Some(Occasion::Destroy | Occasion::Anything) => has_no_data(cluster) || last(cluster).is_some(),
             Some(Occasion::Restore) => {
                 let members = cluster.members.as_deref().zip(standing(cluster));
                 let answers = members.is_some_and(|(members, change)| {
@@ -188,7 +191,7 @@ impl Snapshot {
 
 impl ControllerTask for Snapshot {
     fn needs(&self) -> Needs {
-        Needs { snapshots: self.before == Some(Occasion::Destroy), ..Needs::default() }
+        Needs { snapshots: matches!(self.before, Some(Occasion::Destroy | Occasion::Anything)), ..Needs::default() }
     }
 
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
@@ -202,7 +205,7 @@ impl ControllerTask for Snapshot {
         let Some(plan) = self.plan(cluster)? else { return Ok(Decision::Nothing) };
         let (host, path) = (&plan.from.probe.host, plan.folder.join(&plan.file));
         let before = match self.before {
-            None => String::new(),
+            None | Some(Occasion::Anything) => String::new(),
             Some(Occasion::Upgrade) => format!(" before {}", plan.change),
             Some(Occasion::Destroy) => " before anything is deleted".to_owned(),
             Some(Occasion::Restore) => " before its data is replaced".to_owned(),

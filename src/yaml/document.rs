@@ -22,6 +22,8 @@ pub(crate) struct Format {
     pub(crate) name: &'static str,
     /// How to get a first one.
     pub(crate) starter: &'static str,
+    /// Whether the booleans of YAML 1.1 are valid, such as `yes` and `off`.
+    pub(crate) yes_and_no: bool,
 }
 
 /// A file in messages.
@@ -80,7 +82,7 @@ impl Format {
                 problems.push(Problem::new(format!("the {} is empty", self.name), 0..0).help(self.starter));
                 None
             }
-            Ok(root) => reader::read(&root, &mut problems).map(|written| (written, root.span)),
+            Ok(root) => reader::read(&root, self.yes_and_no, &mut problems).map(|written| (written, root.span)),
             Err(problem) => {
                 problems.push(problem);
                 None

@@ -18,9 +18,9 @@ use std::fmt;
 use std::marker::PhantomData;
 
 /// Reads a value, and adds the problems. `None` if there is no value because of them.
-pub(super) fn read<T: DeserializeOwned>(root: &At<Node>, problems: &mut Vec<Problem>) -> Option<T> {
+pub(super) fn read<T: DeserializeOwned>(root: &At<Node>, yes_and_no: bool, problems: &mut Vec<Problem>) -> Option<T> {
     let found = RefCell::default();
-    let value = Reader { key: None, node: root, problems: &found }.read(PhantomData).ok();
+    let value = Reader { key: None, node: root, yes_and_no, problems: &found }.read(PhantomData).ok();
     problems.append(&mut found.into_inner());
     value
 }
@@ -84,6 +84,8 @@ struct Reader<'a> {
     /// The key that the value belongs to.
     key: Option<&'a At<Node>>,
     node: &'a At<Node>,
+    /// See `Format`.
+    yes_and_no: bool,
     problems: &'a RefCell<Vec<Problem>>,
 }
 
@@ -205,9 +207,13 @@ impl<'de> Deserializer<'de> for Reader<'de> {
     }
 
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ReadError> {
+        let is_any =
+            |words: [&str; 4]| self.yes_and_no && words.iter().any(|word| self.word().eq_ignore_ascii_case(word));
         match self.word() {
             "true" => visitor.visit_bool(true),
             "false" => visitor.visit_bool(false),
+            _ if is_any(["true", "yes", "y", "on"]) => visitor.visit_bool(true),
+            _ if is_any(["false", "no", "n", "off"]) => visitor.visit_bool(false),
             _ => Err(ReadError::Expected("`true` or `false`".to_owned())),
         }
     }

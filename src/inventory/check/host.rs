@@ -1,7 +1,7 @@
 //! One host, with the defaults of the inventory.
 
 use super::checker::{Checker, HOUR};
-use crate::inventory::model::{Hardening, Host, Metrics, Paths};
+use crate::inventory::model::{Hardening, Host, Metrics, Paths, ROOT, WHY_NOT_ROOT};
 use crate::inventory::values::{Scheme, Settings};
 use crate::inventory::{rules, schema};
 use crate::yaml::{At, Field, Problem, Texts};
@@ -39,18 +39,14 @@ impl Checker<'_> {
         let At { value: host, span } = host.clone();
         let name = host.name.required("name", &span, self.problems);
         self.check(&name, |text| rules::name("member", text));
-        for (reserved, reason) in [
-            ("leader", "playbooks use this name for the member that leads"),
-            ("controller", "playbooks use this name for the machine that runs `etcd-ha`"),
-            // etcd's HTTP gateway treats a client without a common name as the user that the server's certificate names.
-            (
-                "root",
-                "etcd treats some clients as the user with the member's name, and its user `root` has all permissions",
-            ),
-        ] {
-            if name.value == reserved {
-                self.refuse(&name.span, format!("a member cannot be named `{reserved}`"), reason);
+        match name.value.as_str() {
+            "controller" => {
+                let reason = "playbooks use this name for the machine that runs `etcd-ha`";
+                self.refuse(&name.span, "a member cannot be named `controller`", reason);
             }
+            // An existing member keeps its name, and `prepare_host` refuses a new one.
+            ROOT => self.warn(format!("replace the member `{ROOT}` with one of another name: {WHY_NOT_ROOT}")),
+            _ => {}
         }
         let address = host.address.required("address", &span, self.problems);
         self.check(&address, rules::address);

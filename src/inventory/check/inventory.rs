@@ -4,7 +4,7 @@ use super::checker::Checker;
 use super::host::{Defaults, SERVICE};
 use super::members::member_count;
 use crate::inventory::model::Inventory;
-use crate::inventory::{rules, schema};
+use crate::inventory::{Unversioned, rules, schema};
 use crate::yaml::{At, Problem};
 use common::words::{Finding, quoted};
 use etcd::version;
@@ -16,6 +16,7 @@ use std::path::Path;
 pub(in crate::inventory) fn check(
     path: &Path,
     written: schema::Inventory,
+    default_version: &Version,
     span: &Range<usize>,
     problems: &mut Vec<Problem>,
 ) -> Inventory {
@@ -42,7 +43,7 @@ pub(in crate::inventory) fn check(
             checker.refuse(span, format!("`ssh.{key}` cannot be the same for all hosts"), &help);
         }
     }
-    let (version, known_version) = checker.version(defaults.etcd.version.at.as_ref());
+    let (version, known_version) = checker.version(defaults.etcd.version.at.as_ref(), default_version);
     let (release, digests) = checker.release(&written.release.value().unwrap_or_default(), &version);
     let pki = checker.pki(&written.pki.value().unwrap_or_default(), path);
     let backup = written.backup.value().unwrap_or_default();
@@ -60,6 +61,7 @@ pub(in crate::inventory) fn check(
         path: path.to_path_buf(),
         cluster: cluster.value,
         version,
+        unversioned: Unversioned::default(),
         release,
         digests,
         pki,
@@ -72,8 +74,8 @@ pub(in crate::inventory) fn check(
 impl Checker<'_> {
     /// Returns the desired version, and the version whose options are known, if any. etcd-ha knows the options of some
     /// versions that it refuses.
-    fn version(&mut self, written: Option<&At<String>>) -> (Version, Option<Version>) {
-        let default = version::recommended();
+    fn version(&mut self, written: Option<&At<String>>, default: &Version) -> (Version, Option<Version>) {
+        let default = default.clone();
         let Some(written) = written else {
             return (default.clone(), Some(default));
         };
