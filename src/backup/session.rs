@@ -24,6 +24,12 @@ pub struct Backups<'a> {
 }
 
 impl Backups<'_> {
+    /// The same backups, with another fleet of the same hosts.
+    #[must_use]
+    pub fn on<'f>(&'f self, fleet: &'f Fleet) -> Backups<'f> {
+        Backups { fleet, state: self.state.clone(), tell: self.tell }
+    }
+
     pub(super) fn step(&self, text: String) {
         (self.tell)(Notice::Step(text));
     }

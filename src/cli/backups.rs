@@ -30,6 +30,23 @@ pub(super) fn place(text: &str) -> Result<Place, String> {
     Place::parse(text).map_err(|finding| format!("{}: {}", finding.message, finding.help.unwrap_or_default()))
 }
 
+/// [`with_backups`] for work that depends on the version: an inventory without one gets that of its cluster.
+pub(super) fn with_backups_and_version<T>(
+    query: Query,
+    context: &Context,
+    inventory: Inventory,
+    work: impl AsyncFnOnce(&Backups<'_>) -> Result<T, Error>,
+) -> Result<T, Error> {
+    with_backups(query, context, inventory, async |backups| {
+        let kept = backups.fleet.with_kept_version().await?;
+        if backups.fleet.inventory.is_unversioned() {
+            // The work may lock the hosts before it observes them.
+            backups.fleet.refresh().await;
+        }
+        work(&backups.on(kept.as_ref().unwrap_or(backups.fleet))).await
+    })
+}
+
 /// Runs `work` with the cluster's backups. Ctrl-C ends it at once.
 pub(super) fn with_backups<T>(
     query: Query,

@@ -57,18 +57,19 @@ impl Check {
         }
         let disk = (!self.no_disk).then_some(DISK);
         let (output, interactive) = (context.output.clone(), context.around.stderr_tty);
-        let report = self.query.ask(&context, inventory, Patience::default(), |fleet, stop| async move {
-            let hosts: Vec<&Host> = hosts.iter().collect();
-            let progress = |step: &str| {
-                if interactive {
-                    output.err(&format!("{step}\n"));
+        let report =
+            self.query.ask_with_version(&context, inventory, Patience::default(), |fleet, stop| async move {
+                let hosts: Vec<&Host> = hosts.iter().collect();
+                let progress = |step: &str| {
+                    if interactive {
+                        output.err(&format!("{step}\n"));
+                    }
+                };
+                tokio::select! {
+                    report = check(&fleet, &hosts, disk, progress) => Some(report),
+                    () = stopped(stop) => None,
                 }
-            };
-            tokio::select! {
-                report = check(&fleet, &hosts, disk, progress) => Some(report),
-                () = stopped(stop) => None,
-            }
-        })?;
+            })?;
         let Some(report) = report else { return Ok(ExitStatus::Interrupted) };
         context.output.out(&if context.is_json() {
             json::lines(&report)

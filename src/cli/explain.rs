@@ -28,11 +28,12 @@ impl Explain {
     pub(super) fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
         let patience = Patience { call: Duration::from_secs(self.timeout), ..Patience::of(CONNECT) };
-        let (scene, backups) = self.query.ask(&context, inventory, patience, |fleet, _| async move {
-            let scene = explain::observe(&fleet).await?;
-            let backups = existing::finding(&fleet, &scene).await;
-            Ok::<_, Error>((scene, backups))
-        })??;
+        let (scene, backups) =
+            self.query.ask_with_version(&context, inventory, patience, |fleet, _| async move {
+                let scene = explain::observe(&fleet).await?;
+                let backups = existing::finding(&fleet, &scene).await;
+                Ok::<_, Error>((scene, backups))
+            })??;
         let mut explanation = explain::explain(&scene);
         if let Some(finding) = backups {
             explanation.summary = explanation.summary.replace("; nothing to explain", "");

@@ -57,6 +57,25 @@ impl Patience {
 }
 
 impl Query {
+    /// [`Query::ask`] for work that depends on the version: an inventory without one gets that of its cluster.
+    pub fn ask_with_version<T, F>(
+        self,
+        context: &Context,
+        inventory: Inventory,
+        patience: Patience,
+        work: impl FnOnce(Arc<Fleet>, watch::Receiver<bool>) -> F,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = T>,
+    {
+        self.ask(context, inventory, patience, |fleet, stop| async move {
+            // The work itself reports a host that hangs.
+            let limit = patience.connect.map_or(Duration::MAX, |connect| connect + 2 * patience.call);
+            let kept = tokio::time::timeout(limit, fleet.with_kept_version()).await.unwrap_or(Ok(None))?;
+            Ok(work(kept.map_or(fleet, Arc::new), stop).await)
+        })?
+    }
+
     /// Runs `work` with the inventory's hosts, which are not connected yet. The flag that `work` gets is set by the
     /// first Ctrl-C.
     pub fn ask<T, F>(

@@ -1,6 +1,6 @@
 //! `etcd-ha recover`
 
-use crate::cli::backups::with_backups;
+use crate::cli::backups::with_backups_and_version;
 use crate::cli::context::Context;
 use crate::cli::flags::common::select_hosts;
 use crate::cli::restoring::{Restoring, observe_all};
@@ -42,23 +42,28 @@ impl Recover {
         let Self { from, mut restoring } = self;
         let inventory = restoring.inventory("recover", &context)?;
         select_hosts(&inventory, from.as_slice())?;
-        let start = with_backups(restoring.operation.query(), &context, inventory.clone(), async |backups| {
-            let cluster = observe_all(backups.fleet).await?;
-            if let Some(record) = interrupted(&cluster)? {
-                return Ok(Start::Interrupted(record.clone().into()));
-            }
-            let survivors = survivors(&cluster, &backups.fleet.wals().await);
-            context.output.err(&ranking(&inventory, &survivors));
-            let host = best(&cluster, &survivors, restoring.without.len(), from.as_deref())?;
-            context.output.err(&format!(
+        let start = with_backups_and_version(
+            restoring.operation.query(),
+            &context,
+            inventory.clone(),
+            async |backups| {
+                let cluster = observe_all(backups.fleet).await?;
+                if let Some(record) = interrupted(&cluster)? {
+                    return Ok(Start::Interrupted(record.clone().into()));
+                }
+                let survivors = survivors(&cluster, &backups.fleet.wals().await);
+                context.output.err(&ranking(&inventory, &survivors));
+                let host = best(&cluster, &survivors, restoring.without.len(), from.as_deref())?;
+                context.output.err(&format!(
                 "The cluster gets the data of {0}. Writes that never reached {0} are lost, even if clients saw them succeed.\n",
                 host.name
             ));
-            if let Some(newer) = backups.newer_than(host, None).await {
-                context.output.warn(&visible(&format!("{newer}; `etcd-ha restore` may lose less")));
-            }
-            Ok(Start::Survivor(host.clone().into()))
-        })?;
+                if let Some(newer) = backups.newer_than(host, None).await {
+                    context.output.warn(&visible(&format!("{newer}; `etcd-ha restore` may lose less")));
+                }
+                Ok(Start::Survivor(host.clone().into()))
+            },
+        )?;
         let (request, _opened) = match start {
             Start::Interrupted(record) => (Restore::of(Action::Restore, *record), None),
             Start::Survivor(_) if restoring.dry_run => return Ok(ExitStatus::Done),

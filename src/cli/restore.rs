@@ -1,6 +1,6 @@
 //! `etcd-ha restore`
 
-use crate::cli::backups::{Identity, with_backups};
+use crate::cli::backups::{Identity, with_backups_and_version};
 use crate::cli::context::Context;
 use crate::cli::operation::run_options::RunOptions;
 use crate::cli::restoring::{Restoring, observe_all};
@@ -67,7 +67,7 @@ impl Restore {
         }
         // A downloaded file lives as long as `_opened`.
         let (request, _opened) =
-            with_backups(self.restoring.operation.query(), &context, inventory.clone(), async |backups| {
+            with_backups_and_version(self.restoring.operation.query(), &context, inventory.clone(), async |backups| {
                 self.request(backups).await
             })?;
         self.restoring.run(
@@ -80,16 +80,17 @@ impl Restore {
 
     fn undo(self, context: &Context, inventory: Inventory) -> Result<ExitStatus, Error> {
         let Self { mut restoring, allow_outage, .. } = self;
-        let (way, inventory) = with_backups(restoring.operation.query(), context, inventory, async |backups| {
-            let cluster = observe_all(backups.fleet).await?;
-            let way = undo(&cluster, allow_outage)?;
-            let inventory = match &way {
-                Undo::Restore { inventory, .. } => Inventory::clone(inventory),
-                Undo::Resume(record) => former_inventory(&cluster, &record.version),
-                _ => cluster.inventory.clone(),
-            };
-            Ok((way, inventory))
-        })?;
+        let (way, inventory) =
+            with_backups_and_version(restoring.operation.query(), context, inventory, async |backups| {
+                let cluster = observe_all(backups.fleet).await?;
+                let way = undo(&cluster, allow_outage)?;
+                let inventory = match &way {
+                    Undo::Restore { inventory, .. } => Inventory::clone(inventory),
+                    Undo::Resume(record) => former_inventory(&cluster, &record.version),
+                    _ => cluster.inventory.clone(),
+                };
+                Ok((way, inventory))
+            })?;
         let mut effect = "The cluster loses everything that was written since that restore.";
         let (request, _opened) = match way {
             Undo::Done => {

@@ -1,6 +1,6 @@
 //! What `restore` and `recover` share.
 
-use crate::cli::backups::with_backups;
+use crate::cli::backups::with_backups_and_version;
 use crate::cli::context::Context;
 use crate::cli::flags::common::{RollingArgs, select_hosts};
 use crate::cli::flags::provisioning::Provisioning;
@@ -150,7 +150,7 @@ impl Restoring {
         work: impl AsyncFnOnce(&Backups<'_>) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let query = Query { run: Some(run.clone()), ..self.operation.query() };
-        with_backups(query, context, inventory.clone(), async |backups| {
+        with_backups_and_version(query, context, inventory.clone(), async |backups| {
             backups.fleet.lock().await.map_err(TaskError::Host)?;
             let done = work(backups).await;
             let discarded = backups.discard_copies().await;

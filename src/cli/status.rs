@@ -55,8 +55,11 @@ impl Status {
             let clear = if again && context.around.stdout_tty { "\x1b[H\x1b[2J" } else { "" };
             context.output.out(&format!("{clear}{text}"))
         };
-        let status =
-            self.query.ask(&context, inventory, patience, |fleet, mut stop: watch::Receiver<bool>| async move {
+        let status = self.query.ask_with_version(
+            &context,
+            inventory,
+            patience,
+            |fleet, mut stop: watch::Receiver<bool>| async move {
                 loop {
                     let status = gather(&fleet, limit).await;
                     show(&status, self.watch.is_some()).await?;
@@ -67,7 +70,8 @@ impl Status {
                     }
                     fleet.refresh().await;
                 }
-            })??;
+            },
+        )??;
         if status.verdict == Some(Verdict::Healthy) {
             let fails = self.strict && table::has_warnings(&status);
             return Ok(if fails { ExitStatus::Unhealthy } else { ExitStatus::Done });
