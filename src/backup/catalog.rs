@@ -1,11 +1,12 @@
 //! Finds the backups of a cluster at all its places.
 
-use super::manifest::{ENCRYPTED, Manifest, Proof, manifest_name};
+use super::manifest::{ENCRYPTED, MANIFEST_FORMAT, Manifest, Proof, manifest_name};
 use super::session::Backups;
 use super::store::Store;
 use crate::fleet::TaskError;
 use crate::inventory::Place;
 use crate::report::{count, one_line};
+use common::error::NewerFormat;
 use etcd::snapshot::history::{Break, Condition, Entry, breaks};
 use futures::future::join_all;
 use std::cmp::Reverse;
@@ -25,6 +26,8 @@ pub struct Stored {
     /// In bytes.
     pub size: u64,
     pub manifest: Option<Manifest>,
+    /// Why there is no `manifest`, if a newer program wrote it. Such a backup is never read, changed or deleted.
+    pub newer: Option<NewerFormat>,
 }
 
 impl fmt::Display for Stored {
@@ -44,7 +47,7 @@ impl Stored {
     #[must_use]
     pub fn state(&self) -> String {
         match &self.manifest {
-            None => "no readable manifest".to_owned(),
+            None => self.newer.as_ref().map_or_else(|| "no readable manifest".to_owned(), ToString::to_string),
             Some(manifest) if manifest.wrong_key && self.entry().is_usable() => {
                 "NOT DECRYPTED: the key of the last verification did not fit".to_owned()
             }
@@ -53,6 +56,11 @@ impl Stored {
                 (proof, _) => proof.to_string(),
             },
         }
+    }
+
+    /// Fails if a newer program wrote its manifest.
+    pub(super) fn require_known_format(&self) -> Result<(), TaskError> {
+        self.newer.clone().map_or(Ok(()), |newer| Err(newer.into()))
     }
 
     fn content(&self) -> Option<String> {
@@ -250,8 +258,14 @@ pub(super) async fn files(store: &Store<'_>, select: impl Fn(&str) -> bool) -> R
     let is_selected = |stem: &str| ["", ".db", ENCRYPTED, ".db.age"].iter().any(|end| select(&format!("{stem}{end}")));
     let names: Vec<String> =
         all.keys().filter(|name| name.strip_suffix(".json").is_some_and(is_selected)).cloned().collect();
+    let mut newer = BTreeMap::new();
     let parse = |(name, json): (&String, Vec<u8>)| {
-        let manifest: Manifest = serde_json::from_slice(&json).ok()?;
+        let json: serde_json::Value = serde_json::from_slice(&json).ok()?;
+        if let Err(error) = MANIFEST_FORMAT.check(format_args!("{}/{name}", store.place), json["format"].as_u64()) {
+            newer.insert(name.clone(), error);
+            return None;
+        }
+        let manifest: Manifest = serde_json::from_value(json).ok()?;
         (manifest_name(&manifest.file) == *name).then(|| (manifest.file.clone(), manifest))
     };
     let mut manifests: BTreeMap<String, Manifest> =
@@ -263,8 +277,15 @@ pub(super) async fn files(store: &Store<'_>, select: impl Fn(&str) -> bool) -> R
         }
         all.entry(file.clone()).or_default();
     }
+    for name in newer.keys() {
+        // A newer program may give the file another name.
+        if !all.keys().any(|file| manifest_name(file) == *name) {
+            all.insert(format!("{}.db", name.trim_end_matches(".json")), 0);
+        }
+    }
     let stored = |(file, size): (String, u64)| {
-        let mut stored = Stored { place: store.place.clone(), manifest: manifests.remove(&file), file, size };
+        let newer = newer.get(&manifest_name(&file)).cloned();
+        let mut stored = Stored { place: store.place.clone(), manifest: manifests.remove(&file), newer, file, size };
         if let (Some(reason), Some(manifest)) = (stored.wrong_size(), &mut stored.manifest) {
             manifest.set_proof(Proof::Damaged { reason });
         }

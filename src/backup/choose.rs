@@ -83,6 +83,7 @@ impl Backups<'_> {
             self.warn(format!("{}; a newer backup may be there", line(&error)));
         }
         let Some(newest) = backups.first().cloned() else { return Ok(Vec::new()) };
+        newest.require_known_format()?;
         let restores = purpose == Purpose::Restore;
         if restores {
             self.read_unknown(&mut backups).await;

@@ -1,7 +1,7 @@
 //! The JSON file beside each backup. It is written last, so a backup without one may be incomplete.
 
-pub(super) use etcd::snapshot::ENCRYPTED;
 use etcd::snapshot::history::{Break, Point};
+pub(super) use etcd::snapshot::{ENCRYPTED, MANIFEST_FORMAT};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::fmt;

@@ -22,6 +22,8 @@ impl Backups<'_> {
     pub async fn prune(&self, place: &Place, dry_run: bool) -> Result<Vec<Stored>, TaskError> {
         let store = Store::new(self, place);
         let mut backups = self.backups_in(&store).await?;
+        // Which backups may go depends on all of them.
+        backups.iter().try_for_each(Stored::require_known_format)?;
         // Another cluster may have the same name.
         let ca = Some(sha256(self.fleet.pki().await?.ca_pem()));
         backups.retain(|backup| backup.manifest.as_ref().is_some_and(|manifest| manifest.ca == ca));
@@ -116,6 +118,7 @@ impl Backups<'_> {
             let problem = format!("`{name}` is not the name of a backup of `{cluster}`");
             return Err(TaskError::problem(ExitStatus::Usage, problem, "`etcd-ha backup list` shows the names"));
         }
+        listing.backups.iter().try_for_each(Stored::require_known_format)?;
         Ok(listing)
     }
 

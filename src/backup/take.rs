@@ -158,6 +158,7 @@ impl Backups<'_> {
             store.put(&manifest.file, path, &(manifest.size, manifest.sha256.clone())).await?;
             self.write_manifest(&store, &manifest).await?;
             Ok(Stored {
+                newer: None,
                 place: place.clone(),
                 file: manifest.file.clone(),
                 size: manifest.size,
@@ -168,7 +169,9 @@ impl Backups<'_> {
     }
 
     pub(super) async fn write_manifest(&self, store: &Store<'_>, manifest: &Manifest) -> Result<(), TaskError> {
-        let (file, json) = (self.temporary()?, format!("{:#}\n", serde_json::json!(manifest)));
+        let mut marked = manifest.clone();
+        marked.more.insert("format".to_owned(), super::manifest::MANIFEST_FORMAT.version.into());
+        let (file, json) = (self.temporary()?, format!("{:#}\n", serde_json::json!(marked)));
         std::fs::write(file.path(), &json).map_err(StorageError::Io)?;
         store.put(&manifest_name(&manifest.file), file.path(), &(json.len() as u64, sha256(&json))).await
     }

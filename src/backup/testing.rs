@@ -19,7 +19,7 @@ pub(super) fn backup(text: &str, at: i64) -> Stored {
         "taken": minute(at).format(&Rfc3339).unwrap(), "revision": revision, "keys": keys,
         "proof": { "state": state, "reason": "", "revision": revision, "keys": keys, "compacted": 0, "hash": 0, "confirmed_by": ["b"] } });
     let manifest = (state != "bare").then(|| serde_json::from_value(manifest).unwrap());
-    Stored { place: Place::Folder(".".into()), file, size: 1, manifest }
+    Stored { place: Place::Folder(".".into()), file, size: 1, manifest, newer: None }
 }
 
 /// One backup per word and minute. The text has the oldest first, and the result the newest.

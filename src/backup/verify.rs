@@ -97,6 +97,7 @@ impl Backups<'_> {
 
     /// Reads a copy, and completes its manifest in memory.
     pub(super) async fn open_copy(&self, store: &Store<'_>, stored: &mut Stored) -> Result<Opened, TaskError> {
+        stored.require_known_format()?;
         if self.lacks_key_for(stored) {
             let hint = "name the private key with `--identity FILE`, or in the inventory's `backup.encrypt.identity`";
             return Err(TaskError::problem(ExitStatus::Usage, format!("`{stored}` is encrypted"), hint));

@@ -1,9 +1,12 @@
 //! `etcd-ha history`
 
+mod local;
+mod past_run;
+
 use crate::cli::context::Context;
 use crate::cli::query::{Patience, Query};
 use crate::cli::terminal::times;
-use clap::Args;
+use clap::{Args, ValueEnum};
 use common::error::{self, Error, ExitStatus};
 use etcd_ha::fleet::{Note, host_log_file};
 use etcd_ha::report::{cluster_folder, json, one_line, state_folder, table};
@@ -20,11 +23,25 @@ const CONNECT: Duration = Duration::from_secs(10);
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The hosts record every run that changes them, whichever machine it comes from. The machine of the
-run has a complete log of it, as JSON lines: this command prints the folder of the logs on this
-machine.")]
+run has a complete log of it, as JSON lines: `--local` lists the logs on this machine, and
+`show` prints one.")]
 pub(super) struct History {
     #[command(flatten)]
     query: Query,
+    /// `show`: print the log of a run from this machine.
+    #[arg(value_enum, hide_possible_values = true)]
+    show: Option<Show>,
+    /// The number of the run, as `--local` lists it. The default is the last one.
+    #[arg(value_name = "N", requires = "show")]
+    number: Option<usize>,
+    /// List the runs from this machine, without connecting to a host.
+    #[arg(long)]
+    local: bool,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Show {
+    Show,
 }
 
 /// A run, as the hosts recorded it.
@@ -40,15 +57,31 @@ impl History {
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
         let cluster = inventory.cluster.clone();
+        if self.show.is_some() {
+            return local::show(&context, &cluster, self.number);
+        }
+        if self.local {
+            return local::list(&context, &cluster);
+        }
         let answers = self.query.ask(&context, inventory, Patience::of(CONNECT), |fleet, _| async move {
             let hosts = fleet.inventory.hosts.iter();
-            join_all(hosts.map(|host| async { (host.name.clone(), fleet.notes(host).await) })).await
+            join_all(hosts.map(|host| async { (host.name.clone(), fleet.log(host).await) })).await
         })?;
         let (mut records, mut errors) = (Vec::new(), Vec::new());
+        let mut exit = ExitStatus::Done;
         for (host, answer) in answers {
             match answer {
-                Ok(notes) => records.push((host, notes)),
-                Err(error) => errors.push(format!("{host} could not be asked: {}\n", one_line(&error::line(&error)))),
+                Ok((notes, newer)) => {
+                    if let Some(newer) = newer {
+                        errors.push(format!("records of {host} are left out: {newer}\n"));
+                        exit = ExitStatus::Refused;
+                    }
+                    records.push((host, notes));
+                }
+                Err(error) => {
+                    errors.push(format!("{host} could not be asked: {}\n", one_line(&error::line(&error))));
+                    exit = exit.max(ExitStatus::Failed);
+                }
             }
         }
         let runs = merge(records);
@@ -65,7 +98,7 @@ impl History {
         if let Some(logs) = logs.filter(|logs| logs.exists() && !context.is_json()) {
             context.output.err(&format!("logs of the runs from this machine: {}\n", logs.display()));
         }
-        Ok(if errors.is_empty() { ExitStatus::Done } else { ExitStatus::Failed })
+        Ok(exit)
     }
 }
 

@@ -59,6 +59,7 @@ take() {
   file=$name.$suffix
   cat >"$private/json" <<END
 {
+  "format": 1,
   "file": "$file",
   "cluster": "$CLUSTER",
   "cluster_id": "$cluster_id",

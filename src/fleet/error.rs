@@ -264,6 +264,12 @@ fn explanation(why: Option<&Why>) -> String {
     })
 }
 
+impl From<common::error::NewerFormat> for TaskError {
+    fn from(newer: common::error::NewerFormat) -> Self {
+        Self::Problems { problems: vec![newer.to_string()], hint: None, exit: newer.exit() }
+    }
+}
+
 impl Explain for TaskError {
     fn hint(&self) -> Option<String> {
         Some(match self {

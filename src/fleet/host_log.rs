@@ -5,7 +5,7 @@
 
 use crate::host::{ENTER, ORIGIN, RunName, with_parameters};
 use crate::report::{cluster_folder, cut, one_line};
-use common::error::ExitStatus;
+use common::error::{ExitStatus, NewerFormat, StoredFormat};
 use serde::{Deserialize, Serialize};
 use ssh::quote;
 use std::path::Path;
@@ -15,6 +15,21 @@ use time::{OffsetDateTime, UtcOffset};
 const TAIL: usize = 256 << 10;
 /// The maximum width of a text in a record, in columns.
 const MAX_WIDTH: usize = 300;
+
+/// The format of a record, which its key `format` has. Programs of several versions append to one file.
+const FORMAT: StoredFormat = StoredFormat { name: "a log of runs", version: 1 };
+
+/// Checks the formats of the records in a host's file.
+///
+/// # Errors
+/// A newer program wrote one of them.
+pub fn check_format(path: &str, file: &[u8]) -> Result<(), NewerFormat> {
+    FORMAT.check(path, lines(file).filter_map(|line| line["format"].as_u64()).max())
+}
+
+fn lines(file: &[u8]) -> impl Iterator<Item = serde_json::Value> {
+    file.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok())
+}
 
 /// A record of a run on a host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,10 +60,11 @@ pub struct Note {
 }
 
 impl Note {
-    /// Parses a host's file. Skips invalid lines, because hosts are not trusted.
+    /// Parses a host's file. Skips lines of a newer format, and invalid ones, because hosts are not trusted.
     #[must_use]
     pub fn all(file: &[u8]) -> Vec<Self> {
-        let notes = file.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice::<Self>(line).ok());
+        let notes = lines(file).filter(|line| FORMAT.check("", line["format"].as_u64()).is_ok());
+        let notes = notes.filter_map(|line| serde_json::from_value::<Self>(line).ok());
         notes
             .filter_map(|note| Some(Self { time: note.time.checked_to_offset(UtcOffset::UTC)?, ..note.limited() }))
             .collect()
@@ -98,7 +114,7 @@ pub fn file(cluster: &str) -> String {
 pub(super) fn append(file: &str, note: &Note) -> String {
     // Serialization cannot fail: a note has no maps.
     let json = serde_json::to_string(note).unwrap_or_default();
-    let head = json.strip_suffix('}').unwrap_or_default();
+    let head = format!("{},\"format\":{}", json.strip_suffix('}').unwrap_or_default(), FORMAT.version);
     let (folder, name) = file.rsplit_once('/').unwrap_or((".", file));
     with_parameters(
         &[("FILE", &format!("./{name}")), ("FOLDER", &format!("{folder}/")), ("NOTE", &head)],

@@ -1,13 +1,13 @@
 //! The records that a run appends to the logs of the hosts that it changes.
 
-use super::host_log::{Note, append, file, tail};
+use super::host_log::{Note, append, check_format, file, tail};
 use super::last_inventory::{digest, returning, warning};
 use super::{Fleet, TaskError};
 use crate::desired::config;
 use crate::host::{Connection, RunName, Script};
 use crate::inventory::Host;
 use crate::report::Event;
-use common::error::{ExitStatus, line};
+use common::error::{ExitStatus, NewerFormat, line};
 use futures::future::join_all;
 use std::collections::BTreeSet;
 use std::sync::{MutexGuard, PoisonError};
@@ -131,8 +131,17 @@ impl Fleet {
     /// # Errors
     /// The host cannot be reached.
     pub async fn notes(&self, host: &Host) -> Result<Vec<Note>, TaskError> {
-        let text = tail(&file(&self.inventory.cluster));
+        Ok(self.log(host).await?.0)
+    }
+
+    /// The same, and why records are missing if a newer program wrote some.
+    ///
+    /// # Errors
+    /// The host cannot be reached.
+    pub async fn log(&self, host: &Host) -> Result<(Vec<Note>, Option<NewerFormat>), TaskError> {
+        let file = file(&self.inventory.cluster);
+        let text = tail(&file);
         let answer = self.connection(host).await?.run(Script::read_only("read the log of runs", &text)).await?;
-        Ok(Note::all(&answer))
+        Ok((Note::all(&answer), check_format(&file, &answer).err()))
     }
 }

@@ -3,7 +3,7 @@
 use super::lock_holder::LockHolder;
 use super::lock_script::SILENCE;
 use super::privilege::Refusal;
-use common::error::{ExitStatus, Explain};
+use common::error::{ExitStatus, Explain, NewerFormat};
 use ssh::{ErrorKind, SshError};
 
 /// An error on a host.
@@ -30,6 +30,10 @@ pub enum HostError {
     Script { host: String, what: String, status: i64, stderr: String },
     #[error("host `{host}`: {what}: the answer cannot be understood: {problem}")]
     Garbled { host: String, what: String, problem: String },
+    #[error("host `{host}`: {newer}")]
+    Newer { host: String, newer: Box<NewerFormat> },
+    #[error("host `{host}`: the record of a restore in `{folder}` is damaged")]
+    DamagedRestore { host: String, folder: String },
     #[error("host `{host}`: another run holds the lock: {holder}")]
     Locked { host: String, holder: Box<LockHolder> },
     /// Another run took the lock, or the host released it, since it got no signal from the controller.
@@ -142,14 +146,18 @@ impl Explain for HostError {
             Self::NoLock { .. } => {
                 Some("a run needs the lock, to exclude others; fix the host (a reboot ends a process that cannot be killed) and run the command again".to_owned())
             }
-            Self::Script { .. } | Self::Garbled { .. } => None,
+            Self::DamagedRestore { .. } => Some(
+                "copy the file `record` from another host; if the restore has finished, deleting the folder loses only `restore --undo`"
+                    .to_owned(),
+            ),
+            Self::Script { .. } | Self::Garbled { .. } | Self::Newer { .. } => None,
         }
     }
 
     fn exit(&self) -> ExitStatus {
         match self {
             Self::Locked { .. } | Self::LockLost { .. } => ExitStatus::Locked,
-            Self::InputLogged { .. } => ExitStatus::Refused,
+            Self::InputLogged { .. } | Self::Newer { .. } | Self::DamagedRestore { .. } => ExitStatus::Refused,
             _ => ExitStatus::Failed,
         }
     }

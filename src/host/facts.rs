@@ -2,7 +2,7 @@
 
 use super::backup_timer::BackupTimer;
 use super::other_host::OtherHost;
-use super::restore::HostRestore;
+use super::restore::{HostRestore, UnreadRestore};
 use super::unit::UnitState;
 use semver::Version;
 use std::collections::{BTreeMap, BTreeSet};
@@ -104,6 +104,8 @@ pub struct HostFacts {
     pub restore: Option<HostRestore>,
     /// The restore before that one.
     pub previous_restore: Option<HostRestore>,
+    /// One of the two that cannot be read. The observation fails then.
+    pub unread_restore: Option<UnreadRestore>,
     /// The hosts that restores have left out.
     pub left_out: Vec<OtherHost>,
     /// The members that stayed when this host's member was removed.

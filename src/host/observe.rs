@@ -5,7 +5,7 @@ use super::error::HostError;
 use super::facts::{DataDir, FileKind, FileState, HostFacts, OtherEtcd, Package, Process, Release, Space};
 use super::layout::{HostLayout, MARK, USER};
 use super::other_host::OtherHost;
-use super::restore::RESTORE_DATA;
+use super::restore::{HostRestore, RESTORE_DATA};
 use super::run::Script;
 use super::script::{OF_DISK, WORK, with_parameters};
 use super::unit::UnitState;
@@ -41,6 +41,9 @@ pub async fn observe(
     let answer = connection.run(Script::read_only("observe the host", &text)).await?;
     let received = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0.0, |since| since.as_secs_f64());
     let mut facts = HostFacts::of(&answer);
+    if let Some(unread) = &facts.unread_restore {
+        return Err(unread.error(connection.host(), &layout.paths.config));
+    }
     facts.clock_skew = facts.clock.map(|clock| clock - received);
     facts.own_name_unknown = connection.own_name_unknown();
     if facts.input_logged {
@@ -135,8 +138,11 @@ impl HostFacts {
                 "generation" => process.generation = Some(value.to_owned()),
                 "variable" => _ = process.variables.insert(value.to_owned()),
                 "journal" => facts.journal = decode(value),
-                "restore" => facts.restore = serde_json::from_str(value).ok(),
-                "restore.previous" => facts.previous_restore = serde_json::from_str(value).ok(),
+                "restore" | "restore.previous" => match HostRestore::read(key, value) {
+                    Ok(restore) if key == "restore" => facts.restore = Some(restore),
+                    Ok(restore) => facts.previous_restore = Some(restore),
+                    Err(unread) => _ = facts.unread_restore.get_or_insert(unread),
+                },
                 "left-out" => facts.left_out.extend(OtherHost::read(value)),
                 "successors" => facts.successors.extend(OtherHost::read(value)),
                 "old-data" => facts.old_data = true,

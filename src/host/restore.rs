@@ -8,13 +8,18 @@
 //! /var/lib/etcd/restore-ID/{new,old}    the restored data before the swap, and the old data after it
 //! ```
 
+use super::error::HostError;
 use super::other_host::OtherHost;
+use common::error::StoredFormat;
 use semver::Version;
 use serde::{Deserialize, Serialize};
 use time::OffsetDateTime;
 
 /// The beginning of the names of folders with restored or replaced data.
 pub const RESTORE_DATA: &str = "restore-";
+
+/// The format of the file `record`, which its key `format` has.
+const FORMAT: StoredFormat = StoredFormat { name: "a restore record", version: 1 };
 
 /// A restore. With it, any controller can finish or undo the restore, also without the backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,6 +73,14 @@ pub struct Former {
 }
 
 impl RestoreRecord {
+    /// The text of the file `record`.
+    #[must_use]
+    pub fn text(&self) -> String {
+        let mut json = serde_json::json!(self);
+        json["format"] = FORMAT.version.into();
+        json.to_string()
+    }
+
     /// The name of the restore's folder beside the member's data.
     #[must_use]
     pub fn folder(&self) -> String {
@@ -117,4 +130,33 @@ pub struct HostRestore {
     pub old_release: String,
     /// The environment file from before, in Base64.
     pub old_environment: String,
+}
+
+/// A restore on a host that this program cannot read. It may be unfinished, so it does not count as absent.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UnreadRestore {
+    /// Its folder, below that of the configuration.
+    folder: String,
+    format: Option<u64>,
+}
+
+impl HostRestore {
+    /// Parses what a host says of the restore in `folder`.
+    pub(super) fn read(folder: &str, text: &str) -> Result<Self, UnreadRestore> {
+        let json: serde_json::Value = serde_json::from_str(text).unwrap_or_default();
+        let format = json["record"]["format"].as_u64();
+        let restore = FORMAT.check(folder, format).ok().and_then(|()| serde_json::from_value(json).ok());
+        restore.ok_or_else(|| UnreadRestore { folder: folder.to_owned(), format })
+    }
+}
+
+impl UnreadRestore {
+    /// The error for a host with this folder for the configuration.
+    pub(super) fn error(&self, host: &str, config: &str) -> HostError {
+        let (host, folder) = (host.to_owned(), format!("{config}/{}", self.folder));
+        match FORMAT.check(format_args!("{folder}/record"), self.format) {
+            Err(newer) => HostError::Newer { host, newer: Box::new(newer) },
+            Ok(()) => HostError::DamagedRestore { host, folder },
+        }
+    }
 }

@@ -38,7 +38,7 @@ impl HostTask for StageData {
         let record = &restore.record;
         let abandoned = node.facts.restore.as_ref().filter(|earlier| earlier.stage <= Stage::Staged);
         let mut words = vec![
-            serde_json::json!(record).to_string(),
+            record.text(),
             abandoned.map(|earlier| earlier.record.folder()).unwrap_or_default(),
             desired.release_folder(host, node.facts),
             record.sha256.clone(),

@@ -6,6 +6,10 @@
 use std::fmt::Write as _;
 use std::process::ExitCode;
 
+mod newer_format;
+
+pub use newer_format::{NewerFormat, StoredFormat};
+
 /// The result of a run. Later variants are more severe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ExitStatus {

@@ -26,7 +26,7 @@ impl Settings {
         passphrase: Option<&Passphrase>,
         now: OffsetDateTime,
     ) -> Result<Authority, PkiError> {
-        match self.ca_files().load(&Folder::new(&self.dir), passphrase, now)? {
+        match self.ca_files().load(&Folder::open(&self.dir)?, passphrase, now)? {
             CaState::Complete(authority) => Ok(authority),
             CaState::KeyOnly(_) | CaState::Missing => Err(PkiError::NoCertificates(self.dir.clone())),
         }
@@ -128,7 +128,7 @@ impl CaKey {
     /// # Errors
     /// If there is no key, the inventory names the user's own, or the file is damaged.
     pub fn read(settings: &Settings) -> Result<Self, PkiError> {
-        let folder = Folder::new(&settings.dir);
+        let folder = Folder::open(&settings.dir)?;
         let files = settings.ca_files();
         if files.external {
             return Err(PkiError::ExternalCaKey(files.key));

@@ -82,7 +82,7 @@ impl Pki {
     ) -> Result<Self, PkiError> {
         let now = in_seconds(now);
         let desired = desired(members)?;
-        let folder = Folder::new(&settings.dir);
+        let folder = Folder::open(&settings.dir)?;
         let exposed = folder.exposed()?;
         let mut changes: Vec<_> = exposed.into_iter().map(|(path, mode)| Change::Restrict { path, mode }).collect();
         let LoadedCa { authority, new_files: new_ca, passphrase_request } =

@@ -97,7 +97,7 @@ pub fn issue_client(
     now: OffsetDateTime,
 ) -> Result<IssuedClient, PkiError> {
     let now = in_seconds(now);
-    let folder = Folder::new(&settings.dir);
+    let folder = Folder::open(&settings.dir)?;
     let authority = settings.authority(passphrase, now)?;
     let (clients, name) = (folder.clients(), request.name.to_string());
     let (file, key_file) = (format!("{name}.pem"), format!("{name}{KEY_SUFFIX}"));
@@ -141,7 +141,7 @@ pub fn issue_client(
 /// # Errors
 /// If the folder cannot be read.
 pub fn client_names(settings: &Settings) -> Result<Vec<String>, PkiError> {
-    let clients = Folder::new(&settings.dir).clients().certificate_stems()?;
+    let clients = Folder::open(&settings.dir)?.clients().certificate_stems()?;
     Ok(std::iter::once(ADMIN.to_owned()).chain(clients).collect())
 }
 
@@ -167,7 +167,7 @@ pub fn client_certificate(
     now: OffsetDateTime,
 ) -> Result<ClientCertificate, PkiError> {
     let authority = settings.authority(None, now)?;
-    let folder = Folder::new(&settings.dir);
+    let folder = Folder::open(&settings.dir)?;
     let folder = if name.is_admin() { folder } else { folder.clients() };
     let Some((der, pair)) = folder.read_pair(&name.0)? else {
         return Err(if name.is_admin() {
@@ -265,7 +265,7 @@ impl ExpiringClient {
 /// # Errors
 /// If the folder cannot be read.
 pub fn expiring_clients(settings: &Settings, now: OffsetDateTime) -> Result<Vec<ExpiringClient>, PkiError> {
-    let folder = Folder::new(&settings.dir).clients();
+    let folder = Folder::open(&settings.dir)?.clients();
     let mut expiring = Vec::new();
     for stem in folder.certificate_stems()? {
         let text = folder.read(&format!("{stem}.pem"))?.unwrap_or_default();

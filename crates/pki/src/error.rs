@@ -5,7 +5,7 @@ use super::passphrase::PassphraseRequest;
 use super::pem::ENCRYPTED_KEY;
 use super::settings::CaFiles;
 use super::validity::format_time;
-use common::error::{ExitStatus, Explain};
+use common::error::{ExitStatus, Explain, NewerFormat};
 use std::io;
 use std::path::{Path, PathBuf};
 use time::OffsetDateTime;
@@ -51,6 +51,8 @@ pub enum PkiError {
     RootNotConfirmed,
     #[error("`{file}` cannot be used: {problem}")]
     Unusable { file: PathBuf, problem: String },
+    #[error(transparent)]
+    Newer(#[from] NewerFormat),
 }
 
 /// Why a CA cannot be used.
@@ -138,7 +140,7 @@ impl Explain for PkiError {
         match self {
             Self::Read { .. } | Self::Write { .. } | Self::Failed { .. } => ExitStatus::Failed,
             Self::NoCertificates(_) | Self::Unusable { .. } => ExitStatus::Failed,
-            Self::CaLost { .. } => ExitStatus::Refused,
+            Self::CaLost { .. } | Self::Newer(_) => ExitStatus::Refused,
             Self::Ca { files, .. } if !files.external => ExitStatus::Refused,
             Self::CaExists(_) => ExitStatus::Locked,
             _ => ExitStatus::Usage,

@@ -4,6 +4,7 @@ use super::authority::{belongs_to, parse};
 use super::error::PkiError;
 use super::key::{Key, Pair, SecretPem};
 use super::{key_file, pem};
+use common::error::StoredFormat;
 use common::files;
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, Write as _};
@@ -21,10 +22,17 @@ const TEMPORARY_SUFFIX: &str = ".pem.new";
 /// The largest file that is read. A chain of certificates takes a few kilobytes.
 const MAX_SIZE: u64 = 1 << 20;
 
+const FORMAT: StoredFormat = StoredFormat { name: "a PKI folder", version: 1 };
+
+/// The file with the version of the folder's format.
+const FORMAT_FILE: &str = "format";
+
 /// A folder, which may not exist yet.
 #[derive(Debug, Clone)]
 pub(super) struct Folder {
     path: PathBuf,
+    /// Whether it is a cluster's PKI folder itself, which has a version.
+    has_format: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -54,12 +62,27 @@ impl NewFile {
 
 impl Folder {
     pub(super) fn new(path: &Path) -> Self {
-        Self { path: path.to_owned() }
+        Self { path: path.to_owned(), has_format: false }
+    }
+
+    /// The PKI folder of a cluster. Fails if a newer program has written it.
+    pub(super) fn open(path: &Path) -> Result<Self, PkiError> {
+        let folder = Self { path: path.to_owned(), has_format: true };
+        // The next access to the folder reports why it cannot be read.
+        if folder.file(FORMAT_FILE).exists() {
+            let text = folder.read(FORMAT_FILE)?.unwrap_or_default();
+            let version = text.trim().parse().map_err(|_| PkiError::Read {
+                path: folder.file(FORMAT_FILE),
+                source: io::Error::new(io::ErrorKind::InvalidData, "it does not contain the number of a format"),
+            })?;
+            FORMAT.check(path.display(), Some(version))?;
+        }
+        Ok(folder)
     }
 
     /// The subfolder with the certificates of applications.
     pub(super) fn clients(&self) -> Self {
-        Self { path: self.path.join("clients") }
+        Self::new(&self.path.join("clients"))
     }
 
     pub(super) fn file(&self, name: &str) -> PathBuf {
@@ -161,6 +184,9 @@ impl Folder {
                 .map_err(|source| PkiError::Write { path, source })?;
         }
         self.remove_temporary_files().map_err(failed)?;
+        if self.has_format && !self.file(FORMAT_FILE).exists() {
+            self.replace(&NewFile::public(FORMAT_FILE, format!("{}\n", FORMAT.version)))?;
+        }
         for file in ca {
             match self.read(&file.name)? {
                 Some(existing) if existing.as_str() == file.text.expose() => continue,

@@ -108,7 +108,7 @@ impl Inspector {
     /// If there is no CA, or it cannot be used.
     pub fn new(settings: &Settings, now: OffsetDateTime) -> Result<Self, PkiError> {
         let now = in_seconds(now);
-        let folder = Folder::new(&settings.dir);
+        let folder = Folder::open(&settings.dir)?;
         Ok(Self { folder, authority: settings.authority(None, now)?, renew_before: signed(settings.renew_before), now })
     }
 

@@ -33,7 +33,7 @@ pub struct CertificateInfo {
 /// If the folder cannot be read.
 pub fn show(settings: &Settings, now: OffsetDateTime) -> Result<Vec<CertificateInfo>, PkiError> {
     let now = in_seconds(now);
-    let folder = Folder::new(&settings.dir);
+    let folder = Folder::open(&settings.dir)?;
     let files = settings.ca_files();
     let (authority, ca_problem) = match settings.authority(None, now) {
         Ok(authority) => (Some(authority), None),

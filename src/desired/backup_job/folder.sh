@@ -29,11 +29,21 @@ number() { sed -n "/.*\"$1\": *\([0-9]\{1,18\}\).*/{s//\1/p;q;}"; }
 word() { sed -n "/.*\"$1\": *\"\([0-9a-z]*\)\".*/{s//\1/p;q;}"; }
 
 # The backups that have a manifest, the newest first.
-backups() {
+all_backups() {
   for file in "$CLUSTER"-????????T??????Z-"$MEMBER".db "$CLUSTER"-????????T??????Z-"$MEMBER".db.age; do
     case $file in *[!A-Za-z0-9._-]*) continue;; esac
     if [ -f "$file" ] && [ ! -L "$file" ] && [ -f "${file%.db*}.json" ]; then echo "$file"; fi
   done | sort -r
+}
+
+# format_of FILE: the version of its manifest's format.
+format_of() { set -- "$(number format <"${1%.db*}.json")"; echo "${1:-1}"; }
+
+# The same without those of a newer etcd-ha, which are neither copied nor deleted.
+backups() {
+  for file in $(all_backups); do
+    if [ "$(format_of "$file")" -le 1 ]; then echo "$file"; fi
+  done
 }
 
 # mark FILE MARK
@@ -103,6 +113,10 @@ expendable() {
 }
 
 rotate() {
+  for file in $(all_backups); do
+    format=$(format_of "$file")
+    if [ "$format" -gt 1 ]; then echo "$file stays: its manifest has format $format; use a newer etcd-ha" >&2; fi
+  done
   old=$(expendable "$KEEP")
   for file in $old; do delete "$file"; done
 }

@@ -79,6 +79,19 @@ impl Folder {
 }
 
 #[test]
+fn rotation_leaves_the_backups_of_a_newer_program() {
+    for shell in shells(&SHELLS) {
+        let folder = Folder::new();
+        (0..3).for_each(|number| folder.add(number, (Plain, 1, 9, 10)));
+        let manifest = folder.path("", 0, "json");
+        fs::write(&manifest, fs::read_to_string(&manifest).unwrap().replacen('{', "{\"format\": 2,", 1)).unwrap();
+        assert_eq!(folder.after(shell, "KEEP=1; rotate 2>said"), [0, 2], "{shell}");
+        let said = fs::read_to_string(folder.0.path().join("said")).unwrap();
+        assert_eq!(said, "c-20260101T000000Z-m.db stays: its manifest has format 2; use a newer etcd-ha\n");
+    }
+}
+
+#[test]
 fn rotation_keeps_what_may_be_the_last_good_backup() {
     let of = |kind| (kind, 1, 9, 10);
     let (full, empty) = (of(Plain), (Plain, 1, 9, 0));

@@ -10,4 +10,4 @@ mod tests;
 
 pub use contents::{Contents, SnapshotError, measure, read};
 pub use keyspace::Keyspace;
-pub use store::{ENCRYPTED, Manifest, NewSnapshot, SnapshotStore, file_name, timestamp};
+pub use store::{ENCRYPTED, MANIFEST_FORMAT, Manifest, NewSnapshot, SnapshotStore, file_name, timestamp};

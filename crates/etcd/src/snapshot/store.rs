@@ -3,6 +3,7 @@
 use super::contents::{Contents, SnapshotError, measure, read};
 use super::history::{Break, Condition, Entry, Point, Step, breaks, next_step};
 use super::keyspace::Keyspace;
+use common::error::StoredFormat;
 use common::files;
 use semver::Version;
 use serde::{Deserialize, Serialize};
@@ -18,6 +19,9 @@ use time::{OffsetDateTime, UtcOffset};
 
 /// The end of the names of encrypted snapshots.
 pub const ENCRYPTED: &str = ".age";
+/// The format of the manifests of snapshots and backups, which the key `format` has. Programs read both kinds alike.
+pub const MANIFEST_FORMAT: StoredFormat = StoredFormat { name: "a manifest", version: 1 };
+
 const MAX_SNAPSHOTS: usize = 5;
 /// The maximum size of a manifest in bytes.
 const MAX_MANIFEST: u64 = 1 << 20;
@@ -191,8 +195,11 @@ impl SnapshotStore {
     fn manifest(&self, name: &str) -> Option<Manifest> {
         let path = self.path(name);
         let metadata = fs::symlink_metadata(&path).ok()?;
-        let manifest: Manifest =
+        let json: serde_json::Value =
             serde_json::from_slice(&files::read(&manifest_path(&path), MAX_MANIFEST).ok()?).ok()?;
+        // What is not listed is neither relied on nor deleted.
+        MANIFEST_FORMAT.check(name, json["format"].as_u64()).ok()?;
+        let manifest: Manifest = serde_json::from_value(json).ok()?;
         (metadata.is_file() && metadata.len() == manifest.size && manifest.file == name).then_some(manifest)
     }
 
@@ -211,8 +218,16 @@ impl SnapshotStore {
 
     /// A manifest in a temporary file.
     fn draft_of(&self, manifest: &Manifest) -> io::Result<NamedTempFile> {
+        #[derive(Serialize)]
+        struct Marked<'a> {
+            format: u64,
+            #[serde(flatten)]
+            manifest: &'a Manifest,
+        }
         let mut file = self.incomplete_file()?;
-        file.write_all((serde_json::to_string_pretty(manifest)? + "\n").as_bytes())?;
+        file.write_all(
+            (serde_json::to_string_pretty(&Marked { format: MANIFEST_FORMAT.version, manifest })? + "\n").as_bytes(),
+        )?;
         file.as_file().sync_all()?;
         Ok(file)
     }
