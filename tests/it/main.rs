@@ -18,3 +18,4 @@ mod report;
 mod secrets;
 mod served;
 mod ssh;
+mod stored;

@@ -37,6 +37,7 @@ mod membership;
 mod metrics;
 mod mishaps;
 mod networks;
+mod old_playbooks;
 mod one_cluster;
 mod outage;
 mod packages;
@@ -203,6 +204,7 @@ fn main() -> ExitCode {
         connecting::hosts_with_only_ipv6_addresses_can_be_deployed,
         sizes::plaintext_is_served_only_on_the_loopback_address,
         playbooks::the_deploy_playbook_can_be_extended,
+        old_playbooks::an_extended_deploy_playbook_founds_and_changes_a_cluster,
         fixture::a_host_starts,
         quiet::no_write_fails_in_a_rolling_change_or_an_upgrade,
         quiet::no_write_fails_in_a_replacement_and_silent_hosts_cost_only_a_timeout,

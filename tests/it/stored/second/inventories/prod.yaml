@@ -1,0 +1,47 @@
+# Three members on machines of our own, with everything under one folder.
+# `etcd-ha deploy -i inventories/prod.yaml` brings the cluster up, and is safe to run again.
+
+# Names the cluster, its token, and its PKI folder (inventories/prod.pki).
+cluster: prod
+
+etcd:
+  version: 3.5.16
+  # Any option of etcd by its flag name; a typo or an option of another version is refused.
+  settings:
+    # Milliseconds. Heartbeat: about the round trip between members. Election: ten round trips at
+    # least, and five heartbeats at least.
+    heartbeat-interval: 100
+    election-timeout: 1000
+    # Writes are refused beyond this size until space is freed; etcd advises 8GiB at most.
+    quota-backend-bytes: 8GiB
+    # Keep an hour of revisions. Without this the database only grows.
+    auto-compaction-mode: periodic
+    auto-compaction-retention: 1h
+
+# The CA and all certificates are made on the controller; the CA's key never leaves it.
+pki:
+  key: rsa-2048
+  # Ten years. Certificates are renewed by any run within the last 30 days.
+  ca_lifetime: 87600h
+  leaf_lifetime: 87600h
+  renew_before: 30d
+  subject:
+    country: CN
+    locality: Shenzhen
+    organization: allblue
+
+ssh:
+  user: root
+
+# On every host. The data folder is etcd's alone: keep it on a fast disk, apart from the rest.
+paths:
+  install: /app/allblue/etcd
+  config: /app/allblue/etcd/config
+  bin: /app/allblue/etcd/bin
+  data: /app/allblue/etcddata
+
+# Three members tolerate the failure of one.
+hosts:
+  - { name: node01, address: 10.19.0.55 }
+  - { name: node02, address: 10.19.0.56 }
+  - { name: node03, address: 10.19.0.57 }

@@ -1,0 +1,18 @@
+# What `etcd-ha remove HOST` does: the member leaves the cluster, and its host never starts it again. Its data is kept.
+name: remove
+plays:
+  # Also if the host cannot be reached. The quorum gate stands before it.
+  - name: Remove the member from the cluster
+    hosts: controller
+    tasks: [leave_cluster]
+
+  # Skipped if the host cannot be reached.
+  - name: Stop its etcd for good
+    mode: parallel
+    tasks:
+      - retire_data
+      - schedule_backups: { remove: true }
+
+  - name: Check health
+    hosts: controller
+    tasks: [health]

@@ -1,0 +1,21 @@
+# What `etcd-ha restore --undo` does: all hosts return to the data and the files from before the last restore, finished or not.
+name: restore-undo
+plays:
+  - name: Check the hosts
+    tasks: [check_restore]
+
+  # Only if clients had access to the restored data.
+  - name: Take a last snapshot
+    hosts: controller
+    tasks:
+      - snapshot: { before: restore }
+
+  - name: Stop the restored members
+    tasks: [stop_for_swap]
+
+  - name: Start with the data from before
+    tasks: [swap_back]
+
+  - name: Wait for the members
+    hosts: controller
+    tasks: [verify_restore]

@@ -1,0 +1,40 @@
+# What `etcd-ha restore` and `etcd-ha recover` do once they have verified the data. Each host notes how far it has come, so the next
+# run goes on from there.
+name: restore
+plays:
+  - name: Check the hosts
+    tasks: [check_restore]
+
+  - name: Check the network, prepare the files
+    hosts: controller
+    tasks: [check_peers, fetch_release, certificates]
+
+  # The old cluster still serves.
+  - name: Restore beside the current data
+    tasks: [prepare_host, stage_release, stage_config, stage_data]
+
+  - name: Take a last snapshot
+    hosts: controller
+    tasks:
+      - snapshot: { before: restore }
+
+  # The uploads took time, in which a lost quorum may have come back.
+  - name: Check the hosts again
+    tasks: [check_restore]
+
+  - name: Stop all members
+    tasks: [stop_for_swap]
+
+  # Clients cannot reach the members yet.
+  - name: Start with the restored data
+    tasks: [swap_data, start_restored]
+
+  - name: Compare the members with the backup
+    hosts: controller
+    tasks: [verify_restore]
+
+  - name: Open to clients
+    tasks: [open_fence, start_restored]
+
+  - name: Finish
+    tasks: [finish_restore]
