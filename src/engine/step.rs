@@ -219,6 +219,10 @@ impl<'a, W: World> Steps<'a, W> {
     }
 
     async fn work(&self, host: &Host, task: &HostTaskKind) -> Result<Vec<Summary>, TaskError> {
+        // A plan waits for nothing, and may have only foreseen the member.
+        if self.engine.dry && matches!(task, HostTaskKind::WaitHealthy(_)) {
+            return Ok(Vec::new());
+        }
         let mut observed = self.observe(host, task, None).await?;
         self.record.warn(&host.name, task.warnings(&observed.node(host)));
         let mut decided = task.check(&observed.node(host))?;

@@ -72,6 +72,13 @@ impl<W: World> Engine<'_, W> {
         run: &mut Run,
     ) -> Vec<&'h Host> {
         let mut waiting: Vec<&Host> = play.hosts.to_vec();
+        // The plan of a new cluster has no members to order, and no gate to ask.
+        if self.dry && run.founded {
+            let cluster = self.world.observe(None, Needs::default(), None).await;
+            if cluster.is_ok_and(|cluster| cluster.members.is_none()) {
+                return waiting;
+            }
+        }
         let mut idle: Vec<&Host> = Vec::new();
         let mut last: Option<&Host> = None;
         while !waiting.is_empty() {
