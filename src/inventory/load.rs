@@ -1,8 +1,7 @@
 //! Loads inventories.
 
 use super::check::check;
-use super::model::Inventory;
-use super::unversioned::Unversioned;
+use super::model::{Inventory, Unversioned};
 use crate::yaml::{DocumentError, Format};
 use etcd::version;
 use semver::Version;

@@ -1,7 +1,6 @@
 //! The checked inventory, with every default filled in.
 
 use super::backup::BackupSettings;
-use super::unversioned::Unversioned;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -42,6 +41,23 @@ impl Inventory {
             Some(digests) => self.release.clone().pinned(digests),
             None => self.release.clone(),
         }
+    }
+}
+
+/// The text of an inventory that names no version, to check it again for another one. Empty for other inventories. It is no
+/// part of the inventory's meaning, so it does not count in comparisons.
+#[derive(Clone, Default)]
+pub struct Unversioned(pub(super) Option<std::sync::Arc<str>>);
+
+impl PartialEq for Unversioned {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl std::fmt::Debug for Unversioned {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}", self.0.is_some())
     }
 }
 

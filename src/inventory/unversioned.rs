@@ -1,27 +1,8 @@
 //! Inventories without `etcd.version`. Their version is that of their cluster, which only the hosts know.
 
-use super::model::Inventory;
+use super::model::{Inventory, Unversioned};
 use crate::yaml::DocumentError;
 use semver::Version;
-use std::fmt;
-use std::sync::Arc;
-
-/// The text of an inventory that names no version, to check it again for another one. Empty for other inventories. It is no
-/// part of the inventory's meaning, so it does not count in comparisons.
-#[derive(Clone, Default)]
-pub struct Unversioned(pub(super) Option<Arc<str>>);
-
-impl PartialEq for Unversioned {
-    fn eq(&self, _: &Self) -> bool {
-        true
-    }
-}
-
-impl fmt::Debug for Unversioned {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.is_some().fmt(f)
-    }
-}
 
 impl Inventory {
     /// Whether `version` is only a guess until the hosts are observed.

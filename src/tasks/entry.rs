@@ -66,12 +66,19 @@ impl<'de, A: serde::de::MapAccess<'de>> Parameters<'de> for Value<'_, A> {
     }
 }
 
-fn bare<E: serde::de::Error>(name: &str) -> Result<Written, E> {
-    old_names::read(name, Bare(PhantomData)).unwrap_or_else(|| Ok((TaskKind::bare(name)?, false)))
+fn split(written: Written) -> (TaskKind, bool) {
+    match written {
+        Written::Host(task, is_old) => (TaskKind::Host(task), is_old),
+        Written::Controller(task, is_old) => (TaskKind::Controller(task), is_old),
+    }
 }
 
-fn read<'de, A: serde::de::MapAccess<'de>>(name: &str, map: &mut A) -> Result<Written, A::Error> {
-    old_names::read(name, Value(map)).unwrap_or_else(|| Ok((TaskKind::read(name, map)?, false)))
+fn bare<E: serde::de::Error>(name: &str) -> Result<(TaskKind, bool), E> {
+    old_names::read(name, Bare(PhantomData)).map_or_else(|| Ok((TaskKind::bare(name)?, false)), |read| read.map(split))
+}
+
+fn read<'de, A: serde::de::MapAccess<'de>>(name: &str, map: &mut A) -> Result<(TaskKind, bool), A::Error> {
+    old_names::read(name, Value(map)).map_or_else(|| Ok((TaskKind::read(name, map)?, false)), |read| read.map(split))
 }
 
 fn unknown<E: serde::de::Error>(name: &str) -> E {

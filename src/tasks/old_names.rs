@@ -9,11 +9,14 @@ use super::snapshot::{Occasion, Snapshot};
 use super::stage_config::StageConfig;
 use super::start::Start;
 use super::take_raft_snapshots::TakeRaftSnapshots;
-use super::{ControllerTaskKind, HostTaskKind, TaskKind};
+use super::{ControllerTaskKind, HostTaskKind};
 use serde::Deserialize;
 
 /// A task, and whether it was written as only the first release has it.
-pub(super) type Written = (TaskKind, bool);
+pub(super) enum Written {
+    Host(HostTaskKind, bool),
+    Controller(ControllerTaskKind, bool),
+}
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -59,7 +62,7 @@ pub(super) trait Parameters<'de> {
 
 /// Reads a task whose name or parameters were different in the first release. `None` for all other tasks.
 pub(super) fn read<'de, P: Parameters<'de>>(name: &str, parameters: P) -> Option<Result<Written, P::Error>> {
-    let old = |task| (TaskKind::Host(task), true);
+    let old = |task| Written::Host(task, true);
     Some(match name {
         "hand_over_leadership" => {
             parameters.read().map(|task: HandOverLeadership| old(HostTaskKind::HandOverLeadership(task)))
@@ -69,14 +72,14 @@ pub(super) fn read<'de, P: Parameters<'de>>(name: &str, parameters: P) -> Option
         "record_cluster" => parameters.read().map(|NoParameters {}| old(HostTaskKind::RecordCluster(RecordCluster))),
         "stage_certificates" => parameters.read().map(|NoParameters {}| old(HostTaskKind::StageConfig(StageConfig {}))),
         "start" => parameters.read().map(|WrittenStart { new, in_force }| {
-            (TaskKind::Host(HostTaskKind::Start(Start { new })), in_force.is_some())
+            Written::Host(HostTaskKind::Start(Start { new }), in_force.is_some())
         }),
         "restart" => parameters.read().map(|WrittenRestart { always, in_force }| {
-            (TaskKind::Host(HostTaskKind::Restart(Restart { always })), in_force.is_some())
+            Written::Host(HostTaskKind::Restart(Restart { always }), in_force.is_some())
         }),
         "snapshot" => parameters.read().map(|WrittenSnapshot { before, always }| {
             let before = before.or(always.map(|always| if always { Occasion::Anything } else { Occasion::Upgrade }));
-            (TaskKind::Controller(ControllerTaskKind::Snapshot(Snapshot { before })), always.is_some())
+            Written::Controller(ControllerTaskKind::Snapshot(Snapshot { before }), always.is_some())
         }),
         _ => return None,
     })

@@ -32,7 +32,7 @@ fn members_keep_names_that_got_a_meaning_later() {
 fn settings_without_a_version_are_checked_against_that_of_the_cluster() {
     let hosts = "hosts: [{ name: a, address: 10.0.0.1 }]";
     let (older, newer) = (Version::new(3, 5, 16), Version::new(3, 6, 5));
-    let renamed = parsed(&format!("etcd: {{ settings: {{ experimental-corrupt-check-time: 5m }} }}\n{hosts}"));
+    let renamed = parsed(&format!("etcd: {{ settings: {{ corrupt-check-time: 5m }} }}\n{hosts}"));
     for (version, name) in [(&older, "experimental-corrupt-check-time"), (&newer, "corrupt-check-time")] {
         let kept = renamed.keeping(version).unwrap();
         assert_eq!((&kept.version, kept.hosts[0].settings.contains_key(name)), (version, true));

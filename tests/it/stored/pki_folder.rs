@@ -5,23 +5,20 @@ use etcd_ha::inventory::Inventory;
 use pki::{Passphrase, Pki};
 use std::fs;
 use std::process::Command;
-use time::macros::datetime;
 
 const NEW_KEYS: &str = r#"
     umask 077; chmod 700 . clients
     for file in ca.pem admin.pem node*.pem clients/app.pem; do
       key=${file%.pem}-key.pem
       openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out "$key"
-      openssl pkey -in "$key" -pubout -out public
-      openssl x509 -in "$file" -preserve_dates -force_pubkey public -key ca-key.pem -out signed
-      if [ "$file" != ca.pem ]; then
-        serial=$(openssl x509 -in "$file" -noout -serial)
-        openssl x509 -in signed -preserve_dates -CA ca.pem -CAkey ca-key.pem -set_serial "0x${serial#*=}" -out "$file"
+      if [ "$file" = ca.pem ]; then
+        openssl x509 -in ca.pem -key "$key" -days 3650 -out signed
       else
-        mv signed "$file"
+        openssl x509 -in "$file" -x509toreq -copy_extensions copyall -key "$key" |
+          openssl x509 -req -copy_extensions copyall -CA ca.pem -CAkey ca-key.pem -days 3649 -out signed
       fi
+      mv signed "$file"
     done
-    rm public signed
 "#;
 
 fn shell(home: &Home, script: &str) {
@@ -39,9 +36,9 @@ fn home_of(release: &str) -> Home {
 
 #[test]
 fn nothing_is_issued_again() {
-    let now = datetime!(2026-12-26 0:00 UTC);
     for (release, n) in RELEASES.into_iter().zip(1..) {
         let home = home_of(release);
+        let now = time::OffsetDateTime::now_utc();
         let mut inventory = Inventory::load(&home.path("lab.yaml")).unwrap();
         let host = &mut inventory.hosts[0];
         (host.name, host.address) = (format!("node0{n}"), format!("10.19.9.{}", 54 + n));
