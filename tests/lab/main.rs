@@ -205,6 +205,7 @@ fn main() -> ExitCode {
         sizes::plaintext_is_served_only_on_the_loopback_address,
         playbooks::the_deploy_playbook_can_be_extended,
         old_playbooks::an_extended_deploy_playbook_founds_and_changes_a_cluster,
+        old_playbooks::members_that_were_stopped_start_with_new_settings,
         fixture::a_host_starts,
         quiet::no_write_fails_in_a_rolling_change_or_an_upgrade,
         quiet::no_write_fails_in_a_replacement_and_silent_hosts_cost_only_a_timeout,

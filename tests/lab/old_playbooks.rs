@@ -22,7 +22,6 @@ pub fn an_extended_deploy_playbook_founds_and_changes_a_cluster() {
     let site = Site::up(3);
     assert!(DEPLOY.contains(TURN));
     site.write_file("mine.yaml", &DEPLOY.replace(TURN, OWN_TURN));
-    site.write_file("stop.yaml", STOP);
     site.run("plan --playbook mine.yaml").exits(0).says(&["nothing was changed"]);
     site.run("deploy --playbook mine.yaml").exits(0).is_healthy(3);
 
@@ -38,24 +37,27 @@ pub fn an_extended_deploy_playbook_founds_and_changes_a_cluster() {
     }
     // The cluster runs another version than the default, and keeps it.
     let version = site.inventory(1..=3).version;
-    let change = |interval: u32| {
-        site.write_settings(&format!("heartbeat-interval: {interval}"));
-        let text = fs::read_to_string(site.path("lab.yaml")).unwrap();
-        site.write_file("lab.yaml", &text.replace(&format!("  version: {version}\n"), ""));
-        let ran = site.run("deploy --playbook mine.yaml").exits(0).is_healthy(3).never_says(&["take a snapshot of"]);
-        members.assert_variable("ETCD_HEARTBEAT_INTERVAL", Some(&interval.to_string()));
-        ran
-    };
-    change(110).says(&["hand_over_leadership: changed"]);
+    site.write_settings("heartbeat-interval: 110");
+    let text = fs::read_to_string(site.path("lab.yaml")).unwrap();
+    site.write_file("lab.yaml", &text.replace(&format!("  version: {version}\n"), ""));
+    let ran = site.run("deploy --playbook mine.yaml").exits(0).is_healthy(3);
+    ran.says(&["hand_over_leadership: changed"]).never_says(&["take a snapshot of"]);
+    members.assert_variable("ETCD_HEARTBEAT_INTERVAL", Some("110"));
     for host in 1..=3 {
         assert_eq!(site.lab.read(&node(host), "ls /srv; tr -d ' ' </srv/leads"), "leads\nfalse", "{}", node(host));
         assert!(members.binary(host).contains(&version));
     }
     site.run("plan --playbook mine.yaml --detailed-exitcode").exits(0);
     site.run("status").exits(0).never_says(&[&etcd::version::recommended().to_string()]);
+}
 
-    // Members that are down start with the new settings.
+pub fn members_that_were_stopped_start_with_new_settings() {
+    let site = Site::deployed();
+    site.write_file("stop.yaml", STOP);
+    site.write_file("mine.yaml", DEPLOY);
     site.run("playbook run stop.yaml").exits(0);
     assert_eq!(site.pids(), [0, 0, 0]);
-    change(120);
+    site.write_settings("heartbeat-interval: 120");
+    site.run("deploy --playbook mine.yaml").exits(0).is_healthy(3).says(&["revive: changed"]);
+    Members::of(&site, 3).assert_variable("ETCD_HEARTBEAT_INTERVAL", Some("120"));
 }
