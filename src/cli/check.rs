@@ -59,18 +59,19 @@ impl Check {
         let (output, interactive) = (context.output.clone(), context.around.stderr_tty);
         // Only JSON has the round trip times.
         let latency = context.is_json();
-        let report = self.query.ask(&context, inventory, Patience::default(), |fleet, stop| async move {
-            let hosts: Vec<&Host> = hosts.iter().collect();
-            let progress = |step: &str| {
-                if interactive {
-                    output.err(&format!("{step}\n"));
+        let report =
+            self.query.ask_with_version(&context, inventory, Patience::default(), |fleet, stop| async move {
+                let hosts: Vec<&Host> = hosts.iter().collect();
+                let progress = |step: &str| {
+                    if interactive {
+                        output.err(&format!("{step}\n"));
+                    }
+                };
+                tokio::select! {
+                    report = check(&fleet, &hosts, disk, latency, progress) => Some(report),
+                    () = stopped(stop) => None,
                 }
-            };
-            tokio::select! {
-                report = check(&fleet, &hosts, disk, latency, progress) => Some(report),
-                () = stopped(stop) => None,
-            }
-        })?;
+            })?;
         let Some(report) = report else { return Ok(ExitStatus::Interrupted) };
         context.output.out(&if context.is_json() {
             json::lines(&report)

@@ -7,11 +7,11 @@ use crate::cli::context::Context;
 use crate::cli::query::{Patience, Query};
 use crate::cli::terminal::times;
 use clap::{Args, ValueEnum};
-use common::error::{self, Error, ExitStatus};
+use common::error::{self, Error, ExitStatus, Explain as _};
 use etcd_ha::fleet::{Note, host_log_file};
 use etcd_ha::report::{ReportError, cluster_folder, json, one_line, state_folder, table};
 use futures::future::join_all;
-use local::{Log, LogError};
+use local::{Log, LogError, Summary};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -63,18 +63,29 @@ impl History {
         let folder =
             state_folder(|name| std::env::var_os(name)).map(|state| cluster_folder(&state, &cluster).join("runs"));
         if self.local || self.action.is_some() {
-            context.output.out(&self.read_logs(&context, folder.ok_or(ReportError::NoStateFolder)?)?)?;
-            return Ok(ExitStatus::Done);
+            let (text, exit) = self.read_logs(&context, folder.ok_or(ReportError::NoStateFolder)?)?;
+            context.output.out(&text)?;
+            return Ok(exit);
         }
         let answers = self.query.ask(&context, inventory, Patience::of(CONNECT), |fleet, _| async move {
             let hosts = fleet.inventory.hosts.iter();
-            join_all(hosts.map(|host| async { (host.name.clone(), fleet.notes(host).await) })).await
+            join_all(hosts.map(|host| async { (host.name.clone(), fleet.log(host).await) })).await
         })?;
         let (mut records, mut errors) = (Vec::new(), Vec::new());
+        let mut exit = ExitStatus::Done;
         for (host, answer) in answers {
             match answer {
-                Ok(notes) => records.push((host, notes)),
-                Err(error) => errors.push(format!("{host} could not be asked: {}\n", one_line(&error::line(&error)))),
+                Ok((notes, newer)) => {
+                    if let Some(newer) = newer {
+                        errors.push(format!("records of {host} are left out: {newer}\n"));
+                        exit = ExitStatus::Refused;
+                    }
+                    records.push((host, notes));
+                }
+                Err(error) => {
+                    errors.push(format!("{host} could not be asked: {}\n", one_line(&error::line(&error))));
+                    exit = exit.max(ExitStatus::Failed);
+                }
             }
         }
         let runs = merge(records);
@@ -90,31 +101,39 @@ impl History {
         if let Some(logs) = folder.filter(|logs| logs.exists() && !context.is_json()) {
             context.output.err(&format!("logs of the runs from this machine: {}\n", logs.display()));
         }
-        Ok(if errors.is_empty() { ExitStatus::Done } else { ExitStatus::Failed })
+        Ok(exit)
     }
 
-    /// The output of `show` or `--local`.
-    fn read_logs(&self, context: &Context, folder: PathBuf) -> Result<String, LogError> {
+    /// The output of `show` or `--local`, and the exit status. The list has a row also for a log that cannot be read.
+    fn read_logs(&self, context: &Context, folder: PathBuf) -> Result<(String, ExitStatus), LogError> {
         let logs = local::list(&folder)?;
         if self.action.is_some() {
             let number = self.number.unwrap_or(logs.len().max(1));
             let log = number.checked_sub(1).and_then(|index| logs.get(index)).ok_or(LogError::NoSuchRun { number })?;
-            return replay::replay(context, number, log);
+            return Ok((replay::replay(context, number, log)?, ExitStatus::Done));
         }
-        let runs = logs.into_iter().map(|log| log.summary().map(|summary| (log, summary)));
-        let runs = runs.collect::<Result<Vec<_>, _>>()?;
-        if context.is_json() {
+        let (mut runs, mut exit) = (Vec::new(), ExitStatus::Done);
+        for log in logs {
+            let summary = log.summary().unwrap_or_else(|error| {
+                context.output.warn(&error::line(&error));
+                exit = exit.max(error.exit());
+                Summary::default()
+            });
+            runs.push((log, summary));
+        }
+        let text = if context.is_json() {
             let lines = runs.iter().enumerate().rev().map(|(index, (log, summary))| {
                 let time = times::rfc3339(summary.started.unwrap_or(log.time));
                 let line = json!({ "v": 1, "run": index + 1, "time": time, "command": log.command, "by": summary.by });
                 json(&local::with_details(line, Some((log, summary))))
             });
-            Ok(lines.collect())
+            lines.collect()
         } else if runs.is_empty() {
-            Ok(format!("there is no log of a run in `{}`\n", folder.display()))
+            format!("there is no log of a run in `{}`\n", folder.display())
         } else {
-            Ok(table(&local::rows(&runs, OffsetDateTime::now_utc())))
-        }
+            table(&local::rows(&runs, OffsetDateTime::now_utc()))
+        };
+        Ok((text, exit))
     }
 }
 

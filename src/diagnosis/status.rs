@@ -209,6 +209,9 @@ impl ClusterStatus {
                 .collect(),
             Err(why) => vec![format!("the members were not asked: {why}")],
         };
+        // Otherwise its row says why.
+        let is_healthy = |(member, _): &(&MemberStatus, &Facts)| member.state == MemberState::Healthy;
+        problems.extend(members.iter().zip(hosts).filter(is_healthy).filter_map(|(_, facts)| facts.clone().err()));
         let restore = LastRestore::on(hosts.iter().flatten().map(AsRef::as_ref)).and_then(|last| last.unfinished());
         problems.extend(restore.map(|restore| restore.to_string()));
         let observed =

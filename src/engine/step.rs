@@ -219,6 +219,10 @@ impl<'a, W: World> Steps<'a, W> {
     }
 
     async fn work(&self, host: &Host, task: &HostTaskKind) -> Result<Vec<Summary>, TaskError> {
+        // A plan waits for nothing, and may have only foreseen the member.
+        if self.engine.dry && matches!(task, HostTaskKind::WaitHealthy(_)) {
+            return Ok(Vec::new());
+        }
         let mut observed = self.observe(host, task, None).await?;
         self.record.warn(&host.name, task.warnings(&observed.node(host)));
         let mut decided = task.check(&observed.node(host))?;
@@ -242,7 +246,7 @@ impl<'a, W: World> Steps<'a, W> {
                 self.foreseen.borrow_mut().insert(host.name.clone(), Arc::new(after(&node, change)));
                 Ok(parts)
             }
-            Decision::Do(change, parts) if change.takes_down() && !(self.engine.outage && change == Change::Stop) => {
+            Decision::Do(change, parts) if change.takes_down() && !self.is_outage(change) => {
                 let taken_down = self.take_down(host, task, change, &node).await?;
                 if taken_down {
                     self.record.changed(&host.name, change);
@@ -266,6 +270,11 @@ impl<'a, W: World> Steps<'a, W> {
                 Ok(parts)
             }
         }
+    }
+
+    /// Whether the change stops the cluster on purpose. A rolling play never does.
+    fn is_outage(&self, change: Change) -> bool {
+        self.engine.outage && change == Change::Stop && !self.rolling.get()
     }
 
     /// Takes a member down, and usually starts it again: behind the gate, and never two members at once. Returns false if that

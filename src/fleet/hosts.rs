@@ -129,6 +129,8 @@ pub(super) struct HostState {
     pub(super) last: Mutex<Option<Arc<HostFacts>>>,
     /// Whether observing the host has failed, and never succeeded before.
     pub(super) unreachable: AtomicBool,
+    /// The refusal, if a newer etcd-ha has stored something there.
+    pub(super) newer: OnceLock<Arc<HostError>>,
     pub(super) client: Mutex<Option<MemberClient>>,
     pub(super) lock: Mutex<Option<Lock>>,
     /// Whether this run has held the host's lock.
@@ -261,14 +263,22 @@ impl Fleet {
             Err(error) if error.is_connection_lost() => {
                 attempt().await.map_err(|again| if again.is_of_lock() { again } else { error })?
             }
+            Err(TaskError::Host(error)) if matches!(*error, HostError::Newer { .. }) => {
+                return Err(TaskError::Host(state.newer.get_or_init(|| error).clone()));
+            }
             facts => facts?,
         };
         let facts = Arc::new(facts);
-        *state.last.lock().await = Some(facts.clone());
-        facts.require_known_layout(&host.name)?;
         *slot = Some(facts.clone());
         self.epoch.fetch_add(1, Ordering::SeqCst);
+        *state.last.lock().await = Some(facts.clone());
         Ok(facts)
+    }
+
+    /// Fails if a newer etcd-ha manages one of the hosts. Such a host must not count as one that is down.
+    pub(super) fn require_known_formats(&self) -> Result<(), TaskError> {
+        let newer = self.hosts.values().find_map(|state| state.newer.get());
+        newer.map_or(Ok(()), |error| Err(TaskError::Host(error.clone())))
     }
 
     /// The latest facts about the host, if there are any.

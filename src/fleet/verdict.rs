@@ -44,6 +44,7 @@ impl Fleet {
     /// # Errors
     /// There are no certificates to ask the members with.
     pub async fn verdict(&self, depth: Depth) -> Result<Arc<ClusterHealth>, TaskError> {
+        self.require_known_formats()?;
         // The members may have been asked before their hosts were observed.
         let again = !self.strays().await.is_empty();
         let health = self.standing_cluster(again.then(Instant::now)).await?;

@@ -1,10 +1,9 @@
 //! The facts about a host that one observation collects.
 
 use super::backup_timer::BackupTimer;
-use super::error::HostError;
-use super::layout::{LAYOUT, LAYOUT1_MARK};
+use super::layout::LAYOUT1_MARK;
 use super::other_host::OtherHost;
-use super::restore::HostRestore;
+use super::restore::{HostRestore, UnreadRestore};
 use super::unit::UnitState;
 use semver::Version;
 use std::collections::{BTreeMap, BTreeSet};
@@ -77,7 +76,7 @@ pub struct HostFacts {
     /// The existing files, folders and links, by path.
     pub files: BTreeMap<String, FileState>,
     /// The version of the layout, if the host has a file that names it.
-    pub layout: Option<u32>,
+    pub layout: Option<u64>,
     /// The generations, by name.
     pub generations: BTreeMap<String, Generation>,
     /// The generation that the next start uses.
@@ -108,6 +107,8 @@ pub struct HostFacts {
     pub restore: Option<HostRestore>,
     /// The restore before that one.
     pub previous_restore: Option<HostRestore>,
+    /// One of the two that cannot be read. The observation fails then.
+    pub unread_restore: Option<UnreadRestore>,
     /// The hosts that restores have left out.
     pub left_out: Vec<OtherHost>,
     /// The members that stayed when this host's member was removed.
@@ -245,17 +246,6 @@ impl HostFacts {
     #[must_use]
     pub fn running_generation(&self) -> Option<&str> {
         self.process.as_ref()?.generation.as_deref()
-    }
-
-    /// Checks that this program knows the host's layout. Otherwise the other facts may be wrong.
-    ///
-    /// # Errors
-    /// A newer etcd-ha has set it up.
-    pub fn require_known_layout(&self, host: &str) -> Result<(), HostError> {
-        match self.layout {
-            Some(layout) if layout > LAYOUT => Err(HostError::NewerLayout { host: host.to_owned(), layout }),
-            _ => Ok(()),
-        }
     }
 
     /// Whether the next start uses files that were written for layout 1.

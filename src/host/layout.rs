@@ -15,13 +15,14 @@
 //! changes its member creates them.
 
 use crate::inventory::{Host, Paths};
+use common::error::StoredFormat;
 
 /// The first line of every text file that etcd-ha writes on a host. Files without it are foreign.
 pub const MARK: &str = "# Written by etcd-ha; changes made here are undone by the next deploy.";
 /// The same in layout 1.
 pub const LAYOUT1_MARK: &str = "# Written by etcd-ha; changes made here are taken back by the next deploy.";
-/// The version of the layout that this program writes.
-pub const LAYOUT: u32 = 2;
+/// The layout that this program writes.
+pub const LAYOUT: StoredFormat = StoredFormat { name: "a host layout", version: 2 };
 /// The unit of a member, unless the inventory's `service` says otherwise.
 pub const UNIT: &str = "etcd.service";
 /// The system user of etcd.

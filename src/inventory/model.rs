@@ -14,6 +14,7 @@ pub struct Inventory {
     pub cluster: String,
     /// The desired version of etcd.
     pub version: semver::Version,
+    pub unversioned: Unversioned,
     /// The source of the binaries.
     pub release: release::Source,
     /// SHA-256 digests of release archives by version, in lower-case hex.
@@ -42,6 +43,30 @@ impl Inventory {
         }
     }
 }
+
+/// The text of an inventory that names no version, to check it again for another one. Empty for other inventories. It is no
+/// part of the inventory's meaning, so it does not count in comparisons.
+#[derive(Clone, Default)]
+pub struct Unversioned(pub(super) Option<std::sync::Arc<str>>);
+
+impl PartialEq for Unversioned {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl std::fmt::Debug for Unversioned {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}", self.0.is_some())
+    }
+}
+
+/// The name that no new member may have.
+pub const ROOT: &str = "root";
+
+/// etcd's HTTP gateway treats a client without a common name as the user that the server's certificate names.
+pub const WHY_NOT_ROOT: &str =
+    "etcd treats some clients as the user with the member's name, and its user `root` has all permissions";
 
 /// A host, which runs one member.
 #[derive(Debug, Clone, PartialEq)]

@@ -57,7 +57,7 @@ fn changes(node: &Node<'_>, desired: &Desired) -> Vec<Summary> {
     let active = facts.generation();
     let mut changes = Vec::new();
     if facts.has_layout1() {
-        changes.push(Summary::new(format!("move to host layout {LAYOUT}, and keep the old files for a rollback")));
+        changes.push(Summary::new(format!("move to host layout {}, and keep the old files for a rollback", LAYOUT.version)));
     }
     let release = desired.release_folder(node.host, facts);
     if active.and_then(Generation::release_folder) != Some(&release) {
@@ -131,7 +131,7 @@ pub(super) fn activation(node: &Node<'_>, generation: &str, fallback: &str, join
         ("ROLLBACK", &rollback),
         ("UNCONFIRMED", &yes(node.facts.kept().is_some())),
         ("ENABLED", &yes(node.facts.unit.enabled == "enabled")),
-        ("LAYOUT", &LAYOUT),
+        ("LAYOUT", &LAYOUT.version),
         ("BINARIES", &BINARIES.join(" ")),
     ];
     parameters(node.host, &own, include_str!("activate.sh"))

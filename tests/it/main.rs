@@ -19,3 +19,4 @@ mod report;
 mod secrets;
 mod served;
 mod ssh;
+mod stored;

@@ -105,7 +105,7 @@ pub fn a_cluster_is_read_and_moved_with_one_restart_each() {
 
     site.lab.read("node02", "echo 3 >/etc/etcd/layout");
     let before = site.host_states(1..=3);
-    let words = "a newer etcd-ha has set it up with host layout 3";
+    let words = "`/etc/etcd/layout` is a host layout of format 3";
     for command in ["plan", "deploy --limit node01", "restart", "remove node02", "restore latest --yes-restore lab"] {
         site.run(command).exits(4).says(&[words, "use a newer etcd-ha"]);
     }

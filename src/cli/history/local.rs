@@ -1,7 +1,7 @@
 //! The run logs on this machine. A log may come from a run that was killed, or from another release.
 
 use crate::cli::terminal::times;
-use common::error::{ExitStatus, Explain};
+use common::error::{ExitStatus, Explain, NewerFormat, StoredFormat};
 use etcd_ha::report::{cut, human_seconds, one_line};
 use serde_json::{Value, json};
 use std::fs::{self, File};
@@ -11,6 +11,8 @@ use time::format_description::well_known::Rfc3339;
 use time::macros::format_description;
 use time::{OffsetDateTime, PrimitiveDateTime};
 
+/// The format of a line, which its key `v` has.
+const FORMAT: StoredFormat = StoredFormat { name: "a run log", version: 1 };
 /// The number of bytes that are read of a log, and of one line.
 const MAX_SIZE: u64 = 256 << 20;
 const MAX_LINE: u64 = 4 << 20;
@@ -23,6 +25,8 @@ pub(super) enum LogError {
     Read { path: PathBuf, source: io::Error },
     #[error("there is no run {number} on this machine")]
     NoSuchRun { number: usize },
+    #[error(transparent)]
+    Newer(#[from] NewerFormat),
 }
 
 impl Explain for LogError {
@@ -34,6 +38,7 @@ impl Explain for LogError {
         match self {
             Self::Read { .. } => ExitStatus::Failed,
             Self::NoSuchRun { .. } => ExitStatus::Usage,
+            Self::Newer(newer) => newer.exit(),
         }
     }
 }
@@ -92,6 +97,7 @@ impl Log {
         let (mut line, mut unreadable) = (Vec::new(), 0);
         while (&mut file).take(MAX_LINE).read_until(b'\n', &mut line).map_err(failed)? > 0 {
             let event = serde_json::from_slice::<Value>(&line).unwrap_or_default();
+            FORMAT.check(self.path.display(), event["v"].as_u64())?;
             match event["time"].as_str().and_then(|time| OffsetDateTime::parse(time, &Rfc3339).ok()) {
                 Some(time) if event["event"].is_string() => take(time, event),
                 _ => unreadable += 1,
