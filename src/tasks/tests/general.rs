@@ -349,7 +349,7 @@ fn parameters_that_mean_nothing_are_refused() {
         (r#"{"start": {"now": true}}"#, "unknown field `now`, expected `new` or `in_force`"),
         (r#"{"start": {}, "restart": {}}"#, "a second task `restart` in one entry"),
         (r#"{"title": "only a title"}"#, "an entry without a task"),
-        (r#""wait_healthy""#, "`wait_healthy` is part of each member's turn; leave it out"),
+        (r#""move_leadership""#, "`move_leadership` is part of each member's turn; leave it out"),
         (r#""strat""#, "there is no task `strat`; did you mean `start`?"),
     ] {
         let error = serde_json::from_str::<Entry>(written).unwrap_err().to_string();
