@@ -148,7 +148,8 @@ fn a_first_activation_and_the_next_one() {
         let ran = root.activate(&scene);
         assert_eq!((ran.status, ran.stderr.as_str()), (0, ""));
         assert_eq!(root.log(), ["systemctl enable --quiet etcd.service"]);
-        assert_eq!(root.names("etc"), ["active", "generations", "join"]);
+        assert_eq!(root.names("etc"), ["active", "etcd.conf", "generations", "join", "layout", "ssl"]);
+        assert_eq!((root.read("etc/layout"), root.link("etc/ssl")), ("2\n".to_owned(), "active/ssl".to_owned()));
         assert_eq!(root.link("etc/active"), format!("generations/{first}"));
         assert_eq!(root.read("etc/join"), scene.desired().join);
         assert_eq!(root.read("units/etcd.service"), scene.desired().unit);
@@ -177,7 +178,7 @@ fn a_first_activation_and_the_next_one() {
         let confirm = rollback::parameters(&third.inventory.hosts[0], &[], "stop_timer\nconfirm\n");
         assert_eq!(root.run(&confirm, b"").status, 0);
         assert_eq!(root.link("etc/previous"), format!("generations/{first}"));
-        assert_eq!(root.names("etc"), ["active", "generations", "join", "previous"]);
+        assert_eq!(root.names("etc"), ["active", "etcd.conf", "generations", "join", "layout", "previous", "ssl"]);
     });
 }
 
