@@ -187,6 +187,7 @@ fn reads_encrypted_keys_of_common_tools() {
         ("pkey", ec, "openssl pkey -in plain.key -aes256 -passout pass:x -out ca.key".to_owned()),
         ("AES-128", rsa, format!("{p8} -v2 aes-128-cbc")),
         ("SHA-512", rsa, format!("{p8} -v2 aes-256-cbc -v2prf hmacWithSHA512 -iter 100000")),
+        ("SHA-1", ec, format!("{p8} -v2 aes-256-cbc -v2prf hmacWithSHA1")),
         ("scrypt", rsa, format!("{p8} -scrypt")),
         ("Ed25519", "openssl genpkey -algorithm ED25519 -out plain.key", p8.to_owned()),
         ("in one file", ec, format!("{p8}; cat ca.key >>ca.crt; cp ca.crt ca.key")),
@@ -225,11 +226,7 @@ fn rejects_unsupported_encryption() {
         assert_eq!(refused.exit(), ExitStatus::Usage, "{encrypt}");
         (refused.to_string(), refused.hint().unwrap())
     };
-    for encrypt in [
-        format!("{p8} -v2 des3"),
-        format!("{p8} -v1 PBE-SHA1-3DES"),
-        format!("{p8} -v2 aes-256-cbc -v2prf hmacWithSHA1"),
-    ] {
+    for encrypt in [format!("{p8} -v2 des3"), format!("{p8} -v1 PBE-SHA1-3DES")] {
         let (words, hint) = refused(&encrypt);
         assert!(words.contains("is of a kind that cannot be used (in a `ENCRYPTED PRIVATE KEY` block)"), "{words}");
         assert!(hint.contains("openssl pkcs8 -topk8"), "{hint}");
