@@ -143,7 +143,7 @@ fn files_on_the_hosts(site: &Site) {
             "cd /etc/etcd; ls -A . generations | tr '\\n' ' '; ls -A /opt/etcd /opt/etcd/releases | tr '\\n' ' '",
         );
         let wanted = format!(
-            ".: active generations  {}: {} /opt/etcd: releases  /opt/etcd/releases: 3.5.16 ",
+            ".: active etcd.conf generations layout ssl  {}: {} /opt/etcd: releases  /opt/etcd/releases: 3.5.16 ",
             "generations",
             generation.trim_start_matches("generations/")
         );

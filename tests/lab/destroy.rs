@@ -53,7 +53,10 @@ pub fn a_destroyed_cluster_can_be_deployed_again() {
             "systemctl is-enabled etcd 2>/dev/null; ls -d /opt/etcd /usr/local/bin/etcd* /etc/systemd/system/etcd.service \
              2>/dev/null; ls -A /etc/etcd /var/lib/etcd; true",
         );
-        assert_eq!(left, "/etc/etcd:\nactive\ngenerations\n\n/var/lib/etcd:\nmember", "node{node:02}");
+        assert_eq!(
+            left, "/etc/etcd:\nactive\netcd.conf\ngenerations\nlayout\n\n/var/lib/etcd:\nmember",
+            "node{node:02}"
+        );
     }
     // The snapshot and the keys on the controller stay.
     let kept = files_below(&site.path("state"));

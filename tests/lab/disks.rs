@@ -12,7 +12,11 @@ pub fn a_member_that_lost_its_disk_does_not_vote_and_can_rejoin() {
     let site = Site::deployed();
     let members = Members::of(&site, 3);
     for host in ["node01", "node02", "node03"] {
-        assert_eq!(site.lab.read(host, "ls /etc/etcd"), "active\ngenerations", "the first start is allowed only once");
+        assert_eq!(
+            site.lab.read(host, "ls /etc/etcd"),
+            "active\netcd.conf\ngenerations\nlayout\nssl",
+            "the first start is allowed only once"
+        );
     }
     an_acknowledged_write_survives(&site, &members);
 
@@ -24,7 +28,7 @@ pub fn a_member_that_lost_its_disk_does_not_vote_and_can_rejoin() {
     assert_eq!(members.etcdctl(1, "get written --print-value-only"), "acknowledged");
     members.assert_healthy();
     site.run("deploy").exits(0).is_unchanged(3);
-    assert_eq!(site.lab.read("node01", "ls /etc/etcd"), "active\ngenerations");
+    assert_eq!(site.lab.read("node01", "ls /etc/etcd"), "active\netcd.conf\ngenerations\nlayout\nssl");
 
     a_reinstalled_host_joins(&site);
     members.assert_healthy();

@@ -24,7 +24,11 @@ pub fn a_cluster_grows_from_one_host_to_five() {
     let all = Members::of(&site, 5);
     all.assert_healthy();
     site.run("deploy").exits(0).is_unchanged(5);
-    assert_eq!(site.lab.read("node05", "ls /etc/etcd"), "active\ngenerations", "the first start is allowed only once");
+    assert_eq!(
+        site.lab.read("node05", "ls /etc/etcd"),
+        "active\netcd.conf\ngenerations\nlayout\nssl",
+        "the first start is allowed only once"
+    );
 
     every_host_gets_a_new_disk(&site, &all);
 
