@@ -57,7 +57,10 @@ fn changes(node: &Node<'_>, desired: &Desired) -> Vec<Summary> {
     let active = facts.generation();
     let mut changes = Vec::new();
     if facts.has_layout1() {
-        changes.push(Summary::new(format!("move to host layout {}, and keep the old files for a rollback", LAYOUT.version)));
+        changes.push(Summary::new(format!(
+            "move to host layout {}, and keep the old files for a rollback",
+            LAYOUT.version
+        )));
     }
     let release = desired.release_folder(node.host, facts);
     if active.and_then(Generation::release_folder) != Some(&release) {

@@ -61,7 +61,12 @@ fn other_cluster(cluster: &Cluster<'_>) -> Option<String> {
 /// do, since a snapshot needs neither a quorum nor free space.
 ///
 /// A restore compares the members before it begins, and not in its run. `agreed` has those that served the majority's data then.
-fn source<'a>(cluster: &'a ClusterHealth, id: Option<ClusterId>, change: &VersionChange, agreed: &[String]) -> Option<&'a MemberHealth> {
+fn source<'a>(
+    cluster: &'a ClusterHealth,
+    id: Option<ClusterId>,
+    change: &VersionChange,
+    agreed: &[String],
+) -> Option<&'a MemberHealth> {
     let reports =
         cluster.members.iter().filter_map(|member| Some((member, &member.probe.report.as_ref().ok()?.status)));
     let reports = reports.filter(|(_, status)| id.is_none_or(|id| id == status.cluster));
