@@ -290,7 +290,8 @@ impl ControllerTask for Snapshot {
             (manifest.size, manifest.sha256) = fleet.encrypt(draft.path(), encrypted.path()).await?;
             draft = encrypted;
         }
-        let path = on_disk(host, move || if key_fits { draft.save(&manifest) } else { draft.add(&manifest) }).await?;
+        let path =
+            on_disk(host, move || if key_fits { draft.save(&manifest) } else { draft.save_beside(&manifest) }).await?;
         let _ = fleet.snapshot.set(path);
         Ok(())
     }

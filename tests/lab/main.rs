@@ -80,6 +80,7 @@ const LABS: usize = 4;
 
 /// The number of tests into which each scene of the fault catalogue is split.
 const PARTS: usize = 2;
+type Parts = [fn(); PARTS];
 
 /// The tests in `quiet` hold this alone.
 static MACHINE: RwLock<()> = RwLock::new(());
@@ -246,7 +247,7 @@ fn main() -> ExitCode {
         };
         Trial::test(name, run)
     };
-    let parts: [(&str, [fn(); PARTS]); 2] = [
+    let parts: [(&str, Parts); 2] = [
         (
             "faults::faults_of_a_running_cluster_are_reported",
             [faults::of_a_running_cluster::<0>, faults::of_a_running_cluster::<1>],

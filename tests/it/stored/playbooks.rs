@@ -26,7 +26,10 @@ fn of_plays(plays: &[&str]) -> Playbook {
 fn all_load() {
     for (release, count) in RELEASES.into_iter().zip([8, 17]) {
         let files = files(&fixture(release).join("playbooks"));
-        assert_eq!(files.iter().map(|file| Playbook::load(file).unwrap()).count(), count);
+        assert_eq!(files.len(), count);
+        for file in files {
+            Playbook::load(&file).unwrap();
+        }
     }
 }
 

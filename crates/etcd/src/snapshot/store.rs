@@ -308,7 +308,7 @@ impl NewSnapshot {
     /// The files cannot be written, or exist already.
     pub fn save(self, manifest: &Manifest) -> Result<PathBuf, SnapshotError> {
         let store = self.store.clone();
-        let path = self.add(manifest)?;
+        let path = self.save_beside(manifest)?;
         store.delete_oldest(manifest)?;
         Ok(path)
     }
@@ -317,7 +317,7 @@ impl NewSnapshot {
     ///
     /// # Errors
     /// The files cannot be written, or exist already.
-    pub fn add(self, manifest: &Manifest) -> Result<PathBuf, SnapshotError> {
+    pub fn save_beside(self, manifest: &Manifest) -> Result<PathBuf, SnapshotError> {
         let Self { store, file, .. } = self;
         file.as_file().sync_all().map_err(write_error(&store.folder))?;
         let path = store.path(&manifest.file);
