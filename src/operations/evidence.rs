@@ -1,0 +1,165 @@
+//! What a decision needs beyond an observation. It asks for what is missing, so it never takes that for absent.
+
+use super::pass::Step;
+use crate::cluster::Needs;
+use crate::fleet::TaskError;
+use crate::host::{HostFacts, OtherHost, RestoreRecord};
+use crate::inventory::Host;
+use common::error::{Explain, line};
+use etcd::client::Report;
+use etcd::wal::Wal;
+use semver::Version;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// Why no pass can begin now.
+#[derive(Debug)]
+pub enum Halt {
+    /// The run has to find this out, and ask again.
+    Needs(Need),
+    Refused(TaskError),
+}
+
+impl<E: Explain> From<E> for Halt {
+    fn from(error: E) -> Self {
+        Self::Refused(TaskError::Problems { problems: vec![line(&error)], hint: error.hint(), exit: error.exit() })
+    }
+}
+
+/// The question behind each field of [`Evidence`].
+#[derive(Debug, Clone, PartialEq)]
+pub enum Need {
+    Observation(Needs),
+    Hosts(Vec<Host>),
+    Answers(Vec<OtherHost>),
+    Logs,
+    Revision,
+    Snapshot(Origin),
+    Proof,
+    /// After a bump to this revision, if there is one.
+    Hash(Option<i64>),
+    /// A backup with later writes than this host's member has, or than the revision if that is known.
+    NewerBackup(Box<Host>, Option<i64>),
+}
+
+/// Where the data of a restore comes from.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Origin {
+    /// `latest`, or the name, path or URL of a backup.
+    Backup(String),
+    /// A copy of this host's data.
+    Survivor(Box<Host>),
+    /// A copy of what this restore put aside, on one of these hosts. Each has the name of its release.
+    Before(Box<RestoreRecord>, BTreeMap<String, String>),
+}
+
+/// A verified snapshot on the controller.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Snapshot {
+    /// Where it comes from, for messages.
+    pub name: String,
+    pub path: PathBuf,
+    pub sha256: String,
+    /// In bytes.
+    pub size: u64,
+    /// The revision of its newest key.
+    pub revision: i64,
+    /// The revision of a member that is restored from it.
+    pub newest: i64,
+    /// The revision of its last compaction.
+    pub compacted: i64,
+    pub keys: u64,
+    /// The minor version that wrote it.
+    pub version: Option<Version>,
+    pub peer_urls: Vec<String>,
+    /// Why it is not one of the inventory's cluster.
+    pub foreign: Option<String>,
+}
+
+/// What a run has done and found out so far.
+#[derive(Debug, Default)]
+pub struct Evidence {
+    /// The passes that are complete.
+    pub done: Vec<Step>,
+    /// What observations include.
+    pub needs: Needs,
+    /// Hosts outside of the inventory. `None` for those that cannot be reached.
+    pub hosts: BTreeMap<OtherHost, Option<Arc<HostFacts>>>,
+    /// What members answer if the inventory's hosts ask them.
+    pub answers: BTreeMap<OtherHost, Option<Report>>,
+    /// The end of each member's log, by host.
+    pub logs: Option<BTreeMap<String, Wal>>,
+    /// The highest revision of the members that answer.
+    pub revision: Option<i64>,
+    pub snapshot: Option<(Origin, Snapshot)>,
+    /// Whether no member contradicts the snapshot.
+    pub proven: bool,
+    /// The hash of a member with the snapshot's data, by the revision after the bump.
+    pub hashes: BTreeMap<Option<i64>, u32>,
+    /// A sentence on a backup that is newer than the survivor, by the survivor's revision.
+    pub newer_backups: BTreeMap<Option<i64>, Option<String>>,
+}
+
+fn or_ask<T>(known: Option<T>, need: impl FnOnce() -> Need) -> Result<T, Halt> {
+    known.ok_or_else(|| Halt::Needs(need()))
+}
+
+impl Evidence {
+    /// Drops what another run may have changed.
+    pub(super) fn forget_members(&mut self) {
+        (self.done, self.answers, self.logs, self.revision) = Default::default();
+    }
+
+    /// Keeps a snapshot, without what was known of another one.
+    pub fn set_snapshot(&mut self, origin: Origin, snapshot: Snapshot) {
+        (self.proven, self.hashes) = Default::default();
+        self.snapshot = Some((origin, snapshot));
+    }
+
+    /// Requires that the members were compared by hash and, with `members`, that they can be asked.
+    pub(super) fn require_hashes(&self, members: bool) -> Result<(), Halt> {
+        let needs = Needs { hashes: true, members, ..self.needs };
+        or_ask((needs == self.needs).then_some(()), || Need::Observation(needs))
+    }
+
+    /// Those of the hosts that can be reached.
+    pub(super) fn reached<'h>(&self, hosts: &'h [Host]) -> Result<Vec<(&'h Host, &HostFacts)>, Halt> {
+        let facts = |host: &'h Host| Some(self.hosts.get(&OtherHost::of(host))?.as_deref().map(|facts| (host, facts)));
+        let known: Option<Vec<_>> = hosts.iter().map(facts).collect();
+        Ok(or_ask(known, || Need::Hosts(hosts.to_vec()))?.into_iter().flatten().collect())
+    }
+
+    /// Those of the members that answer.
+    pub(super) fn answering<'h>(&self, hosts: &'h [OtherHost]) -> Result<Vec<(&'h OtherHost, &Report)>, Halt> {
+        let answer = |host: &'h OtherHost| Some(self.answers.get(host)?.as_ref().map(|report| (host, report)));
+        let known: Option<Vec<_>> = hosts.iter().map(answer).collect();
+        Ok(or_ask(known, || Need::Answers(hosts.to_vec()))?.into_iter().flatten().collect())
+    }
+
+    pub(super) fn logs(&self) -> Result<&BTreeMap<String, Wal>, Halt> {
+        or_ask(self.logs.as_ref(), || Need::Logs)
+    }
+
+    pub(super) fn revision(&self) -> Result<i64, Halt> {
+        or_ask(self.revision, || Need::Revision)
+    }
+
+    pub(super) fn snapshot(&self, origin: Origin) -> Result<&Snapshot, Halt> {
+        let known = self.snapshot.as_ref().filter(|(known, _)| *known == origin);
+        or_ask(known.map(|(_, snapshot)| snapshot), || Need::Snapshot(origin))
+    }
+
+    pub(super) fn require_proof(&self) -> Result<(), Halt> {
+        or_ask(self.proven.then_some(()), || Need::Proof)
+    }
+
+    pub(super) fn hash(&self, bumped: Option<i64>) -> Result<u32, Halt> {
+        or_ask(self.hashes.get(&bumped).copied(), || Need::Hash(bumped))
+    }
+
+    pub(super) fn newer_backup(&self, host: &Host, revision: Option<i64>) -> Result<Option<&str>, Halt> {
+        let known = self.newer_backups.get(&revision).map(Option::as_deref);
+        or_ask(known, || Need::NewerBackup(host.clone().into(), revision))
+    }
+}

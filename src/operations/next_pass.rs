@@ -1,0 +1,62 @@
+//! Decides the passes that lead from the observed cluster to a request.
+
+use super::evidence::{Evidence, Halt};
+use super::pass::{Pass, Step};
+use super::request::{Intent, Request};
+use crate::cluster::Cluster;
+use crate::playbook::{Playbook, embedded};
+
+#[derive(Debug)]
+pub struct Next {
+    /// The next pass, and those that follow as far as that is known. Empty if the request is fulfilled.
+    pub passes: Result<Vec<Pass>, Halt>,
+    /// What the user should know, also if there is no pass.
+    pub remarks: Vec<Remark>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Remark {
+    /// Whole lines.
+    Note(String),
+    Warning(String),
+}
+
+/// [`next_pass`], or a mutant of the simulation.
+pub type NextPassFn = fn(&Request, &Cluster<'_>, &Evidence) -> Next;
+
+/// The input of a decision, and its remarks so far.
+pub(super) struct Decision<'a> {
+    pub request: &'a Request,
+    pub cluster: &'a Cluster<'a>,
+    pub evidence: &'a Evidence,
+    pub remarks: Vec<Remark>,
+}
+
+/// A pure function. `cluster` was observed through the request's inventory.
+#[must_use]
+pub fn next_pass(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+    let mut decision = Decision { request, cluster, evidence, remarks: Vec::new() };
+    Next { passes: decision.passes(), remarks: decision.remarks }
+}
+
+pub(super) fn built_in(name: &str) -> Result<Playbook, Halt> {
+    Ok(Playbook::parse(format!("playbooks/{name}.yaml"), embedded(name).unwrap_or_default())?)
+}
+
+impl Decision<'_> {
+    fn passes(&mut self) -> Result<Vec<Pass>, Halt> {
+        let Request { inventory, limit, intent, .. } = self.request;
+        let play = |playbook| Pass::new(Step::Play, playbook, inventory).within(limit);
+        Ok(match intent {
+            Intent::Playbook(playbook) => vec![play(playbook.clone())],
+            Intent::Stop => vec![play(built_in(if limit.is_empty() { "stop" } else { "stop-some" })?)],
+            Intent::Destroy { data } => {
+                vec![Pass { outage: true, ..play(built_in(if *data { "destroy-data" } else { "destroy" })?) }]
+            }
+            Intent::Deploy { playbook, upgrade, prune } => self.deploy(playbook, upgrade, *prune)?,
+            Intent::Remove { host, forget } => vec![self.remove(host, *forget)?],
+            Intent::Replace { host, with } => self.replace(host, with.as_ref())?,
+            Intent::Restore { data, without } => vec![self.restore(data, without)?],
+        })
+    }
+}

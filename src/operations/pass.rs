@@ -1,0 +1,97 @@
+//! One run of a playbook, on the way to a request.
+
+use crate::cluster::restore::{Action, Restore};
+use crate::inventory::Inventory;
+use crate::playbook::Playbook;
+use semver::Version;
+use std::sync::Arc;
+
+#[derive(Debug, Clone)]
+pub struct Pass {
+    pub step: Step,
+    pub playbook: Playbook,
+    pub scope: Scope,
+    /// The hosts that may be changed; empty means all.
+    pub limit: Vec<String>,
+    /// Whether it takes all members down on purpose, which the gate then allows.
+    pub outage: bool,
+    /// Whether the passes after it depend on its result, so that they are decided again.
+    pub decides_again: bool,
+    /// The change of the inventory's file afterwards.
+    pub edit: Option<Edit>,
+    /// What the user has to agree to, if the plan does not say it.
+    pub loss: Option<&'static str>,
+    /// One sentence each.
+    pub warnings: Vec<String>,
+}
+
+/// What a pass achieves.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Step {
+    /// Whatever its playbook does.
+    Play,
+    /// All members run a version on the way to the inventory's.
+    Stopover(Version),
+    /// The hosts are as the inventory says.
+    Deploy,
+    /// This host is checked, and has the files for a member.
+    Prepare(String),
+    /// This host has a new member.
+    Join(String),
+    /// This host's member has left the cluster.
+    Leave(String),
+    /// The restore with this number and this snapshot is done, undone or cancelled.
+    Restore { action: Action, number: u64, sha256: String },
+}
+
+/// The cluster that a pass works towards.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Scope {
+    /// The user's inventory, or one with other hosts or another version.
+    pub inventory: Arc<Inventory>,
+    /// The host whose member is to leave the cluster.
+    pub leaving: Option<String>,
+    pub restore: Option<Restore>,
+}
+
+/// A change of the inventory's text.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Edit {
+    pub old: String,
+    pub new: String,
+    /// What the user has to do if the file cannot be written.
+    pub by_hand: String,
+    /// What the user is told afterwards.
+    pub note: Option<String>,
+}
+
+impl Scope {
+    #[must_use]
+    pub fn of(inventory: &Arc<Inventory>) -> Self {
+        Self { inventory: inventory.clone(), leaving: None, restore: None }
+    }
+}
+
+impl Pass {
+    /// A pass on all hosts, behind the gate.
+    pub(super) fn new(step: Step, playbook: Playbook, inventory: &Arc<Inventory>) -> Self {
+        let (limit, warnings, scope) = (Vec::new(), Vec::new(), Scope::of(inventory));
+        Self { step, playbook, scope, limit, outage: false, decides_again: false, edit: None, loss: None, warnings }
+    }
+
+    /// The same on one host.
+    pub(super) fn on(self, host: &str) -> Self {
+        Self { limit: vec![host.to_owned()], ..self }
+    }
+
+    /// The same within the user's limit. A playbook that stops all members at once asks for an outage.
+    pub(super) fn within(self, limit: &[String]) -> Self {
+        let hosts: Vec<&str> = self.scope.inventory.hosts.iter().map(|host| host.name.as_str()).collect();
+        Self { outage: limit.is_empty() && self.playbook.stops_all(&hosts), limit: limit.to_vec(), ..self }
+    }
+
+    /// The version, if the pass deploys one.
+    pub(super) fn version(&self) -> Option<&Version> {
+        matches!(self.step, Step::Stopover(_) | Step::Deploy).then_some(&self.scope.inventory.version)
+    }
+}

@@ -1,0 +1,98 @@
+//! What the user wants.
+
+use crate::desired::upgrade::Choice;
+use crate::inventory::{Host, Inventory};
+use crate::playbook::Playbook;
+use std::str::FromStr;
+use std::sync::Arc;
+
+/// The inventory, and what only the user decides.
+#[derive(Debug, Clone)]
+pub struct Request {
+    pub inventory: Arc<Inventory>,
+    /// The hosts that may be changed; empty means all.
+    pub limit: Vec<String>,
+    pub intent: Intent,
+    /// Whether to plan only.
+    pub dry_run: bool,
+    /// Random for each run. A restored cluster's ID follows from it.
+    pub nonce: u64,
+}
+
+#[derive(Debug, Clone)]
+pub enum Intent {
+    /// Run a playbook once, whatever version the members run.
+    Playbook(Playbook),
+    /// Reach the inventory. With `prune`, members that it lacks leave.
+    Deploy {
+        playbook: Playbook,
+        upgrade: Choice,
+        prune: bool,
+    },
+    /// Stop all members, or those of the limit.
+    Stop,
+    Destroy {
+        data: bool,
+    },
+    /// With `forget`, only stop looking for a host that a restore left out.
+    Remove {
+        host: NamedHost,
+        forget: bool,
+    },
+    /// Give a host a new member, or move its member to another host.
+    Replace {
+        host: String,
+        with: Option<NamedHost>,
+    },
+    /// Replace the data on the inventory's hosts. Those in `without` are gone, and not among them.
+    Restore {
+        data: Data,
+        without: Vec<Host>,
+    },
+}
+
+/// The data that a restore puts in place.
+#[derive(Debug, Clone)]
+pub enum Data {
+    /// A backup or, without a name, that of an interrupted restore.
+    Backup { name: Option<String>, again: bool, other_cluster: bool },
+    /// That of the best survivor, or of this one.
+    Survivor { from: Option<String> },
+    /// That from before the last restore.
+    Before { allow_outage: bool },
+    /// The current data stays, and what earlier restores put aside is deleted.
+    Current,
+}
+
+impl Intent {
+    /// Whether all members are to serve afterwards.
+    #[must_use]
+    pub fn ends_in_service(&self) -> bool {
+        !matches!(self, Self::Stop | Self::Destroy { .. })
+    }
+}
+
+/// A host that the inventory may lack: `node04`, or `node04=10.19.0.58`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NamedHost {
+    pub name: String,
+    pub address: Option<String>,
+}
+
+impl FromStr for NamedHost {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (name, address) = match text.split_once('=') {
+            Some((name, address)) => (name, Some(address.to_owned())),
+            None => (text, None),
+        };
+        // The inventory checks the rest.
+        let is_word =
+            |text: &str| !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-._:".contains(c));
+        if !is_word(name) || !address.as_deref().is_none_or(is_word) {
+            return Err("expected a name, or a name and an address: `node04=10.19.0.58`".to_owned());
+        }
+        Ok(Self { name: name.to_owned(), address })
+    }
+}
