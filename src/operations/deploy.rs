@@ -1,0 +1,56 @@
+//! The passes of a deploy: lost members leave, stopovers lead to the inventory's version, and members that serve leave last.
+
+use super::evidence::Halt;
+use super::membership::leave;
+use super::next_pass::{Decision, built_in};
+use super::pass::{Pass, Step};
+use super::request::NamedHost;
+use crate::cluster::health::UnknownHost;
+use crate::desired::stopovers::{Stopover, stopovers};
+use crate::desired::upgrade::Choice;
+use crate::fleet::TaskError;
+use crate::playbook::Playbook;
+use common::words::Finding;
+
+impl Decision<'_> {
+    /// Lost members leave first, since etcd adds none while a voter is down. Those that serve leave last, so that the cluster can
+    /// spare a member all the time.
+    pub(super) fn deploy(&self, playbook: &Playbook, upgrade: &Choice, prune: bool) -> Result<Vec<Pass>, Halt> {
+        let (inventory, done) = (&self.request.inventory, &self.evidence.done);
+        let members = self.cluster.members.as_deref().filter(|_| prune);
+        let mut unknown = members.map(|members| members.unknown_hosts()).unwrap_or_default();
+        unknown.retain(|host| !done.contains(&Step::Leave(host.name.clone())));
+        let is_deployed = done.contains(&Step::Deploy);
+        let (last, first): (Vec<_>, Vec<_>) = unknown.into_iter().partition(|host| host.serves || is_deployed);
+        let leaving = |hosts: Vec<UnknownHost>| -> Result<Vec<Pass>, Halt> {
+            let pass = |UnknownHost { name, address, serves }| {
+                // The deploy repairs the others, and checks their health.
+                let playbook = if serves { built_in("remove")? } else { built_in("remove")?.without_health() };
+                leave(inventory, &NamedHost { name, address: Some(address) }, playbook)
+            };
+            hosts.into_iter().map(pass).collect()
+        };
+        let mut passes = leaving(first)?;
+        if !is_deployed {
+            passes.extend(self.versions(playbook, upgrade, prune).map_err(TaskError::from)?);
+        }
+        passes.extend(leaving(last)?);
+        Ok(passes)
+    }
+
+    /// A pass for each version on the way to the inventory's.
+    fn versions(&self, playbook: &Playbook, upgrade: &Choice, prune: bool) -> Result<Vec<Pass>, Finding> {
+        let (desired, limit) = (&self.request.inventory, &self.request.limit);
+        let route = stopovers(desired, limit, upgrade, &self.cluster.versions())?;
+        let pass = |(inventory, warnings): Stopover| {
+            let version = &inventory.version;
+            let step = if *version == desired.version { Step::Deploy } else { Step::Stopover(version.clone()) };
+            if self.evidence.done.contains(&step) {
+                return Err(Finding::new(format!("not all members run etcd {version} yet")));
+            }
+            let decides_again = prune || step != Step::Deploy;
+            Ok(Pass { decides_again, warnings, ..Pass::new(step, playbook.clone(), &inventory).within(limit) })
+        };
+        route.into_iter().map(pass).collect()
+    }
+}

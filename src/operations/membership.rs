@@ -1,0 +1,154 @@
+//! The passes in which members leave, join, or move to another host.
+
+use super::evidence::Halt;
+use super::next_pass::{Decision, built_in};
+use super::pass::{Edit, Pass, Step};
+use super::request::NamedHost;
+use crate::cluster::bootstrap::Found;
+use crate::cluster::health::{ClusterHealth, MemberHealth};
+use crate::cluster::left_out::left_out;
+use crate::cluster::replacement::{Order, Refused, Replacement};
+use crate::fleet::TaskError;
+use crate::host::OtherHost;
+use crate::inventory::{Host, Inventory, NoSuchHost, with_address, with_host, without_host};
+use crate::playbook::Playbook;
+use common::error::ExitStatus;
+use std::slice;
+use std::sync::Arc;
+
+/// The pass in which a member leaves. A host that the inventory lacks gets the settings that all hosts have.
+pub(super) fn leave(inventory: &Arc<Inventory>, host: &NamedHost, playbook: Playbook) -> Result<Pass, Halt> {
+    let name = &host.name;
+    let inventory = match (inventory.host(name), &host.address) {
+        (Some(known), Some(address)) if known.address != *address => {
+            let problem = format!("`{name}` has the address {} in the inventory", known.address);
+            let hint = "to remove another member with that name, use its ID as the name: `etcd-ha etcdctl member list` shows it";
+            return Err(TaskError::problem(ExitStatus::Usage, problem, hint).into());
+        }
+        (Some(_), _) => inventory.clone(),
+        (None, address) => {
+            let text = address.as_ref().and_then(|address| with_host(inventory.written(), name, address));
+            Arc::new(inventory.edited(&text.ok_or_else(|| NoSuchHost::among(inventory, name))?)?)
+        }
+    };
+    let mut pass = Pass::new(Step::Leave(name.clone()), playbook, &inventory).on(name);
+    pass.scope.leaving = Some(name.clone());
+    Ok(pass)
+}
+
+/// The change of the inventory after a member has left.
+fn after_leaving(inventory: &Inventory, name: &str, new: String) -> Edit {
+    let done = match without_host(&new, name) {
+        Some(_) => format!("changed the address of {name} in"),
+        None => format!("removed {name} from"),
+    };
+    Edit {
+        old: inventory.written().to_owned(),
+        new,
+        by_hand: format!("remove `{name}` from its `hosts` by hand"),
+        note: Some(format!("{done} {}", inventory.path.display())),
+    }
+}
+
+/// The pass in which a host gets a new member. It may have data of one that was removed.
+fn join(inventory: &Arc<Inventory>, name: &str) -> Result<Pass, Halt> {
+    Ok(Pass::new(Step::Join(name.to_owned()), built_in("replace")?, inventory).on(name))
+}
+
+impl Decision<'_> {
+    pub(super) fn remove(&self, host: &NamedHost, forget: bool) -> Result<Pass, Halt> {
+        let (inventory, name) = (&self.request.inventory, &host.name);
+        let is_meant = |other: &OtherHost| {
+            let named = host.address.as_ref().map_or(other.name == *name, |address| other.address == *address);
+            named && inventory.host(name).is_none()
+        };
+        let left_out = left_out(inventory, self.cluster.facts.values().map(AsRef::as_ref)).into_iter().find(is_meant);
+        if forget {
+            let refuse = |exit, problem| TaskError::problem(exit, problem, "run the command without `--forget`").into();
+            let Some(other) = &left_out else {
+                return Err(refuse(ExitStatus::Usage, format!("no restore has left out `{name}`")));
+            };
+            if !self.evidence.answering(slice::from_ref(other))?.is_empty() {
+                return Err(refuse(ExitStatus::Refused, format!("the etcd on `{name}` answers")));
+            }
+        }
+        let host =
+            NamedHost { name: name.clone(), address: left_out.map(|other| other.address).or(host.address.clone()) };
+        let pass = leave(inventory, &host, built_in(if forget { "remove-forget" } else { "remove" })?)?;
+        Ok(Pass { edit: without_host(inventory.written(), name).map(|new| after_leaving(inventory, name, new)), ..pass })
+    }
+
+    /// If the old member serves, it leaves last, so that the cluster can spare a member all the time.
+    pub(super) fn replace(&self, old: &str, with: Option<&NamedHost>) -> Result<Vec<Pass>, Halt> {
+        let inventory = &self.request.inventory;
+        let Some(new) = with else { return Ok(vec![join(inventory, old)?]) };
+        let (text, is_known) = (inventory.written(), inventory.host(&new.name).is_some());
+        if !is_known && new.address.is_none() {
+            return Err(Refused::NoAddress(new.name.clone()).into());
+        }
+        self.evidence.require_hashes(true)?;
+        let members = self.cluster.members.as_deref().ok_or_else(|| Refused::NoHost(old.to_owned()))?;
+        let order = self.replacement(old, new, members)?.order(inventory, members)?;
+        let with_new = match &new.address {
+            _ if order == Order::JoinOnly => return Ok(vec![join(inventory, &new.name)?]),
+            Some(address) if !is_known => with_host(text, &new.name, address),
+            Some(address) if new.name == old => with_address(text, old, address),
+            _ => Some(text.to_owned()),
+        };
+        let with_new = with_new.ok_or(Refused::NoPlace)?;
+        let has_both = inventory.host(old).is_some() && new.name != old;
+        let moved = if has_both { without_host(&with_new, old).ok_or(Refused::NoPlace)? } else { with_new.clone() };
+        let after = Arc::new(inventory.edited(&moved)?);
+        self.require_other_data(old, after.host(&new.name).ok_or(Refused::NoPlace)?, members)?;
+        // The user may have taken the old host out of the inventory already.
+        let address = members.unknown_hosts().into_iter().find(|host| host.name == old).map(|host| host.address);
+        let leave_from = |inventory: &Arc<Inventory>, playbook| -> Result<Pass, Halt> {
+            let pass = leave(inventory, &NamedHost { name: old.to_owned(), address: address.clone() }, playbook)?;
+            Ok(Pass { edit: Some(after_leaving(inventory, old, moved.clone())), ..pass })
+        };
+        if order == Order::JoinFirst {
+            let both = Arc::new(inventory.edited(&with_new)?);
+            let by_hand = format!("add `{}` to its `hosts` by hand", new.name);
+            let edit = (with_new != text).then(|| Edit { old: text.to_owned(), new: with_new, by_hand, note: None });
+            return Ok(vec![Pass { edit, ..join(&both, &new.name)? }, leave_from(&both, built_in("remove")?)?]);
+        }
+        let join = join(&after, &new.name)?;
+        let prepare = Pass {
+            step: Step::Prepare(new.name.clone()),
+            playbook: join.playbook.clone().preparation(),
+            ..join.clone()
+        };
+        Ok(vec![prepare, leave_from(inventory, built_in("remove")?.without_health())?, join])
+    }
+
+    /// What is known of the old member.
+    fn replacement<'r>(
+        &self,
+        old: &'r str,
+        new: &'r NamedHost,
+        members: &ClusterHealth,
+    ) -> Result<Replacement<'r>, Halt> {
+        let is_wrong = members.with_wrong_data().any(|member| member.probe.host == old);
+        let host = self.request.inventory.host(old).filter(|_| !is_wrong);
+        let serves = match host {
+            Some(_) if members.member(old).is_some_and(MemberHealth::serves) => true,
+            // This machine may be the only one that cannot reach it.
+            Some(host) => !self.evidence.answering(&[OtherHost::of(host)])?.is_empty(),
+            None => members.unknown_hosts().iter().any(|host| host.name == old && host.serves),
+        };
+        let stopped = host
+            .zip(self.cluster.facts.get(old))
+            .is_some_and(|(host, facts)| facts.has_wal() && facts.unit.stopped() && !Found::on(host, facts).is_lost());
+        Ok(Replacement { old, name: &new.name, address: new.address.as_deref(), serves, stopped })
+    }
+
+    /// Fails if the new host is the old one under another address, or a clone of it.
+    fn require_other_data(&self, old: &str, new: &Host, members: &ClusterHealth) -> Result<(), Halt> {
+        let reached = self.evidence.reached(slice::from_ref(new))?;
+        let there = reached.first().and_then(|(host, facts)| Found::on(host, facts).wal).map(|wal| wal.member);
+        if members.list().iter().any(|member| member.name == old && Some(member.id) == there) {
+            return Err(Refused::SameData(old.to_owned()).into());
+        }
+        Ok(())
+    }
+}
