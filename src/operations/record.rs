@@ -1,0 +1,144 @@
+//! The record of a new restore: what its members must serve, and which cluster it replaces.
+
+use super::evidence::{Halt, Snapshot};
+use super::next_pass::{Decision, Remark};
+use super::restore::refused;
+use crate::backup::check_version;
+use crate::cluster::left_out::{host_of, outside};
+use crate::cluster::restore::{Action, Restore};
+use crate::cluster::space::{quota_in_settings, setting_for};
+use crate::cluster::strays::live_cluster;
+use crate::desired::Founding;
+use crate::host::{Former, OtherHost, RestoreRecord};
+use crate::inventory::{Host, Inventory};
+use crate::report::human_bytes;
+use etcd::client::MemberUrl;
+use etcd::version::can_bump_revision;
+use time::OffsetDateTime;
+
+/// The revision of a restore at this time: above all that clients may have seen, given the highest one that is still `known`.
+///
+/// A fixed bump is not enough if the hosts are gone, and the backup is older than an earlier restore. So the revision follows the
+/// clock, faster than any cluster writes. It stays below 2^53, up to which JSON's numbers are exact.
+fn bumped(known: i64, now: OffsetDateTime) -> i64 {
+    const PER_SECOND: i64 = 100_000;
+    known.saturating_add(100 * PER_SECOND).max(now.unix_timestamp() * PER_SECOND)
+}
+
+/// The hosts of a backup's members. They get made-up names, and the inventory's client port.
+fn hosts_in(inventory: &Inventory, peer_urls: &[String]) -> Vec<OtherHost> {
+    let host = |(number, url): (usize, &String)| {
+        let port = inventory.hosts.first()?.client_port;
+        OtherHost::new(&format!("former{number}"), url.parse::<MemberUrl>().ok()?.host(), port)
+    };
+    (1..).zip(peer_urls).filter_map(host).collect()
+}
+
+impl Decision<'_> {
+    /// The restore of a snapshot onto all hosts of the inventory. The user has left out those in `without`.
+    pub(super) fn restore_of(
+        &mut self,
+        file: &Snapshot,
+        inventory: &Inventory,
+        recovers: bool,
+        without: &[Host],
+    ) -> Result<Restore, Halt> {
+        let (cluster, evidence, version) = (self.cluster, self.evidence, &inventory.version);
+        check_version(&file.name, file.version.as_ref(), version)?;
+        // An undo takes its data from a member that agrees with the others now.
+        evidence.require_hashes(false)?;
+        if inventory.hosts.iter().any(|host| quota_in_settings(&host.settings) <= file.size) {
+            return Err(refused(
+                format!("the data has {}, so the members would refuse writes", human_bytes(file.size)),
+                format!("write `{}` into the inventory's `etcd.settings`", setting_for(file.size)),
+            ));
+        }
+        if let Some(minor) = file.version.as_ref().map(|old| old.minor).filter(|minor| *minor < version.minor) {
+            self.remarks.push(Remark::Warning(format!(
+                "the data is of etcd 3.{minor}, and will run with {version}; to return to 3.{minor}, set `etcd.version` first"
+            )));
+        }
+        let former = self.former(file, without)?;
+        let last = cluster.last_restore();
+        let known = last.as_ref().map_or(0, |last| last.record.revision).max(file.newest).max(evidence.revision()?);
+        let bumped = can_bump_revision(version).then(|| bumped(known, cluster.local.begun));
+        let id_for = |token: &str| Founding::of(inventory, token.to_owned()).cluster_id().0;
+        let token = format!("{}-{:016x}", inventory.cluster, self.request.nonce);
+        let new = RestoreRecord {
+            number: last.as_ref().map_or(1, |last| last.record.number.saturating_add(1)),
+            begun: cluster.local.begun,
+            source: file.name.clone(),
+            recovers,
+            sha256: file.sha256.clone(),
+            size: file.size,
+            version: version.clone(),
+            members: inventory.hosts.len(),
+            cluster_id: id_for(&token),
+            token,
+            bump: bumped.map_or(0, |revision| revision - file.revision),
+            revision: bumped.unwrap_or(file.newest),
+            hash: evidence.hash(bumped)?,
+            keys: file.keys,
+            compacted: bumped.unwrap_or(file.compacted),
+            serving: cluster.members.as_ref().map_or(0, |members| members.serving()),
+            former,
+            undoes: false,
+        };
+        // Hosts keep what an interrupted run has staged.
+        let staged = last.filter(|last| last.is_only_staged()).map(|last| last.record).filter(|old| {
+            (&old.sha256, &old.version, old.recovers) == (&new.sha256, &new.version, recovers)
+                && old.cluster_id == id_for(&old.token)
+        });
+        let (file, left_out) = (Some(file.path.clone()), new.former.left_out.clone());
+        Ok(Restore { file, left_out, ..Restore::of(Action::Restore, staged.cloned().unwrap_or(new)) })
+    }
+
+    /// The cluster that a restore of this snapshot replaces. Fails if one of its members answers on a host that takes no part.
+    fn former(&self, file: &Snapshot, without: &[Host]) -> Result<Former, Halt> {
+        let cluster = self.cluster;
+        let (inventory, health) = (cluster.inventory, cluster.members.as_deref());
+        let list = health.map(|health| health.list()).unwrap_or_default();
+        let mut known: Vec<OtherHost> = without.iter().map(OtherHost::of).collect();
+        let mut members: Vec<OtherHost> = list.iter().filter(|member| !member.learner).filter_map(host_of).collect();
+        // Without a member list, the inventory may be an old copy, or name only new hosts.
+        if list.is_empty() {
+            let has_data = |host: &&Host| cluster.facts.get(host.name.as_str()).is_some_and(|facts| facts.has_wal());
+            members = inventory.hosts.iter().filter(has_data).chain(without).map(OtherHost::of).collect();
+            if file.foreign.is_none() {
+                let retired = cluster.facts.values().filter(|facts| facts.is_retired());
+                known.extend(retired.flat_map(|facts| facts.successors.clone()));
+                known.extend(hosts_in(inventory, &file.peer_urls));
+            }
+        }
+        // A host of the inventory may have had another address.
+        let unknown = health.into_iter().flat_map(|health| health.unknown_members()).filter_map(host_of);
+        let left_out = outside(inventory, known.into_iter().chain(unknown));
+        let is_own = |id| health.is_some_and(|health| health.reports().any(|(_, report)| report.status.member == id));
+        let answering = self.evidence.answering(&left_out)?;
+        if let Some((host, report)) = answering.into_iter().find(|(_, report)| !is_own(report.status.member)) {
+            let listed = report.members.iter().flatten().find(|member| member.id == report.status.member);
+            let host = listed.and_then(host_of).unwrap_or_else(|| host.clone());
+            return Err(refused(
+                format!("the member {host} is not among the hosts, and would go on serving other data"),
+                "if this inventory is an old copy, get the current one; otherwise add that host to it, or disable its etcd",
+            ));
+        }
+        let found = cluster.found();
+        let cluster_id = live_cluster(&found).or_else(|| found.iter().find_map(|host| host.recorded()));
+        let served = health.into_iter().flat_map(|health| &health.members).filter(|member| member.serves());
+        let served = served.map(|member| member.probe.host.clone()).collect();
+        Ok(Former { cluster_id: cluster_id.map(|id| id.0), members, served, left_out })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_revision_rises_even_if_the_last_one_is_unknown_or_the_clock_is_wrong() {
+        let (now, hour) = (time::macros::datetime!(2026-12-24 12:00 UTC), time::Duration::HOUR);
+        let seen = bumped(9, now) + 3600 * 50_000;
+        assert!(bumped(9, now + hour) > seen && bumped(seen, now - hour) > seen);
+    }
+}

@@ -1,0 +1,69 @@
+//! The restore of a survivor's data.
+
+use super::evidence::{Halt, Origin};
+use super::next_pass::{Decision, Remark};
+use super::restore::refused;
+use crate::cluster::Cluster;
+use crate::cluster::health::quorum;
+use crate::cluster::restore::{Action, Restore, Unfinished};
+use crate::diagnosis::survivors::{Survivor, best, survivors};
+use crate::host::RestoreRecord;
+use crate::inventory::{Host, Inventory};
+use crate::report::table;
+
+impl Decision<'_> {
+    pub(super) fn of_survivor(&mut self, from: Option<&str>, without: &[Host]) -> Result<Restore, Halt> {
+        let (cluster, evidence, inventory) = (self.cluster, self.evidence, &self.request.inventory);
+        if let Some(record) = interrupted(cluster)? {
+            return Ok(Restore::of(Action::Restore, record.clone()));
+        }
+        let survivors = survivors(cluster, evidence.logs()?);
+        self.remarks.push(Remark::Note(ranking(inventory, &survivors)));
+        let host = best(cluster, &survivors, without.len(), from)?;
+        let name = &host.name;
+        self.remarks.push(Remark::Note(format!(
+            "The cluster gets the data of {name}. Writes that never reached {name} are lost, even if clients saw them succeed.\n"
+        )));
+        if let Some(newer) = evidence.newer_backup(host, None)? {
+            self.remarks.push(Remark::Warning(format!("{newer}; `etcd-ha restore` may lose less")));
+        }
+        let file = evidence.snapshot(Origin::Survivor(host.clone().into()))?;
+        if from.is_none()
+            && let Some(newer) = evidence.newer_backup(host, Some(file.newest))?
+        {
+            let hint = format!("`etcd-ha restore` with that backup loses less; `--from {name}` recovers nevertheless");
+            return Err(refused(newer, hint));
+        }
+        Ok(Restore { supersedes: true, ..self.restore_of(file, inventory, true, without)? })
+    }
+}
+
+/// The interrupted recovery to go on with, unless the restored cluster has lost its quorum, too. Fails for an interrupted restore.
+fn interrupted<'a>(cluster: &'a Cluster<'_>) -> Result<Option<&'a RestoreRecord>, Unfinished> {
+    let Some(last) = cluster.last_restore() else { return Ok(None) };
+    let has_lost_data = cluster.facts.values().filter(|facts| facts.has_data()).count() < quorum(last.record.members);
+    match last.unfinished() {
+        Some(_) if last.is_stranded() || (last.allows_another() && has_lost_data) => Ok(None),
+        Some(unfinished) if unfinished.undoing || !last.record.recovers => Err(unfinished),
+        unfinished => Ok(unfinished.map(|_| last.record)),
+    }
+}
+
+/// A table of the survivors, and then of the hosts without data.
+fn ranking(inventory: &Inventory, survivors: &[Survivor<'_>]) -> String {
+    let row = |host: &str, last: &str, data: &str| vec![host.to_owned(), last.to_owned(), data.to_owned()];
+    let mut rows = vec![row("HOST", "LAST LOG ENTRY", "DATA")];
+    for Survivor { host, last, damage, .. } in survivors {
+        let last = last.map_or("unreadable".to_owned(), |last| format!("term {}, index {}", last.term, last.index));
+        rows.push(row(&host.name, &last, damage.unwrap_or("present")));
+    }
+    let is_empty = |host: &&Host| survivors.iter().all(|survivor| survivor.host.name != host.name);
+    rows.extend(
+        inventory
+            .hosts
+            .iter()
+            .filter(is_empty)
+            .map(|host| row(&host.name, "-", "none; if its disk is only not mounted, mount it")),
+    );
+    table(&rows) + "\n"
+}

@@ -1,0 +1,201 @@
+//! The pass that restores a backup, or undoes a restore.
+
+use super::evidence::{Halt, Origin};
+use super::next_pass::{Decision, Remark, built_in};
+use super::pass::{Pass, Step};
+use super::request::Data;
+use crate::backup::LATEST;
+use crate::cluster::bootstrap::Found;
+use crate::cluster::restore::{Action, Restore};
+use crate::diagnosis::undo::{Undo, former_inventory, require_hosts, undo};
+use crate::fleet::TaskError;
+use crate::host::{OtherHost, Stage};
+use crate::inventory::{Host, Inventory};
+use crate::playbook::Playbook;
+use common::error::ExitStatus;
+use std::sync::Arc;
+
+const SINCE_BACKUP: &str = "The cluster loses everything that was written since the backup.";
+const SINCE_RESTORE: &str = "The cluster loses everything that was written since that restore.";
+pub(super) const OF_LOST_MEMBERS: &str =
+    "This stops all members. Writes that only the lost members had are gone after this.";
+const LOWERS: &str = "this undo cannot raise the revision, so clients that have seen the restored data miss all further changes. \
+    Restart them afterwards: for Kubernetes, all API servers, controller managers, schedulers, kubelets and operators";
+
+pub(super) fn refused(problem: impl Into<String>, hint: impl Into<String>) -> Halt {
+    Halt::Refused(TaskError::problem(ExitStatus::Refused, problem, hint))
+}
+
+impl Origin {
+    /// What the user has to agree to before a copy is made on a host.
+    pub(super) fn loss(&self) -> Option<String> {
+        match self {
+            Self::Backup(_) => None,
+            Self::Survivor(_) => Some(OF_LOST_MEMBERS.to_owned()),
+            Self::Before(record, _) => Some(format!("This stops all members, and undoes {record}.\n{SINCE_RESTORE}")),
+        }
+    }
+}
+
+pub(super) fn pass_for(restore: Restore, inventory: &Arc<Inventory>, loss: &'static str) -> Result<Pass, Halt> {
+    let Restore { action, record, .. } = &restore;
+    let playbook = built_in(match action {
+        Action::Undo => "restore-undo",
+        Action::Cancel => "restore-cancel",
+        Action::Restore if record.undoes => "restore-return",
+        Action::Restore => "restore",
+    })?;
+    let step = Step::Restore { action: *action, number: record.number, sha256: record.sha256.clone() };
+    let mut pass = Pass { outage: true, loss: Some(loss), ..Pass::new(step, playbook, inventory) };
+    pass.scope.restore = Some(restore);
+    Ok(pass)
+}
+
+impl Decision<'_> {
+    pub(super) fn restore(&mut self, data: &Data, without: &[Host]) -> Result<Pass, Halt> {
+        let inventory = &self.request.inventory;
+        let to_disable = self.require_gone(without)?;
+        if !matches!(data, Data::Current) {
+            self.require_all_hosts()?;
+        }
+        let mut pass = match data {
+            Data::Backup { name, again, other_cluster } => {
+                pass_for(self.of_backup(name.as_deref(), *again, *other_cluster, without)?, inventory, SINCE_BACKUP)?
+            }
+            Data::Survivor { from } => {
+                pass_for(self.of_survivor(from.as_deref(), without)?, inventory, OF_LOST_MEMBERS)?
+            }
+            Data::Before { allow_outage } => self.undo(*allow_outage, without)?,
+            Data::Current => Pass {
+                loss: Some("This deletes the old data for good."),
+                ..Pass::new(Step::Play, built_in("restore-discard")?, inventory)
+            },
+        };
+        if let Some(restore) = &mut pass.scope.restore {
+            restore.left_out.extend(without.iter().map(OtherHost::of));
+            restore.to_disable = to_disable;
+        }
+        Ok(pass)
+    }
+
+    /// Fails if a member runs on one of these hosts: it could be part of a quorum that the others cannot see. Returns the hosts on
+    /// which one could start again.
+    fn require_gone(&self, without: &[Host]) -> Result<Vec<Host>, Halt> {
+        let reached = self.evidence.reached(without)?;
+        let found = reached.iter().map(|(host, facts)| (*host, Found::on(host, facts)));
+        let Some((Host { name, service, .. }, _)) = found.clone().find(|(_, found)| found.runs) else {
+            let ours = found.filter(|(_, found)| found.cluster_name() == Some(&self.request.inventory.cluster));
+            return Ok(ours.map(|(host, _)| host.clone()).collect());
+        };
+        Err(refused(
+            format!("`{name}` is not gone: its etcd runs"),
+            format!(
+                "let it take part, or stop it for good: `etcd-ha exec {name} -- systemctl disable --now {service}`"
+            ),
+        ))
+    }
+
+    /// A host that does not answer could come back with the old data.
+    fn require_all_hosts(&self) -> Result<(), Halt> {
+        let (names, problems): (Vec<&str>, Vec<String>) =
+            self.cluster.unobserved.iter().map(|(host, why)| (*host, why.clone())).unzip();
+        if names.is_empty() {
+            return Ok(());
+        }
+        let hint = format!(
+            "a host that comes back with its disk loses nothing, so try that first; if only its address changed, correct the inventory \
+             and run `etcd-ha deploy`. If it is gone for good, add `--without {}`, or put a new host into the inventory",
+            names.join(",")
+        );
+        Err(Halt::Refused(TaskError::Problems { problems, hint: Some(hint), exit: ExitStatus::Refused }))
+    }
+
+    fn of_backup(
+        &mut self,
+        name: Option<&str>,
+        again: bool,
+        other_cluster: bool,
+        without: &[Host],
+    ) -> Result<Restore, Halt> {
+        let (cluster, evidence) = (self.cluster, self.evidence);
+        let open = |name: &str| evidence.snapshot(Origin::Backup(name.to_owned()));
+        let last = cluster.last_restore();
+        let mut supersedes = false;
+        if let Some(last) = &last
+            && let Some(unfinished) = last.unfinished()
+        {
+            let must_begin_anew = last.is_stranded() && name.is_some();
+            let is_same = || match name {
+                Some(name) if name != last.record.source => open(name).map(|file| file.sha256 == last.record.sha256),
+                _ => Ok(true),
+            };
+            if !must_begin_anew && !unfinished.undoing && is_same()? {
+                require_hosts(last)?;
+                return Ok(Restore::of(Action::Restore, last.record.clone()));
+            }
+            supersedes = must_begin_anew || again;
+            if !supersedes && !last.allows_another() {
+                return Err(unfinished.into());
+            }
+        }
+        let Some(name) = name else {
+            let hint = "`etcd-ha restore FILE` begins one, and goes on with one that has stopped no member yet";
+            return Err(refused("the hosts have no restore to continue", hint));
+        };
+        let file = open(name)?;
+        let serves = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
+        match last.map(|last| (last.record.sha256 == file.sha256, last)) {
+            // The members may have taken a backup of the very data that the user wants to get rid of.
+            Some((false, last)) if last.is_only_staged() && name == LATEST => {
+                let problem = format!("{} was interrupted, and the latest backup is `{}` now", last.record, file.name);
+                return Err(refused(problem, "name the one to restore"));
+            }
+            // The run that finished it may have been killed before it could say so.
+            Some((true, last)) if last.is_at(Stage::Done) && serves && !again => {
+                let hint = "`--again` restores the same backup once more, and discards all writes since then";
+                return Err(refused(format!("{} is complete", last.record), hint));
+            }
+            _ => {}
+        }
+        if let Some(why) = file.foreign.as_ref().filter(|_| !other_cluster) {
+            let hint = "check the file and the inventory; `--other-cluster` restores it nevertheless";
+            return Err(refused(format!("`{}` is a backup of another cluster: {why}", file.name), hint));
+        }
+        evidence.require_proof()?;
+        Ok(Restore { supersedes, ..self.restore_of(file, &self.request.inventory, false, without)? })
+    }
+
+    fn undo(&mut self, allow_outage: bool, without: &[Host]) -> Result<Pass, Halt> {
+        let inventory = &self.request.inventory;
+        let swap_back = |record| pass_for(Restore::of(Action::Undo, record), inventory, SINCE_RESTORE);
+        match undo(self.cluster, allow_outage)? {
+            Undo::Done => {
+                Ok(Pass::new(Step::Play, Playbook { name: "restore-undo".to_owned(), plays: Vec::new() }, inventory))
+            }
+            Undo::Cancel(record) => {
+                pass_for(Restore::of(Action::Cancel, record), inventory, "This deletes only the staged files.")
+            }
+            Undo::Resume(record) => {
+                let former = Arc::new(former_inventory(self.cluster, &record.version));
+                pass_for(Restore::of(Action::Restore, record), &former, SINCE_RESTORE)
+            }
+            Undo::SwapBack { record, lowers } => {
+                self.remarks.extend(lowers.then(|| Remark::Warning(LOWERS.to_owned())));
+                swap_back(record)
+            }
+            // The exact steps depend on a copy of the old data, which a dry run must not make.
+            Undo::Restore { record, .. } if self.request.dry_run => {
+                let note = "The data from before is restored like a backup, so the revision rises.\n";
+                self.remarks.push(Remark::Note(note.to_owned()));
+                swap_back(record)
+            }
+            Undo::Restore { record, inventory, holders } => {
+                let (source, former) = (record.to_string(), Arc::from(inventory));
+                let file = self.evidence.snapshot(Origin::Before(record.into(), holders))?;
+                let mut restore = self.restore_of(file, &former, false, without)?;
+                (restore.record.undoes, restore.record.source) = (true, source);
+                pass_for(restore, &former, SINCE_RESTORE)
+            }
+        }
+    }
+}
