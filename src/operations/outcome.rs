@@ -1,0 +1,63 @@
+//! How a run ends.
+
+use super::evidence::Origin;
+use super::pass::Pass;
+use crate::engine::{Plan, PlanError, Run};
+use crate::fleet::TaskError;
+use common::error::{Error, ExitStatus, Explain};
+
+/// The result of a run that has begun.
+#[derive(Debug, Default)]
+pub struct Outcome {
+    /// The sum of all passes.
+    pub run: Run,
+    /// Whether nothing was changed on purpose.
+    pub dry: bool,
+    /// The passes that began or, in a dry run, all of them.
+    pub passes: Vec<Planned>,
+    /// Why the inventory's file lacks the last pass.
+    pub not_recorded: Option<Error>,
+    /// The copy of a member's data that the next pass needs, and a dry run must not make.
+    pub copy: Option<Origin>,
+}
+
+#[derive(Debug)]
+pub struct Planned {
+    pub pass: Pass,
+    /// Its changes, in a dry run. `None` if they depend on the version that an earlier pass installs.
+    pub plan: Option<Plan>,
+}
+
+/// Why a run changed nothing.
+#[derive(Debug, thiserror::Error)]
+pub enum NotStarted {
+    #[error(transparent)]
+    Playbook(PlanError),
+    #[error("not confirmed")]
+    Declined,
+    #[error("that is not the cluster's name")]
+    OtherName,
+    #[error("interrupted")]
+    Interrupted,
+    #[error(transparent)]
+    NotLocked(TaskError),
+}
+
+impl Explain for NotStarted {
+    fn exit(&self) -> ExitStatus {
+        match self {
+            Self::Playbook(error) => error.exit(),
+            Self::OtherName => ExitStatus::Usage,
+            Self::Declined | Self::Interrupted => ExitStatus::Interrupted,
+            Self::NotLocked(error) => error.exit(),
+        }
+    }
+
+    fn hint(&self) -> Option<String> {
+        match self {
+            Self::Playbook(error) => error.hint(),
+            Self::NotLocked(error) => error.hint(),
+            Self::Declined | Self::OtherName | Self::Interrupted => None,
+        }
+    }
+}

@@ -1,0 +1,268 @@
+//! Real hosts as the site of a run.
+
+use super::evidence::{Evidence, Need, Origin, Snapshot};
+use super::existing;
+use super::outcome::Outcome;
+use super::pass::{Pass, Scope, Step};
+use super::probe::Probe;
+use super::request::{Intent, Request};
+use super::site::Site;
+use crate::backup::{Backups, Notice, Opened};
+use crate::cluster::health::ClusterHealth;
+use crate::engine::Failure;
+use crate::fleet::{Depth, Fleet, FleetOptions, TaskError};
+use crate::host::OtherHost;
+use crate::inventory::{Host, Inventory};
+use crate::report::{Activity, Event, ReportError, Reporter, Waits, cluster_folder, state_folder};
+use common::error::{ExitStatus, Explain as _, line};
+use futures::future::join_all;
+use release::Arch;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+pub struct Remote<'a> {
+    fleet: Arc<Fleet>,
+    /// The fleets of earlier scopes. They share their hosts' connections and locks with the current one.
+    earlier: Vec<Arc<Fleet>>,
+    is_locked: bool,
+    tell: &'a dyn Fn(Notice),
+    stop: watch::Receiver<bool>,
+    /// The snapshot of the evidence. A downloaded file lives as long as this.
+    opened: Option<Opened>,
+    /// The record of tasks, if a client is to write while members change, and has not begun yet.
+    activity: Option<Activity>,
+    probe: Option<Probe>,
+    waits: Waits,
+}
+
+/// What the hosts show after a run.
+#[derive(Default)]
+pub struct Finished {
+    /// The health, if the run should have left all members in service.
+    pub health: Option<Arc<ClusterHealth>>,
+    /// The last snapshot that the run took.
+    pub snapshot: Option<PathBuf>,
+    /// What the client of `--probe` noticed.
+    pub waits: Waits,
+    /// The digests of the release archives of the inventory's version.
+    pub digests: BTreeMap<Arch, String>,
+}
+
+impl<'a> Remote<'a> {
+    /// Connects to no host yet. With `activity`, a client writes while members change.
+    #[must_use]
+    pub fn new(
+        inventory: Arc<Inventory>,
+        reporter: Reporter,
+        options: FleetOptions,
+        activity: Option<Activity>,
+        tell: &'a dyn Fn(Notice),
+        stop: watch::Receiver<bool>,
+    ) -> Self {
+        let (fleet, earlier) = (Arc::new(Fleet::new(inventory, reporter, options)), Vec::new());
+        Self {
+            fleet,
+            earlier,
+            is_locked: false,
+            tell,
+            stop,
+            opened: None,
+            activity,
+            probe: None,
+            waits: Waits::default(),
+        }
+    }
+
+    /// Checks the cluster's health, notes the end of the run on the hosts, and releases them.
+    pub async fn finish(mut self, request: &Request, outcome: Option<&Outcome>) -> Finished {
+        let fleet = self.fleet.clone();
+        let mut finished = Finished::default();
+        if let Some(Outcome { run, dry, .. }) = outcome {
+            if request.intent.ends_in_service() && !dry && run.exit() == ExitStatus::Done {
+                finished.health = fleet.verdict(Depth::Quick).await.ok();
+            }
+            if matches!(request.intent, Intent::Deploy { .. }) {
+                let undoes = if request.dry_run { fleet.would_undo(&run.plan.hosts()).await } else { None };
+                let backups = if run.founded { existing::warning(&fleet).await } else { None };
+                for message in undoes.into_iter().chain(backups) {
+                    fleet.reporter.emit(Event::Warning { host: None, message });
+                }
+            }
+        }
+        self.end_probe().await;
+        let fleets = || [&fleet].into_iter().chain(self.earlier.iter().rev());
+        for fleet in fleets().filter(|_| outcome.is_some()) {
+            let failures = || outcome.iter().flat_map(|outcome| &outcome.run.failures);
+            let describe =
+                |failure: &Failure| (failure.exit(), format!("`{}`: {}", failure.task, line(&failure.source)));
+            let exit = outcome.map_or(ExitStatus::Failed, |outcome| outcome.run.exit());
+            fleet.note_end(exit, |host| failures().find(|failure| failure.host == host).map(describe)).await;
+        }
+        for fleet in fleets() {
+            fleet.close().await;
+        }
+        let snapshot = fleets().find_map(|fleet| fleet.snapshot());
+        Finished { snapshot, waits: self.waits.clone(), digests: fleet.archive_digests().await, ..finished }
+    }
+
+    async fn end_probe(&mut self) {
+        if let Some(probe) = self.probe.take() {
+            self.waits = probe.end(&self.fleet.reporter).await;
+        }
+    }
+
+    fn turn_to(&mut self, fleet: Fleet) {
+        self.earlier.push(std::mem::replace(&mut self.fleet, Arc::new(fleet)));
+    }
+
+    /// A fleet with connections of its own.
+    fn apart(&self, hosts: Vec<Host>) -> Fleet {
+        let inventory = Inventory { hosts, ..Inventory::clone(&self.fleet.inventory) };
+        Fleet::new(Arc::new(inventory), self.fleet.reporter.clone(), self.fleet.options.clone())
+    }
+
+    fn backups<'f>(&'f self, fleet: &'f Fleet) -> Result<Backups<'f>, TaskError> {
+        let state = state_folder(|name| std::env::var_os(name)).ok_or_else(|| {
+            let error = ReportError::NoStateFolder;
+            TaskError::Problems { problems: vec![line(&error)], hint: error.hint(), exit: error.exit() }
+        })?;
+        Ok(Backups { fleet, state: cluster_folder(&state, &fleet.inventory.cluster), tell: self.tell })
+    }
+
+    /// Does work that Ctrl-C ends at once.
+    async fn unless_stopped<T>(&self, work: impl Future<Output = Result<T, TaskError>>) -> Result<T, TaskError> {
+        let mut stop = self.stop.clone();
+        tokio::select! {
+            done = Box::pin(work) => done,
+            Ok(_) = stop.wait_for(|stop| *stop) => Err(TaskError::Interrupted),
+        }
+    }
+
+    /// Opens a backup, or makes a snapshot of a copy on a host. The copy is deleted, however that ends.
+    async fn open(&self, origin: &Origin) -> Result<Opened, TaskError> {
+        let backups = self.backups(&self.fleet)?;
+        let opened = match origin {
+            Origin::Backup(name) => return self.unless_stopped(backups.open(name)).await,
+            Origin::Survivor(host) => self.unless_stopped(backups.salvage(host)).await,
+            Origin::Before(record, holders) => {
+                let hint = "`etcd-ha restore FILE` restores the snapshot from before instead, which `etcd-ha backup list` shows";
+                let with_other_way = |error: TaskError| TaskError::problem(error.exit(), line(&error), hint);
+                self.unless_stopped(async { backups.salvage_old(record, holders).await.map_err(with_other_way) }).await
+            }
+        };
+        if !matches!(opened, Err(TaskError::Interrupted)) {
+            let discarded = backups.discard_copies().await;
+            return opened.and_then(|opened| discarded.map(|()| opened));
+        }
+        // Taking the lock again ends the steps that still run. If that fails, the next run deletes the copy.
+        self.fleet.close().await;
+        let again = self.apart(self.fleet.inventory.hosts.clone());
+        if again.lock().await.is_ok() {
+            let _ = self.backups(&again)?.discard_copies().await;
+        }
+        again.close().await;
+        opened
+    }
+
+    async fn describe(&self, opened: &Opened) -> Result<Snapshot, TaskError> {
+        let (contents, keys) = (&opened.contents, &opened.keys);
+        Ok(Snapshot {
+            name: opened.name.clone(),
+            path: opened.path.clone(),
+            sha256: contents.sha256.clone(),
+            size: contents.size,
+            revision: contents.revision,
+            newest: contents.newest,
+            compacted: keys.compacted,
+            keys: keys.count(),
+            version: keys.version.clone(),
+            peer_urls: keys.peer_urls.clone(),
+            foreign: self.backups(&self.fleet)?.why_foreign(opened).await?,
+        })
+    }
+}
+
+impl Site for Remote<'_> {
+    type World = Fleet;
+
+    fn world(&self) -> &Fleet {
+        &self.fleet
+    }
+
+    async fn enter(&mut self, scope: &Scope) -> Result<(), TaskError> {
+        let Fleet { inventory, options, .. } = &*self.fleet;
+        let same_inventory = Arc::ptr_eq(inventory, &scope.inventory);
+        if same_inventory && options.leaving == scope.leaving && options.restore == scope.restore {
+            return Ok(());
+        }
+        let options =
+            FleetOptions { leaving: scope.leaving.clone(), restore: scope.restore.clone(), ..options.clone() };
+        let next = self.fleet.continued(scope.inventory.clone(), options).await;
+        self.turn_to(next);
+        if self.is_locked { self.fleet.lock().await.map_err(TaskError::Host) } else { Ok(()) }
+    }
+
+    async fn lock(&mut self) -> Result<(), TaskError> {
+        for fleet in self.earlier.iter().chain([&self.fleet]) {
+            fleet.refresh().await;
+        }
+        self.fleet.lock().await.map_err(TaskError::Host)?;
+        self.is_locked = true;
+        Ok(())
+    }
+
+    async fn inventory(&mut self) -> Result<Arc<Inventory>, TaskError> {
+        if let Some(kept) = self.fleet.with_kept_version().await? {
+            self.turn_to(kept);
+        }
+        Ok(self.fleet.inventory.clone())
+    }
+
+    async fn find_out(&mut self, need: Need, evidence: &mut Evidence) -> Result<(), TaskError> {
+        let fleet = &*self.fleet;
+        let opened = || self.opened.as_ref().ok_or_else(|| TaskError::unsound(vec!["there is no snapshot".to_owned()]));
+        match need {
+            Need::Observation(needs) => evidence.needs = needs,
+            Need::Hosts(hosts) => {
+                let others = self.apart(hosts);
+                let facts = async |host: &Host| (OtherHost::of(host), others.facts(host).await.ok());
+                evidence.hosts.extend(join_all(others.inventory.hosts.iter().map(facts)).await);
+                others.close().await;
+            }
+            Need::Answers(hosts) => {
+                let answering = fleet.answering(&hosts).await.into_iter().map(|(host, report)| (host, Some(report)));
+                evidence.answers.extend(hosts.into_iter().map(|host| (host, None)).chain(answering));
+            }
+            Need::Logs => evidence.logs = Some(fleet.wals().await),
+            Need::Revision => evidence.revision = Some(fleet.highest_revision().await),
+            Need::Snapshot(origin) => {
+                let opened = self.open(&origin).await?;
+                evidence.set_snapshot(origin, self.describe(&opened).await?);
+                self.opened = Some(opened);
+            }
+            Need::Proof => {
+                self.unless_stopped(self.backups(fleet)?.check_data(opened()?)).await?;
+                evidence.proven = true;
+            }
+            Need::Hash(bumped) => _ = evidence.hashes.insert(bumped, opened()?.restored_hash(bumped).await?),
+            Need::NewerBackup(host, revision) => {
+                let backups = self.backups(fleet)?;
+                let newer = self.unless_stopped(async { Ok(backups.newer_than(&host, revision).await) }).await?;
+                evidence.newer_backups.insert(revision, newer);
+            }
+        }
+        Ok(())
+    }
+
+    /// The client would also write to a member that leaves, or is not there yet.
+    async fn begin(&mut self, pass: &Pass) {
+        match pass.step {
+            Step::Leave(_) | Step::Prepare(_) => self.end_probe().await,
+            _ => {
+                self.probe = self.probe.take().or_else(|| Some(Probe::start(self.fleet.clone(), self.activity.take()?)))
+            }
+        }
+    }
+}

@@ -1,0 +1,255 @@
+//! Runs a request: previews it, asks, locks the hosts, and runs one pass after the other.
+
+use super::evidence::{Evidence, Halt, Need, Origin};
+use super::next_pass::{Next, NextPassFn, Remark};
+use super::outcome::{NotStarted, Outcome, Planned};
+use super::pass::{Pass, Scope, Step};
+use super::request::Request;
+use super::site::{Site, User};
+use crate::cluster::gate::GateFn;
+use crate::engine::{Ask, Engine, Failure, World as _};
+use crate::fleet::TaskError;
+use crate::report::{self, Event, Reporter};
+use common::error::{Explain as _, line};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// How to run the passes. The simulation replaces the two decisions with mutants.
+pub struct Settings<'a> {
+    pub reporter: &'a Reporter,
+    /// How long a member may take to become healthy.
+    pub health_timeout: Duration,
+    /// The maximum number of hosts that a parallel play works on at once.
+    pub forks: usize,
+    /// Asks the user before each member of a rolling play except the first.
+    pub ask: Option<&'a Ask>,
+    /// Becomes true when the user asks to stop.
+    pub stop: watch::Receiver<bool>,
+    pub gate: GateFn,
+    pub next_pass: NextPassFn,
+}
+
+/// Why the passes end early.
+enum Ended {
+    NotStarted(NotStarted),
+    Refused(TaskError),
+}
+
+impl From<NotStarted> for Ended {
+    fn from(error: NotStarted) -> Self {
+        Self::NotStarted(error)
+    }
+}
+
+impl From<TaskError> for Ended {
+    fn from(error: TaskError) -> Self {
+        Self::Refused(error)
+    }
+}
+
+/// What the user has agreed to.
+enum Consent {
+    All,
+    Steps(Vec<Step>),
+    /// This copy, and the restore of it.
+    Copy(Origin),
+}
+
+struct Runner<'a, S, U> {
+    request: &'a Request,
+    site: &'a mut S,
+    user: &'a U,
+    settings: &'a Settings<'a>,
+    evidence: Evidence,
+    consent: Consent,
+    told: Vec<Remark>,
+}
+
+/// Runs a request. The hosts stay locked over all passes, and until the site is closed.
+///
+/// # Errors
+/// Nothing was changed.
+pub async fn run(
+    request: &Request,
+    site: &mut impl Site,
+    user: &impl User,
+    settings: &Settings<'_>,
+) -> Result<Outcome, NotStarted> {
+    let mut runner = Runner {
+        request,
+        site,
+        user,
+        settings,
+        evidence: Evidence::default(),
+        consent: Consent::All,
+        told: Vec::new(),
+    };
+    if request.dry_run {
+        return runner.passes(true).await;
+    }
+    // The lock is taken after the question, so that an open question blocks no other run.
+    if user.reviews() {
+        let preview = runner.passes(true).await?;
+        runner.consent = match &preview.copy {
+            Some(origin) => runner.accept(origin).await?,
+            None if !user.confirm(&preview).await? => return Ok(preview),
+            None => Consent::Steps(preview.passes.into_iter().map(|planned| planned.pass.step).collect()),
+        };
+        runner.evidence.forget_members();
+    }
+    runner.site.enter(&Scope::of(&request.inventory)).await.map_err(NotStarted::NotLocked)?;
+    runner.site.lock().await.map_err(NotStarted::NotLocked)?;
+    runner.passes(false).await
+}
+
+impl<S: Site, U: User> Runner<'_, S, U> {
+    async fn passes(&mut self, dry: bool) -> Result<Outcome, NotStarted> {
+        let mut outcome = Outcome { dry, ..Outcome::default() };
+        let source = match self.until_fulfilled(&mut outcome).await {
+            Ok(()) => return Ok(outcome),
+            Err(Ended::NotStarted(error)) if outcome.run.changes == 0 => return Err(error),
+            Err(Ended::NotStarted(error)) => {
+                TaskError::Problems { problems: vec![line(&error)], hint: error.hint(), exit: error.exit() }
+            }
+            Err(Ended::Refused(error)) => error,
+        };
+        let (host, task) = ("controller".to_owned(), "next_pass".to_owned());
+        let failed = report::Outcome::Failed { error: line(&source), hint: source.hint() };
+        self.emit(Event::TaskFinished { host: host.clone(), task: task.clone(), outcome: failed, seconds: 0.0 });
+        outcome.run.failures.push(Failure { host, task, source });
+        Ok(outcome)
+    }
+
+    async fn until_fulfilled(&mut self, outcome: &mut Outcome) -> Result<(), Ended> {
+        let request = Request { inventory: self.site.inventory().await?, ..self.request.clone() };
+        'decide: loop {
+            let passes = self.decide(&request, outcome).await?;
+            outcome.run.versions.truncate(outcome.run.passes);
+            outcome.run.versions.extend(passes.iter().filter_map(Pass::version).cloned());
+            for pass in passes {
+                if outcome.dry && pass.version().is_some() && outcome.run.passes > 0 {
+                    outcome.passes.push(Planned { pass, plan: None });
+                    continue;
+                }
+                let decides_again = pass.decides_again && !outcome.dry;
+                if !self.pass(pass, outcome).await? {
+                    return Ok(());
+                }
+                if decides_again {
+                    continue 'decide;
+                }
+            }
+            return Ok(());
+        }
+    }
+
+    /// Observes the cluster, and finds out what the decision asks for.
+    async fn decide(&mut self, request: &Request, outcome: &mut Outcome) -> Result<Vec<Pass>, Ended> {
+        self.site.enter(&Scope::of(&request.inventory)).await?;
+        loop {
+            let cluster = self.site.world().observe(None, self.evidence.needs, None).await?;
+            let Next { passes, remarks } = (self.settings.next_pass)(request, &cluster, &self.evidence);
+            drop(cluster);
+            for remark in remarks {
+                if !self.told.contains(&remark) {
+                    self.user.tell(&remark);
+                    self.told.push(remark);
+                }
+            }
+            let need = match passes {
+                Ok(passes) => return Ok(passes),
+                Err(Halt::Refused(error)) => return Err(error.into()),
+                Err(Halt::Needs(need)) => need,
+            };
+            if let Need::Snapshot(origin @ (Origin::Survivor(_) | Origin::Before(..))) = &need {
+                if outcome.dry {
+                    outcome.copy = Some(origin.clone());
+                    return Ok(Vec::new());
+                }
+                match &self.consent {
+                    Consent::All => {}
+                    Consent::Copy(agreed) if agreed == origin => {}
+                    _ => self.consent = self.accept(origin).await?,
+                }
+            }
+            self.site.find_out(need, &mut self.evidence).await?;
+        }
+    }
+
+    async fn accept(&self, origin: &Origin) -> Result<Consent, NotStarted> {
+        self.user.accept(&origin.loss().unwrap_or_default()).await?;
+        Ok(Consent::Copy(origin.clone()))
+    }
+
+    /// Whether the pass loses a member or data that the user has not been asked about. The cluster may have changed since then.
+    fn lacks_consent(&self, pass: &Pass) -> bool {
+        let loses = matches!(pass.step, Step::Leave(_) | Step::Restore { .. });
+        match &self.consent {
+            Consent::All => false,
+            Consent::Steps(steps) => loses && !steps.contains(&pass.step),
+            Consent::Copy(agreed) => self.evidence.snapshot.as_ref().is_none_or(|(origin, _)| origin != agreed),
+        }
+    }
+
+    /// Runs a pass, and returns whether the next one may follow.
+    async fn pass(&mut self, pass: Pass, outcome: &mut Outcome) -> Result<bool, Ended> {
+        self.site.enter(&pass.scope).await?;
+        if !outcome.dry && self.lacks_consent(&pass) {
+            let mut preview = Outcome { dry: true, ..Outcome::default() };
+            self.play(pass.clone(), &mut preview).await?;
+            if !self.user.confirm(&preview).await? {
+                outcome.run.add(preview.run);
+                return Ok(false);
+            }
+        }
+        for message in pass.warnings.iter().cloned() {
+            self.emit(Event::Warning { host: None, message });
+        }
+        if let Some(version) = pass.version() {
+            outcome.run.passes += 1;
+            let (pass, passes) = (outcome.run.passes, outcome.run.versions.len());
+            if passes > 1 {
+                self.emit(Event::PassStarted { pass, passes, version: version.to_string() });
+            }
+        }
+        if !outcome.dry {
+            self.site.begin(&pass).await;
+        }
+        self.play(pass.clone(), outcome).await?;
+        if !outcome.run.failures.is_empty() || outcome.run.stopped_in.is_some() {
+            return Ok(false);
+        }
+        if !outcome.dry {
+            outcome.not_recorded = self.user.record(&pass).err();
+        }
+        self.evidence.done.push(pass.step);
+        Ok(outcome.not_recorded.is_none())
+    }
+
+    /// Has the engine run the pass's playbook, and adds the result.
+    async fn play(&self, pass: Pass, outcome: &mut Outcome) -> Result<(), NotStarted> {
+        let Settings { reporter, health_timeout, forks, ask, ref stop, gate, .. } = *self.settings;
+        let engine = Engine {
+            world: self.site.world(),
+            inventory: &pass.scope.inventory,
+            reporter,
+            health_timeout,
+            gate,
+            outage: pass.outage,
+            playbook: &pass.playbook,
+            dry: outcome.dry,
+            forks,
+            limit: &pass.limit,
+            ask,
+            stop: stop.clone(),
+        };
+        let run = Box::pin(engine.run()).await.map_err(NotStarted::Playbook)?;
+        outcome.passes.push(Planned { plan: Some(run.plan.clone()), pass });
+        outcome.run.add(run);
+        Ok(())
+    }
+
+    fn emit(&self, event: Event) {
+        self.settings.reporter.emit(event);
+    }
+}
