@@ -13,6 +13,7 @@ pub mod engine;
 pub mod fleet;
 pub mod host;
 pub mod inventory;
+pub mod operations;
 pub mod playbook;
 pub mod report;
 pub mod tasks;

@@ -3,7 +3,6 @@
 mod catalog;
 mod choose;
 mod drill;
-mod former;
 mod keys;
 mod latest;
 mod manifest;
@@ -22,4 +21,5 @@ mod verify;
 pub use catalog::{LATEST, Listing, Stored};
 pub use keys::{Difference, differences};
 pub use manifest::{Manifest, Proof};
+pub(crate) use restore::check_version;
 pub use session::{Backups, Notice, Opened};

@@ -59,7 +59,7 @@ pub struct Opened {
     pub path: PathBuf,
     pub contents: Contents,
     pub manifest: Option<Manifest>,
-    pub(super) keys: Arc<Keyspace>,
+    pub(crate) keys: Arc<Keyspace>,
     /// Deletes the file when it is dropped.
     _temporary: Option<NewSnapshot>,
 }
@@ -83,6 +83,14 @@ impl Opened {
         let file = path.clone();
         let keys = blocking(move || Keyspace::open(&file)).await?.map_err(|error| unreadable(&name, &error))?;
         Ok(Self { name, path, contents, manifest: None, keys: Arc::new(keys), _temporary: temporary })
+    }
+
+    /// The hash of a member that is restored from it, with a bump to this revision or without one.
+    pub(crate) async fn restored_hash(&self, bumped: Option<i64>) -> Result<u32, TaskError> {
+        self.read(move |keys| {
+            bumped.map_or_else(|| keys.hash(keys.compacted), |revision| keys.hash_after_bump(revision))
+        })
+        .await
     }
 
     /// Reads the keys on a thread that may block.

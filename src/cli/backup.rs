@@ -1,7 +1,6 @@
 //! `etcd-ha backup`
 
 mod escapes;
-pub(super) mod existing;
 mod keys;
 mod stored;
 

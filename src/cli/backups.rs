@@ -30,21 +30,13 @@ pub(super) fn place(text: &str) -> Result<Place, String> {
     Place::parse(text).map_err(|finding| format!("{}: {}", finding.message, finding.help.unwrap_or_default()))
 }
 
-/// [`with_backups`] for work that depends on the version: an inventory without one gets that of its cluster.
-pub(super) fn with_backups_and_version<T>(
-    query: Query,
-    context: &Context,
-    inventory: Inventory,
-    work: impl AsyncFnOnce(&Backups<'_>) -> Result<T, Error>,
-) -> Result<T, Error> {
-    with_backups(query, context, inventory, async |backups| {
-        let kept = backups.fleet.with_kept_version().await?;
-        if backups.fleet.inventory.is_unversioned() {
-            // The work may lock the hosts before it observes them.
-            backups.fleet.refresh().await;
-        }
-        work(&backups.on(kept.as_ref().unwrap_or(backups.fleet))).await
-    })
+/// Shows what is being done with a backup.
+pub(super) fn tell(context: &Context, notice: Notice) {
+    match notice {
+        Notice::Step(_) if context.global.quiet => {}
+        Notice::Step(text) => context.output.err(&format!("{}\n", visible(&text))),
+        Notice::Warning(text) => context.output.warn(&visible(&text)),
+    }
 }
 
 /// Runs `work` with the cluster's backups. Ctrl-C ends it at once.
@@ -56,11 +48,7 @@ pub(super) fn with_backups<T>(
 ) -> Result<T, Error> {
     let state = state_folder(|name| std::env::var_os(name)).ok_or(ReportError::NoStateFolder)?;
     let state = cluster_folder(&state, &inventory.cluster);
-    let tell = |notice| match notice {
-        Notice::Step(_) if context.global.quiet => {}
-        Notice::Step(text) => context.output.err(&format!("{}\n", visible(&text))),
-        Notice::Warning(text) => context.output.warn(&visible(&text)),
-    };
+    let tell = |notice| tell(context, notice);
     query.ask(context, inventory, Patience::default(), |fleet, mut stop| async move {
         let backups = Backups { fleet: &fleet, state, tell: &tell };
         tokio::select! {

@@ -5,11 +5,12 @@ use crate::cli::flags::common::RollingArgs;
 use crate::cli::flags::provisioning::SnapshotArgs;
 use crate::cli::operation::Operation;
 use crate::cli::operation::confirm_plan::Confirmation;
-use crate::cli::operation::run_options::{RunOptions, playbook};
+use crate::cli::operation::run_options::RunOptions;
 use crate::cli::terminal::confirm::require_name;
 use clap::Args;
 use common::error::{Error, ExitStatus, Explain};
 use etcd_ha::inventory::Inventory;
+use etcd_ha::operations::Intent;
 use etcd_ha::report::{cluster_folder, state_folder};
 
 /// Stop the cluster for good, and delete from its hosts what etcd-ha installed.
@@ -68,7 +69,7 @@ impl Destroy {
             },
             ends: Some("destroyed"),
             on_success: Box::new(move |_| Ok(kept.clone())),
-            ..RunOptions::new("destroy", playbook(if self.data { "destroy-data" } else { "destroy" }, None)?)
+            ..RunOptions::of("destroy", Intent::Destroy { data: self.data })
         };
         self.operation.run_on(inventory, &context, options)
     }

@@ -1,11 +1,11 @@
 //! `etcd-ha explain`
 
-use crate::cli::backup::existing;
 use crate::cli::context::Context;
 use crate::cli::query::{Patience, Query};
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::diagnosis::explain;
+use etcd_ha::operations::existing;
 use std::time::Duration;
 
 /// The time limit for connecting to a host.

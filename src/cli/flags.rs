@@ -4,7 +4,6 @@ pub(super) mod become_password;
 pub(super) mod ca_passphrase;
 pub(super) mod common;
 pub(super) mod login;
-pub(super) mod named_host;
 pub(super) mod provisioning;
 pub(super) mod target;
 pub(super) mod upgrade;

@@ -2,12 +2,11 @@
 
 pub(super) mod confirm_plan;
 mod execution;
-pub(super) mod not_started;
 mod plan_text;
-mod probe;
 mod result;
 pub(super) mod run_options;
 
+use crate::cli::backups::tell;
 use crate::cli::context::Context;
 use crate::cli::flags::become_password::BecomePassword;
 use crate::cli::flags::common::{FORKS, RollingArgs, select_hosts};
@@ -15,7 +14,7 @@ use crate::cli::flags::login::{LoginPassword, connector};
 use crate::cli::flags::target::Target;
 use crate::cli::limits;
 use crate::cli::operation::confirm_plan::Confirmation;
-use crate::cli::operation::execution::Execution;
+use crate::cli::operation::execution::{Dialogue, Execution};
 use crate::cli::operation::run_options::RunOptions;
 use crate::cli::query::{Query, fleet_options};
 use crate::cli::terminal::confirm::{pause, require_terminal};
@@ -26,11 +25,13 @@ use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd::version;
 use etcd_ha::cluster::SnapshotPlace;
-use etcd_ha::desired::Request;
-use etcd_ha::fleet::{Fleet, FleetOptions};
+use etcd_ha::cluster::gate::gate;
+use etcd_ha::fleet::FleetOptions;
 use etcd_ha::host::RunName;
 use etcd_ha::inventory::Inventory;
+use etcd_ha::operations::{self, Intent, Remote, Request, Settings, next_pass};
 use etcd_ha::report::{Activity, Event};
+use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -74,7 +75,7 @@ impl Operation {
         self.run_on(inventory, context, options)
     }
 
-    /// Runs a playbook on an inventory, and reports the progress and the result.
+    /// Runs an operation on an inventory, and reports the progress and the result.
     pub fn run_on(
         self,
         mut inventory: Inventory,
@@ -84,10 +85,10 @@ impl Operation {
         let started = Instant::now();
         select_hosts(&inventory, &self.limit)?;
         limits::allow_connections(inventory.hosts.len())?;
-        let upgrade = options.upgrade.as_ref().map(|upgrade| upgrade.choice(&inventory)).transpose()?;
+        let upgrade = if let Intent::Deploy { upgrade, .. } = &options.intent { Some(upgrade) } else { None };
         // The members would replace the backups that the key can read. A command might ask for a passphrase at every deploy.
         if let (Some(_), Some(_), Some(storage::SecretSource::File(_))) =
-            (&options.upgrade, &inventory.backup.schedule, &inventory.backup.identity)
+            (upgrade, &inventory.backup.schedule, &inventory.backup.identity)
         {
             inventory.backup.check_identity()?;
         }
@@ -111,7 +112,7 @@ impl Operation {
             by: Some(user.clone()),
         });
         // Everyday deploys do not repeat them.
-        let defects = options.upgrade.as_ref().filter(|_| options.command != "deploy");
+        let defects = upgrade.filter(|_| options.command != "deploy");
         let defects = defects.and_then(|_| version::warning(&inventory.version));
         for message in inventory.warnings.iter().cloned().chain(defects) {
             reporter.emit(Event::Warning { host: None, message });
@@ -125,40 +126,45 @@ impl Operation {
             (_, None) => SnapshotPlace::Unwanted,
         };
         let ca_passphrase = provisioning.map(|provisioning| provisioning.ca_passphrase.clone());
+        let (health_timeout, forks) = (Duration::from_secs(self.health_timeout), self.forks.into());
         let fleet_options = FleetOptions {
             direct: self.direct,
-            health_timeout: Duration::from_secs(self.health_timeout),
+            health_timeout,
             snapshots,
-            downgrade: options.upgrade.as_ref().is_some_and(|upgrade| upgrade.allow_downgrade),
-            leaving: options.leaving.clone(),
-            restore: options.restore.clone(),
-            forks: self.forks.into(),
+            downgrade: upgrade.is_some_and(|upgrade| upgrade.downgrade),
+            forks,
             run: Some(RunName { id: run_id(), by: user, command: options.command.to_owned() }),
             bandwidth: provisioning.and_then(|provisioning| provisioning.bandwidth.clone()),
             passphrase_provider: ca_passphrase.map(|flags| flags.provider(asker.clone(), reporter.clone())),
             ..fleet_options(connector, become_password)
         };
-        let request = Request { inventory: inventory.clone(), limit: self.limit, upgrade };
-        let fleet = Arc::new(Fleet::new(inventory.clone(), reporter.clone(), fleet_options));
-        let execution = Execution {
-            context,
-            options: &options,
-            inventory: &inventory,
-            reporter: &reporter,
-            request: &request,
-            forks: self.forks.into(),
+        let (intent, dry_run) = (options.intent.clone(), options.rolling.dry_run);
+        let request =
+            Request { inventory: inventory.clone(), limit: self.limit, intent, dry_run, nonce: rand::random() };
+        let execution =
+            Execution { context, options: &options, reporter: &reporter, request: &request, edits: RefCell::default() };
+        let notify = |notice| {
+            let _quiet = reporter.hold();
+            tell(context, notice);
         };
-        let finished = interrupt::run(Some(&reporter), asker.as_deref(), |stop| {
+        let ended = interrupt::run(Some(&reporter), asker.as_deref(), async |stop| {
             let ask = pauses.then(|| pause(context.output.clone(), reporter.clone(), stop.clone()));
-            execution.run(fleet, activity, ask, stop)
+            let mut hosts =
+                Remote::new(inventory.clone(), reporter.clone(), fleet_options, activity, &notify, stop.clone());
+            let user = Dialogue { execution: &execution, stop: stop.clone() };
+            let settings =
+                Settings { reporter: &reporter, health_timeout, forks, ask: ask.as_deref(), stop, gate, next_pass };
+            let outcome = Box::pin(operations::run(&request, &mut hosts, &user, &settings)).await;
+            let finished = hosts.finish(&request, outcome.as_ref().ok()).await;
+            (outcome, finished)
         });
-        let finished = match finished {
+        let ended = match ended {
             Err(error @ interrupt::Aborted::NotStarted(_)) => return Err(error.into()),
-            finished => finished.ok(),
+            ended => ended.ok(),
         };
-        let conclusion = execution.conclude(finished.as_ref());
-        if let Some(finished) = &finished {
-            execution.print_plan(finished)?;
+        let conclusion = execution.conclude(ended.as_ref());
+        if let Some((Ok(outcome), _)) = &ended {
+            execution.print_plan(outcome)?;
         }
         reporter.emit(Event::RunFinished {
             command: options.command.to_owned(),

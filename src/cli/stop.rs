@@ -3,10 +3,11 @@
 use crate::cli::context::Context;
 use crate::cli::flags::common::select_hosts;
 use crate::cli::operation::Operation;
-use crate::cli::operation::run_options::{RunOptions, playbook};
+use crate::cli::operation::run_options::RunOptions;
 use crate::cli::terminal::confirm::confirm_stop;
 use clap::Args;
 use common::error::{Error, ExitStatus, Explain};
+use etcd_ha::operations::Intent;
 
 /// Stop the whole cluster, or with `--limit` one member that the others can spare.
 #[derive(Debug, Args)]
@@ -48,7 +49,7 @@ impl Stop {
         let options = RunOptions {
             ends: Some(if whole_cluster { "stopped" } else { "running without that member" }),
             on_success: Box::new(|_| Ok(vec!["`etcd-ha start` or a reboot of the host starts it again".to_owned()])),
-            ..RunOptions::new("stop", playbook(if whole_cluster { "stop" } else { "stop-some" }, None)?)
+            ..RunOptions::of("stop", Intent::Stop)
         };
         self.operation.run_on(inventory, &context, options)
     }

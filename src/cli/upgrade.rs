@@ -77,8 +77,7 @@ impl Upgrade {
         let Some(version) = self.to else {
             return list::run(self.deploy.operation.query(), self.release_list, &context);
         };
-        let (operation, options) = self.deploy.into_run("upgrade", &context)?;
-        let path = operation.target.path()?;
+        let path = self.deploy.operation.target.path()?;
         let old = Inventory::text(&path)?;
         let Some(new) = with_version(&old, &version) else {
             // Report errors in the file first, because they point to a line.
@@ -86,6 +85,7 @@ impl Upgrade {
             return Err(NotWritten::NoPlace { path, version }.into());
         };
         let inventory = Inventory::parse(&path, &new)?;
+        let (operation, options) = self.deploy.into_run("upgrade", &inventory, &context)?;
         let rewrite = Rewrite { path, version, text: RefCell::new(old) };
         let on_success = Box::new(|summary: &RunSummary| rewrite.write(summary));
         let on_stopover = Box::new(|version: &Version| rewrite.write_stopover(version));

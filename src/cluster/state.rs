@@ -44,6 +44,8 @@ pub struct Cluster<'a> {
     pub inventory: &'a Inventory,
     /// The facts about the hosts, by name.
     pub facts: BTreeMap<&'a str, Arc<HostFacts>>,
+    /// Why the other hosts could not be observed, if all were tried.
+    pub unobserved: BTreeMap<&'a str, String>,
     /// The files that hosts should have, by host.
     pub desired: BTreeMap<&'a str, Arc<Desired>>,
     /// The members' files, by host.

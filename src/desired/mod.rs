@@ -5,11 +5,10 @@ pub mod config;
 mod files;
 pub mod kept_version;
 mod membership;
-mod next_pass;
+pub mod stopovers;
 pub mod unit;
 pub mod upgrade;
 
 pub use backup_job::{BackupJob, JobFiles};
 pub use files::{CertificateFile, Desired, sha256};
 pub use membership::{Founding, Membership};
-pub use next_pass::{Pass, Request, next_pass};

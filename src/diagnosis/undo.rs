@@ -8,7 +8,7 @@ use crate::cluster::space::{OPTION as QUOTA_OPTION, quota_in_settings};
 use crate::desired::config::settings_in;
 use crate::fleet::TaskError;
 use crate::host::{HostFacts, HostRestore, RestoreRecord, Stage};
-use crate::inventory::{Host, Inventory, Unversioned};
+use crate::inventory::{Host, Inventory};
 use common::error::ExitStatus;
 use data_encoding::BASE64;
 use etcd::version::can_bump_revision;
@@ -45,8 +45,7 @@ fn to_undo(facts: &HostFacts) -> Option<&HostRestore> {
 /// A higher quota stays.
 #[must_use]
 pub fn former_inventory(cluster: &Cluster<'_>, version: &Version) -> Inventory {
-    let mut inventory =
-        Inventory { version: version.clone(), unversioned: Unversioned::default(), ..cluster.inventory.clone() };
+    let mut inventory = cluster.inventory.at(version.clone());
     for host in &mut inventory.hosts {
         let restore = cluster.facts.get(host.name.as_str()).and_then(|facts| to_undo(facts));
         let environment = restore.and_then(|restore| BASE64.decode(restore.old_environment.as_bytes()).ok());

@@ -9,7 +9,6 @@ mod failure;
 mod order;
 mod others;
 mod outage;
-mod passes;
 mod plan;
 mod progress;
 mod record;
@@ -25,7 +24,6 @@ mod world;
 
 pub use engine::{Ask, Between, Engine};
 pub use failure::{Failure, PlanError};
-pub use passes::Passes;
 pub use plan::{Pending, Plan, Rolling};
 pub use run::{Run, Turns};
 pub use world::World;

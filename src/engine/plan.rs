@@ -1,7 +1,9 @@
 //! The plan: what a run would change, found by the same checks as in a real run.
 
 use crate::cluster::Change;
+use crate::inventory::Inventory;
 use crate::tasks::Summary;
+use std::collections::BTreeSet;
 
 /// All pending changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -34,9 +36,37 @@ pub struct Rolling {
     pub host: String,
     /// The gate's current answer: the margin, what it would wait for, or why it would refuse.
     pub gate: String,
+    /// Whether that answer lets the turn begin.
+    pub is_open: bool,
 }
 
 impl Plan {
+    /// The changes that lead hosts which are as one inventory says to a later version. The checks cannot tell them yet: they judge
+    /// the members by the version that they run now.
+    #[must_use]
+    pub fn of_upgrade(before: &Inventory, after: &Inventory) -> Self {
+        let mut pending = Vec::new();
+        for (old, new) in before.hosts.iter().zip(&after.hosts) {
+            let mut add = |change, text: String| {
+                pending.push(Pending {
+                    host: new.name.clone(),
+                    task: String::new(),
+                    change,
+                    summary: Summary::new(text),
+                });
+            };
+            add(Change::Stage, format!("upload and unpack etcd {}", after.version));
+            for name in old.settings.keys().chain(new.settings.keys()).collect::<BTreeSet<_>>() {
+                let [old, new] = [old, new].map(|host| host.settings.get(name).map_or("default", String::as_str));
+                if old != new {
+                    add(Change::Activate, format!("{name}: {old} → {new}"));
+                }
+            }
+            add(Change::Restart, "restart etcd, one member at a time".to_owned());
+        }
+        Self { pending, ..Self::default() }
+    }
+
     /// Whether there is nothing to do.
     #[must_use]
     pub fn is_empty(&self) -> bool {

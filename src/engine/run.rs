@@ -12,6 +12,7 @@ use crate::inventory::Host;
 use crate::playbook::{LEADER, NamedTask, Play, Tasks};
 use crate::report::Event;
 use crate::tasks::{HostTaskKind, Mode};
+use common::error::{ExitStatus, Explain};
 use futures::StreamExt as _;
 use semver::Version;
 
@@ -34,7 +35,7 @@ pub struct Run {
     pub touched: bool,
     /// Whether the run set up a new cluster.
     pub founded: bool,
-    /// The number of passes that began.
+    /// The number of passes with a version that began.
     pub passes: usize,
     /// The versions of all passes, also of those that did not begin.
     pub versions: Vec<Version>,
@@ -42,15 +43,19 @@ pub struct Run {
 
 impl Run {
     /// Adds the result of the next pass.
-    pub(super) fn add(&mut self, next: Self) {
-        let (changes, founded) = (self.changes + next.changes, self.founded || next.founded);
-        let versions = std::mem::take(&mut self.versions);
-        *self = Self { changes, founded, passes: self.passes, versions, ..next };
+    pub fn add(&mut self, next: Self) {
+        let Self { changes, touched, founded, passes, versions, mut plan, .. } = std::mem::take(self);
+        plan.pending.extend(next.plan.pending);
+        plan.rolling.extend(next.plan.rolling);
+        let (changes, touched, founded) = (changes + next.changes, touched || next.touched, founded || next.founded);
+        *self = Self { changes, touched, founded, passes, versions, plan, ..next };
     }
 
-    /// Whether a pass with so many versions left, itself included, leads on from the last one.
-    pub(super) fn is_closer(&self, left: usize) -> bool {
-        self.passes == 0 || left <= self.versions.len() - self.passes
+    /// The exit status of the most serious failure.
+    #[must_use]
+    pub fn exit(&self) -> ExitStatus {
+        let otherwise = if self.stopped_in.is_some() { ExitStatus::Interrupted } else { ExitStatus::Done };
+        self.failures.iter().map(Explain::exit).max().unwrap_or(otherwise)
     }
 
     /// The last pass that began, if there is more than one: `pass 1 of 2 (etcd 3.5.33)`.
@@ -271,7 +276,6 @@ mod tests {
     fn adds_up_passes() {
         let versions = vec![Version::new(3, 5, 33), Version::new(3, 6, 14)];
         let mut total = Run { passes: 1, versions, changes: 2, ..Run::default() };
-        assert!(total.is_closer(1) && !total.is_closer(2));
         total.add(Run { changes: 3, stopped_in: Some("Verify".to_owned()), ..Run::default() });
         assert_eq!((total.changes, total.passes, total.versions.len()), (5, 1, 2));
         assert_eq!(total.stopped_in.as_deref(), Some("Verify"));

@@ -123,7 +123,9 @@ impl<W: World> Engine<'_, W> {
                 for host in ordered {
                     let quota = quota(&cluster, host, due[&host.name]);
                     let input = GateInput { change: due[&host.name], health: &health, processes: &processes, quota };
-                    let gate = match (self.gate)(&input, &host.name) {
+                    let answer = (self.gate)(&input, &host.name);
+                    let is_open = matches!(answer, Gate::Go(_));
+                    let gate = match answer {
                         Gate::Go(margin) => margin.to_string(),
                         Gate::Wait(reason) => format!("would wait: {reason}"),
                         Gate::Refuse { reason, .. } => format!("would be refused: {reason}"),
@@ -133,7 +135,7 @@ impl<W: World> Engine<'_, W> {
                     if let Some(member) = member.filter(|_| down(&host.name)) {
                         member.issue = None;
                     }
-                    steps.record.plan.borrow_mut().rolling.push(Rolling { host: host.name.clone(), gate });
+                    steps.record.plan.borrow_mut().rolling.push(Rolling { host: host.name.clone(), gate, is_open });
                     for tasks in [&play.hooks.before, play.tasks, &play.hooks.after] {
                         run.failures.extend(self.host(steps, host, tasks).await);
                     }

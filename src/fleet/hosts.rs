@@ -92,7 +92,9 @@ pub struct Fleet {
     /// Options from the command line.
     pub options: FleetOptions,
     /// The hosts, by name.
-    pub(super) hosts: Arc<BTreeMap<String, HostState>>,
+    pub(super) hosts: BTreeMap<String, Arc<HostState>>,
+    /// The hosts of all passes so far.
+    pool: Vec<(OtherHost, Arc<HostState>)>,
     /// Limits how many hosts are connected to or observed at once.
     pub(super) host_permits: Arc<Semaphore>,
     /// Increases whenever the facts about a host change; caches compare it.
@@ -112,13 +114,13 @@ pub struct Fleet {
     pub(super) observed: AtomicBool,
     /// Whether this run has changed a host.
     pub(super) changed: AtomicBool,
-    /// The hosts whose logs have a record of this run.
-    pub(super) recorded: Arc<std::sync::Mutex<BTreeSet<String>>>,
+    /// The hosts whose logs have the beginning of this run, but not its end.
+    pub(super) recorded: Arc<std::sync::Mutex<BTreeSet<OtherHost>>>,
     /// Whether a host must be locked before anything is done there.
     pub(super) locking: Arc<AtomicBool>,
     /// The snapshot that this run has taken.
     pub(crate) snapshot: OnceLock<PathBuf>,
-    pub(super) started: OffsetDateTime,
+    pub(crate) started: OffsetDateTime,
 }
 
 #[derive(Default)]
@@ -142,8 +144,10 @@ impl Fleet {
     #[must_use]
     pub fn new(inventory: Arc<Inventory>, reporter: Reporter, options: FleetOptions) -> Self {
         let token = format!("{}-{:016x}", inventory.cluster, rand::rng().random::<u64>());
+        let pool: Vec<_> = inventory.hosts.iter().map(|host| (OtherHost::of(host), Arc::default())).collect();
         Self {
-            hosts: Arc::new(inventory.hosts.iter().map(|host| (host.name.clone(), HostState::default())).collect()),
+            hosts: pool.iter().map(|(host, state)| (host.name.clone(), Arc::clone(state))).collect(),
+            pool,
             host_permits: Arc::new(Semaphore::new(options.forks.max(1))),
             epoch: AtomicU64::new(0),
             membership: Mutex::default(),
@@ -167,22 +171,31 @@ impl Fleet {
         }
     }
 
-    /// The same hosts and connections, with another version to deploy.
-    #[must_use]
-    pub fn wanting(&self, inventory: Arc<Inventory>) -> Self {
-        let fleet = Self::new(inventory, self.reporter.clone(), self.options.clone());
-        Self {
-            hosts: self.hosts.clone(),
-            host_permits: self.host_permits.clone(),
-            recorded: self.recorded.clone(),
-            locking: self.locking.clone(),
-            fresh: self.fresh.clone(),
-            ..fleet
+    /// The fleet of the next pass. Hosts of earlier passes keep their connections and locks.
+    pub async fn continued(&self, inventory: Arc<Inventory>, options: FleetOptions) -> Self {
+        let mut next = Self::new(inventory, self.reporter.clone(), options);
+        let mut pool = self.pool.clone();
+        for (host, state) in std::mem::take(&mut next.pool) {
+            match self.pool.iter().find(|(known, _)| *known == host) {
+                Some((_, known)) => _ = next.hosts.insert(host.name, known.clone()),
+                None => pool.push((host, state)),
+            }
         }
+        // The facts include the routes to the other hosts.
+        if next.inventory.hosts.iter().map(OtherHost::of).ne(self.inventory.hosts.iter().map(OtherHost::of)) {
+            for host in &next.inventory.hosts {
+                next.observe_again(host).await;
+            }
+        } else {
+            next.fresh = self.fresh.clone();
+        }
+        let (host_permits, recorded, locking) =
+            (self.host_permits.clone(), self.recorded.clone(), self.locking.clone());
+        Self { pool, host_permits, recorded, locking, started: self.started, ..next }
     }
 
     pub(super) fn state(&self, host: &Host) -> Option<&HostState> {
-        self.hosts.get(&host.name)
+        self.hosts.get(&host.name).map(AsRef::as_ref)
     }
 
     /// Reports the progress of a task.

@@ -32,7 +32,7 @@ impl Fleet {
         if let Some(message) = warning {
             self.reporter.emit(Event::Warning { host: None, message });
         }
-        Ok((inventory != *self.inventory).then(|| self.wanting(Arc::new(inventory))))
+        Ok(Some(self.continued(Arc::new(inventory), self.options.clone()).await))
     }
 
     async fn evidence(&self, cluster: &Cluster<'_>) -> Evidence {

@@ -35,6 +35,12 @@ impl Fleet {
         let hosts = in_order(&self.inventory);
         // A host that cannot be reached fails when it is needed.
         let connections = join_all(hosts.iter().map(|host| self.connection(host))).await;
+        // A host that is new in a later pass is locked with its connection.
+        if let Some(TaskError::Host(error)) =
+            connections.iter().find_map(|opened| opened.as_ref().err().filter(|error| error.is_of_lock()))
+        {
+            return Err(error.clone());
+        }
         self.locking.store(true, Ordering::SeqCst);
         let reached = hosts.into_iter().zip(connections);
         let mut reached = reached.filter_map(|(host, connection)| Some((host, connection.ok()?)));
@@ -62,6 +68,9 @@ impl Fleet {
     /// needed.
     async fn lock_host(&self, host: &Host, connection: &Connection, run: &RunName) -> Result<bool, Arc<HostError>> {
         let Some(state) = self.state(host) else { return Ok(false) };
+        if state.lock.lock().await.is_some() {
+            return Ok(true);
+        }
         match self.hold_lock(state, host, connection, run).await.map_err(Arc::new) {
             Ok(()) => Ok(true),
             Err(error) if error.is_of_access() => {

@@ -11,6 +11,7 @@ use crate::inventory::Host;
 use etcd::client::{Access, CallError, Listed, MemberAddress, MemberClient, MemberUrl, Report};
 use futures::future::{join_all, select_ok};
 use pki::{Pki, PkiError};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -114,22 +115,28 @@ impl Fleet {
         self.member(host).await.ok()?.revision().await.ok()
     }
 
-    /// Observes all hosts. The first time, it calls the members at the same time, to save time. Errors are reported when
-    /// the result is needed.
-    pub(super) async fn observe_all(&self) {
-        let hosts = join_all(self.inventory.hosts.iter().map(|host| self.facts(host)));
+    /// Observes all hosts, and returns why that failed for some. The first time, it calls the members at the same time, to save time.
+    pub(super) async fn observe_all(&self) -> BTreeMap<&str, String> {
+        let hosts = async {
+            let failures = self
+                .inventory
+                .hosts
+                .iter()
+                .map(async |host| Some((host.name.as_str(), common::error::line(&self.facts(host).await.err()?))));
+            join_all(failures).await.into_iter().flatten().collect()
+        };
         if self.observed.swap(true, Ordering::Relaxed) {
-            hosts.await;
-            return;
+            return hosts.await;
         }
         for host in &self.inventory.hosts {
             self.progress(&host.name, "connect", "connecting");
         }
-        let _ = tokio::join!(hosts, self.standing_cluster(None));
+        let (unobserved, _) = tokio::join!(hosts, self.standing_cluster(None));
         // A restore replaces the data, whatever it is. A recovery has to know whether the members agree.
         if self.options.restore.as_ref().is_none_or(Restore::recovers) {
             let _ = self.verdict(Depth::Quick).await;
         }
+        unobserved
     }
 
     async fn probe_member(&self, host: &Host, access: &Access) -> MemberProbe {
@@ -164,13 +171,6 @@ impl Fleet {
         };
         *slot = Some(client.clone());
         Ok(client)
-    }
-
-    /// Whether the host's member answers the other hosts. This machine may be the only one that cannot reach it.
-    pub async fn serves_others(&self, host: &Host) -> bool {
-        let Ok(access) = self.standing_access().await else { return false };
-        let others = self.inventory.hosts.iter().filter(|other| other.name != host.name);
-        self.report_to(others, &client_address(host), &access).await.is_ok()
     }
 
     /// Why a member that the inventory lacks does not count for the quorum. `None` if it does.

@@ -4,7 +4,7 @@ use super::host_log::{Note, append, check_format, file, tail};
 use super::last_inventory::{digest, returning, warning};
 use super::{Fleet, TaskError};
 use crate::desired::config;
-use crate::host::{Connection, RunName, Script};
+use crate::host::{Connection, OtherHost, RunName, Script};
 use crate::inventory::Host;
 use crate::report::Event;
 use common::error::{ExitStatus, NewerFormat, line};
@@ -23,7 +23,7 @@ fn deploys(run: &RunName) -> bool {
 }
 
 impl Fleet {
-    fn recorded(&self) -> MutexGuard<'_, BTreeSet<String>> {
+    fn recorded(&self) -> MutexGuard<'_, BTreeSet<OtherHost>> {
         self.recorded.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -35,7 +35,7 @@ impl Fleet {
         let Some(run) = &self.options.run else { return Ok(()) };
         let added = {
             let mut hosts = self.recorded();
-            hosts.insert(host.name.clone()).then_some(hosts.len())
+            hosts.insert(OtherHost::of(host)).then_some(hosts.len())
         };
         let Some(count) = added else { return Ok(()) };
         if count == 1
@@ -56,8 +56,7 @@ impl Fleet {
     /// Records the end of this run on every host that it has changed. `failure` returns the error on a host.
     pub async fn note_end(&self, exit: ExitStatus, failure: impl Fn(&str) -> Option<(ExitStatus, String)>) {
         let Some(run) = &self.options.run else { return };
-        let recorded = self.recorded().clone();
-        let hosts = self.inventory.hosts.iter().filter(|host| recorded.contains(&host.name));
+        let hosts = self.inventory.hosts.iter().filter(|host| self.recorded().remove(&OtherHost::of(host)));
         let notes = hosts.map(|host| {
             let (exit, failure) = failure(&host.name).map_or((exit, None), |(exit, why)| (exit, Some(why)));
             let note = self.note(run).ends(OffsetDateTime::now_utc(), exit, failure.as_deref());

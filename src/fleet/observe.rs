@@ -26,11 +26,11 @@ impl Fleet {
         needs: Needs,
         since: Option<Instant>,
     ) -> Result<Cluster<'_>, TaskError> {
-        match host {
-            Some(host) => _ = self.facts(host).await?,
+        let unobserved = match host {
+            Some(host) => self.facts(host).await.map(|_| BTreeMap::new())?,
             // A host that cannot be observed fails in its own task.
             None => self.observe_all().await,
-        }
+        };
         if needs.hashes {
             // Members that cannot be asked are reported below.
             let _ = self.hash_all(since).await;
@@ -45,7 +45,7 @@ impl Fleet {
         } else {
             None
         };
-        let mut cluster = Cluster { membership, members, ..self.known(needs).await? };
+        let mut cluster = Cluster { unobserved, membership, members, ..self.known(needs).await? };
         // The keys borrow from the inventory.
         if let Some(host) = host.and_then(|host| self.inventory.hosts.iter().find(|own| own.name == host.name)) {
             if needs.desired {
@@ -71,6 +71,7 @@ impl Fleet {
         Ok(Cluster {
             inventory: &self.inventory,
             facts: self.current_facts(),
+            unobserved: BTreeMap::new(),
             desired: BTreeMap::new(),
             installed: BTreeMap::new(),
             membership: None,
@@ -137,7 +138,7 @@ impl Fleet {
 
     /// The current facts, by host. Hosts without current facts are left out.
     fn current_facts(&self) -> BTreeMap<&str, Arc<HostFacts>> {
-        let facts = |(host, state): (_, &HostState)| Some((host, state.facts.try_lock().ok()?.clone()?));
+        let facts = |(host, state): (_, &Arc<HostState>)| Some((host, state.facts.try_lock().ok()?.clone()?));
         self.hosts.iter().map(|(host, state)| (host.as_str(), state)).filter_map(facts).collect()
     }
 

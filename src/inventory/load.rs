@@ -1,7 +1,7 @@
 //! Loads inventories.
 
 use super::check::check;
-use super::model::{Inventory, Unversioned};
+use super::model::{Inventory, Source};
 use crate::yaml::{DocumentError, Format};
 use etcd::version;
 use semver::Version;
@@ -48,8 +48,8 @@ impl Inventory {
     pub(super) fn parse_for(path: &Path, text: &str, default: &Version) -> Result<Self, DocumentError> {
         FORMAT.parse(path, text, |written: super::schema::Inventory, span, problems| {
             let has_version = written.etcd.at.as_ref().is_some_and(|etcd| etcd.value.version.at.is_some());
-            let unversioned = Unversioned((!has_version).then(|| text.into()));
-            Self { unversioned, ..check(path, written, default, &span, problems) }
+            let source = Source { text: text.into(), lacks_version: !has_version };
+            Self { source, ..check(path, written, default, &span, problems) }
         })
     }
 }

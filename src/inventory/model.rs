@@ -14,7 +14,7 @@ pub struct Inventory {
     pub cluster: String,
     /// The desired version of etcd.
     pub version: semver::Version,
-    pub unversioned: Unversioned,
+    pub source: Source,
     /// The source of the binaries.
     pub release: release::Source,
     /// SHA-256 digests of release archives by version, in lower-case hex.
@@ -44,20 +44,22 @@ impl Inventory {
     }
 }
 
-/// The text of an inventory that names no version, to check it again for another one. Empty for other inventories. It is no
-/// part of the inventory's meaning, so it does not count in comparisons.
+/// The text from which an inventory was read. It is no part of the inventory's meaning, so it does not count in comparisons.
 #[derive(Clone, Default)]
-pub struct Unversioned(pub(super) Option<std::sync::Arc<str>>);
+pub struct Source {
+    pub(super) text: std::sync::Arc<str>,
+    pub(super) lacks_version: bool,
+}
 
-impl PartialEq for Unversioned {
+impl PartialEq for Source {
     fn eq(&self, _: &Self) -> bool {
         true
     }
 }
 
-impl std::fmt::Debug for Unversioned {
+impl std::fmt::Debug for Source {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}", self.0.is_some())
+        self.lacks_version.fmt(f)
     }
 }
 

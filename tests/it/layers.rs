@@ -27,7 +27,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("storage", &["error", "files"]),
     ("report", &["error"]),
     // Their settings types are part of the inventory.
-    ("inventory", &["storage", "ssh", "pki", "release", "etcd", "yaml", "words"]),
+    ("inventory", &["error", "storage", "ssh", "pki", "release", "etcd", "yaml", "words"]),
     ("host", &["error", "inventory", "ssh", "testing", "timing"]),
     ("desired", &["storage", "inventory", "host", "etcd", "pki", "release", "testing", "words"]),
     ("cluster", &["error", "inventory", "host", "desired", "etcd", "release"]),
@@ -70,8 +70,29 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("engine", &["error", "words", "inventory", "playbook", "tasks", "host", "desired", "cluster", "fleet", "report"]),
     ("diagnosis", &["error", "inventory", "tasks", "host", "desired", "cluster", "fleet", "etcd", "pki", "report"]),
     (
+        "operations",
+        &[
+            "error",
+            "words",
+            "inventory",
+            "playbook",
+            "engine",
+            "tasks",
+            "backup",
+            "diagnosis",
+            "fleet",
+            "host",
+            "desired",
+            "cluster",
+            "etcd",
+            "release",
+            "report",
+        ],
+    ),
+    (
         "cli",
         &[
+            "operations",
             "backup",
             "error",
             "inventory",

@@ -5,7 +5,7 @@ use clap::{ArgAction, Args, ValueEnum};
 use common::error::{ExitStatus, Explain};
 use common::words::{nearest, quoted};
 use etcd::version;
-use etcd_ha::inventory::{Host, Inventory};
+use etcd_ha::inventory::{Host, Inventory, NoSuchHost};
 use etcd_ha::report::Detail;
 use semver::Version;
 
@@ -78,29 +78,10 @@ pub(crate) struct RollingArgs {
     pub pause: bool,
 }
 
-/// The command line names a host that is not in the inventory.
-#[derive(Debug, thiserror::Error)]
-#[error("there is no host {} in the inventory", quoted(name))]
-pub(crate) struct NoSuchHost {
-    name: String,
-    similar: Option<String>,
-}
-
-impl Explain for NoSuchHost {
-    fn hint(&self) -> Option<String> {
-        self.similar.as_ref().map(|name| format!("did you mean `{name}`?"))
-    }
-
-    fn exit(&self) -> ExitStatus {
-        ExitStatus::Usage
-    }
-}
-
 /// The hosts with these names, in the inventory's order; without names, all hosts.
 pub(crate) fn select_hosts(inventory: &Inventory, names: &[String]) -> Result<Vec<Host>, NoSuchHost> {
-    let known = || inventory.hosts.iter().map(|host| host.name.as_str());
-    if let Some(name) = names.iter().find(|name| known().all(|other| other != name.as_str())) {
-        return Err(NoSuchHost { name: name.clone(), similar: nearest(name, known()).map(str::to_owned) });
+    if let Some(name) = names.iter().find(|name| inventory.host(name).is_none()) {
+        return Err(NoSuchHost::among(inventory, name));
     }
     let selected = |host: &&Host| names.is_empty() || names.contains(&host.name);
     Ok(inventory.hosts.iter().filter(selected).cloned().collect())

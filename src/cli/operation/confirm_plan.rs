@@ -1,24 +1,21 @@
 //! Shows what a run would change, and asks whether to continue.
 
-use crate::cli::context::Context;
-use crate::cli::operation::not_started::NotStarted;
+use crate::cli::operation::execution::{Dialogue, Execution};
 use crate::cli::operation::plan_text;
-use crate::cli::terminal::confirm::{answer, is_yes};
+use crate::cli::terminal::confirm::{answer, is_yes, name_question};
+use common::error::ExitStatus;
 use etcd_ha::cluster::SnapshotPlace;
-use etcd_ha::engine::{Plan, Run};
-use etcd_ha::inventory::Inventory;
-use etcd_ha::report::Reporter;
-use tokio::sync::watch;
+use etcd_ha::operations::{NotStarted, Outcome, Step};
 
 /// When a run asks before it changes anything.
 pub(crate) enum Confirmation {
     Never,
-    /// Before members of a living cluster restart.
+    /// Before members of a living cluster restart or leave.
     Restarts,
     /// Before anything changes on a host or in the cluster.
     Changes,
-    /// The same with this question, whose right answer is the cluster's name.
-    Name(String),
+    /// The same with what the cluster loses. The right answer is the cluster's name.
+    Name,
     /// Before the cluster is destroyed.
     Destroy {
         /// The place for the last snapshot.
@@ -29,35 +26,43 @@ pub(crate) enum Confirmation {
 }
 
 impl Confirmation {
-    /// Whether the plan is known to need no question, or no run.
-    pub fn concerns(&self, plan: &Plan) -> bool {
+    pub fn is_wanted(&self) -> bool {
+        !matches!(self, Self::Never)
+    }
+
+    /// Whether the plan needs a question.
+    fn concerns(&self, preview: &Outcome) -> bool {
+        let plan = &preview.run.plan;
+        let leaves = || preview.passes.iter().any(|planned| matches!(planned.pass.step, Step::Leave(_)));
         match self {
             Self::Never => false,
-            Self::Restarts => !plan.rolling.is_empty(),
-            Self::Changes | Self::Name(_) => !plan.is_empty(),
+            Self::Restarts => !plan.rolling.is_empty() || leaves(),
+            Self::Changes | Self::Name => !plan.is_empty(),
             Self::Destroy { .. } => plan.hosts().iter().any(|host| *host != "controller"),
         }
     }
 
-    /// Prints the plan and asks.
-    pub async fn ask(
-        &self,
-        context: &Context,
-        run: &Run,
-        inventory: &Inventory,
-        reporter: &Reporter,
-        stop: watch::Receiver<bool>,
-    ) -> Result<(), NotStarted> {
+    /// Prints the plan and asks, if it concerns the user. Returns whether the run can begin.
+    pub async fn review(&self, dialogue: &Dialogue<'_>, preview: &Outcome) -> Result<bool, NotStarted> {
+        let Execution { context, reporter, request, .. } = dialogue.execution;
+        // What can be reached is destroyed, even if a host is down.
+        let destroys = matches!(self, Self::Destroy { .. });
+        if !destroys && preview.run.exit() != ExitStatus::Done {
+            return Ok(false);
+        }
+        if !self.concerns(preview) {
+            return Ok(!destroys);
+        }
+        let loss = preview.passes.iter().find_map(|planned| planned.pass.loss).unwrap_or_default();
         let question = match self {
-            Self::Never => return Ok(()),
-            Self::Restarts | Self::Changes => Some("Continue? [Y/n] ".to_owned()),
-            Self::Name(question) => Some(question.clone()),
+            Self::Name => Some(name_question(loss, &request.inventory.cluster)),
             Self::Destroy { question, .. } => question.clone(),
+            Self::Never | Self::Restarts | Self::Changes => Some("Continue? [Y/n] ".to_owned()),
         };
-        plan_text::pending(&run.plan).into_iter().for_each(|event| reporter.emit(event));
+        plan_text::pending(&preview.run.plan).into_iter().for_each(|event| reporter.emit(event));
         let _quiet = reporter.hold();
         if !context.is_json() {
-            let text = format!("{}\n", plan_text::plan(&run.plan, inventory, context.stdout_style(), false));
+            let text = format!("{}\n", plan_text::all_passes(preview, context.stdout_style(), false));
             // The user has to see the plan to agree to it, so it must not go to a file.
             if question.is_some() && !context.around.stdout_tty {
                 context.output.err(&text);
@@ -65,14 +70,27 @@ impl Confirmation {
                 return Err(NotStarted::Declined);
             }
         }
-        let Some(question) = question else { return Ok(()) };
-        let Some(answer) = answer(&context.output, &question, stop).await else { return Err(NotStarted::Interrupted) };
-        match self {
-            Self::Name(_) | Self::Destroy { .. } if answer.trim() != inventory.cluster => Err(NotStarted::OtherName),
-            Self::Restarts | Self::Changes if !answer.trim().is_empty() && !is_yes(&answer) => {
-                Err(NotStarted::Declined)
+        match (self, question) {
+            (_, None) => Ok(true),
+            (Self::Name | Self::Destroy { .. }, Some(question)) => {
+                dialogue.require_name(&question).await.map(|()| true)
             }
-            _ => Ok(()),
+            (_, Some(question)) => {
+                let answer = dialogue.answer(&question).await?;
+                if answer.trim().is_empty() || is_yes(&answer) { Ok(true) } else { Err(NotStarted::Declined) }
+            }
         }
+    }
+}
+
+impl Dialogue<'_> {
+    async fn answer(&self, question: &str) -> Result<String, NotStarted> {
+        answer(&self.execution.context.output, question, self.stop.clone()).await.ok_or(NotStarted::Interrupted)
+    }
+
+    /// Asks a question whose right answer is the cluster's name.
+    pub async fn require_name(&self, question: &str) -> Result<(), NotStarted> {
+        let is_right = self.answer(question).await?.trim() == self.execution.request.inventory.cluster;
+        if is_right { Ok(()) } else { Err(NotStarted::OtherName) }
     }
 }

@@ -4,6 +4,7 @@ use etcd_ha::cluster::health::quorum;
 use etcd_ha::desired::config::{OptionChange, option_changes};
 use etcd_ha::engine::Plan;
 use etcd_ha::inventory::Inventory;
+use etcd_ha::operations::{Outcome, Planned};
 use etcd_ha::report::{Event, Style, count, diff, host_names, pad, width};
 use etcd_ha::tasks::TextDiff;
 use semver::Version;
@@ -33,11 +34,28 @@ pub(crate) fn passes(passes: &[Version]) -> Vec<Event> {
 }
 
 /// The list of passes, if there is more than one.
-pub(crate) fn route(passes: &[Version]) -> String {
+fn route(passes: &[Version]) -> String {
     let [first, _, ..] = passes else { return String::new() };
     let names: Vec<String> = passes.iter().map(ToString::to_string).collect();
     let names = names.join(", then ");
     format!("{} passes: etcd {names}. This is the plan of the first, to {first}:\n\n", passes.len())
+}
+
+/// The plans of all passes.
+pub(crate) fn all_passes(outcome: &Outcome, style: Style, full: bool) -> String {
+    let (mut parts, mut before) = (Vec::new(), None);
+    for Planned { pass, plan: own } in &outcome.passes {
+        let inventory = &*pass.scope.inventory;
+        match (own, before.replace(inventory)) {
+            (Some(own), _) if own.is_empty() => {}
+            (Some(own), _) => parts.push(plan(own, inventory, style, full)),
+            (None, before) => {
+                let expected = plan(&Plan::of_upgrade(before.unwrap_or(inventory), inventory), inventory, style, full);
+                parts.push(format!("Then, to {}:\n\n{expected}", inventory.version));
+            }
+        }
+    }
+    route(&outcome.run.versions) + &parts.join("\n")
 }
 
 /// A change, and the hosts on which it is pending.
@@ -51,7 +69,7 @@ struct Change<'a> {
 
 /// The changes with their hosts, then the order in which members are changed. `full` names every change, and adds the
 /// differences in text files.
-pub(crate) fn plan(plan: &Plan, inventory: &Inventory, style: Style, full: bool) -> String {
+fn plan(plan: &Plan, inventory: &Inventory, style: Style, full: bool) -> String {
     let mut changes: Vec<Change<'_>> = Vec::new();
     let mut add = |task, text: String, host| match changes.iter_mut().find(|known| known.text == text) {
         Some(known) if known.hosts.contains(&host) => {}
@@ -87,7 +105,7 @@ pub(crate) fn plan(plan: &Plan, inventory: &Inventory, style: Style, full: bool)
     if !plan.rolling.is_empty() {
         let order: Vec<&str> = plan.rolling.iter().map(|member| member.host.as_str()).collect();
         let _ = writeln!(text, "one member at a time: {}", order.join(", "));
-        for member in plan.rolling.iter().filter(|member| member.gate.starts_with("would")) {
+        for member in plan.rolling.iter().filter(|member| !member.is_open) {
             let _ = writeln!(text, "  {} {}", member.host, member.gate);
         }
     }
@@ -169,7 +187,8 @@ mod tests {
     fn a_plan() -> Plan {
         let (old, new) = ("ETCD_NAME=x\nETCD_SNAPSHOT_COUNT=2\n", "ETCD_NAME=x\nETCD_SNAPSHOT_COUNT=3\n");
         let (written, restart) = ("write /etc/etcd/etcd.conf", "restart etcd: it runs with an older configuration");
-        let turn = |host: &str, gate: &str| Rolling { host: host.into(), gate: gate.into() };
+        let turn =
+            |host: &str, gate: &str| Rolling { host: host.into(), gate: gate.into(), is_open: gate.ends_with("spare") };
         let margin = "3 voters, 3 healthy, 2 needed: 1 to spare";
         Plan {
             pending: vec![

@@ -1,24 +1,14 @@
-//! The exit status of an operation, and its result in words.
+//! The result of an operation in words.
 
 use crate::cli::operation::run_options::RunOptions;
-use common::error::{ExitStatus, Explain, line};
+use common::error::{ExitStatus, line};
 use etcd_ha::cluster::health::quorum;
 use etcd_ha::cluster::problem::Problem;
 use etcd_ha::desired::config::endpoints;
 use etcd_ha::engine::{Run, Turns};
 use etcd_ha::inventory::Inventory;
+use etcd_ha::operations::Intent;
 use etcd_ha::report::count;
-
-/// The exit status of the most serious failure. `detailed` reports pending changes by an exit status of their own.
-pub(crate) fn exit_status(run: &Run, detailed: bool) -> ExitStatus {
-    let failures = run.failures.iter().map(Explain::exit);
-    match failures.max() {
-        Some(exit) => exit,
-        None if run.stopped_in.is_some() => ExitStatus::Interrupted,
-        None if detailed && !run.plan.is_empty() => ExitStatus::Pending,
-        None => ExitStatus::Done,
-    }
-}
 
 /// The result of a run. `health` has the numbers of healthy members and of all members. `problem` keeps the cluster from being
 /// healthy.
@@ -50,7 +40,7 @@ pub(crate) fn message(
         Some((healthy, all)) if healthy < all => {
             format!("{cluster}: {done}, but only {healthy} of {all} members are healthy")
         }
-        Some((healthy, all)) if unchanged && options.upgrade.is_some() => {
+        Some((healthy, all)) if unchanged && matches!(options.intent, Intent::Deploy { .. }) => {
             format!("{cluster} is up to date: {healthy} of {all} members healthy")
         }
         Some((healthy, all)) if unchanged => format!("{cluster}: nothing to do, {healthy} of {all} members healthy"),

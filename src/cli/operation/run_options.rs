@@ -2,10 +2,10 @@
 
 use crate::cli::flags::common::RollingArgs;
 use crate::cli::flags::provisioning::Provisioning;
-use crate::cli::flags::upgrade::UpgradeArgs;
 use crate::cli::operation::confirm_plan::Confirmation;
 use common::error::Error;
 use etcd_ha::cluster::restore::Restore;
+use etcd_ha::operations::Intent;
 use etcd_ha::playbook::{Playbook, embedded};
 use etcd_ha::report::Waits;
 use release::Arch;
@@ -23,20 +23,14 @@ type OnStopover<'a> = Box<dyn Fn(&Version) -> Option<String> + 'a>;
 pub(crate) struct RunOptions<'a> {
     /// The name of the subcommand in the run log and in the hosts' records.
     pub command: &'static str,
-    pub playbook: Playbook,
+    pub intent: Intent,
     pub rolling: RollingArgs,
     /// Exit with 10 if a dry run finds changes.
     pub detailed_exitcode: bool,
     /// For playbooks that copy files to the hosts.
     pub provisioning: Option<Provisioning>,
     pub confirmation: Confirmation,
-    /// How to reach the inventory's version. `None` runs the playbook once, whatever the members run.
-    pub upgrade: Option<UpgradeArgs>,
-    /// The host whose member is to leave the cluster.
-    pub leaving: Option<String>,
-    /// The restore to work on. It stops all members on purpose.
-    pub restore: Option<Restore>,
-    /// The state of the cluster after a successful run, if its members do not run then: `stopped`.
+    /// The state of the cluster after a successful run, for the last line, if its members do not run then: `stopped`.
     pub ends: Option<&'static str>,
     pub on_success: OnSuccess<'a>,
     pub on_stopover: OnStopover<'a>,
@@ -45,16 +39,18 @@ pub(crate) struct RunOptions<'a> {
 impl RunOptions<'_> {
     /// The defaults for a subcommand that starts or restarts members.
     pub fn new(command: &'static str, playbook: Playbook) -> Self {
+        Self::of(command, Intent::Playbook(playbook))
+    }
+
+    /// The same for any intent.
+    pub fn of(command: &'static str, intent: Intent) -> Self {
         Self {
             command,
-            playbook,
+            intent,
             rolling: RollingArgs::default(),
             detailed_exitcode: false,
             provisioning: None,
             confirmation: Confirmation::Never,
-            upgrade: None,
-            leaving: None,
-            restore: None,
             ends: None,
             on_success: Box::new(|_| Ok(Vec::new())),
             on_stopover: Box::new(|_| None),
@@ -81,4 +77,6 @@ pub(crate) struct RunSummary {
     pub digests: BTreeMap<Arch, String>,
     /// What the client of `--probe` noticed.
     pub waits: Waits,
+    /// The restore that the run worked on.
+    pub restore: Option<Restore>,
 }

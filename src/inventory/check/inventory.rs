@@ -4,7 +4,7 @@ use super::checker::Checker;
 use super::host::{Defaults, SERVICE};
 use super::members::member_count;
 use crate::inventory::model::Inventory;
-use crate::inventory::{Unversioned, rules, schema};
+use crate::inventory::{Source, rules, schema};
 use crate::yaml::{At, Problem};
 use common::words::{Finding, quoted};
 use etcd::version;
@@ -61,7 +61,7 @@ pub(in crate::inventory) fn check(
         path: path.to_path_buf(),
         cluster: cluster.value,
         version,
-        unversioned: Unversioned::default(),
+        source: Source::default(),
         release,
         digests,
         pki,

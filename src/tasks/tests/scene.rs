@@ -207,6 +207,7 @@ impl Scene {
     pub fn cluster(&self) -> Cluster<'_> {
         let host = self.inventory.hosts[0].name.as_str();
         Cluster {
+            unobserved: std::collections::BTreeMap::new(),
             inventory: &self.inventory,
             facts: self.facts.iter().map(|(host, facts)| (host.as_str(), facts.clone())).collect(),
             desired: self.desired.iter().map(|(host, desired)| (host.as_str(), desired.clone())).collect(),

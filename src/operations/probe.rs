@@ -1,7 +1,7 @@
 //! `--probe`: writes to the cluster during the run, and reports what a client noticed.
 
-use etcd_ha::fleet::{Fleet, Tally, Writer};
-use etcd_ha::report::{Activity, Event, Reporter, Waits};
+use crate::fleet::{Fleet, Tally, Writer};
+use crate::report::{Activity, Event, Reporter, Waits};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use time::OffsetDateTime;
@@ -17,18 +17,18 @@ fn waits(tally: &Tally) -> Waits {
 }
 
 /// A client that writes, and the record of tasks that explains its longest wait.
-pub(crate) struct Probe {
+pub(super) struct Probe {
     writer: Writer,
     activity: Activity,
 }
 
 impl Probe {
-    pub(crate) fn start(fleet: Arc<Fleet>, activity: Activity) -> Self {
+    pub(super) fn start(fleet: Arc<Fleet>, activity: Activity) -> Self {
         Self { writer: Writer::start(fleet), activity }
     }
 
     /// Stops the client and reports its result.
-    pub(crate) async fn end(self, reporter: &Reporter) -> Waits {
+    pub(super) async fn end(self, reporter: &Reporter) -> Waits {
         let (begun, now) = (Instant::now(), OffsetDateTime::now_utc());
         let tally = self.writer.stop().await;
         let waits = tally.as_ref().map(waits).unwrap_or_default();

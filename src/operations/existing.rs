@@ -1,9 +1,9 @@
 //! Points to the backups of a cluster that has no data, or may have lost it.
 
-use etcd_ha::backup::{Backups, Stored};
-use etcd_ha::diagnosis::explain::{ClusterView, Finding, Severity, Step};
-use etcd_ha::fleet::Fleet;
-use etcd_ha::report::{cluster_folder, one_line, state_folder};
+use crate::backup::{Backups, Stored};
+use crate::diagnosis::explain::{ClusterView, Finding, Severity, Step};
+use crate::fleet::Fleet;
+use crate::report::{cluster_folder, one_line, state_folder};
 use time::OffsetDateTime;
 
 async fn search(fleet: &Fleet, before: OffsetDateTime) -> Option<Result<Stored, String>> {
@@ -19,9 +19,9 @@ fn restore_command(fleet: &Fleet, backup: &Stored) -> String {
     format!("etcd-ha restore -i {} {}", fleet.inventory.shell_path(), ssh::quote(&one_line(&backup.to_string())))
 }
 
-/// The warning of a run that creates a cluster, and began at this time.
-pub(in crate::cli) async fn warning(fleet: &Fleet, begun: OffsetDateTime) -> Option<String> {
-    Some(match search(fleet, begun).await? {
+/// The warning of a run that creates a cluster.
+pub(super) async fn warning(fleet: &Fleet) -> Option<String> {
+    Some(match search(fleet, fleet.started).await? {
         Ok(backup) => format!(
             "a new cluster starts empty, but backups exist, such as {}; `{}` restores it, and `{}` shows all",
             backup.summary(),
@@ -33,7 +33,7 @@ pub(in crate::cli) async fn warning(fleet: &Fleet, begun: OffsetDateTime) -> Opt
 }
 
 /// The notice of `explain`, if the cluster has no quorum or was never written to.
-pub(in crate::cli) async fn finding(fleet: &Fleet, view: &ClusterView) -> Option<Finding> {
+pub async fn finding(fleet: &Fleet, view: &ClusterView) -> Option<Finding> {
     let serves = view.health.can_elect();
     if serves && view.revision != Some(1) {
         return None;

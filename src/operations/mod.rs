@@ -1,0 +1,29 @@
+//! Every change of a cluster: a [`Request`] says what the user wants, [`next_pass`] decides how to get there, and [`run`] holds the
+//! locks and has the engine run each pass.
+
+mod deploy;
+mod evidence;
+pub mod existing;
+mod membership;
+mod next_pass;
+mod outcome;
+mod pass;
+mod probe;
+mod record;
+mod recover;
+mod remote;
+mod request;
+mod restore;
+mod run;
+mod site;
+#[cfg(test)]
+mod tests;
+
+pub use evidence::{Evidence, Halt, Need, Origin, Snapshot};
+pub use next_pass::{Next, NextPassFn, Remark, next_pass};
+pub use outcome::{NotStarted, Outcome, Planned};
+pub use pass::{Edit, Pass, Scope, Step};
+pub use remote::{Finished, Remote};
+pub use request::{Data, Intent, NamedHost, Request};
+pub use run::{Settings, run};
+pub use site::{Site, User};
