@@ -26,6 +26,7 @@ pub fn after(node: &Node<'_>, change: Change) -> HostFacts {
             facts.process = None;
         }
         Change::Fetch | Change::Harmless | Change::Stage | Change::MoveLeadership => {}
+        Change::DeleteData | Change::DiscardOld | Change::Downgrade => {}
         Change::RemoveMember | Change::Retire | Change::AddMember | Change::MoveMember | Change::Promote => {}
     }
     facts

@@ -32,6 +32,31 @@ pub enum Change {
     /// Kills a member, as a test, and starts it again.
     Crash,
     Stop,
+    /// Deletes the data of a member that is down.
+    DeleteData,
+    /// Deletes the data that restores have put aside.
+    DiscardOld,
+    /// Has the cluster agree on an earlier minor version.
+    Downgrade,
+}
+
+/// What a change puts at risk, and therefore what the gate checks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Risk {
+    /// Nothing by itself. The gate is asked only if a member's turn begins with it.
+    None,
+    /// A member's vote, until it is back.
+    Vote,
+    /// The member list, and with it the quorum.
+    List,
+    /// Data that a removed member has.
+    RemovedData,
+    /// A member's data.
+    Data,
+    /// The undo of a restore.
+    OldData,
+    /// The cluster's version.
+    Version,
 }
 
 impl Change {
@@ -51,20 +76,35 @@ impl Change {
             Self::Reboot => "rebooted",
             Self::Crash => "killed and started again",
             Self::Stop => "stopped",
-            Self::Fetch | Self::Harmless | Self::Stage | Self::Retire => return None,
+            Self::Fetch | Self::Harmless | Self::Stage => return None,
+            Self::Retire | Self::DeleteData | Self::DiscardOld | Self::Downgrade => return None,
         })
+    }
+
+    #[must_use]
+    pub fn risk(self) -> Risk {
+        match self {
+            Self::Fetch | Self::Harmless | Self::Stage | Self::Activate | Self::RollBack => Risk::None,
+            Self::MoveLeadership | Self::MoveMember | Self::Start => Risk::None,
+            Self::Restart | Self::Reboot | Self::Crash | Self::Stop => Risk::Vote,
+            Self::RemoveMember | Self::AddMember | Self::Promote => Risk::List,
+            Self::Retire => Risk::RemovedData,
+            Self::DeleteData => Risk::Data,
+            Self::DiscardOld => Risk::OldData,
+            Self::Downgrade => Risk::Version,
+        }
     }
 
     /// Whether the member is taken down.
     #[must_use]
     pub fn takes_down(self) -> bool {
-        matches!(self, Self::Restart | Self::Reboot | Self::Crash | Self::Stop)
+        self.risk() == Risk::Vote
     }
 
     /// Whether the member list changes.
     #[must_use]
     pub fn changes_list(self) -> bool {
-        matches!(self, Self::RemoveMember | Self::AddMember | Self::Promote)
+        self.risk() == Risk::List
     }
 
     /// Whether the change activates other files on the host.

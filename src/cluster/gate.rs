@@ -1,9 +1,9 @@
-//! The quorum gate: decides whether a member may be taken down, or the member list may change.
+//! The quorum gate: decides whether a member may be taken down, the member list may change, or data may be deleted.
 //!
 //! A pure function of every member's answer. It opens only if every *other* voter is healthy and caught up, all agree
 //! on the members and the leader, and a quorum remains.
 
-use super::Change;
+use super::change::{Change, Risk};
 use super::health::{ClusterHealth, HealthIssue, MemberHealth, quorum};
 use super::problem::Problem;
 use crate::host::UnitState;
@@ -92,28 +92,40 @@ impl fmt::Display for Margin {
 }
 
 /// Decides whether the change of the member on `host` may begin now.
-///
-/// An unhealthy member may be repaired while the others have a quorum. A single voter may be restarted, since the
-/// cluster cannot keep its quorum anyway. Without a quorum, a member that is down may be changed: no client
-/// is served, and only repairs can restore the quorum.
 #[must_use]
 pub fn gate(scene: &GateInput<'_>, host: &str) -> Gate {
     let health = scene.health;
-    let (voters, healthy) = (health.voters(), health.serving());
-    let margin = Margin { voters, healthy };
+    let margin = Margin { voters: health.voters(), healthy: health.serving() };
     let target_healthy = health.member(host).is_some_and(MemberHealth::serves);
     if let Some(problem) = health.problems.iter().find(|problem| matches!(problem, Problem::Clusters(..))) {
         return Gate::refuse(problem.to_string());
     }
-    if scene.change == Change::Retire {
-        return may_retire(health, host, margin);
+    let wrong_data = || would_spread_wrong_data(scene, host);
+    match scene.change.risk() {
+        // A turn may take its member down, whatever it begins with.
+        Risk::None | Risk::Vote => wrong_data().unwrap_or_else(|| may_take_down(scene, host, margin, target_healthy)),
+        Risk::List => wrong_data().unwrap_or_else(|| may_change_list(scene, margin, target_healthy)),
+        Risk::RemovedData => may_retire(health, host, margin),
+        Risk::Data => may_delete_data(scene, host, margin),
+        Risk::OldData if target_healthy => Gate::Go(margin),
+        Risk::OldData => Gate::refuse("its member does not serve, so the old data may be the only good one".to_owned()),
+        // No member could be changed afterwards, and the cluster would stay between two versions.
+        Risk::Version => match health.members.iter().find(|member| member.issue.is_some()) {
+            Some(member) => {
+                Gate::Wait(format!("a downgrade starts only if all members are healthy; {}", member.line()))
+            }
+            None => Gate::Go(margin),
+        },
     }
-    if let Some(refusal) = would_spread_wrong_data(scene, host) {
-        return refusal;
-    }
-    if scene.change.changes_list() {
-        return may_change_list(scene, margin, target_healthy);
-    }
+}
+
+/// Decides whether a member may be taken down.
+///
+/// An unhealthy member may be repaired while the others have a quorum. A single voter may be restarted, since the
+/// cluster cannot keep its quorum anyway. Without a quorum, a member that is down may be changed: no client
+/// is served, and only repairs can restore the quorum.
+fn may_take_down(scene: &GateInput<'_>, host: &str, margin: Margin, target_healthy: bool) -> Gate {
+    let (health, Margin { voters, healthy }) = (scene.health, margin);
     if let Some(problem) = health.problems.iter().find(|problem| matches!(problem, Problem::FilesGone(_)))
         && target_healthy
     {
@@ -267,6 +279,13 @@ fn may_retire(health: &ClusterHealth, host: &str, margin: Margin) -> Gate {
         return Gate::refuse(format!("member `{host}` is still a voter ({margin})"));
     }
     if margin.has_quorum() { Gate::Go(margin) } else { may_get_quorum(health, margin) }
+}
+
+/// Decides whether the data of a member that is down may be deleted: the others serve without it, or the user has stopped them all.
+fn may_delete_data(scene: &GateInput<'_>, host: &str, margin: Margin) -> Gate {
+    let health = scene.health;
+    let is_stopped = |member: &MemberHealth| scene.processes.get(&member.probe.host).is_some_and(Process::is_down);
+    if health.members.iter().all(is_stopped) { Gate::Go(margin) } else { may_retire(health, host, margin) }
 }
 
 /// Decides on a removal while there is no quorum. If enough members only lack a leader, they may elect one soon.

@@ -19,7 +19,7 @@ pub mod strays;
 mod versions;
 
 pub use after::after;
-pub use change::Change;
+pub use change::{Change, Risk};
 pub use member_state::{MemberState, member_state};
 pub use state::{Cluster, Disruption, Local, Needs, Node, SnapshotPlace, Turn};
 pub use versions::member_version;

@@ -3,7 +3,7 @@
 use super::failure::Failure;
 use super::step::{Steps, did_not_take};
 use super::world::World;
-use crate::cluster::Change;
+use crate::cluster::{Change, Risk};
 use crate::fleet::TaskError;
 use crate::tasks::{ControllerTaskKind, Decision, Summary};
 use tokio::time::Instant;
@@ -50,7 +50,9 @@ impl<W: World> Steps<'_, W> {
                 return Ok(parts);
             }
             Decision::Do(change, parts) => {
-                if let Some(host) = cluster.leaving().filter(|_| change.changes_list()) {
+                // Unless a member leaves, the change concerns all of them, and the gate's answer is the same for each.
+                let host = cluster.leaving().or(cluster.inventory.hosts.first());
+                if let Some(host) = host.filter(|_| change.risk() != Risk::None) {
                     self.pass_gate(host, change).await?;
                 }
                 parts

@@ -4,7 +4,7 @@ use super::engine::Engine;
 use super::failure::Failure;
 use super::record::Record;
 use super::world::World;
-use crate::cluster::{Change, Cluster, Disruption, Node, Turn, after};
+use crate::cluster::{Change, Cluster, Disruption, Node, Risk, Turn, after};
 use crate::fleet::TaskError;
 use crate::host::HostFacts;
 use crate::inventory::Host;
@@ -254,7 +254,7 @@ impl<'a, W: World> Steps<'a, W> {
                 Ok(if taken_down { parts } else { Vec::new() })
             }
             Decision::Do(change, parts) => {
-                if change.changes_list() {
+                if change.risk() != Risk::None && !self.is_outage(change) {
                     self.pass_gate(host, change).await?;
                 }
                 if self.rolling.get() && change.activates() {
@@ -272,9 +272,9 @@ impl<'a, W: World> Steps<'a, W> {
         }
     }
 
-    /// Whether the change stops the cluster on purpose. A rolling play never does.
+    /// Whether the change stops or deletes the cluster on purpose. A rolling play never does.
     fn is_outage(&self, change: Change) -> bool {
-        self.engine.outage && change == Change::Stop && !self.rolling.get()
+        self.engine.outage && matches!(change, Change::Stop | Change::DeleteData) && !self.rolling.get()
     }
 
     /// Takes a member down, and usually starts it again: behind the gate, and never two members at once. Returns false if that

@@ -75,7 +75,10 @@ impl Decision<'_> {
         let host =
             NamedHost { name: name.clone(), address: left_out.map(|other| other.address).or(host.address.clone()) };
         let pass = leave(inventory, &host, built_in(if forget { "remove-forget" } else { "remove" })?)?;
-        Ok(Pass { edit: without_host(inventory.written(), name).map(|new| after_leaving(inventory, name, new)), ..pass })
+        Ok(Pass {
+            edit: without_host(inventory.written(), name).map(|new| after_leaving(inventory, name, new)),
+            ..pass
+        })
     }
 
     /// If the old member serves, it leaves last, so that the cluster can spare a member all the time.

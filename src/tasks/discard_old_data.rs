@@ -27,7 +27,7 @@ impl HostTask for DiscardOldData {
                 hint,
             ));
         }
-        Ok(Decision::one(Change::Harmless, format!("delete {folders}: no restore can be undone after that")))
+        Ok(Decision::one(Change::DiscardOld, format!("delete {folders}: no restore can be undone after that")))
     }
 
     async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {

@@ -18,7 +18,7 @@ fn decision(due: Due, cluster: &Cluster<'_>) -> Decision {
     match due {
         Due::Nothing => Decision::Nothing,
         Due::Enable { from } => Decision::one(
-            Change::Harmless,
+            Change::Downgrade,
             format!(
                 "have the cluster agree on a downgrade from etcd {}.{} to {}.{}",
                 from.major, from.minor, desired.major, desired.minor

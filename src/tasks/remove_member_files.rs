@@ -73,7 +73,9 @@ impl HostTask for RemoveMemberFiles {
                 _ => format!("delete {path}"),
             }));
         }
-        Ok(Decision::all(if stops { Change::Stop } else { Change::Harmless }, changes))
+        let deletes_data = self.to_delete(node, installed).iter().any(|file| file.kind == InstalledKind::Data);
+        let change = if deletes_data { Change::DeleteData } else { Change::Harmless };
+        Ok(Decision::all(if stops { Change::Stop } else { change }, changes))
     }
 
     fn warnings(&self, node: &Node<'_>) -> Vec<String> {

@@ -321,6 +321,28 @@ fn data_is_put_aside_only_if_the_cluster_serves_without_it() {
 }
 
 #[test]
+fn deleting_data_and_downgrading_are_gated() {
+    let (runs, stopped) = (process("active", "running", 7), process("inactive", "dead", 0));
+    for (change, states, want) in [
+        (Change::DeleteData, [Leads, Follows, Down], "go: "),
+        (Change::DeleteData, [Down, Down, Down], "go: "),
+        (Change::DeleteData, [NoLeader, Down, Down], "refuse: there is no quorum"),
+        (Change::DeleteData, [Leads, Follows, Follows], "refuse: member `node03` is still a voter"),
+        (Change::DiscardOld, [Leads, Down, Follows], "go: "),
+        (Change::DiscardOld, [Leads, Follows, Down], "refuse: its member does not serve"),
+        (Change::Downgrade, [Leads, Follows, Follows], "go: "),
+        (Change::Downgrade, [Leads, Down, Follows], "wait: a downgrade starts only if all members are healthy"),
+    ] {
+        let of = |(place, state): (usize, &State)| {
+            (name(place), if *state == Down { stopped.clone() } else { runs.clone() })
+        };
+        let (health, processes) = (&cluster(&states), &(1..).zip(&states).map(of).collect());
+        let answer = words(&gate(&GateInput { change, health, processes, quota: QUOTA }, "node03"));
+        assert!(answer.starts_with(want), "{change:?} in {states:?}: {answer}");
+    }
+}
+
+#[test]
 fn the_member_list_changes_only_with_all_voters() {
     let margin = "(3 voters, 2 healthy, 2 needed: 0 to spare)";
     let go = |healthy| format!("go: 3 voters, {healthy} healthy, 2 needed: {} to spare", healthy - 2);
