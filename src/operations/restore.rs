@@ -9,8 +9,8 @@ use crate::cluster::bootstrap::Found;
 use crate::cluster::restore::{Action, Restore};
 use crate::diagnosis::undo::{Undo, former_inventory, require_hosts, undo};
 use crate::fleet::TaskError;
-use crate::host::{OtherHost, Stage};
-use crate::inventory::{Host, Inventory};
+use crate::host::{HostFacts, OtherHost, Stage};
+use crate::inventory::{Host, Inventory, with_host};
 use crate::playbook::Playbook;
 use common::error::ExitStatus;
 use std::sync::Arc;
@@ -72,8 +72,8 @@ impl Decision<'_> {
             },
         };
         if let Some(restore) = &mut pass.scope.restore {
+            restore.to_disable = [to_disable, self.unnamed(restore, without)?].concat();
             restore.left_out.extend(without.iter().map(OtherHost::of));
-            restore.to_disable = to_disable;
         }
         Ok(pass)
     }
@@ -93,6 +93,27 @@ impl Decision<'_> {
                 "let it take part, or stop it for good: `etcd-ha exec {name} -- systemctl disable --now {service}`"
             ),
         ))
+    }
+
+    /// The hosts with a member of the former cluster that the user has deleted from the inventory. They get the settings that all hosts
+    /// have.
+    fn unnamed(&self, restore: &Restore, without: &[Host]) -> Result<Vec<Host>, Halt> {
+        let inventory = &self.request.inventory;
+        let host = |other: &OtherHost| {
+            let text = with_host(inventory.written(), &other.name, &other.address)?;
+            inventory.edited(&text).ok()?.host(&other.name).cloned()
+        };
+        let is_unnamed = |other: &&OtherHost| without.iter().all(|host| host.address != other.address);
+        let hosts: Vec<Host> = restore.left_out.iter().filter(is_unnamed).filter_map(host).collect();
+        let former = restore.record.former.cluster_id;
+        // A host of the inventory may answer on a second address.
+        let is_own = |facts: &HostFacts| self.cluster.facts.values().any(|own| own.machine_id == facts.machine_id);
+        let is_former = |(host, facts): &(&Host, &HostFacts)| {
+            let there = Found::on(host, facts).cluster();
+            !is_own(facts) && there.is_some_and(|id| former.is_none_or(|former| former == id.0))
+        };
+        let reached = self.evidence.reached(&hosts)?.into_iter().filter(is_former);
+        self.require_gone(&reached.map(|(host, _)| host.clone()).collect::<Vec<_>>())
     }
 
     /// A host that does not answer could come back with the old data.

@@ -104,3 +104,14 @@ pub fn a_member_keeps_its_name_on_a_new_host_and_the_old_inventory_does_no_harm(
     site.run(&to(3)).exits(0).is_healthy(3);
     Members::of(&site, 3).assert_healthy();
 }
+
+pub fn a_restore_disables_hosts_that_were_deleted_from_the_inventory() {
+    let site = Site::up(3).with_release();
+    backed_up(&site, &site.inventory(1..=3));
+    site.run("stop --yes").exits(0);
+    site.write(&site.inventory(1..=1));
+    site.run(RESTORE).exits(0).is_healthy(1);
+    for host in ["node02", "node03"] {
+        assert_eq!(site.lab.read(host, "systemctl is-enabled etcd || :"), "disabled");
+    }
+}
