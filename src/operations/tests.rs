@@ -1,1 +1,194 @@
+//! The passes of each intent, as tables.
 
+use super::*;
+use crate::cluster::testing::State::{self, Down, Follows, Leads};
+use crate::cluster::testing::{cluster, inventory};
+use crate::desired::upgrade::Choice;
+use crate::host::{HostFacts, OtherHost};
+use crate::playbook::{Playbook, embedded};
+use crate::tasks::tests::scene::{Scene, stop};
+use common::error::line;
+use std::sync::Arc;
+
+/// The passes for a scene, and what the decision has asked for. Other hosts have these facts, or cannot be reached.
+fn decide(scene: &Scene, intent: Intent, others: Option<&Arc<HostFacts>>) -> (Result<Vec<Pass>, String>, Vec<Need>) {
+    let request =
+        Request { inventory: Arc::new(scene.inventory.clone()), limit: Vec::new(), intent, dry_run: false, nonce: 7 };
+    let (mut evidence, mut asked) = (Evidence::default(), Vec::new());
+    loop {
+        let need = match next_pass(&request, &scene.cluster(), &evidence).passes {
+            Ok(passes) => return (Ok(passes), asked),
+            Err(Halt::Refused(error)) => return (Err(line(&error)), asked),
+            Err(Halt::Needs(need)) => need,
+        };
+        assert!(!asked.contains(&need), "asked twice: {need:?}");
+        asked.push(need.clone());
+        match need {
+            Need::Observation(needs) => evidence.needs = needs,
+            Need::Hosts(hosts) => {
+                evidence.hosts.extend(hosts.iter().map(|host| (OtherHost::of(host), others.cloned())))
+            }
+            Need::Answers(hosts) => evidence.answers.extend(hosts.into_iter().map(|host| (host, None))),
+            Need::Logs => evidence.logs = Some(scene.wals.clone()),
+            Need::Revision => evidence.revision = Some(40),
+            Need::Snapshot(origin) => evidence.set_snapshot(origin.clone(), snapshot(&origin)),
+            Need::Proof => evidence.proven = true,
+            Need::Hash(bumped) => _ = evidence.hashes.insert(bumped, 1),
+            Need::NewerBackup(_, revision) => _ = evidence.newer_backups.insert(revision, None),
+        }
+    }
+}
+
+fn snapshot(origin: &Origin) -> Snapshot {
+    let name = if let Origin::Backup(name) = origin { name.clone() } else { "a copy".to_owned() };
+    Snapshot {
+        foreign: (name == "foreign.db").then(|| "its CA differs".to_owned()),
+        size: if name == "huge.db" { 1 << 40 } else { 1 << 20 },
+        revision: 9,
+        newest: 9,
+        name,
+        ..Snapshot::default()
+    }
+}
+
+/// The passes in a few words, or the refusal.
+fn said(scene: &Scene, intent: Intent) -> String {
+    let words = |pass: &Pass| match &pass.step {
+        Step::Play => pass.playbook.name.clone() + if pass.outage { " (outage)" } else { "" },
+        Step::Stopover(version) => format!("stopover {version}"),
+        Step::Deploy => "deploy".to_owned(),
+        Step::Prepare(host) => format!("prepare {host}"),
+        Step::Join(host) => format!("join {host}"),
+        Step::Leave(host) => format!("leave {host}"),
+        Step::Restore { action, number, .. } => format!("{action:?} {number}"),
+    };
+    decide(scene, intent, None)
+        .0
+        .map_or_else(|error| error, |passes| passes.iter().map(words).collect::<Vec<_>>().join(", "))
+}
+
+/// A cluster with these members, whose inventory has only the first `hosts` of them.
+fn scene(states: &[State], hosts: usize) -> Scene {
+    let listed = (1..=hosts).map(|n| format!("  - {{ name: node0{n}, address: 10.19.0.{} }}\n", 54 + n));
+    let mut scene = Scene::deployed();
+    scene.inventory =
+        inventory(&format!("cluster: prod\netcd:\n  version: 3.5.16\nhosts:\n{}", listed.collect::<String>()));
+    scene.facts.retain(|name, _| scene.inventory.host(name).is_some());
+    let mut probes = crate::cluster::testing::probes(states);
+    probes.truncate(hosts);
+    scene.members = Some(Arc::new(crate::cluster::health::ClusterHealth::assess(probes)));
+    scene
+}
+
+fn deploy(prune: bool) -> Intent {
+    let playbook = Playbook::parse("deploy.yaml", embedded("deploy").unwrap()).unwrap();
+    Intent::Deploy { playbook, upgrade: Choice::default(), prune }
+}
+
+fn replace(host: &str, with: &str) -> Intent {
+    Intent::Replace { host: host.to_owned(), with: with.parse().ok() }
+}
+
+fn backup(name: &str) -> Intent {
+    let data = Data::Backup { name: (!name.is_empty()).then(|| name.to_owned()), again: false, other_cluster: false };
+    Intent::Restore { data, without: Vec::new() }
+}
+
+#[test]
+fn passes_and_refusals() {
+    let healthy = || scene(&[Leads, Follows, Follows], 3);
+    let third_lost = || {
+        let mut scene = scene(&[Leads, Follows, Down], 3);
+        scene.facts.remove("node03");
+        scene
+    };
+    let first_stopped = || scene(&[Down, Leads, Follows], 3).facts(stop);
+    let remove = |host: &str, forget| Intent::Remove { host: host.parse().unwrap(), forget };
+    let restore = |data| Intent::Restore { data, without: Vec::new() };
+    let new = "node04=10.19.0.58";
+    for (what, scene, intent, want) in [
+        ("nothing special", healthy(), deploy(true), "deploy"),
+        (
+            "a lost member that the inventory lacks",
+            scene(&[Leads, Follows, Down], 2),
+            deploy(true),
+            "leave node03, deploy",
+        ),
+        ("the same without `--prune`", scene(&[Leads, Follows, Down], 2), deploy(false), "deploy"),
+        (
+            "two minor versions",
+            healthy().running(["3.4.30"; 3]).wanting_version("3.6.5"),
+            deploy(false),
+            "stopover 3.5.",
+        ),
+        ("a stop", healthy(), Intent::Stop, "stop (outage)"),
+        ("a destroy", healthy(), Intent::Destroy { data: true }, "destroy-data (outage)"),
+        ("a removal", healthy(), remove("node02", false), "leave node02"),
+        ("a typing error", healthy(), remove("node2", false), "there is no host `node2`"),
+        ("another address", healthy(), remove("node02=10.0.0.1", false), "`node02` has the address 10.19.0.56"),
+        ("no host is left out", healthy(), remove("node09", true), "no restore has left out `node09`"),
+        ("a new member on the same host", healthy(), replace("node02", ""), "join node02"),
+        ("a member that serves", healthy(), replace("node03", new), "join node04, leave node03"),
+        ("a lost host", third_lost(), replace("node03", new), "prepare node04, leave node03, join node04"),
+        (
+            "the same name",
+            third_lost(),
+            replace("node03", "node03=10.19.0.58"),
+            "prepare node03, leave node03, join node03",
+        ),
+        ("a backup", healthy(), backup("a.db"), "Restore 1"),
+        ("another cluster's", healthy(), backup("foreign.db"), "`foreign.db` is a backup of another cluster"),
+        ("one above the quota", healthy(), backup("huge.db"), "the data has 1"),
+        ("nothing to continue", healthy(), backup(""), "the hosts have no restore to continue"),
+        ("the old data", healthy(), restore(Data::Current), "restore-discard"),
+    ] {
+        let said = said(&scene, intent);
+        assert!(said.starts_with(want), "{what}: {said}");
+    }
+    for (what, scene, intent) in [
+        ("a member that is only stopped", first_stopped(), replace("node01", new)),
+        ("a new host without an address", healthy(), replace("node01", "node04")),
+        ("a recovery with a quorum", healthy(), restore(Data::Survivor { from: None })),
+        ("an undo without a restore", healthy(), restore(Data::Before { allow_outage: false })),
+    ] {
+        assert!(decide(&scene, intent, None).0.is_err(), "{what}");
+    }
+}
+
+#[test]
+fn the_inventory_changes_after_the_pass_that_makes_it_true() {
+    let passes = decide(&scene(&[Leads, Follows, Follows], 3), replace("node03", "node04=10.19.0.58"), None).0.unwrap();
+    let has = |pass: &Pass| ["node03", "node04"].map(|host| pass.edit.as_ref().unwrap().new.contains(host));
+    assert_eq!(passes.iter().map(has).collect::<Vec<_>>(), [[true, true], [false, true]]);
+}
+
+#[test]
+fn a_restore_needs_proof_and_raises_the_revision_above_the_members() {
+    let (passes, asked) = decide(&scene(&[Leads, Follows, Follows], 3), backup("a.db"), None);
+    let pass = passes.unwrap().remove(0);
+    assert!(asked.contains(&Need::Proof) && pass.outage && pass.loss.is_some());
+    assert!(pass.scope.restore.unwrap().record.revision > 40);
+}
+
+#[test]
+fn a_restore_refuses_a_host_that_was_not_observed() {
+    let scene = Scene { members: Some(Arc::new(cluster(&[Leads, Follows, Down]))), ..Scene::deployed() };
+    let mut cluster = scene.cluster();
+    cluster.facts.remove("node03");
+    cluster.unobserved.insert("node03", "no route".to_owned());
+    let inventory = Arc::new(scene.inventory.clone());
+    let request = Request { inventory, limit: Vec::new(), intent: backup("a.db"), dry_run: false, nonce: 7 };
+    let passes = next_pass(&request, &cluster, &Evidence::default()).passes;
+    assert!(matches!(passes, Err(Halt::Refused(error)) if line(&error) == "no route"));
+}
+
+#[test]
+fn a_restore_disables_former_members_that_the_inventory_lacks() {
+    let (scene, third) = (scene(&[Leads, Follows, Down], 2), Scene::deployed().facts["node03"].clone());
+    let blank = Scene::fresh().facts["node03"].clone();
+    for (there, want) in [(Some(&third), &["node03"][..]), (Some(&blank), &[]), (None, &[])] {
+        let restore = decide(&scene, backup("a.db"), there).0.unwrap().remove(0).scope.restore.unwrap();
+        assert_eq!(restore.to_disable.iter().map(|host| host.name.as_str()).collect::<Vec<_>>(), want);
+        assert_eq!(restore.left_out.len(), 1);
+    }
+}
