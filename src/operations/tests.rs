@@ -185,8 +185,11 @@ fn a_restore_refuses_a_host_that_was_not_observed() {
 #[test]
 fn a_restore_disables_former_members_that_the_inventory_lacks() {
     let (scene, third) = (scene(&[Leads, Follows, Down], 2), Scene::deployed().facts["node03"].clone());
+    let mut stopped = third.clone();
+    stop(Arc::make_mut(&mut stopped));
+    assert_eq!(decide(&scene, backup("a.db"), Some(&third)).0.unwrap_err(), "`node03` is not gone: its etcd runs");
     let blank = Scene::fresh().facts["node03"].clone();
-    for (there, want) in [(Some(&third), &["node03"][..]), (Some(&blank), &[]), (None, &[])] {
+    for (there, want) in [(Some(&stopped), &["node03"][..]), (Some(&blank), &[]), (None, &[])] {
         let restore = decide(&scene, backup("a.db"), there).0.unwrap().remove(0).scope.restore.unwrap();
         assert_eq!(restore.to_disable.iter().map(|host| host.name.as_str()).collect::<Vec<_>>(), want);
         assert_eq!(restore.left_out.len(), 1);
