@@ -6,6 +6,7 @@ use crate::host_files::{Cache, Variant};
 use crate::invariants::Violation;
 use crate::machine::{Bad, Machine, Stage};
 use crate::random::Random;
+use crate::request::Agrees;
 use crate::scenario::{Order, PlaybookKind, Scenario, playbook};
 use crate::shared::{Clock, DecideMembership, Shared, ShowFacts};
 use crate::site::{Controller, Site};
@@ -17,7 +18,8 @@ use etcd_ha::cluster::gate::{GateFn, gate};
 use etcd_ha::cluster::health::quorum;
 use etcd_ha::desired::Membership;
 use etcd_ha::desired::config::{CLUSTER_ID, value_of};
-use etcd_ha::engine::{Engine, Run};
+use etcd_ha::engine::Run;
+use etcd_ha::operations::{self, NextPassFn, Settings, next_pass};
 use etcd_ha::playbook::Playbook;
 use etcd_ha::report::Reporter;
 use std::cell::RefCell;
@@ -50,6 +52,7 @@ pub struct Runner {
     /// Whether members join with a vote, and not as learners.
     pub votes_at_once: bool,
     pub gate: GateFn,
+    pub next_pass: NextPassFn,
     pub decide: DecideMembership,
     /// Changes the facts about a host before tasks see them.
     pub show: ShowFacts,
@@ -66,6 +69,7 @@ impl Runner {
             guard: true,
             votes_at_once: false,
             gate,
+            next_pass,
             decide: membership,
             show: |facts| facts,
             playbooks: playbook,
@@ -219,30 +223,24 @@ impl Runner {
 
     /// Runs the program once. `None` if it was killed.
     async fn run(&self, site: &RefCell<Site>, order: Order, number: usize, shared: &Shared) -> Option<Run> {
-        let playbook = (self.playbooks)(order.playbook);
         let began = {
             let mut site = site.borrow_mut();
             site.controller = Controller::default();
             site.record(|| format!("RUN {number}: {order:?}"));
             site.now
         };
-        let sim = Sim::new(site, &self.cache, order, number, shared);
-        let stop = sim.stop.subscribe();
-        let engine = Engine {
-            world: &sim,
-            inventory: &sim.inventory,
+        let mut sim = Sim::new(site, &self.cache, order, number, shared);
+        let request = order.request(sim.inventory.clone(), self.playbooks);
+        let settings = Settings {
             reporter: &self.reporter,
             health_timeout: shared.patience,
-            gate: self.gate,
-            outage: false,
-            playbook,
-            dry: false,
             forks: 64,
-            limit: &order.limit(),
             ask: None,
-            stop,
+            stop: sim.stop.subscribe(),
+            gate: self.gate,
+            next_pass: self.next_pass,
         };
-        let mut work = pin!(engine.run());
+        let mut work = pin!(operations::run(&request, &mut sim, &Agrees, &settings));
         let mut limit = pin!(tokio::time::sleep(TIME_LIMIT));
         let ended = std::future::poll_fn(|context| {
             if let Poll::Ready(ended) = work.as_mut().poll(context) {
@@ -254,7 +252,7 @@ impl Runner {
             }
             if site.controller.dead || site.invariants.violation.is_some() { Poll::Ready(None) } else { Poll::Pending }
         });
-        let run = ended.await.map(|run| run.expect("the playbook fits"));
+        let run = ended.await.map(|run| run.expect("the playbook fits").run);
         let mut site = site.borrow_mut();
         site.advance(shared.clock.now());
         // Faults for this run do not start in the next one.
@@ -322,6 +320,15 @@ fn check_end(site: &mut Site, run: &Run, began: u64, order: Order) {
     }
     if run.failures.is_empty() && run.stopped_in.is_some() && !interrupted {
         site.invariants.report(4, "a run stopped without a reason".to_owned());
+    }
+    let leaves = match order.playbook {
+        PlaybookKind::Remove(place) => Some(place),
+        PlaybookKind::Prune => Some(order.hosts),
+        _ => None,
+    };
+    let is_listed = |place: &usize| site.clusters.iter().any(|cluster| cluster.at(*place).is_some());
+    if let Some(place) = leaves.filter(is_listed).filter(|_| run.exit() == ExitStatus::Done) {
+        site.invariants.report(8, format!("a run reported success, but node{:02} is still a member", place + 1));
     }
     if run.failures.is_empty() && run.stopped_in.is_none() && quiet && order.playbook == PlaybookKind::Deploy {
         for place in 0..order.hosts {

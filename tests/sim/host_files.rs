@@ -80,16 +80,16 @@ type Key = (usize, Variant, usize, ClusterId, bool, Vec<MemberId>);
 /// Values that are created once for each thread.
 #[derive(Default)]
 pub struct Cache {
-    inventories: RefCell<HashMap<(usize, Variant), Rc<Inventory>>>,
+    inventories: RefCell<HashMap<(usize, Variant), Arc<Inventory>>>,
     desired: RefCell<HashMap<Key, Arc<Desired>>>,
     host_files: RefCell<HashMap<*const Desired, Rc<HostFiles>>>,
 }
 
 impl Cache {
     /// The inventory with this number of hosts.
-    pub fn inventory(&self, hosts: usize, variant: Variant) -> Rc<Inventory> {
+    pub fn inventory(&self, hosts: usize, variant: Variant) -> Arc<Inventory> {
         let mut inventories = self.inventories.borrow_mut();
-        inventories.entry((hosts, variant)).or_insert_with(|| Rc::new(inventory(hosts, variant))).clone()
+        inventories.entry((hosts, variant)).or_insert_with(|| Arc::new(inventory(hosts, variant))).clone()
     }
 
     /// The desired files of the host at this position. `members` are those of the cluster that it joins.

@@ -1,4 +1,4 @@
-//! Tests the planner, the gate and the engine with random histories of a simulated cluster. A seed determines each
+//! Tests the operations, the gate and the engine with random histories of a simulated cluster. A seed determines each
 //! history. `ETCD_HA_SIM_HISTORIES` sets the number of histories, and `ETCD_HA_SIM_SEED` the first seed. By default, the
 //! histories are always the same, so that a failure comes from a change. `make soak` plays new ones.
 
@@ -15,6 +15,7 @@ mod member_list;
 mod mutants;
 mod raft;
 mod random;
+mod request;
 mod scenario;
 mod shared;
 mod site;

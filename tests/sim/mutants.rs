@@ -5,12 +5,14 @@ use crate::history::Runner;
 use crate::scenario::{PlaybookKind, playbook};
 use crate::search;
 use crate::shared::Decided;
+use etcd_ha::cluster::Cluster;
 use etcd_ha::cluster::bootstrap::{Found, membership};
 use etcd_ha::cluster::gate::{Gate, GateInput, MAX_LAG, Margin, gate};
 use etcd_ha::cluster::health::quorum;
 use etcd_ha::desired::Founding;
 use etcd_ha::desired::config::{CLUSTER_ID, value_of};
 use etcd_ha::host::HostFacts;
+use etcd_ha::operations::{Evidence, Intent, Next, Request, Step, next_pass};
 use etcd_ha::playbook::{Playbook, Tasks};
 use std::sync::{Arc, OnceLock};
 
@@ -26,7 +28,7 @@ struct Mutant {
     invariants: &'static [u8],
 }
 
-const MUTANTS: [Mutant; 13] = [
+const MUTANTS: [Mutant; 14] = [
     Mutant { what: "a gate that is always open", from: 1, apply: |runner| runner.gate = open, invariants: &[1] },
     Mutant {
         what: "a gate that does not wait",
@@ -69,8 +71,14 @@ const MUTANTS: [Mutant; 13] = [
     Mutant {
         what: "a removal that leaves etcd running",
         from: 1,
-        apply: |runner| runner.playbooks = lax,
+        apply: |runner| runner.next_pass = lax,
         invariants: &[5],
+    },
+    Mutant {
+        what: "a prune that removes nobody",
+        from: 1,
+        apply: |runner| runner.next_pass = keeping,
+        invariants: &[8],
     },
     Mutant {
         what: "a deploy that gives no votes",
@@ -161,9 +169,21 @@ fn hasty(which: PlaybookKind) -> &'static Playbook {
 }
 
 /// Removes a member, but does not stop it.
-fn lax(which: PlaybookKind) -> &'static Playbook {
-    static REMOVE: OnceLock<Playbook> = OnceLock::new();
-    if let PlaybookKind::Remove(_) = which { without("retire_data", which, &REMOVE) } else { playbook(which) }
+fn lax(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+    let mut next = next_pass(request, cluster, evidence);
+    for pass in next.passes.iter_mut().flatten().filter(|pass| matches!(pass.step, Step::Leave(_))) {
+        delete_task("retire_data", &mut pass.playbook);
+    }
+    next
+}
+
+/// Deploys, and keeps the members that the inventory lacks.
+fn keeping(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+    let mut next = next_pass(request, cluster, evidence);
+    if let (Intent::Deploy { .. }, Ok(passes)) = (&request.intent, &mut next.passes) {
+        passes.retain(|pass| !matches!(pass.step, Step::Leave(_)));
+    }
+    next
 }
 
 /// Leaves new members without a vote.
@@ -182,12 +202,16 @@ fn without_raft_snapshots(which: PlaybookKind) -> &'static Playbook {
 fn without(name: &str, which: PlaybookKind, made: &'static OnceLock<Playbook>) -> &'static Playbook {
     made.get_or_init(|| {
         let mut changed = playbook(which).clone();
-        for play in &mut changed.plays {
-            match &mut play.tasks {
-                Tasks::Hosts { tasks, .. } => tasks.retain(|task| task.task.name() != name),
-                Tasks::Controller(tasks) => tasks.retain(|task| task.task.name() != name),
-            }
-        }
+        delete_task(name, &mut changed);
         changed
     })
+}
+
+fn delete_task(name: &str, playbook: &mut Playbook) {
+    for play in &mut playbook.plays {
+        match &mut play.tasks {
+            Tasks::Hosts { tasks, .. } => tasks.retain(|task| task.task.name() != name),
+            Tasks::Controller(tasks) => tasks.retain(|task| task.task.name() != name),
+        }
+    }
 }

@@ -1,7 +1,7 @@
 //! The randomly chosen contents of a history.
 
 use crate::fault::{Fault, Trigger};
-use crate::host_files::{Variant, name};
+use crate::host_files::Variant;
 use crate::machine::{Bad, Data, Time};
 use crate::random::Random;
 use crate::site::Site;
@@ -21,13 +21,15 @@ pub enum PlaybookKind {
     Deploy,
     /// The same, without the host at this position.
     DeployWithout(usize),
+    /// The same with `--prune`, after the last host was deleted from the inventory.
+    Prune,
     /// A rolling restart.
     Restart,
     /// A restart in a parallel play.
     AllAtOnce,
-    /// The embedded playbook `replace`, for the member at this position.
+    /// `replace`, for the member at this position.
     Replace(usize),
-    /// The embedded playbook `remove`, for the member at this position.
+    /// `remove`, for the member at this position.
     Remove(usize),
 }
 
@@ -43,20 +45,6 @@ pub struct Order {
 impl Order {
     pub fn deploy(hosts: usize, variant: Variant) -> Self {
         Self { playbook: PlaybookKind::Deploy, hosts, variant }
-    }
-
-    /// The host whose member is to leave the cluster.
-    pub fn leaving(self) -> Option<String> {
-        if let PlaybookKind::Remove(place) = self.playbook { Some(name(place)) } else { None }
-    }
-
-    /// The hosts that may be changed; empty means all.
-    pub fn limit(self) -> Vec<String> {
-        match self.playbook {
-            PlaybookKind::Replace(place) | PlaybookKind::Remove(place) => vec![name(place)],
-            PlaybookKind::DeployWithout(place) => (0..self.hosts).filter(|other| *other != place).map(name).collect(),
-            _ => Vec::new(),
-        }
     }
 }
 
@@ -77,18 +65,16 @@ plays:
       - restart: { always: true }
 ";
 
+/// The playbook that the user names. Other operations choose their own.
 pub fn playbook(playbook: PlaybookKind) -> &'static Playbook {
-    static PLAYBOOKS: OnceLock<[Playbook; 5]> = OnceLock::new();
+    static PLAYBOOKS: OnceLock<[Playbook; 3]> = OnceLock::new();
     let parse = |text: &str| Playbook::parse("playbook.yaml", text).expect("a playbook");
-    let own = |name: &str| parse(embedded(name).expect("it is there"));
-    let [deploy, restart, at_once, replace, remove] =
-        PLAYBOOKS.get_or_init(|| [own("deploy"), parse(RESTART), parse(ALL_AT_ONCE), own("replace"), own("remove")]);
+    let all = || [embedded("deploy").expect("it is there"), RESTART, ALL_AT_ONCE].map(parse);
+    let [deploy, restart, at_once] = PLAYBOOKS.get_or_init(all);
     match playbook {
-        PlaybookKind::Deploy | PlaybookKind::DeployWithout(_) => deploy,
         PlaybookKind::Restart => restart,
         PlaybookKind::AllAtOnce => at_once,
-        PlaybookKind::Replace(_) => replace,
-        PlaybookKind::Remove(_) => remove,
+        _ => deploy,
     }
 }
 
@@ -168,7 +154,7 @@ impl Scenario {
         if let PlaybookKind::Replace(place) = playbook {
             faults.insert(0, (Trigger::At(begin), Fault::LosesDisk(place)));
         }
-        Self {
+        let mut scenario = Self {
             hosts,
             first,
             order: Order { playbook, hosts: wanted, variant: change },
@@ -180,7 +166,11 @@ impl Scenario {
             faults,
             foreign,
             writes: random.pick(&[0, 1, 1, 5]),
+        };
+        if matches!(playbook, PlaybookKind::Remove(_)) && random.percent(50) {
+            scenario.order = Order { playbook: PlaybookKind::Prune, hosts: left, variant: change };
         }
+        scenario
     }
 
     /// The start time of the history.
@@ -190,7 +180,7 @@ impl Scenario {
 
     /// Sets the first state of the site.
     pub fn prepare(&self, site: &mut Site, random: &mut Random) {
-        site.add_hosts(self.order.hosts);
+        site.add_hosts(self.order.hosts.max(self.hosts));
         site.writes = self.writes;
         site.faults.clone_from(&self.faults);
         site.bad = self.bad.map(|bad| (self.order.variant, bad));

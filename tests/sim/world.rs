@@ -3,7 +3,7 @@
 
 use crate::act::{Step, steps};
 use crate::fault::Trigger;
-use crate::host_files::{Cache, Variant, place};
+use crate::host_files::{Cache, Variant, name, place};
 use crate::machine::{Phase, Stage, Time};
 use crate::member_list::ListChange;
 use crate::raft::{SNAPSHOT_COUNT, observed_facts};
@@ -18,6 +18,7 @@ use etcd_ha::engine::World;
 use etcd_ha::fleet::{Reach, TaskError};
 use etcd_ha::host::{HostError, HostFacts};
 use etcd_ha::inventory::{Host, Inventory};
+use etcd_ha::operations::Scope;
 use etcd_ha::tasks::{ControllerTaskKind, HostTaskKind, successor};
 use release::Arch;
 use std::cell::{Cell, RefCell};
@@ -39,8 +40,10 @@ type Observations = Vec<Arc<HostFacts>>;
 pub struct Sim<'a> {
     pub site: &'a RefCell<Site>,
     pub cache: &'a Cache,
-    pub inventory: Rc<Inventory>,
-    pub variant: Variant,
+    pub inventory: Arc<Inventory>,
+    /// The variant of the current pass, and that of the request.
+    variant: Variant,
+    desired_variant: Variant,
     pub patience: Duration,
     pub clock: Clock,
     pub stop: watch::Sender<bool>,
@@ -82,6 +85,7 @@ impl<'a> Sim<'a> {
             site,
             cache,
             variant,
+            desired_variant: variant,
             patience: shared.patience,
             clock: shared.clock,
             stop: watch::Sender::new(false),
@@ -89,12 +93,28 @@ impl<'a> Sim<'a> {
             show: shared.show,
             decided: RefCell::default(),
             fresh: Founding::of(&inventory, format!("prod-{run:016x}")),
-            leaving: order.leaving(),
+            leaving: None,
             hosts: inventory.hosts.iter().map(|_| HostState::default()).collect(),
             cluster: RefCell::default(),
             reach: RefCell::default(),
             inventory,
         }
+    }
+
+    /// Turns to the hosts of a pass. Each keeps its position in all inventories.
+    pub fn turn_to(&mut self, scope: &Scope) {
+        if Arc::ptr_eq(&self.inventory, &scope.inventory) && self.leaving == scope.leaving {
+            return;
+        }
+        let hosts = &scope.inventory.hosts;
+        assert!(hosts.iter().enumerate().all(|(place, host)| host.name == name(place)), "{hosts:?}");
+        let has_version =
+            |variant: &Variant| self.cache.inventory(hosts.len(), *variant).version == scope.inventory.version;
+        self.variant = [self.desired_variant, Variant::Patch].into_iter().find(has_version).expect("a known stopover");
+        self.hosts.resize_with(hosts.len(), HostState::default);
+        self.hosts.iter().for_each(|host| *host.facts.borrow_mut() = None);
+        (self.inventory, self.leaving) = (scope.inventory.clone(), scope.leaving.clone());
+        (self.decided, self.cluster, self.reach) = Default::default();
     }
 
     fn now(&self) -> Time {

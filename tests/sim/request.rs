@@ -1,0 +1,86 @@
+//! The simulated hosts and user, as `operations::run` sees them.
+
+use crate::host_files::name;
+use crate::scenario::{Order, PlaybookKind};
+use crate::world::Sim;
+use common::error::Error;
+use etcd_ha::desired::upgrade::Choice;
+use etcd_ha::fleet::TaskError;
+use etcd_ha::inventory::Inventory;
+use etcd_ha::operations::{
+    Evidence, Intent, NamedHost, Need, NotStarted, Outcome, Pass, Remark, Request, Scope, Site, User,
+};
+use etcd_ha::playbook::Playbook;
+use std::sync::Arc;
+
+impl Order {
+    pub fn request(self, inventory: Arc<Inventory>, playbooks: fn(PlaybookKind) -> &'static Playbook) -> Request {
+        let playbook = || playbooks(self.playbook).clone();
+        // A user who takes back a bad patch release allows that.
+        let upgrade = Choice { downgrade: true, ..Choice::default() };
+        let deploy = |prune| Intent::Deploy { playbook: playbook(), upgrade, prune };
+        let intent = match self.playbook {
+            PlaybookKind::Deploy | PlaybookKind::DeployWithout(_) => deploy(false),
+            PlaybookKind::Prune => deploy(true),
+            PlaybookKind::Restart | PlaybookKind::AllAtOnce => Intent::Playbook(playbook()),
+            PlaybookKind::Replace(place) => Intent::Replace { host: name(place), with: None },
+            PlaybookKind::Remove(place) => {
+                Intent::Remove { host: NamedHost { name: name(place), address: None }, forget: false }
+            }
+        };
+        let limit = match self.playbook {
+            PlaybookKind::DeployWithout(place) => (0..self.hosts).filter(|other| *other != place).map(name).collect(),
+            _ => Vec::new(),
+        };
+        Request { inventory, limit, intent, dry_run: false, nonce: 0 }
+    }
+}
+
+/// Only one run exists at a time, so the hosts need no lock.
+impl Site for Sim<'_> {
+    type World = Self;
+
+    fn world(&self) -> &Self {
+        self
+    }
+
+    async fn enter(&mut self, scope: &Scope) -> Result<(), TaskError> {
+        self.turn_to(scope);
+        Ok(())
+    }
+
+    async fn lock(&mut self) -> Result<(), TaskError> {
+        Ok(())
+    }
+
+    async fn inventory(&mut self) -> Result<Arc<Inventory>, TaskError> {
+        Ok(self.inventory.clone())
+    }
+
+    async fn find_out(&mut self, need: Need, _: &mut Evidence) -> Result<(), TaskError> {
+        panic!("the simulation cannot find out {need:?}")
+    }
+}
+
+/// A user who has passed `--yes`.
+pub struct Agrees;
+
+impl User for Agrees {
+    fn reviews(&self) -> bool {
+        false
+    }
+
+    async fn confirm(&self, _: &Outcome) -> Result<bool, NotStarted> {
+        Ok(true)
+    }
+
+    async fn accept(&self, _: &str) -> Result<(), NotStarted> {
+        Ok(())
+    }
+
+    fn tell(&self, _: &Remark) {}
+
+    fn record(&self, _: &Pass) -> Result<(), Error> {
+        Ok(())
+    }
+}
