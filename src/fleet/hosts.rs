@@ -176,7 +176,10 @@ impl Fleet {
         let mut next = Self::new(inventory, self.reporter.clone(), options);
         let mut pool = self.pool.clone();
         for (host, state) in std::mem::take(&mut next.pool) {
-            match self.pool.iter().find(|(known, _)| *known == host) {
+            // A host that gets another name would be refused the lock that this run holds there.
+            let is_locked = |state: &HostState| state.lock.try_lock().is_ok_and(|lock| lock.is_some());
+            let is_renamed = |known: &OtherHost| OtherHost { name: host.name.clone(), ..known.clone() } == host;
+            match self.pool.iter().find(|(known, state)| *known == host || (is_renamed(known) && is_locked(state))) {
                 Some((_, known)) => _ = next.hosts.insert(host.name, known.clone()),
                 None => pool.push((host, state)),
             }

@@ -138,6 +138,10 @@ pub fn members_move_and_leave() {
     site.run(&format!("replace {} --with {with}", node(now[0]))).exits(0).is_healthy(3);
     has(&[now[1], now[2], 5]);
     site.run("deploy").exits(0).is_unchanged(3);
+
+    // The host loses its data, and gets another name. The run holds its lock under the old one.
+    site.lab.read("node05", "systemctl stop etcd; rm -r /var/lib/etcd/member");
+    site.run(&format!("replace node05 --with spare={}", site.lab.address(5))).exits(0).is_healthy(3);
 }
 
 /// Kills the command after each of these tasks, and then lets it end.
