@@ -32,6 +32,9 @@ impl Fleet {
         if let Some(message) = warning {
             self.reporter.emit(Event::Warning { host: None, message });
         }
+        if inventory == *self.inventory {
+            return Ok(None);
+        }
         Ok(Some(self.continued(Arc::new(inventory), self.options.clone()).await))
     }
 

@@ -193,8 +193,7 @@ impl Site for Remote<'_> {
 
     async fn enter(&mut self, scope: &Scope) -> Result<(), TaskError> {
         let Fleet { inventory, options, .. } = &*self.fleet;
-        let same_inventory = Arc::ptr_eq(inventory, &scope.inventory);
-        if same_inventory && options.leaving == scope.leaving && options.restore == scope.restore {
+        if *inventory == scope.inventory && options.leaving == scope.leaving && options.restore == scope.restore {
             return Ok(());
         }
         let options =
