@@ -1,6 +1,6 @@
 //! What subcommands share that run a playbook.
 
-pub(super) mod confirm_plan;
+mod confirm_plan;
 mod execution;
 mod plan_text;
 mod result;
@@ -13,9 +13,8 @@ use crate::cli::flags::common::{FORKS, RollingArgs, select_hosts};
 use crate::cli::flags::login::{LoginPassword, connector};
 use crate::cli::flags::target::Target;
 use crate::cli::limits;
-use crate::cli::operation::confirm_plan::Confirmation;
 use crate::cli::operation::execution::{Dialogue, Execution};
-use crate::cli::operation::run_options::RunOptions;
+use crate::cli::operation::run_options::{Confirmation, RunOptions};
 use crate::cli::query::{Query, fleet_options};
 use crate::cli::terminal::confirm::{pause, require_terminal};
 use crate::cli::terminal::interrupt;
@@ -61,12 +60,7 @@ pub(super) struct Operation {
 impl Operation {
     /// A query to the same hosts.
     pub fn query(&self) -> Query {
-        Query {
-            target: self.target.clone(),
-            become_password: self.become_password.clone(),
-            login: self.login.clone(),
-            run: None,
-        }
+        Query { target: self.target.clone(), become_password: self.become_password.clone(), login: self.login.clone() }
     }
 
     /// Reads the inventory and runs a playbook on it.

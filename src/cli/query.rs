@@ -12,7 +12,7 @@ use clap::Args;
 use common::error::Error;
 use etcd_ha::cluster::SnapshotPlace;
 use etcd_ha::fleet::{Fleet, FleetOptions};
-use etcd_ha::host::{Password, RunName};
+use etcd_ha::host::Password;
 use etcd_ha::inventory::Inventory;
 use ssh::Connector;
 use std::sync::Arc;
@@ -27,9 +27,6 @@ pub(super) struct Query {
     pub become_password: BecomePassword,
     #[command(flatten)]
     pub login: LoginPassword,
-    /// The name under which the query may lock the hosts.
-    #[arg(skip)]
-    pub run: Option<RunName>,
 }
 
 /// Time limits of a query, and its route to the members.
@@ -102,7 +99,6 @@ impl Query {
             direct: patience.direct,
             call_limit: patience.call,
             health_timeout: patience.call,
-            run: self.run,
             ..fleet_options(connector, become_password)
         };
         let inventory = Arc::new(inventory);

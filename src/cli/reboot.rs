@@ -3,8 +3,7 @@
 use crate::cli::context::Context;
 use crate::cli::flags::common::RollingArgs;
 use crate::cli::operation::Operation;
-use crate::cli::operation::confirm_plan::Confirmation;
-use crate::cli::operation::run_options::{RunOptions, playbook};
+use crate::cli::operation::run_options::{Confirmation, RunOptions, playbook};
 use clap::Args;
 use common::error::{Error, ExitStatus};
 

@@ -3,8 +3,7 @@
 use crate::cli::context::Context;
 use crate::cli::flags::common::RollingArgs;
 use crate::cli::operation::Operation;
-use crate::cli::operation::confirm_plan::Confirmation;
-use crate::cli::operation::run_options::RunOptions;
+use crate::cli::operation::run_options::{Confirmation, RunOptions};
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::operations::{Intent, NamedHost};

@@ -122,6 +122,7 @@ const ITEMS: &[(&str, &str, &[&str])] = &[
     ("desired", "ssh", &["quote"]),
     ("backup", "ssh", &["quote", "Said"]),
     ("tasks", "ssh", &["quote"]),
+    ("operations", "ssh", &["quote"]),
     ("diagnosis", "ssh", &["quote", "SshError"]),
     // The processor of a host.
     ("diagnosis", "release", &["Arch"]),

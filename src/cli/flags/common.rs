@@ -2,8 +2,6 @@
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgAction, Args, ValueEnum};
-use common::error::{ExitStatus, Explain};
-use common::words::{nearest, quoted};
 use etcd::version;
 use etcd_ha::inventory::{Host, Inventory, NoSuchHost};
 use etcd_ha::report::Detail;

@@ -2,28 +2,10 @@
 
 use crate::cli::operation::execution::{Dialogue, Execution};
 use crate::cli::operation::plan_text;
+use crate::cli::operation::run_options::Confirmation;
 use crate::cli::terminal::confirm::{answer, is_yes, name_question};
 use common::error::ExitStatus;
-use etcd_ha::cluster::SnapshotPlace;
 use etcd_ha::operations::{NotStarted, Outcome, Step};
-
-/// When a run asks before it changes anything.
-pub(crate) enum Confirmation {
-    Never,
-    /// Before members of a living cluster restart or leave.
-    Restarts,
-    /// Before anything changes on a host or in the cluster.
-    Changes,
-    /// The same with what the cluster loses. The right answer is the cluster's name.
-    Name,
-    /// Before the cluster is destroyed.
-    Destroy {
-        /// The place for the last snapshot.
-        snapshots: SnapshotPlace,
-        /// The right answer is the cluster's name. `None` if the command line has it.
-        question: Option<String>,
-    },
-}
 
 impl Confirmation {
     pub fn is_wanted(&self) -> bool {

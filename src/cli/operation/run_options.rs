@@ -2,8 +2,8 @@
 
 use crate::cli::flags::common::RollingArgs;
 use crate::cli::flags::provisioning::Provisioning;
-use crate::cli::operation::confirm_plan::Confirmation;
 use common::error::Error;
+use etcd_ha::cluster::SnapshotPlace;
 use etcd_ha::cluster::restore::Restore;
 use etcd_ha::operations::Intent;
 use etcd_ha::playbook::{Playbook, embedded};
@@ -34,6 +34,24 @@ pub(crate) struct RunOptions<'a> {
     pub ends: Option<&'static str>,
     pub on_success: OnSuccess<'a>,
     pub on_stopover: OnStopover<'a>,
+}
+
+/// When a run asks before it changes anything.
+pub(crate) enum Confirmation {
+    Never,
+    /// Before members of a living cluster restart or leave.
+    Restarts,
+    /// Before anything changes on a host or in the cluster.
+    Changes,
+    /// The same with what the cluster loses. The right answer is the cluster's name.
+    Name,
+    /// Before the cluster is destroyed.
+    Destroy {
+        /// The place for the last snapshot.
+        snapshots: SnapshotPlace,
+        /// The right answer is the cluster's name. `None` if the command line has it.
+        question: Option<String>,
+    },
 }
 
 impl RunOptions<'_> {
