@@ -2,6 +2,9 @@
 
 #![allow(clippy::panic, clippy::unwrap_used)]
 
+mod commands;
+mod help_text;
+
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -75,26 +78,6 @@ fn help(words: &str) -> String {
     text.lines().map(|line| line.trim_end().to_owned() + "\n").collect()
 }
 
-/// The words of a subcommand, from its manual page.
-fn words(page: &str) -> String {
-    let text = std::fs::read_to_string(page).unwrap();
-    let synopsis = text.split(".SH SYNOPSIS\n\\fB").nth(1).unwrap();
-    synopsis.split("\\fR").next().unwrap().replace('\\', "")
-}
-
-/// Every command with its flags. The manual has a page for each.
-fn commands() -> String {
-    let folder = tempfile::tempdir().unwrap();
-    let listed = help(&format!("man --dir {}", folder.path().display()));
-    let mut text = "# Commands\n".to_owned();
-    for words in listed.lines().map(words) {
-        if let Some((_, words)) = words.split_once(' ') {
-            text += &format!("\n## {words}\n\n```text\n{}```\n", help(&format!("{words} --help")));
-        }
-    }
-    text
-}
-
 /// `ETCD_HA_WRITE_DOCS=1` writes the pages.
 #[test]
 fn reference_pages_are_current() {
@@ -104,7 +87,7 @@ fn reference_pages_are_current() {
         ("playbook", topic("Playbook", "playbook")),
         ("exit-codes", topic("Exit codes", "exit-codes")),
         ("environment", topic("Environment variables", "environment")),
-        ("commands", commands()),
+        ("commands", commands::page()),
     ] {
         let path = root().join(format!("docs/reference/{name}.md"));
         if std::env::var_os("ETCD_HA_WRITE_DOCS").is_some() {
