@@ -104,7 +104,7 @@ fn entry(command: &Help, shared: &[&Flag]) -> String {
     if !own.is_empty() {
         text += &table(&own);
     }
-    let _ = write!(text, "\n```sh\n{}\n```\n", examples(command).join("\n"));
+    let _ = writeln!(text, "\n    {}", examples(command).join("\n    "));
     text
 }
 
@@ -117,7 +117,7 @@ pub(super) fn page() -> String {
             shared.push(flag);
         }
     }
-    let mut text = "# Commands\n\n`etcd-ha help COMMAND` prints all flags of one command. This page is generated from those texts.\n\n\
+    let mut text = "# Commands\n\n`etcd-ha help COMMAND` prints all flags of one command. This page is generated from those texts. Each entry ends with an example.\n\n\
         | group | commands |\n|---|---|\n"
         .to_owned();
     for (title, commands) in &groups {

@@ -55,7 +55,7 @@ impl Flag {
 /// Joins the lines of a paragraph, and adds the full stop that clap leaves out.
 pub(super) fn sentence(text: &str) -> String {
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    if text.ends_with(['.', ':']) { text } else { text + "." }
+    if text.ends_with(['.', ':', '…']) { text } else { text + "." }
 }
 
 impl Help {
