@@ -2,6 +2,7 @@
 
 use crate::change::assert_restarted_one_by_one;
 use crate::members::{Members, node};
+use crate::mishaps::expire_certificates;
 use crate::site::Site;
 
 pub const UNIT: &str = include_str!("layout1/etcd.service");
@@ -146,4 +147,17 @@ pub fn a_cluster_is_rolled_back_repaired_and_destroyed() {
     assert_eq!(members.etcdctl(2, "get old --print-value-only"), "kept");
     site.run("destroy --data --yes-destroy lab").exits(0).never_says(&["not created by"]);
     assert_eq!(site.lab.read("node01", "ls -d /etc/etcd /opt/etcd /var/lib/etcd 2>/dev/null || true"), "");
+}
+
+pub fn a_cluster_with_expired_certificates_moves_after_a_stop() {
+    let site = Site::deployed();
+    let members = Members::of(&site, 3);
+    members.etcdctl(1, "put before kept");
+    install(&site);
+    expire_certificates(&site, &members);
+    site.run("deploy").exits(4).says(&["there is no quorum"]);
+    site.run("stop --yes").exits(0);
+    site.run("deploy").exits(0).is_healthy(3);
+    assert_eq!(members.etcdctl(2, "get before --print-value-only"), "kept");
+    assert_old_unit(&site, 1, false);
 }

@@ -177,6 +177,7 @@ fn main() -> ExitCode {
         mishaps::the_next_run_repairs_a_host_that_lost_power_during_its_turn,
         mishaps::a_binary_that_crashes_or_hangs_is_rolled_back,
         mishaps::another_build_of_the_same_version_is_rolled_out_and_rolled_back,
+        layout1::a_cluster_with_expired_certificates_moves_after_a_stop,
         mishaps::expired_certificates_are_renewed_without_a_restart,
         rollback::a_rollback_repairs_a_member_that_is_down,
         rollback::a_deploy_after_a_killed_rollback_can_be_rolled_back,

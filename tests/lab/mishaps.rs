@@ -276,13 +276,8 @@ pub fn another_build_of_the_same_version_is_rolled_out_and_rolled_back() {
     members.assert_healthy();
 }
 
-/// etcd reads new certificates without a restart. That matters, because the gate would not allow a restart of
-/// unreachable members.
-pub fn expired_certificates_are_renewed_without_a_restart() {
-    let site = Site::deployed();
-    let members = Members::of(&site, 3);
-    members.etcdctl(1, "put before kept");
-    let pids = site.pids();
+/// Replaces the server certificates by expired ones, on the hosts and in the PKI folder.
+pub fn expire_certificates(site: &Site, members: &Members) {
     for host in 1..=3 {
         let script = format!(
             "set -e; leaf={name}-server.pem key={name}-server-key.pem
@@ -292,8 +287,18 @@ pub fn expired_certificates_are_renewed_without_a_restart() {
             name = node(host),
         );
         let leaf = shell(&members.pki, &script);
-        site.lab.read(&node(host), &format!("cat >/etc/etcd/active/ssl/server.pem <<'END'\n{leaf}END\n"));
+        site.lab.read(&node(host), &format!("cat >/etc/etcd/ssl/server.pem <<'END'\n{leaf}END\n"));
     }
+}
+
+/// etcd reads new certificates without a restart. That matters, because the gate would not allow a restart of
+/// unreachable members.
+pub fn expired_certificates_are_renewed_without_a_restart() {
+    let site = Site::deployed();
+    let members = Members::of(&site, 3);
+    members.etcdctl(1, "put before kept");
+    let pids = site.pids();
+    expire_certificates(&site, &members);
     site.run("health").exits(3).says(&["tls: "]);
     site.run("deploy").exits(0).is_healthy(3).says(&["node02 activate: changed: activate certificates"]);
     assert_eq!(site.pids(), pids);
