@@ -12,7 +12,7 @@ use etcd_ha::cluster::health::quorum;
 use etcd_ha::desired::Founding;
 use etcd_ha::desired::config::{CLUSTER_ID, value_of};
 use etcd_ha::host::HostFacts;
-use etcd_ha::operations::{Evidence, Intent, Next, Request, Step, next_pass};
+use etcd_ha::operations::{Evidence, Next, Request, Step, next_pass};
 use etcd_ha::playbook::{Playbook, Tasks};
 use std::sync::{Arc, OnceLock};
 
@@ -75,7 +75,7 @@ const MUTANTS: [Mutant; 14] = [
         invariants: &[5],
     },
     Mutant {
-        what: "a prune that removes nobody",
+        what: "a removal that is never planned",
         from: 1,
         apply: |runner| runner.next_pass = keeping,
         invariants: &[8],
@@ -177,10 +177,10 @@ fn lax(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
     next
 }
 
-/// Deploys, and keeps the members that the inventory lacks.
+/// Keeps the members that are to leave.
 fn keeping(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
     let mut next = next_pass(request, cluster, evidence);
-    if let (Intent::Deploy { .. }, Ok(passes)) = (&request.intent, &mut next.passes) {
+    if let Ok(passes) = &mut next.passes {
         passes.retain(|pass| !matches!(pass.step, Step::Leave(_)));
     }
     next
