@@ -30,7 +30,10 @@ impl Fleet {
         let Ok(access) = self.standing_access().await else { return Vec::new() };
         let reports = hosts.iter().map(async |host| {
             let member = MemberAddress { name: host.name.clone(), address: host.address.clone(), port: host.port };
-            Some((host.clone(), self.report_to(self.inventory.hosts.iter(), &member, &access).await.ok()?))
+            // A member that is cut off from the others still answers its own host.
+            let mut others = self.inventory.hosts.iter().filter(|other| OtherHost::of(other) != *host).peekable();
+            others.peek()?;
+            Some((host.clone(), self.report_to(others, &member, &access).await.ok()?))
         });
         join_all(reports).await.into_iter().flatten().collect()
     }
