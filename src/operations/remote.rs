@@ -78,13 +78,16 @@ impl<'a> Remote<'a> {
     /// Checks the cluster's health, notes the end of the run on the hosts, and releases them.
     pub async fn finish(mut self, request: &Request, outcome: Option<&Outcome>) -> Finished {
         let fleet = self.fleet.clone();
+        // The newest first. Those in which a member leaves come last, since their inventories are not the user's.
+        let mut fleets: Vec<Arc<Fleet>> = [&fleet].into_iter().chain(self.earlier.iter().rev()).cloned().collect();
+        fleets.sort_by_key(|fleet| fleet.options.leaving.is_some());
         let mut finished = Finished::default();
         if let Some(Outcome { run, dry, .. }) = outcome {
             if request.intent.ends_in_service() && !dry && run.exit() == ExitStatus::Done {
                 finished.health = fleet.verdict(Depth::Quick).await.ok();
             }
             if matches!(request.intent, Intent::Deploy { .. }) {
-                let undoes = if request.dry_run { fleet.would_undo(&run.plan.hosts()).await } else { None };
+                let undoes = if request.dry_run { fleets[0].would_undo(&run.plan.hosts()).await } else { None };
                 let backups = if run.founded { existing::warning(&fleet).await } else { None };
                 for message in undoes.into_iter().chain(backups) {
                     fleet.reporter.emit(Event::Warning { host: None, message });
@@ -92,18 +95,17 @@ impl<'a> Remote<'a> {
             }
         }
         self.end_probe().await;
-        let fleets = || [&fleet].into_iter().chain(self.earlier.iter().rev());
-        for fleet in fleets().filter(|_| outcome.is_some()) {
+        for fleet in fleets.iter().filter(|_| outcome.is_some()) {
             let failures = || outcome.iter().flat_map(|outcome| &outcome.run.failures);
             let describe =
                 |failure: &Failure| (failure.exit(), format!("`{}`: {}", failure.task, line(&failure.source)));
             let exit = outcome.map_or(ExitStatus::Failed, |outcome| outcome.run.exit());
             fleet.note_end(exit, |host| failures().find(|failure| failure.host == host).map(describe)).await;
         }
-        for fleet in fleets() {
+        for fleet in &fleets {
             fleet.close().await;
         }
-        let snapshot = fleets().find_map(|fleet| fleet.snapshot());
+        let snapshot = fleets.iter().find_map(|fleet| fleet.snapshot());
         Finished { snapshot, waits: self.waits.clone(), digests: fleet.archive_digests().await, ..finished }
     }
 

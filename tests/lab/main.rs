@@ -138,6 +138,7 @@ fn main() -> ExitCode {
         snapshots::an_upgrade_leaves_a_snapshot_that_can_be_restored,
         membership::a_cluster_grows_from_one_host_to_five,
         membership::members_move_and_leave,
+        membership::a_prune_records_its_inventory_and_a_member_that_is_cut_off_moves,
         membership::members_get_other_addresses,
         membership::all_members_get_other_addresses_at_once,
         disks::a_member_that_lost_its_disk_does_not_vote_and_can_rejoin,

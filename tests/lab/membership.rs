@@ -144,6 +144,23 @@ pub fn members_move_and_leave() {
     site.run(&format!("replace node05 --with spare={}", site.lab.address(5))).exits(0).is_healthy(3);
 }
 
+pub fn a_prune_records_its_inventory_and_a_member_that_is_cut_off_moves() {
+    let site = Site::up(4).with_release();
+    site.write(&site.inventory(1..=4));
+    site.run("deploy").exits(0).is_healthy(4);
+    site.write_settings("heartbeat-interval: 130");
+    site.run("deploy --prune").exits(0).is_healthy(3);
+    site.lab.read("node01", "systemctl stop etcd");
+    site.run("deploy").exits(0).is_healthy(3).never_says(&["different inventory"]);
+
+    // Its own host still reaches it.
+    for host in [1, 2, 4] {
+        site.lab.read("node03", &format!("ip route add blackhole {}", site.lab.address(host)));
+    }
+    eventually("node03 does not serve", Duration::from_secs(60), || site.run("health").code == Some(3));
+    site.run(&format!("replace node03 --with node04={}", site.lab.address(4))).exits(0).is_healthy(3);
+}
+
 /// Kills the command after each of these tasks, and then lets it end.
 fn killed_until_done(site: &Site, words: &str, tasks: &[&str], members: usize) {
     for task in tasks {
