@@ -99,10 +99,11 @@ impl Operation {
         let activity = probe.then(Activity::default);
         let reporter = context.operation_reporter(options.command, &inventory.cluster, activity.clone());
         let user = who();
+        let named = options.intent.named_host().filter(|host| inventory.host(host).is_none());
         reporter.emit(Event::RunStarted {
             command: options.command.to_owned(),
             cluster: inventory.cluster.clone(),
-            hosts: inventory.hosts.iter().map(|host| host.name.clone()).collect(),
+            hosts: inventory.hosts.iter().map(|host| host.name.clone()).chain(named.map(str::to_owned)).collect(),
             by: Some(user.clone()),
         });
         // Everyday deploys do not repeat them.

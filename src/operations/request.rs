@@ -65,6 +65,15 @@ pub enum Data {
 }
 
 impl Intent {
+    /// The host that leaves or joins, if the inventory may lack it.
+    #[must_use]
+    pub fn named_host(&self) -> Option<&str> {
+        match self {
+            Self::Remove { host, .. } | Self::Replace { with: Some(host), .. } => Some(&host.name),
+            _ => None,
+        }
+    }
+
     /// Whether all members are to serve afterwards.
     #[must_use]
     pub fn ends_in_service(&self) -> bool {
