@@ -35,7 +35,7 @@ pub trait Site {
     }
 }
 
-/// Whoever has made the request.
+/// The user who made the request.
 pub trait User {
     /// Whether the user wants to see the plan before anything changes.
     fn reviews(&self) -> bool;
