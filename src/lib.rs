@@ -6,6 +6,7 @@
 #![recursion_limit = "256"]
 
 pub mod backup;
+pub mod clients;
 pub mod cluster;
 pub mod desired;
 pub mod diagnosis;
@@ -17,4 +18,5 @@ pub mod operations;
 pub mod playbook;
 pub mod report;
 pub mod tasks;
+pub mod tools;
 mod yaml;

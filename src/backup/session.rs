@@ -17,17 +17,30 @@ pub enum Notice {
 
 /// The backups of a cluster.
 pub struct Backups<'a> {
-    pub fleet: &'a Fleet,
+    pub(crate) fleet: &'a Fleet,
     /// The cluster's folder on the controller, for temporary files.
     pub state: PathBuf,
     pub tell: &'a dyn Fn(Notice),
 }
 
 impl Backups<'_> {
-    /// The same backups, with another fleet of the same hosts.
-    #[must_use]
-    pub fn on<'f>(&'f self, fleet: &'f Fleet) -> Backups<'f> {
-        Backups { fleet, state: self.state.clone(), tell: self.tell }
+    /// Checks that the inventory's private key can decrypt new backups.
+    ///
+    /// # Errors
+    /// It cannot.
+    pub async fn check_identity(&self) -> Result<(), TaskError> {
+        self.fleet.check_identity().await
+    }
+
+    /// [`Backups::drill`] for the backup of this name, with the version of the cluster.
+    ///
+    /// # Errors
+    /// The backup cannot be opened, or the drill fails.
+    pub async fn drill_named(&self, name: &str) -> Result<u64, TaskError> {
+        let kept = self.fleet.with_kept_version().await?;
+        let backups =
+            Backups { fleet: kept.as_ref().unwrap_or(self.fleet), state: self.state.clone(), tell: self.tell };
+        backups.drill(&backups.open(name).await?).await
     }
 
     pub(super) fn step(&self, text: String) {

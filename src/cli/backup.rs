@@ -64,7 +64,7 @@ impl Backup {
         let inventory = self.query.target.load()?;
         select_hosts(&inventory, self.from.as_slice())?;
         with_backups(self.query, context, inventory, async |backups| {
-            backups.fleet.check_identity().await?;
+            backups.check_identity().await?;
             let snapshot = backups.take(self.from.as_deref()).await?;
             let mut exit = ExitStatus::Done;
             for copy in backups.store(&snapshot, &backups.targets(&self.to)).await? {

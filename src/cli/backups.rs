@@ -5,9 +5,8 @@ use crate::cli::query::{Patience, Query};
 use clap::Args;
 use common::error::Error;
 use etcd_ha::backup::{Backups, Notice};
-use etcd_ha::fleet::TaskError;
 use etcd_ha::inventory::{Inventory, Place};
-use etcd_ha::report::{ReportError, cluster_folder, state_folder, visible};
+use etcd_ha::report::visible;
 use std::path::PathBuf;
 use storage::SecretSource;
 
@@ -46,14 +45,7 @@ pub(super) fn with_backups<T>(
     inventory: Inventory,
     work: impl AsyncFnOnce(&Backups<'_>) -> Result<T, Error>,
 ) -> Result<T, Error> {
-    let state = state_folder(|name| std::env::var_os(name)).ok_or(ReportError::NoStateFolder)?;
-    let state = cluster_folder(&state, &inventory.cluster);
-    let tell = |notice| tell(context, notice);
-    query.ask(context, inventory, Patience::default(), |fleet, mut stop| async move {
-        let backups = Backups { fleet: &fleet, state, tell: &tell };
-        tokio::select! {
-            done = Box::pin(work(&backups)) => done,
-            Ok(_) = stop.wait_for(|stop| *stop) => Err(TaskError::Interrupted.into()),
-        }
+    query.ask(context, inventory, Patience::default(), |hosts, stop| async move {
+        hosts.with_backups(&|notice| tell(context, notice), stop, work).await
     })?
 }

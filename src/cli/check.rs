@@ -10,7 +10,7 @@ use crate::cli::terminal::interrupt::stopped;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd::version;
-use etcd_ha::diagnosis::check::{Verdict, check};
+use etcd_ha::diagnosis::check::Verdict;
 use etcd_ha::inventory::Host;
 use etcd_ha::report::Detail;
 use std::time::Duration;
@@ -59,19 +59,18 @@ impl Check {
         let (output, interactive) = (context.output.clone(), context.around.stderr_tty);
         // Only JSON has the round trip times.
         let latency = context.is_json();
-        let report =
-            self.query.ask_with_version(&context, inventory, Patience::default(), |fleet, stop| async move {
-                let hosts: Vec<&Host> = hosts.iter().collect();
-                let progress = |step: &str| {
-                    if interactive {
-                        output.err(&format!("{step}\n"));
-                    }
-                };
-                tokio::select! {
-                    report = check(&fleet, &hosts, disk, latency, progress) => Some(report),
-                    () = stopped(stop) => None,
+        let report = self.query.ask_with_version(&context, inventory, Patience::default(), |all, stop| async move {
+            let hosts: Vec<&Host> = hosts.iter().collect();
+            let progress = |step: &str| {
+                if interactive {
+                    output.err(&format!("{step}\n"));
                 }
-            })?;
+            };
+            tokio::select! {
+                report = all.check(&hosts, disk, latency, progress) => Some(report),
+                () = stopped(stop) => None,
+            }
+        })?;
         let Some(report) = report else { return Ok(ExitStatus::Interrupted) };
         context.output.out(&if context.is_json() {
             json::lines(&report)

@@ -1,9 +1,7 @@
 //! `etcd-ha connect`: what a client needs to use the cluster.
 
 mod client;
-mod dashboard;
 mod kubeadm;
-mod old_prometheus;
 mod patroni;
 mod prometheus;
 mod role;

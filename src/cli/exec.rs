@@ -6,13 +6,13 @@ use crate::cli::query::{Patience, Query};
 use crate::cli::terminal::interrupt::stopped;
 use crate::cli::terminal::passthrough::{Passthrough, write};
 use clap::Args;
-use common::error::{self, Error, ExitStatus, Explain as _};
-use etcd_ha::fleet::{Fleet, TaskError};
+use common::error::{Error, ExitStatus, Explain as _};
 use etcd_ha::inventory::Host;
 use etcd_ha::report::{json, visible};
+use etcd_ha::tools::Status;
 use futures::{StreamExt as _, TryStreamExt as _};
 use serde_json::json;
-use ssh::{Said, quote};
+use ssh::Said;
 use std::time::{Duration, Instant};
 
 /// The longest line that is kept in memory, in bytes. Longer ones are split.
@@ -54,15 +54,14 @@ impl Exec {
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
         let hosts = select_hosts(&inventory, &self.hosts)?;
-        let script = script(&self.command);
-        let (context, script) = (&context, script.as_str());
-        self.query.ask(context, inventory, Patience::default(), |fleet, stop| async move {
+        let (context, command) = (&context, &self.command);
+        self.query.ask(context, inventory, Patience::default(), |all, stop| async move {
             let labelled = context.is_json() || hosts.len() > 1;
             let limit = self.timeout.map_or(Duration::MAX, Duration::from_secs);
-            let fleet = &fleet;
+            let all = &all;
             let runs = hosts.iter().map(|host| async move {
                 let mut printer = Printer::new(context, host, labelled);
-                let running = run(fleet, host, script, &mut printer);
+                let running = all.exec(host, command, async |said| printer.print(said).await);
                 let status = tokio::time::timeout(limit, running).await.unwrap_or(Ok(Status::TimedOut))?;
                 printer.finish(&status).await?;
                 Ok::<_, Error>((host.name.as_str(), status.code()))
@@ -81,62 +80,6 @@ impl Exec {
             }
             Ok(ExitStatus::Command(codes.iter().map(|(_, code)| *code).max().unwrap_or_default()))
         })?
-    }
-}
-
-/// A shell script that replaces itself with the command.
-fn script(command: &[String]) -> String {
-    let words: Vec<String> = command.iter().map(|word| quote(word)).collect();
-    format!("exec {} </dev/null", words.join(" "))
-}
-
-/// How a command ended on a host.
-enum Status {
-    /// The exit code, or 128 plus the number of a signal.
-    Exited(u32),
-    TimedOut,
-    /// The host did not report an exit code.
-    Unknown,
-    Failed(TaskError),
-}
-
-impl Status {
-    /// The exit code of `exec`, with the codes of timeout(1) and ssh(1).
-    fn code(&self) -> u8 {
-        match self {
-            Self::Exited(code) => u8::try_from(*code).unwrap_or(u8::MAX),
-            Self::TimedOut => 124,
-            Self::Unknown | Self::Failed(_) => 255,
-        }
-    }
-
-    fn error(&self) -> Option<String> {
-        match self {
-            Self::Exited(_) => None,
-            Self::TimedOut => Some("the command was ended by --timeout".to_owned()),
-            Self::Unknown => Some("the host did not report an exit code".to_owned()),
-            Self::Failed(error) => Some(error::line(error)),
-        }
-    }
-}
-
-/// Runs the script and prints its output. If stdout is closed, the command is ended, and that is a success.
-async fn run(fleet: &Fleet, host: &Host, script: &str, printer: &mut Printer<'_>) -> Result<Status, Error> {
-    let opened = async { Ok::<_, TaskError>(fleet.connection(host).await?.stream("run the command", script).await?) };
-    let mut stream = match opened.await {
-        Ok(stream) => stream,
-        Err(error) => return Ok(Status::Failed(error)),
-    };
-    loop {
-        match stream.next().await {
-            Ok(Some(said)) => {
-                if !printer.print(said).await? {
-                    return Ok(Status::Exited(0));
-                }
-            }
-            Ok(None) => return Ok(stream.status().map_or(Status::Unknown, Status::Exited)),
-            Err(error) => return Ok(Status::Failed(error.into())),
-        }
     }
 }
 
@@ -230,23 +173,5 @@ impl<'a> Printer<'a> {
         let hint = hint.map(|hint| format!("hint: {hint}\n")).unwrap_or_default();
         self.context.output.err(&format!("error: {label}{error}\n{hint}"));
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::script;
-
-    #[test]
-    fn quotes_every_word() {
-        for (command, expected) in [
-            (&["uptime"][..], "exec uptime </dev/null"),
-            (&["sh", "-c", "ls /tmp | wc -l"], "exec sh -c 'ls /tmp | wc -l' </dev/null"),
-            (&["echo", "", "it's", "$HOME; reboot"], "exec echo '' 'it'\\''s' '$HOME; reboot' </dev/null"),
-            (&["-n", "--help"], "exec -n --help </dev/null"),
-        ] {
-            let command: Vec<String> = command.iter().map(ToString::to_string).collect();
-            assert_eq!(script(&command), expected);
-        }
     }
 }

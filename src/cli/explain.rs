@@ -4,8 +4,6 @@ use crate::cli::context::Context;
 use crate::cli::query::{Patience, Query};
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::diagnosis::explain;
-use etcd_ha::operations::existing;
 use std::time::Duration;
 
 /// The time limit for connecting to a host.
@@ -28,17 +26,9 @@ impl Explain {
     pub(super) fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
         let patience = Patience { call: Duration::from_secs(self.timeout), ..Patience::of(CONNECT) };
-        let (scene, backups) =
-            self.query.ask_with_version(&context, inventory, patience, |fleet, _| async move {
-                let scene = explain::observe(&fleet).await?;
-                let backups = existing::finding(&fleet, &scene).await;
-                Ok::<_, Error>((scene, backups))
-            })??;
-        let mut explanation = explain::explain(&scene);
-        if let Some(finding) = backups {
-            explanation.summary = explanation.summary.replace("; nothing to explain", "");
-            explanation.findings.push(finding);
-        }
+        let explanation = self
+            .query
+            .ask_with_version(&context, inventory, patience, |hosts, _| async move { hosts.explain().await })??;
         let columns = context.around.columns.unwrap_or(COLUMNS).clamp(40, 120);
         context.output.out(&if context.is_json() {
             explanation.json()

@@ -7,8 +7,6 @@ use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd::signature::known;
 use etcd_ha::cluster::health::{ClusterHealth, MemberHealth, Verdict};
-use etcd_ha::diagnosis::assess;
-use etcd_ha::fleet::Depth;
 use etcd_ha::report;
 use serde_json::json;
 use std::time::Duration;
@@ -32,11 +30,8 @@ impl Health {
         let inventory = self.query.target.load()?;
         let path = inventory.shell_path();
         let patience = Patience { direct: self.direct, ..Patience::of(limit) };
-        let health = self.query.ask(&context, inventory, patience, |fleet, _| async move {
-            // Without certificates, no host has to be asked. `--direct` needs no SSH.
-            fleet.standing_access().await?;
-            if self.direct { fleet.verdict(Depth::Quick).await } else { assess(&fleet, limit).await.1 }
-        })??;
+        let health =
+            self.query.ask(&context, inventory, patience, |hosts, _| async move { hosts.health(limit).await })??;
         context.output.out(&match context.global.output {
             OutputFormat::Json => as_json(&health),
             _ => as_text(&health),

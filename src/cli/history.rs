@@ -10,7 +10,6 @@ use clap::{Args, ValueEnum};
 use common::error::{self, Error, ExitStatus, Explain as _};
 use etcd_ha::fleet::{Note, host_log_file};
 use etcd_ha::report::{ReportError, cluster_folder, json, one_line, state_folder, table};
-use futures::future::join_all;
 use local::{Log, LogError, Summary};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -67,10 +66,9 @@ impl History {
             context.output.out(&text)?;
             return Ok(exit);
         }
-        let answers = self.query.ask(&context, inventory, Patience::of(CONNECT), |fleet, _| async move {
-            let hosts = fleet.inventory.hosts.iter();
-            join_all(hosts.map(|host| async { (host.name.clone(), fleet.log(host).await) })).await
-        })?;
+        let answers = self
+            .query
+            .ask(&context, inventory, Patience::of(CONNECT), |hosts, _| async move { hosts.history().await })?;
         let (mut records, mut errors) = (Vec::new(), Vec::new());
         let mut exit = ExitStatus::Done;
         for (host, answer) in answers {

@@ -6,10 +6,10 @@ use crate::cli::terminal::confirm::{confirm, require_terminal};
 use crate::cli::terminal::times;
 use clap::{Args, Subcommand};
 use common::error::{self, Error, ExitStatus};
-use etcd_ha::fleet::{Fleet, TaskError};
+use etcd_ha::fleet::TaskError;
 use etcd_ha::host::LockHolder;
 use etcd_ha::report::{one_line, table};
-use futures::future::join_all;
+use etcd_ha::tools::{Hosts, PerHost};
 use serde_json::json;
 use std::time::Duration;
 use time::OffsetDateTime;
@@ -49,7 +49,7 @@ struct Release {
 }
 
 /// The lock holder on each host.
-type Answers = Vec<(String, Result<Option<LockHolder>, TaskError>)>;
+type Answers = PerHost<Option<LockHolder>>;
 
 impl Lock {
     pub(super) fn run(self, context: Context) -> Result<ExitStatus, Error> {
@@ -58,7 +58,8 @@ impl Lock {
             LockCommand::Status(query) => {
                 let inventory = query.target.load()?;
                 let cluster = inventory.cluster.clone();
-                let answers = query.ask(&context, inventory, patience, |fleet, _| async move { ask(&fleet).await })?;
+                let answers =
+                    query.ask(&context, inventory, patience, |hosts, _| async move { hosts.lock_holders().await })?;
                 print(&context, &cluster, &answers)
             }
             LockCommand::Release(Release { query, yes }) => {
@@ -67,18 +68,13 @@ impl Lock {
                 }
                 let inventory = query.target.load()?;
                 let cluster = inventory.cluster.clone();
-                query.ask(&context, inventory, patience, |fleet, stop| {
+                query.ask(&context, inventory, patience, |hosts, stop| {
                     let (context, cluster) = (&context, &cluster);
-                    async move { release(context, cluster, &fleet, yes, stop).await }
+                    async move { release(context, cluster, &hosts, yes, stop).await }
                 })?
             }
         }
     }
-}
-
-async fn ask(fleet: &Fleet) -> Answers {
-    let hosts = fleet.inventory.hosts.iter();
-    join_all(hosts.map(|host| async { (host.name.clone(), fleet.lock_holder(host).await) })).await
 }
 
 /// Prints the lock holders on stdout, and errors on stderr.
@@ -146,11 +142,11 @@ fn as_json(answers: &Answers, now: OffsetDateTime) -> String {
 async fn release(
     context: &Context,
     cluster: &str,
-    fleet: &Fleet,
+    hosts: &Hosts,
     yes: bool,
     stop: watch::Receiver<bool>,
 ) -> Result<ExitStatus, Error> {
-    let answers = ask(fleet).await;
+    let answers = hosts.lock_holders().await;
     let exit = print(context, cluster, &answers)?;
     if exit != ExitStatus::Locked {
         return Ok(exit);
@@ -162,10 +158,10 @@ async fn release(
     }
     let mut exit = ExitStatus::Done;
     for (host, answer) in answers {
-        let host = fleet.inventory.hosts.iter().find(|other| other.name == host);
+        let host = hosts.inventory().hosts.iter().find(|other| other.name == host);
         let (Some(host), Ok(Some(holder))) = (host, answer) else { continue };
         let (name, holder_is) = (&host.name, one_line(&holder.to_string()));
-        match fleet.break_lock(host, &holder.run).await {
+        match hosts.break_lock(host, &holder.run).await {
             Ok(true) => context.output.err(&format!("{name}: taken away from {holder_is}\n")),
             Ok(false) => context.output.err(&format!("{name}: already let go by {holder_is}\n")),
             Err(error) => {

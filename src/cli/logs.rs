@@ -1,8 +1,6 @@
 //! `etcd-ha logs`
 
-mod follow;
 mod printer;
-mod read;
 
 use crate::cli::context::Context;
 use crate::cli::flags::common::select_hosts;
@@ -11,14 +9,15 @@ use crate::cli::terminal::interrupt::stopped;
 use crate::cli::terminal::times;
 use clap::Args;
 use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser, TypedValueParser};
-use common::error::{Error, ExitStatus};
+use common::error::{self, Error, ExitStatus, Explain as _};
 use etcd::log::Level;
 use etcd_ha::diagnosis::logs::LogFormatter;
 use etcd_ha::host::{Begin, Part};
 use etcd_ha::inventory::Host;
-use follow::follow;
+use etcd_ha::report::Output;
+use etcd_ha::tools::Position;
 use printer::Printer;
-use read::{Position, read_all, report_errors};
+use std::collections::BTreeSet;
 use time::OffsetDateTime;
 
 /// The default number of lines that are read from each host.
@@ -92,14 +91,14 @@ impl Logs {
             }
         }
         let mut printer = Printer::new(output, renderer, self.level, self.grep.as_deref(), self.raw);
-        self.query.ask(&context, inventory, Patience::default(), |fleet, stop| async move {
+        self.query.ask(&context, inventory, Patience::default(), |all, stop| async move {
             let work = async {
                 // With `-n 0`, one entry is read and hidden, because following starts after a known entry.
                 let shown = (self.lines != Some(0)).then_some(&mut printer);
-                let positions = read_all(&fleet, &hosts, &part, shown).await?;
+                let positions = all.read_logs(&hosts, &part, shown).await?;
                 report_errors(&positions, output);
                 if self.follow && positions.iter().any(Position::can_follow) {
-                    follow(&fleet, &hosts, &part, &positions, output, &mut printer).await?;
+                    all.follow_logs(&hosts, &part, &positions, &|line| output.err(line), &mut printer).await?;
                 }
                 let complete = positions.iter().all(|position| position.error.is_none());
                 Ok(if complete { ExitStatus::Done } else { ExitStatus::Failed })
@@ -120,6 +119,18 @@ impl Logs {
             last: self.lines.map(|lines| lines.max(1)).or(self.since.is_none().then_some(default)),
             follow: false,
         }
+    }
+}
+
+/// Prints the errors of all hosts, and each hint once.
+fn report_errors(positions: &[Position], output: &Output) {
+    let mut hints = BTreeSet::new();
+    for error in positions.iter().filter_map(|position| position.error.as_ref()) {
+        output.err(&format!("error: {}\n", error::line(error)));
+        hints.extend(error.hint());
+    }
+    for (index, hint) in hints.iter().enumerate() {
+        output.err(&format!("{}hint: {hint}\n", if index == 0 { "\n" } else { "" }));
     }
 }
 

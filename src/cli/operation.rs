@@ -10,12 +10,12 @@ use crate::cli::backups::tell;
 use crate::cli::context::Context;
 use crate::cli::flags::become_password::BecomePassword;
 use crate::cli::flags::common::{FORKS, RollingArgs, select_hosts};
-use crate::cli::flags::login::{LoginPassword, connector};
+use crate::cli::flags::login::{LoginPassword, credentials};
 use crate::cli::flags::target::Target;
 use crate::cli::limits;
 use crate::cli::operation::execution::{Dialogue, Execution};
 use crate::cli::operation::run_options::{Confirmation, RunOptions};
-use crate::cli::query::{Query, fleet_options};
+use crate::cli::query::{Query, host_options};
 use crate::cli::terminal::confirm::{pause, require_terminal};
 use crate::cli::terminal::interrupt;
 use crate::cli::timings::report_round_trips;
@@ -25,11 +25,11 @@ use common::error::{Error, ExitStatus};
 use etcd::version;
 use etcd_ha::cluster::SnapshotPlace;
 use etcd_ha::cluster::gate::gate;
-use etcd_ha::fleet::FleetOptions;
 use etcd_ha::host::RunName;
 use etcd_ha::inventory::Inventory;
-use etcd_ha::operations::{self, Intent, Remote, Request, Settings, next_pass};
+use etcd_ha::operations::{Intent, Request, Settings, next_pass};
 use etcd_ha::report::{Activity, Event};
+use etcd_ha::tools::{Hosts, Options};
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -113,7 +113,7 @@ impl Operation {
             reporter.emit(Event::Warning { host: None, message });
         }
         report_round_trips(context, &reporter);
-        let (connector, asker) = connector(context, password, &reporter);
+        let (credentials, asker) = credentials(context, password, &reporter);
         let provisioning = options.provisioning.as_ref();
         let snapshots = match (&options.confirmation, provisioning) {
             (Confirmation::Destroy { snapshots, .. }, _) => snapshots.clone(),
@@ -122,7 +122,7 @@ impl Operation {
         };
         let ca_passphrase = provisioning.map(|provisioning| provisioning.ca_passphrase.clone());
         let (health_timeout, forks) = (Duration::from_secs(self.health_timeout), self.forks.into());
-        let fleet_options = FleetOptions {
+        let host_options = Options {
             direct: self.direct,
             health_timeout,
             snapshots,
@@ -131,7 +131,7 @@ impl Operation {
             run: Some(RunName { id: run_id(), by: user, command: options.command.to_owned() }),
             bandwidth: provisioning.and_then(|provisioning| provisioning.bandwidth.clone()),
             passphrase_provider: ca_passphrase.map(|flags| flags.provider(asker.clone(), reporter.clone())),
-            ..fleet_options(connector, become_password)
+            ..host_options(credentials, become_password)
         };
         let (intent, dry_run) = (options.intent.clone(), options.rolling.dry_run);
         let request =
@@ -144,14 +144,11 @@ impl Operation {
         };
         let ended = interrupt::run(Some(&reporter), asker.as_deref(), async |stop| {
             let ask = pauses.then(|| pause(context.output.clone(), reporter.clone(), stop.clone()));
-            let mut hosts =
-                Remote::new(inventory.clone(), reporter.clone(), fleet_options, activity, &notify, stop.clone());
+            let hosts = Hosts::new(inventory.clone(), reporter.clone(), host_options);
             let user = Dialogue { execution: &execution, stop: stop.clone() };
             let settings =
                 Settings { reporter: &reporter, health_timeout, forks, ask: ask.as_deref(), stop, gate, next_pass };
-            let outcome = Box::pin(operations::run(&request, &mut hosts, &user, &settings)).await;
-            let finished = hosts.finish(&request, outcome.as_ref().ok()).await;
-            (outcome, finished)
+            hosts.run(&request, &user, &settings, activity, &notify).await
         });
         let ended = match ended {
             Err(error @ interrupt::Aborted::NotStarted(_)) => return Err(error.into()),

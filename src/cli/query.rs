@@ -3,7 +3,7 @@
 use crate::cli::context::Context;
 use crate::cli::flags::become_password::BecomePassword;
 use crate::cli::flags::common::FORKS;
-use crate::cli::flags::login::{LoginPassword, connector};
+use crate::cli::flags::login::{LoginPassword, credentials};
 use crate::cli::flags::target::Target;
 use crate::cli::limits;
 use crate::cli::terminal::interrupt;
@@ -11,10 +11,10 @@ use crate::cli::timings::report_round_trips;
 use clap::Args;
 use common::error::Error;
 use etcd_ha::cluster::SnapshotPlace;
-use etcd_ha::fleet::{Fleet, FleetOptions};
 use etcd_ha::host::Password;
 use etcd_ha::inventory::Inventory;
-use ssh::Connector;
+use etcd_ha::tools::{Hosts, Options};
+use ssh::Credentials;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -60,16 +60,16 @@ impl Query {
         context: &Context,
         inventory: Inventory,
         patience: Patience,
-        work: impl FnOnce(Arc<Fleet>, watch::Receiver<bool>) -> F,
+        work: impl FnOnce(Hosts, watch::Receiver<bool>) -> F,
     ) -> Result<T, Error>
     where
         F: Future<Output = T>,
     {
-        self.ask(context, inventory, patience, |fleet, stop| async move {
+        self.ask(context, inventory, patience, |hosts, stop| async move {
             // The work itself reports a host that hangs.
             let limit = patience.connect.map_or(Duration::MAX, |connect| connect + 2 * patience.call);
-            let kept = tokio::time::timeout(limit, fleet.with_kept_version()).await.unwrap_or(Ok(None))?;
-            Ok(work(kept.map_or(fleet, Arc::new), stop).await)
+            let kept = tokio::time::timeout(limit, hosts.with_kept_version()).await.unwrap_or(Ok(None))?;
+            Ok(work(kept.unwrap_or(hosts), stop).await)
         })?
     }
 
@@ -80,7 +80,7 @@ impl Query {
         context: &Context,
         mut inventory: Inventory,
         patience: Patience,
-        work: impl FnOnce(Arc<Fleet>, watch::Receiver<bool>) -> F,
+        work: impl FnOnce(Hosts, watch::Receiver<bool>) -> F,
     ) -> Result<T, Error>
     where
         F: Future<Output = T>,
@@ -94,18 +94,17 @@ impl Query {
         let become_password = self.become_password.read(context)?;
         let reporter = context.query_reporter();
         report_round_trips(context, &reporter);
-        let (connector, asker) = connector(context, self.login.read(context)?, &reporter);
-        let options = FleetOptions {
+        let (credentials, asker) = credentials(context, self.login.read(context)?, &reporter);
+        let options = Options {
             direct: patience.direct,
             call_limit: patience.call,
             health_timeout: patience.call,
-            ..fleet_options(connector, become_password)
+            ..host_options(credentials, become_password)
         };
-        let inventory = Arc::new(inventory);
-        let fleet = Arc::new(Fleet::new(inventory.clone(), reporter.clone(), options));
+        let hosts = Hosts::new(Arc::new(inventory), reporter.clone(), options);
         let answer = interrupt::run(None, asker.as_deref(), |stop| async {
-            let answer = work(fleet.clone(), stop).await;
-            fleet.close().await;
+            let answer = work(hosts.clone(), stop).await;
+            hosts.close().await;
             answer
         });
         reporter.finish();
@@ -114,19 +113,16 @@ impl Query {
 }
 
 /// Options for hosts that are only queried.
-pub(super) fn fleet_options(connector: Connector, become_password: Option<Arc<Password>>) -> FleetOptions {
+pub(super) fn host_options(credentials: Credentials, become_password: Option<Arc<Password>>) -> Options {
     let call_limit = Patience::default().call;
-    FleetOptions {
-        cache: release::default_cache_dir().unwrap_or_else(|| std::env::temp_dir().join("etcd-ha-cache")),
+    Options {
         direct: false,
         call_limit,
         health_timeout: call_limit,
         snapshots: SnapshotPlace::Unwanted,
         downgrade: false,
-        leaving: None,
-        restore: None,
         become_password,
-        connector,
+        credentials,
         forks: FORKS.into(),
         run: None,
         bandwidth: None,

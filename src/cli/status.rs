@@ -9,7 +9,7 @@ use crate::cli::query::{Patience, Query};
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::cluster::health::Verdict;
-use etcd_ha::diagnosis::{ClusterStatus, gather};
+use etcd_ha::diagnosis::ClusterStatus;
 use etcd_ha::report::{self, yaml};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -59,16 +59,16 @@ impl Status {
             &context,
             inventory,
             patience,
-            |fleet, mut stop: watch::Receiver<bool>| async move {
+            |hosts, mut stop: watch::Receiver<bool>| async move {
                 loop {
-                    let status = gather(&fleet, limit).await;
+                    let status = hosts.status(limit).await;
                     show(&status, self.watch.is_some()).await?;
                     let Some(seconds) = self.watch else { return Ok::<_, Error>(status) };
                     let pause = tokio::time::timeout(Duration::from_secs(seconds), stop.wait_for(|stop| *stop));
                     if pause.await.is_ok() {
                         return Ok(status);
                     }
-                    fleet.refresh().await;
+                    hosts.refresh().await;
                 }
             },
         )??;

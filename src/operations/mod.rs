@@ -3,7 +3,7 @@
 
 mod deploy;
 mod evidence;
-pub mod existing;
+pub(crate) mod existing;
 mod membership;
 mod next_pass;
 mod outcome;
@@ -23,7 +23,8 @@ pub use evidence::{Evidence, Halt, Need, Origin, Snapshot};
 pub use next_pass::{Next, NextPassFn, Remark, next_pass};
 pub use outcome::{NotStarted, Outcome, Planned};
 pub use pass::{Edit, Pass, Scope, Step};
-pub use remote::{Finished, Remote};
+pub use remote::Finished;
+pub(crate) use remote::Remote;
 pub use request::{Data, Intent, NamedHost, Request};
 pub use run::{Settings, run};
 pub use site::{Site, User};

@@ -13,7 +13,7 @@ use crate::engine::Failure;
 use crate::fleet::{Depth, Fleet, FleetOptions, TaskError};
 use crate::host::OtherHost;
 use crate::inventory::{Host, Inventory};
-use crate::report::{Activity, Event, ReportError, Reporter, Waits, cluster_folder, state_folder};
+use crate::report::{Activity, Event, ReportError, Waits, cluster_folder, state_folder};
 use common::error::{ExitStatus, Explain as _, line};
 use futures::future::join_all;
 use release::Arch;
@@ -22,7 +22,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-pub struct Remote<'a> {
+pub(crate) struct Remote<'a> {
     fleet: Arc<Fleet>,
     /// The fleets of earlier scopes. They share their hosts' connections and locks with the current one.
     earlier: Vec<Arc<Fleet>>,
@@ -54,17 +54,14 @@ impl<'a> Remote<'a> {
     /// Connects to no host yet. With `activity`, a client writes while members change.
     #[must_use]
     pub fn new(
-        inventory: Arc<Inventory>,
-        reporter: Reporter,
-        options: FleetOptions,
+        fleet: Arc<Fleet>,
         activity: Option<Activity>,
         tell: &'a dyn Fn(Notice),
         stop: watch::Receiver<bool>,
     ) -> Self {
-        let (fleet, earlier) = (Arc::new(Fleet::new(inventory, reporter, options)), Vec::new());
         Self {
             fleet,
-            earlier,
+            earlier: Vec::new(),
             is_locked: false,
             tell,
             stop,

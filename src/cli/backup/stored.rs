@@ -149,9 +149,7 @@ impl Verify {
                 }
             }
             if let Some(name) = good.filter(|_| self.drill) {
-                let kept = backups.fleet.with_kept_version().await?;
-                let backups = backups.on(kept.as_ref().unwrap_or(backups.fleet));
-                let keys = backups.drill(&backups.open(&name).await?).await?;
+                let keys = backups.drill_named(&name).await?;
                 let text = format!(
                     "drill passed: the restored etcd serves {} with the backup's hash",
                     count(keys as usize, "key")

@@ -7,6 +7,7 @@ use crate::cli::flags::common::OutputFormat;
 use crate::cli::flags::target::Target;
 use clap::Args;
 use common::error::{Error, ExitStatus};
+use etcd_ha::clients::test_command;
 use etcd_ha::desired::config::endpoints;
 use etcd_ha::inventory::{Inventory, duration};
 use etcd_ha::report::table;
@@ -83,11 +84,6 @@ impl Issue {
         }
         Ok(ExitStatus::Done)
     }
-}
-
-/// The command that tries a client certificate.
-pub(crate) fn test_command(inventory: &Inventory, name: &ClientName) -> String {
-    format!("`etcd-ha etcdctl -i {} --client {name} endpoint health`", inventory.shell_path())
 }
 
 /// Issues a client certificate, and asks for the CA key's passphrase if necessary. Prints warnings.

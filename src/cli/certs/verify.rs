@@ -5,11 +5,10 @@ use crate::cli::flags::common::OutputFormat;
 use crate::cli::query::{Patience, Query};
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::diagnosis::certificates::{PortProblem, PortReport, next_steps, served};
+use etcd_ha::diagnosis::certificates::{PortProblem, PortReport, next_steps};
 use etcd_ha::report::{self, Style, count, cut, one_line, table, wrap};
 use serde_json::{Value, json};
 use std::time::Duration;
-use time::OffsetDateTime;
 
 /// The longest subject in the table. Any program can listen on the port.
 const MAX_SUBJECT: usize = 40;
@@ -34,9 +33,8 @@ impl Verify {
         let limit = Duration::from_secs(self.timeout);
         let inventory = self.query.target.load()?;
         let patience = Patience { call: limit, connect: Some(limit), direct: self.direct };
-        let reports = self.query.ask(context, inventory, patience, |fleet, _| async move {
-            served(&fleet, OffsetDateTime::now_utc()).await
-        })??;
+        let reports =
+            self.query.ask(context, inventory, patience, |hosts, _| async move { hosts.certificates().await })??;
         let ports: Vec<_> = reports.iter().map(Port::new).collect();
         context.output.out(&match context.global.output {
             OutputFormat::Json => as_json(&ports),
@@ -184,6 +182,7 @@ mod tests {
     use etcd_ha::diagnosis::certificates::Served;
     use etcd_ha::report::width;
     use pki::{Details, Inspection, Role, ServedFlaw};
+    use time::OffsetDateTime;
     use time::macros::datetime;
 
     const END: OffsetDateTime = datetime!(2027-11-10 12:00 UTC);

@@ -2,67 +2,11 @@
 
 use crate::cli::context::Context;
 use crate::cli::query::{Patience, Query};
-use common::error::{Error, ExitStatus, Explain};
+use common::error::Error;
 use common::words::quoted;
 use etcd::client::Rights;
-use etcd_ha::fleet::{Fleet, TaskError};
+use etcd_ha::clients::users::{self, User, without_user};
 use etcd_ha::inventory::Inventory;
-use pki::ClientName;
-use std::path::PathBuf;
-use time::OffsetDateTime;
-
-/// A user to create.
-pub(super) struct User {
-    pub name: String,
-    /// For clients of etcd's HTTP gateway. For the others, their certificate's common name is the user.
-    pub login: Option<Login>,
-    pub rights: Rights,
-}
-
-/// The password of a user, and the private file that keeps it.
-pub(super) struct Login {
-    pub password: String,
-    /// Whether the password is new, so that no file has it yet.
-    pub is_new: bool,
-    pub file: PathBuf,
-    /// The client's configuration, with the password.
-    pub configuration: String,
-}
-
-#[derive(Debug, thiserror::Error)]
-pub(super) enum RoleError {
-    #[error("no member answers")]
-    NoMember,
-    #[error("etcd has a user `{user}` already, and the password is not in {}", file.display())]
-    UnknownPassword { user: String, file: PathBuf },
-    #[error(
-        "the certificate of `{name}` has the common name `{common_name}`; with authentication enabled, etcd refuses it to clients \
-         of its HTTP gateway"
-    )]
-    CommonName { name: ClientName, common_name: String },
-}
-
-impl Explain for RoleError {
-    fn hint(&self) -> Option<String> {
-        Some(match self {
-            Self::NoMember => "`etcd-ha explain` says why".to_owned(),
-            Self::UnknownPassword { user, .. } => {
-                format!("`etcd-ha etcdctl user delete {user}` deletes the user; then run the same command again")
-            }
-            Self::CommonName { name, .. } => format!(
-                "`etcd-ha certs issue --name {name} --cn '' --force` replaces it; copy the new one to the clients, close the old \
-                 connections with `etcd-ha restart`, then run the same command again"
-            ),
-        })
-    }
-
-    fn exit(&self) -> ExitStatus {
-        match self {
-            Self::NoMember => ExitStatus::Unhealthy,
-            _ => ExitStatus::Refused,
-        }
-    }
-}
 
 /// Creates the user, and `root`. Prints what is left to do until authentication can be enabled.
 pub(super) fn create(context: &Context, inventory: &Inventory, query: Query, user: User) -> Result<(), Error> {
@@ -75,8 +19,8 @@ pub(super) fn create(context: &Context, inventory: &Inventory, query: Query, use
         done +=
             &format!("wrote {}: the configuration with the password, and which files to copy\n", login.file.display());
     }
-    let users = query.ask(context, inventory.clone(), Patience::default(), |fleet, _| async move {
-        create_by(&fleet, &user).await
+    let users = query.ask(context, inventory.clone(), Patience::default(), |hosts, _| async move {
+        users::create(&hosts, &user).await
     })??;
     context.output.err(&done);
     let others = without_user(inventory, &users)?;
@@ -93,37 +37,4 @@ pub(super) fn create(context: &Context, inventory: &Inventory, query: Query, use
         inventory.shell_path()
     ));
     Ok(())
-}
-
-/// Returns the names of all users.
-async fn create_by(fleet: &Fleet, user: &User) -> Result<Vec<String>, Error> {
-    let health = fleet.standing_cluster(None).await?;
-    let answers = |name: &str| health.reports().any(|(probe, _)| probe.host == name);
-    let host = fleet.inventory.hosts.iter().find(|host| answers(&host.name)).ok_or(RoleError::NoMember)?;
-    let member = fleet.member(host).await?;
-    let failed = |source| TaskError::Member { member: host.name.clone(), source };
-    let users = member.users().await.map_err(failed)?;
-    if let Some(login) = &user.login {
-        if login.is_new && users.contains(&user.name) {
-            return Err(RoleError::UnknownPassword { user: user.name.clone(), file: login.file.clone() }.into());
-        }
-        // Before the user exists, so that the password is never lost.
-        pki::write_private_file(&login.file, login.configuration.as_bytes(), true)?;
-    }
-    member.add_root().await.map_err(failed)?;
-    let password = user.login.as_ref().map(|login| login.password.as_str());
-    member.add_user(&user.name, password, &user.rights).await.map_err(failed)?;
-    Ok(member.users().await.map_err(failed)?)
-}
-
-/// The client certificates whose common name is no user.
-fn without_user(inventory: &Inventory, users: &[String]) -> Result<Vec<String>, Error> {
-    let mut names = pki::client_names(&inventory.pki)?;
-    names.retain(|name| {
-        let name = name.parse().ok();
-        let client =
-            name.and_then(|name| pki::client_certificate(&inventory.pki, &name, OffsetDateTime::now_utc()).ok());
-        client.is_some_and(|client| !client.common_name.is_empty() && !users.contains(&client.common_name))
-    });
-    Ok(names)
 }

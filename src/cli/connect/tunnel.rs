@@ -4,25 +4,20 @@ use crate::cli::context::Context;
 use crate::cli::query::{Patience, Query};
 use crate::cli::terminal::interrupt::stopped;
 use clap::Args;
-use common::error::{self, Error, ExitStatus, Explain};
+use common::error::{Error, ExitStatus, Explain};
+use etcd_ha::clients::Forward;
 use etcd_ha::desired::config::client_url;
 use etcd_ha::inventory::{Host, Inventory};
-use etcd_ha::report::{Output, json, table};
+use etcd_ha::report::{json, table};
 use futures::future::join_all;
 use serde_json::json;
-use ssh::{Connector, ErrorKind, Session, SshError};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::copy_bidirectional;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Mutex;
+use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 /// The time limit for each connection to a host.
 const CONNECT: Duration = Duration::from_secs(3);
-/// The pause after an incoming connection failed, for example because no file descriptor was free.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(200);
 
 /// Forward local ports to the members until Ctrl-C, for tools on this machine.
 #[derive(Debug, Args)]
@@ -47,8 +42,8 @@ impl Tunnel {
         let inventory = self.query.target.load()?;
         let ports = ports(self.port, inventory.hosts.len())?;
         let context = &context;
-        self.query.ask(context, inventory, Patience::of(CONNECT), |fleet, stop| async move {
-            let inventory = &fleet.inventory;
+        self.query.ask(context, inventory, Patience::of(CONNECT), |hosts, stop| async move {
+            let inventory = hosts.inventory();
             let (mut listeners, mut addresses) = (Vec::new(), Vec::new());
             for port in ports {
                 let address = SocketAddr::new(self.address, port);
@@ -66,20 +61,22 @@ impl Tunnel {
             if !context.is_json() {
                 context.output.out(&as_text(inventory, &addresses))?;
             }
-            let forwards: Vec<_> = inventory
-                .hosts
-                .iter()
-                .map(|host| Arc::new(Forward::new(host, &fleet.options.connector, &context.output)))
-                .collect();
+            let output = context.output.clone();
+            let forwards = Forward::to_all(&hosts, move |name, problem| {
+                output.err(&match problem {
+                    Some(problem) => format!("warning: member {name} cannot be reached: {problem}\n"),
+                    None => format!("member {name} is reached again\n"),
+                });
+            });
             let mut accepting = JoinSet::new();
             for (forward, listener) in forwards.iter().zip(listeners) {
                 accepting.spawn(forward.clone().accept(listener));
             }
             let serve = async {
                 // Connect now, so that questions and errors come before the first tool connects.
-                drop(join_all(forwards.iter().map(|forward| forward.tunnel())).await);
+                let problems = join_all(forwards.iter().map(|forward| forward.check())).await;
                 if context.is_json() {
-                    context.output.out(&as_json(&forwards, &addresses))?;
+                    context.output.out(&as_json(inventory, &addresses, &problems))?;
                 }
                 accepting.join_all().await;
                 Ok::<_, Error>(())
@@ -122,15 +119,14 @@ fn as_text(inventory: &Inventory, addresses: &[SocketAddr]) -> String {
     )
 }
 
-fn as_json(forwards: &[Arc<Forward>], addresses: &[SocketAddr]) -> String {
-    let line = |(forward, address): (&Arc<Forward>, &SocketAddr)| {
-        let problem = forward.problem.lock().unwrap_or_else(std::sync::PoisonError::into_inner).clone();
+fn as_json(inventory: &Inventory, addresses: &[SocketAddr], problems: &[Option<String>]) -> String {
+    let line = |((host, address), problem): ((&Host, &SocketAddr), &Option<String>)| {
         json(&json!({
-            "v": 1, "member": forward.host.name, "local": url(address), "address": address.ip(), "port": address.port(),
-            "remote": client_url(&forward.host), "reachable": problem.is_none(), "problem": problem,
+            "v": 1, "member": host.name, "local": url(address), "address": address.ip(), "port": address.port(),
+            "remote": client_url(host), "reachable": problem.is_none(), "problem": problem,
         }))
     };
-    forwards.iter().zip(addresses).map(line).collect()
+    inventory.hosts.iter().zip(addresses).zip(problems).map(line).collect()
 }
 
 /// The URL of a port. For one on all addresses, that is the loopback address, which the members' certificates have.
@@ -167,86 +163,6 @@ impl Explain for TunnelError {
             Self::TooHigh { .. } => ExitStatus::Usage,
             Self::Listen { .. } => ExitStatus::Failed,
         }
-    }
-}
-
-/// Forwards connections to one member.
-struct Forward {
-    host: Host,
-    connector: Connector,
-    output: Output,
-    /// The SSH connection, once there is one.
-    session: Mutex<Option<Session>>,
-    /// The last error, while the member cannot be reached.
-    problem: std::sync::Mutex<Option<String>>,
-}
-
-impl Forward {
-    fn new(host: &Host, connector: &Connector, output: &Output) -> Self {
-        let (host, connector, output) = (host.clone(), connector.clone(), output.clone());
-        Self { host, connector, output, session: Mutex::default(), problem: std::sync::Mutex::default() }
-    }
-
-    /// Accepts connections until the future is dropped.
-    async fn accept(self: Arc<Self>, listener: TcpListener) {
-        let mut connections = JoinSet::new();
-        loop {
-            tokio::select! {
-                accepted = listener.accept() => match accepted {
-                    Ok((local, _)) => drop(connections.spawn(self.clone().forward(local))),
-                    Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
-                },
-                // Free the memory of connections that ended.
-                Some(_) = connections.join_next() => {}
-            }
-        }
-    }
-
-    async fn forward(self: Arc<Self>, mut local: TcpStream) {
-        let _ = local.set_nodelay(true);
-        if let Some(mut tunnel) = self.tunnel().await {
-            // The tool and the member report connection errors themselves.
-            let _ = copy_bidirectional(&mut local, &mut tunnel).await;
-        }
-    }
-
-    /// Connects to the member. Prints a message when that fails or works again, but not the same one twice.
-    async fn tunnel(&self) -> Option<ssh::Tunnel> {
-        let (tunnel, problem) = match self.open().await {
-            Ok(tunnel) => (Some(tunnel), None),
-            Err(error) => (None, Some(error::line(&error))),
-        };
-        let mut last = self.problem.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        if *last != problem {
-            let name = &self.host.name;
-            self.output.err(&match &problem {
-                Some(problem) => format!("warning: member {name} cannot be reached: {problem}\n"),
-                None => format!("member {name} is reached again\n"),
-            });
-            *last = problem;
-        }
-        tunnel
-    }
-
-    async fn open(&self) -> Result<ssh::Tunnel, SshError> {
-        let host = &self.host;
-        match self.session().await?.reach(&host.address, host.client_port).await {
-            // The connection can break without notice. A second attempt makes a new one.
-            Err(SshError { kind: ErrorKind::ConnectionLost(_), .. }) => {
-                self.session().await?.reach(&host.address, host.client_port).await
-            }
-            opened => opened,
-        }
-    }
-
-    async fn session(&self) -> Result<Session, SshError> {
-        let mut slot = self.session.lock().await;
-        if let Some(session) = slot.as_ref().filter(|session| !session.is_closed()) {
-            return Ok(session.clone());
-        }
-        let session = self.connector.connect(&self.host.ssh).await?;
-        *slot = Some(session.clone());
-        Ok(session)
     }
 }
 
@@ -289,11 +205,8 @@ for an etcdctl on this machine:
   export ETCDCTL_KEY='/p k/i/admin-key.pem'
 "
         );
-        let (connector, output) = (Connector::default(), Output::new(Vec::new(), Vec::new()));
-        let forwards: Vec<_> =
-            inventory.hosts.iter().map(|host| Arc::new(Forward::new(host, &connector, &output))).collect();
         assert_eq!(
-            as_json(&forwards, &addresses).lines().nth(1).unwrap(),
+            as_json(&inventory, &addresses, &[None, None]).lines().nth(1).unwrap(),
             r#"{"v":1,"member":"member02","local":"https://127.0.0.1:12380","address":"0.0.0.0","port":12380,"remote":"https://[fd00::2]:4001","reachable":true,"problem":null}"#
         );
     }

@@ -1,4 +1,4 @@
-//! The flags for the SSH password, and the connector that uses it.
+//! The flags for the SSH password, and the credentials that include it.
 
 use crate::cli::context::Context;
 use crate::cli::terminal::ask::Asker;
@@ -6,7 +6,7 @@ use crate::cli::terminal::secret::Flags;
 use clap::Args;
 use common::error::Error;
 use etcd_ha::report::Reporter;
-use ssh::{Connector, Credentials, Prompt, Secret};
+use ssh::{Credentials, Prompt, Secret};
 use std::sync::Arc;
 
 const FLAGS: Flags = Flags {
@@ -41,13 +41,13 @@ impl LoginPassword {
     }
 }
 
-/// A connector with the credentials of this process, and the terminal that it may ask.
-pub(crate) fn connector(
+/// The credentials of this process, and the terminal that may be asked for more.
+pub(crate) fn credentials(
     context: &Context,
     password: Option<Secret>,
     reporter: &Reporter,
-) -> (Connector, Option<Arc<Asker>>) {
+) -> (Credentials, Option<Arc<Asker>>) {
     let asker = Asker::new(context, reporter.clone());
     let prompt = asker.clone().map(|asker| asker as Arc<dyn Prompt>);
-    (Connector::new(Credentials { password, prompt, ..Credentials::from_env() }), asker)
+    (Credentials { password, prompt, ..Credentials::from_env() }, asker)
 }

@@ -5,6 +5,7 @@ use common::error::Error;
 use etcd::log::Level;
 use etcd_ha::diagnosis::logs::{LogEntry, LogFormatter};
 use etcd_ha::report::Output;
+use etcd_ha::tools::LogPrinter;
 use ssh::Said;
 
 /// The number of bytes that are collected before they are written.
@@ -31,9 +32,11 @@ impl<'a> Printer<'a> {
     ) -> Self {
         Self { output, renderer, level, text: text.map(str::to_lowercase), raw, buffer: Vec::new() }
     }
+}
 
-    /// Prints an entry, unless a filter hides it. Returns false once stdout is closed.
-    pub async fn print(&mut self, entry: &LogEntry) -> Result<bool, Error> {
+impl LogPrinter for Printer<'_> {
+    /// Prints an entry, unless a filter hides it.
+    async fn print(&mut self, entry: &LogEntry) -> Result<bool, Error> {
         if entry.is_at_least(self.level) && self.text.as_ref().is_none_or(|text| entry.contains(text)) {
             let line =
                 if self.raw { self.renderer.render_raw(entry) } else { self.renderer.render(entry).into_bytes() };
@@ -42,8 +45,7 @@ impl<'a> Printer<'a> {
         if self.buffer.len() < BUFFER { Ok(true) } else { self.flush().await }
     }
 
-    /// Writes what was collected. Returns false once stdout is closed.
-    pub async fn flush(&mut self) -> Result<bool, Error> {
+    async fn flush(&mut self) -> Result<bool, Error> {
         write(self.output, Said::Out(std::mem::take(&mut self.buffer).into())).await
     }
 }

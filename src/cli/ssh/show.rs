@@ -7,8 +7,9 @@ use crate::cli::terminal::interrupt;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::report::table;
+use etcd_ha::tools::route;
 use serde_json::json;
-use ssh::{Connector, Route};
+use ssh::Route;
 
 /// Show the SSH settings for a host, and the source of each one.
 #[derive(Debug, Args)]
@@ -23,9 +24,8 @@ pub(crate) struct Show {
 impl Show {
     pub(crate) fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.target.load()?;
-        let connector = Connector::default();
         for host in select_hosts(&inventory, std::slice::from_ref(&self.host))? {
-            let route = interrupt::run(None, None, |_| connector.route(&host.ssh))??;
+            let route = interrupt::run(None, None, |_| route(&host))??;
             let text = if context.is_json() {
                 as_json(&host.name, &route)
             } else {

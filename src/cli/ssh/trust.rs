@@ -6,7 +6,7 @@ mod shown;
 
 use crate::cli::context::Context;
 use crate::cli::flags::common::select_hosts;
-use crate::cli::flags::login::connector;
+use crate::cli::flags::login::credentials;
 use crate::cli::flags::target::Target;
 use crate::cli::terminal::confirm::confirm;
 use crate::cli::terminal::interrupt;
@@ -14,14 +14,11 @@ use clap::Args;
 use common::error::{self, Error, ExitStatus, Explain};
 use etcd_ha::inventory::Host;
 use etcd_ha::report::{Reporter, count};
-use futures::StreamExt as _;
+use etcd_ha::tools::{HostKeys, Machine};
 use shown::Seen;
-use ssh::{Connector, ErrorKind, Hop, Proxy, SshError};
+use ssh::{ErrorKind, SshError};
 use std::collections::BTreeSet;
 use tokio::sync::watch;
-
-/// The maximum number of simultaneous connections.
-const MAX_CONNECTIONS: usize = 64;
 
 /// Fetch the hosts' SSH keys, show their fingerprints, and add them to the known hosts.
 #[derive(Debug, Args)]
@@ -55,16 +52,6 @@ impl Explain for NotAsked {
     }
 }
 
-/// A host or jump host whose key is needed.
-struct Machine {
-    /// The name in the inventory, or a jump host's name in the SSH configuration.
-    name: String,
-    jump: bool,
-    /// The number of jump hosts before it.
-    round: usize,
-    hop: Hop,
-}
-
 /// The totals for all machines.
 #[derive(Default)]
 struct Tally {
@@ -81,8 +68,9 @@ impl Trust {
         let inventory = self.target.load()?;
         let hosts = select_hosts(&inventory, &self.limit)?;
         // Jump hosts may ask for a password.
-        let (connector, asker) = connector(&context, None, &Reporter::new(Vec::new()));
-        let tally = interrupt::run(None, asker.as_deref(), |stop| self.rounds(&context, &connector, &hosts, stop))??;
+        let (credentials, asker) = credentials(&context, None, &Reporter::new(Vec::new()));
+        let keys = HostKeys::new(credentials);
+        let tally = interrupt::run(None, asker.as_deref(), |stop| self.rounds(&context, &keys, &hosts, stop))??;
         for hint in &tally.hints {
             context.output.err(&format!("\nhint: {hint}\n"));
         }
@@ -103,19 +91,17 @@ impl Trust {
     async fn rounds(
         &self,
         context: &Context,
-        connector: &Connector,
+        keys: &HostKeys,
         hosts: &[Host],
         mut stop: watch::Receiver<bool>,
     ) -> Result<Tally, Error> {
-        let (machines, mut lost) = machines(connector, hosts).await;
+        let (machines, mut lost) = keys.machines(hosts).await;
         let mut tally = Tally { all: machines.len() + lost.len(), ..Tally::default() };
         let last = machines.iter().map(|machine| machine.round).max().unwrap_or(0);
         for round in 0..=last {
             let now: Vec<&Machine> = machines.iter().filter(|machine| machine.round == round).collect();
-            let keys = now.iter().map(|machine| connector.host_key(&machine.hop));
-            let keys = futures::stream::iter(keys).buffered(MAX_CONNECTIONS).collect::<Vec<_>>();
             let outcomes = tokio::select! {
-                outcomes = keys => outcomes,
+                outcomes = keys.fetch(&now) => outcomes,
                 _ = stop.wait_for(|stop| *stop) => {
                     tally.interrupted = true;
                     return Ok(tally);
@@ -127,8 +113,10 @@ impl Trust {
                 outcome,
                 written: false,
             });
-            let mut seen: Vec<Seen> = seen.chain(lost.drain(..)).collect();
-            self.round(context, connector, &now, &mut seen, &mut tally, &stop).await?;
+            let lost =
+                lost.drain(..).map(|(name, error)| Seen { name, jump: false, outcome: Err(error), written: false });
+            let mut seen: Vec<Seen> = seen.chain(lost).collect();
+            self.round(context, keys, &now, &mut seen, &mut tally, &stop).await?;
         }
         Ok(tally)
     }
@@ -137,7 +125,7 @@ impl Trust {
     async fn round(
         &self,
         context: &Context,
-        connector: &Connector,
+        keys: &HostKeys,
         machines: &[&Machine],
         seen: &mut [Seen],
         tally: &mut Tally,
@@ -161,7 +149,7 @@ impl Trust {
         if fresh > 0 && (self.yes || (asks && confirm(&context.output, &question(fresh), stop.clone()).await)) {
             for (machine, seen) in machines.iter().zip(seen.iter_mut()).filter(|(_, seen)| seen.is_new()) {
                 let Ok(found) = &mut seen.outcome else { continue };
-                match connector.trust(&machine.hop, found) {
+                match keys.trust(machine, found) {
                     Ok(status) => (found.status, seen.written) = (status, true),
                     Err(error) => {
                         seen.outcome = Err(error);
@@ -178,52 +166,6 @@ impl Trust {
             context.output.out(&seen.iter().map(Seen::as_json).collect::<String>())?;
         }
         Ok(())
-    }
-}
-
-/// All machines without duplicates, and the hosts whose SSH configuration is invalid.
-async fn machines(connector: &Connector, hosts: &[Host]) -> (Vec<Machine>, Vec<Seen>) {
-    let routes = futures::future::join_all(hosts.iter().map(|host| connector.route(&host.ssh))).await;
-    let (mut machines, mut lost): (Vec<Machine>, Vec<Seen>) = (Vec::new(), Vec::new());
-    let mut jumps = Vec::new();
-    for (host, route) in hosts.iter().zip(routes) {
-        match route {
-            Ok(route) => {
-                let mut round = 0;
-                let mut before = &route.hop.proxy;
-                while let Proxy::Jump(jump) = before {
-                    jumps.push((**jump).clone());
-                    round += 1;
-                    before = &jump.proxy;
-                }
-                machines.push(Machine { name: host.name.clone(), jump: false, round, hop: route.hop });
-            }
-            Err(error) => {
-                lost.push(Seen { name: host.name.clone(), jump: false, outcome: Err(error), written: false });
-            }
-        }
-    }
-    for hop in jumps {
-        // Hosts can share a jump host, which can also be in the inventory.
-        let same = |other: &Hop| {
-            let keys = (&hop.host_keys, &other.host_keys);
-            keys.0.names.first() == keys.1.names.first()
-                && keys.0.files == keys.1.files
-                && keys.0.pinned == keys.1.pinned
-                && hop.proxy == other.proxy
-        };
-        if !machines.iter().any(|machine| same(&machine.hop)) {
-            machines.push(Machine { name: hop.name.clone(), jump: true, round: depth(&hop), hop });
-        }
-    }
-    (machines, lost)
-}
-
-/// The number of jump hosts before it.
-fn depth(hop: &Hop) -> usize {
-    match &hop.proxy {
-        Proxy::Jump(jump) => 1 + depth(jump),
-        Proxy::None | Proxy::Command(_) => 0,
     }
 }
 

@@ -38,8 +38,8 @@ pub(super) fn run(query: Query, list: Option<String>, context: &Context) -> Resu
     let (cluster, path) = (inventory.cluster.clone(), inventory.shell_path());
     let list = list.or_else(|| inventory.release.is_official().then(|| OFFICIAL_LIST.to_owned()));
     let one_pass = inventory.release.fixed_by().map(OnePass::FixedRelease);
-    let health = query
-        .ask(context, inventory, Patience::default(), |fleet, _| async move { fleet.standing_cluster(None).await })??;
+    let health =
+        query.ask(context, inventory, Patience::default(), |hosts, _| async move { hosts.members().await })??;
     let hosts = health.members.iter().map(|member| &member.probe.host);
     let members: Vec<Runs> = hosts.filter_map(|host| member_version(host, Some(&health), None)).collect();
     let Some(lowest) = members.iter().map(|member| &member.version).min() else {

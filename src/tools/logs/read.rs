@@ -1,22 +1,28 @@
 //! Reads the journals of several hosts to their ends.
 
-use crate::cli::logs::printer::Printer;
-use common::error::{self, Error, Explain as _};
-use etcd_ha::diagnosis::logs::LogEntry;
-use etcd_ha::fleet::{Fleet, TaskError};
-use etcd_ha::host::{Entry, HostLayout, PATIENCE, Part};
-use etcd_ha::inventory::Host;
-use etcd_ha::report::Output;
+use crate::diagnosis::logs::LogEntry;
+use crate::fleet::{Fleet, TaskError};
+use crate::host::{Entry, HostLayout, PATIENCE, Part};
+use crate::inventory::Host;
+use crate::tools::hosts::Hosts;
+use common::error::Error;
 use futures::future::{join, join_all};
-use std::collections::BTreeSet;
 use tokio::sync::mpsc;
 
 /// How many entries of one host are read before those of the others are available.
 const READ_AHEAD: usize = 4096;
 
+/// Prints journal entries. Both methods return false once stdout is closed.
+pub trait LogPrinter {
+    fn print(&mut self, entry: &LogEntry) -> impl Future<Output = Result<bool, Error>>;
+
+    /// Writes what was collected.
+    fn flush(&mut self) -> impl Future<Output = Result<bool, Error>>;
+}
+
 /// How far a host's journal was read.
 #[derive(Debug, Default)]
-pub(super) struct Position {
+pub struct Position {
     /// The last entry.
     pub cursor: Option<String>,
     pub error: Option<TaskError>,
@@ -29,17 +35,19 @@ impl Position {
     }
 }
 
-/// Reads a part of all journals, and prints the entries in the order of their times.
-pub(super) async fn read_all(
-    fleet: &Fleet,
-    hosts: &[Host],
-    part: &Part,
-    printer: Option<&mut Printer<'_>>,
-) -> Result<Vec<Position>, Error> {
-    let (senders, sources): (Vec<_>, Vec<_>) = hosts.iter().map(|_| mpsc::channel(READ_AHEAD)).unzip();
-    let readers = hosts.iter().zip(senders).map(|(host, sender)| read(fleet, host, part, sender));
-    let (positions, printed) = join(join_all(readers), merge(sources, printer)).await;
-    printed.map(|()| positions)
+impl Hosts {
+    /// Reads a part of all journals, and prints the entries in the order of their times.
+    pub async fn read_logs(
+        &self,
+        hosts: &[Host],
+        part: &Part,
+        printer: Option<&mut impl LogPrinter>,
+    ) -> Result<Vec<Position>, Error> {
+        let (senders, sources): (Vec<_>, Vec<_>) = hosts.iter().map(|_| mpsc::channel(READ_AHEAD)).unzip();
+        let readers = hosts.iter().zip(senders).map(|(host, sender)| read(&self.fleet, host, part, sender));
+        let (positions, printed) = join(join_all(readers), merge(sources, printer)).await;
+        printed.map(|()| positions)
+    }
 }
 
 /// Reads a host's journal until it ends or the receiver is dropped.
@@ -61,7 +69,10 @@ async fn read(fleet: &Fleet, host: &Host, part: &Part, sender: mpsc::Sender<Entr
 }
 
 /// Prints the oldest of the hosts' next entries, until there are no more.
-async fn merge(mut sources: Vec<mpsc::Receiver<Entry>>, mut printer: Option<&mut Printer<'_>>) -> Result<(), Error> {
+async fn merge(
+    mut sources: Vec<mpsc::Receiver<Entry>>,
+    mut printer: Option<&mut impl LogPrinter>,
+) -> Result<(), Error> {
     let mut next: Vec<Option<Entry>> = sources.iter().map(|_| None).collect();
     loop {
         for (next, source) in next.iter_mut().zip(&mut sources) {
@@ -81,16 +92,4 @@ async fn merge(mut sources: Vec<mpsc::Receiver<Entry>>, mut printer: Option<&mut
         printer.flush().await?;
     }
     Ok(())
-}
-
-/// Prints the errors of all hosts, and each hint once.
-pub(super) fn report_errors(positions: &[Position], output: &Output) {
-    let mut hints = BTreeSet::new();
-    for error in positions.iter().filter_map(|position| position.error.as_ref()) {
-        output.err(&format!("error: {}\n", error::line(error)));
-        hints.extend(error.hint());
-    }
-    for (index, hint) in hints.iter().enumerate() {
-        output.err(&format!("{}hint: {hint}\n", if index == 0 { "\n" } else { "" }));
-    }
 }

@@ -63,7 +63,7 @@ const WIDTH: usize = 12;
 const HEIGHT: usize = 7;
 
 /// The dashboard, to be imported in Grafana. It lets the user choose the data source and the cluster.
-pub(super) fn dashboard() -> String {
+pub fn dashboard() -> String {
     let source = json!({ "type": "prometheus", "uid": "$source" });
     let panels: Vec<Value> = PANELS
         .iter()

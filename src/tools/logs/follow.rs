@@ -1,13 +1,12 @@
 //! Follows the journals of several hosts.
 
-use crate::cli::logs::printer::Printer;
-use crate::cli::logs::read::Position;
+use super::read::{LogPrinter, Position};
+use crate::diagnosis::logs::{LogEntry, Window};
+use crate::fleet::{Fleet, TaskError};
+use crate::host::{Begin, Connection, Entry, HostError, HostLayout, PATIENCE, Part};
+use crate::inventory::Host;
+use crate::tools::hosts::Hosts;
 use common::error::{self, Error};
-use etcd_ha::diagnosis::logs::{LogEntry, Window};
-use etcd_ha::fleet::{Fleet, TaskError};
-use etcd_ha::host::{Begin, Connection, Entry, HostError, HostLayout, PATIENCE, Part};
-use etcd_ha::inventory::Host;
-use etcd_ha::report::Output;
 use futures::future::join_all;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -21,47 +20,49 @@ const WINDOW_ENTRIES: usize = 4096;
 const MIN_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(15);
 
-/// Prints new entries until stdout is closed or no host is left. Starts after `positions`.
-pub(super) async fn follow(
-    fleet: &Fleet,
-    hosts: &[Host],
-    part: &Part,
-    positions: &[Position],
-    output: &Output,
-    printer: &mut Printer<'_>,
-) -> Result<(), Error> {
-    let (sender, mut entries) = mpsc::channel(64);
-    let followed = hosts.iter().zip(positions).enumerate().filter(|(_, (_, position))| position.can_follow());
-    let readers = followed.map(|(index, (host, position))| {
-        let begin = position.cursor.clone().map_or_else(|| part.begin.clone(), Begin::After);
-        Follower { fleet, host, output, index, sender: sender.clone(), begin, lost: false }.run()
-    });
-    let readers = join_all(readers);
-    let print = async {
-        let started = Instant::now();
-        let mut window = Window::new(WINDOW, WINDOW_ENTRIES);
-        loop {
-            let due = window.due().map(|due| started + due);
-            let received = tokio::select! {
-                received = entries.recv() => received,
-                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => None,
-            };
-            if let Some((host, entry)) = received {
-                let entry: Entry = entry;
-                window.put(started.elapsed(), entry.micros, LogEntry::new(host, entry));
+impl Hosts {
+    /// Prints new entries until stdout is closed or no host is left. Starts after `positions`. `tell` gets lines about connections.
+    pub async fn follow_logs(
+        &self,
+        hosts: &[Host],
+        part: &Part,
+        positions: &[Position],
+        tell: &dyn Fn(&str),
+        printer: &mut impl LogPrinter,
+    ) -> Result<(), Error> {
+        let (sender, mut entries) = mpsc::channel(64);
+        let followed = hosts.iter().zip(positions).enumerate().filter(|(_, (_, position))| position.can_follow());
+        let readers = followed.map(|(index, (host, position))| {
+            let begin = position.cursor.clone().map_or_else(|| part.begin.clone(), Begin::After);
+            Follower { fleet: &self.fleet, host, tell, index, sender: sender.clone(), begin, lost: false }.run()
+        });
+        let readers = join_all(readers);
+        let print = async {
+            let started = Instant::now();
+            let mut window = Window::new(WINDOW, WINDOW_ENTRIES);
+            loop {
+                let due = window.due().map(|due| started + due);
+                let received = tokio::select! {
+                    received = entries.recv() => received,
+                    () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => None,
+                };
+                if let Some((host, entry)) = received {
+                    let entry: Entry = entry;
+                    window.put(started.elapsed(), entry.micros, LogEntry::new(host, entry));
+                }
+                let complete = window.take(started.elapsed());
+                for entry in &complete {
+                    printer.print(entry).await?;
+                }
+                if !complete.is_empty() && !printer.flush().await? {
+                    return Ok(());
+                }
             }
-            let complete = window.take(started.elapsed());
-            for entry in &complete {
-                printer.print(entry).await?;
-            }
-            if !complete.is_empty() && !printer.flush().await? {
-                return Ok(());
-            }
+        };
+        tokio::select! {
+            _ = readers => Ok(()),
+            printed = print => printed,
         }
-    };
-    tokio::select! {
-        _ = readers => Ok(()),
-        printed = print => printed,
     }
 }
 
@@ -69,7 +70,7 @@ pub(super) async fn follow(
 struct Follower<'a> {
     fleet: &'a Fleet,
     host: &'a Host,
-    output: &'a Output,
+    tell: &'a dyn Fn(&str),
     /// The host's place in the list.
     index: usize,
     sender: mpsc::Sender<(usize, Entry)>,
@@ -100,11 +101,11 @@ impl Follower<'_> {
             if let Err(TaskError::Host(error)) = &result
                 && matches!(**error, HostError::Privilege { .. })
             {
-                self.output.err(&format!("error: {problem}\n"));
+                (self.tell)(&format!("error: {problem}\n"));
                 return;
             }
             if !self.lost {
-                self.output.err(&format!("warning: {problem}; it is tried again\n"));
+                (self.tell)(&format!("warning: {problem}; it is tried again\n"));
                 self.lost = true;
             }
             sleep(pause).await;
@@ -120,7 +121,7 @@ impl Follower<'_> {
         let part = Part { begin: self.begin.clone(), until: None, last: None, follow: true };
         let mut journal = connection.journal(&HostLayout::of(self.host).unit, &part, PATIENCE).await?;
         if std::mem::take(&mut self.lost) {
-            self.output.err(&format!("host `{}` is there again\n", self.host.name));
+            (self.tell)(&format!("host `{}` is there again\n", self.host.name));
         }
         while let Some(entry) = journal.next().await? {
             self.begin = Begin::After(entry.cursor.clone());

@@ -1,14 +1,14 @@
 //! The output of `etcd-ha prometheus`, the old spelling of `connect prometheus`. It names the files of the PKI folder, issues no
 //! certificate, and has rules for one cluster. Its comments stay as they are too, because users generate files from it.
 
-use etcd_ha::cluster::health::quorum;
-use etcd_ha::inventory::Inventory;
-use etcd_ha::report::wrap;
+use crate::cluster::health::quorum;
+use crate::inventory::Inventory;
+use crate::report::wrap;
 
 const RULES: &str = include_str!("old-prometheus-rules.yaml");
 
 /// The name of a cluster needs no quoting.
-pub(super) fn rules(inventory: &Inventory) -> String {
+pub fn rules(inventory: &Inventory) -> String {
     let members = inventory.hosts.len();
     RULES
         .replace("{MEMBERS}", &members.to_string())
@@ -19,7 +19,7 @@ pub(super) fn rules(inventory: &Inventory) -> String {
 /// The comment before the scrape job, and the paths of CA, certificate and key as YAML.
 ///
 /// With `tls`, Prometheus uses the client certificate `prometheus` if there is one, and otherwise the administrator's.
-pub(super) fn comment_and_files(inventory: &Inventory, tls: bool) -> (String, Option<[String; 3]>) {
+pub fn comment_and_files(inventory: &Inventory, tls: bool) -> (String, Option<[String; 3]>) {
     let alerts: Vec<&str> = RULES.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")).collect();
     let about = format!(
         "For prometheus.yml: the members of the etcd cluster {}. Alerts to go with it, by the names that etcd's own \

@@ -1,0 +1,27 @@
+//! The files of a client certificate.
+
+use crate::inventory::Inventory;
+use crate::report::table;
+use pki::ClientName;
+
+/// The command that tries a client certificate.
+pub fn test_command(inventory: &Inventory, name: &ClientName) -> String {
+    format!("`etcd-ha etcdctl -i {} --client {name} endpoint health`", inventory.shell_path())
+}
+
+/// A comment that says where the client needs CA, certificate and key, and how to test them.
+pub(super) fn copies(inventory: &Inventory, name: &ClientName, client: &str, paths: [&str; 3]) -> String {
+    let files = pki::client_files(&inventory.pki, name);
+    let copies = [&files.ca, &files.certificate, &files.key].into_iter().zip(paths);
+    let rows: Vec<_> = copies.map(|(from, to)| vec![format!("#   {}", from.display()), to.to_owned()]).collect();
+    let test = test_command(inventory, name);
+    format!("# Copy these files to {client} only:\n{}# To test them: {test}\n", table(&rows))
+}
+
+/// An inventory with an IPv4 and an IPv6 address, and the client `c`.
+#[cfg(test)]
+pub(super) fn example() -> (Inventory, ClientName) {
+    let text = "cluster: prod\nhosts:\n  - { name: a, address: 192.0.2.1 }\n  - { name: b, address: \"fd00::2\" }\n";
+    let inventory = Inventory::parse(std::path::Path::new("prod.yaml"), text).unwrap();
+    (inventory, "c".parse().unwrap())
+}

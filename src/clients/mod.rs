@@ -1,0 +1,14 @@
+//! What clients of a cluster need: their configuration, a user in etcd, and tunnels to the members.
+
+mod dashboard;
+mod files;
+pub mod kubeadm;
+pub mod old_prometheus;
+pub mod patroni;
+pub mod prometheus;
+mod tunnel;
+pub mod users;
+
+pub use dashboard::dashboard;
+pub use files::test_command;
+pub use tunnel::Forward;

@@ -1,0 +1,25 @@
+//! Work with the backups of a cluster.
+
+use super::hosts::Hosts;
+use crate::backup::{Backups, Notice};
+use crate::fleet::TaskError;
+use crate::report::{ReportError, cluster_folder, state_folder};
+use common::error::Error;
+use tokio::sync::watch;
+
+impl Hosts {
+    /// Runs `work` with the cluster's backups. `stop` ends it at once.
+    pub async fn with_backups<T>(
+        &self,
+        tell: &dyn Fn(Notice),
+        mut stop: watch::Receiver<bool>,
+        work: impl AsyncFnOnce(&Backups<'_>) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let state = state_folder(|name| std::env::var_os(name)).ok_or(ReportError::NoStateFolder)?;
+        let backups = Backups { fleet: &self.fleet, state: cluster_folder(&state, &self.inventory().cluster), tell };
+        tokio::select! {
+            done = Box::pin(work(&backups)) => done,
+            Ok(_) = stop.wait_for(|stop| *stop) => Err(TaskError::Interrupted.into()),
+        }
+    }
+}

@@ -1,0 +1,307 @@
+//! Runs the cluster's own etcdctl on a host.
+
+use super::hosts::Hosts;
+use crate::desired::config::{client_url, own_address};
+use crate::fleet::{Fleet, TaskError};
+use crate::host::{Generation, HostFacts, Stream};
+use crate::inventory::Host;
+use crate::report::one_line;
+use common::error::{Error, ExitStatus, Explain};
+use common::words::quoted;
+use etcd::client::Access;
+use etcd::etcdctl::{Setup, variables};
+use futures::stream::{FuturesOrdered, StreamExt as _};
+use ssh::{Said, quote};
+use std::fmt::Write as _;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
+use tokio::task::JoinSet;
+use zeroize::Zeroizing;
+
+/// The time limit for the script that prepares etcdctl.
+const PREPARATION: Duration = Duration::from_secs(60);
+/// The line that the script prints directly before it runs etcdctl.
+const READY: &str = "ready";
+/// The maximum size of the output before that line, in bytes.
+const MAX_PREAMBLE: usize = 64 << 10;
+
+impl Hosts {
+    /// Runs etcdctl on the host `on`, or on the first one whose member runs. `access` replaces the administrator's certificate.
+    /// `write` returns false once stdout is closed.
+    pub async fn etcdctl(
+        &self,
+        on: Option<&str>,
+        access: Option<Access>,
+        arguments: &[String],
+        stdin: impl AsyncRead + Unpin + Send + 'static,
+        mut write: impl AsyncFnMut(Said) -> Result<bool, Error>,
+    ) -> Result<ExitStatus, Error> {
+        let fleet = &self.fleet;
+        let access = match access {
+            Some(access) => access,
+            None => fleet.standing_access().await?,
+        };
+        let (host, etcdctl) = choose(fleet, on).await?;
+        let setup = Setup {
+            endpoints: fleet.inventory.hosts.iter().map(client_url).collect(),
+            own: own_address(host).url(),
+            ca: "/proc/self/fd/3".to_owned(),
+            certificate: "/proc/self/fd/4".to_owned(),
+            key: "/proc/self/fd/5".to_owned(),
+        };
+        let script = script(&etcdctl, arguments, &variables(arguments, &setup), &access);
+        let connection = fleet.connection(host).await?;
+        // The administrator's key must not go to a host with an unverified host key.
+        connection.check_trust().map_err(TaskError::from)?;
+        let mut stream = connection.stream("etcdctl", &script).await.map_err(TaskError::from)?;
+        let Some(input) = stream.input() else {
+            return Err(CtlError::NoInput { host: host.name.clone() }.into());
+        };
+        // Input and output are copied independently. Dropping the set ends the task.
+        let mut tasks = JoinSet::new();
+        tasks.spawn(send_input(input, access, stdin));
+        let timeout =
+            || CtlError::NotStarted { host: host.name.clone(), message: "it said nothing in time".to_owned() };
+        let first =
+            tokio::time::timeout(PREPARATION, wait_until_ready(&mut stream, host)).await.map_err(|_| timeout())??;
+        if !write(Said::Out(first.into())).await? {
+            return Ok(ExitStatus::Done);
+        }
+        while let Some(said) = stream.next().await.map_err(TaskError::from)? {
+            // If stdout is closed, as by `| head -1`, returning ends etcdctl.
+            if !write(said).await? {
+                return Ok(ExitStatus::Done);
+            }
+        }
+        match stream.status() {
+            Some(0) => Ok(ExitStatus::Done),
+            Some(code) => Ok(ExitStatus::Command(u8::try_from(code).unwrap_or(u8::MAX))),
+            None => Err(CtlError::NoStatus { host: host.name.clone() }.into()),
+        }
+    }
+}
+
+/// Chooses a host, and the path of its etcdctl.
+async fn choose<'a>(fleet: &'a Fleet, on: Option<&str>) -> Result<(&'a Host, String), CtlError> {
+    let candidates = fleet.inventory.hosts.iter().filter(|host| on.is_none_or(|name| host.name == name));
+    let mut answers: FuturesOrdered<_> =
+        candidates.map(|host| async move { (host, fleet.facts(host).await) }).collect();
+    let mut problems = Vec::new();
+    while let Some((host, facts)) = answers.next().await {
+        let etcdctl = facts.map_err(|error| (common::error::line(&error), error.hint())).and_then(|facts| {
+            let etcdctl = active_etcdctl(&facts, on.is_some());
+            etcdctl.map_err(|why| (format!("host `{}`: {why}", host.name), Some(why.hint().to_owned())))
+        });
+        match etcdctl {
+            Ok(etcdctl) => return Ok((host, etcdctl)),
+            Err(problem) => problems.push(problem),
+        }
+    }
+    Err(CtlError::Nowhere(problems))
+}
+
+/// Why etcdctl cannot run on a host.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+enum Unsuitable {
+    #[error("no release of etcd is active there")]
+    NoRelease,
+    #[error("its member does not run: {0}")]
+    Down(String),
+}
+
+impl Unsuitable {
+    fn hint(&self) -> &'static str {
+        match self {
+            Self::NoRelease => "`etcd-ha deploy` brings one",
+            Self::Down(_) => {
+                "`etcd-ha start` starts members; `--on HOST` runs etcdctl on a host whose member does not run"
+            }
+        }
+    }
+}
+
+/// The etcdctl of the active release. `allow_down` accepts a host whose member does not run.
+fn active_etcdctl(facts: &HostFacts, allow_down: bool) -> Result<String, Unsuitable> {
+    let release = facts.generation().and_then(Generation::release_folder).ok_or(Unsuitable::NoRelease)?;
+    let etcdctl = format!("{release}/etcdctl");
+    if !allow_down && !facts.unit.runs() {
+        return Err(Unsuitable::Down(one_line(&facts.unit.describe())));
+    }
+    Ok(etcdctl)
+}
+
+/// The script that runs etcdctl.
+///
+/// It reads the certificates from the beginning of stdin and stores them in deleted files on tmpfs, so that nothing is
+/// left however it ends. Pipes are not possible, because etcdctl opens the files for every handshake.
+fn script(etcdctl: &str, arguments: &[String], variables: &[(&str, String)], access: &Access) -> String {
+    let mut text = format!(
+        "umask 077
+folder=
+for place in /dev/shm /run; do
+  if [ \"$(stat -f -c %T \"$place\" 2>/dev/null)\" = tmpfs ]; then
+    folder=$(mktemp -d \"$place/etcd-ha.XXXXXXXXXX\") && break
+  fi
+done
+if [ -z \"$folder\" ]; then echo 'neither in /dev/shm nor in /run can a file be kept in memory' >&2; exit 1; fi
+trap 'rm -rf \"$folder\"' EXIT
+exec 3<>\"$folder/ca\" 4<>\"$folder/certificate\" 5<>\"$folder/key\"
+rm -rf \"$folder\"
+trap - EXIT
+umask 022
+head -c {} >&3
+head -c {} >&4
+head -c {} >&5
+if [ ! -x {etcdctl} ]; then echo {etcdctl}' is not there' >&2; exit 1; fi
+unset ETCDCTL_API ETCDCTL_ENDPOINTS ETCDCTL_CACERT ETCDCTL_CERT ETCDCTL_KEY
+export NO_PROXY='*'
+",
+        access.ca.len(),
+        access.certificate.len(),
+        access.key.len(),
+        etcdctl = quote(etcdctl),
+    );
+    for (name, value) in variables {
+        let _ = writeln!(text, "export {name}={}", quote(value));
+    }
+    let words: Vec<String> = std::iter::once(etcdctl).chain(arguments.iter().map(String::as_str)).map(quote).collect();
+    // Some shells set close-on-exec for descriptors that `exec` opened, so each is passed on explicitly.
+    let _ = write!(text, "echo {READY}\nexec {} 3<&3 4<&4 5<&5", words.join(" "));
+    text
+}
+
+/// Sends the certificates, and then everything from stdin.
+async fn send_input(mut input: impl AsyncWrite + Unpin, access: Access, mut stdin: impl AsyncRead + Unpin) {
+    let head = Zeroizing::new([access.ca.as_bytes(), access.certificate.as_bytes(), access.key.as_bytes()].concat());
+    // If this fails, the output or the exit code of the script says why.
+    if input.write_all(&head).await.is_ok() && input.flush().await.is_ok() {
+        let _ = tokio::io::copy(&mut stdin, &mut input).await;
+    }
+    let _ = input.shutdown().await;
+}
+
+/// Waits until the script runs etcdctl. Returns the output of etcdctl that was received by then.
+async fn wait_until_ready(stream: &mut Stream, host: &Host) -> Result<Vec<u8>, Error> {
+    let (mut out, mut errors) = (Vec::new(), Vec::new());
+    while let Some(said) = stream.next().await.map_err(TaskError::from)? {
+        match said {
+            Said::Out(bytes) => out.extend_from_slice(&bytes),
+            Said::Err(bytes) => errors.extend_from_slice(&bytes),
+        }
+        if let Some(end) = out.iter().position(|byte| *byte == b'\n') {
+            if &out[..end] == READY.as_bytes() {
+                return Ok(out.split_off(end + 1));
+            }
+            break;
+        }
+        if out.len() + errors.len() > MAX_PREAMBLE {
+            break;
+        }
+    }
+    let message = one_line(&String::from_utf8_lossy(&[errors, out].concat()));
+    Err(CtlError::NotStarted { host: host.name.clone(), message }.into())
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum CtlError {
+    #[error("etcdctl would put its snapshot in the place of the host's {}", quoted(.path))]
+    DeviceLost { path: String },
+    #[error("there is no host to run etcdctl on{}", .0.iter().map(|(problem, _)| format!("\n    {problem}")).collect::<String>())]
+    Nowhere(Vec<(String, Option<String>)>),
+    #[error("host `{host}` lets nobody become root but on a terminal, and etcdctl's input does not go through one")]
+    NoInput { host: String },
+    #[error("host `{host}`: etcdctl could not be started: {message}")]
+    NotStarted { host: String, message: String },
+    #[error("host `{host}` did not say how etcdctl ended")]
+    NoStatus { host: String },
+}
+
+impl Explain for CtlError {
+    fn hint(&self) -> Option<String> {
+        match self {
+            Self::DeviceLost { .. } => Some(
+                "give it a path for a file on the host; `etcd-ha connect tunnel` and an etcdctl of your own save one here".to_owned(),
+            ),
+            Self::Nowhere(problems) => problems.iter().find_map(|(_, hint)| hint.clone()),
+            Self::NoInput { .. } => Some(
+                "let sudo do without a terminal (`Defaults !requiretty`), or run an etcdctl of your own by `etcd-ha connect tunnel`"
+                    .to_owned(),
+            ),
+            Self::NotStarted { .. } => {
+                Some("`etcd-ha plan` says what the host lacks; `--on HOST` takes another host".to_owned())
+            }
+            Self::NoStatus { .. } => None,
+        }
+    }
+
+    fn exit(&self) -> ExitStatus {
+        if matches!(self, Self::DeviceLost { .. }) { ExitStatus::Usage } else { ExitStatus::Failed }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::{FileKind, FileState, UnitState};
+    use std::collections::BTreeMap;
+
+    #[test]
+    fn finds_the_active_etcdctl() {
+        let facts = |release: Option<&str>, pid: u32| {
+            let link = |target: &str| {
+                let kind = FileKind::Link { target: target.to_owned() };
+                ("bin".to_owned(), FileState { kind, mode: 0o777, owner: "root:root".to_owned() })
+            };
+            let active = Generation { files: release.into_iter().map(link).collect() };
+            HostFacts {
+                unit: UnitState {
+                    active: "inactive".into(),
+                    sub: "dead".into(),
+                    main_pid: pid,
+                    ..UnitState::default()
+                },
+                active: Some("1".to_owned()),
+                generations: BTreeMap::from([("1".to_owned(), active)]),
+                ..HostFacts::default()
+            }
+        };
+        let ours = Some("/opt/etcd/releases/3.5.16");
+        let etcdctl = || Ok("/opt/etcd/releases/3.5.16/etcdctl".to_owned());
+        let down = || Err(Unsuitable::Down("inactive (dead)".to_owned()));
+        for (release, pid, allow_down, expected) in [
+            (ours, 7, false, etcdctl()),
+            (ours, 7, true, etcdctl()),
+            (ours, 0, true, etcdctl()),
+            (ours, 0, false, down()),
+            (None, 7, true, Err(Unsuitable::NoRelease)),
+            (None, 0, false, Err(Unsuitable::NoRelease)),
+        ] {
+            assert_eq!(active_etcdctl(&facts(release, pid), allow_down), expected, "{release:?} {pid} {allow_down}");
+        }
+    }
+
+    #[test]
+    fn script_has_no_secrets_and_quotes_every_word() {
+        let access = Access {
+            ca: "CA\n".to_owned(),
+            certificate: "CERT\n".to_owned(),
+            key: Zeroizing::new("SECRETKEY\n".to_owned()),
+        };
+        let arguments = ["put", "a b", "$(reboot)'", "--x"].map(str::to_owned);
+        let text =
+            script("/opt/etcd/releases/3.5.16/etcdctl", &arguments, &[("ETCDCTL_CACERT", "/ca".into())], &access);
+        assert!(!text.contains("SECRETKEY") && !text.contains("CERT\n"), "{text}");
+        for words in ["head -c 3 >&3\nhead -c 5 >&4\nhead -c 10 >&5\n", "export ETCDCTL_CACERT=/ca\n"] {
+            assert!(text.contains(words), "{words:?} in {text}");
+        }
+        let last = text.lines().last().unwrap();
+        assert_eq!(
+            last,
+            format!(
+                "exec /opt/etcd/releases/3.5.16/etcdctl put {} {} --x 3<&3 4<&4 5<&5",
+                quote("a b"),
+                quote("$(reboot)'")
+            )
+        );
+    }
+}

@@ -1,0 +1,16 @@
+//! What the command line does with hosts: [`Hosts`] is its only handle on them, and hands out no connection.
+
+mod backups;
+mod etcdctl;
+mod exec;
+mod host_keys;
+mod hosts;
+mod logs;
+mod queries;
+
+pub use etcdctl::CtlError;
+pub use exec::Status;
+pub use host_keys::{HostKeys, Machine, route};
+pub use hosts::{Hosts, Options};
+pub use logs::{LogPrinter, Position};
+pub use queries::PerHost;

@@ -1,0 +1,87 @@
+//! Asks hosts and members for their state, their locks and their records of runs.
+
+use super::hosts::Hosts;
+use crate::cluster::health::ClusterHealth;
+use crate::diagnosis::certificates::{PortReport, served};
+use crate::diagnosis::check::{Report, check};
+use crate::diagnosis::explain::{self, Explanation};
+use crate::diagnosis::{ClusterStatus, assess, gather};
+use crate::fleet::{Depth, Note, TaskError};
+use crate::host::{LockHolder, RunName};
+use crate::inventory::Host;
+use crate::operations::existing;
+use common::error::NewerFormat;
+use futures::future::join_all;
+use std::sync::Arc;
+use std::time::Duration;
+use time::OffsetDateTime;
+
+/// The name of each host, and its answer.
+pub type PerHost<T> = Vec<(String, Result<T, TaskError>)>;
+
+impl Hosts {
+    /// Drops what was observed, so that the next query asks again.
+    pub async fn refresh(&self) {
+        self.fleet.refresh().await;
+    }
+
+    /// `limit` is the time limit for the answer of a host.
+    pub async fn status(&self, limit: Duration) -> ClusterStatus {
+        gather(&self.fleet, limit).await
+    }
+
+    /// The members' own answers. Fails if a certificate is missing or has expired.
+    pub async fn members(&self) -> Result<Arc<ClusterHealth>, TaskError> {
+        self.fleet.standing_cluster(None).await
+    }
+
+    /// The same with the verdict, for which the hosts are asked, too.
+    pub async fn health(&self, limit: Duration) -> Result<Arc<ClusterHealth>, TaskError> {
+        let fleet = &self.fleet;
+        // Without certificates, no host has to be asked. `--direct` needs no SSH.
+        fleet.standing_access().await?;
+        if fleet.options.direct { fleet.verdict(Depth::Quick).await } else { assess(fleet, limit).await.1 }
+    }
+
+    pub async fn explain(&self) -> Result<Explanation, TaskError> {
+        let scene = explain::observe(&self.fleet).await?;
+        let mut explanation = explain::explain(&scene);
+        if let Some(finding) = existing::finding(&self.fleet, &scene).await {
+            explanation.summary = explanation.summary.replace("; nothing to explain", "");
+            explanation.findings.push(finding);
+        }
+        Ok(explanation)
+    }
+
+    /// Tests whether these hosts can run etcd. `disk` is the duration of the disk measurement.
+    pub async fn check(
+        &self,
+        hosts: &[&Host],
+        disk: Option<Duration>,
+        latency: bool,
+        progress: impl Fn(&str),
+    ) -> Report {
+        check(&self.fleet, hosts, disk, latency, progress).await
+    }
+
+    /// The certificates that the members present.
+    pub async fn certificates(&self) -> Result<Vec<PortReport>, TaskError> {
+        served(&self.fleet, OffsetDateTime::now_utc()).await
+    }
+
+    /// The records of runs, and why some are missing if a newer program wrote them.
+    pub async fn history(&self) -> PerHost<(Vec<Note>, Option<NewerFormat>)> {
+        let hosts = self.inventory().hosts.iter();
+        join_all(hosts.map(|host| async { (host.name.clone(), self.fleet.log(host).await) })).await
+    }
+
+    pub async fn lock_holders(&self) -> PerHost<Option<LockHolder>> {
+        let hosts = self.inventory().hosts.iter();
+        join_all(hosts.map(|host| async { (host.name.clone(), self.fleet.lock_holder(host).await) })).await
+    }
+
+    /// Takes the lock on a host away from a run. Returns false if that run does not hold it any more.
+    pub async fn break_lock(&self, host: &Host, run: &RunName) -> Result<bool, TaskError> {
+        self.fleet.break_lock(host, run).await
+    }
+}
