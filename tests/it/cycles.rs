@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
-use crate::layers::{code, files_below, paths};
+use crate::sources::{code, files_below, paths};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 

@@ -18,5 +18,6 @@ mod release;
 mod report;
 mod secrets;
 mod served;
+mod sources;
 mod ssh;
 mod stored;
