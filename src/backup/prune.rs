@@ -4,7 +4,7 @@ use super::catalog::{LATEST, Listing, Stored, time_in_name};
 use super::choose::has_several_clusters;
 use super::manifest::{Proof, manifest_name};
 use super::retention::next;
-use super::session::Backups;
+use super::session::{Backups, during};
 use super::store::Store;
 use crate::desired::sha256;
 use crate::fleet::TaskError;
@@ -14,12 +14,12 @@ use common::error::{ExitStatus, line};
 use etcd::snapshot::history::{Condition, Entry, Step, breaks};
 
 impl Backups<'_> {
-    /// Verifies the backups that stay at a place, and deletes the others. Returns those. Without rules, and in the folders that the
+    /// Verifies the backups that stay at a place, and returns the others. Without rules, and in the folders that the
     /// members prune themselves, it only verifies the newest one. A dry run reads the same backups, and writes nothing.
     ///
     /// # Errors
-    /// The place or a backup cannot be read. Nothing was deleted then.
-    pub async fn prune(&self, place: &Place, dry_run: bool) -> Result<Vec<Stored>, TaskError> {
+    /// The place or a backup cannot be read.
+    pub async fn expired(&self, place: &Place, dry_run: bool) -> Result<Vec<Stored>, TaskError> {
         let store = Store::new(self, place);
         let mut backups = self.backups_in(&store).await?;
         // Which backups may go depends on all of them.
@@ -46,15 +46,42 @@ impl Backups<'_> {
                 ));
             }
         }
-        let mut deleted = Vec::new();
-        for backup in expired.into_iter().map(|index| &backups[index]) {
+        Ok(expired.into_iter().map(|index| backups[index].clone()).collect())
+    }
+
+    /// Deletes the expired backups of a place under the hosts' lock. Returns those that are gone.
+    ///
+    /// # Errors
+    /// Another run holds the lock.
+    pub async fn prune(&self, place: &Place, expired: Vec<Stored>) -> Result<Vec<Stored>, TaskError> {
+        if !expired.is_empty() {
+            self.begin_deleting()
+                .await
+                .map_err(|error| during(format_args!("old backups stay in `{place}`"), &error))?;
+        }
+        let (store, mut deleted) = (Store::new(self, place), Vec::new());
+        for backup in expired {
             // An object lock may protect it.
-            match if dry_run { Ok(()) } else { remove(&store, backup).await } {
-                Ok(()) => deleted.push(backup.clone()),
+            match remove(&store, &backup).await {
+                Ok(()) => deleted.push(backup),
                 Err(error) => self.warn(line(&error)),
             }
         }
         Ok(deleted)
+    }
+
+    /// Locks the hosts that can be reached.
+    ///
+    /// # Errors
+    /// Another run holds the lock.
+    pub async fn lock(&self) -> Result<(), TaskError> {
+        self.fleet.lock_where_possible().await
+    }
+
+    /// Locks the hosts, and records the run on them.
+    async fn begin_deleting(&self) -> Result<(), TaskError> {
+        self.fleet.begin_change().await?.into_iter().for_each(|warning| self.warn(warning));
+        Ok(())
     }
 
     async fn examine(&self, store: &Store<'_>, backup: &mut Stored, dry_run: bool) -> Result<Entry, TaskError> {
@@ -122,12 +149,19 @@ impl Backups<'_> {
         Ok(listing)
     }
 
-    /// Deletes a copy with its manifest.
+    /// Deletes copies with their manifests under the hosts' lock. Returns the result for each.
     ///
     /// # Errors
-    /// The place does not allow it.
-    pub async fn delete(&self, backup: &Stored) -> Result<(), TaskError> {
-        remove(&Store::new(self, &backup.place), backup).await
+    /// Another run holds the lock.
+    pub async fn delete(&self, copies: Vec<Stored>) -> Result<Vec<Result<Stored, TaskError>>, TaskError> {
+        if !copies.is_empty() {
+            self.begin_deleting().await?;
+        }
+        let mut results = Vec::new();
+        for copy in copies {
+            results.push(remove(&Store::new(self, &copy.place), &copy).await.map(|()| copy));
+        }
+        Ok(results)
     }
 }
 

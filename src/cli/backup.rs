@@ -4,7 +4,7 @@ mod escapes;
 mod keys;
 mod stored;
 
-use crate::cli::backups::{place, with_backups};
+use crate::cli::backups::{change_backups, place};
 use crate::cli::context::Context;
 use crate::cli::flags::common::select_hosts;
 use crate::cli::query::Query;
@@ -63,7 +63,7 @@ impl Backup {
     fn take(self, context: &Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
         select_hosts(&inventory, self.from.as_slice())?;
-        with_backups(self.query, context, inventory, async |backups| {
+        change_backups("backup", self.query, context, inventory, async |backups| {
             backups.check_identity().await?;
             let snapshot = backups.take(self.from.as_deref()).await?;
             let mut exit = ExitStatus::Done;
@@ -73,8 +73,13 @@ impl Backup {
                     Err(error) => exit = stored::report(context, error),
                 }
             }
-            for place in backups.places(&[]).iter().filter(|_| self.to.is_empty()) {
-                match backups.prune(place, false).await {
+            // All places are read first, so that the lock is held only for the deletions.
+            let mut expired = Vec::new();
+            for place in backups.places(&[]).into_iter().filter(|_| self.to.is_empty()) {
+                expired.push((backups.expired(&place, false).await, place));
+            }
+            for (expired, place) in expired {
+                match async { backups.prune(&place, expired?).await }.await {
                     Ok(deleted) => stored::print_deleted(context, &deleted, false)?,
                     Err(error) => context.output.warn(&line(&error)),
                 }

@@ -3,7 +3,7 @@
 use crate::cli::context::Context;
 use crate::cli::query::{Patience, Query};
 use clap::Args;
-use common::error::Error;
+use common::error::{Error, ExitStatus};
 use etcd_ha::backup::{Backups, Notice};
 use etcd_ha::inventory::{Inventory, Place};
 use etcd_ha::report::visible;
@@ -48,4 +48,20 @@ pub(super) fn with_backups<T>(
     query.ask(context, inventory, Patience::default(), |hosts, stop| async move {
         hosts.with_backups(&|notice| tell(context, notice), stop, work).await
     })?
+}
+
+/// The same for a subcommand that may delete backups.
+pub(super) fn change_backups(
+    command: &'static str,
+    query: Query,
+    context: &Context,
+    inventory: Inventory,
+    work: impl AsyncFnOnce(&Backups<'_>) -> Result<ExitStatus, Error>,
+) -> Result<ExitStatus, Error> {
+    Query { command: Some(command), ..query }.ask(
+        context,
+        inventory,
+        Patience::default(),
+        |hosts, stop| async move { hosts.change_backups(&|notice| tell(context, notice), stop, work).await },
+    )?
 }

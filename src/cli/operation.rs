@@ -60,7 +60,12 @@ pub(super) struct Operation {
 impl Operation {
     /// A query to the same hosts.
     pub fn query(&self) -> Query {
-        Query { target: self.target.clone(), become_password: self.become_password.clone(), login: self.login.clone() }
+        Query {
+            target: self.target.clone(),
+            become_password: self.become_password.clone(),
+            login: self.login.clone(),
+            command: None,
+        }
     }
 
     /// Reads the inventory and runs a playbook on it.

@@ -1,4 +1,4 @@
-//! What subcommands share that ask hosts and members and change nothing.
+//! What subcommands share that work with hosts and members, and run no playbook.
 
 use crate::cli::context::Context;
 use crate::cli::flags::become_password::BecomePassword;
@@ -8,10 +8,11 @@ use crate::cli::flags::target::Target;
 use crate::cli::limits;
 use crate::cli::terminal::interrupt;
 use crate::cli::timings::report_round_trips;
+use crate::cli::who::{run_id, who};
 use clap::Args;
 use common::error::Error;
 use etcd_ha::cluster::SnapshotPlace;
-use etcd_ha::host::Password;
+use etcd_ha::host::{Password, RunName};
 use etcd_ha::inventory::Inventory;
 use etcd_ha::tools::{Hosts, Options};
 use ssh::Credentials;
@@ -27,6 +28,9 @@ pub(super) struct Query {
     pub become_password: BecomePassword,
     #[command(flatten)]
     pub login: LoginPassword,
+    /// The name of a subcommand that changes something, for the hosts' locks and records.
+    #[arg(skip)]
+    pub command: Option<&'static str>,
 }
 
 /// Time limits of a query, and its route to the members.
@@ -99,6 +103,7 @@ impl Query {
             direct: patience.direct,
             call_limit: patience.call,
             health_timeout: patience.call,
+            run: self.command.map(|command| RunName { id: run_id(), by: who(), command: command.to_owned() }),
             ..host_options(credentials, become_password)
         };
         let hosts = Hosts::new(Arc::new(inventory), reporter.clone(), options);

@@ -1,6 +1,6 @@
 //! The users of clients in etcd, for the time when authentication is enabled.
 
-use crate::fleet::TaskError;
+use crate::fleet::{Fleet, TaskError};
 use crate::inventory::Inventory;
 use crate::tools::Hosts;
 use common::error::{Error, ExitStatus, Explain};
@@ -62,9 +62,15 @@ impl Explain for RoleError {
     }
 }
 
-/// Creates the user, and `root`. Returns the names of all users.
-pub async fn create(hosts: &Hosts, user: &User) -> Result<Vec<String>, Error> {
-    let fleet = &hosts.fleet;
+/// Creates the user and `root` under the hosts' lock. Returns the names of all users.
+pub async fn create(hosts: &Hosts, user: &User, warn: impl Fn(&str)) -> Result<Vec<String>, Error> {
+    hosts.fleet.lock_where_possible().await?;
+    let users = create_by(&hosts.fleet, user, warn).await;
+    hosts.fleet.end_change(users.as_ref().map(|_| ExitStatus::Done)).await;
+    users
+}
+
+async fn create_by(fleet: &Fleet, user: &User, warn: impl Fn(&str)) -> Result<Vec<String>, Error> {
     let health = fleet.standing_cluster(None).await?;
     let answers = |name: &str| health.reports().any(|(probe, _)| probe.host == name);
     let host = fleet.inventory.hosts.iter().find(|host| answers(&host.name)).ok_or(RoleError::NoMember)?;
@@ -78,6 +84,7 @@ pub async fn create(hosts: &Hosts, user: &User) -> Result<Vec<String>, Error> {
         // Before the user exists, so that the password is never lost.
         pki::write_private_file(&login.file, login.configuration.as_bytes(), true)?;
     }
+    fleet.begin_change().await?.as_deref().into_iter().for_each(warn);
     member.add_root().await.map_err(failed)?;
     let password = user.login.as_ref().map(|login| login.password.as_str());
     member.add_user(&user.name, password, &user.rights).await.map_err(failed)?;

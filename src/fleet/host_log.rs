@@ -11,8 +11,8 @@ use ssh::quote;
 use std::path::Path;
 use time::{OffsetDateTime, UtcOffset};
 
-/// The number of bytes that are read from the end of a file.
-const TAIL: usize = 256 << 10;
+/// The number of bytes that are read from the end of a file. The last deploy is among them after a year of hourly backups.
+const TAIL: usize = 7 << 19;
 /// The maximum width of a text in a record, in columns.
 const MAX_WIDTH: usize = 300;
 

@@ -31,6 +31,25 @@ impl Fleet {
     /// # Errors
     /// Another run holds a lock, or a host cannot be locked. No lock is held then.
     pub async fn lock(&self) -> Result<(), Arc<HostError>> {
+        self.lock_all(true).await
+    }
+
+    /// The same for a change that needs no host, such as the deletion of a backup. A host that cannot be locked is left out, and
+    /// its member can still be asked. Does nothing if the run has taken its locks.
+    ///
+    /// # Errors
+    /// Another run holds a lock. No lock is held then.
+    pub(crate) async fn lock_where_possible(&self) -> Result<(), TaskError> {
+        if self.locking.load(Ordering::SeqCst) { Ok(()) } else { self.lock_all(false).await.map_err(TaskError::Host) }
+    }
+
+    /// Whether this run has taken the lock of the host.
+    pub(super) async fn holds_lock(&self, host: &Host) -> bool {
+        let Some(state) = self.state(host) else { return false };
+        state.lock.lock().await.is_some()
+    }
+
+    async fn lock_all(&self, required: bool) -> Result<(), Arc<HostError>> {
         let Some(run) = &self.options.run else { return Ok(()) };
         let hosts = in_order(&self.inventory);
         // A host that cannot be reached fails when it is needed.
@@ -46,11 +65,12 @@ impl Fleet {
         let mut reached = reached.filter_map(|(host, connection)| Some((host, connection.ok()?)));
         let lock_all = async {
             for (host, connection) in reached.by_ref() {
-                if self.lock_host(host, &connection, run).await? {
+                if self.lock_host(host, &connection, run, required).await? {
                     break;
                 }
             }
-            let others = reached.map(|(host, connection)| async move { self.lock_host(host, &connection, run).await });
+            let others =
+                reached.map(|(host, connection)| async move { self.lock_host(host, &connection, run, required).await });
             let failures = join_all(others).await.into_iter().filter_map(Result::err);
             // Another run matters more than a missing program.
             let rank = |error: &Arc<HostError>| !matches!(**error, HostError::Locked { .. });
@@ -66,13 +86,20 @@ impl Fleet {
 
     /// Locks a host that was reached before. Returns false if the host is unusable, which is reported when it is
     /// needed.
-    async fn lock_host(&self, host: &Host, connection: &Connection, run: &RunName) -> Result<bool, Arc<HostError>> {
+    async fn lock_host(
+        &self,
+        host: &Host,
+        connection: &Connection,
+        run: &RunName,
+        required: bool,
+    ) -> Result<bool, Arc<HostError>> {
         let Some(state) = self.state(host) else { return Ok(false) };
         if state.lock.lock().await.is_some() {
             return Ok(true);
         }
         match self.hold_lock(state, host, connection, run).await.map_err(Arc::new) {
             Ok(()) => Ok(true),
+            Err(error) if !required && !error.is_of_lock() => Ok(false),
             Err(error) if error.is_of_access() => {
                 *state.connection.lock().await = Some(Err(error));
                 Ok(false)

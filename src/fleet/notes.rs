@@ -7,7 +7,7 @@ use crate::desired::config;
 use crate::host::{Connection, OtherHost, RunName, Script};
 use crate::inventory::Host;
 use crate::report::Event;
-use common::error::{ExitStatus, NewerFormat, line};
+use common::error::{Error, ExitStatus, NewerFormat, line};
 use futures::future::join_all;
 use std::collections::BTreeSet;
 use std::sync::{MutexGuard, PoisonError};
@@ -16,6 +16,9 @@ use time::OffsetDateTime;
 
 /// The time limit for the records at the end of a run.
 const LIMIT: Duration = Duration::from_secs(10);
+
+/// Makes the record of a run.
+type NoteFn = fn(&Fleet, &RunName) -> Note;
 
 /// Whether the run deploys its inventory, or plans to.
 fn deploys(run: &RunName) -> bool {
@@ -32,6 +35,39 @@ impl Fleet {
     /// # Errors
     /// The run has lost its lock there.
     pub async fn note_begin(&self, host: &Host, connection: &Connection) -> Result<(), TaskError> {
+        self.begin_with(host, connection, Self::note).await
+    }
+
+    /// Begins a change that is no operation: locks the hosts as far as possible, and records the run on those. Returns a warning
+    /// if there is none.
+    ///
+    /// # Errors
+    /// Another run holds the lock.
+    pub(crate) async fn begin_change(&self) -> Result<Option<String>, TaskError> {
+        self.lock_where_possible().await?;
+        let begin = async |host: &Host| {
+            if !self.holds_lock(host).await {
+                return Ok(false);
+            }
+            match self.connection(host).await {
+                Ok(connection) => self.begin_with(host, &connection, Self::note_of_change).await.map(|()| true),
+                Err(error) if error.is_of_lock() => Err(error),
+                Err(_) => Ok(false),
+            }
+        };
+        let begun =
+            join_all(self.inventory.hosts.iter().map(begin)).await.into_iter().collect::<Result<Vec<_>, _>>()?;
+        let warning = "no host can be reached as root, so this run holds no lock and is not in the history";
+        Ok((!begun.contains(&true)).then(|| warning.to_owned()))
+    }
+
+    /// Records the end of that change, if it has begun.
+    pub(crate) async fn end_change(&self, result: Result<ExitStatus, &Error>) {
+        let exit = result.unwrap_or_else(Error::exit);
+        self.end_with(exit, |_| result.err().map(|error| (exit, error.line())), Self::note_of_change).await;
+    }
+
+    async fn begin_with(&self, host: &Host, connection: &Connection, note: NoteFn) -> Result<(), TaskError> {
         let Some(run) = &self.options.run else { return Ok(()) };
         let added = {
             let mut hosts = self.recorded();
@@ -43,7 +79,7 @@ impl Fleet {
         {
             self.reporter.emit(Event::Warning { host: None, message });
         }
-        match self.append(connection, &self.note(run)).await {
+        match self.append(connection, &note(self, run)).await {
             Err(error) if !error.is_of_lock() => {
                 let file = file(&self.inventory.cluster);
                 self.warn(&host.name, format!("cannot record this run in `{file}`: {}", line(&error)));
@@ -55,11 +91,15 @@ impl Fleet {
 
     /// Records the end of this run on every host that it has changed. `failure` returns the error on a host.
     pub async fn note_end(&self, exit: ExitStatus, failure: impl Fn(&str) -> Option<(ExitStatus, String)>) {
+        self.end_with(exit, failure, Self::note).await;
+    }
+
+    async fn end_with(&self, exit: ExitStatus, failure: impl Fn(&str) -> Option<(ExitStatus, String)>, note: NoteFn) {
         let Some(run) = &self.options.run else { return };
         let hosts = self.inventory.hosts.iter().filter(|host| self.recorded().remove(&OtherHost::of(host)));
         let notes = hosts.map(|host| {
             let (exit, failure) = failure(&host.name).map_or((exit, None), |(exit, why)| (exit, Some(why)));
-            let note = self.note(run).ends(OffsetDateTime::now_utc(), exit, failure.as_deref());
+            let note = note(self, run).ends(OffsetDateTime::now_utc(), exit, failure.as_deref());
             async move {
                 // If this fails, the log shows a run without an end.
                 if let Ok(connection) = self.connection(host).await {
@@ -73,6 +113,12 @@ impl Fleet {
     fn note(&self, run: &RunName) -> Note {
         let inventory = deploys(run).then(|| digest(&self.inventory));
         Note { inventory, ..Note::begins(run, &self.inventory.version.to_string(), OffsetDateTime::now_utc()) }
+    }
+
+    /// Such a change does not look for the cluster's version, so it records none if the inventory names none.
+    fn note_of_change(&self, run: &RunName) -> Note {
+        let note = self.note(run);
+        if self.inventory.is_unversioned() { Note { version: String::new(), ..note } } else { note }
     }
 
     /// The warning if this run deploys an inventory that may be older than the one deployed last.

@@ -4,7 +4,7 @@ use super::hosts::Hosts;
 use crate::backup::{Backups, Notice};
 use crate::fleet::TaskError;
 use crate::report::{ReportError, cluster_folder, state_folder};
-use common::error::Error;
+use common::error::{Error, ExitStatus};
 use tokio::sync::watch;
 
 impl Hosts {
@@ -21,5 +21,17 @@ impl Hosts {
             done = Box::pin(work(&backups)) => done,
             Ok(_) = stop.wait_for(|stop| *stop) => Err(TaskError::Interrupted.into()),
         }
+    }
+
+    /// The same for work that may delete backups. If it does, the hosts record how it ended.
+    pub async fn change_backups(
+        &self,
+        tell: &dyn Fn(Notice),
+        stop: watch::Receiver<bool>,
+        work: impl AsyncFnOnce(&Backups<'_>) -> Result<ExitStatus, Error>,
+    ) -> Result<ExitStatus, Error> {
+        let result = self.with_backups(tell, stop, work).await;
+        self.fleet.end_change(result.as_ref().copied()).await;
+        result
     }
 }

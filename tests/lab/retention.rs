@@ -5,6 +5,11 @@ use crate::site::{Inventory, Site, files_below, shell};
 use serde_json::{Value, json};
 use std::fs;
 
+/// Holds the lock of a host in the name of another run.
+const HOLD_LOCK: &str = r#"systemd-run -q --unit holder flock /run/etcd-ha/lock sleep 600
+while flock -n /run/etcd-ha/lock true; do sleep 0.1; done
+printf 'x\n1 1 0\n{"run":"x","by":"eve@host","command":"deploy"}\n' >/run/etcd-ha/holder"#;
+
 /// Takes a backup, and returns its path.
 #[track_caller]
 fn backup(site: &Site, flags: &str) -> String {
@@ -49,6 +54,43 @@ pub fn the_last_good_backup_outlives_damage_wipes_and_wrong_keys() {
     let good = damage(&site);
     wipe(&site, &members, &good);
     encryption(&site);
+    locking(&site);
+}
+
+/// Deletions take the lock and are recorded, but need no host.
+fn locking(site: &Site) {
+    let recorded = |command: &str| {
+        let runs = site.run("history -o json").exits(0).stdout;
+        let runs = runs.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+        runs.filter(|run| run["command"] == command && run["hosts"][0]["exit"] == 0).count()
+    };
+    let commands = ["backup", "backup prune", "backup delete", "connect"];
+    let before = commands.map(recorded);
+    assert!(before[0] > 0 && before[2] > 0, "{before:?}");
+    let old = backup(site, "--to bk");
+
+    site.lab.read("node01", HOLD_LOCK);
+    site.run("backup").exits(0).says(&["old backups stay in ", "another run holds the lock"]);
+    for words in ["backup prune", &format!("backup delete {old}"), "connect kubeadm --role"] {
+        site.run(words).exits(5).says(&["another run holds the lock: `etcd-ha deploy` of eve@host"]);
+    }
+    for words in ["backup prune --dry-run", &format!("backup delete --dry-run {old}")] {
+        site.run(words).exits(0).says(&[&format!("would delete {old}")]);
+    }
+    site.run_with("etcdctl -i lab.yaml user list").exits(0).never_says(&["apiserver"]);
+    assert!(site.path(&old).exists());
+    assert_eq!(commands.map(recorded), before);
+
+    site.lab.read("node01", "systemctl stop holder");
+    site.run("backup prune").exits(0).says(&[&format!("deleted {old}")]).never_says(&["holds no lock"]);
+    assert_eq!(site.run("backup prune").exits(0).stdout, "");
+    site.run("connect kubeadm --role").exits(0).never_says(&["holds no lock"]);
+    assert_eq!(commands.map(recorded), [before[0], before[1] + 1, before[2], before[3] + 1]);
+    site.run("lock status").exits(0);
+
+    let (old, _) = (backup(site, "--to bk"), backup(site, "--to bk"));
+    site.lab.run(&["kill", "node01"]);
+    site.run("backup prune").exits(0).says(&[&format!("deleted {old}"), "this run holds no lock"]);
 }
 
 fn damage(site: &Site) -> String {

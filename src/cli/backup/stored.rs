@@ -1,6 +1,6 @@
 //! `etcd-ha backup list`, `verify` and `prune`.
 
-use crate::cli::backups::{Identity, place, with_backups};
+use crate::cli::backups::{Identity, change_backups, place, with_backups};
 use crate::cli::context::Context;
 use crate::cli::query::Query;
 use clap::Args;
@@ -167,10 +167,17 @@ impl Prune {
         if inventory.backup.keep.is_none() {
             context.output.warn("the inventory has no `backup.keep`, so all backups stay");
         }
-        with_backups(self.query, context, inventory, async |backups| {
+        change_backups("backup prune", self.query, context, inventory, async |backups| {
+            if !self.dry_run {
+                backups.lock().await?;
+            }
             let mut exit = ExitStatus::Done;
             for place in backups.places(&[]) {
-                match backups.prune(&place, self.dry_run).await {
+                let deleted = match backups.expired(&place, self.dry_run).await {
+                    Ok(expired) if !self.dry_run => backups.prune(&place, expired).await,
+                    expired => expired,
+                };
+                match deleted {
                     Ok(deleted) => print_deleted(context, &deleted, self.dry_run)?,
                     Err(error) => exit = exit.max(report(context, error)),
                 }
@@ -183,16 +190,18 @@ impl Prune {
 impl Delete {
     pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
-        with_backups(self.query, context, inventory, async |backups| {
+        change_backups("backup delete", self.query, context, inventory, async |backups| {
             let (mut exit, mut copies) = (ExitStatus::Done, Vec::new());
             for name in &self.names {
                 let found = backups.deletable(name).await?;
                 copies.extend(found.backups);
                 exit = found.failures.into_iter().map(|(_, error)| report(context, error)).fold(exit, Ord::max);
             }
-            for copy in copies {
-                match if self.dry_run { Ok(()) } else { backups.delete(&copy).await } {
-                    Ok(()) => print_deleted(context, &[copy], self.dry_run)?,
+            let results =
+                if self.dry_run { copies.into_iter().map(Ok).collect() } else { backups.delete(copies).await? };
+            for result in results {
+                match result {
+                    Ok(copy) => print_deleted(context, &[copy], self.dry_run)?,
                     Err(error) => exit = exit.max(report(context, error)),
                 }
             }

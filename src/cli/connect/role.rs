@@ -19,8 +19,9 @@ pub(super) fn create(context: &Context, inventory: &Inventory, query: Query, use
         done +=
             &format!("wrote {}: the configuration with the password, and which files to copy\n", login.file.display());
     }
+    let query = Query { command: Some("connect"), ..query };
     let users = query.ask(context, inventory.clone(), Patience::default(), |hosts, _| async move {
-        users::create(&hosts, &user).await
+        users::create(&hosts, &user, |warning| context.output.warn(warning)).await
     })??;
     context.output.err(&done);
     let others = without_user(inventory, &users)?;
