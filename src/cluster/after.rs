@@ -1,13 +1,13 @@
 //! Predicts the state of a host after a change, so that a plan can show the steps that follow.
 
-use super::{Change, Node};
+use super::{Change, HostNode};
 use crate::desired::Desired;
 use crate::desired::config::options_in;
 use crate::host::{BINARIES, FileKind, FileState, HostFacts, HostLayout, Process, UnitState, digest_of};
 
 /// The predicted facts about the node's host after `change`.
 #[must_use]
-pub fn after(node: &Node<'_>, change: Change) -> HostFacts {
+pub fn after(node: &HostNode<'_>, change: Change) -> HostFacts {
     let mut facts = node.facts.clone();
     match change {
         Change::Activate => {
@@ -32,7 +32,7 @@ pub fn after(node: &Node<'_>, change: Change) -> HostFacts {
     facts
 }
 
-fn activate(facts: &mut HostFacts, node: &Node<'_>, desired: &Desired) {
+fn activate(facts: &mut HostFacts, node: &HostNode<'_>, desired: &Desired) {
     let (layout, paths) = (node.layout(), &node.host.paths);
     let name = desired.generation_on(node.host, facts);
     let generation = desired.as_generation(&desired.release_folder(node.host, facts));

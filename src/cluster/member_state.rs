@@ -3,7 +3,7 @@
 use super::bootstrap::Found;
 use super::health::{ClusterHealth, HealthIssue};
 use super::problem::Problem;
-use super::{Cluster, Node};
+use super::{Cluster, HostNode};
 use crate::desired::Membership;
 use crate::desired::config::peer_url;
 use crate::host::HostFacts;
@@ -86,7 +86,7 @@ impl Cluster<'_> {
     }
 }
 
-impl Node<'_> {
+impl HostNode<'_> {
     /// The host's relation to the member list.
     #[must_use]
     pub fn member_state(&self) -> MemberState {

@@ -21,7 +21,7 @@ mod versions;
 pub use after::after;
 pub use change::{Change, Risk};
 pub use member_state::{MemberState, member_state};
-pub use state::{Cluster, Disruption, Local, Needs, Node, SnapshotPlace, Turn};
+pub use state::{Cluster, Disruption, HostNode, Local, Needs, SnapshotPlace, Turn};
 pub use versions::member_version;
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! How far the restore of this run has come.
 
 use super::restore::{Action, LastRestore};
-use super::{Cluster, Node};
+use super::{Cluster, HostNode};
 use crate::host::Stage;
 
 impl Cluster<'_> {
@@ -28,7 +28,7 @@ impl Cluster<'_> {
     }
 }
 
-impl Node<'_> {
+impl HostNode<'_> {
     /// Whether the host has the restored data of this run, in use or not.
     #[must_use]
     pub fn has_restored_data(&self) -> bool {

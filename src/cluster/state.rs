@@ -103,9 +103,9 @@ pub enum SnapshotPlace {
     Unwanted,
 }
 
-/// A host and its member, within the state of the cluster.
+/// A node whose host was observed: the input of tasks on hosts.
 #[derive(Clone, Copy)]
-pub struct Node<'a> {
+pub struct HostNode<'a> {
     pub cluster: &'a Cluster<'a>,
     pub host: &'a Host,
     pub facts: &'a HostFacts,
@@ -147,7 +147,7 @@ impl<'a> Cluster<'a> {
     }
 }
 
-impl<'a> Node<'a> {
+impl<'a> HostNode<'a> {
     /// The files that the host should have, if the task needs them.
     #[must_use]
     pub fn desired(&self) -> Option<&'a Desired> {

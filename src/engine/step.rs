@@ -4,7 +4,7 @@ use super::engine::Engine;
 use super::failure::Failure;
 use super::record::Record;
 use super::world::World;
-use crate::cluster::{Change, Cluster, Disruption, Node, Risk, Turn, after};
+use crate::cluster::{Change, Cluster, Disruption, HostNode, Risk, Turn, after};
 use crate::fleet::TaskError;
 use crate::host::HostFacts;
 use crate::inventory::Host;
@@ -86,8 +86,8 @@ pub(super) struct Observed<'f> {
 }
 
 impl Observed<'_> {
-    pub fn node<'a>(&'a self, host: &'a Host) -> Node<'a> {
-        Node { cluster: &self.cluster, host, facts: &self.facts, turn: self.turn, probe: self.probe }
+    pub fn node<'a>(&'a self, host: &'a Host) -> HostNode<'a> {
+        HostNode { cluster: &self.cluster, host, facts: &self.facts, turn: self.turn, probe: self.probe }
     }
 }
 
@@ -284,7 +284,7 @@ impl<'a, W: World> Steps<'a, W> {
         host: &Host,
         task: &HostTaskKind,
         change: Change,
-        node: &Node<'_>,
+        node: &HostNode<'_>,
     ) -> Result<bool, TaskError> {
         let _alone = self.disrupting.lock().await;
         self.move_leadership(host, change).await?;
@@ -359,7 +359,13 @@ impl<'a, W: World> Steps<'a, W> {
         }
     }
 
-    async fn apply(&self, host: &Host, task: &HostTaskKind, change: Change, node: &Node<'_>) -> Result<(), TaskError> {
+    async fn apply(
+        &self,
+        host: &Host,
+        task: &HostTaskKind,
+        change: Change,
+        node: &HostNode<'_>,
+    ) -> Result<(), TaskError> {
         let applied = self.engine.world.apply(task, node).await;
         if change == Change::Stage && applied.is_ok() {
             self.staged.borrow_mut().push((host.name.clone(), task.clone()));
@@ -386,7 +392,7 @@ impl<'a, W: World> Steps<'a, W> {
             Decision::Nothing | Decision::Probe => Ok(()),
             Decision::Do(_, left) => Err(did_not_take(&left)),
             Decision::Wait(waiting) => {
-                let end = |task: &HostTaskKind, node: &Node<'_>| match task.verify(node)? {
+                let end = |task: &HostTaskKind, node: &HostNode<'_>| match task.verify(node)? {
                     Decision::Do(_, left) => Err(did_not_take(&left)),
                     decided => Ok(decided),
                 };

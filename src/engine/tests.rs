@@ -5,7 +5,7 @@ use crate::cluster::gate::gate;
 use crate::cluster::health::ClusterHealth;
 use crate::cluster::testing::State::{self, *};
 use crate::cluster::testing::cluster;
-use crate::cluster::{Change, Cluster, Needs, Node, after};
+use crate::cluster::{Change, Cluster, HostNode, Needs, after};
 use crate::fleet::TaskError;
 use crate::host::{HostFacts, digest_of};
 use crate::inventory::Host;
@@ -126,7 +126,7 @@ impl World for Bench {
         Ok(0)
     }
 
-    async fn apply(&self, task: &HostTaskKind, _node: &Node<'_>) -> Result<bool, TaskError> {
+    async fn apply(&self, task: &HostTaskKind, _node: &HostNode<'_>) -> Result<bool, TaskError> {
         self.does(task.name());
         Ok(true)
     }

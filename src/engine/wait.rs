@@ -3,7 +3,7 @@
 use super::progress::Progress;
 use super::step::Steps;
 use super::world::World;
-use crate::cluster::{Cluster, Node};
+use crate::cluster::{Cluster, HostNode};
 use crate::fleet::{LONGEST, TaskError};
 use crate::inventory::Host;
 use crate::tasks::{ControllerTaskKind, Decision, HostTaskKind, ObservedIn, Waiting};
@@ -27,7 +27,7 @@ impl<W: World> Steps<'_, W> {
         host: &Host,
         task: &HostTaskKind,
         mut waiting: Waiting,
-        decide: impl Fn(&HostTaskKind, &Node<'_>) -> Result<Decision, TaskError>,
+        decide: impl Fn(&HostTaskKind, &HostNode<'_>) -> Result<Decision, TaskError>,
     ) -> Result<(), TaskError> {
         let (mut limit, patience) = (self.limit(), self.engine.health_timeout);
         // The time limit moves on while the start makes progress, up to a maximum.

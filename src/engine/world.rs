@@ -3,7 +3,7 @@
 //! The engine uses nothing else. The same engine, with the same checks, therefore runs against real hosts ([`Fleet`])
 //! and against a simulated cluster with injected faults.
 
-use crate::cluster::{Cluster, Needs, Node};
+use crate::cluster::{Cluster, HostNode, Needs};
 use crate::fleet::{Fleet, TaskError, Why};
 use crate::host::{HostFacts, Script};
 use crate::inventory::Host;
@@ -41,7 +41,7 @@ pub trait World {
     fn probe(&self, host: &Host, script: &str) -> impl Future<Output = Result<i64, TaskError>>;
 
     /// Makes the change that a task's check decided on. Returns true if the host has to be observed before the next task.
-    fn apply(&self, task: &HostTaskKind, node: &Node<'_>) -> impl Future<Output = Result<bool, TaskError>>;
+    fn apply(&self, task: &HostTaskKind, node: &HostNode<'_>) -> impl Future<Output = Result<bool, TaskError>>;
 
     /// Makes the change that the check of a task on the controller decided on.
     fn apply_on_controller(
@@ -90,7 +90,7 @@ impl World for Fleet {
         Ok(String::from_utf8_lossy(&answer).trim().parse().unwrap_or(-1))
     }
 
-    async fn apply(&self, task: &HostTaskKind, node: &Node<'_>) -> Result<bool, TaskError> {
+    async fn apply(&self, task: &HostTaskKind, node: &HostNode<'_>) -> Result<bool, TaskError> {
         let connection = self.connection(node.host).await?;
         self.note_begin(node.host, &connection).await?;
         let context = TaskContext {

@@ -7,7 +7,7 @@ use super::rollback::{GRACE, parameters, script};
 use super::{Decision, HostTask, Summary, TaskContext, TextDiff};
 use crate::cluster::bootstrap::has_member;
 use crate::cluster::health::HealthIssue;
-use crate::cluster::{Change, MemberState, Needs, Node};
+use crate::cluster::{Change, HostNode, MemberState, Needs};
 use crate::desired::{Desired, Founding, Membership, sha256};
 use crate::fleet::TaskError;
 use crate::host::{BINARIES, Generation, LAYOUT, Script};
@@ -22,7 +22,7 @@ pub struct Activate {}
 /// Whether the member is unreachable and needs only new certificates of the same CA, for example because the old ones have
 /// expired. They are activated outside of a turn: the gate would never open, and etcd reads certificates at each handshake,
 /// so it does not need a restart.
-fn heals(node: &Node<'_>, desired: &Desired, active: Option<&Generation>) -> bool {
+fn heals(node: &HostNode<'_>, desired: &Desired, active: Option<&Generation>) -> bool {
     let unreachable =
         matches!(node.member().and_then(|member| member.issue.as_ref()), Some(HealthIssue::Unreachable(_)));
     let same = |active: &Generation| {
@@ -33,14 +33,14 @@ fn heals(node: &Node<'_>, desired: &Desired, active: Option<&Generation>) -> boo
 }
 
 /// Whether the active environment file and the unit are the desired ones.
-fn has_texts(node: &Node<'_>, desired: &Desired, active: &Generation) -> bool {
+fn has_texts(node: &HostNode<'_>, desired: &Desired, active: &Generation) -> bool {
     active.sha256("etcd.conf") == Some(&sha256(&desired.environment))
         && node.facts.sha256(&node.layout().unit_file()) == Some(&sha256(&desired.unit))
 }
 
 /// Whether the host has a file that allows the first start. If the host is slow, the other members may have formed the new cluster
 /// since the file was written, which makes no difference. A member that was replaced since then has another ID.
-fn may_start(node: &Node<'_>, desired: &Desired) -> bool {
+fn may_start(node: &HostNode<'_>, desired: &Desired) -> bool {
     let written = node.facts.join.as_deref();
     let membership = node.cluster.membership.as_ref().and_then(|membership| membership.as_ref().ok());
     let founds = |founding: &Founding| {
@@ -52,7 +52,7 @@ fn may_start(node: &Node<'_>, desired: &Desired) -> bool {
 }
 
 /// The changes that the activation makes.
-fn changes(node: &Node<'_>, desired: &Desired) -> Vec<Summary> {
+fn changes(node: &HostNode<'_>, desired: &Desired) -> Vec<Summary> {
     let (facts, layout) = (node.facts, node.layout());
     let active = facts.generation();
     let mut changes = Vec::new();
@@ -98,7 +98,7 @@ impl HostTask for Activate {
         Needs { desired: true, ..Needs::default() }
     }
 
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let (facts, desired) = (node.facts, node.desired().ok_or_else(|| TaskError::unobserved(node.host))?);
         let member = has_member(facts) || facts.unit.ready();
         if node.turn.is_none() && (member || node.is_to_be_added()) && !heals(node, desired, facts.generation()) {
@@ -109,7 +109,7 @@ impl HostTask for Activate {
         Ok(Decision::all(if same { Change::Harmless } else { Change::Activate }, changes(node, desired)))
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let desired = node.desired().ok_or_else(|| TaskError::unobserved(node.host))?;
         let generation = desired.generation_on(node.host, node.facts);
         let join = Some(desired.join.as_str()).filter(|_| node.starts_first());
@@ -120,7 +120,7 @@ impl HostTask for Activate {
 
 /// The script that activates a generation. In a member's turn, if another generation is active, it first starts the rollback timer
 /// and links the active generation as `fallback`.
-pub(super) fn activation(node: &Node<'_>, generation: &str, fallback: &str, join: Option<&str>) -> String {
+pub(super) fn activation(node: &HostNode<'_>, generation: &str, fallback: &str, join: Option<&str>) -> String {
     let other = node.facts.active.as_deref().is_some_and(|active| active != generation);
     let rollback = node.turn.filter(|_| other);
     let timeout = rollback.map(|turn| (turn.patience + GRACE).as_secs().to_string()).unwrap_or_default();

@@ -5,7 +5,7 @@
 use super::activate::activation;
 use super::rollback::{LIMIT, roll_back};
 use super::{Decision, HostTask, TaskContext};
-use crate::cluster::{Change, Node};
+use crate::cluster::{Change, HostNode};
 use crate::fleet::{TaskError, below_cluster_version};
 use crate::host::Script;
 use common::error::ExitStatus;
@@ -17,7 +17,7 @@ use serde::Deserialize;
 pub struct ActivatePrevious {}
 
 impl HostTask for ActivatePrevious {
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let facts = node.facts;
         if facts.fallback.is_some() && facts.unconfirmed().is_some() {
             return Ok(Decision::one(Change::RollBack, "roll back the last change, which is not confirmed yet"));
@@ -42,7 +42,7 @@ impl HostTask for ActivatePrevious {
         Ok(Decision::one(Change::RollBack, format!("return to the files from before the last change ({version})")))
     }
 
-    fn warnings(&self, node: &Node<'_>) -> Vec<String> {
+    fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
         let facts = node.facts;
         if previous(node).is_some() || facts.unconfirmed().is_some() {
             return Vec::new();
@@ -50,7 +50,7 @@ impl HostTask for ActivatePrevious {
         vec!["there is no earlier change to roll back".to_owned()]
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         if node.facts.fallback.is_some() && node.facts.unconfirmed().is_some() {
             return roll_back(context.connection, node.host).await;
         }
@@ -62,6 +62,6 @@ impl HostTask for ActivatePrevious {
 }
 
 /// The generation to return to.
-fn previous<'a>(node: &Node<'a>) -> Option<&'a String> {
+fn previous<'a>(node: &HostNode<'a>) -> Option<&'a String> {
     node.facts.previous.as_ref().filter(|previous| node.facts.active.as_ref() != Some(previous))
 }

@@ -3,7 +3,7 @@
 //! The member joins as a learner: without a vote, it cannot cost the cluster its quorum. `promote_member` gives it one.
 
 use super::{Decision, HostTask, TaskContext};
-use crate::cluster::{Change, MemberState, Node};
+use crate::cluster::{Change, HostNode, MemberState};
 use crate::desired::config::peer_url;
 use crate::fleet::TaskError;
 use crate::inventory::Host;
@@ -26,12 +26,12 @@ pub(super) fn peer_address(host: &Host) -> Result<MemberUrl, TaskError> {
 }
 
 /// The learner that lost its data. It never had a vote, so nothing depends on it.
-fn lost_learner(node: &Node<'_>) -> Option<MemberId> {
+fn lost_learner(node: &HostNode<'_>) -> Option<MemberId> {
     if let MemberState::Lost { id, learner: true } = node.member_state() { Some(id) } else { None }
 }
 
 /// Gives the new host the list of those that restores left out, so that it outlasts the present members. The host itself leaves it.
-async fn pass_on_left_out(node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+async fn pass_on_left_out(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
     let known: BTreeSet<_> = node.cluster.facts.values().flat_map(|facts| &facts.left_out).collect();
     let list: Vec<_> = known.into_iter().filter(|other| other.address != node.host.address).cloned().collect();
     for host in &node.cluster.inventory.hosts {
@@ -44,7 +44,7 @@ async fn pass_on_left_out(node: &Node<'_>, context: &TaskContext<'_>) -> Result<
 }
 
 impl HostTask for AddMember {
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         if node.turn.is_none() || !node.is_to_be_added() {
             return Ok(Decision::Nothing);
         }
@@ -57,7 +57,7 @@ impl HostTask for AddMember {
         })
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let url = peer_address(node.host)?;
         pass_on_left_out(node, context).await?;
         if let Some(id) = lost_learner(node) {

@@ -1,7 +1,7 @@
 //! `check_backup_job`: checks beforehand that the host can take the backups that the inventory schedules.
 
 use super::{Decision, HostTask};
-use crate::cluster::{Needs, Node};
+use crate::cluster::{HostNode, Needs};
 use crate::fleet::TaskError;
 use crate::inventory::{BackupSettings, Place};
 use common::error::ExitStatus;
@@ -36,7 +36,7 @@ impl HostTask for CheckBackupJob {
         Needs { backup_job: true, ..Needs::default() }
     }
 
-    fn probe(&self, node: &Node<'_>) -> Option<String> {
+    fn probe(&self, node: &HostNode<'_>) -> Option<String> {
         let tests = tests(&node.cluster.inventory.backup).into_iter().enumerate();
         let lines: String = tests
             .map(|(bit, (test, _))| format!("{{ {test}; }} >/dev/null 2>&1 || bits=$((bits + {}))\n", 1 << bit))
@@ -44,7 +44,7 @@ impl HostTask for CheckBackupJob {
         (!lines.is_empty()).then(|| format!("bits=0\n{lines}exit $bits\n"))
     }
 
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let tests = tests(&node.cluster.inventory.backup).into_iter().enumerate();
         let failed = tests.filter(|(bit, _)| node.probe.unwrap_or_default() & (1 << bit) != 0);
         let problems: Vec<String> = failed.map(|(_, (_, problem))| problem.to_owned()).collect();

@@ -7,7 +7,7 @@ use super::restoring::request;
 use super::{Decision, HostTask};
 use crate::cluster::bootstrap::{DataProblem, Found, of_others};
 use crate::cluster::restore::{Action, Restore};
-use crate::cluster::{Cluster, Node};
+use crate::cluster::{Cluster, HostNode};
 use crate::fleet::TaskError;
 use crate::host::Stage;
 use common::error::ExitStatus;
@@ -49,7 +49,7 @@ fn check_members(cluster: &Cluster<'_>, restore: &Restore) -> Result<(), TaskErr
     )
 }
 
-fn check_host(node: &Node<'_>, restore: &Restore) -> Result<(), TaskError> {
+fn check_host(node: &HostNode<'_>, restore: &Restore) -> Result<(), TaskError> {
     refuse(occupant(node.host, node.facts).into_iter().collect(), ExitStatus::Refused)?;
     let found = Found::on(node.host, node.facts);
     let mut problems = of_others(std::slice::from_ref(&found), &node.cluster.inventory.cluster, true);
@@ -69,7 +69,7 @@ fn check_host(node: &Node<'_>, restore: &Restore) -> Result<(), TaskError> {
 }
 
 impl HostTask for CheckRestore {
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let (cluster, name) = (node.cluster, &node.host.name);
         let restore = request(cluster)?;
         if !is_current(cluster, restore) {
@@ -110,7 +110,7 @@ impl HostTask for CheckRestore {
         Ok(Decision::Nothing)
     }
 
-    fn warnings(&self, node: &Node<'_>) -> Vec<String> {
+    fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
         let others =
             node.cluster.members.iter().flat_map(|members| members.unknown_hosts()).filter(|host| !host.serves);
         others

@@ -3,7 +3,7 @@
 use super::member_unit::{Changed, change, changed_by, guard, judge, misplaced};
 use super::template::Template;
 use super::{Decision, HostTask, Mode, TaskContext};
-use crate::cluster::Node;
+use crate::cluster::HostNode;
 use crate::fleet::TaskError;
 use crate::host::{Script, apart};
 use serde::Deserialize;
@@ -63,7 +63,7 @@ impl Command {
     }
 }
 
-fn words(argv: &[Template], node: &Node<'_>) -> String {
+fn words(argv: &[Template], node: &HostNode<'_>) -> String {
     argv.iter().map(|word| quote(&word.expand(node))).collect::<Vec<_>>().join(" ")
 }
 
@@ -72,7 +72,7 @@ impl HostTask for Command {
         misplaced("command", &self.changed(|word| word.written().to_owned()), mode)
     }
 
-    fn probe(&self, node: &Node<'_>) -> Option<String> {
+    fn probe(&self, node: &HostNode<'_>) -> Option<String> {
         let creates = self.creates.as_ref().map(|path| format!("[ -e {} ]", quote(&path.expand(node))));
         let unless =
             self.unless.as_ref().map(|argv| apart(&format!("{} >/dev/null 2>&1 </dev/null", words(argv, node))));
@@ -84,7 +84,7 @@ impl HostTask for Command {
         }
     }
 
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let changed = self.changed(|word| word.expand(node));
         judge(node, &changed)?;
         Ok(match node.probe {
@@ -93,12 +93,12 @@ impl HostTask for Command {
         })
     }
 
-    fn verify(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let has_condition = self.on == Place::Host && (self.creates.is_some() || self.unless.is_some());
         if has_condition { self.check(node) } else { Ok(Decision::Nothing) }
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let command = words(&self.argv, node);
         if self.on == Place::Controller {
             let argv: Vec<String> = self.argv.iter().map(|word| word.expand(node)).collect();

@@ -2,7 +2,7 @@
 
 use super::rollback::parameters;
 use super::{Decision, HostTask, TaskContext};
-use crate::cluster::{Change, Node};
+use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use crate::host::Script;
 
@@ -14,7 +14,7 @@ pub struct Confirm {
 }
 
 impl HostTask for Confirm {
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let facts = node.facts;
         Ok(if facts.kept().is_some() && (self.always || facts.runs_active()) {
             Decision::one(Change::Harmless, "confirm the change: stop the rollback timer")
@@ -26,7 +26,7 @@ impl HostTask for Confirm {
         })
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let text = parameters(node.host, &[], "stop_timer\nconfirm\n");
         context.run(Script::new("confirm the change", &text)).await
     }

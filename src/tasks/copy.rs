@@ -2,7 +2,7 @@
 
 use super::template::Template;
 use super::{Decision, HostTask, TaskContext};
-use crate::cluster::{Change, Node};
+use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use crate::host::{ENTER, Script, with_parameters};
 use serde::Deserialize;
@@ -72,13 +72,13 @@ fn root() -> String {
 }
 
 impl Copy {
-    fn digest(&self, node: &Node<'_>) -> Result<String, TaskError> {
+    fn digest(&self, node: &HostNode<'_>) -> Result<String, TaskError> {
         let path = self.src.expand(node);
         digest(Path::new(&path)).map_err(|source| TaskError::Local { path, source })
     }
 
     /// The script that writes the file from its stdin.
-    pub(super) fn script(&self, node: &Node<'_>) -> Result<String, TaskError> {
+    pub(super) fn script(&self, node: &HostNode<'_>) -> Result<String, TaskError> {
         let parameters: [(&str, &dyn Display); 4] = [
             ("DEST", &self.dest.expand(node)),
             ("DIGEST", &self.digest(node)?),
@@ -90,7 +90,7 @@ impl Copy {
 }
 
 impl HostTask for Copy {
-    fn probe(&self, node: &Node<'_>) -> Option<String> {
+    fn probe(&self, node: &HostNode<'_>) -> Option<String> {
         // `check` reports a file that cannot be read.
         let digest = self.digest(node).ok()?;
         // The user and the group may each be a name or a number.
@@ -105,7 +105,7 @@ impl HostTask for Copy {
         Some(with_parameters(&parameters, include_str!("is_copied.sh").trim_end()))
     }
 
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         self.digest(node)?;
         Ok(match node.probe {
             Some(0) => Decision::Nothing,
@@ -113,7 +113,7 @@ impl HostTask for Copy {
         })
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let text = self.script(node)?;
         let src = self.src.expand(node);
         let what = format!("copy {src}");

@@ -2,7 +2,7 @@
 
 use super::rollback::parameters;
 use super::{Decision, HostTask, TaskContext};
-use crate::cluster::{Change, Node};
+use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use crate::host::Script;
 use common::error::ExitStatus;
@@ -18,7 +18,7 @@ const LIMIT: Duration = Duration::from_secs(300);
 pub struct Crash {}
 
 impl HostTask for Crash {
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let members = node.cluster.inventory.hosts.len();
         if members < 3 {
             let problem = format!("a cluster of {members} cannot do without a member");
@@ -30,11 +30,11 @@ impl HostTask for Crash {
         Ok(Decision::one(Change::Crash, "kill etcd, and start it again 5 seconds later"))
     }
 
-    fn verify(&self, _: &Node<'_>) -> Result<Decision, TaskError> {
+    fn verify(&self, _: &HostNode<'_>) -> Result<Decision, TaskError> {
         Ok(Decision::Nothing)
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         context.progress("the member is down for 5 seconds");
         let text = parameters(node.host, &[], include_str!("crash.sh"));
         context.run(Script::new("kill etcd and start it again", &text).extend_limit(LIMIT)).await

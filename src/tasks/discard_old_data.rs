@@ -3,7 +3,7 @@
 use super::restoring::run;
 use super::{Decision, HostTask, TaskContext};
 use crate::cluster::health::MemberHealth;
-use crate::cluster::{Change, Node};
+use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use crate::host::RESTORE_DATA;
 use common::error::ExitStatus;
@@ -14,7 +14,7 @@ use serde::Deserialize;
 pub struct DiscardOldData {}
 
 impl HostTask for DiscardOldData {
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         if node.facts.restore.is_none() && !node.facts.restore_data {
             return Ok(Decision::Nothing);
         }
@@ -30,7 +30,7 @@ impl HostTask for DiscardOldData {
         Ok(Decision::one(Change::DiscardOld, format!("delete {folders}: no restore can be undone after that")))
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         run(node, context, "delete the old data", "discard_old_data").await
     }
 }

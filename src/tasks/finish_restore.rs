@@ -2,7 +2,7 @@
 
 use super::restoring::{request, run};
 use super::{Decision, HostTask, TaskContext};
-use crate::cluster::{Change, Node};
+use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use crate::host::Stage;
 use serde::Deserialize;
@@ -12,13 +12,13 @@ use serde::Deserialize;
 pub struct FinishRestore {}
 
 impl HostTask for FinishRestore {
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         request(node.cluster)?;
         let due = node.restore_stage() == Some(Stage::Verified);
         Ok(if due { Decision::one(Change::Harmless, "note that the restore is complete") } else { Decision::Nothing })
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         run(node, context, "finish the restore", "write restore/stage done").await
     }
 }

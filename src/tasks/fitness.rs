@@ -7,7 +7,7 @@ use crate::cluster::bootstrap::{BootstrapError, DataProblem, Found};
 use crate::cluster::health::{ClusterHealth, MemberHealth};
 use crate::cluster::space::{quota_in_settings, quota_in_use, setting_for};
 use crate::cluster::strays::forced_out;
-use crate::cluster::{Cluster, MemberState, Node};
+use crate::cluster::{Cluster, HostNode, MemberState};
 use crate::desired::config::listening;
 use crate::desired::{Membership, upgrade};
 use crate::host::{HostFacts, Space};
@@ -34,7 +34,7 @@ pub const MAX_SKEW: f64 = 1800.0;
 pub const NOTED_SKEW: f64 = 2.0;
 
 /// The problems with the data on the host.
-pub(super) fn data_problems(node: &Node<'_>) -> Vec<BootstrapError> {
+pub(super) fn data_problems(node: &HostNode<'_>) -> Vec<BootstrapError> {
     let cluster = node.cluster;
     let problems = match &cluster.membership {
         None => Vec::new(),
@@ -47,7 +47,7 @@ pub(super) fn data_problems(node: &Node<'_>) -> Vec<BootstrapError> {
 
 /// Why the member on the host must not start with what is there: its data is gone, or was given up when the member was
 /// removed from the cluster.
-pub(super) fn unusable_data(node: &Node<'_>, cluster: ClusterId) -> Option<BootstrapError> {
+pub(super) fn unusable_data(node: &HostNode<'_>, cluster: ClusterId) -> Option<BootstrapError> {
     let found = Found::on(node.host, node.facts);
     let quorum = node.cluster.members.as_deref().is_some_and(ClusterHealth::can_elect);
     if let Some(wal) = found.wal.filter(|wal| wal.cluster != cluster) {
@@ -68,7 +68,7 @@ pub(super) fn unusable_data(node: &Node<'_>, cluster: ClusterId) -> Option<Boots
 
 /// All problems of a host that the task `preflight` can find.
 #[must_use]
-pub fn objections(node: &Node<'_>) -> Vec<Objection> {
+pub fn objections(node: &HostNode<'_>) -> Vec<Objection> {
     if let Some(other) = occupant(node.host, node.facts) {
         return iter::once(other).chain(unfit(node)).chain(notes(node.host, node.facts)).collect();
     }
@@ -84,7 +84,7 @@ pub fn objections(node: &Node<'_>) -> Vec<Objection> {
 }
 
 /// Why the member must not change to the desired version.
-pub(super) fn version_objection(node: &Node<'_>) -> Option<Objection> {
+pub(super) fn version_objection(node: &HostNode<'_>) -> Option<Objection> {
     let version = |member: &MemberHealth| member.probe.report.as_ref().ok()?.status.version.parse().ok();
     let answering: Vec<Version> = node.cluster.answering().collect();
     let desired = &node.cluster.inventory.version;
@@ -104,7 +104,7 @@ pub(super) fn behind(cluster: &Cluster<'_>) -> Option<String> {
 
 /// Why the host must not get its desired quota: it is lower than the current one, and a member's database has already
 /// reached it, so etcd would refuse writes.
-pub(super) fn quota_below_database(node: &Node<'_>) -> Option<Objection> {
+pub(super) fn quota_below_database(node: &HostNode<'_>) -> Option<Objection> {
     let process = node.facts.process.as_ref()?;
     let report = node.member()?.probe.report.as_ref().ok();
     let (size, quota) = (node.cluster.members.as_deref()?.largest_database(), quota_in_settings(&node.host.settings));
@@ -170,7 +170,7 @@ fn direction(skew: f64) -> &'static str {
 }
 
 /// Why the host cannot run a member at all.
-pub(super) fn unfit(node: &Node<'_>) -> Vec<Objection> {
+pub(super) fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
     let (host, facts) = (node.host, node.facts);
     if facts.kernel != "Linux" {
         let message = format!("it runs `{}`; etcd-ha deploys to Linux", facts.kernel);

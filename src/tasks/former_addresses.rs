@@ -9,7 +9,7 @@ use super::wait_healthy::readiness;
 use super::{Decision, HostTask, TaskContext};
 use crate::cluster::bootstrap::has_member;
 use crate::cluster::health::ClusterHealth;
-use crate::cluster::{Change, Node};
+use crate::cluster::{Change, HostNode};
 use crate::desired::config::value_of;
 use crate::fleet::TaskError;
 use crate::host::{FORMER_ROUTES, HostFacts, Script};
@@ -65,7 +65,7 @@ struct Route {
 /// The routes that the host needs, in the order in which they are made. None if the members can meet without them.
 ///
 /// Members accept connections only from an address that the other's certificate names. Until its turn, that is the former one.
-fn needed(node: &Node<'_>) -> Vec<Route> {
+fn needed(node: &HostNode<'_>) -> Vec<Route> {
     let cluster = node.cluster;
     let hosts = || cluster.inventory.hosts.iter();
     let moving: BTreeMap<&str, Moving> = hosts()
@@ -99,7 +99,7 @@ fn own_address(facts: &HostFacts) -> Option<IpAddr> {
 }
 
 /// Replaces the present routes by these. Only connections between members use them.
-fn script(node: &Node<'_>, routes: &[Route]) -> String {
+fn script(node: &HostNode<'_>, routes: &[Route]) -> String {
     let id = FORMER_ROUTES;
     let mut text =
         format!("while ip rule del pref {id} 2>/dev/null; do :; done\nip route flush table all proto {id}\n");
@@ -120,7 +120,7 @@ fn script(node: &Node<'_>, routes: &[Route]) -> String {
 }
 
 /// Why routes cannot help, if so.
-fn obstacle(node: &Node<'_>, routes: &[Route]) -> Option<String> {
+fn obstacle(node: &HostNode<'_>, routes: &[Route]) -> Option<String> {
     let hosts = || node.cluster.inventory.hosts.iter();
     let has = |host: &Host, address: IpAddr| host.address.parse().is_ok_and(|own: IpAddr| own == address);
     let addresses = routes.iter().filter(|route| route.by != Some(route.to)).map(|route| route.to);
@@ -149,7 +149,7 @@ async fn is_taken(context: &TaskContext<'_>, address: IpAddr) -> bool {
 }
 
 impl HostTask for FormerAddresses {
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let (routes, present) = (needed(node), &node.facts.former_routes);
         let own = Moving::of(node.host, node.facts).map(|moving| moving.former);
         // Routes to members that have moved meanwhile do no harm, unless they lead from the wrong address.
@@ -172,7 +172,7 @@ impl HostTask for FormerAddresses {
         Ok(Decision::one(Change::Harmless, text))
     }
 
-    fn verify(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let waits = !node.facts.former_routes.is_empty() && has_member(node.facts);
         if waits { readiness(node) } else { Ok(Decision::Nothing) }
     }
@@ -181,7 +181,7 @@ impl HostTask for FormerAddresses {
         true
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let routes = needed(node);
         let own = routes.iter().find(|route| route.by.is_none()).map(|route| route.to);
         // If another network has it now, that machine cannot notice the routes.

@@ -3,7 +3,7 @@
 use super::move_leadership::MoveLeadership;
 use super::restart::outdated;
 use super::{Decision, HostTask, TaskContext};
-use crate::cluster::{Needs, Node};
+use crate::cluster::{HostNode, Needs};
 use crate::fleet::TaskError;
 use crate::host::digest_of;
 use serde::Deserialize;
@@ -21,7 +21,7 @@ pub struct HandOverLeadership {
 }
 
 impl HandOverLeadership {
-    fn is_due(&self, node: &Node<'_>) -> Result<bool, TaskError> {
+    fn is_due(&self, node: &HostNode<'_>) -> Result<bool, TaskError> {
         if self.always || outdated(node).is_some() {
             return Ok(true);
         }
@@ -38,11 +38,11 @@ impl HostTask for HandOverLeadership {
         Needs { desired: !self.always && !self.in_force, ..Needs::default() }
     }
 
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         if self.is_due(node)? { MoveLeadership.check(node) } else { Ok(Decision::Nothing) }
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         MoveLeadership.apply(node, context).await
     }
 }

@@ -4,7 +4,7 @@
 //! database, and serves on. The first member with 3.6 turns them away, and they stop.
 
 use super::fitness::{Objection, Subject, behind};
-use crate::cluster::Node;
+use crate::cluster::HostNode;
 use crate::host::OLD_DATA;
 use ssh::quote;
 use std::fmt::Write as _;
@@ -15,7 +15,7 @@ const TURNS_AWAY: u64 = 6;
 const FIRST: i64 = 100;
 
 /// A script that looks for marked members in the member's database. `None` unless the member is about to get etcd 3.6.
-pub(super) fn probe(node: &Node<'_>) -> Option<String> {
+pub(super) fn probe(node: &HostNode<'_>) -> Option<String> {
     // It takes some time for a large database, so it does not run while the upgrade has to wait.
     if node.cluster.inventory.version.minor != TURNS_AWAY
         || !node.is_before_next_minor()
@@ -35,7 +35,7 @@ pub(super) fn probe(node: &Node<'_>) -> Option<String> {
 }
 
 /// The answer of the script, if it found a marked member.
-pub(super) fn objection(node: &Node<'_>) -> Option<Objection> {
+pub(super) fn objection(node: &HostNode<'_>) -> Option<Objection> {
     let place = usize::try_from(node.probe? - FIRST).ok()?;
     let marked = node.cluster.members.as_deref()?.list().get(place)?;
     let (name, version) = (&marked.name, &node.cluster.inventory.version);

@@ -4,7 +4,7 @@
 //! names are checked when the playbook is read ([`misplaced`]). Aliases are checked on the host, which resolves them ([`guard`]).
 
 use super::Mode;
-use crate::cluster::{Change, Node};
+use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use crate::host::UNIT;
 use common::error::ExitStatus;
@@ -90,7 +90,7 @@ fn is_name(name: &str) -> bool {
 }
 
 /// What the task does to etcd, if one of the units is etcd's.
-pub(super) fn change(node: &Node<'_>, units: &[Changed]) -> Change {
+pub(super) fn change(node: &HostNode<'_>, units: &[Changed]) -> Change {
     let unit = node.layout().unit;
     if units.iter().any(|changed| changed.is(&unit)) { Change::Restart } else { Change::Harmless }
 }
@@ -105,7 +105,7 @@ pub(super) fn misplaced(task: &str, units: &[Changed], mode: Mode) -> Option<Str
 
 /// The part of a probe that ends with [`FOUND`] if one of the units is an alias of etcd's unit, or if systemd would
 /// stop etcd with it. Not needed in a member's turn.
-pub(super) fn guard(node: &Node<'_>, units: &[Changed]) -> Option<String> {
+pub(super) fn guard(node: &HostNode<'_>, units: &[Changed]) -> Option<String> {
     let show = |properties: &str, units: &mut dyn Iterator<Item = &Changed>| {
         let names: Vec<String> = units.map(|unit| quote(&unit.name)).collect();
         if names.is_empty() {
@@ -126,7 +126,7 @@ pub(super) fn guard(node: &Node<'_>, units: &[Changed]) -> Option<String> {
 ///
 /// # Errors
 /// The probe found it.
-pub(super) fn judge(node: &Node<'_>, units: &[Changed]) -> Result<(), TaskError> {
+pub(super) fn judge(node: &HostNode<'_>, units: &[Changed]) -> Result<(), TaskError> {
     if node.turn.is_some() || units.is_empty() || node.probe != Some(FOUND) {
         return Ok(());
     }

@@ -30,14 +30,14 @@ pub use task::{Mode, TaskContext};
 pub use template::VARIABLES;
 pub(crate) use wait_healthy::{crash_cause, was_turned_away};
 
-use crate::cluster::{Cluster, Node};
+use crate::cluster::{Cluster, HostNode};
 use crate::fleet::{Fleet, TaskError};
 use serde::Deserialize as _;
 use task::{ControllerTask, HostTask, none};
 
 tasks! {
     /// A task that runs on hosts, with its parameters.
-    HostTaskKind: HostTask on &Node<'_>, with &TaskContext<'_> {
+    HostTaskKind: HostTask on &HostNode<'_>, with &TaskContext<'_> {
         /// Check that the host can run a member, and has no foreign data.
         preflight::Preflight,
         /// Create the system user and the folders.

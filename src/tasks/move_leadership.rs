@@ -2,7 +2,7 @@
 
 use super::{Decision, HostTask, TaskContext};
 use crate::cluster::health::ClusterHealth;
-use crate::cluster::{Change, Node};
+use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use etcd::identity::MemberId;
 
@@ -21,7 +21,7 @@ pub fn successor(cluster: &ClusterHealth, host: &str) -> Option<(String, MemberI
 }
 
 /// The successor, if the member is the leader and there is one.
-fn next_leader(node: &Node<'_>) -> Option<(String, MemberId)> {
+fn next_leader(node: &HostNode<'_>) -> Option<(String, MemberId)> {
     let status = &node.member()?.probe.report.as_ref().ok()?.status;
     if status.leader != Some(status.member) {
         return None;
@@ -30,14 +30,14 @@ fn next_leader(node: &Node<'_>) -> Option<(String, MemberId)> {
 }
 
 impl HostTask for MoveLeadership {
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         Ok(match next_leader(node) {
             Some((host, _)) => Decision::one(Change::MoveLeadership, format!("move leadership to `{host}`")),
             None => Decision::Nothing,
         })
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let Some((_, id)) = next_leader(node) else { return Ok(()) };
         context.fleet.change_member(node.host, async |member| member.move_leader(id).await).await
     }

@@ -2,7 +2,7 @@
 
 use super::add_member::peer_address;
 use super::{Decision, HostTask, TaskContext};
-use crate::cluster::{Change, MemberState, Node};
+use crate::cluster::{Change, HostNode, MemberState};
 use crate::desired::config::peer_url;
 use crate::fleet::{TaskError, certificate_names};
 use common::error::ExitStatus;
@@ -15,14 +15,14 @@ use serde::Deserialize;
 pub struct MoveMember {}
 
 /// The member's entry in the member list, if it has another address there than in the inventory.
-fn moved<'a>(node: &Node<'a>) -> Option<&'a Listed> {
+fn moved<'a>(node: &HostNode<'a>) -> Option<&'a Listed> {
     let MemberState::Voter(id) = node.member_state() else { return None };
     let listed = node.cluster.members.as_deref()?.list().iter().find(|member| member.id == id)?;
     (!listed.peer_urls.contains(&peer_url(node.host))).then_some(listed)
 }
 
 /// The address from which the host connects to other members, if its certificate does not name it. They would refuse it.
-fn unnamed_source(node: &Node<'_>) -> Option<String> {
+fn unnamed_source(node: &HostNode<'_>) -> Option<String> {
     let names = certificate_names(node.host).names;
     let address = node.host.address.parse().ok()?;
     let others = node.cluster.inventory.hosts.iter().filter_map(|host| host.address.parse().ok());
@@ -32,7 +32,7 @@ fn unnamed_source(node: &Node<'_>) -> Option<String> {
 }
 
 impl HostTask for MoveMember {
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let Some(listed) = moved(node).filter(|_| node.turn.is_some()) else { return Ok(Decision::Nothing) };
         // Up to 3.5.30 and 3.6.11, etcd gives a learner a vote when any member is updated.
         if node.cluster.members.as_deref().is_some_and(|members| members.list().iter().any(|member| member.learner)) {
@@ -54,7 +54,7 @@ impl HostTask for MoveMember {
         Ok(Decision::one(Change::MoveMember, format!("tell the others its new address: {new} instead of {old}")))
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let Some(listed) = moved(node) else { return Ok(()) };
         let (id, url) = (listed.id, peer_address(node.host)?);
         context.change_list(async |leader| leader.move_member(id, &url).await).await

@@ -2,7 +2,7 @@
 
 use super::restoring::{request, run};
 use super::{Decision, HostTask, TaskContext};
-use crate::cluster::{Change, Node};
+use crate::cluster::{Change, HostNode};
 use crate::desired::config::fence_address;
 use crate::fleet::TaskError;
 use crate::host::Stage;
@@ -13,7 +13,7 @@ use serde::Deserialize;
 pub struct OpenFence {}
 
 impl HostTask for OpenFence {
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         request(node.cluster)?;
         let fence = fence_address(node.host).url();
         let runs_fenced =
@@ -24,7 +24,7 @@ impl HostTask for OpenFence {
         Ok(Decision::one(Change::Stop, "open etcd to clients, once all members have the same data as the backup"))
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         run(node, context, "open the fence", "open_fence").await
     }
 }

@@ -8,7 +8,7 @@ use super::remove_member::unusable;
 use super::{Decision, HostTask, ObservedIn, Waiting, marked_removed};
 use crate::cluster::bootstrap::DataProblem;
 use crate::cluster::health::ClusterHealth;
-use crate::cluster::{MemberState, Needs, Node};
+use crate::cluster::{HostNode, MemberState, Needs};
 use crate::fleet::TaskError;
 use crate::host::OLD_DATA;
 use crate::report::human_bytes;
@@ -29,11 +29,11 @@ impl HostTask for Preflight {
         Needs { hashes: self.replaces, ..Needs::default() }
     }
 
-    fn probe(&self, node: &Node<'_>) -> Option<String> {
+    fn probe(&self, node: &HostNode<'_>) -> Option<String> {
         marked_removed::probe(node)
     }
 
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         refuse(occupant(node.host, node.facts).into_iter().collect(), ExitStatus::Refused)?;
         let mut own = data_problems(node);
         if self.replaces {
@@ -66,13 +66,13 @@ impl HostTask for Preflight {
         })
     }
 
-    fn warnings(&self, node: &Node<'_>) -> Vec<String> {
+    fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
         notes(node.host, node.facts).into_iter().map(|objection| objection.message).collect()
     }
 }
 
 /// Fails if the host's member is down, but has its data.
-fn intact(node: &Node<'_>) -> Result<(), TaskError> {
+fn intact(node: &HostNode<'_>) -> Result<(), TaskError> {
     let has_data = matches!(node.member_state(), MemberState::Voter(_) | MemberState::Learner(_));
     let unit = &node.facts.unit;
     if !has_data || unusable(node).is_some() || unit.ready() || (unit.comes_up() && !unit.keeps_crashing()) {
@@ -88,7 +88,7 @@ fn intact(node: &Node<'_>) -> Result<(), TaskError> {
 }
 
 /// Fails if a new member's data does not fit on the host. The old member's data stays there, too.
-fn has_space(node: &Node<'_>) -> Result<(), TaskError> {
+fn has_space(node: &HostNode<'_>) -> Result<(), TaskError> {
     if unusable(node).is_none() && !node.is_to_be_added() {
         return Ok(());
     }
@@ -98,7 +98,7 @@ fn has_space(node: &Node<'_>) -> Result<(), TaskError> {
 }
 
 /// Fails unless the data directory has `data` bytes free, and a separate disk has room for another write-ahead log.
-pub(super) fn require_space(node: &Node<'_>, data: u64, what: &str, hint: &str) -> Result<(), TaskError> {
+pub(super) fn require_space(node: &HostNode<'_>, data: u64, what: &str, hint: &str) -> Result<(), TaskError> {
     let paths = &node.host.paths;
     for (path, needed) in [(&paths.data, data)].into_iter().chain(paths.wal.iter().map(|path| (path, WAL_SPACE))) {
         if let Some(space) = node.facts.space.get(path).filter(|space| space.free < needed) {

@@ -1,7 +1,7 @@
 //! `prepare_host`: creates the system user and the folders.
 
 use super::{Decision, HostTask, Summary, TaskContext};
-use crate::cluster::{Change, Node};
+use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use crate::host::{ENTER, FileKind, Script, USER, with_parameters};
 use crate::inventory::{Host, ROOT, WHY_NOT_ROOT};
@@ -37,7 +37,7 @@ fn folders(host: &Host) -> Vec<Folder> {
 }
 
 impl HostTask for PrepareHost {
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         if node.host.name == ROOT && node.facts.data.is_none() {
             let problem = format!("a new member cannot be named `{ROOT}`");
             return Err(TaskError::problem(ExitStatus::Usage, problem, WHY_NOT_ROOT));
@@ -70,7 +70,7 @@ impl HostTask for PrepareHost {
         Ok(Decision::all(Change::Stage, changes))
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         context.run(Script::new("create the user and the folders", &script(node.host))).await
     }
 }

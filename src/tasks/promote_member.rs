@@ -4,7 +4,7 @@
 
 use super::wait_healthy::readiness;
 use super::{Decision, HostTask, ObservedIn, TaskContext};
-use crate::cluster::{Change, MemberState, Node};
+use crate::cluster::{Change, HostNode, MemberState};
 use crate::fleet::TaskError;
 use serde::Deserialize;
 
@@ -17,7 +17,7 @@ const MAX_LAG: u64 = 10;
 pub struct PromoteMember {}
 
 impl HostTask for PromoteMember {
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let MemberState::Learner(_) = node.member_state() else { return Ok(Decision::Nothing) };
         if node.turn.is_none() {
             return Ok(Decision::Nothing);
@@ -36,7 +36,7 @@ impl HostTask for PromoteMember {
         Ok(Decision::one(Change::Promote, "give its member a vote"))
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let MemberState::Learner(id) = node.member_state() else { return Ok(()) };
         context.change_list(async |leader| leader.promote(id).await).await
     }

@@ -2,7 +2,7 @@
 
 use super::rollback::parameters;
 use super::{Decision, HostTask, TaskContext};
-use crate::cluster::{Change, Node};
+use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use crate::host::{Script, with_parameters};
 use common::error::ExitStatus;
@@ -43,18 +43,18 @@ pub struct Reboot {
 }
 
 /// The units of other clusters that run on the host.
-fn running<'a>(node: &Node<'a>) -> impl Iterator<Item = &'a str> {
+fn running<'a>(node: &HostNode<'a>) -> impl Iterator<Item = &'a str> {
     node.facts.neighbours.iter().filter(|(_, runs)| **runs).map(|(unit, _)| unit.as_str())
 }
 
 /// The unit for which the probe objects, and why.
-fn objection<'a>(node: &Node<'a>) -> Option<(&'a str, Objection)> {
+fn objection<'a>(node: &HostNode<'a>) -> Option<(&'a str, Objection)> {
     let code = usize::try_from(node.probe?.checked_sub(FIRST_OBJECTION)?).ok()?;
     Some((running(node).nth(code / 3)?, [Objection::Needed, Objection::Unknown, Objection::TooSmall][code % 3]))
 }
 
 /// A member of another cluster that runs on the host, and the name of a host where another one is down. That cluster may need both.
-fn needed<'a>(node: &'a Node<'_>) -> Option<(&'a str, &'a str)> {
+fn needed<'a>(node: &'a HostNode<'_>) -> Option<(&'a str, &'a str)> {
     running(node).find_map(|unit| {
         let down = node.cluster.facts.iter().find(|(_, facts)| facts.neighbours.get(unit) == Some(&false));
         down.map(|(host, _)| (unit, *host))
@@ -62,7 +62,7 @@ fn needed<'a>(node: &'a Node<'_>) -> Option<(&'a str, &'a str)> {
 }
 
 impl HostTask for Reboot {
-    fn probe(&self, node: &Node<'_>) -> Option<String> {
+    fn probe(&self, node: &HostNode<'_>) -> Option<String> {
         let mut text = String::new();
         if !self.all {
             text = format!("REQUIRED={}\n(\n{}) || exit\n", u8::from(self.if_required), include_str!("reboot_due.sh"));
@@ -77,7 +77,7 @@ impl HostTask for Reboot {
         (!text.is_empty()).then_some(text)
     }
 
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let problem = match (node.probe, objection(node)) {
             (Some(RECENT | NOT_REQUIRED), _) => return Ok(Decision::Nothing),
             (_, Some((unit, Objection::Needed))) => {
@@ -103,11 +103,11 @@ impl HostTask for Reboot {
         Err(TaskError::problem(ExitStatus::Refused, problem, hint))
     }
 
-    fn verify(&self, _: &Node<'_>) -> Result<Decision, TaskError> {
+    fn verify(&self, _: &HostNode<'_>) -> Result<Decision, TaskError> {
         Ok(Decision::Nothing)
     }
 
-    fn warnings(&self, node: &Node<'_>) -> Vec<String> {
+    fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
         if let Some((unit, Objection::TooSmall)) = objection(node) {
             return vec![format!("the cluster of its `{unit}` has no other voter, and is down during the reboot")];
         }
@@ -115,7 +115,7 @@ impl HostTask for Reboot {
         if node.probe == Some(RECENT) { vec![recent] } else { Vec::new() }
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         context.progress("stopping etcd, and rebooting");
         let text = parameters(node.host, &[], include_str!("reboot.sh"));
         match context.run(Script::new("reboot the host", &text)).await {

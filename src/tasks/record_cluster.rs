@@ -1,14 +1,14 @@
 //! `record_cluster`: has nothing to do, since the unit deletes the file for the first start by itself.
 
 use super::{Decision, HostTask};
-use crate::cluster::Node;
+use crate::cluster::HostNode;
 use crate::fleet::TaskError;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordCluster;
 
 impl HostTask for RecordCluster {
-    fn check(&self, _node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, _node: &HostNode<'_>) -> Result<Decision, TaskError> {
         Ok(Decision::Nothing)
     }
 }

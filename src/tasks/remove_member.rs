@@ -8,7 +8,7 @@ use super::wait_healthy::crash_cause;
 use super::{Decision, HostTask, TaskContext};
 use crate::cluster::bootstrap::Found;
 use crate::cluster::health::HealthIssue;
-use crate::cluster::{Change, MemberState, Node};
+use crate::cluster::{Change, HostNode, MemberState};
 use crate::fleet::TaskError;
 use etcd::client::CORRUPT;
 use etcd::identity::MemberId;
@@ -20,7 +20,7 @@ use serde::Deserialize;
 pub struct RemoveMember {}
 
 /// The member that only a new one can replace, and why.
-pub(super) fn unusable(node: &Node<'_>) -> Option<(MemberId, String)> {
+pub(super) fn unusable(node: &HostNode<'_>) -> Option<(MemberId, String)> {
     let id = match node.member_state() {
         MemberState::Lost { id, .. } => return Some((id, "has lost its data".to_owned())),
         MemberState::Voter(id) | MemberState::Learner(id) => id,
@@ -43,14 +43,14 @@ pub(super) fn unusable(node: &Node<'_>) -> Option<(MemberId, String)> {
 }
 
 impl HostTask for RemoveMember {
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let unusable = unusable(node).filter(|_| node.turn.is_some());
         Ok(unusable.map_or(Decision::Nothing, |(_, why)| {
             Decision::one(Change::RemoveMember, format!("remove its member from the cluster, which {why}"))
         }))
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let Some((id, _)) = unusable(node) else { return Ok(()) };
         // Only a member that runs shows that its data differs, so the next run needs it if this one is interrupted.
         let answers =

@@ -6,7 +6,7 @@
 use super::check_owner::{objections, refused};
 use super::{Decision, HostTask, Summary, TaskContext};
 use crate::cluster::bootstrap::Found;
-use crate::cluster::{Change, Needs, Node};
+use crate::cluster::{Change, HostNode, Needs};
 use crate::fleet::TaskError;
 use crate::host::{ENTER, InstalledFile, InstalledFiles, InstalledKind, Script, TRASH_DIR, with_parameters};
 use crate::inventory::Paths;
@@ -28,7 +28,7 @@ pub struct RemoveMemberFiles {
 
 impl RemoveMemberFiles {
     /// The files to delete. If the data is kept, the file that names its cluster is kept, too.
-    pub(super) fn to_delete<'a>(&self, node: &Node<'_>, installed: &'a InstalledFiles) -> Vec<&'a InstalledFile> {
+    pub(super) fn to_delete<'a>(&self, node: &HostNode<'_>, installed: &'a InstalledFiles) -> Vec<&'a InstalledFile> {
         let Paths { config, data, wal, .. } = &node.host.paths;
         let kept: Vec<&String> = [data].into_iter().chain(wal).collect();
         let keep = !self.data && installed.ours.iter().any(|file| file.kind == InstalledKind::Data);
@@ -42,7 +42,7 @@ impl RemoveMemberFiles {
     }
 }
 
-fn installed<'a>(node: &Node<'a>) -> Result<&'a InstalledFiles, TaskError> {
+fn installed<'a>(node: &HostNode<'a>) -> Result<&'a InstalledFiles, TaskError> {
     node.installed().ok_or_else(|| TaskError::unobserved(node.host))
 }
 
@@ -51,7 +51,7 @@ impl HostTask for RemoveMemberFiles {
         Needs { installed: true, ..Needs::default() }
     }
 
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let installed = installed(node)?;
         // `check_owner` has not checked this host if it was not reachable then.
         let wal = Found::on(node.host, node.facts).wal.is_some();
@@ -78,7 +78,7 @@ impl HostTask for RemoveMemberFiles {
         Ok(Decision::all(if stops { Change::Stop } else { change }, changes))
     }
 
-    fn warnings(&self, node: &Node<'_>) -> Vec<String> {
+    fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
         let Ok(installed) = installed(node) else { return Vec::new() };
         let mut warnings = Vec::new();
         let data: Vec<&InstalledFile> = installed.ours.iter().filter(|file| file.kind == InstalledKind::Data).collect();
@@ -105,7 +105,7 @@ impl HostTask for RemoveMemberFiles {
         warnings
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         context.progress("stopping etcd and deleting its files");
         let text = script(node, &self.to_delete(node, installed(node)?));
         context.run(Script::new("stop etcd for good and delete its files", &text).extend_limit(LIMIT)).await
@@ -113,7 +113,7 @@ impl HostTask for RemoveMemberFiles {
 }
 
 /// The script that deletes these files, and the folders among them if they are empty then.
-pub(super) fn script(node: &Node<'_>, files: &[&InstalledFile]) -> String {
+pub(super) fn script(node: &HostNode<'_>, files: &[&InstalledFile]) -> String {
     let list = |kinds: &[InstalledKind]| -> String {
         files.iter().filter(|file| kinds.contains(&file.kind)).map(|file| format!("{}\n", file.path)).collect()
     };

@@ -4,7 +4,7 @@ use super::rollback::{parameters, renewed};
 use super::start::{fit, start};
 use super::wait_healthy::{crashed, readiness};
 use super::{Decision, HostTask, TaskContext};
-use crate::cluster::{Change, Node};
+use crate::cluster::{Change, HostNode};
 use crate::desired::config::{additional, options_in, runs_with_others};
 use crate::fleet::TaskError;
 use crate::host::Script;
@@ -26,7 +26,7 @@ pub struct Restart {
 
 /// Why the running process does not match the active files, if it does not.
 #[must_use]
-pub(crate) fn outdated(node: &Node<'_>) -> Option<&'static str> {
+pub(crate) fn outdated(node: &HostNode<'_>) -> Option<&'static str> {
     let facts = node.facts;
     let process = facts.process.as_ref()?;
     let options = options_in(facts.environment.as_deref().unwrap_or_default());
@@ -44,7 +44,7 @@ pub(crate) fn outdated(node: &Node<'_>) -> Option<&'static str> {
 }
 
 /// An option of etcd that the process has got, although neither its files nor a drop-in set it.
-fn inherited(node: &Node<'_>) -> Option<String> {
+fn inherited(node: &HostNode<'_>) -> Option<String> {
     let (facts, process) = (node.facts, node.facts.process.as_ref()?);
     let own = options_in(facts.environment.as_deref().unwrap_or_default());
     if !facts.unit.drop_ins.is_empty() || !facts.runs_active() || !own.is_subset(&process.variables) {
@@ -55,7 +55,7 @@ fn inherited(node: &Node<'_>) -> Option<String> {
 }
 
 impl HostTask for Restart {
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         // systemd is about to start a member that was killed.
         if node.facts.unit.is_down() && !node.facts.unit.comes_up() {
             fit(node)?;
@@ -68,7 +68,7 @@ impl HostTask for Restart {
         })
     }
 
-    fn verify(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         crashed(node)?;
         if let Some(variable) = inherited(node) {
             let problem = format!("systemd gives every service on the host `{variable}`, which changes etcd's options");
@@ -84,7 +84,7 @@ impl HostTask for Restart {
         }
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         if node.turn.is_some_and(|turn| turn.without_quorum) {
             // The member becomes ready only with a quorum, which may need members that are changed later.
             return start(node, context).await.map(drop);

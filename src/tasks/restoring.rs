@@ -3,7 +3,7 @@
 use super::TaskContext;
 use super::rollback::parameters;
 use crate::cluster::restore::Restore;
-use crate::cluster::{Cluster, Node};
+use crate::cluster::{Cluster, HostNode};
 use crate::fleet::TaskError;
 use crate::host::{AS_USER, RESTORE_DATA, Script, USER};
 use common::error::ExitStatus;
@@ -19,7 +19,7 @@ pub(super) fn request<'a>(cluster: &Cluster<'a>) -> Result<&'a Restore, TaskErro
 }
 
 /// A script that calls functions of `restoring.sh`.
-pub(super) fn script(node: &Node<'_>, calls: &str) -> String {
+pub(super) fn script(node: &HostNode<'_>, calls: &str) -> String {
     let status = node.member().and_then(|member| member.probe.report.as_ref().ok()).map(|report| &report.status);
     let leads = status.is_some_and(|status| status.leader == Some(status.member));
     parameters(
@@ -36,6 +36,11 @@ pub(super) fn script(node: &Node<'_>, calls: &str) -> String {
 }
 
 /// Runs such a script.
-pub(super) async fn run(node: &Node<'_>, context: &TaskContext<'_>, what: &str, calls: &str) -> Result<(), TaskError> {
+pub(super) async fn run(
+    node: &HostNode<'_>,
+    context: &TaskContext<'_>,
+    what: &str,
+    calls: &str,
+) -> Result<(), TaskError> {
     context.run(Script::new(what, &script(node, calls)).extend_limit(LIMIT)).await
 }

@@ -7,7 +7,7 @@ use crate::cluster::bootstrap::Found;
 use crate::cluster::health::ClusterHealth;
 use crate::cluster::left_out::host_of;
 use crate::cluster::strays::strays;
-use crate::cluster::{Change, MemberState, Node};
+use crate::cluster::{Change, HostNode, MemberState};
 use crate::fleet::TaskError;
 use crate::host::{ENTER, HostLayout, OLD_DATA, OtherHost, Script};
 use common::error::ExitStatus;
@@ -20,14 +20,14 @@ use std::fmt::Display;
 pub struct RetireData {}
 
 /// Whether the host has served this cluster under another ID.
-fn was_ours(node: &Node<'_>) -> bool {
+fn was_ours(node: &HostNode<'_>) -> bool {
     let (all, own) = (node.cluster.found(), Found::on(node.host, node.facts));
     let left_out = |other: &Found| other.left_out.contains(&own.address) && other.cluster_name() == own.cluster_name();
     strays(&all).contains_key(&own.host) || all.iter().any(left_out)
 }
 
 impl HostTask for RetireData {
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let unit = &node.facts.unit;
         let leaves = node.cluster.leaving().is_some_and(|leaving| leaving.name == node.host.name);
         let text = match node.member_state() {
@@ -66,7 +66,7 @@ impl HostTask for RetireData {
         Ok(Decision::one(Change::Retire, text))
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let wal = node.host.paths.wal.as_deref().unwrap_or_default();
         let text = [ENTER, include_str!("retire_data.sh")].concat();
         let rest_of =

@@ -4,7 +4,7 @@ use super::activate::Activate;
 use super::restart::Restart;
 use super::{Decision, HostTask, TaskContext};
 use crate::cluster::bootstrap::has_member;
-use crate::cluster::{Needs, Node};
+use crate::cluster::{HostNode, Needs};
 use crate::fleet::TaskError;
 
 const RESTART: Restart = Restart { always: false };
@@ -16,7 +16,7 @@ pub enum Revive {
 }
 
 /// Whether the member is to get another minor version. The plays that prepare that come later.
-fn changes_minor(node: &Node<'_>) -> bool {
+fn changes_minor(node: &HostNode<'_>) -> bool {
     node.facts.active_version().is_some_and(|active| active.minor != node.cluster.inventory.version.minor)
 }
 
@@ -28,7 +28,7 @@ impl HostTask for Revive {
         }
     }
 
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         match self {
             _ if !has_member(node.facts) || node.facts.unit.ready() => Ok(Decision::Nothing),
             Self::Activate if changes_minor(node) => Ok(Decision::Nothing),
@@ -37,14 +37,14 @@ impl HostTask for Revive {
         }
     }
 
-    fn verify(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         match self {
             Self::Activate => Activate {}.verify(node),
             Self::Restart => RESTART.verify(node),
         }
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         match self {
             Self::Activate => Activate {}.apply(node, context).await,
             Self::Restart => RESTART.apply(node, context).await,

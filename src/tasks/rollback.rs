@@ -5,7 +5,7 @@
 //! the member is healthy, and has the host roll back at once if it is not. If the controller dies or its connection breaks,
 //! the timer runs the same script.
 
-use crate::cluster::Node;
+use crate::cluster::HostNode;
 use crate::desired::config::own_address;
 use crate::fleet::{LONGEST, TaskError};
 use crate::host::{Connection, Script, member_script, rollback_script};
@@ -36,7 +36,7 @@ pub(super) fn script(host: &Host, patience: Duration) -> String {
 
 /// The new timeout, in seconds, of the rollback timer of an earlier run. That timer is about to expire, so it is restarted before
 /// the member. Empty if no earlier change is unconfirmed.
-pub(super) fn renewed(node: &Node<'_>) -> String {
+pub(super) fn renewed(node: &HostNode<'_>) -> String {
     let turn = node.turn.filter(|_| node.facts.unconfirmed().is_some());
     turn.map(|turn| (turn.patience + GRACE).as_secs().to_string()).unwrap_or_default()
 }

@@ -1,7 +1,7 @@
 //! `schedule_backups`: installs the timer with which the member takes backups and tries its job, or removes it. The backups stay.
 
 use super::{Decision, HostTask, TaskContext};
-use crate::cluster::{Change, Needs, Node};
+use crate::cluster::{Change, HostNode, Needs};
 use crate::desired::{BackupJob, JobFiles};
 use crate::fleet::TaskError;
 use crate::host::{BackupTimer, Script, with_parameters};
@@ -27,19 +27,19 @@ pub struct ScheduleBackups {
 }
 
 impl ScheduleBackups {
-    fn files(&self, node: &Node<'_>) -> JobFiles {
+    fn files(&self, node: &HostNode<'_>) -> JobFiles {
         let job = node.cluster.local.backup_job.filter(|_| !self.remove);
         job.map(|job| job.files(node.cluster.inventory, node.host)).unwrap_or_default()
     }
 
     /// The host's timer, if it runs with the desired files.
-    fn installed<'a>(&self, node: &Node<'a>) -> Option<&'a BackupTimer> {
+    fn installed<'a>(&self, node: &HostNode<'a>) -> Option<&'a BackupTimer> {
         let files = self.files(node);
         node.facts.backup_timer.as_ref().filter(|timer| !files.is_empty() && timer.digest == BackupJob::digest(&files))
     }
 
     /// The change to the job's files.
-    fn file_change(&self, node: &Node<'_>) -> Decision {
+    fn file_change(&self, node: &HostNode<'_>) -> Decision {
         let stays = node.cluster.leaving().is_some_and(|leaving| leaving.name != node.host.name);
         let schedule = node.cluster.inventory.backup.schedule.as_ref().filter(|_| !self.remove);
         let restores = node.cluster.local.restore.is_some();
@@ -56,11 +56,11 @@ impl ScheduleBackups {
         }
     }
 
-    fn lacks_credentials(&self, node: &Node<'_>) -> bool {
+    fn lacks_credentials(&self, node: &HostNode<'_>) -> bool {
         !self.remove && node.cluster.inventory.backup.schedule.is_some() && node.cluster.local.backup_job.is_none()
     }
 
-    async fn install(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn install(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let (files, layout) = (self.files(node), node.layout());
         let list: String = files.iter().map(|(name, text)| format!("{}:{name} ", text.len())).collect();
         let input = Zeroizing::new(files.values().map(|text| text.as_bytes()).collect::<Vec<_>>().concat());
@@ -74,12 +74,12 @@ impl ScheduleBackups {
 }
 
 /// Whether the probe found that etcd's authentication keeps the job out.
-fn is_denied(node: &Node<'_>) -> bool {
+fn is_denied(node: &HostNode<'_>) -> bool {
     node.probe == Some(0)
 }
 
 /// Tries the job, and returns why it fails.
-async fn trial(node: &Node<'_>, context: &TaskContext<'_>) -> Result<Option<String>, TaskError> {
+async fn trial(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<Option<String>, TaskError> {
     context.progress("trying the backup job");
     let text = with_parameters(
         &[("JOB", &node.layout().backup_folder()), ("LIMIT", &LIMIT.as_secs())],
@@ -94,11 +94,11 @@ impl HostTask for ScheduleBackups {
         Needs { backup_job: !self.remove, backup_job_is_optional: self.optional, ..Needs::default() }
     }
 
-    fn probe(&self, node: &Node<'_>) -> Option<String> {
+    fn probe(&self, node: &HostNode<'_>) -> Option<String> {
         self.installed(node).map(|_| format!("sh {}/run.sh denied", quote(&node.layout().backup_folder())))
     }
 
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let fails = |timer: &BackupTimer| timer.untried.is_some() || timer.failed.is_some() || is_denied(node);
         // A finished restore has nothing left to do.
         if self.installed(node).is_some_and(fails) && node.cluster.local.restore.is_none() {
@@ -107,11 +107,11 @@ impl HostTask for ScheduleBackups {
         Ok(self.file_change(node))
     }
 
-    fn verify(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         Ok(if self.optional { Decision::Nothing } else { self.file_change(node) })
     }
 
-    fn warnings(&self, node: &Node<'_>) -> Vec<String> {
+    fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
         let warning = if self.lacks_credentials(node) {
             "its backup job is not set up, since the credentials cannot be read; `etcd-ha deploy` says why"
         } else if is_denied(node) {
@@ -122,7 +122,7 @@ impl HostTask for ScheduleBackups {
         vec![warning.to_owned()]
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let installed = self.installed(node);
         let work = async {
             if installed.is_none() {

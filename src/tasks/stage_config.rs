@@ -2,7 +2,7 @@
 
 use super::certificates::same_ca;
 use super::{Decision, HostTask, TaskContext};
-use crate::cluster::{Change, Needs, Node};
+use crate::cluster::{Change, HostNode, Needs};
 use crate::desired::Desired;
 use crate::fleet::TaskError;
 use crate::host::{Script, USER, with_parameters};
@@ -21,7 +21,7 @@ impl HostTask for StageConfig {
         Needs { desired: true, ..Needs::default() }
     }
 
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let desired = node.desired().ok_or_else(|| TaskError::unobserved(node.host))?;
         if let Some(ca) = desired.certificates.iter().find(|file| file.name == "ca.pem") {
             same_ca(node.host, node.facts, &ca.content, &node.cluster.local.other_cas)?;
@@ -32,7 +32,7 @@ impl HostTask for StageConfig {
         Ok(Decision::one(Change::Stage, "stage configuration, certificates and unit"))
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         // A playbook may lack the task that issues the certificates.
         if let Some(request) = context.fleet.pki().await?.passphrase_request() {
             return Err(PkiError::NoPassphrase(request.clone()).into());
@@ -44,7 +44,7 @@ impl HostTask for StageConfig {
 }
 
 /// The script, and its input: the contents of all files. The script itself never contains keys.
-pub(super) fn script(node: &Node<'_>, desired: &Desired) -> (String, Bytes) {
+pub(super) fn script(node: &HostNode<'_>, desired: &Desired) -> (String, Bytes) {
     let texts = [("etcd.conf", &desired.environment), ("etcd.service", &desired.unit)];
     let texts = texts.map(|(name, text)| (name.to_owned(), text.as_str(), 0o644, "root:root".to_owned()));
     let certificates = desired

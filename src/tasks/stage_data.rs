@@ -2,7 +2,7 @@
 
 use super::restoring::{LIMIT, request, script};
 use super::{Decision, HostTask, TaskContext};
-use crate::cluster::{Change, Needs, Node};
+use crate::cluster::{Change, HostNode, Needs};
 use crate::desired::Founding;
 use crate::desired::config::peer_url;
 use crate::fleet::TaskError;
@@ -20,7 +20,7 @@ impl HostTask for StageData {
         Needs { desired: true, ..Needs::default() }
     }
 
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         node.desired().ok_or_else(|| TaskError::unobserved(node.host))?;
         let record = &request(node.cluster)?.record;
         if node.has_restored_data() {
@@ -32,7 +32,7 @@ impl HostTask for StageData {
         Ok(Decision::one(Change::Stage, format!("restore {what} ({keys}, {size}) beside the current data")))
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let (restore, host) = (request(node.cluster)?, node.host);
         let (desired, file) = node.desired().zip(restore.file.as_ref()).ok_or_else(|| TaskError::unobserved(host))?;
         let record = &restore.record;

@@ -4,7 +4,7 @@
 //! binaries run, so an interrupted upload never looks complete.
 
 use super::{Decision, HostTask, TaskContext};
-use crate::cluster::{Change, Needs, Node};
+use crate::cluster::{Change, HostNode, Needs};
 use crate::fleet::TaskError;
 use crate::host::{AS_USER, Script, with_parameters};
 use crate::inventory::Host;
@@ -28,7 +28,7 @@ impl HostTask for StageRelease {
         Needs { desired: true, ..Needs::default() }
     }
 
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let desired = node.desired().ok_or_else(|| TaskError::unobserved(node.host))?;
         let (archive, name) = (&desired.archive, desired.release_name(node.facts));
         let version = &archive.version;
@@ -44,7 +44,7 @@ impl HostTask for StageRelease {
         Ok(Decision::one(Change::Stage, change))
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         // Unpacking slows down a member on the same host, so only one host with a running member does it at a time.
         let gently = node.facts.unit.runs();
         let mut _permit = None;

@@ -8,7 +8,7 @@ use super::rollback::{parameters, renewed};
 use super::wait_healthy::readiness;
 use super::{Decision, HostTask, Summary, TaskContext};
 use crate::cluster::bootstrap::has_member;
-use crate::cluster::{Change, Node};
+use crate::cluster::{Change, HostNode};
 use crate::desired::Membership;
 use crate::fleet::TaskError;
 use crate::host::{Script, start_and_wait};
@@ -31,13 +31,13 @@ pub struct Start {
 
 impl Start {
     /// Whether the member starts in its turn in a rolling play.
-    fn leaves_to_turn(&self, node: &Node<'_>) -> bool {
+    fn leaves_to_turn(&self, node: &HostNode<'_>) -> bool {
         self.new && has_member(node.facts) && !node.is_before_next_minor()
     }
 }
 
 impl HostTask for Start {
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         if self.new && node.is_to_be_added() {
             return Ok(Decision::Nothing);
         }
@@ -61,7 +61,7 @@ impl HostTask for Start {
         Ok(Decision::all(Change::Start, changes))
     }
 
-    fn verify(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         // A member that was ready before is no longer new.
         if self.new && (node.is_to_be_added() || (self.leaves_to_turn(node) && node.facts.join.is_none())) {
             return Ok(Decision::Nothing);
@@ -73,7 +73,7 @@ impl HostTask for Start {
         true
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         if self.leaves_to_turn(node) {
             let text = format!("systemctl enable --quiet {}\n", node.layout().unit);
             return context.run(Script::new("enable etcd", &text)).await;
@@ -85,14 +85,14 @@ impl HostTask for Start {
 }
 
 /// Starts the member. Returns whether its process listens on its peer port.
-pub(super) async fn start(node: &Node<'_>, context: &TaskContext<'_>) -> Result<bool, TaskError> {
+pub(super) async fn start(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<bool, TaskError> {
     context.progress("waiting for its peer port");
     let (unit, port) = (node.layout().unit, node.host.peer_port);
     Ok(start_and_wait(context.connection, &script(node), &unit, port, LISTEN_LIMIT).await?)
 }
 
 /// Fails if the host cannot start a member: no files, or data that does not fit.
-pub(super) fn fit(node: &Node<'_>) -> Result<(), TaskError> {
+pub(super) fn fit(node: &HostNode<'_>) -> Result<(), TaskError> {
     if let Some(Err(errors)) = &node.cluster.membership {
         let own: Vec<_> = errors.iter().filter(|error| error.concerns(&node.host.name)).cloned().collect();
         if !own.is_empty() {
@@ -111,7 +111,7 @@ pub(super) fn fit(node: &Node<'_>) -> Result<(), TaskError> {
 }
 
 /// The script that starts the unit from any state, without waiting.
-pub(super) fn script(node: &Node<'_>) -> String {
+pub(super) fn script(node: &HostNode<'_>) -> String {
     let unit = &node.facts.unit;
     let yes = |is: bool| if is { "yes" } else { "" };
     // Stop it first, so that the old process and its failure are not mistaken for the new ones.

@@ -4,7 +4,7 @@ use super::restoring::request;
 use super::start::start;
 use super::wait_healthy::readiness;
 use super::{Decision, HostTask, TaskContext};
-use crate::cluster::{Change, Node};
+use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use serde::Deserialize;
 
@@ -13,13 +13,13 @@ use serde::Deserialize;
 pub struct StartRestored {}
 
 impl HostTask for StartRestored {
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         request(node.cluster)?;
         let down = node.facts.unit.is_down() || node.facts.unit.active == "deactivating";
         Ok(if down { Decision::one(Change::Start, "start etcd") } else { Decision::Nothing })
     }
 
-    fn verify(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         readiness(node)
     }
 
@@ -27,7 +27,7 @@ impl HostTask for StartRestored {
         true
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         context.look_now.set(!start(node, context).await?);
         Ok(())
     }

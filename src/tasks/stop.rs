@@ -4,7 +4,7 @@
 
 use super::rollback::parameters;
 use super::{Decision, HostTask, TaskContext};
-use crate::cluster::{Change, Node};
+use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use crate::host::Script;
 use serde::Deserialize;
@@ -19,20 +19,20 @@ pub(super) const LIMIT: Duration = Duration::from_secs(120);
 pub struct Stop {}
 
 impl HostTask for Stop {
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let unit = &node.facts.unit;
         // A crashed member has no process now, but systemd is about to start it again, unless it has given up.
         let idle = unit.stopped() || unit.active == "failed";
         Ok(if idle { Decision::Nothing } else { Decision::one(Change::Stop, "stop etcd") })
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         stop(node, context).await
     }
 }
 
 /// Stops the member, and waits until it has ended.
-pub(super) async fn stop(node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+pub(super) async fn stop(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
     context.progress("waiting until it has ended");
     // The rollback timer must not start the member. An unconfirmed change stays unconfirmed.
     let text = "systemctl stop \"$TIMER.timer\" 2>/dev/null || :\nstop_member\n";

@@ -3,7 +3,7 @@
 use super::restoring::{request, run};
 use super::{Decision, HostTask, TaskContext};
 use crate::cluster::restore::Action;
-use crate::cluster::{Change, Node};
+use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use crate::host::Stage;
 use serde::Deserialize;
@@ -13,7 +13,7 @@ use serde::Deserialize;
 pub struct StopForSwap {}
 
 impl HostTask for StopForSwap {
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let may_run = !node.facts.unit.stopped() || node.facts.unit.enabled == "enabled";
         let due = match (request(node.cluster)?.action, node.restore_stage()) {
             (Action::Undo, Some(Stage::Undoing)) => may_run,
@@ -28,7 +28,7 @@ impl HostTask for StopForSwap {
         })
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let undoes = request(node.cluster)?.action == Action::Undo;
         run(node, context, "stop etcd", if undoes { "take_down undoing" } else { "take_down stopped" }).await
     }

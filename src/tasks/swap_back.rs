@@ -4,7 +4,7 @@ use super::restoring::{request, run};
 use super::swap_data::SwapData;
 use super::{Decision, HostTask, TaskContext};
 use crate::cluster::restore::Action;
-use crate::cluster::{Change, Needs, Node};
+use crate::cluster::{Change, HostNode, Needs};
 use crate::fleet::TaskError;
 use crate::host::Stage;
 use serde::Deserialize;
@@ -22,7 +22,7 @@ impl HostTask for SwapBack {
         Needs { desired: self.staged, ..Needs::default() }
     }
 
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         if self.staged {
             return SwapData {}.check(node);
         }
@@ -36,7 +36,7 @@ impl HostTask for SwapBack {
         })
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         if self.staged {
             return SwapData {}.apply(node, context).await;
         }

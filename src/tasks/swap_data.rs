@@ -6,7 +6,7 @@
 use super::activate::activation;
 use super::restoring::{request, run};
 use super::{Decision, HostTask, TaskContext};
-use crate::cluster::{Change, Needs, Node};
+use crate::cluster::{Change, HostNode, Needs};
 use crate::desired::config::fence_address;
 use crate::fleet::TaskError;
 use crate::host::Stage;
@@ -21,7 +21,7 @@ impl HostTask for SwapData {
         Needs { desired: true, ..Needs::default() }
     }
 
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         node.desired().ok_or_else(|| TaskError::unobserved(node.host))?;
         let folder = request(node.cluster)?.record.folder();
         if node.restore_stage() >= Some(Stage::Swapped) {
@@ -32,7 +32,7 @@ impl HostTask for SwapData {
         Ok(Decision::one(Change::Activate, format!("put the restored data in place{}", old.unwrap_or_default())))
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let desired = node.desired().ok_or_else(|| TaskError::unobserved(node.host))?;
         let activate = activation(node, &desired.generation_on(node.host, node.facts), "fallback", None);
         let calls = format!("swap_data {}\n{activate}write restore/stage swapped", fence_address(node.host).url());

@@ -3,7 +3,7 @@
 use super::member_unit::{Changed, change, guard, judge, misplaced};
 use super::template::Template;
 use super::{Decision, HostTask, Mode, TaskContext};
-use crate::cluster::Node;
+use crate::cluster::HostNode;
 use crate::fleet::TaskError;
 use crate::host::Script;
 use serde::Deserialize;
@@ -85,7 +85,7 @@ impl HostTask for Systemd {
         misplaced("systemd", &self.changed(self.unit.written()), mode)
     }
 
-    fn probe(&self, node: &Node<'_>) -> Option<String> {
+    fn probe(&self, node: &HostNode<'_>) -> Option<String> {
         let name = self.unit.expand(node);
         let unit = quote(&name);
         let state = match self.state {
@@ -100,7 +100,7 @@ impl HostTask for Systemd {
         Some(guard + &state + &enabled)
     }
 
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let unit = self.unit.expand(node);
         judge(node, &self.changed(&unit))?;
         let enable = self.enable().map_or_else(String::new, |verb| format!(" and {verb}"));
@@ -110,11 +110,11 @@ impl HostTask for Systemd {
         })
     }
 
-    fn verify(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         if self.state == State::Restarted { Ok(Decision::Nothing) } else { self.check(node) }
     }
 
-    async fn apply(&self, node: &Node<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let unit = quote(&self.unit.expand(node));
         let enable = self.enable().map_or_else(String::new, |verb| format!("systemctl {verb} --quiet {unit}\n"));
         let verb = self.state.verb();

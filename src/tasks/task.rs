@@ -1,7 +1,7 @@
 //! The traits of tasks.
 
 use super::decision::Decision;
-use crate::cluster::{Cluster, Needs, Node};
+use crate::cluster::{Cluster, HostNode, Needs};
 use crate::fleet::{Fleet, TaskError};
 use crate::host::{Connection, Script};
 use crate::report::Event;
@@ -41,21 +41,21 @@ pub trait HostTask {
         Needs::default()
     }
 
-    /// A read-only shell command. The check gets its exit status as [`Node::probe`].
-    fn probe(&self, _node: &Node<'_>) -> Option<String> {
+    /// A read-only shell command. The check gets its exit status as [`HostNode::probe`].
+    fn probe(&self, _node: &HostNode<'_>) -> Option<String> {
         None
     }
 
     /// Decides what to do. A pure function.
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError>;
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError>;
 
     /// Decides whether it is done, after [`HostTask::apply`] and a new observation. A pure function.
-    fn verify(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         self.check(node)
     }
 
     /// Warnings, one sentence each. A pure function.
-    fn warnings(&self, _node: &Node<'_>) -> Vec<String> {
+    fn warnings(&self, _node: &HostNode<'_>) -> Vec<String> {
         Vec::new()
     }
 
@@ -71,7 +71,7 @@ pub trait HostTask {
     }
 
     /// Makes the change.
-    fn apply(&self, _node: &Node<'_>, _context: &TaskContext<'_>) -> impl Future<Output = Result<(), TaskError>>
+    fn apply(&self, _node: &HostNode<'_>, _context: &TaskContext<'_>) -> impl Future<Output = Result<(), TaskError>>
     where
         Self: Sized,
     {

@@ -1,6 +1,6 @@
 //! The variables of playbooks, such as `{{ host.name }}`.
 
-use crate::cluster::Node;
+use crate::cluster::HostNode;
 
 /// The variables that a playbook may use.
 pub const VARIABLES: [&str; 8] =
@@ -26,7 +26,7 @@ impl Template {
     }
 
     /// The string with the values for a host.
-    pub(crate) fn expand(&self, node: &Node<'_>) -> String {
+    pub(crate) fn expand(&self, node: &HostNode<'_>) -> String {
         let (inventory, host) = (node.cluster.inventory, node.host);
         let value = |name: &str| match name {
             "cluster" => inventory.cluster.clone(),

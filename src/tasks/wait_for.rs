@@ -2,7 +2,7 @@
 
 use super::template::Template;
 use super::{Decision, HostTask, ObservedIn, Waiting};
-use crate::cluster::Node;
+use crate::cluster::HostNode;
 use crate::fleet::TaskError;
 use crate::host::LISTENS;
 use common::error::ExitStatus;
@@ -40,7 +40,7 @@ impl TryFrom<Written> for WaitFor {
 }
 
 impl HostTask for WaitFor {
-    fn probe(&self, node: &Node<'_>) -> Option<String> {
+    fn probe(&self, node: &HostNode<'_>) -> Option<String> {
         let mut tests = Vec::new();
         if let Some(port) = self.port {
             tests.push(format!("{LISTENS}listens {port}"));
@@ -51,7 +51,7 @@ impl HostTask for WaitFor {
         Some(tests.join(" && "))
     }
 
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         if node.probe == Some(0) {
             return Ok(Decision::Nothing);
         }

@@ -2,7 +2,7 @@
 
 use super::compare_members::require_sound;
 use super::{Decision, HostTask, ObservedIn};
-use crate::cluster::Node;
+use crate::cluster::HostNode;
 use crate::cluster::gate::MAX_LAG;
 use crate::cluster::health::{HealthIssue, MemberHealth};
 use crate::fleet::TaskError;
@@ -20,18 +20,18 @@ const STEADY: Duration = Duration::from_millis(150);
 pub struct WaitHealthy;
 
 impl HostTask for WaitHealthy {
-    fn check(&self, node: &Node<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         readiness(node)
     }
 }
 
 /// Fails if etcd was started and has exited.
-pub(super) fn crashed(node: &Node<'_>) -> Result<(), TaskError> {
+pub(super) fn crashed(node: &HostNode<'_>) -> Result<(), TaskError> {
     if node.facts.unit.crashed() { Err(unsteady(node)) } else { Ok(()) }
 }
 
 /// The error for a member that keeps crashing.
-fn unsteady(node: &Node<'_>) -> TaskError {
+fn unsteady(node: &HostNode<'_>) -> TaskError {
     let state = node.facts.unit.describe();
     TaskError::Crashed { state, last_message: exit_reason(node.facts.journal.lines()), unit: node.layout().unit }
 }
@@ -50,7 +50,7 @@ pub(crate) fn was_turned_away(facts: &HostFacts) -> bool {
 ///
 /// # Errors
 /// It has crashed.
-pub(crate) fn readiness(node: &Node<'_>) -> Result<Decision, TaskError> {
+pub(crate) fn readiness(node: &HostNode<'_>) -> Result<Decision, TaskError> {
     crashed(node)?;
     let unit = &node.facts.unit;
     let wait = |reason: String, observed_in| Ok(Decision::unhealthy(reason, observed_in));

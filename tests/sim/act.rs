@@ -3,7 +3,7 @@
 use crate::host_files::HostFiles;
 use crate::machine::{Stage, Time};
 use crate::site::{Event, Site};
-use etcd_ha::cluster::Node;
+use etcd_ha::cluster::HostNode;
 use etcd_ha::host::digest_of;
 use etcd_ha::tasks::{GRACE, HostTaskKind};
 use std::rc::Rc;
@@ -48,7 +48,7 @@ pub enum Step {
 }
 
 /// The steps of a task on the host.
-pub fn steps(task: &HostTaskKind, node: &Node<'_>, host_files: Option<Rc<HostFiles>>) -> Vec<Step> {
+pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: Option<Rc<HostFiles>>) -> Vec<Step> {
     let host_files = || host_files.clone().expect("the task needs the desired files");
     let generation = || node.desired().expect("the task needs it").generation_on(node.host, node.facts);
     match task {
@@ -68,7 +68,7 @@ pub fn steps(task: &HostTaskKind, node: &Node<'_>, host_files: Option<Rc<HostFil
     }
 }
 
-fn activate(node: &Node<'_>, generation: String, newer: bool, join: Option<String>) -> Vec<Step> {
+fn activate(node: &HostNode<'_>, generation: String, newer: bool, join: Option<String>) -> Vec<Step> {
     let mut steps = vec![Step::CheckStaged(generation.clone())];
     let turn = node.turn.filter(|_| node.facts.active.as_ref().is_some_and(|active| *active != generation));
     if turn.is_some() || node.facts.kept().is_some() {
@@ -86,12 +86,12 @@ fn activate(node: &Node<'_>, generation: String, newer: bool, join: Option<Strin
     steps
 }
 
-fn renew(node: &Node<'_>) -> Vec<Step> {
+fn renew(node: &HostNode<'_>) -> Vec<Step> {
     let turn = node.turn.filter(|_| node.facts.unconfirmed().is_some());
     turn.map(|turn| Step::RenewTimer(turn.patience)).into_iter().collect()
 }
 
-fn start(node: &Node<'_>) -> Vec<Step> {
+fn start(node: &HostNode<'_>) -> Vec<Step> {
     let unit = &node.facts.unit;
     let mut steps = renew(node);
     steps.push(if unit.enabled == "enabled" { Step::Reload } else { Step::Enable });

@@ -12,7 +12,7 @@ use crate::shared::{Clock, DecideMembership, Decided, Shared, ShowFacts};
 use crate::site::Site;
 use etcd_ha::cluster::bootstrap::Found;
 use etcd_ha::cluster::health::{ClusterHealth, MemberProbe};
-use etcd_ha::cluster::{Cluster, Local, MemberState, Needs, Node, SnapshotPlace};
+use etcd_ha::cluster::{Cluster, HostNode, Local, MemberState, Needs, SnapshotPlace};
 use etcd_ha::desired::{Desired, Founding, Membership};
 use etcd_ha::engine::World;
 use etcd_ha::fleet::{Reach, TaskError};
@@ -407,7 +407,7 @@ impl World for Sim<'_> {
         Ok(1)
     }
 
-    async fn apply(&self, task: &HostTaskKind, node: &Node<'_>) -> Result<bool, TaskError> {
+    async fn apply(&self, task: &HostTaskKind, node: &HostNode<'_>) -> Result<bool, TaskError> {
         let place = place(&self.inventory, node.host);
         self.call(1).await;
         self.site.borrow_mut().controller.changes += 1;

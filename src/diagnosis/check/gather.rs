@@ -3,7 +3,7 @@
 use super::finding::{Finding, Report, Verdict};
 use super::host::HostCheck;
 use super::{disk, network, paths};
-use crate::cluster::{Needs, Node};
+use crate::cluster::{HostNode, Needs};
 use crate::desired::unit::OPEN_FILES;
 use crate::fleet::{Fleet, Port, TaskError, probe_and_measure};
 use crate::host::{HostFacts, Resources, sync_times};
@@ -55,7 +55,7 @@ pub async fn check(
         let findings = match answer {
             Err(error) => vec![unreachable(&error)],
             Ok(Answer { facts, resources, disk }) => {
-                let node = |cluster| Node { cluster, host, facts: &facts, turn: None, probe: None };
+                let node = |cluster| HostNode { cluster, host, facts: &facts, turn: None, probe: None };
                 let objections = cluster.as_ref().map(|cluster| objections(&node(cluster))).unwrap_or_default();
                 let check = HostCheck { host, facts: &facts, objections, resources, disk, compared, valid_from };
                 let mut findings = check.judge();

@@ -4,7 +4,7 @@ use crate::cluster::bootstrap::BootstrapError;
 use crate::cluster::health::ClusterHealth;
 use crate::cluster::restore::Restore;
 use crate::cluster::testing::{State, cluster, id, inventory};
-use crate::cluster::{Change, Cluster, Disruption, Local, Node, SnapshotPlace, Turn, after};
+use crate::cluster::{Change, Cluster, Disruption, HostNode, Local, SnapshotPlace, Turn, after};
 use crate::desired::{BackupJob, Desired, Founding, Membership};
 use crate::host::{DataDir, FileKind, FileState, HostFacts, InstalledFiles, Process, Release, Space, UnitState};
 use crate::inventory::{Host, Inventory, Paths};
@@ -235,12 +235,12 @@ impl Scene {
         }
     }
 
-    pub fn node<'a>(&'a self, cluster: &'a Cluster<'a>) -> Node<'a> {
+    pub fn node<'a>(&'a self, cluster: &'a Cluster<'a>) -> HostNode<'a> {
         self.node_of(cluster, &self.inventory.hosts[0])
     }
 
-    fn node_of<'a>(&'a self, cluster: &'a Cluster<'a>, host: &'a Host) -> Node<'a> {
-        Node { cluster, host, facts: &self.facts[&host.name], turn: self.turn, probe: self.probe }
+    fn node_of<'a>(&'a self, cluster: &'a Cluster<'a>, host: &'a Host) -> HostNode<'a> {
+        HostNode { cluster, host, facts: &self.facts[&host.name], turn: self.turn, probe: self.probe }
     }
 
     pub fn desired(&self) -> &Desired {

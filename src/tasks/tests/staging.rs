@@ -364,7 +364,7 @@ fn only_an_existing_member_may_be_named_root() {
     for (scene, allowed) in [(Scene::fresh(), false), (Scene::deployed(), true)] {
         let cluster = scene.cluster();
         let root = crate::inventory::Host { name: "root".to_owned(), ..scene.node(&cluster).host.clone() };
-        let node = crate::cluster::Node { host: &root, ..scene.node(&cluster) };
+        let node = crate::cluster::HostNode { host: &root, ..scene.node(&cluster) };
         assert_eq!(crate::tasks::prepare_host::PrepareHost {}.check(&node).is_ok(), allowed);
     }
 }
