@@ -30,41 +30,51 @@ pub enum MemberState {
     Removed(MemberId),
 }
 
-/// Matches a host with the member list: by the ID in its data or in its member's answer, otherwise by its peer URL, and at last
-/// by its name.
-#[must_use]
-pub fn member_state(host: &Host, facts: &HostFacts, members: &ClusterHealth) -> MemberState {
+/// Matches a host with the member list: by the ID in its member's answer or in its `wal`, otherwise by its peer URL, and at last
+/// by its name. Returns that ID and the list's entry, or `None` if the list is unknown.
+pub(super) fn entry<'m>(
+    host: &Host,
+    wal: Option<MemberId>,
+    members: &'m ClusterHealth,
+) -> Option<(Option<MemberId>, Option<&'m Listed>)> {
     let list = members.list();
     let clashes = members.problems.iter().any(|problem| matches!(problem, Problem::Clusters(..)));
     if list.is_empty() || clashes {
-        return MemberState::Unknown;
+        return None;
     }
-    let found = Found::on(host, facts);
-    let wal = found.wal.map(|wal| wal.member);
     let answer = members.member(&host.name).and_then(|member| member.probe.report.as_ref().ok());
     let url = peer_url(host);
     let by_url = list.iter().find(|member| member.peer_urls.contains(&url));
     let strays = members.member(&host.name).is_some_and(|member| matches!(member.issue, Some(HealthIssue::Stray(_))));
-    if let Some(id) = answer.map(|report| report.status.member).or(wal) {
-        return match list.iter().find(|member| member.id == id) {
-            Some(member) if found.damage.is_some() => MemberState::Lost { id, learner: member.learner },
-            Some(member) if member.learner => MemberState::Learner(id),
-            Some(_) => MemberState::Voter(id),
-            None => match by_url.filter(|_| strays) {
-                Some(member) => MemberState::Lost { id: member.id, learner: member.learner },
-                None => MemberState::Removed(id),
-            },
-        };
-    }
-    match by_url.or_else(|| list.iter().find(|member| member.name == host.name)) {
-        None => MemberState::New,
-        // A member publishes its client URLs when it is ready for the first time. Before that, it may be writing its first data.
-        Some(Listed { id, client_urls, .. })
-            if client_urls.is_empty() || (facts.unit.runs() && found.damage.is_none()) =>
-        {
-            MemberState::Added(*id)
+    let own = answer.map(|report| report.status.member).or(wal);
+    let listed = match own {
+        Some(id) => list.iter().find(|member| member.id == id).or(by_url.filter(|_| strays)),
+        None => by_url.or_else(|| list.iter().find(|member| member.name == host.name)),
+    };
+    Some((own, listed))
+}
+
+/// The relation of an observed host to the member list.
+#[must_use]
+pub fn member_state(host: &Host, facts: &HostFacts, members: &ClusterHealth) -> MemberState {
+    let found = Found::on(host, facts);
+    let is_intact = found.damage.is_none();
+    match entry(host, found.wal.map(|wal| wal.member), members) {
+        None => MemberState::Unknown,
+        Some((None, None)) => MemberState::New,
+        Some((Some(id), None)) => MemberState::Removed(id),
+        Some((Some(id), Some(member))) if member.id == id && is_intact => {
+            if member.learner {
+                MemberState::Learner(id)
+            } else {
+                MemberState::Voter(id)
+            }
         }
-        Some(Listed { id, learner, .. }) => MemberState::Lost { id: *id, learner: *learner },
+        // A member publishes its client URLs when it is ready for the first time. Before that, it may be writing its first data.
+        Some((None, Some(member))) if member.client_urls.is_empty() || (facts.unit.runs() && is_intact) => {
+            MemberState::Added(member.id)
+        }
+        Some((_, Some(member))) => MemberState::Lost { id: member.id, learner: member.learner },
     }
 }
 
@@ -72,11 +82,7 @@ impl Cluster<'_> {
     /// What the observed hosts show about their members.
     #[must_use]
     pub fn found(&self) -> Vec<Found> {
-        self.inventory
-            .hosts
-            .iter()
-            .filter_map(|host| Some(Found::on(host, self.facts.get(host.name.as_str())?)))
-            .collect()
+        self.observed().map(|(host, facts)| Found::on(host, facts)).collect()
     }
 
     /// Whether the cluster existed before this run.

@@ -5,10 +5,12 @@ pub mod bootstrap;
 mod change;
 pub mod compare;
 pub mod downgrade;
+mod fact;
 pub mod gate;
 pub mod health;
 pub mod left_out;
 mod member_state;
+mod node;
 pub mod problem;
 pub mod replacement;
 pub mod restore;
@@ -20,7 +22,9 @@ mod versions;
 
 pub use after::after;
 pub use change::{Change, Risk};
+pub use fact::{Fact, Facts, Reason};
 pub use member_state::{MemberState, member_state};
+pub use node::Node;
 pub use state::{Cluster, Disruption, HostNode, Local, Needs, SnapshotPlace, Turn};
 pub use versions::member_version;
 

@@ -7,7 +7,7 @@ use crate::host::Stage;
 impl Cluster<'_> {
     #[must_use]
     pub fn last_restore(&self) -> Option<LastRestore<'_>> {
-        LastRestore::on(self.facts.values().map(AsRef::as_ref))
+        LastRestore::on(self.observed().map(|(_, facts)| facts))
     }
 
     /// Whether the members still have the data that the restore or undo of this run replaces, and clients may have written to it.
@@ -15,7 +15,7 @@ impl Cluster<'_> {
     pub fn is_before_swap(&self) -> bool {
         match self.local.restore.map(|restore| restore.action) {
             Some(Action::Undo) => self.restore_reached(Stage::Verified) && !self.restore_reached(Stage::Undoing),
-            _ => !self.restore_reached(Stage::Swapped) && self.facts.values().all(|facts| !facts.fenced),
+            _ => !self.restore_reached(Stage::Swapped) && self.observed().all(|(_, facts)| !facts.fenced),
         }
     }
 

@@ -1,6 +1,7 @@
 //! The observed state of a cluster: the input of all decisions.
 
 use super::bootstrap::BootstrapError;
+use super::fact::Facts;
 use super::health::{ClusterHealth, MemberHealth};
 use super::restore::Restore;
 use crate::desired::{BackupJob, Desired, Membership};
@@ -39,13 +40,10 @@ pub struct Needs {
     pub backup_job_is_optional: bool,
 }
 
-/// The observed state of a cluster. Hosts that could not be observed are missing in the maps.
+/// The observed state of a cluster.
 pub struct Cluster<'a> {
     pub inventory: &'a Inventory,
-    /// The facts about the hosts, by name.
-    pub facts: BTreeMap<&'a str, Arc<HostFacts>>,
-    /// Why the other hosts could not be observed, if all were tried.
-    pub unobserved: BTreeMap<&'a str, String>,
+    pub facts: Facts<'a>,
     /// The files that hosts should have, by host.
     pub desired: BTreeMap<&'a str, Arc<Desired>>,
     /// The members' files, by host.

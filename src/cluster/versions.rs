@@ -20,10 +20,10 @@ pub fn member_version(host: &str, members: Option<&ClusterHealth>, facts: Option
 }
 
 impl Cluster<'_> {
-    /// The members' versions, with their hosts.
+    /// The members' versions, with their hosts. A member is left out if neither it nor its host answers.
     fn versions_by_host(&self) -> impl Iterator<Item = (&Host, Runs)> {
         self.inventory.hosts.iter().filter_map(|host| {
-            let facts = self.facts.get(host.name.as_str()).map(AsRef::as_ref);
+            let facts = self.node(host).facts().required().ok();
             Some((host, member_version(&host.name, self.members.as_deref(), facts)?))
         })
     }
@@ -38,7 +38,7 @@ impl Cluster<'_> {
     /// repair them, and so are all if none answers.
     pub fn before_next_minor(&self) -> impl Iterator<Item = (&Host, Runs)> {
         let (desired, served) = (&self.inventory.version, self.answering().next().is_some());
-        let crashes = |host: &Host| self.facts.get(host.name.as_str()).is_some_and(|facts| facts.unit.keeps_crashing());
+        let crashes = |host: &Host| self.node(host).facts().is_known_and(|facts| facts.unit.keeps_crashing());
         self.versions_by_host().filter(move |(host, Runs { version, answers })| {
             (version.major, version.minor) < (desired.major, desired.minor) && (*answers || (served && !crashes(host)))
         })
@@ -55,7 +55,7 @@ impl Cluster<'_> {
     #[must_use]
     pub fn has_other_minors(&self) -> bool {
         let other = |version: &Version| version.minor != self.inventory.version.minor;
-        let kept = self.facts.values().flat_map(|facts| {
+        let kept = self.observed().flat_map(|(_, facts)| {
             let names = [&facts.active, &facts.fallback, &facts.newer, &facts.previous];
             names.into_iter().flatten().filter_map(|name| facts.version_of(name))
         });

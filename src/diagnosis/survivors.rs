@@ -5,6 +5,7 @@ use crate::cluster::bootstrap::{Damage, Found, STALE_INVENTORY};
 use crate::cluster::health::{ClusterHealth, quorum};
 use crate::desired::config::{peer_url, value_of};
 use crate::fleet::TaskError;
+use crate::host::HostFacts;
 use crate::inventory::Host;
 use crate::tasks::crash_cause;
 use common::error::ExitStatus;
@@ -29,20 +30,19 @@ pub struct Survivor<'a> {
 /// The survivors, the best one first: by the end of their logs, as raft would elect them.
 #[must_use]
 pub fn survivors<'a>(cluster: &Cluster<'a>, wals: &BTreeMap<String, Wal>) -> Vec<Survivor<'a>> {
-    let survivor = |host: &'a Host| {
-        let facts = cluster.facts.get(host.name.as_str()).filter(|facts| facts.has_data())?;
+    let survivor = |(host, facts): (&'a Host, &HostFacts)| {
         let url = facts.environment.as_deref().and_then(|text| value_of(text, "ETCD_INITIAL_ADVERTISE_PEER_URLS"));
         let found = Found::on(host, facts);
         let crash = crash_cause(facts).filter(|cause| cause.needs_new_member).map(|cause| cause.cause);
-        Some(Survivor {
+        Survivor {
             host,
             last: wals.get(&host.name).map(|wal| wal.end.last()),
             damage: found.damage.map(Damage::describe).or(crash),
             cluster: found.cluster(),
             moved: url.is_some_and(|url| url != peer_url(host)),
-        })
+        }
     };
-    let mut survivors: Vec<_> = cluster.inventory.hosts.iter().filter_map(survivor).collect();
+    let mut survivors: Vec<_> = cluster.observed().filter(|(_, facts)| facts.has_data()).map(survivor).collect();
     survivors.sort_by_key(|survivor| (survivor.damage.is_some(), Reverse(survivor.last)));
     survivors
 }
@@ -72,7 +72,7 @@ pub fn best<'a>(
             "`etcd-ha replace HOST` brings back a lost member",
         );
     }
-    if survivors.is_empty() && cluster.facts.values().any(|facts| facts.is_retired()) {
+    if survivors.is_empty() && cluster.observed().any(|(_, facts)| facts.is_retired()) {
         return refuse("no host has data, and some were removed from the cluster", STALE_INVENTORY);
     }
     let Some(best) = survivors.iter().find(|survivor| from.is_none_or(|name| name == survivor.host.name)) else {

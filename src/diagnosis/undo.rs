@@ -47,7 +47,7 @@ fn to_undo(facts: &HostFacts) -> Option<&HostRestore> {
 pub fn former_inventory(cluster: &Cluster<'_>, version: &Version) -> Inventory {
     let mut inventory = cluster.inventory.at(version.clone());
     for host in &mut inventory.hosts {
-        let restore = cluster.facts.get(host.name.as_str()).and_then(|facts| to_undo(facts));
+        let restore = cluster.node(host).facts().required().ok().and_then(to_undo);
         let environment = restore.and_then(|restore| BASE64.decode(restore.old_environment.as_bytes()).ok());
         if let Some(environment) = environment.filter(|text| !text.is_empty()) {
             let now = std::mem::replace(&mut host.settings, settings_in(&String::from_utf8_lossy(&environment)));
@@ -84,14 +84,11 @@ fn outage(cluster: &Cluster<'_>, record: &RestoreRecord, is_done: bool) -> Optio
         let hint = "if the lost hosts are back, put them into the inventory, and add `--allow-outage`";
         return is_done.then(|| TaskError::problem(ExitStatus::Refused, problem, hint));
     }
-    let has_old = |host: &&Host| {
-        cluster.facts.get(host.name.as_str()).is_some_and(|facts| {
-            to_undo(facts).is_some_and(|own| own.record == *record && own.has_old)
-                || Found::on(host, facts).wal.is_some_and(|wal| wal.cluster.0 != record.cluster_id)
-        })
+    let has_old = |&(host, facts): &(&Host, &HostFacts)| {
+        to_undo(facts).is_some_and(|own| own.record == *record && own.has_old)
+            || Found::on(host, facts).wal.is_some_and(|wal| wal.cluster.0 != record.cluster_id)
     };
-    let (there, voters) =
-        (cluster.inventory.hosts.iter().filter(has_old).count(), record.former.members.len().max(record.serving));
+    let (there, voters) = (cluster.observed().filter(has_old).count(), record.former.members.len().max(record.serving));
     let problem = format!(
         "only {there} of the {voters} members from before {record} are among the hosts with their data: no quorum"
     );
@@ -113,7 +110,7 @@ pub fn undo(cluster: &Cluster<'_>, allow_outage: bool) -> Result<Undo, TaskError
         )
     };
     let last = cluster.last_restore().ok_or_else(none)?;
-    let restores = || cluster.facts.iter().filter_map(|(host, facts)| Some((*host, to_undo(facts)?)));
+    let restores = || cluster.observed().filter_map(|(host, facts)| Some((host.name.as_str(), to_undo(facts)?)));
     let record = match (last.record.undoes, last.is_only_staged()) {
         (false, true) => return Ok(Undo::Cancel(last.record.clone())),
         (false, false) => last.record,

@@ -250,7 +250,7 @@ fn started(play: &Play, hosts: &[&Host]) -> Event {
 
 /// The host that leaves the cluster, if it cannot be reached. It may be gone forever, so no task runs there.
 fn gone_host(cluster: &Cluster<'_>) -> Option<String> {
-    let host = cluster.leaving().filter(|host| !cluster.facts.contains_key(host.name.as_str()))?;
+    let host = cluster.leaving().filter(|host| !cluster.node(host).is_observed())?;
     Some(host.name.clone())
 }
 

@@ -38,13 +38,13 @@ impl<W: World> Steps<'_, W> {
         let (mut progress, longest) = (BTreeMap::<&str, Progress>::new(), limit + patience * (LONGEST - 1));
         loop {
             let Ok(cluster) = world.observe(None, Needs::default(), None).await else { return };
-            for (host, facts) in &cluster.facts {
-                if progress.entry(host).or_default().goes_on(facts, Instant::now()) {
+            for (host, facts) in cluster.observed() {
+                if progress.entry(&host.name).or_default().goes_on(facts, Instant::now()) {
                     limit = limit.max(Instant::now() + patience).min(longest);
                 }
             }
-            let able = cluster.facts.iter().filter(|(_, facts)| facts.unit.ready() || facts.can_start());
-            let units = able.map(|(host, facts)| (*host, &facts.unit));
+            let able = cluster.observed().filter(|(_, facts)| facts.unit.ready() || facts.can_start());
+            let units = able.map(|(host, facts)| (host.name.as_str(), &facts.unit));
             let coming = worth_waiting(units, hosts.len());
             let Some(first) = coming.first() else { return };
             let reason = format!("etcd is starting on {}", coming.join(", "));
@@ -54,10 +54,8 @@ impl<W: World> Steps<'_, W> {
                 self.stuck.borrow_mut().extend(coming.iter().map(|&host| host.to_owned()));
                 return;
             }
-            for host in hosts {
-                if cluster.facts.get(host.name.as_str()).is_some_and(|facts| !facts.unit.ready()) {
-                    world.forget(host, false).await;
-                }
+            for (host, _) in cluster.observed().filter(|(_, facts)| !facts.unit.ready()) {
+                world.forget(host, false).await;
             }
         }
     }

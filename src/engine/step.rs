@@ -127,11 +127,9 @@ impl<'a, W: World> Steps<'a, W> {
         self.watch_others().await?;
         let mut cluster = self.engine.world.observe(Some(host), task.needs(), since).await?;
         for (host, facts) in &*self.foreseen.borrow() {
-            if let Some(now) = cluster.facts.get_mut(host.as_str()) {
-                now.clone_from(facts);
-            }
+            cluster.facts.replace(host, facts.clone());
         }
-        let facts = cluster.facts.get(host.name.as_str()).cloned().ok_or_else(|| TaskError::unobserved(host))?;
+        let facts = cluster.facts.of(&host.name).required()?.clone();
         let turn = self.rolling.get().then(|| Turn {
             patience: self.patience(),
             without_quorum: self.without_quorum.get(),

@@ -103,13 +103,13 @@ impl Bench {
 impl World for Bench {
     async fn observe(&self, _: Option<&Host>, _: Needs, _: Option<Instant>) -> Result<Cluster<'_>, TaskError> {
         let mut cluster = self.scene.cluster();
-        cluster.facts.insert("node01", Arc::new(self.facts.borrow().clone()));
+        cluster.facts.replace("node01", Arc::new(self.facts.borrow().clone()));
         let members = self.members.borrow().clone();
         if members.member("node02").is_some_and(|member| member.probe.report.is_err()) {
             let mut facts = (*self.scene.facts["node02"]).clone();
             crash(&mut facts);
             facts.journal = REMOVED.into();
-            cluster.facts.insert("node02", Arc::new(facts));
+            cluster.facts.replace("node02", Arc::new(facts));
         }
         cluster.members = Some(members);
         Ok(cluster)

@@ -245,7 +245,7 @@ fn votes(now: usize, changes: impl Iterator<Item = Change>) -> Vec<usize> {
 
 /// The quota of the member's database after its next start, in bytes. `None` if that is unknown.
 fn quota(cluster: &Cluster<'_>, host: &Host, change: Change) -> Option<u64> {
-    let facts = cluster.facts.get(host.name.as_str());
+    let facts = cluster.node(host).facts().required().ok();
     match (change, facts.and_then(|facts| facts.environment.as_deref())) {
         (Change::RollBack, _) => None,
         (Change::Activate, _) | (_, None) => Some(quota_in_settings(&host.settings)),
@@ -316,13 +316,13 @@ impl<W: World> Steps<'_, W> {
     /// The members' processes, on the hosts that could be observed.
     fn processes(&self, cluster: &Cluster<'_>) -> BTreeMap<String, Process> {
         let mut all_stuck = self.stuck.borrow_mut();
-        let processes = cluster.facts.iter().map(|(host, facts)| {
-            let unit = &facts.unit;
+        let processes = cluster.observed().map(|(host, facts)| {
+            let (host, unit) = (&host.name, &facts.unit);
             // systemd starts a member that crashes at every start again and again, so it has a process now and then.
             if unit.crashed() && !unit.comes_up() {
-                all_stuck.insert((*host).to_owned());
+                all_stuck.insert(host.clone());
             }
-            ((*host).to_owned(), Process { unit: unit.clone(), stuck: all_stuck.contains(*host) })
+            (host.clone(), Process { unit: unit.clone(), stuck: all_stuck.contains(host) })
         });
         processes.collect()
     }

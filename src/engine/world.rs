@@ -30,7 +30,7 @@ pub trait World {
     fn facts(&self, host: &Host) -> impl Future<Output = Result<Arc<HostFacts>, TaskError>> {
         async move {
             let cluster = self.observe(Some(host), Needs::default(), None).await?;
-            cluster.facts.get(host.name.as_str()).cloned().ok_or_else(|| TaskError::unobserved(host))
+            Ok(cluster.facts.of(&host.name).required()?.clone())
         }
     }
 

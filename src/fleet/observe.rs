@@ -2,10 +2,11 @@
 
 use super::hosts::{Fleet, HostState};
 use super::{TaskError, blocking};
-use crate::cluster::{Cluster, Local, Needs, SnapshotPlace};
+use crate::cluster::{Cluster, Local, Needs, Reason, SnapshotPlace};
 use crate::desired::{BackupJob, sha256};
 use crate::host::{HostFacts, HostLayout, InstalledFiles};
 use crate::inventory::{Host, Inventory};
+use common::error::ExitStatus;
 use etcd::snapshot::SnapshotStore;
 use semver::Version;
 use std::collections::BTreeMap;
@@ -13,6 +14,15 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::time::Instant;
+
+impl From<Reason> for TaskError {
+    fn from(reason: Reason) -> Self {
+        match reason {
+            Reason::Unobserved { host, .. } => Self::Unobserved { host },
+            reason => Self::Problems { problems: vec![reason.to_string()], hint: None, exit: ExitStatus::Failed },
+        }
+    }
+}
 
 impl Fleet {
     /// The state of the cluster. Observes `host` (without one, all hosts) and asks the members, unless their answers are
@@ -45,7 +55,8 @@ impl Fleet {
         } else {
             None
         };
-        let mut cluster = Cluster { unobserved, membership, members, ..self.known(needs).await? };
+        let mut cluster = Cluster { membership, members, ..self.known(needs).await? };
+        cluster.facts.errors = unobserved;
         // The keys borrow from the inventory.
         if let Some(host) = host.and_then(|host| self.inventory.hosts.iter().find(|own| own.name == host.name)) {
             if needs.desired {
@@ -70,8 +81,7 @@ impl Fleet {
     pub async fn known(&self, needs: Needs) -> Result<Cluster<'_>, TaskError> {
         Ok(Cluster {
             inventory: &self.inventory,
-            facts: self.current_facts(),
-            unobserved: BTreeMap::new(),
+            facts: self.current_facts().into_iter().collect(),
             desired: BTreeMap::new(),
             installed: BTreeMap::new(),
             membership: None,

@@ -62,7 +62,7 @@ impl Decision<'_> {
             let named = host.address.as_ref().map_or(other.name == *name, |address| other.address == *address);
             named && inventory.host(name).is_none()
         };
-        let left_out = left_out(inventory, self.cluster.facts.values().map(AsRef::as_ref)).into_iter().find(is_meant);
+        let left_out = left_out(inventory, self.cluster.observed().map(|(_, facts)| facts)).into_iter().find(is_meant);
         if forget {
             let refuse = |exit, problem| TaskError::problem(exit, problem, "run the command without `--forget`").into();
             let Some(other) = &left_out else {
@@ -140,7 +140,7 @@ impl Decision<'_> {
             None => members.unknown_hosts().iter().any(|host| host.name == old && host.serves),
         };
         let stopped = host
-            .zip(self.cluster.facts.get(old))
+            .zip(self.cluster.facts.of(old).required().ok())
             .is_some_and(|(host, facts)| facts.has_wal() && facts.unit.stopped() && !Found::on(host, facts).is_lost());
         Ok(Replacement { old, name: &new.name, address: new.address.as_deref(), serves, stopped })
     }

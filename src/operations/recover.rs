@@ -41,7 +41,7 @@ impl Decision<'_> {
 /// The interrupted recovery to go on with, unless the restored cluster has lost its quorum, too. Fails for an interrupted restore.
 fn interrupted<'a>(cluster: &'a Cluster<'_>) -> Result<Option<&'a RestoreRecord>, Unfinished> {
     let Some(last) = cluster.last_restore() else { return Ok(None) };
-    let has_lost_data = cluster.facts.values().filter(|facts| facts.has_data()).count() < quorum(last.record.members);
+    let has_lost_data = cluster.observed().filter(|(_, facts)| facts.has_data()).count() < quorum(last.record.members);
     match last.unfinished() {
         Some(_) if last.is_stranded() || (last.allows_another() && has_lost_data) => Ok(None),
         Some(unfinished) if unfinished.undoing || !last.record.recovers => Err(unfinished),

@@ -107,7 +107,7 @@ impl Decision<'_> {
         let hosts: Vec<Host> = restore.left_out.iter().filter(is_unnamed).filter_map(host).collect();
         let former = restore.record.former.cluster_id;
         // A host of the inventory may answer on a second address.
-        let is_own = |facts: &HostFacts| self.cluster.facts.values().any(|own| own.machine_id == facts.machine_id);
+        let is_own = |facts: &HostFacts| self.cluster.observed().any(|(_, own)| own.machine_id == facts.machine_id);
         let is_former = |(host, facts): &(&Host, &HostFacts)| {
             let there = Found::on(host, facts).cluster();
             !is_own(facts) && there.is_some_and(|id| former.is_none_or(|former| former == id.0))
@@ -118,8 +118,9 @@ impl Decision<'_> {
 
     /// A host that does not answer could come back with the old data.
     fn require_all_hosts(&self) -> Result<(), Halt> {
+        let silent = self.cluster.nodes().filter_map(|node| Some((node.host()?, node.facts().required().err()?)));
         let (names, problems): (Vec<&str>, Vec<String>) =
-            self.cluster.unobserved.iter().map(|(host, why)| (*host, why.clone())).unzip();
+            silent.map(|(host, why)| (host.name.as_str(), why.to_string())).unzip();
         if names.is_empty() {
             return Ok(());
         }

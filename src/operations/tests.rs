@@ -172,10 +172,10 @@ fn a_restore_needs_proof_and_raises_the_revision_above_the_members() {
 
 #[test]
 fn a_restore_refuses_a_host_that_was_not_observed() {
-    let scene = Scene { members: Some(Arc::new(cluster(&[Leads, Follows, Down]))), ..Scene::deployed() };
+    let scene =
+        Scene { members: Some(Arc::new(cluster(&[Leads, Follows, Down]))), ..Scene::deployed().unobserved("node03") };
     let mut cluster = scene.cluster();
-    cluster.facts.remove("node03");
-    cluster.unobserved.insert("node03", "no route".to_owned());
+    cluster.facts.errors.insert("node03", "no route".to_owned());
     let inventory = Arc::new(scene.inventory.clone());
     let request = Request { inventory, limit: Vec::new(), intent: backup("a.db"), dry_run: false, nonce: 7 };
     let passes = next_pass(&request, &cluster, &Evidence::default()).passes;

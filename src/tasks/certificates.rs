@@ -1,7 +1,7 @@
 //! `certificates`: issues the CA and the certificates on the controller.
 
 use super::{ControllerTask, Decision, Summary};
-use crate::cluster::{Change, Cluster, Needs};
+use crate::cluster::{Change, Cluster, Fact, Needs};
 use crate::desired::sha256;
 use crate::fleet::{Fleet, TaskError, blocking};
 use crate::host::HostFacts;
@@ -23,11 +23,11 @@ impl ControllerTask for Certificates {
 
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
         for host in &cluster.inventory.hosts {
-            match cluster.facts.get(host.name.as_str()) {
-                Some(facts) => same_ca(host, facts, &cluster.local.ca, &cluster.local.other_cas)?,
+            match cluster.node(host).facts() {
+                Fact::Known(facts) => same_ca(host, facts, &cluster.local.ca, &cluster.local.other_cas)?,
                 // Its member may trust another CA.
-                None if cluster.local.new_ca => return Err(TaskError::unobserved(host)),
-                None => {}
+                Fact::Unknown(reason) if cluster.local.new_ca => return Err(reason.into()),
+                Fact::Unknown(_) => {}
             }
         }
         Ok(Decision::all(Change::Harmless, cluster.local.issue.iter().map(Summary::new).collect()))

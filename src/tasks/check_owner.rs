@@ -21,9 +21,8 @@ pub struct CheckOwner {
 
 impl ControllerTask for CheckOwner {
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
-        let inventory = cluster.inventory;
-        let hosts = inventory.hosts.iter().filter_map(|host| Some((host, &**cluster.facts.get(host.name.as_str())?)));
-        let problems = objections(inventory, hosts, self.data);
+        // `remove_member_files` checks a host that answers only later.
+        let problems = objections(cluster.inventory, cluster.observed(), self.data);
         if problems.is_empty() { Ok(Decision::Nothing) } else { Err(refused(problems)) }
     }
 
@@ -35,7 +34,7 @@ impl ControllerTask for CheckOwner {
                 host.name
             )
         };
-        left_out(cluster.inventory, cluster.facts.values().map(AsRef::as_ref)).into_iter().map(warning).collect()
+        left_out(cluster.inventory, cluster.observed().map(|(_, facts)| facts)).into_iter().map(warning).collect()
     }
 }
 

@@ -42,7 +42,7 @@ fn check_members(cluster: &Cluster<'_>, restore: &Restore) -> Result<(), TaskErr
             "`etcd-ha restore --undo` takes back what was begun",
         );
     }
-    let Some(other) = members.unknown_hosts().into_iter().find(|host| host.serves) else { return Ok(()) };
+    let Some(other) = cluster.nodes().find(|node| node.host().is_none() && node.serves()) else { return Ok(()) };
     refused(
         format!("the member {other} is not among the hosts, and would go on serving other data"),
         format!("add it to the inventory, or remove it first: `etcd-ha remove {other}`"),
@@ -111,8 +111,7 @@ impl HostTask for CheckRestore {
     }
 
     fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
-        let others =
-            node.cluster.members.iter().flat_map(|members| members.unknown_hosts()).filter(|host| !host.serves);
+        let others = node.cluster.nodes().filter(|other| other.host().is_none() && !other.serves());
         others
             .map(|host| format!("the member {host} is left out, and must never start with its old data again"))
             .collect()

@@ -35,8 +35,8 @@ impl ControllerTask for CompareMembers {
     }
 
     fn warnings(&self, cluster: &Cluster<'_>) -> Vec<String> {
-        let unknown = cluster.members.iter().flat_map(|members| members.unknown_hosts());
-        let unknown: Vec<String> = unknown.map(|host| host.to_string()).collect();
+        let unknown = cluster.nodes().filter(|node| node.host().is_none());
+        let unknown: Vec<String> = unknown.map(|node| node.to_string()).collect();
         let mut warnings = Vec::new();
         if !unknown.is_empty() {
             warnings.push(format!(

@@ -262,9 +262,9 @@ pub(super) fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
             format!("its clock is {seconds:.0} s {direction} the controller's; certificates would not be valid there");
         failed(Subject::Clock, message, Some("set the clocks by NTP"));
     }
-    let mut others = node.cluster.facts.iter().filter(|(other, _)| **other != host.name.as_str());
+    let mut others = node.cluster.observed().filter(|(other, _)| other.name != host.name);
     if let Some((other, _)) = others.find(|(_, other)| same_machine(facts, other)) {
-        failed(Subject::Machine, format!("it is the same machine as `{other}`"), None);
+        failed(Subject::Machine, format!("it is the same machine as `{}`", other.name), None);
     }
     unfit
 }

@@ -3,7 +3,7 @@
 use super::{ControllerTask, Decision};
 use crate::cluster::{Change, Cluster};
 use crate::fleet::{Fleet, TaskError};
-use crate::host::OtherHost;
+use crate::host::{HostFacts, OtherHost};
 use crate::inventory::Host;
 use serde::Deserialize;
 
@@ -16,15 +16,15 @@ pub struct ForgetLeftOut {
 }
 
 impl ForgetLeftOut {
-    /// The hosts whose list changes, each with its new one.
+    /// The hosts whose list changes, each with its new one. A host that does not answer keeps its list, and its warning.
     fn lists<'a>(&self, cluster: &Cluster<'a>) -> Vec<(&'a Host, Vec<OtherHost>)> {
-        let leaving = cluster.leaving().filter(|host| self.gone || cluster.facts.contains_key(host.name.as_str()));
-        let list = |host: &'a Host| {
-            let (address, old) = (&leaving?.address, &cluster.facts.get(host.name.as_str())?.left_out);
+        let leaving = cluster.leaving().filter(|host| self.gone || cluster.node(host).is_observed());
+        let list = |(host, facts): (&'a Host, &HostFacts)| {
+            let (address, old) = (&leaving?.address, &facts.left_out);
             let new: Vec<OtherHost> = old.iter().filter(|other| other.address != *address).cloned().collect();
             (new != *old).then_some((host, new))
         };
-        cluster.inventory.hosts.iter().filter_map(list).collect()
+        cluster.observed().filter_map(list).collect()
     }
 }
 

@@ -68,10 +68,9 @@ struct Route {
 fn needed(node: &HostNode<'_>) -> Vec<Route> {
     let cluster = node.cluster;
     let hosts = || cluster.inventory.hosts.iter();
-    let moving: BTreeMap<&str, Moving> = hosts()
-        .filter_map(|host| Some((host.name.as_str(), Moving::of(host, cluster.facts.get(host.name.as_str())?)?)))
-        .collect();
-    let begun = cluster.facts.values().any(|facts| !facts.former_routes.is_empty());
+    let moving: BTreeMap<&str, Moving> =
+        cluster.observed().filter_map(|(host, facts)| Some((host.name.as_str(), Moving::of(host, facts)?))).collect();
+    let begun = cluster.observed().any(|(_, facts)| !facts.former_routes.is_empty());
     let has_quorum = cluster.members.as_deref().is_none_or(ClusterHealth::has_quorum);
     let are_needed = if begun {
         // The member has connections from its former address until it restarts in its turn.

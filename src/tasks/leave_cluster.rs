@@ -1,9 +1,8 @@
 //! `leave_cluster`: removes a member from the cluster, whether its host can be reached or not.
 
 use super::{ControllerTask, Decision, successor};
-use crate::cluster::{Change, Cluster, MemberState, Needs, member_state};
+use crate::cluster::{Change, Cluster, Fact, Needs};
 use crate::fleet::{Fleet, TaskError};
-use crate::host::HostFacts;
 use crate::inventory::Host;
 use common::error::ExitStatus;
 use etcd::identity::MemberId;
@@ -16,14 +15,10 @@ pub struct LeaveCluster {}
 
 /// The member to remove, and its host. `None` if it has left the cluster.
 fn leaving<'a>(cluster: &Cluster<'a>) -> Result<Option<(&'a Host, MemberId)>, TaskError> {
-    let (Some(host), Some(members)) = (cluster.leaving(), cluster.members.as_deref()) else { return Ok(None) };
-    let (facts, unobserved) = (cluster.facts.get(host.name.as_str()), HostFacts::default());
-    match member_state(host, facts.map_or(&unobserved, AsRef::as_ref), members) {
-        MemberState::Added(id) | MemberState::Learner(id) | MemberState::Voter(id) | MemberState::Lost { id, .. } => {
-            Ok(Some((host, id)))
-        }
-        MemberState::New | MemberState::Removed(_) => Ok(None),
-        MemberState::Unknown => {
+    let Some(host) = cluster.leaving() else { return Ok(None) };
+    match cluster.node(host).listed() {
+        Fact::Known(id) => Ok(id.map(|id| (host, id))),
+        Fact::Unknown(_) => {
             let hint = "`etcd-ha explain` says why, `etcd-ha destroy` removes the whole cluster";
             Err(TaskError::problem(ExitStatus::Unhealthy, "no member answers", hint))
         }
@@ -32,10 +27,10 @@ fn leaving<'a>(cluster: &Cluster<'a>) -> Result<Option<(&'a Host, MemberId)>, Ta
 
 /// Fails for a host that a restore left out and that cannot be reached. Only its own host can stop its member.
 fn require_reached(cluster: &Cluster<'_>) -> Result<(), TaskError> {
-    let Some(host) = cluster.leaving().filter(|host| !cluster.facts.contains_key(host.name.as_str())) else {
+    let Some(host) = cluster.leaving().filter(|host| !cluster.node(host).is_observed()) else {
         return Ok(());
     };
-    if !cluster.facts.values().flat_map(|facts| &facts.left_out).any(|other| other.address == host.address) {
+    if !cluster.observed().flat_map(|(_, facts)| &facts.left_out).any(|other| other.address == host.address) {
         return Ok(());
     }
     let problem = format!("`{}` cannot be reached, so it may still serve the data from before a restore", host.name);
@@ -67,9 +62,8 @@ impl ControllerTask for LeaveCluster {
     }
 
     fn warnings(&self, cluster: &Cluster<'_>) -> Vec<String> {
-        let Some(Host { name, address, .. }) = cluster
-            .leaving()
-            .filter(|host| !cluster.facts.contains_key(host.name.as_str()) && self.check(cluster).is_ok())
+        let Some(Host { name, address, .. }) =
+            cluster.leaving().filter(|host| !cluster.node(host).is_observed() && self.check(cluster).is_ok())
         else {
             return Vec::new();
         };

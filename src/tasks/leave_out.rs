@@ -9,7 +9,7 @@ use crate::cluster::left_out::{left_out, outside};
 use crate::cluster::restore::Action;
 use crate::cluster::{Change, Cluster};
 use crate::fleet::{Fleet, TaskError};
-use crate::host::{HostLayout, OtherHost, Script};
+use crate::host::{HostFacts, HostLayout, OtherHost, Script};
 use crate::inventory::{Host, Inventory};
 use common::error::{ExitStatus, Explain};
 use serde::Deserialize;
@@ -21,15 +21,12 @@ pub struct LeaveOut {}
 
 /// The hosts that this restore and earlier ones leave out, and the hosts that have another list.
 fn list<'a>(cluster: &Cluster<'a>) -> Result<(Vec<OtherHost>, Vec<&'a Host>), TaskError> {
-    let earlier = left_out(cluster.inventory, cluster.facts.values().map(AsRef::as_ref));
+    let earlier = left_out(cluster.inventory, cluster.observed().map(|(_, facts)| facts));
     let list = outside(cluster.inventory, earlier.into_iter().chain(request(cluster)?.left_out.clone()));
     // An undo leaves hosts alone that the restore did not reach.
     let restores = request(cluster)?.action == Action::Restore;
-    let differs = |host: &&Host| {
-        let facts = cluster.facts.get(host.name.as_str());
-        facts.is_some_and(|facts| (restores || facts.restore.is_some()) && facts.left_out != list)
-    };
-    let hosts = cluster.inventory.hosts.iter().filter(differs).collect();
+    let differs = |facts: &HostFacts| (restores || facts.restore.is_some()) && facts.left_out != list;
+    let hosts = cluster.observed().filter(|(_, facts)| differs(facts)).map(|(host, _)| host).collect();
     Ok((list, hosts))
 }
 

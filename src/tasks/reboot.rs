@@ -56,8 +56,8 @@ fn objection<'a>(node: &HostNode<'a>) -> Option<(&'a str, Objection)> {
 /// A member of another cluster that runs on the host, and the name of a host where another one is down. That cluster may need both.
 fn needed<'a>(node: &'a HostNode<'_>) -> Option<(&'a str, &'a str)> {
     running(node).find_map(|unit| {
-        let down = node.cluster.facts.iter().find(|(_, facts)| facts.neighbours.get(unit) == Some(&false));
-        down.map(|(host, _)| (unit, *host))
+        let down = node.cluster.observed().find(|(_, facts)| facts.neighbours.get(unit) == Some(&false));
+        down.map(|(host, _)| (unit, host.name.as_str()))
     })
 }
 

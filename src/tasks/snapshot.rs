@@ -7,6 +7,7 @@ use crate::cluster::restore::{Action, Restore};
 use crate::cluster::{Change, Cluster, Needs, SnapshotPlace};
 use crate::fleet::{Fleet, Taken, TaskError, main_cluster, on_disk};
 use crate::host::{DataDir, Stage, UnitState};
+use crate::inventory::Host;
 use crate::report::Event;
 use common::error::{ExitStatus, line};
 use etcd::identity::{ClusterId, read_wal_head};
@@ -90,7 +91,7 @@ fn source<'a>(
 }
 
 fn has_no_data(cluster: &Cluster<'_>) -> bool {
-    cluster.facts.values().all(|facts| facts.data.is_none())
+    cluster.observed().all(|(_, facts)| facts.data.is_none())
 }
 
 /// The snapshot of an earlier run, if nothing was written after it: no member runs or starts at a boot, and no WAL continues
@@ -99,13 +100,13 @@ fn last<'a>(cluster: &'a Cluster<'_>) -> Option<&'a Manifest> {
     // A member that is being stopped accepts no more writes.
     let serves = |unit: &UnitState| unit.runs() && unit.active != "deactivating";
     if has_no_data(cluster)
-        || cluster.facts.values().any(|facts| serves(&facts.unit) || facts.unit.enabled == "enabled")
+        || cluster.observed().any(|(_, facts)| serves(&facts.unit) || facts.unit.enabled == "enabled")
     {
         return None;
     }
     let has_all = |kept: &&Manifest| {
-        let has_data_of = |(host, data): (&&str, &DataDir)| {
-            let wal = cluster.local.wals.get(*host);
+        let has_data_of = |(host, data): (&Host, &DataDir)| {
+            let wal = cluster.local.wals.get(&host.name);
             read_wal_head(&data.wal).is_some_and(|head| head.cluster.to_string() == kept.cluster_id)
                 && kept.applied.is_some_and(|applied| wal.is_some_and(|wal| wal.ends_by(applied)))
         };
@@ -114,7 +115,7 @@ fn last<'a>(cluster: &'a Cluster<'_>) -> Option<&'a Manifest> {
         !age.is_negative()
             && age < MAX_AGE
             && kept.from == kept.to
-            && cluster.facts.iter().filter_map(|(host, facts)| Some((host, facts.data.as_ref()?))).all(has_data_of)
+            && cluster.observed().filter_map(|(host, facts)| Some((host, facts.data.as_ref()?))).all(has_data_of)
     };
     cluster.local.kept.iter().find(has_all)
 }
@@ -150,7 +151,7 @@ impl Snapshot {
                 });
                 // An interrupted run has taken it before it stopped the members.
                 let stopping = cluster.restore_reached(Stage::Stopped)
-                    && cluster.facts.values().any(|facts| facts.unit.active == "deactivating");
+                    && cluster.observed().any(|(_, facts)| facts.unit.active == "deactivating");
                 let recovers = cluster.local.restore.is_some_and(Restore::recovers);
                 !answers || stopping || recovers || !cluster.is_before_swap()
             }
@@ -164,7 +165,7 @@ impl Snapshot {
         }
         let change = if self.is_for_upgrade() { pending(cluster) } else { standing(cluster) };
         let (Some(change), Some(members)) = (change, &cluster.members) else {
-            let runs = cluster.facts.values().any(|facts| facts.unit.runs());
+            let runs = cluster.observed().any(|(_, facts)| facts.unit.runs());
             return match (runs, local.kept.is_empty()) {
                 _ if self.is_for_upgrade() => Ok(None),
                 (true, _) => Err(impossible("no member answers")),

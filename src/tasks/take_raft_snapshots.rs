@@ -57,7 +57,7 @@ impl ControllerTask for TakeRaftSnapshots {
                 let reason = format!("member `{}` has to run etcd {} before it gets the next", host.name, runs.version);
                 return Ok(Decision::unhealthy(reason, ObservedIn::Cluster));
             }
-            let facts = cluster.facts.get(host.name.as_str()).ok_or_else(|| TaskError::unobserved(host))?;
+            let facts = cluster.node(host).facts().required()?;
             needed = needed.max(missing(facts, &runs.version, members.front(), members.front()));
         }
         if needed == 0 {

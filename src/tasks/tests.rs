@@ -4,6 +4,7 @@ mod attacker;
 mod controller;
 mod general;
 mod joining;
+mod nodes;
 mod occupied;
 mod preflight;
 mod removing;

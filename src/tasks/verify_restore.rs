@@ -46,7 +46,7 @@ impl ControllerTask for VerifyRestore {
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
         let restore = request(cluster)?;
         let serving = cluster.members.as_ref().map_or(0, |members| members.serving());
-        let before = restore.record.serving.min(cluster.facts.values().filter(|facts| facts.has_data()).count());
+        let before = restore.record.serving.min(cluster.observed().filter(|(_, facts)| facts.has_data()).count());
         Ok(match restore.action {
             Action::Undo if serving < before => {
                 Decision::unhealthy(format!("{serving} of {before} members serve again"), ObservedIn::Cluster)

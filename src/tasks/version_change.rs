@@ -51,7 +51,7 @@ pub(super) fn unanswered(cluster: &Cluster<'_>, change: &VersionChange) -> Optio
     if cluster.answering().next().is_some() {
         return None;
     }
-    if cluster.facts.values().any(|facts| facts.unit.runs() || facts.unit.comes_up()) {
+    if cluster.observed().any(|(_, facts)| facts.unit.runs() || facts.unit.comes_up()) {
         let reason = format!("no member answers, and their data must be compared and saved before {change}");
         return Some(Ok(Decision::unhealthy(reason, ObservedIn::Host)));
     }
@@ -67,7 +67,7 @@ pub(super) fn unanswered(cluster: &Cluster<'_>, change: &VersionChange) -> Optio
 
 /// Whether the cluster ever had a leader. Without one, clients cannot have written anything.
 fn had_leader(cluster: &Cluster<'_>) -> bool {
-    cluster.facts.values().any(|facts| {
+    cluster.observed().any(|(_, facts)| {
         let started = facts.environment.is_some() && facts.join.is_none();
         started || facts.data.as_ref().and_then(|data| read_wal_head(&data.wal)).is_some_and(|head| head.had_leader)
     })

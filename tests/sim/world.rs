@@ -379,7 +379,6 @@ impl World for Sim<'_> {
         }
         let names = self.inventory.hosts.iter().map(|host| host.name.as_str());
         let mut cluster = Cluster {
-            unobserved: BTreeMap::new(),
             inventory: &self.inventory,
             facts: names.zip(&self.hosts).filter_map(|(name, state)| Some((name, seen(state)?))).collect(),
             desired,

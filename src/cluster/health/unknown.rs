@@ -46,14 +46,19 @@ impl ClusterHealth {
     /// The hosts of the members that the inventory lacks, by name.
     #[must_use]
     pub fn unknown_hosts(&self) -> Vec<UnknownHost> {
+        self.outside().into_iter().map(|(_, host)| host).collect()
+    }
+
+    /// The same with the members' IDs.
+    pub(in crate::cluster) fn outside(&self) -> Vec<(MemberId, UnknownHost)> {
         let host = |(member, problem): (&Listed, &Problem)| {
             let url: MemberUrl = member.peer_urls.first()?.parse().ok()?;
             let is_taken = member.name.is_empty() || self.member(&member.name).is_some();
             let name = if is_taken { member.id.to_string() } else { member.name.clone() };
-            Some(UnknownHost { name, address: url.host().to_owned(), serves: problem.serves() })
+            Some((member.id, UnknownHost { name, address: url.host().to_owned(), serves: problem.serves() }))
         };
         let mut hosts: Vec<_> = self.unknown().filter_map(host).collect();
-        hosts.sort_by(|one, other| one.name.cmp(&other.name));
+        hosts.sort_by(|(_, one), (_, other)| one.name.cmp(&other.name));
         hosts
     }
 

@@ -133,6 +133,12 @@ impl Scene {
         self
     }
 
+    /// The same if this host does not answer.
+    pub fn unobserved(mut self, host: &str) -> Self {
+        self.facts.remove(host);
+        self
+    }
+
     /// The same with members in these states.
     pub fn members(self, states: &[State]) -> Self {
         Self { members: Some(Arc::new(cluster(states))), ..self }
@@ -207,7 +213,6 @@ impl Scene {
     pub fn cluster(&self) -> Cluster<'_> {
         let host = self.inventory.hosts[0].name.as_str();
         Cluster {
-            unobserved: std::collections::BTreeMap::new(),
             inventory: &self.inventory,
             facts: self.facts.iter().map(|(host, facts)| (host.as_str(), facts.clone())).collect(),
             desired: self.desired.iter().map(|(host, desired)| (host.as_str(), desired.clone())).collect(),

@@ -1,0 +1,109 @@
+//! The nodes of a cluster: its hosts and its members, joined.
+
+use super::bootstrap::Found;
+use super::fact::{Fact, Reason};
+use super::health::{MemberHealth, UnknownHost};
+use super::member_state::entry;
+use super::state::Cluster;
+use crate::host::HostFacts;
+use crate::inventory::Host;
+use etcd::identity::MemberId;
+use std::fmt;
+
+/// A host of the inventory, a listed member, or both.
+pub struct Node<'a> {
+    cluster: &'a Cluster<'a>,
+    place: Place<'a>,
+}
+
+enum Place<'a> {
+    Inventory(&'a Host),
+    /// Only the member list has it.
+    Outside(MemberId, UnknownHost),
+}
+
+impl<'a> Cluster<'a> {
+    /// The hosts of the inventory, whether they answer or not, and then the members that it lacks.
+    pub fn nodes(&self) -> impl Iterator<Item = Node<'_>> {
+        let outside = self.members.iter().flat_map(|members| members.outside());
+        let outside = outside.map(|(id, host)| Node { cluster: self, place: Place::Outside(id, host) });
+        self.inventory.hosts.iter().map(|host| self.node(host)).chain(outside)
+    }
+
+    /// The node of a host of the inventory.
+    #[must_use]
+    pub fn node<'n>(&'n self, host: &'n Host) -> Node<'n> {
+        Node { cluster: self, place: Place::Inventory(host) }
+    }
+
+    /// Only the hosts that were observed. They can prove that something exists, but not that it does not.
+    pub fn observed(&self) -> impl Iterator<Item = (&'a Host, &HostFacts)> + Clone {
+        self.inventory.hosts.iter().filter_map(|host| Some((host, &**self.facts.of(&host.name).required().ok()?)))
+    }
+}
+
+impl<'a> Node<'a> {
+    /// Its host in the inventory.
+    #[must_use]
+    pub fn host(&self) -> Option<&'a Host> {
+        match self.place {
+            Place::Inventory(host) => Some(host),
+            Place::Outside(..) => None,
+        }
+    }
+
+    #[must_use]
+    pub fn facts(&self) -> Fact<&'a HostFacts> {
+        match &self.place {
+            Place::Inventory(host) => match self.cluster.facts.of(&host.name) {
+                Fact::Known(facts) => Fact::Known(facts),
+                Fact::Unknown(reason) => Fact::Unknown(reason),
+            },
+            Place::Outside(_, host) => Fact::Unknown(Reason::NoHost(host.name.clone())),
+        }
+    }
+
+    #[must_use]
+    pub fn is_observed(&self) -> bool {
+        matches!(self.facts(), Fact::Known(_))
+    }
+
+    /// The ID under which the member list has it, if it does.
+    #[must_use]
+    pub fn listed(&self) -> Fact<Option<MemberId>> {
+        let host = match self.place {
+            Place::Inventory(host) => host,
+            Place::Outside(id, _) => return Fact::Known(Some(id)),
+        };
+        // Without the ID in its data, its answer, its address or its name identifies it.
+        let wal = self.facts().required().ok().and_then(|facts| Found::on(host, facts).wal).map(|wal| wal.member);
+        match self.cluster.members.as_deref().and_then(|members| entry(host, wal, members)) {
+            Some((_, listed)) => Fact::Known(listed.map(|member| member.id)),
+            None => Fact::Unknown(Reason::NoMemberList),
+        }
+    }
+
+    /// Whether its member is known to count for the quorum.
+    #[must_use]
+    pub fn serves(&self) -> bool {
+        match &self.place {
+            Place::Inventory(host) => self
+                .cluster
+                .members
+                .as_ref()
+                .and_then(|members| members.member(&host.name))
+                .is_some_and(MemberHealth::serves),
+            Place::Outside(_, host) => host.serves,
+        }
+    }
+}
+
+/// The text that `etcd-ha remove` takes.
+impl fmt::Display for Node<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.place {
+            Place::Inventory(host) => f.write_str(&host.name),
+            Place::Outside(_, host) => host.fmt(f),
+        }
+    }
+}
