@@ -11,7 +11,7 @@ pub fn after(node: &HostNode<'_>, change: Change) -> HostFacts {
     let mut facts = node.facts.clone();
     match change {
         Change::Activate => {
-            if let Some(desired) = node.desired() {
+            if let Ok(desired) = node.desired() {
                 activate(&mut facts, node, desired);
             }
         }

@@ -22,9 +22,24 @@ pub enum Reason {
     /// No member answers, or they belong to different clusters.
     #[error("the member list is unknown")]
     NoMemberList,
+    /// A task reads a fact without this flag in its `Needs`.
+    #[error("internal error: the task does not request `{0}`")]
+    NotRequested(&'static str),
 }
 
 impl<T> Fact<T> {
+    /// The value if it `is_requested` by the `flag` in a task's `Needs`.
+    pub fn requested(is_requested: bool, flag: &'static str, value: T) -> Self {
+        if is_requested { Self::Known(value) } else { Self::Unknown(Reason::NotRequested(flag)) }
+    }
+
+    pub fn as_ref(&self) -> Fact<&T> {
+        match self {
+            Self::Known(value) => Fact::Known(value),
+            Self::Unknown(reason) => Fact::Unknown(reason.clone()),
+        }
+    }
+
     /// The value, for a decision that needs it.
     ///
     /// # Errors

@@ -25,7 +25,7 @@ pub use change::{Change, Risk};
 pub use fact::{Fact, Facts, Reason};
 pub use member_state::{MemberState, member_state};
 pub use node::Node;
-pub use state::{Cluster, Disruption, HostNode, Local, Needs, SnapshotPlace, Turn};
+pub use state::{Cluster, Disruption, HostNode, Local, LocalPki, Needs, SnapshotPlace, Turn};
 pub use versions::member_version;
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The observed state of a cluster: the input of all decisions.
 
 use super::bootstrap::BootstrapError;
-use super::fact::Facts;
+use super::fact::{Fact, Facts, Reason};
 use super::health::{ClusterHealth, MemberHealth};
 use super::restore::Restore;
 use crate::desired::{BackupJob, Desired, Membership};
@@ -57,28 +57,19 @@ pub struct Cluster<'a> {
     pub local: Local<'a>,
 }
 
-/// What is on the controller.
+/// What is on the controller. A [`Fact`] is unknown unless [`Needs`] requests it.
 pub struct Local<'a> {
-    /// The certificates to issue, one phrase each.
-    pub issue: Vec<String>,
-    /// Warnings about the certificates.
-    pub pki_warnings: Vec<String>,
-    /// The CA certificates, as PEM.
-    pub ca: String,
-    /// If a member trusts another CA: the PKI folders beside the inventory's, by the SHA-256 of their CA.
-    pub other_cas: BTreeMap<String, PathBuf>,
-    /// Whether the CA would be created.
-    pub new_ca: bool,
+    pub pki: Fact<LocalPki>,
     /// The architectures for which the release has to be fetched.
-    pub missing_releases: Vec<Arch>,
+    pub missing_releases: Fact<Vec<Arch>>,
     /// Where to store snapshots.
     pub snapshots: &'a SnapshotPlace,
     /// The snapshot that this run has taken.
     pub snapshot: Option<PathBuf>,
     /// The snapshots, the newest first.
-    pub kept: Vec<Manifest>,
-    /// The end of each member's WAL, by host.
-    pub wals: BTreeMap<String, Wal>,
+    pub kept: Fact<Vec<Manifest>>,
+    /// The end of each member's WAL that could be read, by host.
+    pub wals: Fact<BTreeMap<String, Wal>>,
     /// Whether members may go down a minor version by etcd's downgrade procedure.
     pub downgrade: bool,
     /// The host whose member is to leave the cluster.
@@ -86,9 +77,23 @@ pub struct Local<'a> {
     /// The restore that this run works on.
     pub restore: Option<&'a Restore>,
     /// The members' backup job, if the inventory has a schedule.
-    pub backup_job: Option<&'a BackupJob>,
+    pub backup_job: Fact<Option<&'a BackupJob>>,
     /// When the run began.
     pub begun: OffsetDateTime,
+}
+
+/// The certificates on the controller.
+#[derive(Debug, Default)]
+pub struct LocalPki {
+    /// The certificates to issue, one phrase each.
+    pub issue: Vec<String>,
+    pub warnings: Vec<String>,
+    /// The CA certificates, as PEM.
+    pub ca: String,
+    /// If a member trusts another CA: the PKI folders beside the inventory's, by the SHA-256 of their CA.
+    pub other_cas: BTreeMap<String, PathBuf>,
+    /// Whether the CA would be created.
+    pub new_ca: bool,
 }
 
 /// Where to store snapshots.
@@ -146,16 +151,20 @@ impl<'a> Cluster<'a> {
 }
 
 impl<'a> HostNode<'a> {
-    /// The files that the host should have, if the task needs them.
-    #[must_use]
-    pub fn desired(&self) -> Option<&'a Desired> {
-        self.cluster.desired.get(self.host.name.as_str()).map(Arc::as_ref)
+    /// The files that the host should have.
+    ///
+    /// # Errors
+    /// The task does not request them.
+    pub fn desired(&self) -> Result<&'a Desired, Reason> {
+        self.cluster.desired.get(self.host.name.as_str()).map(Arc::as_ref).ok_or(Reason::NotRequested("desired"))
     }
 
-    /// The member's files on the host, if the task needs them.
-    #[must_use]
-    pub fn installed(&self) -> Option<&'a InstalledFiles> {
-        self.cluster.installed.get(self.host.name.as_str()).map(Arc::as_ref)
+    /// The member's files on the host.
+    ///
+    /// # Errors
+    /// The task does not request them.
+    pub fn installed(&self) -> Result<&'a InstalledFiles, Reason> {
+        self.cluster.installed.get(self.host.name.as_str()).map(Arc::as_ref).ok_or(Reason::NotRequested("installed"))
     }
 
     /// Whether the member is to get a later minor version.

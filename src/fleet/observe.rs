@@ -2,7 +2,7 @@
 
 use super::hosts::{Fleet, HostState};
 use super::{TaskError, blocking};
-use crate::cluster::{Cluster, Local, Needs, Reason, SnapshotPlace};
+use crate::cluster::{Cluster, Fact, Local, LocalPki, Needs, Reason, SnapshotPlace};
 use crate::desired::{BackupJob, sha256};
 use crate::host::{HostFacts, HostLayout, InstalledFiles};
 use crate::inventory::{Host, Inventory};
@@ -93,57 +93,56 @@ impl Fleet {
 
     /// The state of the controller.
     async fn local(&self, needs: Needs) -> Result<Local<'_>, TaskError> {
-        let mut local = Local {
-            issue: Vec::new(),
-            pki_warnings: Vec::new(),
-            ca: String::new(),
-            other_cas: BTreeMap::new(),
-            new_ca: false,
-            missing_releases: Vec::new(),
-            snapshots: &self.options.snapshots,
-            snapshot: self.snapshot(),
-            kept: Vec::new(),
-            wals: BTreeMap::new(),
-            downgrade: self.options.downgrade,
-            leaving: self.options.leaving.as_deref(),
-            restore: self.options.restore.as_ref(),
-            backup_job: None,
-            begun: self.started,
-        };
+        let mut pki = LocalPki::default();
         if needs.pki {
-            let pki = self.pki().await?;
-            local.issue = pki.changes().iter().map(ToString::to_string).collect();
-            local.pki_warnings = pki.warnings().to_vec();
-            local.ca = pki.ca_pem().to_owned();
-            local.new_ca = pki.creates_ca();
-            let ours = sha256(&local.ca);
+            let loaded = self.pki().await?;
+            pki.issue = loaded.changes().iter().map(ToString::to_string).collect();
+            pki.warnings = loaded.warnings().to_vec();
+            pki.ca = loaded.ca_pem().to_owned();
+            pki.new_ca = loaded.creates_ca();
+            let ours = sha256(&pki.ca);
             if self.current_facts().values().any(|facts| facts.trusted_ca().is_some_and(|trusted| trusted != ours)) {
-                local.other_cas = other_cas(&self.inventory);
+                pki.other_cas = other_cas(&self.inventory);
             }
         }
+        let mut backup_job = None;
         if needs.backup_job && self.inventory.backup.schedule.is_some() {
             let inventory = self.inventory.clone();
             let load = async || Ok::<_, TaskError>(blocking(move || BackupJob::load(&inventory.backup)).await??);
             let job = self.backup_job.get_or_try_init(load).await;
-            local.backup_job = if needs.backup_job_is_optional { job.ok() } else { Some(job?) };
+            backup_job = if needs.backup_job_is_optional { job.ok() } else { Some(job?) };
         }
+        let mut missing_releases = Vec::new();
         if needs.releases {
             for arch in self.architectures().await {
                 if !self.has_archive(arch).await? {
-                    local.missing_releases.push(arch);
+                    missing_releases.push(arch);
                 }
             }
         }
+        let (mut kept, mut wals) = (Vec::new(), BTreeMap::new());
         if needs.snapshots
             && let SnapshotPlace::Folder(folder) = &self.options.snapshots
         {
             // A snapshot that cannot be read does not count.
-            local.kept = SnapshotStore::new(folder.clone()).list().unwrap_or_default();
-            if !local.kept.is_empty() && !self.current_facts().values().any(|facts| facts.unit.runs()) {
-                local.wals = self.wals().await;
+            kept = SnapshotStore::new(folder.clone()).list().unwrap_or_default();
+            if !kept.is_empty() && !self.current_facts().values().any(|facts| facts.unit.runs()) {
+                wals = self.wals().await;
             }
         }
-        Ok(local)
+        Ok(Local {
+            pki: Fact::requested(needs.pki, "pki", pki),
+            missing_releases: Fact::requested(needs.releases, "releases", missing_releases),
+            snapshots: &self.options.snapshots,
+            snapshot: self.snapshot(),
+            kept: Fact::requested(needs.snapshots, "snapshots", kept),
+            wals: Fact::requested(needs.snapshots, "snapshots", wals),
+            downgrade: self.options.downgrade,
+            leaving: self.options.leaving.as_deref(),
+            restore: self.options.restore.as_ref(),
+            backup_job: Fact::requested(needs.backup_job, "backup_job", backup_job),
+            begun: self.started,
+        })
     }
 
     /// The current facts, by host. Hosts without current facts are left out.

@@ -99,7 +99,7 @@ impl HostTask for Activate {
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        let (facts, desired) = (node.facts, node.desired().ok_or_else(|| TaskError::unobserved(node.host))?);
+        let (facts, desired) = (node.facts, node.desired()?);
         let member = has_member(facts) || facts.unit.ready();
         if node.turn.is_none() && (member || node.is_to_be_added()) && !heals(node, desired, facts.generation()) {
             return Ok(Decision::Nothing);
@@ -110,7 +110,7 @@ impl HostTask for Activate {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        let desired = node.desired().ok_or_else(|| TaskError::unobserved(node.host))?;
+        let desired = node.desired()?;
         let generation = desired.generation_on(node.host, node.facts);
         let join = Some(desired.join.as_str()).filter(|_| node.starts_first());
         let text = activation(node, &generation, "fallback", join);

@@ -22,19 +22,20 @@ impl ControllerTask for Certificates {
     }
 
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        let pki = cluster.local.pki.as_ref().required()?;
         for host in &cluster.inventory.hosts {
             match cluster.node(host).facts() {
-                Fact::Known(facts) => same_ca(host, facts, &cluster.local.ca, &cluster.local.other_cas)?,
+                Fact::Known(facts) => same_ca(host, facts, &pki.ca, &pki.other_cas)?,
                 // Its member may trust another CA.
-                Fact::Unknown(reason) if cluster.local.new_ca => return Err(reason.into()),
+                Fact::Unknown(reason) if pki.new_ca => return Err(reason.into()),
                 Fact::Unknown(_) => {}
             }
         }
-        Ok(Decision::all(Change::Harmless, cluster.local.issue.iter().map(Summary::new).collect()))
+        Ok(Decision::all(Change::Harmless, pki.issue.iter().map(Summary::new).collect()))
     }
 
     fn warnings(&self, cluster: &Cluster<'_>) -> Vec<String> {
-        cluster.local.pki_warnings.clone()
+        cluster.local.pki.as_ref().required().map(|pki| pki.warnings.clone()).unwrap_or_default()
     }
 
     async fn apply(&self, _cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {

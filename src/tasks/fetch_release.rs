@@ -17,13 +17,13 @@ impl ControllerTask for FetchRelease {
 
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
         let version = &cluster.inventory.version;
-        let missing = cluster.local.missing_releases.iter();
+        let missing = cluster.local.missing_releases.as_ref().required()?.iter();
         let fetch = missing.map(|arch| Summary::new(format!("fetch etcd {version} for {arch}")));
         Ok(Decision::all(Change::Fetch, fetch.collect()))
     }
 
     async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
-        for arch in &cluster.local.missing_releases {
+        for arch in cluster.local.missing_releases.as_ref().required()? {
             fleet.archive(*arch).await?;
         }
         Ok(())

@@ -28,7 +28,7 @@ impl HandOverLeadership {
         if self.in_force {
             return Ok(false);
         }
-        let desired = node.desired().ok_or_else(|| TaskError::unobserved(node.host))?;
+        let desired = node.desired()?;
         Ok(node.facts.running_generation() != Some(digest_of(&desired.generation_on(node.host, node.facts))))
     }
 }

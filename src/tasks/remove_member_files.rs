@@ -42,17 +42,13 @@ impl RemoveMemberFiles {
     }
 }
 
-fn installed<'a>(node: &HostNode<'a>) -> Result<&'a InstalledFiles, TaskError> {
-    node.installed().ok_or_else(|| TaskError::unobserved(node.host))
-}
-
 impl HostTask for RemoveMemberFiles {
     fn needs(&self) -> Needs {
         Needs { installed: true, ..Needs::default() }
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        let installed = installed(node)?;
+        let installed = node.installed()?;
         // `check_owner` has not checked this host if it was not reachable then.
         let wal = Found::on(node.host, node.facts).wal.is_some();
         let problems = objections(node.cluster.inventory, std::iter::once((node.host, node.facts)), self.data && wal);
@@ -79,7 +75,7 @@ impl HostTask for RemoveMemberFiles {
     }
 
     fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
-        let Ok(installed) = installed(node) else { return Vec::new() };
+        let Ok(installed) = node.installed() else { return Vec::new() };
         let mut warnings = Vec::new();
         let data: Vec<&InstalledFile> = installed.ours.iter().filter(|file| file.kind == InstalledKind::Data).collect();
         if !self.data && !data.is_empty() {
@@ -107,7 +103,7 @@ impl HostTask for RemoveMemberFiles {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         context.progress("stopping etcd and deleting its files");
-        let text = script(node, &self.to_delete(node, installed(node)?));
+        let text = script(node, &self.to_delete(node, node.installed()?));
         context.run(Script::new("stop etcd for good and delete its files", &text).extend_limit(LIMIT)).await
     }
 }

@@ -1,7 +1,7 @@
 //! `schedule_backups`: installs the timer with which the member takes backups and tries its job, or removes it. The backups stay.
 
 use super::{Decision, HostTask, TaskContext};
-use crate::cluster::{Change, HostNode, Needs};
+use crate::cluster::{Change, HostNode, Needs, Reason};
 use crate::desired::{BackupJob, JobFiles};
 use crate::fleet::TaskError;
 use crate::host::{BackupTimer, Script, with_parameters};
@@ -27,8 +27,13 @@ pub struct ScheduleBackups {
 }
 
 impl ScheduleBackups {
+    /// The job to install. `None` without a schedule, if it is to be removed, or if its credentials cannot be read.
+    fn job<'a>(&self, node: &HostNode<'a>) -> Result<Option<&'a BackupJob>, Reason> {
+        if self.remove { Ok(None) } else { node.cluster.local.backup_job.clone().required() }
+    }
+
     fn files(&self, node: &HostNode<'_>) -> JobFiles {
-        let job = node.cluster.local.backup_job.filter(|_| !self.remove);
+        let job = self.job(node).ok().flatten();
         job.map(|job| job.files(node.cluster.inventory, node.host)).unwrap_or_default()
     }
 
@@ -57,7 +62,7 @@ impl ScheduleBackups {
     }
 
     fn lacks_credentials(&self, node: &HostNode<'_>) -> bool {
-        !self.remove && node.cluster.inventory.backup.schedule.is_some() && node.cluster.local.backup_job.is_none()
+        !self.remove && node.cluster.inventory.backup.schedule.is_some() && matches!(self.job(node), Ok(None))
     }
 
     async fn install(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
@@ -99,6 +104,7 @@ impl HostTask for ScheduleBackups {
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        self.job(node)?;
         let fails = |timer: &BackupTimer| timer.untried.is_some() || timer.failed.is_some() || is_denied(node);
         // A finished restore has nothing left to do.
         if self.installed(node).is_some_and(fails) && node.cluster.local.restore.is_none() {

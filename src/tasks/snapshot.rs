@@ -4,7 +4,7 @@ use super::version_change::{VersionChange, pending, standing, unanswered};
 use super::{ControllerTask, Decision};
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 use crate::cluster::restore::{Action, Restore};
-use crate::cluster::{Change, Cluster, Needs, SnapshotPlace};
+use crate::cluster::{Change, Cluster, Needs, Reason, SnapshotPlace};
 use crate::fleet::{Fleet, Taken, TaskError, main_cluster, on_disk};
 use crate::host::{DataDir, Stage, UnitState};
 use crate::inventory::Host;
@@ -96,17 +96,18 @@ fn has_no_data(cluster: &Cluster<'_>) -> bool {
 
 /// The snapshot of an earlier run, if nothing was written after it: no member runs or starts at a boot, and no WAL continues
 /// after the snapshot.
-fn last<'a>(cluster: &'a Cluster<'_>) -> Option<&'a Manifest> {
+fn last<'a>(cluster: &'a Cluster<'_>) -> Result<Option<&'a Manifest>, Reason> {
+    let (snapshots, wals) = (cluster.local.kept.as_ref().required()?, cluster.local.wals.as_ref().required()?);
     // A member that is being stopped accepts no more writes.
     let serves = |unit: &UnitState| unit.runs() && unit.active != "deactivating";
     if has_no_data(cluster)
         || cluster.observed().any(|(_, facts)| serves(&facts.unit) || facts.unit.enabled == "enabled")
     {
-        return None;
+        return Ok(None);
     }
     let has_all = |kept: &&Manifest| {
         let has_data_of = |(host, data): (&Host, &DataDir)| {
-            let wal = cluster.local.wals.get(&host.name);
+            let wal = wals.get(&host.name);
             read_wal_head(&data.wal).is_some_and(|head| head.cluster.to_string() == kept.cluster_id)
                 && kept.applied.is_some_and(|applied| wal.is_some_and(|wal| wal.ends_by(applied)))
         };
@@ -117,7 +118,7 @@ fn last<'a>(cluster: &'a Cluster<'_>) -> Option<&'a Manifest> {
             && kept.from == kept.to
             && cluster.observed().filter_map(|(host, facts)| Some((host, facts.data.as_ref()?))).all(has_data_of)
     };
-    cluster.local.kept.iter().find(has_all)
+    Ok(snapshots.iter().find(has_all))
 }
 
 /// A snapshot to take.
@@ -140,10 +141,10 @@ impl Snapshot {
     }
 
     /// Whether there is nothing to save. A recovery has saved the newest data already.
-    fn is_needless(&self, cluster: &Cluster<'_>) -> bool {
-        match self.before {
+    fn is_needless(&self, cluster: &Cluster<'_>) -> Result<bool, TaskError> {
+        Ok(match self.before {
             None | Some(Occasion::Upgrade) => false,
-            Some(Occasion::Destroy | Occasion::Anything) => has_no_data(cluster) || last(cluster).is_some(),
+            Some(Occasion::Destroy | Occasion::Anything) => has_no_data(cluster) || last(cluster)?.is_some(),
             Some(Occasion::Restore) => {
                 let members = cluster.members.as_deref().zip(standing(cluster));
                 let answers = members.is_some_and(|(members, change)| {
@@ -155,18 +156,18 @@ impl Snapshot {
                 let recovers = cluster.local.restore.is_some_and(Restore::recovers);
                 !answers || stopping || recovers || !cluster.is_before_swap()
             }
-        }
+        })
     }
 
     fn plan<'a>(&self, cluster: &'a Cluster<'_>) -> Result<Option<Plan<'a>>, TaskError> {
         let local = &cluster.local;
-        if local.snapshot.is_some() || *local.snapshots == SnapshotPlace::Unwanted || self.is_needless(cluster) {
+        if local.snapshot.is_some() || *local.snapshots == SnapshotPlace::Unwanted || self.is_needless(cluster)? {
             return Ok(None);
         }
         let change = if self.is_for_upgrade() { pending(cluster) } else { standing(cluster) };
         let (Some(change), Some(members)) = (change, &cluster.members) else {
             let runs = cluster.observed().any(|(_, facts)| facts.unit.runs());
-            return match (runs, local.kept.is_empty()) {
+            return match (runs, local.kept.as_ref().is_unknown_or(Vec::is_empty)) {
                 _ if self.is_for_upgrade() => Ok(None),
                 (true, _) => Err(impossible("no member answers")),
                 (false, true) => Err(impossible("no member runs")),
@@ -239,7 +240,7 @@ impl ControllerTask for Snapshot {
                 let before = change.map_or_else(String::new, |change| format!(" before {change}"));
                 Some(format!("no snapshot is taken{before} (`--no-snapshot`)"))
             }
-            (SnapshotPlace::Folder(folder), Some(last)) if !self.is_for_upgrade() => Some(format!(
+            (SnapshotPlace::Folder(folder), Ok(Some(last))) if !self.is_for_upgrade() => Some(format!(
                 "no member runs, and the snapshot of an earlier run has all data: `{}`",
                 folder.join(&last.file).display()
             )),

@@ -22,9 +22,9 @@ impl HostTask for StageConfig {
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        let desired = node.desired().ok_or_else(|| TaskError::unobserved(node.host))?;
+        let desired = node.desired()?;
         if let Some(ca) = desired.certificates.iter().find(|file| file.name == "ca.pem") {
-            same_ca(node.host, node.facts, &ca.content, &node.cluster.local.other_cas)?;
+            same_ca(node.host, node.facts, &ca.content, &std::collections::BTreeMap::new())?;
         }
         if node.facts.generations.contains_key(&desired.generation_on(node.host, node.facts)) {
             return Ok(Decision::Nothing);
@@ -37,7 +37,7 @@ impl HostTask for StageConfig {
         if let Some(request) = context.fleet.pki().await?.passphrase_request() {
             return Err(PkiError::NoPassphrase(request.clone()).into());
         }
-        let desired = node.desired().ok_or_else(|| TaskError::unobserved(node.host))?;
+        let desired = node.desired()?;
         let (text, data) = script(node, desired);
         context.run(Script::new("stage the configuration", &text).with_bytes(data)).await
     }

@@ -21,7 +21,7 @@ impl HostTask for StageData {
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        node.desired().ok_or_else(|| TaskError::unobserved(node.host))?;
+        node.desired()?;
         let record = &request(node.cluster)?.record;
         if node.has_restored_data() {
             return Ok(Decision::Nothing);
@@ -34,7 +34,7 @@ impl HostTask for StageData {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let (restore, host) = (request(node.cluster)?, node.host);
-        let (desired, file) = node.desired().zip(restore.file.as_ref()).ok_or_else(|| TaskError::unobserved(host))?;
+        let (desired, file) = (node.desired()?, restore.file.as_ref().ok_or_else(|| TaskError::unobserved(host))?);
         let record = &restore.record;
         let abandoned = node.facts.restore.as_ref().filter(|earlier| earlier.stage <= Stage::Staged);
         let mut words = vec![

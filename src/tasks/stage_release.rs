@@ -29,7 +29,7 @@ impl HostTask for StageRelease {
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        let desired = node.desired().ok_or_else(|| TaskError::unobserved(node.host))?;
+        let desired = node.desired()?;
         let (archive, name) = (&desired.archive, desired.release_name(node.facts));
         let version = &archive.version;
         let size = human_bytes(archive.size);
@@ -52,7 +52,7 @@ impl HostTask for StageRelease {
             context.progress("waiting until no other host with a running member unpacks the release");
             _permit = Some(context.fleet.staging.lock().await);
         }
-        let desired = node.desired().ok_or_else(|| TaskError::unobserved(node.host))?;
+        let desired = node.desired()?;
         let archive = &desired.archive;
         let version = archive.version.to_string();
         let progress = context.upload_progress(format!("uploading etcd {version}"), archive.size);

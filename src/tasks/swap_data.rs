@@ -22,7 +22,7 @@ impl HostTask for SwapData {
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        node.desired().ok_or_else(|| TaskError::unobserved(node.host))?;
+        node.desired()?;
         let folder = request(node.cluster)?.record.folder();
         if node.restore_stage() >= Some(Stage::Swapped) {
             return Ok(Decision::Nothing);
@@ -33,7 +33,7 @@ impl HostTask for SwapData {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        let desired = node.desired().ok_or_else(|| TaskError::unobserved(node.host))?;
+        let desired = node.desired()?;
         let activate = activation(node, &desired.generation_on(node.host, node.facts), "fallback", None);
         let calls = format!("swap_data {}\n{activate}write restore/stage swapped", fence_address(node.host).url());
         run(node, context, "swap the data", &calls).await

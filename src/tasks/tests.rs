@@ -105,10 +105,10 @@ fn all() -> Vec<Case> {
 #[test]
 fn every_task_decides_as_its_table_says() {
     for case in all() {
-        let cluster = case.scene.cluster();
+        let scene = &case.scene;
         let decided = match &case.task {
-            TaskKind::Host(task) => said(task.check(&case.scene.node(&cluster))),
-            TaskKind::Controller(task) => said(task.check(&cluster)),
+            TaskKind::Host(task) => said(task.check(&scene.node(&scene.cluster_for(task.needs())))),
+            TaskKind::Controller(task) => said(task.check(&scene.cluster_for(task.needs()))),
         };
         assert_eq!(decided, case.want, "{}: {}", case.task.name(), case.what);
     }
@@ -148,6 +148,7 @@ fn changes_are_phrases_without_secrets() {
 /// A check fails if something that it needs is missing.
 #[test]
 fn a_task_without_the_facts_that_it_needs_fails() {
+    let forgotten = |flag: &str| fails(&format!("internal error: the task does not request `{flag}`"));
     for (name, _) in HostTaskKind::ABOUT {
         let Ok(entry) = serde_json::from_str::<Entry>(&format!("\"{name}\"")) else { continue };
         let TaskKind::Host(task) = entry.task else { continue };
@@ -156,8 +157,23 @@ fn a_task_without_the_facts_that_it_needs_fails() {
         let cluster = scene.cluster();
         let decided = task.check(&scene.node(&cluster));
         if desired || installed {
-            assert!(matches!(decided, Err(TaskError::Unobserved { .. })), "{name}: {decided:?}");
+            let flag = if desired { "desired" } else { "installed" };
+            assert_eq!(said(decided), forgotten(flag), "{name}");
         }
+    }
+    for (written, flag) in [
+        ("certificates", "pki"),
+        ("fetch_release", "releases"),
+        (r#"{"snapshot": {"before": "destroy"}}"#, "snapshots"),
+        ("schedule_backups", "backup_job"),
+    ] {
+        let scene = Scene::deployed();
+        let cluster = scene.cluster_for(Needs::default());
+        let decided = match task(written) {
+            TaskKind::Host(task) => task.check(&scene.node(&cluster)),
+            TaskKind::Controller(task) => task.check(&cluster),
+        };
+        assert_eq!(said(decided), forgotten(flag), "{written}");
     }
 }
 

@@ -56,7 +56,7 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: Option<Rc<Hos
         HostTaskKind::StageRelease(_) => vec![Step::Unpack(host_files())],
         HostTaskKind::StageConfig(_) => vec![Step::Stage(generation(), host_files())],
         HostTaskKind::Activate(_) => {
-            let join = node.desired().map(|desired| desired.join.clone()).filter(|_| node.starts_first());
+            let join = node.desired().ok().map(|desired| desired.join.clone()).filter(|_| node.starts_first());
             activate(node, generation(), false, join)
         }
         HostTaskKind::Start(_) => start(node),

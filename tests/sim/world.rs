@@ -12,7 +12,7 @@ use crate::shared::{Clock, DecideMembership, Decided, Shared, ShowFacts};
 use crate::site::Site;
 use etcd_ha::cluster::bootstrap::Found;
 use etcd_ha::cluster::health::{ClusterHealth, MemberProbe};
-use etcd_ha::cluster::{Cluster, HostNode, Local, MemberState, Needs, SnapshotPlace};
+use etcd_ha::cluster::{Cluster, Fact, HostNode, Local, LocalPki, MemberState, Needs, SnapshotPlace};
 use etcd_ha::desired::{Desired, Founding, Membership};
 use etcd_ha::engine::World;
 use etcd_ha::fleet::{Reach, TaskError};
@@ -333,17 +333,21 @@ impl Sim<'_> {
         let fetched = self.site.borrow().fetched.contains(&self.inventory.version.to_string());
         Local {
             restore: None,
-            backup_job: None,
-            issue: Vec::new(),
-            pki_warnings: Vec::new(),
-            ca: crate::host_files::pki(self.variant).ca_pem().to_owned(),
-            other_cas: BTreeMap::new(),
-            new_ca: false,
-            missing_releases: if needs.releases && !fetched { vec![Arch::Amd64] } else { Vec::new() },
+            backup_job: Fact::requested(needs.backup_job, "backup_job", None),
+            pki: Fact::requested(
+                needs.pki,
+                "pki",
+                LocalPki { ca: crate::host_files::pki(self.variant).ca_pem().to_owned(), ..LocalPki::default() },
+            ),
+            missing_releases: Fact::requested(
+                needs.releases,
+                "releases",
+                if fetched { Vec::new() } else { vec![Arch::Amd64] },
+            ),
             snapshots: &SnapshotPlace::Unwanted,
             snapshot: None,
-            kept: Vec::new(),
-            wals: BTreeMap::new(),
+            kept: Fact::requested(needs.snapshots, "snapshots", Vec::new()),
+            wals: Fact::requested(needs.snapshots, "snapshots", BTreeMap::new()),
             downgrade: false,
             leaving: self.leaving.as_deref(),
             begun: time::OffsetDateTime::UNIX_EPOCH,
@@ -442,7 +446,7 @@ impl World for Sim<'_> {
         if let Some(change) = change {
             return self.change_list(&node.host.name, change).await.map(|()| false);
         }
-        let host_files = node.desired().map(|desired| self.cache.host_files(desired));
+        let host_files = node.desired().ok().map(|desired| self.cache.host_files(desired));
         self.script(place, &steps(task, node, host_files)).await?;
         let patience = Time::try_from(self.patience.as_millis()).unwrap_or(Time::MAX);
         match task {

@@ -4,7 +4,7 @@ use crate::cluster::bootstrap::BootstrapError;
 use crate::cluster::health::ClusterHealth;
 use crate::cluster::restore::Restore;
 use crate::cluster::testing::{State, cluster, id, inventory};
-use crate::cluster::{Change, Cluster, Disruption, HostNode, Local, SnapshotPlace, Turn, after};
+use crate::cluster::{Change, Cluster, Disruption, Fact, HostNode, Local, LocalPki, Needs, SnapshotPlace, Turn, after};
 use crate::desired::{BackupJob, Desired, Founding, Membership};
 use crate::host::{DataDir, FileKind, FileState, HostFacts, InstalledFiles, Process, Release, Space, UnitState};
 use crate::inventory::{Host, Inventory, Paths};
@@ -210,29 +210,56 @@ impl Scene {
         self
     }
 
+    /// The cluster with all facts.
     pub fn cluster(&self) -> Cluster<'_> {
+        let all = Needs {
+            desired: true,
+            installed: true,
+            pki: true,
+            releases: true,
+            snapshots: true,
+            backup_job: true,
+            ..Needs::default()
+        };
+        self.cluster_for(all)
+    }
+
+    /// The cluster as a task with these needs gets it.
+    pub fn cluster_for(&self, needs: Needs) -> Cluster<'_> {
+        let pki = LocalPki {
+            issue: self.issue.clone(),
+            warnings: self.pki_warnings.clone(),
+            ca: self.ca.clone(),
+            ..LocalPki::default()
+        };
         let host = self.inventory.hosts[0].name.as_str();
         Cluster {
             inventory: &self.inventory,
             facts: self.facts.iter().map(|(host, facts)| (host.as_str(), facts.clone())).collect(),
-            desired: self.desired.iter().map(|(host, desired)| (host.as_str(), desired.clone())).collect(),
-            installed: self.installed.iter().map(|files| (host, Arc::new(files.clone()))).collect(),
+            desired: self
+                .desired
+                .iter()
+                .filter(|_| needs.desired)
+                .map(|(host, desired)| (host.as_str(), desired.clone()))
+                .collect(),
+            installed: self
+                .installed
+                .iter()
+                .filter(|_| needs.installed)
+                .map(|files| (host, Arc::new(files.clone())))
+                .collect(),
             membership: self.membership.clone(),
             members: self.members.clone(),
             agreed_version: self.version.clone(),
             local: Local {
                 restore: self.restore.as_ref(),
-                backup_job: self.backup_job.as_ref(),
-                issue: self.issue.clone(),
-                pki_warnings: self.pki_warnings.clone(),
-                ca: self.ca.clone(),
-                other_cas: BTreeMap::new(),
-                new_ca: false,
-                missing_releases: self.missing_releases.clone(),
+                backup_job: Fact::requested(needs.backup_job, "backup_job", self.backup_job.as_ref()),
+                pki: Fact::requested(needs.pki, "pki", pki),
+                missing_releases: Fact::requested(needs.releases, "releases", self.missing_releases.clone()),
                 snapshots: &self.snapshots,
                 snapshot: self.snapshot.clone(),
-                kept: self.kept.clone(),
-                wals: self.wals.clone(),
+                kept: Fact::requested(needs.snapshots, "snapshots", self.kept.clone()),
+                wals: Fact::requested(needs.snapshots, "snapshots", self.wals.clone()),
                 downgrade: self.downgrade,
                 leaving: self.leaving.as_deref(),
                 begun: datetime!(2026-11-24 02:15:00 UTC),
