@@ -18,13 +18,13 @@ pub struct StageConfig {}
 
 impl HostTask for StageConfig {
     fn needs(&self) -> Needs {
-        Needs { desired: true, ..Needs::default() }
+        Needs { desired: true, pki: true, ..Needs::default() }
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let desired = node.desired()?;
         if let Some(ca) = desired.certificates.iter().find(|file| file.name == "ca.pem") {
-            same_ca(node.host, node.facts, &ca.content, &std::collections::BTreeMap::new())?;
+            same_ca(node.host, node.facts, &ca.content, &node.cluster.local.pki.as_ref().required()?.other_cas)?;
         }
         if node.facts.generations.contains_key(&desired.generation_on(node.host, node.facts)) {
             return Ok(Decision::Nothing);

@@ -50,6 +50,7 @@ pub(crate) struct Scene {
     pub version: Option<Version>,
     pub issue: Vec<String>,
     pub ca: String,
+    pub other_cas: BTreeMap<String, PathBuf>,
     pub pki_warnings: Vec<String>,
     pub missing_releases: Vec<Arch>,
     pub downgrade: bool,
@@ -80,6 +81,7 @@ impl Scene {
             version: None,
             issue: Vec::new(),
             ca: pki().ca_pem().to_owned(),
+            other_cas: BTreeMap::new(),
             pki_warnings: Vec::new(),
             missing_releases: Vec::new(),
             downgrade: false,
@@ -230,7 +232,8 @@ impl Scene {
             issue: self.issue.clone(),
             warnings: self.pki_warnings.clone(),
             ca: self.ca.clone(),
-            ..LocalPki::default()
+            other_cas: self.other_cas.clone(),
+            new_ca: false,
         };
         let host = self.inventory.hosts[0].name.as_str();
         Cluster {

@@ -368,3 +368,13 @@ fn only_an_existing_member_may_be_named_root() {
         assert_eq!(crate::tasks::prepare_host::PrepareHost {}.check(&node).is_ok(), allowed);
     }
 }
+
+#[test]
+fn the_folder_with_the_trusted_ca_is_named() {
+    let mut scene = wanting_another_ca();
+    scene.other_cas.insert(scene.facts["node01"].trusted_ca().unwrap().to_owned(), "old.pki".into());
+    let case = case("stage_config", "another CA", scene, nothing());
+    let needs = crate::tasks::stage_config::StageConfig {}.needs();
+    let (_, hint) = super::refusal(&case, &case.scene.cluster_for(needs));
+    assert_eq!(hint.unwrap(), "`old.pki` has that CA: write `pki: { dir: old.pki }` into the inventory");
+}
