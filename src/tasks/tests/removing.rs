@@ -60,13 +60,14 @@ fn kept(taken: &str) -> Manifest {
     serde_json::from_str(&json).unwrap()
 }
 
-/// The state after an interrupted `destroy`: `node01` has [`WAL`], which was read up to `read`, and there is a snapshot.
-fn given_up(scene: Scene, kept: Manifest, read: usize) -> Scene {
+/// The state after an interrupted `destroy`: only `node01` has data, [`WAL`] read up to `read`, and there is a snapshot.
+fn given_up(mut scene: Scene, kept: Manifest, read: usize) -> Scene {
     let mut wal = Wal::named("0000000000000000-0000000000000000.wal").unwrap();
     if wal.read(&WAL[..read]) && read == WHOLE {
         wal.read(&[]);
     }
-    let scene = alone(scene).facts(|facts| {
+    scene.facts.extend(Scene::fresh().facts.into_iter().filter(|(name, _)| name != "node01"));
+    let scene = scene.facts(|facts| {
         facts.unit.enabled = "disabled".into();
         facts.data = Some(DataDir { wal: WAL.to_vec(), ..DataDir::default() });
     });
