@@ -91,7 +91,12 @@ fn source<'a>(
 }
 
 fn has_no_data(cluster: &Cluster<'_>) -> bool {
-    cluster.observed().all(|(_, facts)| facts.data.is_none())
+    cluster.nodes().all(|node| node.facts().is_known_and(|facts| facts.data.is_none()))
+}
+
+/// A host that does not answer. It may have data.
+fn silent<'a>(cluster: &'a Cluster<'_>) -> Option<&'a Host> {
+    cluster.nodes().filter(|node| !node.is_observed()).find_map(|node| node.host())
 }
 
 /// The snapshot of an earlier run, if nothing was written after it: no member runs or starts at a boot, and no WAL continues
@@ -167,6 +172,12 @@ impl Snapshot {
         let change = if self.is_for_upgrade() { pending(cluster) } else { standing(cluster) };
         let (Some(change), Some(members)) = (change, &cluster.members) else {
             let runs = cluster.observed().any(|(_, facts)| facts.unit.runs());
+            if let Some(host) = silent(cluster).filter(|_| !runs && !self.is_for_upgrade()) {
+                return Err(impossible(&format!(
+                    "no member answers, and `{}`, which cannot be reached, may have data",
+                    host.name
+                )));
+            }
             return match (runs, local.kept.as_ref().is_unknown_or(Vec::is_empty)) {
                 _ if self.is_for_upgrade() => Ok(None),
                 (true, _) => Err(impossible("no member answers")),

@@ -17,6 +17,7 @@ use std::path::Path;
 const ALL: &str = r#"{"remove_member_files": {"data": true}}"#;
 const OWNED: &str = r#"{"check_owner": {"data": true}}"#;
 const LAST: &str = r#"{"snapshot": {"before": "destroy"}}"#;
+const SILENT: &str = "cannot take a snapshot: no member answers, and `node03`, which cannot be reached, may have data";
 
 fn installed(files: &[(Kind, &str, u64)], others: &[&str]) -> Option<InstalledFiles> {
     let file = |&(kind, path, bytes): &(Kind, &str, u64)| InstalledFile { kind, path: path.to_owned(), bytes };
@@ -178,6 +179,13 @@ pub(super) fn cases() -> Vec<Case> {
                  `/state/snapshots/20261124T021500Z-3.5.16-to-3.5.16.db`"]),
         ),
         case(LAST, "no host has data", Scene::fresh(), nothing()),
+        case(LAST, "the only host with data does not answer", Scene::fresh().unobserved("node03"), fails(SILENT)),
+        case(
+            LAST,
+            "the same, and the user wants no snapshot",
+            Scene { snapshots: SnapshotPlace::Unwanted, ..Scene::fresh().unobserved("node03") },
+            nothing(),
+        ),
         case(LAST, "no member runs", stopped(Scene::deployed()), fails("cannot take a snapshot: no member runs")),
         case(
             LAST,
