@@ -6,7 +6,7 @@ use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 use crate::cluster::restore::{Action, Restore};
 use crate::cluster::{Change, Cluster, Needs, Reason, SnapshotPlace};
 use crate::fleet::{Fleet, Taken, TaskError, main_cluster, on_disk};
-use crate::host::{DataDir, Stage, UnitState};
+use crate::host::{DataDir, HostFacts, Stage};
 use crate::inventory::Host;
 use crate::report::Event;
 use common::error::{ExitStatus, line};
@@ -104,10 +104,10 @@ fn silent<'a>(cluster: &'a Cluster<'_>) -> Option<&'a Host> {
 fn last<'a>(cluster: &'a Cluster<'_>) -> Result<Option<&'a Manifest>, Reason> {
     let (snapshots, wals) = (cluster.local.kept.as_ref().required()?, cluster.local.wals.as_ref().required()?);
     // A member that is being stopped accepts no more writes.
-    let serves = |unit: &UnitState| unit.runs() && unit.active != "deactivating";
-    if has_no_data(cluster)
-        || cluster.observed().any(|(_, facts)| serves(&facts.unit) || facts.unit.enabled == "enabled")
-    {
+    let may_write = |HostFacts { unit, .. }: &HostFacts| {
+        (unit.runs() && unit.active != "deactivating") || unit.enabled == "enabled"
+    };
+    if has_no_data(cluster) || cluster.nodes().any(|node| node.facts().is_unknown_or(may_write)) {
         return Ok(None);
     }
     let has_all = |kept: &&Manifest| {

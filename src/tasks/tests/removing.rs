@@ -213,6 +213,12 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         case(
             LAST,
+            "a host that does not answer may have later writes",
+            given_up(stopped(Scene::deployed()), kept("02:00"), WHOLE).unobserved("node03"),
+            fails(SILENT),
+        ),
+        case(
+            LAST,
             "something may have been written after the snapshot",
             given_up(stopped(Scene::deployed()), kept("02:00"), 600),
             not_the_last.clone(),
