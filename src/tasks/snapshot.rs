@@ -159,7 +159,12 @@ impl Snapshot {
                 let stopping = cluster.restore_reached(Stage::Stopped)
                     && cluster.observed().any(|(_, facts)| facts.unit.active == "deactivating");
                 let recovers = cluster.local.restore.is_some_and(Restore::recovers);
-                !answers || stopping || recovers || !cluster.is_before_swap()
+                let is_late = stopping || recovers || !cluster.is_before_swap();
+                // Its member may serve.
+                if let Some(host) = silent(cluster).filter(|_| !answers && !is_late) {
+                    return Err(TaskError::unobserved(host));
+                }
+                !answers || is_late
             }
         })
     }

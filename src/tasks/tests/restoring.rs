@@ -110,6 +110,8 @@ pub(super) fn cases() -> Vec<Case> {
         case(remove, "all hosts leave", installed, changes(["remove the backup timer and its credentials"])),
         case("snapshot", "in any playbook", Scene::deployed(), changes([&format!("take a snapshot of member `node01`: {file}")])),
         case(last_snapshot, "no member answers", at(&[]).members(&[Down, Down, Down]), nothing()),
+        case(last_snapshot, "its host does not answer either", at(&[]).members(&[Down, Down, Down]).unobserved("node03"),
+            fails("host `node03` could not be observed")),
         case(last_snapshot, "the first host strays", at(&[]).members(&[Elsewhere, Leads, NoLeader]),
             changes([&format!("take a snapshot of member `node02` before its data is replaced: {file}")])),
         case(last_snapshot, "two equal clusters", at(&[]).members(&[Elsewhere, Leads, Down]),
