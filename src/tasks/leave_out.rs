@@ -21,6 +21,10 @@ pub struct LeaveOut {}
 
 /// The hosts that this restore and earlier ones leave out, and the hosts that have another list.
 fn list<'a>(cluster: &Cluster<'a>) -> Result<(Vec<OtherHost>, Vec<&'a Host>), TaskError> {
+    // The note must be on every host before the members stop.
+    for host in &cluster.inventory.hosts {
+        cluster.node(host).facts().required()?;
+    }
     let earlier = left_out(cluster.inventory, cluster.observed().map(|(_, facts)| facts));
     let list = outside(cluster.inventory, earlier.into_iter().chain(request(cluster)?.left_out.clone()));
     // An undo leaves hosts alone that the restore did not reach.

@@ -138,6 +138,7 @@ pub(super) fn cases() -> Vec<Case> {
         case("check_restore", "members were stopped before it is cancelled",
             asking(at(&[Staged, Stopped]), |restore| restore.action = Action::Cancel), other_run()),
         case("leave_out", "all hosts take part", at(&[Staged; 3]), nothing()),
+        case("leave_out", "one that takes part does not answer", at(&[Staged; 3]).unobserved("node03"), fails("host `node03` could not be observed")),
         case("leave_out", "one is gone", asking(at(&[Staged; 3]), |restore| restore.left_out.extend(OtherHost::new("a", "b", 1))),
             changes(["note the hosts that are left out"])),
         case("forget_left_out", "it was retired", retiring(true), changes(["stop looking for `node03`, which a restore left out"])),
