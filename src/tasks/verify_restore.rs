@@ -8,7 +8,7 @@ use crate::cluster::problem::Problem;
 use crate::cluster::restore::Action;
 use crate::cluster::{Cluster, Needs};
 use crate::fleet::{Depth, Fleet, TaskError};
-use crate::host::{RestoreRecord, Stage};
+use crate::host::{HostFacts, RestoreRecord, Stage};
 use crate::inventory::Host;
 use common::error::ExitStatus;
 use etcd::client::KeyHash;
@@ -46,7 +46,9 @@ impl ControllerTask for VerifyRestore {
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
         let restore = request(cluster)?;
         let serving = cluster.members.as_ref().map_or(0, |members| members.serving());
-        let before = restore.record.serving.min(cluster.observed().filter(|(_, facts)| facts.has_data()).count());
+        let with_data =
+            cluster.nodes().filter(|node| node.host().is_some() && node.facts().is_unknown_or(HostFacts::has_data));
+        let before = restore.record.serving.min(with_data.count());
         Ok(match restore.action {
             Action::Undo if serving < before => {
                 Decision::unhealthy(format!("{serving} of {before} members serve again"), ObservedIn::Cluster)

@@ -160,6 +160,8 @@ pub(super) fn cases() -> Vec<Case> {
         case("verify_restore", "behind the fence", at(&[Swapped; 3]), probe()),
         case("verify_restore", "clients may have written", at(&[Swapped, Verified]), nothing()),
         case("verify_restore", "after an undo", undo(&[Undone]).members(&[Leads, Follows, Down]), not_yet("2 of 3 members serve again")),
+        case("verify_restore", "the host of that member does not answer", undo(&[Undone]).members(&[Leads, Follows, Down]).unobserved("node03"),
+            not_yet("2 of 3 members serve again")),
         case("open_fence", "verified", at(&[Swapped]), opens()),
         case("open_fence", "interrupted", at(&[Verified]).facts(|facts| facts.fenced = true), opens()),
         case("open_fence", "open", at(&[Verified]), nothing()),
