@@ -18,7 +18,7 @@ pub(super) struct Record<'a> {
     /// The number of changes that were made.
     pub changes: Cell<usize>,
     /// The members that a rolling play is changing: when their turn began, and what was changed.
-    turns: RefCell<BTreeMap<String, (Instant, Vec<&'static str>)>>,
+    turns: RefCell<BTreeMap<String, (Instant, Vec<Change>)>>,
     warned: RefCell<Vec<(String, String)>>,
 }
 
@@ -68,21 +68,18 @@ impl<'a> Record<'a> {
 
     /// Notes a change in a member's turn.
     pub fn changed(&self, host: &str, change: Change) {
-        if let (Some((_, changes)), Some(done)) = (self.turns.borrow_mut().get_mut(host), change.done()) {
-            changes.push(done);
+        if let (Some((_, changes)), Some(_)) = (self.turns.borrow_mut().get_mut(host), change.done()) {
+            changes.push(change);
         }
     }
 
     /// Reports a turn after which the member is as it should be, unless nothing was changed.
     pub fn turn_ends(&self, host: &str) {
-        let Some((begun, mut changes)) = self.turns.borrow_mut().remove(host) else { return };
-        if changes.is_empty() {
-            return;
-        }
-        if changes.last() != Change::Stop.done().as_ref() {
-            changes.push("healthy");
-        }
-        self.turn_finished(host, &changes, begun);
+        let Some((begun, changes)) = self.turns.borrow_mut().remove(host) else { return };
+        let Some(last) = changes.last() else { return };
+        let healthy = (*last != Change::Stop).then_some("healthy");
+        let words: Vec<&str> = changes.iter().filter_map(|change| change.done()).chain(healthy).collect();
+        self.turn_finished(host, &words, begun);
     }
 
     /// Reports that a member runs with the files from before its last change.

@@ -8,28 +8,44 @@ use crate::inventory::Host;
 const REMOTE: [&str; 11] =
     ["nfs", "nfs4", "cifs", "smb3", "smbfs", "9p", "ceph", "glusterfs", "afs", "virtiofs", "lustre"];
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Dir {
+    Install,
+    Config,
+    Bin,
+    Data,
+    Wal,
+}
+
 pub(super) fn judge(host: &Host, resources: &Resources) -> Vec<Finding> {
     let paths = &host.paths;
     let mut all = vec![
-        ("install dir", &paths.install),
-        ("config dir", &paths.config),
-        ("bin dir", &paths.bin),
-        ("data dir", &paths.data),
+        (Dir::Install, &paths.install),
+        (Dir::Config, &paths.config),
+        (Dir::Bin, &paths.bin),
+        (Dir::Data, &paths.data),
     ];
-    all.extend(paths.wal.as_ref().map(|wal| ("WAL dir", wal)));
+    all.extend(paths.wal.as_ref().map(|wal| (Dir::Wal, wal)));
     let mount = |path: &String| resources.mounts.get(path);
-    all.into_iter().filter_map(|(subject, path)| Some(judge_path(subject, path, mount(path)?))).collect()
+    all.into_iter().filter_map(|(dir, path)| Some(judge_path(dir, path, mount(path)?))).collect()
 }
 
-fn judge_path(subject: &'static str, path: &str, mount: &Mount) -> Finding {
+fn judge_path(dir: Dir, path: &str, mount: &Mount) -> Finding {
     let Mount { point, kind, .. } = mount;
-    let (is_data, is_install) = (matches!(subject, "data dir" | "WAL dir"), subject == "install dir");
+    let subject = match dir {
+        Dir::Install => "install dir",
+        Dir::Config => "config dir",
+        Dir::Bin => "bin dir",
+        Dir::Data => "data dir",
+        Dir::Wal => "WAL dir",
+    };
+    let (is_data, is_install) = (matches!(dir, Dir::Data | Dir::Wal), dir == Dir::Install);
     let measured = format!("{kind} on {point}");
     let finding = |verdict, problem: &str| Finding::new(subject, verdict, format!("{measured}: {problem}"));
-    let (threshold, source) = match subject {
-        "install dir" => ("on a disk, and not mounted noexec", Source::ETCD_HA),
-        "data dir" | "WAL dir" => ("a file system on a local disk", Source::BBOLT),
-        _ => ("on a disk", Source::ETCD_HA),
+    let (threshold, source) = match dir {
+        Dir::Install => ("on a disk, and not mounted noexec", Source::ETCD_HA),
+        Dir::Data | Dir::Wal => ("a file system on a local disk", Source::BBOLT),
+        Dir::Config | Dir::Bin => ("on a disk", Source::ETCD_HA),
     };
     let found = if IN_MEMORY.contains(&kind.as_str()) {
         let content = if is_data { "the member's data" } else { "its content" };
@@ -59,57 +75,57 @@ mod tests {
 
     #[test]
     fn file_systems() {
-        for (subject, kind, options, verdict, measured) in [
-            ("data dir", "ext4", "rw", Verdict::Ok, "ext4 on /srv"),
-            ("data dir", "ext4", "rw,noexec", Verdict::Ok, "ext4 on /srv"),
-            ("data dir", "tmpfs", "rw", Verdict::Failed, "tmpfs on /srv: the member's data is gone at the next boot"),
+        for (dir, kind, options, verdict, measured) in [
+            (Dir::Data, "ext4", "rw", Verdict::Ok, "ext4 on /srv"),
+            (Dir::Data, "ext4", "rw,noexec", Verdict::Ok, "ext4 on /srv"),
+            (Dir::Data, "tmpfs", "rw", Verdict::Failed, "tmpfs on /srv: the member's data is gone at the next boot"),
             (
-                "data dir",
+                Dir::Data,
                 "nfs4",
                 "rw",
                 Verdict::Failed,
                 "nfs4 on /srv: locks and syncs over a network are slow and not reliable",
             ),
             (
-                "data dir",
+                Dir::Data,
                 "cifs",
                 "rw",
                 Verdict::Failed,
                 "cifs on /srv: locks and syncs over a network are slow and not reliable",
             ),
             (
-                "data dir",
+                Dir::Data,
                 "fuse.sshfs",
                 "rw",
                 Verdict::Warning,
                 "fuse.sshfs on /srv: its locks and syncs depend on a user-space program",
             ),
             (
-                "data dir",
+                Dir::Data,
                 "overlay",
                 "rw",
                 Verdict::Warning,
                 "overlay on /srv: the data is lost together with the upper layer",
             ),
-            ("install dir", "ext4", "rw,nosuid", Verdict::Ok, "ext4 on /srv"),
+            (Dir::Install, "ext4", "rw,nosuid", Verdict::Ok, "ext4 on /srv"),
             (
-                "install dir",
+                Dir::Install,
                 "ext4",
                 "rw,noexec",
                 Verdict::Failed,
                 "ext4 on /srv: noexec: etcd could not be run from there",
             ),
-            ("install dir", "nfs4", "rw", Verdict::Ok, "nfs4 on /srv"),
-            ("install dir", "overlay", "rw", Verdict::Ok, "overlay on /srv"),
-            ("install dir", "tmpfs", "rw", Verdict::Failed, "tmpfs on /srv: its content is gone at the next boot"),
-            ("config dir", "tmpfs", "rw", Verdict::Failed, "tmpfs on /srv: its content is gone at the next boot"),
-            ("config dir", "xfs", "rw,noexec", Verdict::Ok, "xfs on /srv"),
+            (Dir::Install, "nfs4", "rw", Verdict::Ok, "nfs4 on /srv"),
+            (Dir::Install, "overlay", "rw", Verdict::Ok, "overlay on /srv"),
+            (Dir::Install, "tmpfs", "rw", Verdict::Failed, "tmpfs on /srv: its content is gone at the next boot"),
+            (Dir::Config, "tmpfs", "rw", Verdict::Failed, "tmpfs on /srv: its content is gone at the next boot"),
+            (Dir::Config, "xfs", "rw,noexec", Verdict::Ok, "xfs on /srv"),
         ] {
             let options = options.split(',').map(str::to_owned).collect();
             let mount = Mount { point: "/srv".to_owned(), kind: kind.to_owned(), options };
-            let finding = judge_path(subject, "/srv/etcd", &mount);
-            assert_eq!((finding.verdict, finding.measured.as_str()), (verdict, measured), "{subject} {kind}");
-            assert_eq!(finding.hint.is_some(), verdict != Verdict::Ok, "{subject} {kind}");
+            let finding = judge_path(dir, "/srv/etcd", &mount);
+            assert_eq!((finding.verdict, finding.measured.as_str()), (verdict, measured), "{dir:?} {kind}");
+            assert_eq!(finding.hint.is_some(), verdict != Verdict::Ok, "{dir:?} {kind}");
         }
     }
 }
