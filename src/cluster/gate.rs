@@ -107,16 +107,23 @@ pub fn gate(scene: &GateInput<'_>, host: &str) -> Gate {
         Risk::List => wrong_data().unwrap_or_else(|| may_change_list(scene, margin, target_healthy)),
         Risk::RemovedData => may_retire(health, host, margin),
         Risk::Data => may_delete_data(scene, host, margin),
-        Risk::OldData if target_healthy => Gate::Go(margin),
-        Risk::OldData => Gate::refuse("its member does not serve, so the old data may be the only good one".to_owned()),
-        // No member could be changed afterwards, and the cluster would stay between two versions.
-        Risk::Version => match health.members.iter().find(|member| member.issue.is_some()) {
-            Some(member) => {
-                Gate::Wait(format!("a downgrade starts only if all members are healthy; {}", member.line()))
-            }
-            None => Gate::Go(margin),
-        },
+        Risk::OldData => why_keep_old_data(health.member(host)).map_or(Gate::Go(margin), Gate::refuse),
+        Risk::Version => why_delay_downgrade(health).map_or(Gate::Go(margin), Gate::Wait),
     }
+}
+
+/// Why the data that restores have put aside on a member's host must stay. The task asks this, too, so that a plan refuses.
+#[must_use]
+pub fn why_keep_old_data(member: Option<&MemberHealth>) -> Option<String> {
+    (!member.is_some_and(MemberHealth::serves))
+        .then(|| "its member does not serve, so the old data may be the only good one".to_owned())
+}
+
+/// Why a downgrade must wait: no member could be changed afterwards, and the cluster would stay between two versions.
+#[must_use]
+pub fn why_delay_downgrade(health: &ClusterHealth) -> Option<String> {
+    let member = health.members.iter().find(|member| member.issue.is_some())?;
+    Some(format!("a downgrade starts only if all members are healthy; {}", member.line()))
 }
 
 /// Decides whether a member may be taken down.

@@ -2,7 +2,7 @@
 
 use super::restoring::run;
 use super::{Decision, HostTask, TaskContext};
-use crate::cluster::health::MemberHealth;
+use crate::cluster::gate::why_keep_old_data;
 use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use crate::host::RESTORE_DATA;
@@ -19,13 +19,9 @@ impl HostTask for DiscardOldData {
             return Ok(Decision::Nothing);
         }
         let folders = format!("{}/{RESTORE_DATA}*", node.host.paths.data);
-        if !node.member().is_some_and(MemberHealth::serves) {
+        if let Some(problem) = why_keep_old_data(node.member()) {
             let hint = format!("repair the cluster first, or delete `{folders}` by hand");
-            return Err(TaskError::problem(
-                ExitStatus::Refused,
-                "its member does not serve, so the old data may be the only good one",
-                hint,
-            ));
+            return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
         }
         Ok(Decision::one(Change::DiscardOld, format!("delete {folders}: no restore can be undone after that")))
     }

@@ -2,6 +2,7 @@
 
 use super::{ControllerTask, Decision, ObservedIn};
 use crate::cluster::downgrade::{Due, due, settled};
+use crate::cluster::gate::why_delay_downgrade;
 use crate::cluster::{Change, Cluster};
 use crate::desired::upgrade::unreachable;
 use crate::fleet::{Fleet, TaskError};
@@ -45,11 +46,7 @@ impl ControllerTask for Downgrade {
         {
             return Err(why.into());
         }
-        let unhealthy =
-            cluster.members.iter().flat_map(|members| &members.members).find(|member| member.issue.is_some());
-        if let (Due::Enable { .. }, Some(member)) = (&due, unhealthy) {
-            // No member could be changed afterwards, and the cluster would stay between two versions.
-            let reason = format!("a downgrade starts only if all members are healthy; {}", member.line());
+        if let (Due::Enable { .. }, Some(reason)) = (&due, cluster.members.as_deref().and_then(why_delay_downgrade)) {
             return Ok(Decision::unhealthy(reason, ObservedIn::Cluster));
         }
         Ok(decision(due, cluster))
