@@ -91,14 +91,4 @@ impl Facts<'_> {
             *old = facts;
         }
     }
-
-    /// Prefer [`Facts::of`].
-    pub(crate) fn get(&self, host: &str) -> Option<&Arc<HostFacts>> {
-        self.observed.get(host)
-    }
-
-    /// Prefer `Cluster::observed`.
-    pub(crate) fn values(&self) -> impl Iterator<Item = &Arc<HostFacts>> {
-        self.observed.values()
-    }
 }

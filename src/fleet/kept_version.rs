@@ -44,12 +44,12 @@ impl Fleet {
         let mut evidence = Evidence {
             restoring: requested.map(|restore| &restore.record).or(unfinished).map(|record| record.version.clone()),
             members: cluster.versions().into_iter().map(|member| member.version).collect(),
-            installed: cluster.facts.values().filter_map(|facts| facts.active_version()).collect(),
+            installed: cluster.observed().filter_map(|(_, facts)| facts.active_version()).collect(),
             recorded: Vec::new(),
         };
         if evidence.members.is_empty() && evidence.installed.is_empty() {
             for host in &self.inventory.hosts {
-                if cluster.facts.get(host.name.as_str()).is_some_and(|facts| facts.has_wal()) {
+                if cluster.node(host).facts().is_known_and(|facts| facts.has_wal()) {
                     let notes = self.notes(host).await.unwrap_or_default();
                     // Other commands of earlier releases recorded the default, whatever the members ran.
                     let deploys = ["deploy", "upgrade", "restore", "recover", "replace"];

@@ -102,10 +102,10 @@ impl Decision<'_> {
         let mut members: Vec<OtherHost> = list.iter().filter(|member| !member.learner).filter_map(host_of).collect();
         // Without a member list, the inventory may be an old copy, or name only new hosts.
         if list.is_empty() {
-            let has_data = |host: &&Host| cluster.facts.get(host.name.as_str()).is_some_and(|facts| facts.has_wal());
+            let has_data = |host: &&Host| cluster.node(host).facts().is_known_and(|facts| facts.has_wal());
             members = inventory.hosts.iter().filter(has_data).chain(without).map(OtherHost::of).collect();
             if file.foreign.is_none() {
-                let retired = cluster.facts.values().filter(|facts| facts.is_retired());
+                let retired = cluster.observed().map(|(_, facts)| facts).filter(|facts| facts.is_retired());
                 known.extend(retired.flat_map(|facts| facts.successors.clone()));
                 known.extend(hosts_in(inventory, &file.peer_urls));
             }
