@@ -1,10 +1,12 @@
 //! The facts about a simulated host, as the same [`HostFacts`] that a real host provides.
 
 use crate::machine::{Data, Disk, Machine, Phase, Stage};
+use crate::site::Site;
 use etcd_ha::host::{
     BINARIES, DataDir, FileKind, FileState, HostFacts, HostLayout, Process, Release, Space, UnitState,
 };
 use etcd_ha::inventory::Host;
+use std::sync::Arc;
 
 pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
     let paths = &host.paths;
@@ -59,6 +61,13 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
     }
     files(&mut facts, disk, host);
     facts
+}
+
+/// The same, cached until the host changes.
+pub fn observed_facts(site: &mut Site, host: &Host, place: usize) -> Arc<HostFacts> {
+    let machine = &mut site.machines[place];
+    let facts = machine.facts.clone().unwrap_or_else(|| Arc::new(observe(machine, host, place)));
+    machine.facts.insert(facts).clone()
 }
 
 fn unit(machine: &Machine, host: &Host) -> UnitState {

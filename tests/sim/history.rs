@@ -1,5 +1,6 @@
 //! A history: a cluster, the desired changes, the faults meanwhile, and the checks of the outcome.
 
+use crate::controller::Sim;
 use crate::facts::observe;
 use crate::fault::Trigger;
 use crate::host_files::{Cache, Variant};
@@ -10,7 +11,6 @@ use crate::request::Agrees;
 use crate::scenario::{Order, PlaybookKind, Scenario, playbook};
 use crate::shared::{Clock, DecideMembership, Shared, ShowFacts};
 use crate::site::{Controller, Site};
-use crate::world::Sim;
 use common::error::{ExitStatus, Explain, line};
 use etcd::identity::ClusterId;
 use etcd_ha::cluster::bootstrap::membership;
@@ -199,18 +199,19 @@ impl Runner {
                 site.invariants.report(5, format!("node{:02} can still start its removed member", place + 1));
             }
         }
-        for place in 0..hosts {
+        let inventory = self.cache.inventory(hosts, variant);
+        for (place, host) in inventory.hosts.iter().enumerate() {
             let machine = &site.machines[place];
             let environment = machine.disk.files().map(|files| files.environment.text.clone()).unwrap_or_default();
             let recorded = value_of(&environment, CLUSTER_ID).and_then(|id| id.parse().ok()).unwrap_or(ClusterId(0));
-            let desired = self.cache.desired(hosts, variant, place, &Membership::Standing(recorded), &[]);
+            let desired = self.cache.desired(&inventory, host, variant, &Membership::Standing(recorded), &[]);
             let why = if machine.stage() != Some(Stage::Ready) || !site.is_healthy(place) {
                 "is not healthy"
             } else if environment != desired.environment || machine.runs() != Some(&desired.digest) {
                 "does not run with the desired files"
             } else if machine.disk.unconfirmed() || machine.timer.is_some() {
                 "still has its rollback timer running"
-            } else if observe(machine, &self.cache.inventory(hosts, variant).hosts[place], place).has_leftovers() {
+            } else if observe(machine, host, place).has_leftovers() {
                 "still has staged files"
             } else if site.clusters.len() != 1 || site.clusters[0].members.len() != hosts || !site.votes(place) {
                 "has no vote in the only cluster"
@@ -229,8 +230,9 @@ impl Runner {
             site.record(|| format!("RUN {number}: {order:?}"));
             site.now
         };
-        let mut sim = Sim::new(site, &self.cache, order, number, shared);
-        let request = order.request(sim.inventory.clone(), self.playbooks);
+        let inventory = self.cache.inventory(order.hosts, order.variant);
+        let mut sim = Sim::new(site, &self.cache, &inventory, order.variant, number as u64, shared);
+        let request = order.request(inventory, self.playbooks);
         let settings = Settings {
             reporter: &self.reporter,
             health_timeout: shared.patience,

@@ -8,13 +8,17 @@ use etcd_ha::host::{GENERATION, Generation, HostFacts};
 use etcd_ha::inventory::{Host, Inventory};
 use pki::{KeyAlgorithm, Member, Pki, Settings, Subject};
 use release::{Arch, Archive, Binary};
+use semver::Version;
 use sha2::{Digest, Sha256};
 use std::cell::RefCell;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+
+/// The maximum number of hosts.
+pub const MAX_HOSTS: usize = 7;
 
 /// A desired change to the cluster, compared with the first deploy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -75,7 +79,18 @@ impl Text {
     }
 }
 
-type Key = (usize, Variant, usize, ClusterId, bool, Vec<MemberId>);
+/// All that the desired files of a host depend on.
+#[derive(PartialEq, Eq, Hash)]
+struct Key {
+    places: Vec<usize>,
+    place: usize,
+    version: Version,
+    settings: BTreeMap<String, String>,
+    other_leaves: bool,
+    cluster: ClusterId,
+    founds: bool,
+    members: Vec<(MemberId, Vec<String>)>,
+}
 
 /// Values that are created once for each thread.
 #[derive(Default)]
@@ -92,31 +107,30 @@ impl Cache {
         inventories.entry((hosts, variant)).or_insert_with(|| Arc::new(inventory(hosts, variant))).clone()
     }
 
-    /// The desired files of the host at this position. `members` are those of the cluster that it joins.
+    /// The desired files of a host. `members` are those of the cluster that it joins.
     pub fn desired(
         &self,
-        hosts: usize,
+        inventory: &Inventory,
+        host: &Host,
         variant: Variant,
-        place: usize,
         membership: &Membership,
         members: &[Listed],
     ) -> Arc<Desired> {
-        let founding = matches!(membership, Membership::Founding(_));
-        let ids = members.iter().map(|member| member.id).collect();
-        let key = (hosts, variant, place, membership.cluster_id(), founding, ids);
+        let key = Key {
+            places: inventory.hosts.iter().map(|host| place(&host.address)).collect(),
+            place: place(&host.address),
+            version: inventory.version.clone(),
+            settings: host.settings.clone(),
+            other_leaves: variant == Variant::Leaves,
+            cluster: membership.cluster_id(),
+            founds: matches!(membership, Membership::Founding(_)),
+            members: members.iter().map(|member| (member.id, member.peer_urls.clone())).collect(),
+        };
         let mut cache = self.desired.borrow_mut();
         let made = cache.entry(key).or_insert_with(|| {
-            let inventory = self.inventory(hosts, variant);
-            let desired = Desired::of(
-                &inventory,
-                &inventory.hosts[place],
-                &HostFacts::default(),
-                membership,
-                pki(variant),
-                archive(&inventory.version.to_string()),
-            );
-            let desired = desired.expect("the PKI has certificates for every host");
-            Arc::new(desired.joining(&inventory.hosts[place], members))
+            let archive = archive(&inventory.version.to_string());
+            let desired = Desired::of(inventory, host, &HostFacts::default(), membership, pki(variant), archive);
+            Arc::new(desired.expect("the PKI has certificates for every host").joining(host, members))
         });
         made.clone()
     }
@@ -148,6 +162,11 @@ pub fn name(place: usize) -> String {
 
 pub fn address(place: usize) -> String {
     format!("10.19.0.{}", place + 55)
+}
+
+/// The place of the host with this address.
+pub fn place(address: &str) -> usize {
+    address.rsplit('.').next().and_then(|last| last.parse::<usize>().ok()).expect("the address of a host") - 55
 }
 
 fn inventory(hosts: usize, variant: Variant) -> Inventory {
@@ -210,9 +229,4 @@ fn archive(version: &str) -> Archive {
             .map(|name| Binary { name: name.into(), sha256: "b".repeat(64), size: 20 << 20 })
             .to_vec(),
     }
-}
-
-/// The position of a host in its inventory.
-pub fn place(inventory: &Inventory, host: &Host) -> usize {
-    inventory.hosts.iter().position(|other| other.name == host.name).expect("a host of the inventory")
 }

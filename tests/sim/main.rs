@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, missing_docs)]
 
 mod act;
+mod controller;
 mod facts;
 mod fault;
 mod history;
@@ -13,6 +14,7 @@ mod invariants;
 mod machine;
 mod member_list;
 mod mutants;
+mod observe;
 mod raft;
 mod random;
 mod request;

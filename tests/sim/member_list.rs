@@ -1,11 +1,12 @@
 //! The member lists of clusters, and their changes by etcd's rules.
 
-use crate::host_files::{address, name};
+use crate::host_files::{address, name, place};
 use crate::machine::{Data, Stage};
 use crate::site::Site;
-use etcd::client::Listed;
+use etcd::client::{Listed, MemberUrl};
 use etcd::identity::{ClusterId, MemberId};
 use etcd_ha::cluster::health::quorum;
+use etcd_ha::desired::Founding;
 use std::cell::OnceCell;
 
 /// The shared state of a cluster.
@@ -120,9 +121,9 @@ impl Site {
     }
 
     /// Changes the member list through the leader, by etcd's rules. The error is its reason to refuse.
-    pub fn change_list(&mut self, change: ListChange) -> Result<(), &'static str> {
-        let serves = |cluster: &Cluster| cluster.leader.is_some_and(|leader| self.machines[leader].up);
-        let index = self.clusters.iter().position(serves).ok_or("etcdserver: no leader")?;
+    pub fn change_list(&mut self, cluster: Option<usize>, change: ListChange) -> Result<(), &'static str> {
+        let serves = |index: &usize| self.clusters[*index].leader.is_some_and(|leader| self.machines[leader].up);
+        let index = cluster.filter(serves).ok_or("etcdserver: no leader")?;
         let cluster = &self.clusters[index];
         let leader = cluster.leader;
         let active = |place: &usize| self.cluster_of(*place) == Some(index) && self.leader_of(*place) == leader;
@@ -182,6 +183,15 @@ impl Site {
         self.settle();
         Ok(())
     }
+}
+
+/// The members of a new cluster.
+pub fn founders(founding: &Founding) -> Vec<Member> {
+    let member = |(name, url): &(String, String)| {
+        let place = place(url.parse::<MemberUrl>().ok()?.host());
+        Some(Member::new(founding.member_id(name)?, place, false, name.clone()))
+    };
+    founding.peers.iter().filter_map(member).collect()
 }
 
 /// All inventories have the same names and addresses.

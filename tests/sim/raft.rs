@@ -1,16 +1,14 @@
 //! A model of raft: leaders, logs, and members that serve.
 
-use crate::facts;
-use crate::host_files::name;
+use crate::host_files::address;
 use crate::machine::{Data, Stage, Time};
-use crate::member_list::{Cluster, Member, listed};
+use crate::member_list::{Cluster, Member, founders, listed};
 use crate::site::{Event, Site};
 use etcd::client::{Alarm, CallError, Report, Status};
-use etcd::identity::MemberId;
+use etcd::identity::{ClusterId, MemberId};
 use etcd_ha::cluster::gate::MAX_LAG;
 use etcd_ha::desired::Founding;
 use etcd_ha::desired::config::{CLUSTER_ID, value_of};
-use etcd_ha::inventory::Inventory;
 use std::cell::OnceCell;
 use std::time::Duration;
 
@@ -22,6 +20,10 @@ impl Site {
     pub fn cluster_of(&self, place: usize) -> Option<usize> {
         self.machines[place].stage().filter(|stage| *stage >= Stage::Peers)?;
         self.cluster_of_data(place)
+    }
+
+    pub fn cluster_with(&self, id: ClusterId) -> Option<usize> {
+        self.clusters.iter().position(|cluster| cluster.id == id)
     }
 
     /// The cluster to whose member the data at this position belongs.
@@ -272,10 +274,7 @@ impl Site {
         if self.machines[place].disk.data.is_none() {
             let Some(id) = founding.as_ref().map(Founding::cluster_id).or(recorded) else { return };
             let members: Vec<Member> = match &founding {
-                Some(founding) => {
-                    let ids = founding.peers.iter().filter_map(|(name, _)| founding.member_id(name));
-                    ids.enumerate().map(|(place, id)| Member::new(id, place, false, name(place))).collect()
-                }
+                Some(founding) => founders(founding),
                 // The others tell the member its ID.
                 None => {
                     let cluster = self.clusters.iter().find(|cluster| cluster.id == id);
@@ -350,17 +349,13 @@ impl Site {
         }
     }
 
-    /// The member's answer to the controller.
-    pub fn report(&self, place: usize, inventory: &Inventory) -> Result<Report, CallError> {
+    /// The member's answer to a client that reaches its host.
+    pub fn report(&self, place: usize) -> Result<Report, CallError> {
         let machine = &self.machines[place];
-        if !machine.up || !self.reachable[place] {
-            return Err(CallError::Ssh("the connection timed out".to_owned()));
-        }
-        let address = format!("`{}:{}`", inventory.hosts[place].address, inventory.hosts[place].client_port);
         let serves = machine.stage().is_some_and(|stage| stage >= Stage::Serves);
         let cluster = self.cluster_of(place).filter(|_| serves).map(|cluster| &self.clusters[cluster]);
         let (Some(cluster), Some(data), Some(process)) = (cluster, &machine.disk.data, &machine.process) else {
-            return Err(CallError::Tcp(format!("{address} refused the connection")));
+            return Err(CallError::Tcp(format!("`{}:2379` refused the connection", address(place))));
         };
         let id = |place: usize| cluster.at(place).map(|member| member.id);
         let leader = self.leader_of(place).and_then(id);
@@ -391,19 +386,4 @@ impl Site {
             round_trip: Duration::from_millis(3),
         })
     }
-}
-
-/// The facts about the host at this position, cached until it changes.
-pub fn observed_facts(
-    site: &mut Site,
-    inventory: &Inventory,
-    place: usize,
-) -> std::sync::Arc<etcd_ha::host::HostFacts> {
-    let machine = &site.machines[place];
-    if let Some(facts) = &machine.facts {
-        return facts.clone();
-    }
-    let facts = std::sync::Arc::new(facts::observe(machine, &inventory.hosts[place], place));
-    site.machines[place].facts = Some(facts.clone());
-    facts
 }

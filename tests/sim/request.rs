@@ -1,8 +1,8 @@
 //! The simulated hosts and user, as `operations::run` sees them.
 
+use crate::controller::Sim;
 use crate::host_files::name;
 use crate::scenario::{Order, PlaybookKind};
-use crate::world::Sim;
 use common::error::Error;
 use etcd_ha::desired::upgrade::Choice;
 use etcd_ha::fleet::TaskError;
@@ -54,7 +54,7 @@ impl Site for Sim<'_> {
     }
 
     async fn inventory(&mut self) -> Result<Arc<Inventory>, TaskError> {
-        Ok(self.inventory.clone())
+        Ok(self.scope.inventory.clone())
     }
 
     async fn find_out(&mut self, need: Need, _: &mut Evidence) -> Result<(), TaskError> {

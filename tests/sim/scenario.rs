@@ -1,7 +1,7 @@
 //! The randomly chosen contents of a history.
 
 use crate::fault::{Fault, Trigger};
-use crate::host_files::Variant;
+use crate::host_files::{MAX_HOSTS, Variant};
 use crate::machine::{Bad, Data, Time};
 use crate::random::Random;
 use crate::site::Site;
@@ -12,8 +12,6 @@ use std::time::Duration;
 
 /// The start time of histories with an existing cluster.
 pub const BEGIN: Time = 60_000;
-/// The maximum number of hosts.
-const MAX_HOSTS: usize = 7;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PlaybookKind {

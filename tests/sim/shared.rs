@@ -6,6 +6,7 @@ use etcd_ha::desired::{Founding, Membership};
 use etcd_ha::host::HostFacts;
 use std::sync::Arc;
 use std::time::Duration;
+use time::OffsetDateTime;
 use tokio::time::Instant;
 
 /// Decides which cluster the members form, like [`etcd_ha::cluster::bootstrap::membership`].
@@ -33,6 +34,11 @@ pub struct Clock {
 impl Clock {
     pub fn new(at: Time) -> Self {
         Self { began: Instant::now(), at }
+    }
+
+    /// The controller's calendar.
+    pub fn date(self) -> OffsetDateTime {
+        time::macros::datetime!(2026-12-24 12:00 UTC) + Duration::from_millis(self.now())
     }
 
     pub fn now(self) -> Time {

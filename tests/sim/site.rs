@@ -1,4 +1,4 @@
-//! The simulated world: hosts, links, clusters and time. A host's `place` is its position in the inventory.
+//! The simulated world: hosts, links, clusters and time. A host's `place` is its position among all hosts.
 
 use crate::fault::{Fault, Trigger};
 use crate::host_files::Variant;

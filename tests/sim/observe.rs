@@ -1,0 +1,227 @@
+//! What the controller observes of the simulated hosts and members.
+
+use crate::controller::Sim;
+use crate::facts::observed_facts;
+use crate::host_files::{pki, place};
+use crate::machine::{Phase, Stage};
+use crate::shared::Decided;
+use etcd::client::{CallError, Listed, MemberUrl, Report};
+use etcd_ha::cluster::bootstrap::{Found, membership_of_some};
+use etcd_ha::cluster::health::{ClusterHealth, HealthIssue, MemberProbe};
+use etcd_ha::cluster::strays::{set_apart, strays};
+use etcd_ha::cluster::{Cluster, Fact, Local, LocalPki, Needs, SnapshotPlace};
+use etcd_ha::desired::{Desired, Membership};
+use etcd_ha::fleet::{Reach, TaskError};
+use etcd_ha::host::HostFacts;
+use etcd_ha::inventory::Host;
+use release::Arch;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+impl Sim<'_> {
+    pub async fn facts(&self, host: &Host) -> Result<Arc<HostFacts>, TaskError> {
+        let place = place(&host.address);
+        let state = &self.hosts[place];
+        if let Some(facts) = &*state.facts.borrow() {
+            return Ok(facts.clone());
+        }
+        self.call(5).await;
+        self.connect(place).await?;
+        let facts = observed_facts(&mut self.site.borrow_mut(), host, place);
+        *state.facts.borrow_mut() = Some(facts.clone());
+        *state.last.borrow_mut() = Some(facts.clone());
+        Ok(facts)
+    }
+
+    /// What the hosts showed when they were last observed.
+    pub fn found(&self) -> Vec<Found> {
+        self.places()
+            .filter_map(|(place, host)| Some(Found::on(host, self.hosts[place].last.borrow().as_ref()?)))
+            .collect()
+    }
+
+    /// Decides again only if the facts have changed.
+    async fn membership(&self) -> Result<Rc<Decided>, TaskError> {
+        let (mut observations, mut failure) = (Vec::new(), None);
+        for (place, host) in self.places() {
+            match self.facts(host).await.or_else(|error| self.hosts[place].last.borrow().clone().ok_or(error)) {
+                Ok(facts) => observations.push(facts),
+                Err(error) => failure = failure.or(Some(error)),
+            }
+        }
+        if let Some(error) = failure {
+            return membership_of_some(&self.found(), self.fresh()).map(Rc::new).ok_or(error);
+        }
+        if let Some((by, decided)) = &*self.decided.borrow()
+            && by.iter().zip(&observations).all(|(one, other)| Arc::ptr_eq(one, other))
+        {
+            return Ok(decided.clone());
+        }
+        let decided = Rc::new((self.shared.decide)(&self.found(), self.fresh()));
+        *self.decided.borrow_mut() = Some((observations, decided.clone()));
+        Ok(decided)
+    }
+
+    async fn desired(&self, host: &Host, membership: &Decided) -> Result<Arc<Desired>, TaskError> {
+        let membership = membership.as_ref().map_err(|problems| TaskError::from(problems.clone()))?;
+        let joins = matches!(membership, Membership::Standing(_)) && !self.facts(host).await?.has_wal();
+        let members = if joins { Some(self.members(None).await) } else { None };
+        let members = members.as_deref().map(ClusterHealth::list).unwrap_or_default();
+        Ok(self.cache.desired(&self.scope.inventory, host, self.variant, membership, members))
+    }
+
+    /// The answer of the member at this place, if the controller asks through its host.
+    fn report(&self, place: usize) -> Result<Report, CallError> {
+        if !self.reached(place) {
+            return Err(CallError::Ssh("the connection timed out".to_owned()));
+        }
+        self.site.borrow().report(place)
+    }
+
+    /// The same through another host.
+    pub fn report_through_others(&self, place: usize) -> Option<Report> {
+        let site = self.site.borrow();
+        let reaches = |(from, _): (usize, _)| from != place && self.reached(from) && site.reaches(from, place);
+        self.places().any(reaches).then(|| site.report(place).ok())?
+    }
+
+    /// Why a member that the inventory lacks does not count for the quorum.
+    fn failure_of(&self, member: &Listed) -> Option<String> {
+        let url = member.client_urls.first().and_then(|url| url.parse::<MemberUrl>().ok());
+        match url.and_then(|url| self.report_through_others(place(url.host()))) {
+            Some(report) if report.status.member == member.id => {
+                HealthIssue::of(&report).map(|issue| issue.to_string())
+            }
+            _ => Some("it does not answer".to_owned()),
+        }
+    }
+
+    /// The members' answers, not older than `since`.
+    pub async fn members(&self, since: Option<Instant>) -> Arc<ClusterHealth> {
+        if let Some((asked, health)) = &*self.cluster.borrow()
+            && since.is_none_or(|since| *asked >= since)
+        {
+            return health.clone();
+        }
+        let asked = Instant::now();
+        self.call(5).await;
+        let several = {
+            let mut site = self.site.borrow_mut();
+            site.controller.asked_at = site.now;
+            site.clusters.len() > 1
+        };
+        let probes = self.places().map(|(place, host)| MemberProbe::new(host, self.report(place))).collect();
+        let strays = if several && self.scope.restore.is_none() { strays(&self.found()) } else { BTreeMap::new() };
+        let mut health = ClusterHealth::assess(set_apart(probes, &strays));
+        if let Some(host) = &self.scope.leaving {
+            health = health.after_leaving(host);
+        }
+        let failures = health.unknown_members().map(|member| (member.id, self.failure_of(member))).collect();
+        let health = Arc::new(health.with_unknown(&failures));
+        *self.cluster.borrow_mut() = Some((asked, health.clone()));
+        health
+    }
+
+    fn version(&self) -> Option<semver::Version> {
+        let site = self.site.borrow();
+        let (place, _) = self.places().find(|(place, _)| site.is_healthy(*place))?;
+        Some(semver::Version::new(3, site.clusters[site.cluster_of(place)?].minor, 0))
+    }
+
+    fn local(&self, needs: Needs) -> Local<'_> {
+        let fetched = self.site.borrow().fetched.contains(&self.scope.inventory.version.to_string());
+        Local {
+            restore: self.scope.restore.as_ref(),
+            backup_job: Fact::requested(needs.backup_job, "backup_job", None),
+            pki: Fact::requested(
+                needs.pki,
+                "pki",
+                LocalPki { ca: pki(self.variant).ca_pem().to_owned(), ..LocalPki::default() },
+            ),
+            missing_releases: Fact::requested(
+                needs.releases,
+                "releases",
+                if fetched { Vec::new() } else { vec![Arch::Amd64] },
+            ),
+            snapshots: &SnapshotPlace::Unwanted,
+            snapshot: None,
+            kept: Fact::requested(needs.snapshots, "snapshots", Vec::new()),
+            wals: Fact::requested(needs.snapshots, "snapshots", BTreeMap::new()),
+            downgrade: false,
+            leaving: self.scope.leaving.as_deref(),
+            begun: self.begun,
+        }
+    }
+
+    /// The state of the cluster, like `Fleet::observe`.
+    pub async fn state(
+        &self,
+        one: Option<&Host>,
+        needs: Needs,
+        since: Option<Instant>,
+    ) -> Result<Cluster<'_>, TaskError> {
+        let mut unobserved = BTreeMap::new();
+        match one {
+            Some(host) => _ = self.facts(host).await?,
+            None => {
+                for (_, host) in self.places() {
+                    unobserved
+                        .extend(self.facts(host).await.err().map(|error| (host.name.as_str(), error.to_string())));
+                }
+            }
+        }
+        let membership = self.membership().await;
+        let seen = |place: usize| self.hosts[place].facts.borrow().clone().map(self.shared.show);
+        let deployed = |facts: Arc<HostFacts>| facts.unit_text.is_some() || facts.unit.runs();
+        let deployed = self.places().filter_map(|(place, _)| seen(place)).any(deployed);
+        let members = if needs.members || deployed { Some(self.members(since).await) } else { None };
+        let mut desired = BTreeMap::new();
+        if let Some((place, host)) = self.places().find(|(_, host)| one.is_some_and(|one| one.name == host.name)) {
+            if needs.desired {
+                let membership = membership.as_ref().map_err(|_| self.lost(place, "it cannot be reached"))?;
+                desired.insert(host.name.as_str(), self.desired(host, membership).await?);
+            }
+        }
+        let mut cluster = Cluster {
+            inventory: &self.scope.inventory,
+            facts: self.places().filter_map(|(place, host)| Some((host.name.as_str(), seen(place)?))).collect(),
+            desired,
+            installed: BTreeMap::new(),
+            membership: membership.ok().map(|decided| (*decided).clone()),
+            members,
+            agreed_version: None,
+            local: self.local(needs),
+        };
+        cluster.facts.errors = unobserved;
+        if cluster.has_other_minors() {
+            cluster.agreed_version = self.version();
+        }
+        Ok(cluster)
+    }
+
+    /// Which hosts do not reach which others.
+    pub async fn reach(&self) -> Arc<Reach> {
+        if let Some(reach) = &*self.reach.borrow() {
+            return reach.clone();
+        }
+        self.call(50).await;
+        let mut reach = Reach::default();
+        let site = self.site.borrow();
+        for (place, host) in self.places() {
+            let machine = &site.machines[place];
+            if !self.reached(place) {
+                reach.unknown.push(format!("host `{}` could not be observed", host.name));
+            } else if machine.unit.phase == Phase::Dead || machine.stage() == Some(Stage::Ready) {
+                let cut = |(from, _): &(usize, _)| *from != place && self.reached(*from) && !site.reaches(*from, place);
+                for (_, from) in self.places().filter(cut) {
+                    reach.failures.push(format!("host `{}` does not reach `{}`", from.name, host.name));
+                }
+            }
+        }
+        let reach = Arc::new(reach);
+        *self.reach.borrow_mut() = Some(reach.clone());
+        reach
+    }
+}
