@@ -4,10 +4,14 @@ use crate::host_files::HostFiles;
 use crate::machine::{Stage, Time};
 use crate::site::{Event, Site};
 use etcd_ha::cluster::HostNode;
-use etcd_ha::host::digest_of;
+use etcd_ha::cluster::left_out::host_of;
+use etcd_ha::host::{OtherHost, digest_of};
 use etcd_ha::tasks::{GRACE, HostTaskKind};
 use std::rc::Rc;
 use std::time::Duration;
+
+/// How long a reboot takes, in milliseconds.
+pub const REBOOT_TIME: Time = 20_000;
 
 /// A step of a script.
 #[derive(Debug, Clone)]
@@ -45,6 +49,16 @@ pub enum Step {
     Stop,
     /// Moves the data aside, so that etcd never uses it again.
     PutAside,
+    /// Notes the members that stay, on a host that leaves.
+    NoteSuccessors(Vec<OtherHost>),
+    DropPrevious,
+    /// Kills the member. A timer starts it again.
+    Kill,
+    Reboot,
+    DeleteUnit,
+    DeleteData,
+    /// Deletes releases and configuration. If data stays, so does the file that names its cluster.
+    DeleteFiles,
 }
 
 /// The steps of a task on the host.
@@ -62,7 +76,24 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: Option<Rc<Hos
         HostTaskKind::Start(_) => start(node),
         HostTaskKind::Restart(_) if node.turn.is_some_and(|turn| turn.without_quorum) => start(node),
         HostTaskKind::Restart(_) => [renew(node), vec![Step::Reload, Step::Restart]].concat(),
-        HostTaskKind::RetireData(_) => vec![Step::Disable, Step::Stop, Step::PutAside],
+        HostTaskKind::RetireData(_) => {
+            let members = node.cluster.members.iter().filter(|_| node.cluster.leaving().is_some());
+            let staying = members.flat_map(|members| members.list()).filter_map(host_of).collect();
+            vec![Step::Disable, Step::Stop, Step::NoteSuccessors(staying), Step::PutAside]
+        }
+        HostTaskKind::ActivatePrevious(_) if node.facts.fallback.is_some() && node.facts.unconfirmed().is_some() => {
+            vec![Step::RollBack]
+        }
+        HostTaskKind::ActivatePrevious(_) => {
+            activate(node, node.facts.previous.clone().expect("it is checked"), true, None)
+        }
+        HostTaskKind::Stop(_) => vec![Step::StopTimer, Step::Stop],
+        HostTaskKind::Crash(_) => vec![Step::Kill],
+        HostTaskKind::Reboot(_) => vec![Step::Stop, Step::Reboot],
+        HostTaskKind::RemoveMemberFiles(task) => {
+            let stop = [Step::StopTimer, Step::Disable, Step::Stop, Step::DeleteUnit];
+            stop.into_iter().chain(task.data.then_some(Step::DeleteData)).chain([Step::DeleteFiles]).collect()
+        }
         HostTaskKind::Confirm(_) => vec![Step::StopTimer, Step::Confirm],
         other => panic!("the simulation does not know what `{}` does", other.name()),
     }
@@ -78,7 +109,9 @@ fn activate(node: &HostNode<'_>, generation: String, newer: bool, join: Option<S
         steps.extend([Step::Keep { newer }, Step::StartTimer(turn.patience)]);
     }
     steps.extend(join.map(Step::Allow));
-    steps.extend([Step::Activate(generation), Step::InstallUnit]);
+    steps.push(Step::Activate(generation));
+    steps.extend(newer.then_some(Step::DropPrevious));
+    steps.push(Step::InstallUnit);
     if node.facts.unit.enabled != "enabled" {
         steps.push(Step::Enable);
     }
@@ -169,7 +202,29 @@ impl Site {
                 self.check_shutdown(place, true);
                 self.stop(place);
             }
-            Step::PutAside => disk.data = None,
+            Step::PutAside => disk.retired |= disk.data.take().is_some(),
+            Step::NoteSuccessors(hosts) if hosts.is_empty() || !disk.prepared => {}
+            Step::NoteSuccessors(hosts) => (disk.successors, disk.left_out) = (hosts.clone(), Vec::new()),
+            Step::DropPrevious => disk.previous = None,
+            Step::Kill => {
+                self.check_shutdown(place, true);
+                self.crash(place, "signal: killed");
+                self.stop(place);
+                self.after(5000, Event::Start(place));
+            }
+            Step::Reboot => {
+                self.power_off(place);
+                self.after(REBOOT_TIME, Event::Boot(place));
+            }
+            Step::DeleteUnit => {
+                disk.unit = None;
+                machine.reload();
+            }
+            Step::DeleteData => {
+                disk.lose_data();
+                machine.served = false;
+            }
+            Step::DeleteFiles => disk.delete_files(),
             Step::RollBack => {
                 machine.timer = None;
                 if disk.rollback {
@@ -190,7 +245,7 @@ impl Site {
     }
 
     /// Starts the unit on request of the controller or of a rollback.
-    fn start_member(&mut self, place: usize) {
+    pub fn start_member(&mut self, place: usize) {
         let machine = &mut self.machines[place];
         machine.unit.failed = None;
         machine.unit.restarts = 0;
@@ -284,5 +339,12 @@ fn name(step: &Step) -> &'static str {
         Step::Disable => "systemctl disable",
         Step::Stop => "systemctl stop",
         Step::PutAside => "move the data aside",
+        Step::NoteSuccessors(_) => "note the members that stay",
+        Step::DropPrevious => "forget the previous generation",
+        Step::Kill => "kill etcd",
+        Step::Reboot => "reboot",
+        Step::DeleteUnit => "delete the unit",
+        Step::DeleteData => "delete the data",
+        Step::DeleteFiles => "delete the other files",
     }
 }

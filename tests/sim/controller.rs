@@ -1,6 +1,7 @@
 //! The controller of one run: its connections, its scripts, and the answers that it caches, like the real `Fleet`.
 
-use crate::act::Step;
+use crate::act::{REBOOT_TIME, Step};
+use crate::facts::boot_id;
 use crate::fault::Trigger;
 use crate::host_files::{Cache, MAX_HOSTS, Variant, name, place};
 use crate::machine::{Phase, Stage, Time};
@@ -216,6 +217,18 @@ impl<'a> Sim<'a> {
         self.call(20).await;
         self.connect(place).await?;
         if cut { Err(self.lost(place, "the connection ended")) } else { Ok(()) }
+    }
+
+    /// Waits until the host answers with another boot ID, and connects again.
+    pub async fn wait_for_boot(&self, place: usize, before: &str) -> Result<(), TaskError> {
+        for _ in 0..2 * REBOOT_TIME / 1000 {
+            self.call(1000).await;
+            if self.reached(place) && boot_id(&self.site.borrow().machines[place], place) != before {
+                self.hosts[place].connection.set(Connection::Untried);
+                return Ok(());
+            }
+        }
+        Err(self.lost(place, "it did not come back"))
     }
 
     /// Waits until the process reaches a stage. Returns false if it crashed, or after `limit` milliseconds.

@@ -3,7 +3,8 @@
 use crate::machine::{Data, Disk, Machine, Phase, Stage};
 use crate::site::Site;
 use etcd_ha::host::{
-    BINARIES, DataDir, FileKind, FileState, HostFacts, HostLayout, Process, Release, Space, UnitState,
+    BINARIES, DataDir, FileKind, FileState, HostFacts, HostLayout, InstalledFile, InstalledFiles, InstalledKind,
+    Process, Release, Space, UnitState,
 };
 use etcd_ha::inventory::Host;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
         kernel: "Linux".into(),
         machine: "x86_64".into(),
         machine_id: format!("machine{place}"),
-        boot_id: format!("boot{place}-{}", machine.boot),
+        boot_id: boot_id(machine, place),
         clock: Some(1.8e9),
         clock_skew: Some(0.01),
         uid: Some(0),
@@ -44,6 +45,9 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
                 (version.clone(), Release { archive_sha256: release.archive_sha256.clone(), whole: true })
             })
             .collect(),
+        old_data: disk.retired,
+        successors: disk.successors.clone(),
+        left_out: disk.left_out.clone(),
         ..HostFacts::default()
     };
     if machine.unit.phase == Phase::Waiting || machine.unit.restarts > 0 {
@@ -63,11 +67,30 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
     facts
 }
 
-/// The same, cached until the host changes.
+pub fn boot_id(machine: &Machine, place: usize) -> String {
+    format!("boot{place}-{}", machine.boot)
+}
+
+/// The facts about a host, cached until it changes.
 pub fn observed_facts(site: &mut Site, host: &Host, place: usize) -> Arc<HostFacts> {
     let machine = &mut site.machines[place];
     let facts = machine.facts.clone().unwrap_or_else(|| Arc::new(observe(machine, host, place)));
     machine.facts.insert(facts).clone()
+}
+
+/// The member's files, one for each kind that the host has.
+pub fn installed(disk: &Disk) -> InstalledFiles {
+    let has_config = disk.generations.values().any(|files| files.generation.release().is_some());
+    let kinds = [
+        (InstalledKind::Unit, disk.unit.is_some()),
+        (InstalledKind::Release, !disk.releases.is_empty()),
+        (InstalledKind::Config, has_config),
+        (InstalledKind::Record, disk.active.is_some()),
+        (InstalledKind::Data, disk.has_any_data()),
+    ];
+    let file =
+        |(kind, is_there): (_, bool)| is_there.then(|| InstalledFile { kind, path: format!("/{kind:?}"), bytes: 1 });
+    InstalledFiles { ours: kinds.into_iter().filter_map(file).collect(), others: Vec::new() }
 }
 
 fn unit(machine: &Machine, host: &Host) -> UnitState {
@@ -121,7 +144,7 @@ fn files(facts: &mut HostFacts, disk: &Disk, host: &Host) {
         let unit = FileKind::File { sha256: text.sha256.clone() };
         facts.files.insert(layout.unit_file(), state(unit, 0o644, "root:root"));
     }
-    for name in BINARIES.iter().filter(|_| disk.active.is_some()) {
+    for name in BINARIES.iter().filter(|_| disk.active.is_some() && !disk.releases.is_empty()) {
         let link = FileKind::Link { target: format!("{}/bin/{name}", layout.active()) };
         facts.files.insert(format!("{}/{name}", paths.bin), state(link, 0o777, "root:root"));
     }

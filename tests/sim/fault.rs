@@ -75,7 +75,7 @@ impl Site {
                 let bearable = self.disks_lost + 1 < quorum(hosts);
                 if bearable && self.machines[place].disk.data.as_ref().is_some_and(|data| !data.foreign) {
                     self.disks_lost += 1;
-                    self.machines[place].disk.data = None;
+                    self.machines[place].disk.lose_data();
                     // systemd starts the process again, and not the controller.
                     self.machines[place].started_by_us = false;
                     self.crash(place, "the disk is gone");

@@ -59,7 +59,7 @@ impl Site {
         let cluster = self.cluster_of(place).filter(|_| self.is_healthy(place) && self.votes(place));
         let mut others = cluster.map(|cluster| self.clusters[cluster].voters()).unwrap_or_default();
         others.retain(|other| *other != place);
-        if others.is_empty() {
+        if others.is_empty() || (by_controller && self.controller.outage) {
             return;
         }
         let voters = others.len() + 1;

@@ -2,7 +2,7 @@
 
 use crate::host_files::{HostFiles, Release, Text};
 use etcd::identity::{ClusterId, MemberId};
-use etcd_ha::host::{HostFacts, digest_of};
+use etcd_ha::host::{HostFacts, OtherHost, digest_of};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -62,6 +62,12 @@ pub struct Disk {
     /// The file that allows a first start.
     pub join: Option<String>,
     pub data: Option<Data>,
+    /// Whether the data of a removed member lies beside it.
+    pub retired: bool,
+    /// The members that stayed when this one was removed.
+    pub successors: Vec<OtherHost>,
+    /// The hosts that restores have left out.
+    pub left_out: Vec<OtherHost>,
 }
 
 #[derive(Debug, Clone)]
@@ -205,6 +211,26 @@ impl Disk {
         }
         (self.rollback, self.rolled_back) = (false, None);
         self.prune();
+    }
+
+    /// Whether the data folder has anything, in use or not.
+    pub fn has_any_data(&self) -> bool {
+        self.data.is_some() || self.retired
+    }
+
+    /// Empties the data folder.
+    pub fn lose_data(&mut self) {
+        (self.data, self.retired) = (None, false);
+    }
+
+    /// Deletes all but the data, and the environment file that names its cluster.
+    pub fn delete_files(&mut self) {
+        let old = std::mem::take(self);
+        if let Some((name, mut files)) = old.active.clone().zip(old.files().cloned()).filter(|_| old.has_any_data()) {
+            files.generation.files.retain(|name, _| name == "etcd.conf");
+            (self.active, self.generations) = (Some(name.clone()), [(name, files)].into());
+        }
+        (self.data, self.retired) = (old.data, old.retired);
     }
 
     pub fn prune(&mut self) {

@@ -1,7 +1,7 @@
 //! What the controller observes of the simulated hosts and members.
 
 use crate::controller::Sim;
-use crate::facts::observed_facts;
+use crate::facts::{installed, observed_facts};
 use crate::host_files::{pki, place};
 use crate::machine::{Phase, Stage};
 use crate::shared::Decided;
@@ -177,8 +177,11 @@ impl Sim<'_> {
         let deployed = |facts: Arc<HostFacts>| facts.unit_text.is_some() || facts.unit.runs();
         let deployed = self.places().filter_map(|(place, _)| seen(place)).any(deployed);
         let members = if needs.members || deployed { Some(self.members(since).await) } else { None };
-        let mut desired = BTreeMap::new();
+        let (mut desired, mut files) = (BTreeMap::new(), BTreeMap::new());
         if let Some((place, host)) = self.places().find(|(_, host)| one.is_some_and(|one| one.name == host.name)) {
+            if needs.installed {
+                files.insert(host.name.as_str(), Arc::new(installed(&self.site.borrow().machines[place].disk)));
+            }
             if needs.desired {
                 let membership = membership.as_ref().map_err(|_| self.lost(place, "it cannot be reached"))?;
                 desired.insert(host.name.as_str(), self.desired(host, membership).await?);
@@ -188,7 +191,7 @@ impl Sim<'_> {
             inventory: &self.scope.inventory,
             facts: self.places().filter_map(|(place, host)| Some((host.name.as_str(), seen(place)?))).collect(),
             desired,
-            installed: BTreeMap::new(),
+            installed: files,
             membership: membership.ok().map(|decided| (*decided).clone()),
             members,
             agreed_version: None,

@@ -26,6 +26,10 @@ pub enum Event {
     Restart(usize, u32),
     /// The rollback timer expires.
     RollBack(usize),
+    /// A timer starts the unit.
+    Start(usize),
+    /// The host is back after a reboot on request.
+    Boot(usize),
     Election(usize),
     StartFault(usize),
     EndFault(Fault),
@@ -77,6 +81,8 @@ pub struct Controller {
     pub steps: usize,
     /// When the members were last asked.
     pub asked_at: Time,
+    /// Whether the user has asked to take all members down.
+    pub outage: bool,
     /// The number of changes that it made.
     pub changes: usize,
 }
@@ -190,6 +196,8 @@ impl Site {
                 self.machines[place].timer = None;
                 self.rollback(place, false);
             }
+            Event::Start(place) if self.machines[place].up => self.start_member(place),
+            Event::Boot(place) => self.power_on(place),
             Event::Election(cluster) => self.elect_leader(cluster),
             Event::StartFault(index) => self.start_fault(self.faults[index].1),
             Event::EndFault(fault) => self.end_fault(fault),
@@ -220,7 +228,7 @@ impl Site {
             return self.fail(place, 203, "etcd.service: Failed at step EXEC");
         };
         let (environment, release) = (&files.environment, &files.release);
-        if !machine.disk.releases.contains_key(&release.version) {
+        if !machine.disk.releases.contains_key(&release.version) || files.generation.release().is_none() {
             return self.fail(place, 203, "etcd.service: Failed at step EXEC");
         }
         if self.guard && machine.disk.data.is_none() && machine.disk.join.is_none() {

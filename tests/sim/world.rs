@@ -55,9 +55,10 @@ impl World for Sim<'_> {
         }
     }
 
-    async fn probe(&self, host: &Host, _script: &str) -> Result<i64, TaskError> {
+    async fn probe(&self, host: &Host, script: &str) -> Result<i64, TaskError> {
         self.connect(place(&host.address)).await?;
-        Ok(1)
+        // Every host is due for a reboot.
+        Ok(i64::from(!script.starts_with("REQUIRED=")))
     }
 
     async fn apply(&self, task: &HostTaskKind, node: &HostNode<'_>) -> Result<bool, TaskError> {
@@ -97,12 +98,20 @@ impl World for Sim<'_> {
             return self.change_list(&node.host.name, change).await.map(|()| false);
         }
         let host_files = node.desired().ok().map(|desired| self.cache.host_files(desired));
-        self.script(place, &steps(task, node, host_files)).await?;
+        let ran = self.script(place, &steps(task, node, host_files)).await;
+        if let HostTaskKind::Reboot(_) = task {
+            return self.wait_for_boot(place, &node.facts.boot_id).await.map(|()| false);
+        }
+        ran?;
         let patience = Time::try_from(self.shared.patience.as_millis()).unwrap_or(Time::MAX);
         match task {
             HostTaskKind::Start(_) => Ok(!self.until(place, Stage::Peers, LISTEN_LIMIT).await?),
             HostTaskKind::Restart(_) if node.turn.is_some_and(|turn| turn.without_quorum) => {
                 self.until(place, Stage::Peers, LISTEN_LIMIT).await.map(|_| false)
+            }
+            HostTaskKind::Crash(_) => {
+                self.wait(5000).await;
+                self.until(place, Stage::Ready, patience).await.map(|_| false)
             }
             HostTaskKind::Restart(_) => self.until(place, Stage::Ready, patience).await.map(|_| false),
             _ => Ok(false),
