@@ -2,6 +2,7 @@
 
 use crate::host_files::HostFiles;
 use crate::machine::{Stage, Time};
+use crate::restoring::{self, RestoreStep};
 use crate::site::{Event, Site};
 use etcd_ha::cluster::HostNode;
 use etcd_ha::cluster::left_out::host_of;
@@ -59,6 +60,9 @@ pub enum Step {
     DeleteData,
     /// Deletes releases and configuration. If data stays, so does the file that names its cluster.
     DeleteFiles,
+    /// Replaces the list of the hosts that restores have left out.
+    NoteLeftOut(Vec<OtherHost>),
+    Restore(RestoreStep),
 }
 
 /// The steps of a task on the host.
@@ -95,11 +99,12 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: Option<Rc<Hos
             stop.into_iter().chain(task.data.then_some(Step::DeleteData)).chain([Step::DeleteFiles]).collect()
         }
         HostTaskKind::Confirm(_) => vec![Step::StopTimer, Step::Confirm],
-        other => panic!("the simulation does not know what `{}` does", other.name()),
+        other => restoring::steps(other, node)
+            .unwrap_or_else(|| panic!("the simulation does not know what `{}` does", other.name())),
     }
 }
 
-fn activate(node: &HostNode<'_>, generation: String, newer: bool, join: Option<String>) -> Vec<Step> {
+pub fn activate(node: &HostNode<'_>, generation: String, newer: bool, join: Option<String>) -> Vec<Step> {
     let mut steps = vec![Step::CheckStaged(generation.clone())];
     let turn = node.turn.filter(|_| node.facts.active.as_ref().is_some_and(|active| *active != generation));
     if turn.is_some() || node.facts.kept().is_some() {
@@ -124,7 +129,7 @@ fn renew(node: &HostNode<'_>) -> Vec<Step> {
     turn.map(|turn| Step::RenewTimer(turn.patience)).into_iter().collect()
 }
 
-fn start(node: &HostNode<'_>) -> Vec<Step> {
+pub fn start(node: &HostNode<'_>) -> Vec<Step> {
     let unit = &node.facts.unit;
     let mut steps = renew(node);
     steps.push(if unit.enabled == "enabled" { Step::Reload } else { Step::Enable });
@@ -225,6 +230,8 @@ impl Site {
                 machine.served = false;
             }
             Step::DeleteFiles => disk.delete_files(),
+            Step::NoteLeftOut(hosts) => disk.left_out.clone_from(hosts),
+            Step::Restore(step) => self.run_restore_step(place, step)?,
             Step::RollBack => {
                 machine.timer = None;
                 if disk.rollback {
@@ -313,38 +320,8 @@ impl Site {
     }
 }
 
-/// The name of a step in the trace.
-fn name(step: &Step) -> &'static str {
-    match step {
-        Step::Prepare => "create user and folders",
-        Step::Unpack(_) => "unpack the release",
-        Step::Stage(..) => "stage a generation",
-        Step::CheckStaged(_) => "check that it is staged",
-        Step::Keep { newer: false } => "keep the active generation as the fallback",
-        Step::Keep { newer: true } => "keep the active generation as the newer one",
-        Step::StartTimer(_) => "start the rollback timer",
-        Step::RenewTimer(_) => "start the rollback timer again, if it is old",
-        Step::StopTimer => "stop the rollback timer",
-        Step::Allow(_) => "allow the first start",
-        Step::Activate(_) => "activate the generation",
-        Step::InstallUnit => "install the unit",
-        Step::Enable => "systemctl enable",
-        Step::Reload => "systemctl daemon-reload",
-        Step::Prune => "delete other generations",
-        Step::Confirm => "confirm the change",
-        Step::StopForStart => "systemctl stop, to start it",
-        Step::Start => "systemctl start",
-        Step::Restart => "systemctl restart",
-        Step::RollBack => "roll the change back now",
-        Step::Disable => "systemctl disable",
-        Step::Stop => "systemctl stop",
-        Step::PutAside => "move the data aside",
-        Step::NoteSuccessors(_) => "note the members that stay",
-        Step::DropPrevious => "forget the previous generation",
-        Step::Kill => "kill etcd",
-        Step::Reboot => "reboot",
-        Step::DeleteUnit => "delete the unit",
-        Step::DeleteData => "delete the data",
-        Step::DeleteFiles => "delete the other files",
-    }
+/// The name of a step in the trace, without large values.
+fn name(step: &Step) -> String {
+    let text = format!("{step:?}");
+    if text.len() < 40 { text } else { text.split(['{', '"']).next().unwrap_or_default().to_owned() }
 }

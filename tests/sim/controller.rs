@@ -5,6 +5,7 @@ use crate::facts::boot_id;
 use crate::fault::Trigger;
 use crate::host_files::{Cache, MAX_HOSTS, Variant, name, place};
 use crate::machine::{Phase, Stage, Time};
+use crate::restoring::RestoreStep;
 use crate::shared::{Decided, Shared};
 use crate::site::Site;
 use etcd_ha::cluster::health::ClusterHealth;
@@ -186,7 +187,9 @@ impl<'a> Sim<'a> {
     pub async fn script(&self, place: usize, script: &[Step]) -> Result<(), TaskError> {
         self.connect(place).await?;
         let boot = self.site.borrow().machines[place].boot;
-        let streams = script.iter().any(|step| matches!(step, Step::Unpack(_) | Step::Stage(..)));
+        let streams = script
+            .iter()
+            .any(|step| matches!(step, Step::Unpack(_) | Step::Stage(..) | Step::Restore(RestoreStep::Unpack(_))));
         let (mut alone, mut cut) = (false, false);
         for step in script {
             let done = {

@@ -2,6 +2,7 @@
 
 use crate::machine::{Data, Disk, Machine, Phase, Stage};
 use crate::site::Site;
+use etcd_ha::desired::config::fence_address;
 use etcd_ha::host::{
     BINARIES, DataDir, FileKind, FileState, HostFacts, HostLayout, InstalledFile, InstalledFiles, InstalledKind,
     Process, Release, Space, UnitState,
@@ -55,7 +56,9 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
     }
     if let Some(process) = &machine.process {
         let generation = process.environment.digest.clone();
-        facts.process = Some(Process { generation, variables: process.environment.options.clone() });
+        let mut variables = process.environment.options.clone();
+        variables.extend(process.fenced.then(|| format!("ETCD_LISTEN_CLIENT_URLS={}", fence_address(host).url())));
+        facts.process = Some(Process { generation, variables });
         if process.stage >= Stage::Peers {
             facts.listening.insert(host.peer_port);
         }
@@ -64,6 +67,7 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
         }
     }
     files(&mut facts, disk, host);
+    disk.restores.add_to(&mut facts);
     facts
 }
 
@@ -84,7 +88,7 @@ pub fn installed(disk: &Disk) -> InstalledFiles {
     let kinds = [
         (InstalledKind::Unit, disk.unit.is_some()),
         (InstalledKind::Release, !disk.releases.is_empty()),
-        (InstalledKind::Config, has_config),
+        (InstalledKind::Config, has_config || disk.restores.notes().next().is_some()),
         (InstalledKind::Record, disk.active.is_some()),
         (InstalledKind::Data, disk.has_any_data()),
     ];

@@ -1,6 +1,7 @@
 //! A simulated host: its disk, systemd, and the process of its member.
 
 use crate::host_files::{HostFiles, Release, Text};
+use crate::restoring::Restores;
 use etcd::identity::{ClusterId, MemberId};
 use etcd_ha::host::{HostFacts, OtherHost, digest_of};
 use std::collections::BTreeMap;
@@ -68,6 +69,7 @@ pub struct Disk {
     pub successors: Vec<OtherHost>,
     /// The hosts that restores have left out.
     pub left_out: Vec<OtherHost>,
+    pub restores: Restores,
 }
 
 #[derive(Debug, Clone)]
@@ -117,6 +119,8 @@ pub struct Process {
     /// The file that allows a first start, if it existed.
     pub join: Option<String>,
     pub stage: Stage,
+    /// Whether it listens for clients only on an address that they do not know.
+    pub fenced: bool,
     /// Whether the process stays at its stage forever.
     pub hangs: bool,
     /// Whether the process is about to serve.
@@ -215,12 +219,12 @@ impl Disk {
 
     /// Whether the data folder has anything, in use or not.
     pub fn has_any_data(&self) -> bool {
-        self.data.is_some() || self.retired
+        self.data.is_some() || self.retired || !self.restores.folders.is_empty()
     }
 
     /// Empties the data folder.
     pub fn lose_data(&mut self) {
-        (self.data, self.retired) = (None, false);
+        (self.data, self.retired, self.restores.folders) = Default::default();
     }
 
     /// Deletes all but the data, and the environment file that names its cluster.
@@ -230,7 +234,7 @@ impl Disk {
             files.generation.files.retain(|name, _| name == "etcd.conf");
             (self.active, self.generations) = (Some(name.clone()), [(name, files)].into());
         }
-        (self.data, self.retired) = (old.data, old.retired);
+        (self.data, self.retired, self.restores.folders) = (old.data, old.retired, old.restores.folders);
     }
 
     pub fn prune(&mut self) {

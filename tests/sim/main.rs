@@ -5,7 +5,9 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, missing_docs)]
 
 mod act;
+mod clients;
 mod controller;
+mod evidence;
 mod facts;
 mod fault;
 mod history;
@@ -18,6 +20,7 @@ mod observe;
 mod raft;
 mod random;
 mod request;
+mod restoring;
 mod scenario;
 mod shared;
 mod site;

@@ -1,5 +1,6 @@
 //! The member lists of clusters, and their changes by etcd's rules.
 
+use crate::clients::Content;
 use crate::host_files::{address, name, place};
 use crate::machine::{Data, Stage};
 use crate::site::Site;
@@ -27,8 +28,11 @@ pub struct Cluster {
     pub minor: u64,
     /// The members as etcd lists them.
     pub listed: OnceCell<Vec<Listed>>,
+    /// The snapshot that it was restored from, and the revision before its first entry.
+    pub origin: Option<Content>,
+    pub first_revision: i64,
     /// The ID of the next member that is added.
-    next: u64,
+    pub next: u64,
 }
 
 /// An entry of the member list.
@@ -53,8 +57,21 @@ impl Member {
 
 impl Cluster {
     pub fn new(id: ClusterId, members: Vec<Member>) -> Self {
-        let (leader, voting, listed) = (None, false, OnceCell::new());
-        Self { id, members, leader, term: 1, committed: 0, old: 0, voting, minor: 0, listed, next: 1000 }
+        let (leader, voting, listed, origin, first_revision) = (None, false, OnceCell::new(), None, 1);
+        Self {
+            id,
+            members,
+            leader,
+            term: 1,
+            committed: 0,
+            old: 0,
+            voting,
+            minor: 0,
+            listed,
+            origin,
+            first_revision,
+            next: 1000,
+        }
     }
 
     /// The member that the cluster has for this host.
@@ -166,6 +183,7 @@ impl Site {
         cluster.listed = OnceCell::new();
         match change {
             ListChange::Add(place) => {
+                self.machines[place].served = false;
                 cluster.next += 1;
                 cluster.members.push(Member::new(MemberId(cluster.next), place, !self.votes_at_once, String::new()));
             }

@@ -6,6 +6,7 @@ use crate::host_files::{pki, place};
 use crate::machine::{Phase, Stage};
 use crate::shared::Decided;
 use etcd::client::{CallError, Listed, MemberUrl, Report};
+use etcd::identity::ClusterId;
 use etcd_ha::cluster::bootstrap::{Found, membership_of_some};
 use etcd_ha::cluster::health::{ClusterHealth, HealthIssue, MemberProbe};
 use etcd_ha::cluster::strays::{set_apart, strays};
@@ -44,6 +45,9 @@ impl Sim<'_> {
 
     /// Decides again only if the facts have changed.
     async fn membership(&self) -> Result<Rc<Decided>, TaskError> {
+        if let Some(restore) = &self.scope.restore {
+            return Ok(Rc::new(Ok(Membership::Standing(ClusterId(restore.record.cluster_id)))));
+        }
         let (mut observations, mut failure) = (Vec::new(), None);
         for (place, host) in self.places() {
             match self.facts(host).await.or_else(|error| self.hosts[place].last.borrow().clone().ok_or(error)) {
@@ -73,18 +77,18 @@ impl Sim<'_> {
     }
 
     /// The answer of the member at this place, if the controller asks through its host.
-    fn report(&self, place: usize) -> Result<Report, CallError> {
+    pub fn report(&self, place: usize) -> Result<Report, CallError> {
         if !self.reached(place) {
             return Err(CallError::Ssh("the connection timed out".to_owned()));
         }
-        self.site.borrow().report(place)
+        self.site.borrow().report(place, self.scope.restore.is_some())
     }
 
     /// The same through another host.
     pub fn report_through_others(&self, place: usize) -> Option<Report> {
         let site = self.site.borrow();
         let reaches = |(from, _): (usize, _)| from != place && self.reached(from) && site.reaches(from, place);
-        self.places().any(reaches).then(|| site.report(place).ok())?
+        self.places().any(reaches).then(|| site.report(place, false).ok())?
     }
 
     /// Why a member that the inventory lacks does not count for the quorum.

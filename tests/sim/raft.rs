@@ -87,7 +87,10 @@ impl Site {
             return;
         }
         for cluster in 0..self.clusters.len() {
-            self.replicate(cluster, passed * self.writes);
+            let is_open = self.clusters[cluster].leader.is_some() && self.endpoints(cluster).next().is_some();
+            if self.replicate(cluster, if is_open { passed * self.writes } else { 0 }) && is_open {
+                self.acknowledge(cluster);
+            }
         }
     }
 
@@ -349,10 +352,11 @@ impl Site {
         }
     }
 
-    /// The member's answer to a client that reaches its host.
-    pub fn report(&self, place: usize) -> Result<Report, CallError> {
+    /// The member's answer to a client that reaches its host, and may know the address behind the fence.
+    pub fn report(&self, place: usize, behind_fence: bool) -> Result<Report, CallError> {
         let machine = &self.machines[place];
-        let serves = machine.stage().is_some_and(|stage| stage >= Stage::Serves);
+        let is_hidden = machine.process.as_ref().is_some_and(|process| process.fenced && !behind_fence);
+        let serves = machine.stage().is_some_and(|stage| stage >= Stage::Serves) && !is_hidden;
         let cluster = self.cluster_of(place).filter(|_| serves).map(|cluster| &self.clusters[cluster]);
         let (Some(cluster), Some(data), Some(process)) = (cluster, &machine.disk.data, &machine.process) else {
             return Err(CallError::Tcp(format!("`{}:2379` refused the connection", address(place))));

@@ -1,15 +1,11 @@
-//! The simulated hosts and user, as `operations::run` sees them.
+//! The request and the user of a scenario.
 
-use crate::controller::Sim;
 use crate::host_files::name;
 use crate::scenario::{Order, PlaybookKind};
 use common::error::Error;
 use etcd_ha::desired::upgrade::Choice;
-use etcd_ha::fleet::TaskError;
 use etcd_ha::inventory::Inventory;
-use etcd_ha::operations::{
-    Evidence, Intent, NamedHost, Need, NotStarted, Outcome, Pass, Remark, Request, Scope, Site, User,
-};
+use etcd_ha::operations::{Intent, NamedHost, NotStarted, Outcome, Pass, Remark, Request, User};
 use etcd_ha::playbook::Playbook;
 use std::sync::Arc;
 
@@ -33,32 +29,6 @@ impl Order {
             _ => Vec::new(),
         };
         Request { inventory, limit, intent, dry_run: false, nonce: 0 }
-    }
-}
-
-/// Only one run exists at a time, so the hosts need no lock.
-impl Site for Sim<'_> {
-    type World = Self;
-
-    fn world(&self) -> &Self {
-        self
-    }
-
-    async fn enter(&mut self, scope: &Scope) -> Result<(), TaskError> {
-        self.turn_to(scope);
-        Ok(())
-    }
-
-    async fn lock(&mut self) -> Result<(), TaskError> {
-        Ok(())
-    }
-
-    async fn inventory(&mut self) -> Result<Arc<Inventory>, TaskError> {
-        Ok(self.scope.inventory.clone())
-    }
-
-    async fn find_out(&mut self, need: Need, _: &mut Evidence) -> Result<(), TaskError> {
-        panic!("the simulation cannot find out {need:?}")
     }
 }
 

@@ -1,11 +1,13 @@
 //! The simulated world: hosts, links, clusters and time. A host's `place` is its position among all hosts.
 
+use crate::clients::Clients;
 use crate::fault::{Fault, Trigger};
 use crate::host_files::Variant;
 use crate::invariants::Invariants;
 use crate::machine::{Bad, Machine, Phase, Process, Stage, Time};
 use crate::member_list::Cluster;
 use crate::random::Random;
+use etcd_ha::operations::Snapshot;
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -57,6 +59,9 @@ pub struct Site {
     /// Whether members join with a vote, and not as learners.
     pub votes_at_once: bool,
     pub invariants: Invariants,
+    pub clients: Clients,
+    /// The backups, the oldest first.
+    pub backups: Vec<Snapshot>,
     /// The releases on the controller.
     pub fetched: BTreeSet<String>,
     /// The progress of the current run.
@@ -104,6 +109,8 @@ impl Site {
             guard: true,
             votes_at_once: false,
             invariants: Invariants::default(),
+            clients: Clients::default(),
+            backups: Vec::new(),
             fetched: BTreeSet::new(),
             controller: Controller::default(),
             writes: 1,
@@ -251,6 +258,7 @@ impl Site {
             release: Arc::clone(release),
             join: machine.disk.join.clone(),
             stage: Stage::Born,
+            fenced: machine.disk.restores.fenced,
             hangs: bad == Some(Bad::Hangs),
             coming: false,
             dies_after: match bad {

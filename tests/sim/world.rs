@@ -7,9 +7,12 @@ use crate::machine::{Stage, Time};
 use crate::member_list::ListChange;
 use crate::raft::SNAPSHOT_COUNT;
 use etcd::client::CallError;
-use etcd_ha::cluster::{Cluster, HostNode, MemberState, Needs};
+use etcd_ha::cluster::left_out::{left_out, outside};
+use etcd_ha::cluster::restore::Action;
+use etcd_ha::cluster::{Cluster, Fact, HostNode, MemberState, Needs};
 use etcd_ha::engine::World;
 use etcd_ha::fleet::TaskError;
+use etcd_ha::host::{HostFacts, OtherHost};
 use etcd_ha::inventory::Host;
 use etcd_ha::tasks::{ControllerTaskKind, HostTaskKind, successor};
 use tokio::time::Instant;
@@ -23,6 +26,22 @@ impl Sim<'_> {
         let members = self.members(Some(Instant::now())).await;
         let (_, report) = members.reports().max_by_key(|(_, report)| report.status.leader.is_some())?;
         self.site.borrow().cluster_with(report.status.cluster)
+    }
+
+    /// Gives hosts another list of those that were left out.
+    async fn note_left_out(
+        &self,
+        cluster: &Cluster<'_>,
+        list: impl Fn(&HostFacts) -> Option<Vec<OtherHost>>,
+    ) -> Result<(), TaskError> {
+        for (place, host) in self.places() {
+            let Fact::Known(facts) = cluster.node(host).facts() else { continue };
+            if let Some(list) = list(facts).filter(|list| *list != facts.left_out) {
+                self.script(place, &[Step::NoteLeftOut(list)]).await?;
+                self.forget(host, true).await;
+            }
+        }
+        Ok(())
     }
 
     /// Changes the member list through the leader.
@@ -105,7 +124,9 @@ impl World for Sim<'_> {
         ran?;
         let patience = Time::try_from(self.shared.patience.as_millis()).unwrap_or(Time::MAX);
         match task {
-            HostTaskKind::Start(_) => Ok(!self.until(place, Stage::Peers, LISTEN_LIMIT).await?),
+            HostTaskKind::Start(_) | HostTaskKind::StartRestored(_) => {
+                Ok(!self.until(place, Stage::Peers, LISTEN_LIMIT).await?)
+            }
             HostTaskKind::Restart(_) if node.turn.is_some_and(|turn| turn.without_quorum) => {
                 self.until(place, Stage::Peers, LISTEN_LIMIT).await.map(|_| false)
             }
@@ -139,6 +160,29 @@ impl World for Sim<'_> {
                 if let Some(id) = cluster.node(host).listed().required()? {
                     self.site.borrow_mut().hand_over_leadership(place(&host.address));
                     self.change_list("controller", ListChange::Remove(id)).await?;
+                }
+            }
+            ControllerTaskKind::LeaveOut(_) => {
+                let restore = self.scope.restore.as_ref().expect("the task needs it");
+                let earlier = left_out(cluster.inventory, cluster.observed().map(|(_, facts)| facts));
+                let list = outside(cluster.inventory, earlier.into_iter().chain(restore.left_out.clone()));
+                let takes_part = |facts: &HostFacts| restore.action == Action::Restore || facts.restore.is_some();
+                self.note_left_out(cluster, |facts| takes_part(facts).then(|| list.clone())).await?;
+                for host in &restore.to_disable {
+                    self.script(place(&host.address), &[Step::StopTimer, Step::Disable, Step::Stop]).await?;
+                }
+            }
+            ControllerTaskKind::ForgetLeftOut(_) => {
+                let address = &cluster.leaving().expect("the task needs it").address;
+                let others = |facts: &HostFacts| {
+                    facts.left_out.iter().filter(|other| other.address != *address).cloned().collect()
+                };
+                self.note_left_out(cluster, |facts| Some(others(facts))).await?;
+            }
+            ControllerTaskKind::VerifyRestore(_) => {
+                for (place, host) in self.places() {
+                    self.call(5).await;
+                    self.report(place).map_err(|source| TaskError::Member { member: host.name.clone(), source })?;
                 }
             }
             // These only look: at the members' hashes, which the simulation does not have.

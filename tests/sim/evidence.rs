@@ -1,0 +1,130 @@
+//! The simulated hosts as the site of `operations::run`, and the answers to what its decisions ask.
+
+use crate::clients::Content;
+use crate::controller::Sim;
+use crate::host_files::{address, place};
+use crate::machine::Data;
+use crate::site::Site;
+use etcd::wal::Wal;
+use etcd_ha::fleet::TaskError;
+use etcd_ha::host::OtherHost;
+use etcd_ha::inventory::Inventory;
+use etcd_ha::operations::{self, Evidence, Need, Origin, Scope, Snapshot};
+use std::sync::Arc;
+
+/// Only one run exists at a time, so the hosts need no lock.
+impl operations::Site for Sim<'_> {
+    type World = Self;
+
+    fn world(&self) -> &Self {
+        self
+    }
+
+    async fn enter(&mut self, scope: &Scope) -> Result<(), TaskError> {
+        self.turn_to(scope);
+        Ok(())
+    }
+
+    async fn lock(&mut self) -> Result<(), TaskError> {
+        self.forget_all();
+        Ok(())
+    }
+
+    async fn inventory(&mut self) -> Result<Arc<Inventory>, TaskError> {
+        Ok(self.scope.inventory.clone())
+    }
+
+    async fn find_out(&mut self, need: Need, evidence: &mut Evidence) -> Result<(), TaskError> {
+        self.call(20).await;
+        match need {
+            Need::Observation(needs) => evidence.needs = needs,
+            Need::Hosts(hosts) => {
+                for host in &hosts {
+                    evidence.hosts.insert(OtherHost::of(host), self.facts(host).await.ok());
+                }
+            }
+            Need::Answers(hosts) => {
+                let answer = |host: OtherHost| (host.clone(), self.report_through_others(place(&host.address)));
+                evidence.answers.extend(hosts.into_iter().map(answer));
+            }
+            Need::Logs => {
+                // A file without records, which begins after the last entry.
+                let wal = |content: Content| Wal::named(&format!("0-{:x}.wal", content.log + 1));
+                let logs =
+                    self.places().filter_map(|(place, host)| Some((host.name.clone(), wal(self.content(place)?)?)));
+                evidence.logs = Some(logs.collect());
+            }
+            Need::Revision => {
+                let answering = self.places().filter(|(place, _)| self.report(*place).is_ok());
+                let revisions =
+                    answering.filter_map(|(place, _)| Some(self.site.borrow().revision(self.content(place)?)));
+                evidence.revision = Some(revisions.max().unwrap_or_default());
+            }
+            Need::Snapshot(origin) => {
+                let snapshot = self.open(&origin).await?;
+                evidence.set_snapshot(origin, snapshot);
+            }
+            // Simulated data is never damaged.
+            Need::Proof => evidence.proven = true,
+            Need::Hash(bumped) => _ = evidence.hashes.insert(bumped, 0),
+            Need::NewerBackup(host, revision) => {
+                let (site, own) = (self.site.borrow(), self.content(place(&host.address)));
+                let is_newer = |backup: &&Snapshot| {
+                    own.is_some_and(|own| {
+                        own.cluster == Content::named(&backup.name).cluster && site.revision(own) < backup.newest
+                    })
+                };
+                let newer =
+                    site.backups.iter().rfind(is_newer).map(|backup| format!("the backup `{}` is newer", backup.name));
+                evidence.newer_backups.insert(revision, newer);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Sim<'_> {
+    /// The data of the member at this place, if its host can be reached.
+    fn content(&self, place: usize) -> Option<Content> {
+        let site = self.site.borrow();
+        site.content_of(site.machines[place].disk.data.as_ref().filter(|_| self.reached(place))?)
+    }
+
+    async fn open(&self, origin: &Origin) -> Result<Snapshot, TaskError> {
+        let (place, content) = match origin {
+            Origin::Backup(name) => {
+                let site = self.site.borrow();
+                return Ok(site.backups.iter().find(|backup| backup.name == *name).expect("a backup").clone());
+            }
+            Origin::Survivor(host) => (place(&host.address), self.content(place(&host.address))),
+            Origin::Before(record, holders) => {
+                let site = self.site.borrow();
+                let old = |place: usize| -> Option<&Data> {
+                    site.machines[place].disk.restores.folders.get(&record.cluster_id)?.old.as_ref()
+                };
+                let holders = self.places().filter(|(_, host)| holders.contains_key(&host.name));
+                let contents = holders.map(|(place, _)| (place, old(place).and_then(|data| site.content_of(data))));
+                contents.max_by_key(|(_, content)| content.map(|content| content.log)).expect("a holder")
+            }
+        };
+        self.call(500).await;
+        self.connect(place).await?;
+        Ok(self.site.borrow().snapshot(content.ok_or_else(|| self.lost(place, "its data is gone"))?))
+    }
+}
+
+impl Site {
+    pub fn snapshot(&self, content: Content) -> Snapshot {
+        let (cluster, revision) = (&self.clusters[content.cluster], self.revision(content));
+        Snapshot {
+            name: content.to_string(),
+            sha256: content.to_string(),
+            size: 25_000,
+            revision,
+            newest: revision,
+            version: Some(semver::Version::new(3, cluster.minor.max(5), 0)),
+            peer_urls: cluster.members.iter().map(|member| format!("https://{}:2380", address(member.place))).collect(),
+            ..Snapshot::default()
+        }
+    }
+}
