@@ -1,81 +1,26 @@
 //! A history: a cluster, the desired changes, the faults meanwhile, and the checks of the outcome.
 
-use crate::controller::Sim;
-use crate::facts::observe;
-use crate::fault::Trigger;
-use crate::host_files::{Cache, Variant};
+use crate::host_files::Variant;
 use crate::invariants::Violation;
-use crate::machine::{Bad, Machine, Stage};
+use crate::machine::{Bad, Machine};
 use crate::random::Random;
 use crate::request::Agrees;
-use crate::scenario::{Order, PlaybookKind, Scenario, playbook};
-use crate::shared::{Clock, DecideMembership, Shared, ShowFacts};
-use crate::site::{Controller, Site};
+use crate::runner::{Runner, check_reasons};
+use crate::scenario::{Order, PlaybookKind, Scenario};
+use crate::shared::{Clock, Shared};
+use crate::site::Site;
 use common::error::{ExitStatus, Explain, line};
-use etcd::identity::ClusterId;
-use etcd_ha::cluster::bootstrap::membership;
-use etcd_ha::cluster::gate::{GateFn, gate};
 use etcd_ha::cluster::health::quorum;
-use etcd_ha::desired::Membership;
-use etcd_ha::desired::config::{CLUSTER_ID, value_of};
 use etcd_ha::engine::Run;
-use etcd_ha::operations::{self, NextPassFn, Settings, next_pass};
-use etcd_ha::playbook::Playbook;
-use etcd_ha::report::Reporter;
 use std::cell::RefCell;
-use std::collections::HashMap;
-use std::future::Future as _;
-use std::pin::pin;
-use std::task::Poll;
 use std::time::Duration;
-use tokio::runtime::{Builder, Runtime};
 
-/// The time limit for a run. No run may take longer.
-const TIME_LIMIT: Duration = Duration::from_secs(1800);
-/// The maximum number of calls in a run.
-const MAX_CALLS: usize = 200_000;
 /// The time in milliseconds after which every host has rolled back a failed change, and its member runs again.
 const ROLLBACK_TIME: u64 = 300_000;
 /// The maximum number of runs that the cluster may need after all faults have ended.
 const MAX_EXTRA_RUNS: usize = 4;
 
-/// Runs histories in one thread.
-pub struct Runner {
-    cache: Cache,
-    reporter: Reporter,
-    /// The clock is paused, and advances only while all tasks wait.
-    runtime: Runtime,
-    /// Clusters that were deployed without faults, by size.
-    deployed: RefCell<HashMap<usize, Site>>,
-    /// Whether units refuse to start a member that has lost its data.
-    pub guard: bool,
-    /// Whether members join with a vote, and not as learners.
-    pub votes_at_once: bool,
-    pub gate: GateFn,
-    pub next_pass: NextPassFn,
-    pub decide: DecideMembership,
-    /// Changes the facts about a host before tasks see them.
-    pub show: ShowFacts,
-    pub playbooks: fn(PlaybookKind) -> &'static Playbook,
-}
-
 impl Runner {
-    pub fn new() -> Self {
-        Self {
-            cache: Cache::default(),
-            reporter: Reporter::new(Vec::new()),
-            runtime: Builder::new_current_thread().enable_time().start_paused(true).build().expect("a runtime"),
-            deployed: RefCell::default(),
-            guard: true,
-            votes_at_once: false,
-            gate,
-            next_pass,
-            decide: membership,
-            show: |facts| facts,
-            playbooks: playbook,
-        }
-    }
-
     /// Runs the history of `seed`. Returns the first violation, and the trace if it is requested.
     pub fn run_history(&self, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
         let mut random = Random::new(seed);
@@ -92,7 +37,7 @@ impl Runner {
     }
 
     /// A healthy cluster with this number of members.
-    fn deployed(&self, hosts: usize) -> Site {
+    pub fn deployed(&self, hosts: usize) -> Site {
         if let Some(site) = self.deployed.borrow().get(&hosts) {
             return site.clone();
         }
@@ -110,14 +55,6 @@ impl Runner {
         assert!(site.now < crate::scenario::BEGIN, "{}", site.now);
         self.deployed.borrow_mut().insert(hosts, site.clone());
         site
-    }
-
-    fn shared(&self, patience: Duration, clock: Clock) -> Shared {
-        Shared { decide: self.decide, show: self.show, patience, clock }
-    }
-
-    fn block_on<T, F: Future<Output = T>>(&self, work: impl FnOnce(Clock) -> F, at: u64) -> T {
-        self.runtime.block_on(async { work(Clock::new(at)).await })
     }
 
     async fn simulate(&self, site: Site, scenario: &Scenario, clock: Clock) -> Site {
@@ -200,70 +137,23 @@ impl Runner {
             }
         }
         let inventory = self.cache.inventory(hosts, variant);
-        for (place, host) in inventory.hosts.iter().enumerate() {
-            let machine = &site.machines[place];
-            let environment = machine.disk.files().map(|files| files.environment.text.clone()).unwrap_or_default();
-            let recorded = value_of(&environment, CLUSTER_ID).and_then(|id| id.parse().ok()).unwrap_or(ClusterId(0));
-            let desired = self.cache.desired(&inventory, host, variant, &Membership::Standing(recorded), &[]);
-            let why = if machine.stage() != Some(Stage::Ready) || !site.is_healthy(place) {
-                "is not healthy"
-            } else if environment != desired.environment || machine.runs() != Some(&desired.digest) {
-                "does not run with the desired files"
-            } else if machine.disk.unconfirmed() || machine.timer.is_some() {
-                "still has its rollback timer running"
-            } else if observe(machine, host, place).has_leftovers() {
-                "still has staged files"
-            } else if site.clusters.len() != 1 || site.clusters[0].members.len() != hosts || !site.votes(place) {
-                "has no vote in the only cluster"
-            } else {
-                continue;
-            };
-            site.invariants.report(5, format!("the run reported success, but node{:02} {why}", place + 1));
+        for host in &inventory.hosts {
+            let is_alone = site.clusters.len() == 1 && site.clusters[0].members.len() == hosts;
+            let why = self.why_not_deployed(site, &inventory, host, variant);
+            if let Some(why) = why.or((!is_alone).then_some("is not in the only cluster, or that has other members")) {
+                site.invariants.report(5, format!("the run reported success, but {} {why}", host.name));
+            }
         }
     }
 
     /// Runs the program once. `None` if it was killed.
     async fn run(&self, site: &RefCell<Site>, order: Order, number: usize, shared: &Shared) -> Option<Run> {
-        let began = {
-            let mut site = site.borrow_mut();
-            site.controller = Controller::default();
-            site.record(|| format!("RUN {number}: {order:?}"));
-            site.now
-        };
-        let inventory = self.cache.inventory(order.hosts, order.variant);
-        let mut sim = Sim::new(site, &self.cache, &inventory, order.variant, number as u64, shared);
-        let request = order.request(inventory, self.playbooks);
-        let settings = Settings {
-            reporter: &self.reporter,
-            health_timeout: shared.patience,
-            forks: 64,
-            ask: None,
-            stop: sim.stop.subscribe(),
-            gate: self.gate,
-            next_pass: self.next_pass,
-        };
-        let mut work = pin!(operations::run(&request, &mut sim, &Agrees, &settings));
-        let mut limit = pin!(tokio::time::sleep(TIME_LIMIT));
-        let ended = std::future::poll_fn(|context| {
-            if let Poll::Ready(ended) = work.as_mut().poll(context) {
-                return Poll::Ready(Some(ended));
-            }
-            let mut site = site.borrow_mut();
-            if site.controller.calls > MAX_CALLS || limit.as_mut().poll(context).is_ready() {
-                site.invariants.report(4, "the run does not end".to_owned());
-            }
-            if site.controller.dead || site.invariants.violation.is_some() { Poll::Ready(None) } else { Poll::Pending }
-        });
-        let run = ended.await.map(|run| run.expect("the playbook fits").run);
-        let mut site = site.borrow_mut();
-        site.advance(shared.clock.now());
-        // Faults for this run do not start in the next one.
-        site.faults.iter_mut().for_each(|(trigger, _)| *trigger = Trigger::At(0));
-        match &run {
-            None => site.record(|| "the controller is dead".to_owned()),
-            Some(run) => check_end(&mut site, run, began, order),
-        }
-        run
+        let began = site.borrow().now;
+        site.borrow_mut().record(|| format!("RUN {number}: {order:?}"));
+        let request = order.request(self.cache.inventory(order.hosts, order.variant), self.playbooks, number as u64);
+        let run = self.execute(site, &request, order.variant, &Agrees, shared).await?.expect("the playbook fits").run;
+        check_end(&mut site.borrow_mut(), &run, began, order);
+        Some(run)
     }
 }
 
@@ -297,32 +187,12 @@ fn check_quorum(site: &mut Site) {
     }
 }
 
-/// Checks that the run completed, or failed with a reason and a valid exit status.
+/// Checks the result of a run.
 fn check_end(site: &mut Site, run: &Run, began: u64, order: Order) {
-    for failure in &run.failures {
-        site.record(|| format!("failed: {} (exit {})", line(failure), failure.exit().code()));
-    }
-    site.record(|| format!("the run ends, {} changes, stopped in {:?}", run.changes, run.stopped_in));
-    let interrupted = site.controller.interrupted;
+    check_reasons(site, run, false);
     // The run cannot know of crashes after its last observation.
     let odd = |machine: &Machine| machine.slow || machine.died > site.controller.asked_at;
     let quiet = site.last_fault.is_none_or(|last_fault| last_fault < began) && !site.machines.iter().any(odd);
-    for failure in &run.failures {
-        let fits = match failure.exit() {
-            ExitStatus::Failed | ExitStatus::Unhealthy | ExitStatus::Refused | ExitStatus::RolledBack => true,
-            ExitStatus::Interrupted => interrupted,
-            _ => false,
-        };
-        // A message that ends with a colon lacks its reason.
-        let said = failure.source.to_string();
-        let reason = said.rsplit(": ").next().is_some_and(|reason| !reason.trim().is_empty());
-        if !fits || !reason || failure.host.is_empty() {
-            site.invariants.report(4, format!("a run ended with {:?}: `{}`", failure.exit(), line(failure)));
-        }
-    }
-    if run.failures.is_empty() && run.stopped_in.is_some() && !interrupted {
-        site.invariants.report(4, "a run stopped without a reason".to_owned());
-    }
     let leaves = match order.playbook {
         PlaybookKind::Remove(place) => Some(place),
         PlaybookKind::Prune => Some(order.hosts),

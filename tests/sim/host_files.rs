@@ -19,6 +19,8 @@ use std::time::Duration;
 
 /// The maximum number of hosts.
 pub const MAX_HOSTS: usize = 7;
+/// The number of desired files above which the cache is emptied between two histories.
+const MAX_CACHED: usize = 5000;
 
 /// A desired change to the cluster, compared with the first deploy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -95,7 +97,7 @@ struct Key {
 /// Values that are created once for each thread.
 #[derive(Default)]
 pub struct Cache {
-    inventories: RefCell<HashMap<(usize, Variant), Arc<Inventory>>>,
+    inventories: RefCell<HashMap<String, Arc<Inventory>>>,
     desired: RefCell<HashMap<Key, Arc<Desired>>>,
     host_files: RefCell<HashMap<*const Desired, Rc<HostFiles>>>,
 }
@@ -103,8 +105,22 @@ pub struct Cache {
 impl Cache {
     /// The inventory with this number of hosts.
     pub fn inventory(&self, hosts: usize, variant: Variant) -> Arc<Inventory> {
-        let mut inventories = self.inventories.borrow_mut();
-        inventories.entry((hosts, variant)).or_insert_with(|| Arc::new(inventory(hosts, variant))).clone()
+        self.parsed(&inventory_text(hosts, variant))
+    }
+
+    pub fn parsed(&self, text: &str) -> Arc<Inventory> {
+        let parse =
+            || Inventory::parse(Path::new("prod.yaml"), text).unwrap_or_else(|error| panic!("{error:?}\n{text}"));
+        self.inventories.borrow_mut().entry(text.to_owned()).or_insert_with(|| Arc::new(parse())).clone()
+    }
+
+    /// Forgets everything once there is too much. Each restore and each set of hosts has files of its own.
+    pub fn limit_size(&self) {
+        if self.desired.borrow().len() > MAX_CACHED {
+            self.inventories.take();
+            self.desired.take();
+            self.host_files.take();
+        }
     }
 
     /// The desired files of a host. `members` are those of the cluster that it joins.
@@ -169,7 +185,7 @@ pub fn place(address: &str) -> usize {
     address.rsplit('.').next().and_then(|last| last.parse::<usize>().ok()).expect("the address of a host") - 55
 }
 
-fn inventory(hosts: usize, variant: Variant) -> Inventory {
+pub fn inventory_text(hosts: usize, variant: Variant) -> String {
     let version = match variant {
         Variant::Patch => "3.5.33",
         Variant::Minor => "3.6.14",
@@ -185,7 +201,7 @@ fn inventory(hosts: usize, variant: Variant) -> Inventory {
         let own = if variant == Variant::Own(place) { ", etcd: { settings: { snapshot-count: 5000 } }" } else { "" };
         text += &format!("  - {{ name: {}, address: {}{own} }}\n", name(place), address(place));
     }
-    Inventory::parse(Path::new("prod.yaml"), &text).unwrap_or_else(|error| panic!("{error:?}\n{text}"))
+    text
 }
 
 /// The PKI of a variant. Both PKIs have the same CA, but different leaf certificates.

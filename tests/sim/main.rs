@@ -21,13 +21,14 @@ mod raft;
 mod random;
 mod request;
 mod restoring;
+mod runner;
 mod scenario;
 mod shared;
 mod site;
 mod world;
 
-use history::Runner;
 use invariants::Violation;
+use runner::Runner;
 use std::panic::AssertUnwindSafe;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};

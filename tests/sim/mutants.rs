@@ -1,7 +1,7 @@
 //! Tests the simulation itself: each mutant breaks etcd-ha in one place, and one of its invariants has to detect
 //! this.
 
-use crate::history::Runner;
+use crate::runner::Runner;
 use crate::scenario::{PlaybookKind, playbook};
 use crate::search;
 use crate::shared::Decided;

@@ -10,7 +10,12 @@ use etcd_ha::playbook::Playbook;
 use std::sync::Arc;
 
 impl Order {
-    pub fn request(self, inventory: Arc<Inventory>, playbooks: fn(PlaybookKind) -> &'static Playbook) -> Request {
+    pub fn request(
+        self,
+        inventory: Arc<Inventory>,
+        playbooks: fn(PlaybookKind) -> &'static Playbook,
+        nonce: u64,
+    ) -> Request {
         let playbook = || playbooks(self.playbook).clone();
         // A user who takes back a bad patch release allows that.
         let upgrade = Choice { downgrade: true, ..Choice::default() };
@@ -28,7 +33,7 @@ impl Order {
             PlaybookKind::DeployWithout(place) => (0..self.hosts).filter(|other| *other != place).map(name).collect(),
             _ => Vec::new(),
         };
-        Request { inventory, limit, intent, dry_run: false, nonce: 0 }
+        Request { inventory, limit, intent, dry_run: false, nonce }
     }
 }
 
