@@ -3,7 +3,6 @@
 use crate::cli::context::Context;
 use crate::cli::flags::common::{RollingArgs, select_hosts};
 use crate::cli::flags::provisioning::Provisioning;
-use crate::cli::inventory_file::rewrite;
 use crate::cli::operation::Operation;
 use crate::cli::operation::run_options::{Confirmation, RunOptions, RunSummary};
 use crate::cli::terminal::confirm::require_name;
@@ -11,7 +10,7 @@ use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::cluster::restore::{Action, Restore};
 use etcd_ha::fleet::TaskError;
-use etcd_ha::inventory::{Host, Inventory, without_host};
+use etcd_ha::inventory::{Host, Inventory};
 use etcd_ha::operations::{Data, Intent};
 
 #[derive(Debug, Args)]
@@ -23,7 +22,7 @@ pub(super) struct Restoring {
     provisioning: Provisioning,
     /// Leave out these hosts, which are gone for good, and delete them from the inventory.
     #[arg(long, value_name = "HOST", value_delimiter = ',')]
-    pub without: Vec<String>,
+    without: Vec<String>,
     /// Confirm with the cluster's name instead of typing it at the prompt.
     #[arg(long, value_name = "NAME")]
     yes_restore: Option<String>,
@@ -65,21 +64,10 @@ impl Restoring {
         data: Data,
         without: Vec<Host>,
     ) -> Result<ExitStatus, Error> {
-        let (path, hosts) = (inventory.path.clone(), inventory.hosts.len());
+        let hosts = inventory.hosts.len();
         let on_success = Box::new(move |summary: &RunSummary| {
-            let Some(restore) = &summary.restore else { return Ok(Vec::new()) };
-            let mut notes = if summary.changes > 0 { notes(restore, hosts) } else { Vec::new() };
-            for host in self.without.iter().filter(|_| restore.action == Action::Restore) {
-                let (old, by_hand) = (Inventory::text(&path)?, format!("delete `{host}` from the inventory's `hosts`"));
-                match without_host(&old, host) {
-                    Some(new) => rewrite(&path, &old, &new, &by_hand)?,
-                    None => notes.push(by_hand),
-                }
-                notes.push(format!(
-                    "{host} is no longer in the inventory; `etcd-ha status` looks for it until `etcd-ha remove {host}` retires it"
-                ));
-            }
-            Ok(notes)
+            let restore = summary.restore.as_ref().filter(|_| summary.changes > 0);
+            Ok(restore.map(|restore| notes(restore, hosts)).unwrap_or_default())
         });
         let options = RunOptions {
             rolling: RollingArgs { dry_run: self.dry_run, ..RollingArgs::default() },

@@ -46,7 +46,7 @@ fn after_leaving(inventory: &Inventory, name: &str, new: String) -> Edit {
         old: inventory.written().to_owned(),
         new,
         by_hand: format!("remove `{name}` from its `hosts` by hand"),
-        note: Some(format!("{done} {}", inventory.path.display())),
+        notes: vec![format!("{done} {}", inventory.path.display())],
     }
 }
 
@@ -112,7 +112,8 @@ impl Decision<'_> {
         if order == Order::JoinFirst {
             let both = Arc::new(inventory.edited(&with_new)?);
             let by_hand = format!("add `{}` to its `hosts` by hand", new.name);
-            let edit = (with_new != text).then(|| Edit { old: text.to_owned(), new: with_new, by_hand, note: None });
+            let edit =
+                (with_new != text).then(|| Edit { old: text.to_owned(), new: with_new, by_hand, notes: Vec::new() });
             return Ok(vec![Pass { edit, ..join(&both, &new.name)? }, leave_from(&both, built_in("remove")?)?]);
         }
         let join = join(&after, &new.name)?;

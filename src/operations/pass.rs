@@ -62,7 +62,7 @@ pub struct Edit {
     /// What the user has to do if the file cannot be written.
     pub by_hand: String,
     /// What the user is told afterwards.
-    pub note: Option<String>,
+    pub notes: Vec<String>,
 }
 
 impl Scope {

@@ -2,7 +2,7 @@
 
 use super::evidence::{Halt, Origin};
 use super::next_pass::{Decision, Remark, built_in};
-use super::pass::{Pass, Step};
+use super::pass::{Edit, Pass, Step};
 use super::request::Data;
 use crate::backup::LATEST;
 use crate::cluster::bootstrap::Found;
@@ -10,7 +10,7 @@ use crate::cluster::restore::{Action, Restore};
 use crate::diagnosis::undo::{Undo, former_inventory, require_hosts, undo};
 use crate::fleet::TaskError;
 use crate::host::{HostFacts, OtherHost, Stage};
-use crate::inventory::{Host, Inventory, with_host};
+use crate::inventory::{Host, Inventory, with_host, without_host};
 use crate::playbook::Playbook;
 use common::error::ExitStatus;
 use std::sync::Arc;
@@ -51,6 +51,23 @@ pub(super) fn pass_for(restore: Restore, inventory: &Arc<Inventory>, loss: &'sta
     Ok(pass)
 }
 
+/// The change of the inventory after a restore has left out these hosts.
+fn deletion(inventory: &Inventory, without: &[Host]) -> Option<Edit> {
+    let by_hand = |name: &str| format!("delete `{name}` from the inventory's `hosts`");
+    let (mut new, mut notes) = (inventory.written().to_owned(), Vec::new());
+    for Host { name, .. } in without {
+        match without_host(&new, name) {
+            Some(text) => new = text,
+            None => notes.push(by_hand(name)),
+        }
+        notes.push(format!(
+            "{name} is no longer in the inventory; `etcd-ha status` looks for it until `etcd-ha remove {name}` retires it"
+        ));
+    }
+    let by_hand = without.iter().map(|host| by_hand(&host.name)).reduce(|all, next| format!("{all}; {next}"))?;
+    Some(Edit { old: inventory.written().to_owned(), new, by_hand, notes })
+}
+
 impl Decision<'_> {
     pub(super) fn restore(&mut self, data: &Data, without: &[Host]) -> Result<Pass, Halt> {
         let inventory = &self.request.inventory;
@@ -74,6 +91,7 @@ impl Decision<'_> {
         if let Some(restore) = &mut pass.scope.restore {
             restore.to_disable = [to_disable, self.unnamed(restore, without)?].concat();
             restore.left_out.extend(without.iter().map(OtherHost::of));
+            pass.edit = deletion(inventory, without).filter(|_| restore.action == Action::Restore);
         }
         Ok(pass)
     }

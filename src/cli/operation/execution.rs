@@ -68,9 +68,9 @@ impl User for Dialogue<'_> {
         {
             reporter.emit(Event::Warning { host: None, message });
         }
-        if let Some(Edit { old, new, by_hand, note }) = &pass.edit {
+        if let Some(Edit { old, new, by_hand, notes }) = &pass.edit {
             rewrite(&request.inventory.path, old, new, by_hand)?;
-            edits.borrow_mut().extend(note.clone());
+            edits.borrow_mut().extend(notes.clone());
         }
         Ok(())
     }
