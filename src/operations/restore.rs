@@ -6,7 +6,8 @@ use super::pass::{Edit, Pass, Step};
 use super::request::Data;
 use crate::backup::LATEST;
 use crate::cluster::bootstrap::Found;
-use crate::cluster::restore::{Action, Restore};
+use crate::cluster::left_out::left_out;
+use crate::cluster::restore::{Action, LastRestore, Restore};
 use crate::diagnosis::undo::{Undo, former_inventory, require_hosts, undo};
 use crate::fleet::TaskError;
 use crate::host::{HostFacts, OtherHost, Stage};
@@ -51,6 +52,11 @@ pub(super) fn pass_for(restore: Restore, inventory: &Arc<Inventory>, loss: &'sta
     Ok(pass)
 }
 
+/// A pass without any play.
+fn nothing(name: &str, inventory: &Arc<Inventory>) -> Pass {
+    Pass::new(Step::Play, Playbook { name: name.to_owned(), plays: Vec::new() }, inventory)
+}
+
 /// The change of the inventory after a restore has left out these hosts.
 fn deletion(inventory: &Inventory, without: &[Host]) -> Option<Edit> {
     let by_hand = |name: &str| format!("delete `{name}` from the inventory's `hosts`");
@@ -75,6 +81,10 @@ impl Decision<'_> {
         if !matches!(data, Data::Current) {
             self.require_all_hosts()?;
         }
+        if let Some(record) = self.completed_without(data, without)? {
+            self.remarks.push(Remark::Warning(format!("{record} is complete already, so only the inventory changes")));
+            return Ok(Pass { edit: deletion(inventory, without), ..nothing("restore", inventory) });
+        }
         let mut pass = match data {
             Data::Backup { name, again, other_cluster } => {
                 pass_for(self.of_backup(name.as_deref(), *again, *other_cluster, without)?, inventory, SINCE_BACKUP)?
@@ -94,6 +104,28 @@ impl Decision<'_> {
             pass.edit = deletion(inventory, without).filter(|_| restore.action == Action::Restore);
         }
         Ok(pass)
+    }
+
+    /// The last restore, if it is the requested one and has left out these hosts. Its run ended before it changed the inventory.
+    fn completed_without(&self, data: &Data, without: &[Host]) -> Result<Option<String>, Halt> {
+        let cluster = self.cluster;
+        let serves = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
+        let left_out = left_out(cluster.inventory, cluster.observed().map(|(_, facts)| facts));
+        let are_left_out = without.iter().all(|host| left_out.iter().any(|other| other.address == host.address));
+        let last = cluster.last_restore().filter(|last| last.is_at(Stage::Done) && serves);
+        let Some(LastRestore { record, .. }) = last.filter(|_| !without.is_empty() && are_left_out) else {
+            return Ok(None);
+        };
+        let is_requested = match data {
+            Data::Backup { again: true, .. } | Data::Current => false,
+            Data::Backup { name: Some(name), .. } => {
+                self.evidence.snapshot(Origin::Backup(name.clone()))?.sha256 == record.sha256
+            }
+            Data::Backup { name: None, .. } => !record.undoes,
+            Data::Survivor { .. } => record.recovers,
+            Data::Before { .. } => record.undoes,
+        };
+        Ok(is_requested.then(|| record.to_string()))
     }
 
     /// Fails if a member runs on one of these hosts: it could be part of a quorum that the others cannot see. Returns the hosts on
@@ -209,9 +241,7 @@ impl Decision<'_> {
         let inventory = &self.request.inventory;
         let swap_back = |record| pass_for(Restore::of(Action::Undo, record), inventory, SINCE_RESTORE);
         match undo(self.cluster, allow_outage)? {
-            Undo::Done => {
-                Ok(Pass::new(Step::Play, Playbook { name: "restore-undo".to_owned(), plays: Vec::new() }, inventory))
-            }
+            Undo::Done => Ok(nothing("restore-undo", inventory)),
             Undo::Cancel(record) => {
                 pass_for(Restore::of(Action::Cancel, record), inventory, "This deletes only the staged files.")
             }

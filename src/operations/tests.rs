@@ -1,5 +1,7 @@
 //! The passes of each intent, as tables.
 
+mod restores;
+
 use super::*;
 use crate::cluster::testing::State::{self, Down, Follows, Leads};
 use crate::cluster::testing::{cluster, inventory};

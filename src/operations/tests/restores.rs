@@ -1,0 +1,33 @@
+//! The passes on hosts that know of an earlier restore.
+
+use super::*;
+use crate::host::{HostRestore, Stage};
+
+/// The same hosts at this stage of a restore of `a.db`.
+fn at(stage: Stage, scene: Scene) -> Scene {
+    let record = decide(&Scene::deployed(), backup("a.db"), None).0.unwrap().remove(0).scope.restore.unwrap().record;
+    let (old_release, old_environment) = Default::default();
+    let restore = HostRestore { record, stage, has_data: true, has_old: true, old_release, old_environment };
+    scene.facts_of_all(|facts| facts.restore = Some(restore.clone()))
+}
+
+fn of_backup(again: bool) -> Data {
+    Data::Backup { name: Some("a.db".to_owned()), again, other_cluster: false }
+}
+
+#[test]
+fn a_complete_restore_still_deletes_the_hosts_that_it_left_out() {
+    let mut scene = at(Stage::Done, scene(&[Leads, Follows, Down], 3));
+    let gone = scene.inventory.hosts.remove(2);
+    scene.facts.remove(&gone.name);
+    let scene = scene.facts_of_all(|facts| facts.left_out = vec![OtherHost::of(&gone)]);
+    for (data, step) in [(of_backup(false), "Play"), (of_backup(true), "Restore")] {
+        let pass = decide(&scene, Intent::Restore { data, without: vec![gone.clone()] }, None).0.unwrap().remove(0);
+        assert!(format!("{:?}", pass.step).starts_with(step), "{:?}", pass.step);
+        let text = pass.edit.unwrap().new;
+        assert!(text.contains("node02") && !text.contains("node03"), "{text}");
+    }
+    assert!(said(&scene, backup("a.db")).ends_with("is complete"));
+    let recover = Intent::Restore { data: Data::Survivor { from: None }, without: vec![gone] };
+    assert!(said(&scene, recover).contains("nothing to recover"));
+}
