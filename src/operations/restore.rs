@@ -196,7 +196,11 @@ impl Decision<'_> {
         if let Some(last) = &last
             && let Some(unfinished) = last.unfinished()
         {
-            let must_begin_anew = last.is_stranded() && name.is_some();
+            let has_data = |(_, facts): (_, &HostFacts)| {
+                facts.restore.as_ref().is_some_and(|own| own.record == *last.record && own.has_data)
+            };
+            let can_go_on = cluster.observed().all(has_data) && last.record.version == cluster.inventory.version;
+            let must_begin_anew = name.is_some() && (last.is_stranded() || (again && !can_go_on));
             let is_same = || match name {
                 Some(name) if name != last.record.source => open(name).map(|file| file.sha256 == last.record.sha256),
                 _ => Ok(true),

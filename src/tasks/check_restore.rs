@@ -99,7 +99,7 @@ impl HostTask for CheckRestore {
         } else if !node.has_restored_data() {
             refused(
                 "it does not have the restored data",
-                format!("mount its disks. If they are lost, add `--without {name}`"),
+                format!("mount its disks. If they are lost, add `--without {name}`, or begin anew: `etcd-ha restore FILE --again`"),
             )?;
         } else if restore.record.version != cluster.inventory.version {
             refused(

@@ -31,3 +31,18 @@ fn a_complete_restore_still_deletes_the_hosts_that_it_left_out() {
     let recover = Intent::Restore { data: Data::Survivor { from: None }, without: vec![gone] };
     assert!(said(&scene, recover).contains("nothing to recover"));
 }
+
+#[test]
+fn a_restore_that_cannot_go_on_begins_anew_on_request() {
+    let unfinished = || at(Stage::Swapped, Scene::deployed());
+    let lost = || unfinished().facts(|facts| facts.restore.as_mut().unwrap().has_data = false);
+    for (what, scene, again, want) in [
+        ("all hosts have the data", unfinished(), true, "Restore 1"),
+        ("a disk is lost, or not mounted", lost(), false, "Restore 1"),
+        ("the same with `--again`", lost(), true, "Restore 2"),
+        ("a new host", unfinished().facts(|facts| facts.restore = None), true, "Restore 2"),
+        ("another version", unfinished().wanting_version("3.5.30"), true, "Restore 2"),
+    ] {
+        assert_eq!(said(&scene, Intent::Restore { data: of_backup(again), without: Vec::new() }), want, "{what}");
+    }
+}
