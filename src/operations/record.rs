@@ -62,6 +62,11 @@ impl Decision<'_> {
         let last = cluster.last_restore();
         let known = last.as_ref().map_or(0, |last| last.record.revision).max(file.newest).max(evidence.revision()?);
         let bumped = can_bump_revision(version).then(|| bumped(known, cluster.local.begun));
+        if bumped.is_none() {
+            self.remarks.push(Remark::Warning(format!(
+                "etcd {version} cannot bump the revision, so clients that watch keys miss changes until they are restarted"
+            )));
+        }
         let id_for = |token: &str| Founding::of(inventory, token.to_owned()).cluster_id().0;
         let token = format!("{}-{:016x}", inventory.cluster, self.request.nonce);
         let new = RestoreRecord {

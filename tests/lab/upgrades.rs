@@ -91,7 +91,9 @@ pub fn a_used_cluster_reaches_the_newest_series() {
         if suite == "bookworm" {
             // etcdctl 3.4 leaves the former members in the database, where 3.6 would find them.
             site.run("backup").exits(0);
-            site.run("restore latest --yes-restore lab").exits(0).says(&["cannot bump the revision"]);
+            site.run("restore latest --yes-restore lab")
+                .exits(0)
+                .says(&["cannot bump the revision", "miss changes until"]);
         }
         let writer = members.writer("during");
         let over = AtomicBool::new(false);
