@@ -224,6 +224,12 @@ impl HostFacts {
         self.has_wal() && !self.without_database
     }
 
+    /// Whether a restore has left its record or data there.
+    #[must_use]
+    pub fn has_restore_files(&self) -> bool {
+        self.restore.is_some() || self.restore_data
+    }
+
     /// Whether the host's member was removed from its cluster, and stopped for good.
     #[must_use]
     pub fn is_retired(&self) -> bool {

@@ -6,6 +6,7 @@ use super::pass::{Edit, Pass, Step};
 use super::request::Data;
 use crate::backup::LATEST;
 use crate::cluster::bootstrap::Found;
+use crate::cluster::gate::why_keep_old_data;
 use crate::cluster::left_out::left_out;
 use crate::cluster::restore::{Action, LastRestore, Restore};
 use crate::diagnosis::undo::{Undo, former_inventory, require_hosts, undo};
@@ -13,6 +14,7 @@ use crate::fleet::TaskError;
 use crate::host::{HostFacts, OtherHost, Stage};
 use crate::inventory::{Host, Inventory, with_host, without_host};
 use crate::playbook::Playbook;
+use crate::tasks::DiscardOldData;
 use common::error::ExitStatus;
 use std::sync::Arc;
 
@@ -93,10 +95,7 @@ impl Decision<'_> {
                 pass_for(self.of_survivor(from.as_deref(), without)?, inventory, OF_LOST_MEMBERS)?
             }
             Data::Before { allow_outage } => self.undo(*allow_outage, without)?,
-            Data::Current => Pass {
-                loss: Some("This deletes the old data for good."),
-                ..Pass::new(Step::Play, built_in("restore-discard")?, inventory)
-            },
+            Data::Current => self.discard_old()?,
         };
         if let Some(restore) = &mut pass.scope.restore {
             restore.to_disable = [to_disable, self.unnamed(restore, without)?].concat();
@@ -239,6 +238,20 @@ impl Decision<'_> {
         }
         evidence.require_proof()?;
         Ok(Restore { supersedes, ..self.restore_of(file, &self.request.inventory, false, without)? })
+    }
+
+    /// The hosts delete at the same time, so none may begin if another has to refuse.
+    fn discard_old(&self) -> Result<Pass, Halt> {
+        let cluster = self.cluster;
+        for (host, _) in cluster.observed().filter(|(_, facts)| facts.has_restore_files()) {
+            if let Some(why) =
+                why_keep_old_data(cluster.members.as_ref().and_then(|members| members.member(&host.name)))
+            {
+                return Err(refused(format!("host `{}`: {why}", host.name), DiscardOldData::hint(host)));
+            }
+        }
+        let pass = Pass::new(Step::Play, built_in("restore-discard")?, &self.request.inventory);
+        Ok(Pass { loss: Some("This deletes the old data for good."), ..pass })
     }
 
     fn undo(&mut self, allow_outage: bool, without: &[Host]) -> Result<Pass, Halt> {

@@ -6,6 +6,7 @@ use crate::cluster::gate::why_keep_old_data;
 use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use crate::host::RESTORE_DATA;
+use crate::inventory::Host;
 use common::error::ExitStatus;
 use serde::Deserialize;
 
@@ -13,16 +14,26 @@ use serde::Deserialize;
 #[serde(deny_unknown_fields)]
 pub struct DiscardOldData {}
 
+fn folders(host: &Host) -> String {
+    format!("{}/{RESTORE_DATA}*", host.paths.data)
+}
+
+impl DiscardOldData {
+    /// What to do if a host has to keep that data.
+    pub(crate) fn hint(host: &Host) -> String {
+        format!("repair the cluster first, or delete `{}` by hand", folders(host))
+    }
+}
+
 impl HostTask for DiscardOldData {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        if node.facts.restore.is_none() && !node.facts.restore_data {
+        if !node.facts.has_restore_files() {
             return Ok(Decision::Nothing);
         }
-        let folders = format!("{}/{RESTORE_DATA}*", node.host.paths.data);
         if let Some(problem) = why_keep_old_data(node.member()) {
-            let hint = format!("repair the cluster first, or delete `{folders}` by hand");
-            return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+            return Err(TaskError::problem(ExitStatus::Refused, problem, Self::hint(node.host)));
         }
+        let folders = folders(node.host);
         Ok(Decision::one(Change::DiscardOld, format!("delete {folders}: no restore can be undone after that")))
     }
 

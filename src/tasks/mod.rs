@@ -23,6 +23,7 @@ pub(crate) mod tests;
 mod version_change;
 
 pub use decision::{Decision, ObservedIn, Summary, TextDiff, Waiting};
+pub(crate) use discard_old_data::DiscardOldData;
 pub use entry::{Entry, TaskKind};
 pub use move_leadership::successor;
 pub use rollback::{BUSY, GRACE, roll_back, rolled_back};

@@ -46,3 +46,11 @@ fn a_restore_that_cannot_go_on_begins_anew_on_request() {
         assert_eq!(said(&scene, Intent::Restore { data: of_backup(again), without: Vec::new() }), want, "{what}");
     }
 }
+
+#[test]
+fn no_host_discards_old_data_while_a_member_does_not_serve() {
+    let discard =
+        |states| said(&at(Stage::Done, scene(states, 3)), Intent::Restore { data: Data::Current, without: Vec::new() });
+    assert_eq!(discard(&[Leads, Follows, Follows]), "restore-discard");
+    assert!(discard(&[Leads, Follows, Down]).starts_with("host `node03`: its member does not serve"));
+}
