@@ -1,6 +1,6 @@
 //! How far the restore of this run has come.
 
-use super::restore::{Action, LastRestore};
+use super::restore::{Action, LastRestore, Unfinished};
 use super::{Cluster, HostNode};
 use crate::host::Stage;
 
@@ -8,6 +8,16 @@ impl Cluster<'_> {
     #[must_use]
     pub fn last_restore(&self) -> Option<LastRestore<'_>> {
         LastRestore::on(self.observed().map(|(_, facts)| facts))
+    }
+
+    /// The restore that has to be finished before anything else may change the cluster. A host that the others completed it without
+    /// may leave, however far it had come.
+    #[must_use]
+    pub fn unfinished_restore(&self) -> Option<Unfinished> {
+        let last = self.last_restore()?;
+        let staying = self.observed().filter(|(host, _)| Some(host.name.as_str()) != self.local.leaving);
+        let is_complete = |others: LastRestore<'_>| others.record == last.record && others.is_at(Stage::Done);
+        last.unfinished().filter(|_| !LastRestore::on(staying.map(|(_, facts)| facts)).is_some_and(is_complete))
     }
 
     /// Whether the members still have the data that the restore or undo of this run replaces, and clients may have written to it.

@@ -112,7 +112,7 @@ impl<W: World> Engine<'_, W> {
                 // The tasks report what cannot be observed.
                 let cluster = self.world.observe(None, Needs::default(), None).await.ok();
                 let other = cluster.as_ref().filter(|cluster| cluster.local.restore.is_none());
-                if let Some(restore) = other.and_then(|cluster| cluster.last_restore()?.unfinished()) {
+                if let Some(restore) = other.and_then(Cluster::unfinished_restore) {
                     return Err(PlanError::Restoring(restore));
                 }
                 run.founded = self.founds_cluster(cluster.as_ref())?;

@@ -191,3 +191,18 @@ fn other_commands_wait_from_the_first_stop_until_the_last_host_is_done() {
         assert_eq!(unfinished.map(|unfinished| unfinished.undoing), undoing, "{stages:?}");
     }
 }
+
+#[test]
+fn a_host_may_leave_if_the_others_have_completed_the_restore() {
+    for (stages, leaving, is_unfinished) in [
+        ([Done, Done, Stopped], Some("node03"), false),
+        ([Done, Done, Stopped], Some("node01"), true),
+        ([Done, Done, Stopped], None, true),
+        ([Staged, Staged, Stopped], Some("node03"), true),
+    ] {
+        let scene = at(&stages);
+        let mut cluster = scene.cluster();
+        cluster.local.leaving = leaving;
+        assert_eq!(cluster.unfinished_restore().is_some(), is_unfinished, "{stages:?} {leaving:?}");
+    }
+}
