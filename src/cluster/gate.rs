@@ -104,7 +104,7 @@ pub fn gate(scene: &GateInput<'_>, host: &str) -> Gate {
     match scene.change.risk() {
         // A turn may take its member down, whatever it begins with.
         Risk::None | Risk::Vote => wrong_data().unwrap_or_else(|| may_take_down(scene, host, margin, target_healthy)),
-        Risk::List => wrong_data().unwrap_or_else(|| may_change_list(scene, margin, target_healthy)),
+        Risk::List => wrong_data().unwrap_or_else(|| may_change_list(scene, host, margin, target_healthy)),
         Risk::RemovedData => may_retire(health, host, margin),
         Risk::Data => may_delete_data(scene, host, margin),
         Risk::OldData => why_keep_old_data(health.member(host)).map_or(Gate::Go(margin), Gate::refuse),
@@ -238,15 +238,17 @@ fn would_spread_wrong_data(scene: &GateInput<'_>, host: &str) -> Option<Gate> {
 ///
 /// etcd adds a member only while all voters are connected. Since 3.5.30, a quorum of the future voters is enough, but a member
 /// that is down should be repaired first in any case.
-fn may_change_list(scene: &GateInput<'_>, margin: Margin, target_healthy: bool) -> Gate {
+fn may_change_list(scene: &GateInput<'_>, host: &str, margin: Margin, target_healthy: bool) -> Gate {
     let health = scene.health;
     let Margin { voters, healthy } = margin;
     if let Some(problem) = health.problems.iter().find(|problem| problem.settles()) {
         return Gate::Wait(problem.to_string());
     }
+    let is_learner = health.member(host).is_some_and(|member| member.id.is_some() && !health.votes(member));
     match scene.change {
         Change::Promote if healthy + 1 >= quorum(voters + 1) => return Gate::Go(margin),
         Change::RemoveMember if !margin.has_quorum() => return may_get_quorum(health, margin),
+        Change::RemoveMember if is_learner => return Gate::Go(margin),
         Change::RemoveMember if voters == 1 => return Gate::refuse("it is the last member".to_owned()),
         Change::RemoveMember if healthy - usize::from(target_healthy) >= quorum(voters - 1) => return Gate::Go(margin),
         _ => {}

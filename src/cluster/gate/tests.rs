@@ -403,6 +403,14 @@ fn the_member_list_changes_only_with_all_voters() {
     }
 }
 
+#[test]
+fn a_learner_may_leave_the_only_voter() {
+    let health = cluster(&[Leads, Learner]);
+    let input = GateInput { change: Change::RemoveMember, health: &health, processes: &BTreeMap::new(), quota: QUOTA };
+    assert_eq!(words(&gate(&input, "node02")), "go: 1 voter, 1 healthy, 1 needed: 0 to spare");
+    assert_eq!(words(&gate(&input, "node01")), "refuse: it is the last member");
+}
+
 fn state() -> impl Strategy<Value = State> {
     prop_oneof![
         6 => Just(Follows),
