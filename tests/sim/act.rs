@@ -147,6 +147,12 @@ impl Site {
         self.clear_facts(place);
         let now = self.now;
         let healthy = self.is_healthy(place);
+        let changes_member =
+            matches!(step, Step::Stop | Step::Restart | Step::Kill | Step::Activate(_) | Step::Disable);
+        let deletes = matches!(step, Step::DeleteData | Step::Restore(RestoreStep::DeleteAllFolders));
+        if (changes_member && healthy) || deletes {
+            self.controller.harm.get_or_insert_with(|| format!("ran {} on node{:02}", name(step), place + 1));
+        }
         let machine = &mut self.machines[place];
         let ready = machine.stage() == Some(Stage::Ready);
         let disk = &mut machine.disk;
@@ -227,9 +233,12 @@ impl Site {
             }
             Step::DeleteData => {
                 disk.lose_data();
-                machine.served = false;
+                self.disks_lost += 1;
             }
-            Step::DeleteFiles => disk.delete_files(),
+            Step::DeleteFiles => {
+                disk.delete_files();
+                machine.served &= disk.data.is_some();
+            }
             Step::NoteLeftOut(hosts) => disk.left_out.clone_from(hosts),
             Step::Restore(step) => self.run_restore_step(place, step)?,
             Step::RollBack => {

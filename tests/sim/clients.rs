@@ -32,7 +32,7 @@ pub struct Clients {
     pub written: Option<Content>,
     /// The writes from before clients first used a cluster, by that cluster.
     pub before: BTreeMap<usize, Content>,
-    /// The hosts that the user has declared gone. Clients do not use them.
+    /// The hosts that the user has left out of a restore. Clients do not use them.
     pub abandoned: BTreeSet<usize>,
     pub consent: Consent,
 }
@@ -67,9 +67,13 @@ impl Site {
         })
     }
 
+    pub fn serves_clients(&self, cluster: usize) -> bool {
+        self.endpoints(cluster).any(|place| !self.clients.abandoned.contains(&place))
+    }
+
     /// The cluster has committed writes. If clients used another one before, checks what they have lost.
     pub fn acknowledge(&mut self, cluster: usize) {
-        if self.endpoints(cluster).all(|place| self.clients.abandoned.contains(&place)) {
+        if !self.serves_clients(cluster) {
             return;
         }
         let now = Content { cluster, log: self.clusters[cluster].committed };

@@ -149,8 +149,7 @@ impl<'a> Sim<'a> {
     }
 
     pub fn reached(&self, place: usize) -> bool {
-        let site = self.site.borrow();
-        site.machines[place].up && site.reachable[place]
+        self.site.borrow().is_reached(place)
     }
 
     pub fn lost(&self, place: usize, problem: &str) -> TaskError {

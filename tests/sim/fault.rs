@@ -13,6 +13,8 @@ pub enum Trigger {
     Call(usize),
     /// Before this step of a run's scripts.
     Step(usize),
+    /// Between a pass and its change of the inventory.
+    PassDone,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,7 +51,7 @@ pub enum Fault {
 impl Site {
     pub fn start_fault(&mut self, fault: Fault) {
         self.record(|| format!("FAULT {fault:?}"));
-        self.last_fault = Some(self.now);
+        (self.last_fault, self.faults_seen) = (Some(self.now), self.faults_seen + 1);
         let hosts = self.machines.len();
         // Most faults end after some time, and some only with the history.
         let lasts = if self.random.percent(70) { Some(self.random.between(200, 15_000)) } else { None };
@@ -70,15 +72,9 @@ impl Site {
                 }
             }
             Fault::LosesDisk(place) => {
-                self.clear_facts(place);
                 // If a quorum lost its disks, nothing could keep the data.
-                let bearable = self.disks_lost + 1 < quorum(hosts);
-                if bearable && self.machines[place].disk.data.as_ref().is_some_and(|data| !data.foreign) {
-                    self.disks_lost += 1;
-                    self.machines[place].disk.lose_data();
-                    // systemd starts the process again, and not the controller.
-                    self.machines[place].started_by_us = false;
-                    self.crash(place, "the disk is gone");
+                if self.disks_lost + 1 < quorum(hosts) {
+                    self.lose_disk(place);
                 }
             }
             Fault::PowerOff(place) => self.power_off(place),
@@ -107,9 +103,22 @@ impl Site {
         self.settle();
     }
 
+    pub fn lose_disk(&mut self, place: usize) {
+        self.clear_facts(place);
+        if self.machines[place].disk.data.as_ref().is_some_and(|data| !data.foreign) {
+            self.record(|| format!("node{:02} loses its disk", place + 1));
+            self.disks_lost += 1;
+            self.machines[place].disk.lose_data();
+            // systemd starts the process again, and not the controller.
+            self.machines[place].started_by_us = false;
+            self.crash(place, "the disk is gone");
+            self.settle();
+        }
+    }
+
     pub fn end_fault(&mut self, fault: Fault) {
         self.record(|| format!("END {fault:?}"));
-        self.last_fault = Some(self.now);
+        (self.last_fault, self.faults_seen) = (Some(self.now), self.faults_seen + 1);
         match fault {
             Fault::Breaks(place) => self.machines[place].broken = false,
             Fault::Lags(place) => self.machines[place].slow = false,

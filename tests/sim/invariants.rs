@@ -1,4 +1,17 @@
 //! The invariants that must hold during all faults.
+//!
+//! 1. No member is taken down, and the member list is not changed, if that costs the quorum.
+//! 2. No member is taken down while the one before it is not back.
+//! 3. etcd never starts on foreign data, or as a new member in place of a lost one.
+//! 4. A run ends, with a reason if it fails.
+//! 5. Without further faults, the same command finishes the job, and no state is a dead end.
+//! 6. No leader lacks an acknowledged write.
+//! 7. A bad change leaves a quorum.
+//! 8. Exit 0 means that the request is fulfilled.
+//! 9. No acknowledged write is lost without the user's consent.
+//! 10. At most one cluster serves, or `status` says so.
+//! 11. The revision never falls for a client, unless the user was warned.
+//! 12. A refusal has changed no member that served, and deleted no data.
 
 use crate::machine::Time;
 use crate::site::Site;
@@ -45,6 +58,11 @@ impl Invariants {
         }
     }
 
+    /// A member that an earlier command took down counts as one that has failed.
+    pub fn forget_changes(&mut self) {
+        self.being_changed.fill(false);
+    }
+
     /// Checks a start by etcd-ha.
     pub fn check_start(&mut self, place: usize, foreign: bool) {
         if foreign {
@@ -59,7 +77,7 @@ impl Site {
         let cluster = self.cluster_of(place).filter(|_| self.is_healthy(place) && self.votes(place));
         let mut others = cluster.map(|cluster| self.clusters[cluster].voters()).unwrap_or_default();
         others.retain(|other| *other != place);
-        if others.is_empty() || (by_controller && self.controller.outage) {
+        if others.is_empty() || (by_controller && self.controller.outage) || self.clients.abandoned.contains(&place) {
             return;
         }
         let voters = others.len() + 1;

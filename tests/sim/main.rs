@@ -6,10 +6,12 @@
 
 mod act;
 mod clients;
+mod command;
 mod controller;
 mod evidence;
 mod facts;
 mod fault;
+mod fulfilled;
 mod history;
 mod host_files;
 mod invariants;
@@ -23,8 +25,10 @@ mod request;
 mod restoring;
 mod runner;
 mod scenario;
+mod sequence;
 mod shared;
 mod site;
+mod user;
 mod world;
 
 use invariants::Violation;
@@ -37,12 +41,15 @@ use std::time::Instant;
 /// The default number of histories. `make test` runs 20,000.
 const HISTORIES: u64 = 1_000;
 
+/// Plays the history of a seed, with or without a trace.
+type Play = fn(&Runner, u64, bool) -> (Option<Violation>, String);
+
 fn from_environment(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|value| value.parse().unwrap_or_else(|_| panic!("{name} is not a number: {value}")))
 }
 
 /// Runs histories on all cores. Returns the first seed whose history violates an invariant.
-fn search(from: u64, histories: u64, runner: impl Fn() -> Runner + Sync) -> Option<(u64, Violation)> {
+fn search(play: Play, from: u64, histories: u64, runner: impl Fn() -> Runner + Sync) -> Option<(u64, Violation)> {
     let next = AtomicU64::new(0);
     let found: Mutex<Option<(u64, Violation)>> = Mutex::new(None);
     let cores = std::thread::available_parallelism().map_or(2, std::num::NonZero::get);
@@ -55,8 +62,7 @@ fn search(from: u64, histories: u64, runner: impl Fn() -> Runner + Sync) -> Opti
                     if number >= histories {
                         return;
                     }
-                    let played =
-                        std::panic::catch_unwind(AssertUnwindSafe(|| runner.run_history(from + number, false).0));
+                    let played = std::panic::catch_unwind(AssertUnwindSafe(|| play(&runner, from + number, false).0));
                     let violation =
                         played.unwrap_or_else(|_| Some(Violation { invariant: 0, what: "panicked".to_owned() }));
                     if let Some(violation) = violation {
@@ -74,19 +80,30 @@ fn search(from: u64, histories: u64, runner: impl Fn() -> Runner + Sync) -> Opti
     found.into_inner().unwrap()
 }
 
-#[test]
-fn no_history_breaks_an_invariant() {
+/// Plays `histories / share` histories. `test` is the name for a replay.
+fn check(test: &str, play: Play, share: u64) {
     let from = from_environment("ETCD_HA_SIM_SEED").unwrap_or(1);
-    let histories = from_environment("ETCD_HA_SIM_HISTORIES").unwrap_or(HISTORIES);
+    let histories = from_environment("ETCD_HA_SIM_HISTORIES").unwrap_or(HISTORIES).div_ceil(share);
     let begun = Instant::now();
-    if let Some((seed, violation)) = search(from, histories, Runner::new) {
-        let played = std::panic::catch_unwind(|| Runner::new().run_history(seed, true).1);
+    if let Some((seed, violation)) = search(play, from, histories, Runner::new) {
+        let played = std::panic::catch_unwind(|| play(&Runner::new(), seed, true).1);
         let story = played.unwrap_or_else(|_| "(the replay panics)".to_owned());
         panic!(
             "seed {seed} breaks invariant {}: {}\n\n{story}\n\
-             replay: ETCD_HA_SIM_SEED={seed} ETCD_HA_SIM_HISTORIES=1 cargo test --test sim no_history",
+             replay: ETCD_HA_SIM_SEED={seed} ETCD_HA_SIM_HISTORIES=1 cargo test --test sim {test}",
             violation.invariant, violation.what
         );
     }
     eprintln!("{histories} histories from seed {from} in {:.1} s", begun.elapsed().as_secs_f64());
+}
+
+#[test]
+fn no_history_breaks_an_invariant() {
+    check("no_history_breaks", Runner::run_history, 1);
+}
+
+/// Such a history takes several times as long.
+#[test]
+fn no_history_of_several_commands_breaks_an_invariant() {
+    check("no_history_of_several", Runner::run_sequence, 5);
 }

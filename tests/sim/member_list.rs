@@ -178,12 +178,18 @@ impl Site {
         if !self.replicate(index, 1) {
             return Err("etcdserver: request timed out");
         }
+        let serving = |member: &Member| self.is_healthy(member.place) && !member.learner;
+        if matches!(change, ListChange::Remove(id) if self.clusters[index].members.iter().any(|member| member.id == id && serving(member)))
+        {
+            self.controller.harm.get_or_insert_with(|| "removed a member that served".to_owned());
+        }
         self.record(|| format!("the member list changes: {change:?}"));
         let cluster = &mut self.clusters[index];
         cluster.listed = OnceCell::new();
         match change {
             ListChange::Add(place) => {
                 self.machines[place].served = false;
+                self.clients.abandoned.remove(&place);
                 cluster.next += 1;
                 cluster.members.push(Member::new(MemberId(cluster.next), place, !self.votes_at_once, String::new()));
             }

@@ -98,7 +98,7 @@ const MUTANTS: [Mutant; 14] = [
 #[test]
 fn every_mutant_is_detected_by_its_invariant() {
     for Mutant { what, from, apply, invariants } in MUTANTS {
-        let violation = search(from, MAX_HISTORIES, || {
+        let violation = search(Runner::run_history, from, MAX_HISTORIES, || {
             let mut runner = Runner::new();
             apply(&mut runner);
             runner

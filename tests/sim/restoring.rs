@@ -176,6 +176,7 @@ impl Site {
             RestoreStep::MoveFromNew if restores.folder()?.new.is_some() => {
                 *data = restores.folder()?.new.take();
                 machine.served = false;
+                self.clients.abandoned.remove(&place);
             }
             RestoreStep::MoveToNew if restores.folder()?.new.is_none() => restores.folder()?.new = data.take(),
             RestoreStep::MoveFromOld if restores.folder()?.old.is_some() => *data = restores.folder()?.old.take(),

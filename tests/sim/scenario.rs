@@ -225,8 +225,12 @@ fn fault(random: &mut Random, hosts: usize, begin: Time) -> (Trigger, Fault) {
         1 => Trigger::Call(random.below(250)),
         _ => Trigger::Step(random.below(20 * hosts)),
     };
-    let (place, other) = (random.below(hosts), random.below(hosts));
-    let fault = match random.below(27) {
+    (trigger, any_fault(random, &Vec::from_iter(0..hosts)))
+}
+
+pub fn any_fault(random: &mut Random, hosts: &[usize]) -> Fault {
+    let (place, other) = (random.pick(hosts), random.pick(hosts));
+    match random.below(27) {
         0..=2 => Fault::Crash(place),
         3 => Fault::Breaks(place),
         4 => Fault::Lags(place),
@@ -241,6 +245,5 @@ fn fault(random: &mut Random, hosts: usize, begin: Time) -> (Trigger, Fault) {
         17..=21 => Fault::Killed,
         22..=24 => Fault::AllCrash,
         _ => Fault::Interrupt,
-    };
-    (trigger, fault)
+    }
 }

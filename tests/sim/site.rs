@@ -52,6 +52,8 @@ pub struct Site {
     pub disks_lost: usize,
     /// When a fault last started or ended.
     pub last_fault: Option<Time>,
+    /// How often that has happened.
+    pub faults_seen: usize,
     /// The bad change, and its effect.
     pub bad: Option<(Variant, Bad)>,
     /// Whether units refuse to start a member that has lost its data.
@@ -60,6 +62,8 @@ pub struct Site {
     pub votes_at_once: bool,
     pub invariants: Invariants,
     pub clients: Clients,
+    /// The text of the user's inventory, in a sequence.
+    pub inventory: String,
     /// The backups, the oldest first.
     pub backups: Vec<Snapshot>,
     /// The releases on the controller.
@@ -88,6 +92,8 @@ pub struct Controller {
     pub asked_at: Time,
     /// Whether the user has asked to take all members down.
     pub outage: bool,
+    /// Its first change of a member that served, or deletion of data.
+    pub harm: Option<String>,
     /// The number of changes that it made.
     pub changes: usize,
 }
@@ -105,11 +111,13 @@ impl Site {
             faults: Vec::new(),
             disks_lost: 0,
             last_fault: None,
+            faults_seen: 0,
             bad: None,
             guard: true,
             votes_at_once: false,
             invariants: Invariants::default(),
             clients: Clients::default(),
+            inventory: String::new(),
             backups: Vec::new(),
             fetched: BTreeSet::new(),
             controller: Controller::default(),
@@ -128,6 +136,15 @@ impl Site {
         self.reachable = vec![true; hosts];
         self.peers = vec![vec![true; hosts]; hosts];
         self.invariants.add_hosts(hosts);
+    }
+
+    pub fn without_trace(&self) -> Self {
+        Self { trace: None, ..self.clone() }
+    }
+
+    /// Whether the controller can reach the host.
+    pub fn is_reached(&self, place: usize) -> bool {
+        self.machines[place].up && self.reachable[place]
     }
 
     /// Adds a line to the trace.

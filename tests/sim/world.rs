@@ -15,6 +15,7 @@ use etcd_ha::fleet::TaskError;
 use etcd_ha::host::{HostFacts, OtherHost};
 use etcd_ha::inventory::Host;
 use etcd_ha::tasks::{ControllerTaskKind, HostTaskKind, successor};
+use std::collections::BTreeSet;
 use tokio::time::Instant;
 
 /// How long a start waits until the process listens, in milliseconds.
@@ -94,6 +95,12 @@ impl World for Sim<'_> {
             let source = CallError::Refused { call, message: "not leader".to_owned() };
             let member = node.host.name.clone();
             return if moved { Ok(false) } else { Err(TaskError::Member { member, source }) };
+        }
+        if let HostTaskKind::AddMember(_) = task {
+            let known: BTreeSet<_> = node.cluster.observed().flat_map(|(_, facts)| &facts.left_out).collect();
+            let list: Vec<_> = known.into_iter().filter(|other| other.address != node.host.address).cloned().collect();
+            let is_due = |facts: &HostFacts| facts.machine_id == node.facts.machine_id || !facts.left_out.is_empty();
+            self.note_left_out(node.cluster, |facts| is_due(facts).then(|| list.clone())).await?;
         }
         let change = match (task, node.member_state()) {
             (HostTaskKind::AddMember(_), MemberState::Lost { id, learner: true }) => {

@@ -1,0 +1,164 @@
+//! The commands of a sequence, and how the user chooses the next one.
+
+use crate::host_files::{MAX_HOSTS, address, name, place};
+use crate::random::Random;
+use crate::site::Site;
+use etcd_ha::desired::upgrade::Choice;
+use etcd_ha::host::Stage;
+use etcd_ha::inventory::{Inventory, with_host, without_host};
+use etcd_ha::operations::{Data, Intent, NamedHost, Request};
+use etcd_ha::playbook::{Playbook, embedded};
+use std::sync::Arc;
+
+/// The built-in playbooks that commands run as they are.
+const PLAYBOOKS: [&str; 8] =
+    ["restart", "rollback", "rollback", "start", "drill", "reboot", "reboot-all", "reboot-if-required"];
+
+/// Hosts are given by their places.
+#[derive(Debug, Clone)]
+pub enum Command {
+    Deploy {
+        prune: bool,
+    },
+    Playbook(&'static str),
+    /// All members, or this one.
+    Stop(Option<usize>),
+    Destroy {
+        data: bool,
+    },
+    Remove {
+        host: usize,
+        forget: bool,
+    },
+    Replace {
+        host: usize,
+        with: Option<usize>,
+    },
+    Restore {
+        data: Data,
+        without: Vec<usize>,
+    },
+}
+
+pub fn places(inventory: &Inventory) -> Vec<usize> {
+    inventory.hosts.iter().map(|host| place(&host.address)).collect()
+}
+
+impl Command {
+    /// The request that the command line makes of it.
+    pub fn request(&self, mut inventory: Arc<Inventory>, nonce: u64) -> Request {
+        let playbook = |name| Playbook::parse("playbook.yaml", embedded(name).unwrap()).unwrap();
+        let named = |place: usize| NamedHost { name: name(place), address: Some(address(place)) };
+        let limit = match self {
+            Self::Stop(Some(host)) | Self::Replace { host, with: None } => vec![name(*host)],
+            _ => Vec::new(),
+        };
+        let intent = match self.clone() {
+            Self::Deploy { prune } => {
+                Intent::Deploy { playbook: playbook("deploy"), upgrade: Choice::default(), prune }
+            }
+            Self::Playbook(name) => Intent::Playbook(playbook(name)),
+            Self::Stop(_) => Intent::Stop,
+            Self::Destroy { data } => Intent::Destroy { data },
+            Self::Remove { host, forget } => Intent::Remove { host: named(host), forget },
+            Self::Replace { host, with } => Intent::Replace { host: name(host), with: with.map(named) },
+            Self::Restore { data, without } => {
+                let hosts = &mut Arc::make_mut(&mut inventory).hosts;
+                let without = hosts.extract_if(.., |host| without.contains(&place(&host.address))).collect();
+                Intent::Restore { data, without }
+            }
+        };
+        Request { inventory, limit, intent, dry_run: false, nonce }
+    }
+
+    /// Mostly a command that suits the state of the site, and sometimes any. The user may edit the inventory for it.
+    pub fn choose(site: &mut Site, inventory: &Inventory, random: &mut Random) -> Self {
+        let hosts = places(inventory);
+        let others: Vec<usize> = (0..MAX_HOSTS).filter(|place| !hosts.contains(place)).collect();
+        let (host, other) = (random.pick(&hosts), others.get(random.below(others.len())).copied());
+        let is_gone = |place: &usize| !site.is_reached(*place);
+        let is_left_out = |place: &usize| is_gone(place) || site.clients.abandoned.contains(place);
+        let mut without: Vec<usize> = hosts.iter().copied().filter(is_left_out).collect();
+        without.truncate(if random.percent(90) { hosts.len() - 1 } else { 0 });
+        let restore = |data| Self::Restore { data, without: without.clone() };
+        let backup = Some(site.backups[random.below(site.backups.len())].name.clone());
+        let of_backup = |name, again| restore(Data::Backup { name, again, other_cluster: false });
+        let undo = restore(Data::Before { allow_outage: random.percent(30) });
+        let recover = restore(Data::Survivor {
+            from: Some(name(host)).filter(|_| random.percent(15) && !without.contains(&host)),
+        });
+        let left_out = hosts.iter().flat_map(|host| &site.machines[*host].disk.left_out).next();
+        let left_out = left_out.map(|host| place(&host.address));
+        let has_restore = hosts.iter().any(|host| site.machines[*host].disk.restores.last.is_some());
+        let mut choices = match random.percent(80) {
+            true if site.is_restoring(&hosts) => vec![of_backup(None, false), undo, of_backup(backup, true), recover],
+            true if !site.serves_on(&hosts) => {
+                vec![
+                    recover.clone(),
+                    recover,
+                    of_backup(backup, false),
+                    Self::Playbook("start"),
+                    Self::Deploy { prune: false },
+                ]
+            }
+            true if has_restore && random.percent(50) => {
+                let retire = left_out.map(|host| Self::Remove { host, forget: is_gone(&host) });
+                [undo.clone(), undo, restore(Data::Current)].into_iter().chain(retire).collect()
+            }
+            _ => vec![
+                Self::Deploy { prune: false },
+                Self::Deploy { prune: false },
+                Self::Deploy { prune: true },
+                Self::Playbook(random.pick(&PLAYBOOKS)),
+                Self::Playbook(random.pick(&PLAYBOOKS)),
+                Self::Stop(Some(host).filter(|_| random.percent(50))),
+                if random.percent(50) { Self::Destroy { data: random.percent(50) } } else { undo },
+                Self::Remove { host, forget: false },
+                Self::Replace {
+                    host: hosts.iter().copied().find(|host| site.has_lost_data(*host)).unwrap_or(host),
+                    with: None,
+                },
+                Self::Replace { host, with: other },
+                of_backup(backup.clone(), false),
+                of_backup(backup, true),
+                recover,
+            ],
+        };
+        let command = choices.swap_remove(random.below(choices.len()));
+        let text = &site.inventory;
+        let edited = match (&command, random.below(6)) {
+            // An inventory with only empty hosts would be that of a new cluster.
+            (Self::Deploy { prune: true }, 0..=3)
+                if hosts.iter().any(|own| *own != host && site.machines[*own].served) =>
+            {
+                without_host(text, &name(host))
+            }
+            (Self::Deploy { .. }, 0 | 1) => other.and_then(|other| with_host(text, &name(other), &address(other))),
+            (Self::Deploy { .. }, 2) => {
+                Some(text.replace("3.5.33", "3.6.14").replace("3.5.30", random.pick(&["3.5.33", "3.6.14"])))
+            }
+            (Self::Deploy { .. } | Self::Restore { .. }, 3) if !text.contains("settings") => {
+                Some(text.replace("hosts:", "  settings: { heartbeat-interval: 150 }\nhosts:"))
+            }
+            _ => None,
+        };
+        site.inventory = edited.unwrap_or_else(|| text.clone());
+        command
+    }
+}
+
+impl Site {
+    /// Whether a restore or an undo has stopped a member on one of these hosts, and is not complete there.
+    pub fn is_restoring(&self, hosts: &[usize]) -> bool {
+        let stage = |host: &usize| self.machines[*host].disk.restores.notes().next().map(|note| note.stage);
+        hosts
+            .iter()
+            .filter_map(stage)
+            .any(|stage| stage >= Stage::Stopped && !matches!(stage, Stage::Done | Stage::Undone))
+    }
+
+    /// Whether clients are served on one of these hosts.
+    pub fn serves_on(&self, hosts: &[usize]) -> bool {
+        (0..self.clusters.len()).any(|cluster| self.endpoints(cluster).any(|place| hosts.contains(&place)))
+    }
+}

@@ -1,0 +1,148 @@
+//! What each command promises if it exits with 0.
+
+use crate::clients::Content;
+use crate::command::{Command, places};
+use crate::host_files::{Variant, name, place};
+use crate::runner::Runner;
+use crate::site::Site;
+use etcd::identity::ClusterId;
+use etcd_ha::host::Stage;
+use etcd_ha::operations::Data;
+
+/// A site before and after a command, and the hosts of its inventory afterwards.
+struct Change<'a> {
+    before: &'a Site,
+    after: &'a Site,
+    hosts: Vec<usize>,
+}
+
+type Fulfilled = Result<(), String>;
+
+fn require(holds: bool, otherwise: &str) -> Fulfilled {
+    if holds { Ok(()) } else { Err(otherwise.to_owned()) }
+}
+
+impl Runner {
+    /// Whether the site is as the command asks for. The error says what is missing.
+    pub fn fulfils(&self, command: &Command, before: &Site, after: &Site) -> Fulfilled {
+        let inventory = self.cache.parsed(&after.inventory);
+        let change = Change { before, after, hosts: places(&inventory) };
+        let (was, is) = (|host: usize| &before.machines[host], |host: usize| &after.machines[host]);
+        match command {
+            Command::Deploy { prune } => {
+                for host in &inventory.hosts {
+                    let why = self.why_not_deployed(after, &inventory, host, Variant::Base);
+                    why.map_or(Ok(()), |why| Err(format!("{} {why}", host.name)))?;
+                }
+                require(!prune || change.members().len() == change.hosts.len(), "other members are left")
+            }
+            Command::Playbook(playbook) => {
+                change.all("is not healthy", |host| after.is_healthy(host))?;
+                let restarted = |host: usize| is(host).last_pid > was(host).last_pid;
+                match *playbook {
+                    "start" => Ok(()),
+                    "restart" => change.all("was not restarted", restarted),
+                    "drill" => require(change.hosts.iter().copied().any(restarted), "no member was killed"),
+                    "rollback" => change.all("has not returned to its previous files", |host| {
+                        let disk = &was(host).disk;
+                        let target = disk.fallback.as_ref().filter(|_| disk.unconfirmed()).or(disk.previous.as_ref());
+                        was(host).timer.is_some() || target.is_none() || is(host).disk.active.as_ref() == target
+                    }),
+                    _ => change.all("was not rebooted", |host| is(host).boot > was(host).boot),
+                }
+            }
+            Command::Stop(one) => {
+                change.all("runs", |host| one.is_some_and(|one| one != host) || is(host).process.is_none())
+            }
+            Command::Destroy { data } => {
+                change.all("can start", |host| is(host).process.is_none() && is(host).disk.unit.is_none())?;
+                let has_data = |host: usize| !data && was(host).disk.has_any_data();
+                change.all("has the wrong data", |host| is(host).disk.has_any_data() == has_data(host))
+            }
+            Command::Remove { host, forget: true } => change.all("still looks for that host", |own| {
+                !after.is_reached(own) || is(own).disk.left_out.iter().all(|other| place(&other.address) != *host)
+            }),
+            Command::Remove { host, .. } => change.has_left(*host),
+            Command::Replace { host, with: None } => change.has_joined(*host),
+            Command::Replace { host, with: Some(new) } => change.has_left(*host).and(change.has_joined(*new)),
+            Command::Restore { data, without } => change.restored(data, without),
+        }
+    }
+}
+
+impl Change<'_> {
+    fn all(&self, otherwise: &str, holds: impl Fn(usize) -> bool) -> Fulfilled {
+        self.hosts.iter().try_for_each(|host| require(holds(*host), &format!("{} {otherwise}", name(*host))))
+    }
+
+    /// The members of the cluster that serves on the inventory's hosts.
+    fn members(&self) -> Vec<usize> {
+        let healthy = self.hosts.iter().filter(|host| self.after.is_healthy(**host));
+        let cluster = healthy.filter_map(|host| self.after.cluster_of(*host)).max();
+        cluster.iter().flat_map(|cluster| &self.after.clusters[*cluster].members).map(|member| member.place).collect()
+    }
+
+    fn has_left(&self, host: usize) -> Fulfilled {
+        require(!self.members().contains(&host), "the old host is still a member")?;
+        require(!self.hosts.contains(&host), "the old host is still in the inventory")?;
+        require(!self.after.is_reached(host) || !self.after.machines[host].can_start(), "the old member can start")
+    }
+
+    fn has_joined(&self, host: usize) -> Fulfilled {
+        require(self.hosts.contains(&host), "the new host is not in the inventory")?;
+        require(self.after.is_healthy(host) && self.after.votes(host), "the new member does not vote")
+    }
+
+    /// The data that the hosts of a site use.
+    fn contents<'s>(&'s self, site: &'s Site) -> impl Iterator<Item = Content> + 's {
+        self.hosts.iter().filter_map(|host| site.content_of(site.machines[*host].disk.data.as_ref()?))
+    }
+
+    fn restored(&self, data: &Data, without: &[usize]) -> Fulfilled {
+        let Self { before, after, .. } = *self;
+        let restores = |host: usize| &after.machines[host].disk.restores;
+        let origin = match data {
+            Data::Current => {
+                return self.all("has old data", |host| without.contains(&host) || restores(host).folders.is_empty());
+            }
+            Data::Before { .. } => return self.undone(without),
+            Data::Backup { name, .. } => name.as_deref().map(Content::named),
+            Data::Survivor { .. } => None,
+        };
+        require(
+            without.iter().all(|host| !self.hosts.contains(host)),
+            "a host that is gone is still in the inventory",
+        )?;
+        self.all("has not finished", |host| {
+            restores(host).last.as_ref().is_some_and(|note| note.stage == Stage::Done)
+        })?;
+        let cluster = after.cluster_of(self.hosts[0]).ok_or("no member runs")?;
+        self.all("does not serve the restored data", |host| after.endpoints(cluster).any(|place| place == host))?;
+        let restored = after.clusters[cluster].origin.ok_or("the cluster was not restored")?;
+        require(origin.is_none_or(|origin| origin == restored), "the cluster has the data of another backup")?;
+        // Without `--from`, a recovery keeps every write that a survivor has.
+        let is_new = matches!(data, Data::Survivor { from: None }) && !before.is_restoring(&self.hosts);
+        let lost =
+            self.contents(before).find(|own| is_new && own.cluster == restored.cluster && own.log > restored.log);
+        lost.map_or(Ok(()), |lost| Err(format!("the cluster has the data {restored}, but a survivor had {lost}")))
+    }
+
+    /// The hosts have all writes from before the last restore, unless those were only on hosts or disks that are gone.
+    fn undone(&self, without: &[usize]) -> Fulfilled {
+        let Self { before, after, .. } = *self;
+        let hosts: Vec<usize> = self.hosts.iter().copied().filter(|host| !without.contains(host)).collect();
+        require(!after.is_restoring(&hosts), "the undo is not finished")?;
+        let notes = hosts.iter().flat_map(|host| before.machines[*host].disk.restores.notes());
+        let last = notes.filter(|note| !note.record.undoes).max_by_key(|note| note.record.number);
+        let cluster = last.and_then(|note| before.cluster_with(ClusterId(note.record.cluster_id)));
+        let written =
+            cluster.and_then(|cluster| after.clients.before.get(&cluster).copied()).or(before.clients.written);
+        let is_excused =
+            after.disks_lost > 0 || !after.clients.abandoned.is_empty() || before.clients.consent.lowers_revision;
+        let Some(written) = written.filter(|_| !is_excused) else { return Ok(()) };
+        require(
+            self.contents(after).any(|own| after.includes(own, written)),
+            &format!("no host has the data {written}"),
+        )
+    }
+}

@@ -1,0 +1,303 @@
+//! A sequence: any built-in commands one after the other, with kills and host faults between and within them.
+
+use crate::clients::{Consent, Content};
+use crate::command::{Command, places};
+use crate::controller::Sim;
+use crate::fault::{Fault, Trigger};
+use crate::host_files::{MAX_HOSTS, Variant, inventory_text, place};
+use crate::invariants::Violation;
+use crate::machine::Time;
+use crate::random::Random;
+use crate::runner::{Runner, check_reasons};
+use crate::scenario::{BEGIN, any_fault};
+use crate::shared::{Clock, Shared};
+use crate::site::{Controller, Site};
+use crate::user::Operator;
+use common::error::{ExitStatus, Explain as _};
+use etcd_ha::cluster::Needs;
+use etcd_ha::cluster::health::{Verdict, quorum};
+use etcd_ha::cluster::left_out::left_out;
+use etcd_ha::operations::Data;
+use std::cell::{Cell, RefCell};
+use std::time::Duration;
+
+/// How long a member may take to become healthy.
+const PATIENCE: Duration = Duration::from_secs(6);
+
+struct Sequence<'a> {
+    runner: &'a Runner,
+    site: RefCell<Site>,
+    shared: Shared,
+    /// The number of runs so far.
+    runs: Cell<u64>,
+}
+
+impl Runner {
+    /// Runs the sequence of `seed`. Returns the first violation, and the trace if it is requested.
+    pub fn run_sequence(&self, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
+        let mut random = Random::new(seed);
+        let hosts = random.pick(&[1, 2, 3, 3, 3, 3, 3, 5]);
+        let mut site = self.deployed(hosts);
+        site.add_hosts(MAX_HOSTS);
+        site.inventory = inventory_text(hosts, Variant::Base);
+        (site.random, site.trace) = (Random::new(random.next()), with_trace.then(String::new));
+        let play = async |clock| {
+            let sequence = Sequence::new(self, site, clock, 0);
+            sequence.play(&mut random).await;
+            sequence.site.into_inner()
+        };
+        let site = self.block_on(play, BEGIN);
+        (site.invariants.violation, site.trace.unwrap_or_default())
+    }
+}
+
+impl<'a> Sequence<'a> {
+    fn new(runner: &'a Runner, site: Site, clock: Clock, runs: u64) -> Self {
+        Self { runner, site: RefCell::new(site), shared: runner.shared(PATIENCE, clock), runs: Cell::new(runs) }
+    }
+
+    fn has_failed(&self) -> bool {
+        self.site.borrow().invariants.violation.is_some()
+    }
+
+    fn hosts(&self) -> Vec<usize> {
+        places(&self.runner.cache.parsed(&self.site.borrow().inventory))
+    }
+
+    async fn pause(&self, time: Time) {
+        tokio::time::sleep(Duration::from_millis(time)).await;
+        self.site.borrow_mut().advance(self.shared.clock.now());
+    }
+
+    async fn play(&self, random: &mut Random) {
+        for number in 0..random.between(2, 6) {
+            self.pause(random.pick(&[100, 3000, 30_000])).await;
+            let hosts = self.hosts();
+            if number == 0 || random.percent(30) {
+                self.site.borrow_mut().take_backup(&hosts);
+            }
+            self.site.borrow_mut().mishap(&hosts, random);
+            self.pause(random.pick(&[0, 3000, 3000])).await;
+            let inventory = self.runner.cache.parsed(&self.site.borrow().inventory);
+            let command = Command::choose(&mut self.site.borrow_mut(), &inventory, random);
+            self.command(&command, &hosts, random).await;
+            self.check_status().await;
+            if self.has_failed() {
+                return;
+            }
+        }
+        self.site.borrow_mut().end_all_faults();
+        self.pause(30_000).await;
+        self.check_status().await;
+        self.check_rescue().await;
+    }
+
+    /// Runs a command, perhaps with faults. After a kill, the user mostly runs it again.
+    async fn command(&self, command: &Command, hosts: &[usize], random: &mut Random) {
+        let (calls, steps) = (random.below(40 * hosts.len()), random.below(25 * hosts.len()));
+        let trigger =
+            random.pick(&[Trigger::Call(calls), Trigger::Step(steps), Trigger::Step(steps), Trigger::PassDone]);
+        let faults = match random.below(10) {
+            0..=3 => vec![(trigger, Fault::Killed)],
+            4 => vec![(trigger, any_fault(random, hosts))],
+            5 => vec![(trigger, any_fault(random, hosts)), (Trigger::Step(steps + random.below(20)), Fault::Killed)],
+            _ => Vec::new(),
+        };
+        let (before, runs) = (self.site.borrow().without_trace(), self.runs.get());
+        let is_only_killed = matches!(faults[..], [(_, Fault::Killed)]);
+        self.site.borrow_mut().faults = faults;
+        if self.run(command, random.percent(95)).await.is_some() || random.percent(30) {
+            return;
+        }
+        for pause in [random.pick(&[0, 1000]), 60_000] {
+            self.pause(pause).await;
+            let exit = self.run(command, true).await;
+            if exit.is_none_or(|exit| exit == ExitStatus::Done)
+                || self.runner.fulfils(command, &before, &self.site.borrow()).is_ok()
+            {
+                return;
+            }
+        }
+        if is_only_killed && self.succeeds_unkilled(command, before, runs).await {
+            self.site.borrow_mut().invariants.report(5, format!("after a kill, {command:?} does not finish the job"));
+        }
+    }
+
+    /// Whether the command succeeds on this site, also after the faults that end by themselves have ended.
+    async fn succeeds_unkilled(&self, command: &Command, site: Site, runs: u64) -> bool {
+        // It falls further behind all the time.
+        let has_slow_member = site.machines.iter().any(|machine| machine.slow);
+        let clock = Clock::new(site.now);
+        let twin = Sequence::new(self.runner, site, clock, runs);
+        twin.pause(60_000).await;
+        !has_slow_member && twin.run(command, true).await == Some(ExitStatus::Done)
+    }
+
+    /// Runs the program once, and checks what its exit status promises. `None` if it was killed.
+    async fn run(&self, command: &Command, agrees: bool) -> Option<ExitStatus> {
+        if self.has_failed() {
+            return None;
+        }
+        self.runs.set(self.runs.get() + 1);
+        let (hosts, inventory) = (self.hosts(), self.runner.cache.parsed(&self.site.borrow().inventory));
+        let before = {
+            let mut site = self.site.borrow_mut();
+            site.record(|| format!("RUN {}: {command:?} on {hosts:?}, etcd {}", self.runs.get(), inventory.version));
+            site.prepare_for(command, &hosts, agrees, self.shared.clock);
+            site.without_trace()
+        };
+        let (request, user) = (
+            command.request(inventory, self.runs.get()),
+            Operator { site: &self.site, command, hosts: &hosts, agrees },
+        );
+        let ended = self.runner.execute(&self.site, &request, Variant::Base, &user, &self.shared).await?;
+        let mut site = self.site.borrow_mut();
+        let exit = ended.as_ref().map_or_else(|error| error.exit(), |outcome| outcome.run.exit());
+        if let Ok(outcome) = &ended {
+            check_reasons(&mut site, &outcome.run, true);
+        }
+        if !agrees && site.controller.steps > 0 {
+            site.invariants.report(12, "the run changed a host, although the user said no".to_owned());
+        }
+        if !site.was_quiet_since(&before) {
+            return Some(exit);
+        }
+        match (exit, site.controller.harm.clone()) {
+            (ExitStatus::Refused | ExitStatus::Usage, Some(harm)) => {
+                site.invariants.report(12, format!("the run was refused, but only after it {harm}"));
+            }
+            (ExitStatus::Done, _) => {
+                if let Err(why) = self.runner.fulfils(command, &before, &site) {
+                    site.invariants.report(8, format!("{command:?} reported success, but {why}"));
+                }
+            }
+            _ => {}
+        }
+        Some(exit)
+    }
+
+    /// If several clusters serve, `status` calls the cluster unhealthy, or names a host of one that a restore left out.
+    async fn check_status(&self) {
+        let endpoints: Vec<Vec<usize>> = {
+            let site = self.site.borrow();
+            let all = (0..site.clusters.len()).map(|cluster| site.endpoints(cluster).collect::<Vec<_>>());
+            all.filter(|endpoints| !endpoints.is_empty()).collect()
+        };
+        if endpoints.len() < 2 || self.has_failed() {
+            return;
+        }
+        self.site.borrow_mut().controller = Controller::default();
+        let inventory = self.runner.cache.parsed(&self.site.borrow().inventory);
+        let sim = Sim::new(&self.site, &self.runner.cache, &inventory, Variant::Base, 0, &self.shared);
+        let cluster = sim.state(None, Needs::default(), None).await.expect("it needs no host");
+        let named = left_out(&inventory, cluster.observed().map(|(_, facts)| facts));
+        let mut site = self.site.borrow_mut();
+        // The documented limit: the list is gone once no host of the inventory has it.
+        let outside = (0..MAX_HOSTS).filter(|place| !places(&inventory).contains(place));
+        let mut named = named.iter().chain(outside.flat_map(|place| &site.machines[place].disk.left_out));
+        let names_one = named.any(|host| endpoints.concat().contains(&place(&host.address)));
+        if !names_one && cluster.members.is_some_and(|members| members.verdict != Verdict::Unhealthy) {
+            let what = format!("clusters serve on {endpoints:?}, and `status` does not say so");
+            site.invariants.report(10, what);
+        }
+    }
+
+    /// No state is a dead end: if `deploy` does not lead to a healthy cluster, a restore does.
+    async fn check_rescue(&self) {
+        let deploy = Command::Deploy { prune: true };
+        if self.run(&deploy, true).await.is_none_or(|exit| exit == ExitStatus::Done) {
+            return;
+        }
+        let hosts = self.hosts();
+        self.site.borrow_mut().switch_off(|place| !hosts.contains(&place));
+        let name = self.site.borrow().backups.first().map(|backup| backup.name.clone());
+        let restore =
+            Command::Restore { data: Data::Backup { name, again: true, other_cluster: false }, without: Vec::new() };
+        for command in [restore, deploy] {
+            self.pause(3000).await;
+            if self.run(&command, true).await.is_some_and(|exit| exit != ExitStatus::Done) {
+                self.site.borrow_mut().invariants.report(5, format!("without any fault, {command:?} fails"));
+            }
+        }
+    }
+}
+
+impl Site {
+    fn take_backup(&mut self, hosts: &[usize]) {
+        let cluster =
+            (0..self.clusters.len()).find(|cluster| self.endpoints(*cluster).any(|place| hosts.contains(&place)));
+        let backup = cluster.map(|cluster| self.snapshot(Content { cluster, log: self.clusters[cluster].committed }));
+        self.backups.extend(backup);
+    }
+
+    /// What happens between two commands.
+    fn mishap(&mut self, hosts: &[usize], random: &mut Random) {
+        let first = random.below(hosts.len());
+        let most = hosts.iter().cycle().skip(first).take(quorum(hosts.len())).copied();
+        match random.below(14) {
+            0..=2 => self.start_fault(any_fault(random, hosts)),
+            3 => most.for_each(|host| self.lose_disk(host)),
+            4 => most.for_each(|host| self.start_fault(Fault::PowerOff(host))),
+            5 => {
+                // One of those that are left falls behind first.
+                self.start_fault(Fault::Lags(hosts[(first + hosts.len() - 1) % hosts.len()]));
+                self.write_until(self.now + 1);
+                most.for_each(|host| self.start_fault(random.pick(&[Fault::PowerOff, Fault::LosesDisk])(host)));
+            }
+            6 | 7 => self.restore_hosts(),
+            _ => {}
+        }
+    }
+
+    /// Stops the members on these hosts for good, by hand.
+    fn switch_off(&mut self, is_meant: impl Fn(usize) -> bool) {
+        for place in (0..MAX_HOSTS).filter(|place| is_meant(*place)) {
+            (self.machines[place].unit.enabled, self.machines[place].timer) = (false, None);
+            self.stop(place);
+        }
+        self.settle();
+    }
+
+    /// What the user has done or agreed to by typing the command.
+    fn prepare_for(&mut self, command: &Command, hosts: &[usize], agrees: bool, clock: Clock) {
+        self.invariants.forget_changes();
+        let is_served = self.clients.written.is_some_and(|written| self.serves_clients(written.cluster));
+        if is_served && !self.is_restoring(hosts) {
+            self.clients.consent = Consent::default();
+        }
+        match *command {
+            Command::Remove { host, forget: true } => self.switch_off(|place| place == host),
+            // The documented limit: restores in quick succession put the revision ahead of the clock. Then only a member or the
+            // record of the last one can tell it.
+            Command::Restore { data: Data::Backup { .. } | Data::Survivor { .. }, ref without } if !is_served => {
+                let Some(written) = self.clients.written else { return };
+                let notes = hosts
+                    .iter()
+                    .filter(|host| !without.contains(host))
+                    .flat_map(|host| self.machines[*host].disk.restores.notes());
+                let is_recorded =
+                    notes.map(|note| note.record.cluster_id).any(|id| id == self.clusters[written.cluster].id.0);
+                let is_ahead = self.revision(written) > clock.date().unix_timestamp() * 100_000;
+                self.clients.consent.lowers_revision |= is_ahead && !is_recorded;
+            }
+            Command::Destroy { data } if agrees => {
+                // `destroy` warns that nothing looks for the hosts that a restore left out after it.
+                let abandoned = self.clients.abandoned.clone();
+                self.switch_off(|place| abandoned.contains(&place) && !hosts.contains(&place));
+                if data || hosts.iter().all(|host| self.machines[*host].disk.data.is_none()) {
+                    self.clients.consent = Consent { loses_writes: true, lowers_revision: true };
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Whether no fault has begun or ended, and no member that served has crashed or been rolled back by its host.
+    fn was_quiet_since(&self, before: &Self) -> bool {
+        let is_disturbed = |place: usize| {
+            let (was, is) = (&before.machines[place], &self.machines[place]);
+            is.slow || was.timer.is_some() || (before.is_healthy(place) && is.died > before.now)
+        };
+        self.faults_seen == before.faults_seen && !(0..MAX_HOSTS).any(is_disturbed)
+    }
+}

@@ -1,0 +1,65 @@
+//! The user of a sequence, who reads each plan and each warning.
+
+use crate::command::Command;
+use crate::fault::Trigger;
+use crate::site::Site;
+use common::error::{Error, ExitStatus};
+use etcd_ha::operations::{NotStarted, Outcome, Pass, Remark, User};
+use std::cell::RefCell;
+
+pub struct Operator<'a> {
+    pub site: &'a RefCell<Site>,
+    pub command: &'a Command,
+    /// The hosts of the inventory.
+    pub hosts: &'a [usize],
+    /// The answer to every question.
+    pub agrees: bool,
+}
+
+impl Operator<'_> {
+    fn answer(&self, loses_writes: bool) -> Result<(), NotStarted> {
+        if !self.agrees {
+            return Err(NotStarted::Declined);
+        }
+        let Site { clients, machines, .. } = &mut *self.site.borrow_mut();
+        clients.consent.loses_writes |= loses_writes;
+        if let Command::Restore { without, .. } = self.command {
+            let deleted =
+                (0..machines.len()).filter(|place| !self.hosts.contains(place) && machines[*place].disk.data.is_some());
+            clients.abandoned.extend(deleted.chain(without.iter().copied()));
+        }
+        Ok(())
+    }
+}
+
+impl User for Operator<'_> {
+    fn reviews(&self) -> bool {
+        !self.agrees || matches!(self.command, Command::Restore { .. })
+    }
+
+    async fn confirm(&self, preview: &Outcome) -> Result<bool, NotStarted> {
+        if preview.run.exit() != ExitStatus::Done {
+            return Ok(false);
+        }
+        self.answer(preview.passes.iter().any(|planned| planned.pass.loss.is_some())).map(|()| true)
+    }
+
+    async fn accept(&self, loss: &str) -> Result<(), NotStarted> {
+        self.answer(!loss.is_empty())
+    }
+
+    fn tell(&self, remark: &Remark) {
+        let lowers = matches!(remark, Remark::Warning(text) if text.contains("cannot raise the revision"));
+        self.site.borrow_mut().clients.consent.lowers_revision |= lowers;
+    }
+
+    fn record(&self, pass: &Pass) -> Result<(), Error> {
+        let mut site = self.site.borrow_mut();
+        site.start_faults_at(Trigger::PassDone);
+        if let Some(edit) = pass.edit.as_ref().filter(|_| !site.controller.dead) {
+            assert!(edit.old == site.inventory || edit.new == site.inventory, "{edit:?}");
+            site.inventory.clone_from(&edit.new);
+        }
+        Ok(())
+    }
+}
