@@ -3,16 +3,16 @@
 
 use crate::runner::Runner;
 use crate::scenario::{PlaybookKind, playbook};
-use crate::search;
 use crate::shared::Decided;
-use etcd_ha::cluster::Cluster;
+use crate::{Play, search};
 use etcd_ha::cluster::bootstrap::{Found, membership};
 use etcd_ha::cluster::gate::{Gate, GateInput, MAX_LAG, Margin, gate};
 use etcd_ha::cluster::health::quorum;
+use etcd_ha::cluster::{Change, Cluster};
 use etcd_ha::desired::Founding;
 use etcd_ha::desired::config::{CLUSTER_ID, value_of};
 use etcd_ha::host::HostFacts;
-use etcd_ha::operations::{Evidence, Next, Request, Step, next_pass};
+use etcd_ha::operations::{Data, Evidence, Intent, Next, Pass, Request, Step, next_pass};
 use etcd_ha::playbook::{Playbook, Tasks};
 use std::sync::{Arc, OnceLock};
 
@@ -95,10 +95,54 @@ const MUTANTS: [Mutant; 14] = [
     Mutant { what: "a gate that is always closed", from: 1, apply: |runner| runner.gate = closed, invariants: &[5] },
 ];
 
+/// Those that only a sequence of commands detects.
+const MUTANTS_OF_SEQUENCES: [Mutant; 6] = [
+    Mutant {
+        what: "a restore that cannot be given up",
+        from: 1,
+        apply: |runner| runner.next_pass = stubborn,
+        invariants: &[5],
+    },
+    Mutant {
+        what: "a recovery from the last host",
+        from: 1,
+        apply: |runner| runner.next_pass = from_last,
+        invariants: &[8],
+    },
+    Mutant {
+        what: "a restore that hides its loss",
+        from: 1,
+        apply: |runner| runner.next_pass = secretive,
+        invariants: &[9],
+    },
+    Mutant {
+        what: "a restore that forgets the other hosts",
+        from: 1,
+        apply: |runner| runner.next_pass = heedless,
+        invariants: &[10],
+    },
+    Mutant {
+        what: "a restore that keeps the revision",
+        from: 1,
+        apply: |runner| runner.next_pass = without_bump,
+        invariants: &[11],
+    },
+    Mutant { what: "a gate that refuses too late", from: 1, apply: |runner| runner.gate = late, invariants: &[12] },
+];
+
 #[test]
 fn every_mutant_is_detected_by_its_invariant() {
-    for Mutant { what, from, apply, invariants } in MUTANTS {
-        let violation = search(Runner::run_history, from, MAX_HISTORIES, || {
+    detect(Runner::run_history, MUTANTS);
+}
+
+#[test]
+fn every_mutant_is_detected_by_a_sequence_of_commands() {
+    detect(Runner::run_sequence, MUTANTS_OF_SEQUENCES);
+}
+
+fn detect(play: Play, mutants: impl IntoIterator<Item = Mutant>) {
+    for Mutant { what, from, apply, invariants } in mutants {
+        let violation = search(play, from, MAX_HISTORIES, || {
             let mut runner = Runner::new();
             apply(&mut runner);
             runner
@@ -144,6 +188,11 @@ fn closed(_scene: &GateInput<'_>, _host: &str) -> Gate {
     Gate::Refuse { reason: "it is always closed".to_owned(), fix: None }
 }
 
+/// Refuses to restart the second member, whose turn may come after others.
+fn late(scene: &GateInput<'_>, host: &str) -> Gate {
+    if host == "node02" && scene.change == Change::Restart { closed(scene, host) } else { gate(scene, host) }
+}
+
 /// Ignores data that does not belong to the cluster in the environment file.
 fn careless(found: &[Found], fresh: Founding) -> Decided {
     let ours = |host: &Found| {
@@ -184,6 +233,53 @@ fn keeping(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Nex
         passes.retain(|pass| !matches!(pass.step, Step::Leave(_)));
     }
     next
+}
+
+/// The decision for a request with other data to restore.
+fn with_data(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence, change: impl Fn(&mut Data)) -> Next {
+    let mut request = request.clone();
+    if let Intent::Restore { data, .. } = &mut request.intent {
+        change(data);
+    }
+    next_pass(&request, cluster, evidence)
+}
+
+/// Ignores `--again`.
+fn stubborn(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+    let is_unfinished = cluster.last_restore().is_some_and(|last| last.unfinished().is_some());
+    with_data(request, cluster, evidence, |data| match data {
+        Data::Backup { again, .. } if is_unfinished => *again = false,
+        _ => {}
+    })
+}
+
+/// Does not compare the survivors' logs.
+fn from_last(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+    with_data(request, cluster, evidence, |data| {
+        if let Data::Survivor { from: from @ None } = data {
+            *from = request.inventory.hosts.last().map(|host| host.name.clone());
+        }
+    })
+}
+
+fn with_passes(mut next: Next, change: impl Fn(&mut Pass)) -> Next {
+    next.passes.iter_mut().flatten().for_each(change);
+    next
+}
+
+fn secretive(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+    with_passes(next_pass(request, cluster, evidence), |pass| pass.loss = None)
+}
+
+/// Neither disables nor notes the hosts that it leaves out.
+fn heedless(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+    with_passes(next_pass(request, cluster, evidence), |pass| delete_task("leave_out", &mut pass.playbook))
+}
+
+fn without_bump(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+    with_passes(next_pass(request, cluster, evidence), |pass| {
+        pass.scope.restore.iter_mut().for_each(|restore| restore.record.bump = 0)
+    })
 }
 
 /// Leaves new members without a vote.
