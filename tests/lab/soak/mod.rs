@@ -15,6 +15,7 @@ pub mod ledger;
 pub mod quorum;
 pub mod report;
 mod round;
+mod runs;
 pub mod schedule;
 mod watched;
 
