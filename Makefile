@@ -42,13 +42,14 @@ compat: ## builds the released commits, deploys with each, and manages those clu
 
 # `make soak N=20 SEED=7`: so many rounds, and those of that seed.
 N ?= 200
+ETCD_HA_SOAK_OPERATIONS ?= all
 soak: ## N=200 controllers killed at random moments, and a million new simulated histories; writes docs/soak.md (root)
 	@$(ROOT)
 	@tests/lab/install-needs lab build test
 	PROPTEST_RNG_SEED=$$RANDOM cargo test --locked
 	ETCD_HA_SIM_HISTORIES=1000000 ETCD_HA_SIM_SEED=$$(date +%s)000000 cargo test --locked --test sim no_history -- --nocapture
 	ETCD_HA_LAB=1 ETCD_HA_LAB_ALONE=1 ETCD_HA_SOAK_LABS=2 ETCD_HA_SOAK_ROUNDS=$(N) ETCD_HA_SOAK_SEED=$(or $(SEED),$$RANDOM) \
-	  ETCD_HA_SOAK_REPORT=docs/soak.md cargo test --locked --test lab soak::the_same_command
+	  ETCD_HA_SOAK_OPERATIONS='$(ETCD_HA_SOAK_OPERATIONS)' ETCD_HA_SOAK_REPORT=docs/soak.md cargo test --locked --test lab soak::the_same_command
 
 fuzz: ## whatever reads files and answers of hosts, fuzzed, FUZZ_SECONDS=60 for each of the targets in fuzz/
 	@tests/lab/install-needs build fuzz

@@ -96,6 +96,7 @@ fn main() -> ExitCode {
     #[rustfmt::skip]
     let tests = tests![
         soak::the_same_command_finishes_a_killed_run_without_data_loss,
+        soak::a_killed_restore_undo_or_recovery_loses_only_what_it_must,
         backups::a_backup_is_proven_and_a_bad_one_is_refused,
         retention::the_last_good_backup_outlives_damage_wipes_and_wrong_keys,
         hashes::our_hash_is_that_of_etcd,
@@ -237,6 +238,8 @@ fn main() -> ExitCode {
         soak::schedule::operations_faults_and_kill_times_are_spread_evenly,
         soak::schedule::progress_follows_the_output_and_the_clock,
         soak::ledger::lost_duplicate_and_changed_writes_are_found,
+        soak::ledger::discarded_writes_must_be_gone_and_jumps_are_noted,
+        soak::restores::the_outage_covers_only_the_runs_between_the_stop_and_the_opening,
         soak::quorum::the_limit_for_gaps_depends_on_faults_and_restarts,
         soak::quorum::a_quorum_loss_is_excused_only_by_a_single_host_fault,
         soak::report::the_report_counts_the_results_of_each_kind_of_round,

@@ -1,6 +1,7 @@
 //! Clients that write to the cluster, and a record of their writes.
 
 use super::schedule::HOSTS;
+use crate::waiting::eventually;
 use etcd_client::{Client, GetOptions, SortOrder, SortTarget};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -22,11 +23,33 @@ pub struct Ledger {
     entries: BTreeMap<String, Entry>,
     /// The times of the writes that were acknowledged in this round.
     acknowledged: Vec<Instant>,
+    /// The last acknowledgement that each client got, and the number of that write.
+    last: [Option<(Ack, usize)>; HOSTS],
+    jumps: Vec<Jump>,
+}
+
+/// What a client learns from an acknowledgement.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Ack {
+    pub cluster: u64,
+    pub revision: i64,
+}
+
+/// Two successive writes of a client, of which the second went to another cluster or got no higher revision.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Jump {
+    pub client: usize,
+    pub from: Ack,
+    pub to: Ack,
 }
 
 struct Entry {
     value: String,
-    revision: Option<i64>,
+    /// The number of writes before it.
+    number: usize,
+    ack: Option<Ack>,
+    /// Whether an operation had to lose it.
+    discarded: bool,
 }
 
 /// A key in a member's data.
@@ -41,17 +64,62 @@ impl Ledger {
     /// Starts a new round. The ledger keeps the writes of earlier rounds.
     pub fn start_round(&mut self) {
         self.acknowledged.clear();
+        self.jumps.clear();
     }
 
     fn attempt(&mut self, key: &str, value: &str) {
-        self.entries.insert(key.to_owned(), Entry { value: value.to_owned(), revision: None });
+        let entry = Entry { value: value.to_owned(), number: self.attempts(), ack: None, discarded: false };
+        self.entries.insert(key.to_owned(), entry);
     }
 
-    fn acknowledge(&mut self, key: &str, revision: i64, at: Instant) {
-        if let Some(entry) = self.entries.get_mut(key) {
-            entry.revision = Some(revision);
+    fn acknowledge(&mut self, client: usize, key: &str, ack: Ack, at: Instant) {
+        let entry = self.entries.get_mut(key).unwrap();
+        entry.ack = Some(ack);
+        if let Some((from, _)) = self.last[client - 1].replace((ack, entry.number))
+            && (from.cluster != ack.cluster || from.revision >= ack.revision)
+        {
+            self.jumps.push(Jump { client, from, to: ack });
         }
         self.acknowledged.push(at);
+    }
+
+    /// The number of all writes so far, acknowledged or not.
+    pub fn attempts(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// Whether a client has succeeded with a write that came after so many `attempts`.
+    fn has_written(&self, client: usize, attempts: usize) -> bool {
+        self.last[client - 1].is_some_and(|(_, number)| number >= attempts)
+    }
+
+    /// The cluster that acknowledged the first client's last write.
+    pub fn cluster(&self) -> u64 {
+        self.last[0].unwrap().0.cluster
+    }
+
+    /// The jumps of this round.
+    pub fn jumps(&self) -> &[Jump] {
+        &self.jumps
+    }
+
+    /// From now on, the writes that this cluster acknowledged after so many `attempts` must be gone. Returns their keys.
+    pub fn discard(&mut self, cluster: u64, attempts: usize) -> Vec<String> {
+        let mut keys = Vec::new();
+        for (key, entry) in &mut self.entries {
+            if entry.number >= attempts && entry.ack.is_some_and(|ack| ack.cluster == cluster) {
+                entry.discarded = true;
+                keys.push(key.clone());
+            }
+        }
+        keys
+    }
+
+    /// These discarded keys must exist again.
+    pub fn bring_back(&mut self, keys: &[String]) {
+        for key in keys {
+            self.entries.get_mut(key).unwrap().discarded = false;
+        }
     }
 
     /// The number of writes that were acknowledged in this round.
@@ -74,19 +142,20 @@ impl Ledger {
 
     /// The keys of acknowledged writes that are missing.
     pub fn lost(&self, there: &BTreeMap<String, Found>) -> Vec<String> {
-        let acknowledged = self.entries.iter().filter(|(_, entry)| entry.revision.is_some());
+        let acknowledged = self.entries.iter().filter(|(_, entry)| entry.ack.is_some() && !entry.discarded);
         acknowledged.filter(|(key, _)| !there.contains_key(*key)).map(|(key, _)| key.clone()).collect()
     }
 
-    /// Keys that nobody wrote, or that have a wrong value or revision.
+    /// Keys that nobody wrote, that must be gone, or that have a wrong value or revision.
     pub fn wrong(&self, there: &BTreeMap<String, Found>) -> Vec<String> {
         let mut wrong = Vec::new();
         for (key, found) in there {
             let why = match self.entries.get(key) {
                 None => Some("nobody wrote it"),
+                Some(entry) if entry.discarded => Some("it must be gone"),
                 Some(entry) if entry.value != found.value => Some("another value"),
                 Some(_) if found.created != found.modified => Some("written twice"),
-                Some(entry) if entry.revision.is_some_and(|revision| revision != found.modified) => {
+                Some(entry) if entry.ack.is_some_and(|ack| ack.revision != found.modified) => {
                     Some("acknowledged at another revision")
                 }
                 Some(_) => None,
@@ -154,6 +223,15 @@ impl Writers {
         Self { ledger, access, stop, writing, runtime }
     }
 
+    /// Waits until each of these members has acknowledged a write that begins after this call.
+    #[track_caller]
+    pub fn wait_for(&self, members: &[usize]) {
+        let attempts = self.ledger.lock().unwrap().attempts();
+        eventually("the members acknowledge writes", Duration::from_secs(60), || {
+            members.iter().all(|member| self.ledger.lock().unwrap().has_written(*member, attempts))
+        });
+    }
+
     /// Stops the writers, and returns the time.
     pub fn stop(&mut self) -> Instant {
         self.stop.store(true, Ordering::Relaxed);
@@ -193,7 +271,8 @@ impl Drop for Writers {
 /// Each write has its own key, so no key is written twice.
 async fn write(access: Access, ledger: Arc<Mutex<Ledger>>, stop: Arc<AtomicBool>, round: usize, member: usize) {
     let mut client = None;
-    let mut count = 0;
+    // A round may start its writers several times.
+    let mut count = ledger.lock().unwrap().attempts();
     while !stop.load(Ordering::Relaxed) {
         if client.is_none() {
             client = access.connect(member).await;
@@ -204,8 +283,8 @@ async fn write(access: Access, ledger: Arc<Mutex<Ledger>>, stop: Arc<AtomicBool>
             ledger.lock().unwrap().attempt(&key, &value);
             match tokio::time::timeout(LIMIT, connected.put(key.clone(), value, None)).await {
                 Ok(Ok(put)) => {
-                    let revision = put.header().map_or(0, etcd_client::ResponseHeader::revision);
-                    ledger.lock().unwrap().acknowledge(&key, revision, Instant::now());
+                    let (cluster, revision) = put.header().map_or((0, 0), |one| (one.cluster_id(), one.revision()));
+                    ledger.lock().unwrap().acknowledge(member, &key, Ack { cluster, revision }, Instant::now());
                 }
                 Ok(Err(_)) | Err(_) => client = None,
             }
@@ -221,7 +300,7 @@ pub fn lost_duplicate_and_changed_writes_are_found() {
     for (key, revision) in [("a", Some(2)), ("b", None), ("c", Some(4)), ("d", None)] {
         ledger.attempt(key, &format!("value of {key}"));
         if let Some(revision) = revision {
-            ledger.acknowledge(key, revision, at(revision.unsigned_abs()));
+            ledger.acknowledge(1, key, Ack { cluster: 1, revision }, at(revision.unsigned_abs()));
         }
     }
     let found = |value: &str, created, modified| Found { value: format!("value of {value}"), created, modified };
@@ -257,4 +336,25 @@ pub fn lost_duplicate_and_changed_writes_are_found() {
     assert_eq!(ledger.gaps(at(9)), []);
     // The keys of earlier rounds still count.
     assert_eq!(ledger.lost(&BTreeMap::new()), ["a", "c"]);
+}
+
+pub fn discarded_writes_must_be_gone_and_jumps_are_noted() {
+    let mut ledger = Ledger::default();
+    let mut all = BTreeMap::new();
+    // The second client's revisions are not compared with those of the first.
+    for (key, client, cluster, revision) in
+        [("a", 1, 7, 3), ("b", 2, 7, 2), ("c", 1, 7, 4), ("d", 1, 8, 9), ("e", 1, 8, 5)]
+    {
+        ledger.attempt(key, "");
+        ledger.acknowledge(client, key, Ack { cluster, revision }, Instant::now());
+        all.insert(key.to_owned(), Found { value: String::new(), created: revision, modified: revision });
+    }
+    let jumps: Vec<_> = ledger.jumps().iter().map(|jump| (jump.from.revision, jump.to.revision)).collect();
+    assert_eq!(jumps, [(4, 9), (9, 5)]);
+    assert!(ledger.has_written(2, 1) && !ledger.has_written(2, 2) && !ledger.has_written(3, 0));
+    let discarded = ledger.discard(7, 2);
+    assert_eq!(ledger.lost(&BTreeMap::new()), ["a", "b", "d", "e"]);
+    assert!(matches!(&ledger.wrong(&all)[..], [only] if only.starts_with("c: it must be gone")));
+    ledger.bring_back(&discarded);
+    assert_eq!((ledger.lost(&BTreeMap::new()).len(), ledger.wrong(&all).len()), (5, 0));
 }

@@ -41,6 +41,7 @@ pub struct Outage {
 /// A time without a quorum.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Loss {
+    pub from: Instant,
     pub lasted: Duration,
     /// Not explained by a single host fault that coincided with a restart.
     pub avoidable: bool,
@@ -68,7 +69,7 @@ pub fn losses(changes: &[ProcessChange], outage: Option<Outage>, first_quorum: I
         let gone = |host: &usize| stopped(*host).is_some() || cut.is_some_and(|outage| outage.host == *host);
         let down: Vec<usize> = (1..=HOSTS).filter(gone).collect();
         if HOSTS - down.len() >= QUORUM {
-            found.extend(open.take().map(|(from, avoidable, how)| Loss { lasted: at - from, avoidable, how }));
+            found.extend(open.take().map(|(from, avoidable, how)| Loss { from, lasted: at - from, avoidable, how }));
         } else if open.is_none() {
             let active = outage.filter(|outage| outage.from <= at && down.contains(&outage.host));
             // The other members that ran before: the time between their stop and the fault.
@@ -87,7 +88,7 @@ pub fn losses(changes: &[ProcessChange], outage: Option<Outage>, first_quorum: I
             open = Some((at, !explained, format!("down were {down:?}; fault and restart were apart: {apart:?}")));
         }
     }
-    found.extend(open.map(|(from, avoidable, how)| Loss { lasted: end - from, avoidable, how }));
+    found.extend(open.map(|(from, avoidable, how)| Loss { from, lasted: end - from, avoidable, how }));
     found
 }
 
@@ -219,8 +220,8 @@ pub fn the_limit_for_gaps_depends_on_faults_and_restarts() {
     let start = Instant::now();
     let at = |second: f64| start + Duration::from_secs_f64(second);
     let outage = Some(Outage { host: 1, from: at(20.0), to: at(24.0) });
-    let met = [Loss { lasted: Duration::from_secs(3), avoidable: false, how: String::new() }];
-    let ours = [Loss { lasted: Duration::from_secs(3), avoidable: true, how: String::new() }];
+    let met = [Loss { from: start, lasted: Duration::from_secs(3), avoidable: false, how: String::new() }];
+    let ours = [Loss { from: start, lasted: Duration::from_secs(3), avoidable: true, how: String::new() }];
     let stops = |host| [ProcessChange { at: at(19.0), host, runs: false }];
     let (another, own) = (stops(2), stops(1));
     for (from, gap, changes, outage, losses, long) in [

@@ -74,6 +74,11 @@ a host fault, the limit for writes is 10 s, and applies only if another member w
 **Runs**: the number of runs after the killed one until all members were healthy. Without a host fault, the first one must
 succeed. While a host is off or without network, a run may fail, but must name the host. Runs that were stopped by the lock of the
 killed run do not count.
+
+**Restore, undo and recover** must lose exactly the writes that came after the backup, came after the restore, or never reached the
+survivor. These do not count as lost. All clients must move to one new cluster, and their revision may fall only with a warning. Gaps
+and quorum losses do not count from the run that stops the members to the end of the run that opens them to clients. A run that
+refuses because the killed one was complete counts as a success.
 ";
 
 fn longest_gap(outcomes: &[&Outcome]) -> Duration {

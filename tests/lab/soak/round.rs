@@ -3,6 +3,7 @@
 use super::ledger::{Access, Ledger, Writers};
 use super::quorum::{Watch, losses, too_long};
 use super::report::Outcome;
+use super::restores::{MEMBERS, Restore, Scene};
 use super::runs::{SharedStage, Stage, finish, inject_fault, kill_at};
 use super::schedule::{Fault, HOSTS, HostFault, Operation, Profile, Round, SPARE};
 use super::watched::{Progress, WatchedRun};
@@ -29,12 +30,16 @@ pub struct Cluster<'a> {
     /// The number of members.
     hosts: usize,
     ledger: Arc<Mutex<Ledger>>,
+    /// The prepared operation, if it replaces the data.
+    restore: Option<Restore>,
+    /// The last operation and the keys that it has lost, if it has replaced the data.
+    restored: Option<(Operation, Vec<String>)>,
     profiles: [Profile; Operation::ALL.len()],
 }
 
 impl<'a> Cluster<'a> {
     /// Runs each operation once without a kill, to record how long it takes and what it prints.
-    pub fn begin(site: &'a Site) -> Self {
+    pub fn begin(site: &'a Site, operations: &[Operation]) -> Self {
         let mut cluster = Self {
             members: Members::of(site, HOSTS),
             versions: ["bookworm", "trixie", "sid"].map(version_of),
@@ -43,17 +48,31 @@ impl<'a> Cluster<'a> {
             exists: false,
             hosts: HOSTS,
             ledger: Arc::default(),
+            restore: None,
+            restored: None,
             profiles: Default::default(),
         };
-        for operation in Operation::ALL {
-            let words = cluster.prepare(operation, 2);
+        for &operation in operations {
+            let words = cluster.prepare(operation, 2, 0);
             let (code, profile, said) = WatchedRun::start(site, &words).wait();
             assert_eq!(code, Some(0), "{operation} failed without a kill:\n{}", said.join("\n"));
             cluster.exists = true;
             eprintln!("{operation} without a kill: {} lines in {:.1?}", profile.lines.len(), profile.took);
             cluster.profiles[operation as usize] = profile;
+            if let Some(restore) = cluster.restore.take() {
+                cluster.restored = Some((operation, restore.apply_to(&cluster.ledger)));
+                cluster.scene(0).write_and_audit();
+            }
         }
         cluster
+    }
+
+    fn access(&self) -> Access {
+        Access { addresses: MEMBERS.map(|host| self.members.site.lab.address(host)), pki: self.members.pki.clone() }
+    }
+
+    fn scene(&self, round: usize) -> Scene<'a> {
+        Scene { site: self.members.site, access: self.access(), ledger: self.ledger.clone(), round }
     }
 
     fn write_inventory(&self) {
@@ -69,13 +88,22 @@ impl<'a> Cluster<'a> {
         1000 + self.setting_changes
     }
 
-    /// Prepares the hosts and the inventory for an operation, and returns its command. `host` is the one to replace.
-    fn prepare(&mut self, operation: Operation, host: usize) -> String {
+    /// Prepares the hosts and the inventory for an operation, and returns its command. `host` is as in a [`Round`].
+    fn prepare(&mut self, operation: Operation, host: usize, round: usize) -> String {
         let removal = format!("remove {}={}", node(SPARE), self.members.site.lab.address(SPARE));
+        let gone = match self.restored.take() {
+            Some((Operation::Restore, gone)) if operation == Operation::Undo => Some(gone),
+            Some(_) => {
+                self.scene(round).free_space();
+                None
+            }
+            None => None,
+        };
         let newest = self.version + 1 == self.versions.len();
         if !self.exists || operation == Operation::FirstDeploy || (operation == Operation::Upgrade && newest) {
             reset_hosts(self.members.site);
-            (self.version, self.hosts) = (0, HOSTS);
+            let oldest = matches!(operation, Operation::FirstDeploy | Operation::Upgrade);
+            (self.version, self.hosts) = (usize::from(!oldest), HOSTS);
             self.ledger = Arc::default();
             self.write_inventory();
             if operation != Operation::FirstDeploy {
@@ -116,12 +144,15 @@ impl<'a> Cluster<'a> {
                 self.version += 1;
                 format!("upgrade {}", self.versions[self.version])
             }
+            Operation::Restore | Operation::Undo | Operation::Recover => {
+                self.restore.insert(self.scene(round).prepare(operation, host, gone)).words.clone()
+            }
         }
     }
 
     /// After a failed round, the next one starts with new hosts.
     pub fn discard(&mut self) {
-        self.exists = false;
+        (self.exists, self.restored) = (false, None);
     }
 
     /// The last log lines of the members, for the error message.
@@ -134,18 +165,19 @@ impl<'a> Cluster<'a> {
 
     /// Runs a round. `outcome` is also valid if this panics.
     pub fn play(&mut self, round: &Round, outcome: &mut Outcome) {
-        let words = self.prepare(round.operation, round.host);
+        let words = self.prepare(round.operation, round.host, round.number);
+        let restore = self.restore.take();
         self.exists = false;
         let site = self.members.site;
-        let access = Access { addresses: [1, 2, 3].map(|host| site.lab.address(host)), pki: self.members.pki.clone() };
         let watch = Watch::begin(site.lab.id());
-        let mut writers = Writers::begin(access, self.ledger.clone(), round.number);
-        if round.operation != Operation::FirstDeploy {
+        let mut writers = Writers::begin(self.access(), self.ledger.clone(), round.number);
+        if !matches!(round.operation, Operation::FirstDeploy | Operation::Recover) {
             eventually("a first write", Duration::from_secs(20), || self.ledger.lock().unwrap().acknowledged() > 0);
         }
         let profile = &self.profiles[round.operation as usize];
         let progress = Progress::begin(profile);
         let stage = SharedStage::default();
+        let mut outputs = Vec::new();
         let outage = thread::scope(|scope| {
             let (progress, stage) = (&progress, &stage);
             let inject_fault = |host_fault| scope.spawn(move || inject_fault(site, host_fault, progress, stage));
@@ -153,30 +185,43 @@ impl<'a> Cluster<'a> {
             if injection.is_none() {
                 stage.set(Stage::After);
             }
-            outcome.killed = kill_at(site, &words, round, profile, progress, stage);
-            finish(site, &words, self.hosts, round.host_fault.as_ref(), stage, outcome);
+            outcome.killed = kill_at(site, &words, round, profile, progress, stage, &mut outputs);
+            finish(site, &words, self.hosts, round.host_fault.as_ref(), stage, outcome, &mut outputs);
             injection.map(|injection| injection.join().unwrap())
         });
+        let confirmed = restore.as_ref().map(|restore| restore.outage(&outputs, Instant::now()));
+        if restore.is_some() {
+            writers.wait_for(&MEMBERS);
+        }
         // Wait for further writes through every member.
         let before = self.ledger.lock().unwrap().acknowledged();
         let more = || self.ledger.lock().unwrap().acknowledged() > before + 2 * HOSTS;
         eventually("further writes", Duration::from_secs(20), more);
         let end = writers.stop();
         let changes = watch.end();
-        let (first, gaps) = {
+        let (first, mut gaps, jumps) = {
             let ledger = self.ledger.lock().unwrap();
             outcome.acknowledged = ledger.acknowledged();
-            (ledger.first().unwrap(), ledger.gaps(end))
+            (ledger.first().unwrap(), ledger.gaps(end), ledger.jumps().to_vec())
         };
+        let mut losses = losses(&changes, outage, first, end);
+        if let Some(confirmed) = &confirmed {
+            losses.retain(|loss| !confirmed.contains(&loss.from));
+            gaps.retain(|(from, gap)| *from + *gap < confirmed.start || *from > confirmed.end);
+        }
         outcome.gap = gaps.iter().map(|(_, gap)| *gap).max().unwrap();
         for host in 1..=HOSTS {
             let last = changes.iter().rev().find(|change| change.host == host);
             assert!(last.is_some_and(|last| last.runs), "{} does not run at the end", node(host));
         }
-        let losses = losses(&changes, outage, first, end);
         let long = if is_alone() { too_long(&gaps, &changes, outage, &losses) } else { Vec::new() };
         outcome.coincidences = losses.iter().filter(|loss| !loss.avoidable).count();
         outcome.quorum_lost = losses.len() - outcome.coincidences + long.len();
+        if let Some(restore) = &restore {
+            let gone = restore.apply_to(&self.ledger);
+            eprintln!("round {}: {} keys must be gone", round.number, gone.len());
+            self.restored = Some((round.operation, gone));
+        }
         let (lost, wrong) = writers.audit().unwrap();
         outcome.lost = lost.len();
 
@@ -190,6 +235,9 @@ impl<'a> Cluster<'a> {
             outage.map(|outage| since(outage.to)),
         );
         self.assert_finished(round.host_fault.as_ref());
+        if let Some(restore) = &restore {
+            restore.assert_jumps(&jumps, &outputs);
+        }
         self.exists = true;
     }
 

@@ -2,7 +2,7 @@
 
 use super::quorum::Outage;
 use super::report::Outcome;
-use super::schedule::{Fault, HostFault, Profile, Round};
+use super::schedule::{Fault, HostFault, Operation, Profile, Round};
 use super::watched::{Progress, WatchedRun};
 use crate::members::node;
 use crate::site::{Ran, Site};
@@ -16,6 +16,12 @@ const TRIES: usize = 6;
 
 /// The maximum number of runs that may be stopped by the lock of the killed one.
 const LOCKED: usize = 15;
+
+/// What a run has printed to stderr.
+pub struct Output {
+    pub begun: Instant,
+    pub text: String,
+}
 
 /// The state of a host fault.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd)]
@@ -67,11 +73,13 @@ pub fn kill_at(
     profile: &Profile,
     progress: &Progress,
     stage: &SharedStage,
+    outputs: &mut Vec<Output>,
 ) -> bool {
     let line = profile.lines_at(round.kill);
     // A run that hangs prints no further line.
     let latest = round.kill + if round.at_line { 0.3 } else { 0.0 };
     for run in 0..TRIES {
+        let begun = Instant::now();
         let mut running = WatchedRun::start(site, words);
         while !running.ended() {
             let (lines, since) = running.output_progress();
@@ -87,8 +95,12 @@ pub fn kill_at(
         }
         let (code, _, said) = running.wait();
         eprintln!("round {}: exit code {code:?} after: {}", round.number, said.last().map_or("", String::as_str));
-        if code.is_none() || code == Some(0) {
-            return code.is_none();
+        let text = said.join("\n");
+        let is_complete = run > 0 && is_refused_as_complete(round.operation, code, &text);
+        outputs.push(Output { begun, text });
+        if code.is_none() || code == Some(0) || is_complete {
+            // A run that has printed its result has ended, even if its process has not.
+            return code.is_none() && !said.iter().any(|line| line.starts_with("ok: lab"));
         }
         let disturbed = round.host_fault.is_some() && stage.reached(Stage::During);
         assert!(disturbed, "it failed by itself, exit code {code:?}:\n{}", said.join("\n"));
@@ -105,18 +117,22 @@ pub fn finish(
     host_fault: Option<&HostFault>,
     stage: &SharedStage,
     outcome: &mut Outcome,
+    outputs: &mut Vec<Output>,
 ) {
     let number = outcome.round.number;
     let mut since_over = 0;
     loop {
         let over = stage.reached(Stage::After);
+        let begun = Instant::now();
         let ran = site.run(words);
+        outputs.push(Output { begun, text: ran.stderr.clone() });
+        let is_complete = is_refused_as_complete(outcome.round.operation, ran.code, &ran.stderr);
         let last = ran.stderr.lines().last().unwrap_or_default();
         eprintln!("round {number}: exit code {:?} after {:.1?}: {last}", ran.code, ran.took);
         if ran.code == Some(5) {
             outcome.locked += 1;
             assert!(outcome.locked <= LOCKED, "the lock is not released: {}", ran.report());
-        } else if ran.code == Some(0) && reported_healthy(&ran, hosts) {
+        } else if is_complete || (ran.code == Some(0) && reported_healthy(&ran, hosts)) {
             if over {
                 outcome.tries += 1;
                 return;
@@ -140,6 +156,16 @@ pub fn finish(
         }
         thread::sleep(Duration::from_secs(1));
     }
+}
+
+/// Whether a run has refused to replace the data a second time. The checks after the round show whether it was right.
+fn is_refused_as_complete(operation: Operation, code: Option<i32>, text: &str) -> bool {
+    let refusal = match operation {
+        Operation::Restore => "is complete",
+        Operation::Recover => "there is nothing to recover",
+        _ => return false,
+    };
+    code == Some(4) && text.split_whitespace().collect::<Vec<_>>().join(" ").contains(refusal)
 }
 
 fn reported_healthy(ran: &Ran, hosts: usize) -> bool {

@@ -22,10 +22,38 @@ pub enum Operation {
     /// The inventory has a further host.
     Join,
     Leave,
+    /// Of a backup from earlier in the round.
+    Restore,
+    /// Of the last round if that was a restore, or else of a restore from earlier in the round.
+    Undo,
+    /// Two hosts have lost their data.
+    Recover,
 }
 
 impl Operation {
-    pub const ALL: [Self; 6] = [Self::FirstDeploy, Self::Change, Self::Upgrade, Self::Replace, Self::Join, Self::Leave];
+    pub const ALL: [Self; 9] = [
+        Self::FirstDeploy,
+        Self::Change,
+        Self::Upgrade,
+        Self::Replace,
+        Self::Join,
+        Self::Leave,
+        Self::Restore,
+        Self::Undo,
+        Self::Recover,
+    ];
+
+    /// Those that keep the quorum.
+    pub const ONLINE: &[Self] = Self::ALL.split_at(Self::Restore as usize).0;
+
+    /// The operations of a list like `join,removal`, or of `all`.
+    pub fn named(list: &str) -> Vec<Self> {
+        let names: Vec<&str> = list.split(',').collect();
+        let is_named = |operation: &Self| list == "all" || names.contains(&operation.to_string().as_str());
+        let named: Vec<Self> = Self::ALL.into_iter().filter(is_named).collect();
+        assert!(named.len() >= names.len(), "{list:?} has an unknown or repeated operation");
+        named
+    }
 }
 
 impl fmt::Display for Operation {
@@ -37,6 +65,9 @@ impl fmt::Display for Operation {
             Self::Replace => "replacement",
             Self::Join => "join",
             Self::Leave => "removal",
+            Self::Restore => "restore",
+            Self::Undo => "undo",
+            Self::Recover => "recover",
         })
     }
 }
@@ -64,7 +95,7 @@ pub struct Round {
     /// Starts with 1.
     pub number: usize,
     pub operation: Operation,
-    /// The host that has lost its disk, if that is the operation.
+    /// The host that has lost its disk in a replacement, or the only one that keeps its data in a recovery.
     pub host: usize,
     /// When the controller is killed: 0 is its start, 1 its expected end.
     pub kill: f64,
@@ -91,16 +122,17 @@ impl fmt::Display for Round {
 
 /// Creates the rounds. Operations and host faults are combined evenly, and the kills of each operation are distributed
 /// over its whole duration. Only the order and the exact moments are random.
-pub fn schedule(seed: u64, rounds: usize) -> Vec<Round> {
+pub fn schedule(seed: u64, rounds: usize, operations: &[Operation]) -> Vec<Round> {
     let mut chance = StdRng::seed_from_u64(seed);
     let mut kinds: Vec<_> = (0..rounds)
         .map(|round| {
-            let fault = match (round + round / Operation::ALL.len()) % 4 {
+            let (lap, index) = (round / operations.len(), round % operations.len());
+            let fault = match (index + 3 * lap) % 4 {
                 1 => Some(Fault::Power),
                 3 => Some(Fault::Link),
                 _ => None,
             };
-            (Operation::ALL[round % Operation::ALL.len()], fault)
+            (operations[index], fault)
         })
         .collect();
     kinds.shuffle(&mut chance);
@@ -159,15 +191,18 @@ impl Profile {
 }
 
 pub fn a_seed_determines_the_rounds() {
+    let schedule = |seed, rounds| schedule(seed, rounds, &Operation::ALL);
     assert_eq!(schedule(7, 40), schedule(7, 40));
     assert_ne!(schedule(7, 40), schedule(8, 40));
     assert!(schedule(7, 0).is_empty());
 }
 
 pub fn operations_faults_and_kill_times_are_spread_evenly() {
-    for seed in 0..20 {
-        let rounds = schedule(seed, 240);
-        for operation in Operation::ALL {
+    let selections = [Operation::named("all"), Operation::ONLINE.to_vec(), Operation::named("restore,undo,recover")];
+    assert_eq!(selections.each_ref().map(Vec::len), [9, 6, 3]);
+    for (seed, operations) in (0..60).zip(selections.iter().cycle()) {
+        let rounds = schedule(seed, 40 * operations.len(), operations);
+        for &operation in operations {
             let mut kills: Vec<_> =
                 rounds.iter().filter(|round| round.operation == operation).map(|round| round.kill).collect();
             kills.sort_by(f64::total_cmp);
