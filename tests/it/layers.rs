@@ -194,6 +194,7 @@ const LIMITED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("p256", &["pki"]),
     ("p12-keystore", &["pki"]),
     ("pkcs8", &["pki"]),
+    ("prost", &["etcd"]),
     ("rcgen", &["pki"]),
     ("rlimit", &["cli"]),
     ("rsa", &["pki"]),

@@ -4,7 +4,7 @@
 //! of its members (etcd, `server/etcdserver/api/membership`). It writes both to the beginning of every WAL file, so they
 //! can be read from the data directory of a stopped member.
 
-use crate::wal::record::{ENTRY, METADATA, Message, Next, next};
+use crate::wal::record::{Content, Next, next};
 use sha1::{Digest, Sha1};
 use std::fmt;
 
@@ -75,11 +75,10 @@ pub fn read_wal_head(bytes: &[u8]) -> Option<WalHead> {
     let (mut rest, mut ids, mut had_leader) = (bytes, None, false);
     loop {
         match next(rest) {
-            Next::Record { kind, data, length, .. } => {
-                let data = Message::parse(data)?;
-                match kind {
-                    METADATA => ids = Some((MemberId(data.number(1)), ClusterId(data.number(2)))),
-                    ENTRY => had_leader |= data.number(2) > 1,
+            Next::Record { record, length } => {
+                match record.content()? {
+                    Content::Metadata(own) => ids = Some((MemberId(own.member), ClusterId(own.cluster))),
+                    Content::Entry(entry) => had_leader |= entry.term > 1,
                     _ => {}
                 }
                 rest = &rest[length..];

@@ -2,8 +2,8 @@
 
 use super::bolt::{self, Item};
 use super::contents::{SnapshotError, revision};
-use crate::wal::record::Message;
 use crc32c::{crc32c, crc32c_append};
+use prost::Message;
 use semver::Version;
 use serde::Deserialize;
 use std::collections::{HashMap, HashSet};
@@ -13,9 +13,22 @@ use std::path::Path;
 
 /// The name of an entry in the bucket `key`: revision, `_`, and its number within the revision. A deletion has one more byte.
 type EntryName = [u8; 17];
+
 /// Fields of `mvccpb.KeyValue`.
-const KEY: u64 = 1;
-const VALUE: u64 = 5;
+#[derive(Message)]
+struct KeyValue {
+    #[prost(bytes = "vec", tag = "1")]
+    key: Vec<u8>,
+    #[prost(bytes = "vec", tag = "5")]
+    value: Vec<u8>,
+}
+
+/// The same without a copy of the value.
+#[derive(Message)]
+struct Key {
+    #[prost(bytes = "vec", tag = "1")]
+    key: Vec<u8>,
+}
 
 /// An index of a snapshot's keys. The values stay in the file.
 #[derive(Debug)]
@@ -71,8 +84,8 @@ impl Keyspace {
     /// Visits each key with its value, the last written one last.
     pub fn values(&self, mut visit: impl FnMut(&[u8], &[u8])) -> Result<(), SnapshotError> {
         self.current_entries(|_, entry| {
-            let entry = key_value(entry)?;
-            visit(entry.bytes(KEY), entry.bytes(VALUE));
+            let KeyValue { key, value } = decode(entry)?;
+            visit(&key, &value);
             Ok(())
         })
     }
@@ -126,16 +139,16 @@ impl Keyspace {
 
 /// Applies a put or a deletion to an index.
 fn apply(keys: &mut HashMap<Vec<u8>, EntryName>, name: &[u8], entry: &[u8]) -> io::Result<()> {
-    let key = key_value(entry)?.bytes(KEY);
+    let Key { key } = decode(entry)?;
     match EntryName::try_from(name) {
-        Ok(name) => keys.insert(key.to_vec(), name),
-        Err(_) => keys.remove(key),
+        Ok(name) => keys.insert(key, name),
+        Err(_) => keys.remove(&key),
     };
     Ok(())
 }
 
-fn key_value(entry: &[u8]) -> io::Result<Message<'_>> {
-    Message::parse(entry).ok_or_else(|| bolt::invalid("a key cannot be decoded"))
+fn decode<T: Message + Default>(entry: &[u8]) -> io::Result<T> {
+    T::decode(entry).map_err(|_| bolt::invalid("a key cannot be decoded"))
 }
 
 /// Visits bucket, name and value of all entries.

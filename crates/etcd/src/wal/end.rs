@@ -1,6 +1,6 @@
 //! The end of a member's raft log.
 
-use super::record::{CHECKSUM, ENTRY, Message, SNAPSHOT, STATE, state_record};
+use super::record::{CHECKSUM, Content, HardState, Record, state_record};
 use crc32c::crc32c_append;
 
 /// A place in the raft log. Of two logs, raft prefers the one that ends at the greater place.
@@ -29,17 +29,17 @@ impl LogEnd {
         Self { last: LogPosition { term: 0, index: first.saturating_sub(1) }, ..Self::default() }
     }
 
-    pub(super) fn add(&mut self, kind: u64, checksum: u32, data: &[u8], length: usize) {
-        self.torn |= kind != CHECKSUM && checksum != crc32c_append(self.checksum, data);
-        let Some(data) = Message::parse(data).filter(|_| !self.torn) else { return };
-        self.checksum = checksum;
+    pub(super) fn add(&mut self, record: &Record, content: Option<&Content>, length: usize) {
+        self.torn |= record.kind != CHECKSUM && record.checksum != crc32c_append(self.checksum, &record.data);
+        let Some(content) = content.filter(|_| !self.torn) else { return };
+        self.checksum = record.checksum;
         self.length += length as u64;
-        match kind {
+        match content {
             // An entry replaces all earlier ones from its index on.
-            ENTRY => self.last = LogPosition { term: data.number(2), index: data.number(3) },
-            SNAPSHOT => self.last = self.last.max(LogPosition { term: data.number(2), index: data.number(1) }),
-            STATE => {
-                self.term = data.number(1);
+            Content::Entry(entry) => self.last = LogPosition { term: entry.term, index: entry.index },
+            Content::Snapshot(last) => self.last = self.last.max(LogPosition { term: last.term, index: last.index }),
+            Content::State(state) => {
+                self.term = state.term;
                 // A new file begins with the state right after the last entry of the one before.
                 if self.last.term == 0 {
                     self.last.term = self.term;
@@ -60,7 +60,8 @@ impl LogEnd {
     /// A follower learns of a commit after the client does. `--force-new-cluster` alone would drop such writes.
     #[must_use]
     pub fn commit_record(&self) -> Vec<u8> {
-        state_record(self.checksum, self.term.max(self.last.term), self.last.index)
+        let state = HardState { term: self.term.max(self.last.term), vote: None, committed: self.last.index };
+        state_record(self.checksum, &state)
     }
 }
 
@@ -85,5 +86,13 @@ mod tests {
         assert_eq!((end_of(&longer).length, end_of(&longer).last()), (longer.len() as u64, end.last()));
         longer[end.length as usize + 11] ^= 1;
         assert_eq!(end_of(&longer).length, end.length);
+    }
+
+    /// The encoder of the released programs gives these bytes.
+    #[test]
+    fn the_commit_record_has_no_vote_and_keeps_its_zeros() {
+        let hex = |end: LogEnd| data_encoding::HEXLOWER.encode(&end.commit_record());
+        assert_eq!(hex(end_of(WAL)), "0e00000000000082080310dea6daca0f1a04080218090000");
+        assert_eq!(hex(LogEnd::default()), "0e0000000000008208031098b4c8e7011a04080018000000");
     }
 }

@@ -3,11 +3,30 @@
 //! etcd appends every raft entry to the newest of its WAL files before it acknowledges the entry.
 
 use super::end::LogEnd;
-use super::record::{ENTRY, Message, Next, next};
+use super::record::{Content, ENTRY, Entry, Next, next};
+use prost::Message;
 
-/// The fields of `InternalRaftRequest` that change no key: ID, alarm, header, cluster version and member attributes
-/// (etcd, `api/etcdserverpb/raft_internal.proto`).
-const INTERNAL_FIELDS: [u64; 5] = [1, 10, 100, 1300, 1301];
+/// The fields of `InternalRaftRequest` that change no key (etcd, `api/etcdserverpb/raft_internal.proto`).
+#[derive(Message)]
+struct InternalRequest {
+    #[prost(uint64, optional, tag = "1")]
+    id: Option<u64>,
+    #[prost(bytes = "vec", optional, tag = "10")]
+    alarm: Option<Vec<u8>>,
+    #[prost(bytes = "vec", optional, tag = "100")]
+    header: Option<Vec<u8>>,
+    #[prost(bytes = "vec", optional, tag = "1300")]
+    cluster_version: Option<Vec<u8>>,
+    #[prost(bytes = "vec", optional, tag = "1301")]
+    member_attributes: Option<Vec<u8>>,
+}
+
+/// A request to the v2 store.
+#[derive(Message)]
+struct V2Request {
+    #[prost(bytes = "vec", tag = "3")]
+    path: Vec<u8>,
+}
 
 /// The newest WAL file of a member, read in parts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -45,13 +64,15 @@ impl Wal {
         let mut start = 0;
         while self.state == State::Reading {
             match next(&self.rest[start..]) {
-                Next::Record { kind, checksum, data, length } => {
-                    self.end.add(kind, checksum, data, length);
-                    match Message::parse(data) {
-                        _ if kind != ENTRY => {}
-                        Some(entry) if is_client_write(entry) => self.last_write = self.last_write.max(entry.number(3)),
-                        Some(_) => {}
-                        None => self.state = State::Damaged,
+                Next::Record { record, length } => {
+                    let content = record.content();
+                    self.end.add(&record, content.as_ref(), length);
+                    match content {
+                        Some(Content::Entry(entry)) if is_client_write(&entry) => {
+                            self.last_write = self.last_write.max(entry.index);
+                        }
+                        None if record.kind == ENTRY => self.state = State::Damaged,
+                        _ => {}
                     }
                     start += length;
                 }
@@ -76,13 +97,14 @@ impl Wal {
 
 /// Whether a raft entry is a client's write, or unknown. etcd writes entries of its own: membership changes, an empty
 /// one after each election, names of members, the cluster version, and requests for the list of alarms.
-fn is_client_write(entry: Message<'_>) -> bool {
+fn is_client_write(entry: &Entry) -> bool {
     const NORMAL: u64 = 0;
-    let Some(request) = Message::parse(entry.bytes(4)) else { return entry.number(1) == NORMAL };
+    let data = entry.data.as_slice();
+    // `prost` skips unknown fields, so a request with any other field gets shorter.
+    let is_internal = InternalRequest::decode(data).is_ok_and(|request| request.encoded_len() == data.len());
     // Up to 3.5, etcd also writes members and cluster version to its v2 store, below `/0/`.
-    let is_internal =
-        request.bytes(3).starts_with(b"/0/") || request.field_numbers().all(|field| INTERNAL_FIELDS.contains(&field));
-    entry.number(1) == NORMAL && !is_internal
+    let is_internal = is_internal || V2Request::decode(data).is_ok_and(|request| request.path.starts_with(b"/0/"));
+    entry.kind == NORMAL && !is_internal
 }
 
 #[cfg(test)]
@@ -125,6 +147,20 @@ mod tests {
                 let wal = wal(NAME, &bytes, part);
                 assert_eq!([4, 5, 6, 7].map(|index| wal.ends_by(index)), [false, false, true, true], "{part}");
             }
+        }
+    }
+
+    #[test]
+    fn only_known_requests_are_internal() {
+        for (what, request, is_write) in [
+            ("a header and a cluster version", &b"\xa2\x06\x02\x08\x01\xa2\x51\0"[..], false),
+            ("an ID of 0 and member attributes", b"\x08\0\xaa\x51\0", false),
+            ("a header and a put", b"\xa2\x06\x02\x08\x01\x22\0", true),
+            ("a header and an unknown field", b"\xa2\x06\0\xfa\x7f\0", true),
+            ("a member in the v2 store", b"\x1a\x04/0/m\x50\0", false),
+            ("a key in the v2 store", b"\x1a\x04/1/k\x50\0", true),
+        ] {
+            assert_eq!(wal(NAME, &record(5, request), 4096).last_write == 5, is_write, "{what}");
         }
     }
 

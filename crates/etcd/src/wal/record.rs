@@ -1,27 +1,102 @@
 //! The records of a WAL file (etcd, `server/storage/wal`).
 //!
 //! A record begins with eight bytes in little-endian order. The low 56 bits are the length of the record, the top byte
-//! tells the number of padding bytes behind it. A protobuf message follows: type (field 1), checksum (2), data (3).
+//! tells the number of padding bytes behind it. A [`Record`] in protobuf follows.
 
-/// The type of the record that holds the IDs of the member (field 1) and of its cluster (2).
-pub(crate) const METADATA: u64 = 1;
-/// The type of a record that holds a raft entry: type (field 1), term (2), index (3), data (4).
+use prost::Message;
+
+/// The types of records.
+const METADATA: u64 = 1;
 pub(crate) const ENTRY: u64 = 2;
-/// The type of a record with the member's state: term (field 1), vote (2), committed index (3).
-pub(crate) const STATE: u64 = 3;
+const STATE: u64 = 3;
 /// The type of the first record, which has the checksum of the file before.
 pub(crate) const CHECKSUM: u64 = 4;
-/// The type of a record about a raft snapshot: index (field 1), term (2).
-pub(crate) const SNAPSHOT: u64 = 5;
+const SNAPSHOT: u64 = 5;
 
 const HEADER_LENGTH: usize = 8;
 /// The maximum length of a record in bytes. etcd refuses requests above 10 MiB.
 const MAX_LENGTH: usize = 64 << 20;
 
+/// etcd writes a number even if it is 0, and so does `prost` if the field is `required`.
+#[derive(Message)]
+pub(crate) struct Record {
+    #[prost(uint64, required, tag = "1")]
+    pub kind: u64,
+    #[prost(uint32, required, tag = "2")]
+    pub checksum: u32,
+    #[prost(bytes = "vec", tag = "3")]
+    pub data: Vec<u8>,
+}
+
+#[derive(Message)]
+pub(crate) struct Metadata {
+    #[prost(uint64, tag = "1")]
+    pub member: u64,
+    #[prost(uint64, tag = "2")]
+    pub cluster: u64,
+}
+
+/// A raft entry.
+#[derive(Message)]
+pub(crate) struct Entry {
+    #[prost(uint64, tag = "1")]
+    pub kind: u64,
+    #[prost(uint64, tag = "2")]
+    pub term: u64,
+    #[prost(uint64, tag = "3")]
+    pub index: u64,
+    #[prost(bytes = "vec", tag = "4")]
+    pub data: Vec<u8>,
+}
+
+/// The raft state of a member.
+#[derive(Message)]
+pub(crate) struct HardState {
+    #[prost(uint64, required, tag = "1")]
+    pub term: u64,
+    #[prost(uint64, optional, tag = "2")]
+    pub vote: Option<u64>,
+    #[prost(uint64, required, tag = "3")]
+    pub committed: u64,
+}
+
+/// The last entry of a raft snapshot.
+#[derive(Message)]
+pub(crate) struct Snapshot {
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    #[prost(uint64, tag = "2")]
+    pub term: u64,
+}
+
+/// The data of a record.
+pub(crate) enum Content {
+    Metadata(Metadata),
+    Entry(Entry),
+    State(HardState),
+    Snapshot(Snapshot),
+    Other,
+}
+
+impl Record {
+    /// `None` if the data is damaged.
+    pub(crate) fn content(&self) -> Option<Content> {
+        let data = self.data.as_slice();
+        let content = match self.kind {
+            METADATA => Metadata::decode(data).map(Content::Metadata),
+            ENTRY => Entry::decode(data).map(Content::Entry),
+            STATE => HardState::decode(data).map(Content::State),
+            SNAPSHOT => Snapshot::decode(data).map(Content::Snapshot),
+            _ => <()>::decode(data).map(|()| Content::Other),
+        };
+        content.ok()
+    }
+}
+
 /// The beginning of a part of a WAL file.
-pub(crate) enum Next<'a> {
+pub(crate) enum Next {
     /// A record, with the length in bytes up to the next one.
-    Record { kind: u64, checksum: u32, data: &'a [u8], length: usize },
+    Record { record: Record, length: usize },
     /// The beginning of a record, or nothing.
     Incomplete,
     /// The zeros behind the last record: etcd allocates the file in advance.
@@ -30,7 +105,7 @@ pub(crate) enum Next<'a> {
     Invalid,
 }
 
-pub(crate) fn next(bytes: &[u8]) -> Next<'_> {
+pub(crate) fn next(bytes: &[u8]) -> Next {
     let Some((header, rest)) = bytes.split_first_chunk::<HEADER_LENGTH>() else { return Next::Incomplete };
     let header = u64::from_le_bytes(*header);
     if header == 0 {
@@ -44,105 +119,56 @@ pub(crate) fn next(bytes: &[u8]) -> Next<'_> {
     let Some((record, _)) = rest.split_at_checked(length).filter(|(_, rest)| rest.len() >= padding) else {
         return Next::Incomplete;
     };
-    match Message::parse(record) {
-        Some(record) if record.number(1) != 0 => {
-            let length = HEADER_LENGTH + length + padding;
-            Next::Record { kind: record.number(1), checksum: record.number(2) as u32, data: record.bytes(3), length }
-        }
+    match Record::decode(record) {
+        Ok(record) if record.kind != 0 => Next::Record { record, length: HEADER_LENGTH + length + padding },
         _ => Next::Invalid,
     }
 }
 
 /// Encodes a record of type [`STATE`] that follows a record with this checksum.
-pub(crate) fn state_record(checksum: u32, term: u64, committed: u64) -> Vec<u8> {
-    let data = varints(&[1 << 3, term, 3 << 3, committed]);
-    let checksum = crc32c::crc32c_append(checksum, &data).into();
-    let record = [varints(&[1 << 3, STATE, 2 << 3, checksum, 3 << 3 | 2, data.len() as u64]), data].concat();
+pub(crate) fn state_record(checksum: u32, state: &HardState) -> Vec<u8> {
+    let data = state.encode_to_vec();
+    let record = Record { kind: STATE, checksum: crc32c::crc32c_append(checksum, &data), data }.encode_to_vec();
     let padding = record.len().next_multiple_of(8) - record.len();
     let header = record.len() as u64 | if padding > 0 { (0x80 | padding as u64) << 56 } else { 0 };
     [&header.to_le_bytes()[..], &record, &[0; 8][..padding]].concat()
 }
 
-fn varints(numbers: &[u64]) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    for mut number in numbers.iter().copied() {
-        while number >= 0x80 {
-            bytes.push(number as u8 | 0x80);
-            number >>= 7;
-        }
-        bytes.push(number as u8);
-    }
-    bytes
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-/// A protobuf message of numbers and length-delimited fields. Unlike `prost` it also shows unknown fields.
-#[derive(Clone, Copy)]
-pub(crate) struct Message<'a>(&'a [u8]);
-
-#[derive(Clone, Copy)]
-enum Value<'a> {
-    Number(u64),
-    Bytes(&'a [u8]),
-}
-
-impl<'a> Message<'a> {
-    pub(crate) fn parse(bytes: &'a [u8]) -> Option<Self> {
-        let mut rest = bytes;
-        while !rest.is_empty() {
-            (_, _, rest) = split_field(rest)?;
-        }
-        Some(Self(bytes))
-    }
-
-    fn fields(self) -> impl Iterator<Item = (u64, Value<'a>)> {
-        let mut rest = self.0;
-        std::iter::from_fn(move || {
-            let (number, value, after) = split_field(rest)?;
-            rest = after;
-            Some((number, value))
-        })
-    }
-
-    pub(crate) fn field_numbers(self) -> impl Iterator<Item = u64> {
-        self.fields().map(|(number, _)| number)
-    }
-
-    /// The value of a numeric field, 0 by default.
-    pub(crate) fn number(self, field: u64) -> u64 {
-        let values = self.fields().filter(|(number, _)| *number == field);
-        values.fold(0, |last, (_, value)| if let Value::Number(number) = value { number } else { last })
-    }
-
-    /// The value of a length-delimited field, empty by default.
-    pub(crate) fn bytes(self, field: u64) -> &'a [u8] {
-        let values = self.fields().filter(|(number, _)| *number == field);
-        values.fold(&[], |last, (_, value)| if let Value::Bytes(bytes) = value { bytes } else { last })
-    }
-}
-
-/// The number and the value of the first field, and the bytes behind it.
-fn split_field(bytes: &[u8]) -> Option<(u64, Value<'_>, &[u8])> {
-    let (key, rest) = split_varint(bytes)?;
-    let (number, rest) = split_varint(rest)?;
-    match key & 7 {
-        0 => Some((key >> 3, Value::Number(number), rest)),
-        2 => {
-            let (value, rest) = rest.split_at_checked(usize::try_from(number).ok()?)?;
-            Some((key >> 3, Value::Bytes(value), rest))
-        }
-        _ => None,
-    }
-}
-
-fn split_varint(mut bytes: &[u8]) -> Option<(u64, &[u8])> {
-    let mut value = 0;
-    for shift in (0..64).step_by(7) {
-        let (byte, rest) = bytes.split_first()?;
-        bytes = rest;
-        value |= u64::from(byte & 0x7f) << shift;
-        if byte & 0x80 == 0 {
-            return Some((value, bytes));
+    #[test]
+    fn states_are_encoded_as_real_members_wrote_them() {
+        let files: [&[u8]; 4] = [
+            include_bytes!("../identity/3.4.23.wal"),
+            include_bytes!("../identity/3.4.23-without-quorum.wal"),
+            include_bytes!("../identity/3.5.16.wal"),
+            include_bytes!("../identity/3.5.16-without-quorum.wal"),
+        ];
+        for mut rest in files {
+            let (mut checksum, mut states) = (0, 0);
+            while let Next::Record { record, length } = next(rest) {
+                assert_eq!(
+                    record.encode_to_vec(),
+                    rest[HEADER_LENGTH..][..usize::from(u16::from_le_bytes([rest[0], rest[1]]))]
+                );
+                if let Some(Content::State(state)) = record.content() {
+                    assert_eq!(state_record(checksum, &state), rest[..length]);
+                    states += 1;
+                }
+                (checksum, rest) = (record.checksum, &rest[length..]);
+            }
+            assert!(states > 0);
         }
     }
-    None
+
+    #[test]
+    fn damaged_records_are_invalid() {
+        let huge_data = b"\x08\x02\x1a\xff\xff\xff\xff\xff\xff\xff\xff\x7f";
+        let nested_groups = [&b"\x08\x02"[..], &[0x23; 100_000]].concat();
+        for record in [&huge_data[..], &nested_groups, &[0x88; 16], b"\x0a\x00"] {
+            assert!(matches!(next(&[&(record.len() as u64).to_le_bytes(), record].concat()), Next::Invalid));
+        }
+    }
 }
