@@ -3,8 +3,8 @@
 #![no_main]
 
 use etcd::identity::read_wal_head;
+use etcd_ha::fleet::Note;
 use etcd_ha::host::{CloseUp, LockHolder, HostFacts, Resources};
-use etcd_ha::tasks::Note;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|answer: &[u8]| {
