@@ -1,13 +1,13 @@
 //! Finds the backups of a cluster at all its places.
 
-use super::manifest::{ENCRYPTED, MANIFEST_FORMAT, Manifest, Proof, manifest_name};
+use super::manifest::{ENCRYPTED, ITS_MANIFEST, Manifest, Proof, manifest_name};
 use super::session::Backups;
 use super::store::Store;
 use crate::fleet::TaskError;
 use crate::inventory::Place;
 use crate::report::{count, one_line};
 use common::error::NewerFormat;
-use etcd::snapshot::history::{Break, Condition, Entry, breaks};
+use etcd::snapshot::history::{Break, Condition, Entry, Point, breaks};
 use futures::future::join_all;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -90,14 +90,11 @@ impl Stored {
 
     /// What is known without reading the file.
     pub(super) fn entry(&self) -> Entry {
-        let manifest = self.manifest.as_ref();
-        let condition = match manifest.map(|manifest| &manifest.proof) {
-            None => Condition::Unreadable,
-            Some(Proof::Damaged { .. }) => Condition::Damaged,
-            Some(_) => Condition::Unread,
-        };
-        let mark = manifest.and_then(|manifest| manifest.before_break);
-        Entry { point: manifest.map(Manifest::point).unwrap_or_default(), condition, mark }
+        match &self.manifest {
+            None => Entry { point: Point::default(), condition: Condition::Unreadable, mark: None },
+            Some(manifest @ Manifest { proof: Proof::Damaged { .. }, .. }) => manifest.entry(Condition::Damaged),
+            Some(manifest) => manifest.entry(Condition::Unread),
+        }
     }
 
     /// Why the file cannot be the one that its manifest describes.
@@ -110,7 +107,7 @@ impl Stored {
         } else {
             "too long"
         };
-        Some(format!("it is {what}: it has {} bytes, and its manifest says {expected}", self.size))
+        Some(format!("it is {what}: it has {} bytes, and {ITS_MANIFEST} says {expected}", self.size))
     }
 }
 
@@ -260,13 +257,8 @@ pub(super) async fn files(store: &Store<'_>, select: impl Fn(&str) -> bool) -> R
         all.keys().filter(|name| name.strip_suffix(".json").is_some_and(is_selected)).cloned().collect();
     let mut newer = BTreeMap::new();
     let parse = |(name, json): (&String, Vec<u8>)| {
-        let json: serde_json::Value = serde_json::from_slice(&json).ok()?;
-        if let Err(error) = MANIFEST_FORMAT.check(format_args!("{}/{name}", store.place), json["format"].as_u64()) {
-            newer.insert(name.clone(), error);
-            return None;
-        }
-        let manifest: Manifest = serde_json::from_value(json).ok()?;
-        (manifest_name(&manifest.file) == *name).then(|| (manifest.file.clone(), manifest))
+        let parsed = Manifest::parse(&store.place, name, &json).map_err(|error| newer.insert(name.clone(), error));
+        parsed.ok()?.map(|manifest| (manifest.file.clone(), manifest))
     };
     let mut manifests: BTreeMap<String, Manifest> =
         names.iter().zip(store.read(&names).await?).filter_map(parse).collect();

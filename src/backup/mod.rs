@@ -5,7 +5,6 @@ mod choose;
 mod drill;
 mod keys;
 mod latest;
-mod manifest;
 mod proof;
 mod prune;
 mod restore;
@@ -17,6 +16,8 @@ mod take;
 #[cfg(test)]
 mod testing;
 mod verify;
+
+use etcd::snapshot::manifest;
 
 pub use catalog::{LATEST, Listing, Stored};
 pub use keys::{Difference, differences};

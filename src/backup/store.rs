@@ -1,6 +1,5 @@
 //! The files of one place: a folder of the controller, of another host, or in a bucket.
 
-mod folder;
 mod shell;
 
 use super::session::{Backups, during};
@@ -8,11 +7,12 @@ use crate::fleet::{TaskError, blocking};
 use crate::host::Connection;
 use crate::inventory::{Become, Host, Place};
 use common::error::line;
+use etcd::snapshot::SnapshotStore;
 pub(super) use shell::download;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::{Bucket, StorageError};
@@ -30,7 +30,7 @@ pub(super) struct Store<'a> {
 
 #[derive(Clone)]
 enum Access {
-    Folder(PathBuf),
+    Folder(SnapshotStore),
     Shell(Connection, String),
     S3(Arc<Bucket>),
 }
@@ -46,7 +46,7 @@ impl<'a> Store<'a> {
         }
         let fleet = self.backups.fleet;
         let access = match self.place.clone() {
-            Place::Folder(path) => Access::Folder(path),
+            Place::Folder(path) => Access::Folder(SnapshotStore::new(path)),
             Place::Member { host, folder } => {
                 let found = fleet.inventory.hosts.iter().find(|other| other.name == host);
                 Access::Shell(fleet.connection(found.ok_or(TaskError::Unobserved { host })?).await?, folder)
@@ -94,9 +94,8 @@ impl<'a> Store<'a> {
         self.attempt("read from", &RETRIES, async |access| {
             let names = names.to_vec();
             match access {
-                Access::Folder(path) => {
-                    on_thread(move || names.iter().map(|name| folder::head(&path.join(name), MAX_MANIFEST)).collect())
-                        .await
+                Access::Folder(folder) => {
+                    on_thread(move || names.iter().map(|name| Ok(folder.head(name, MAX_MANIFEST)?)).collect()).await
                 }
                 Access::Shell(connection, folder) => shell::heads(&connection, &folder, &names, MAX_MANIFEST).await,
                 Access::S3(bucket) => {
@@ -116,7 +115,7 @@ impl<'a> Store<'a> {
         self.attempt("download from", &RETRIES, async |access| {
             let (name, to) = (name.to_owned(), to.to_owned());
             match access {
-                Access::Folder(path) => on_thread(move || Ok(std::fs::copy(path.join(name), to).map(drop)?)).await,
+                Access::Folder(folder) => on_thread(move || Ok(std::fs::copy(folder.path(&name), to).map(drop)?)).await,
                 Access::Shell(connection, folder) => {
                     download(&connection, &format!("cat {}\n", ssh::quote(&format!("{folder}/{name}"))), size, &to)
                         .await
@@ -132,7 +131,7 @@ impl<'a> Store<'a> {
         self.attempt("write to", &RETRIES, async |access| {
             let (file, from) = (name.to_owned(), from.to_owned());
             match access.clone() {
-                Access::Folder(path) => on_thread(move || folder::put(&path, &file, &from)).await?,
+                Access::Folder(folder) => on_thread(move || Ok(folder.put(&file, File::open(from)?)?)).await?,
                 Access::Shell(connection, folder) => shell::put(&connection, &folder, name, sha256, &from).await?,
                 Access::S3(bucket) => on_thread(move || bucket.put(&file, &from)).await?,
             }
@@ -147,7 +146,7 @@ impl<'a> Store<'a> {
         self.attempt(&format!("delete `{name}` from"), &[], async |access| {
             let name = name.to_owned();
             match access {
-                Access::Folder(path) => on_thread(move || folder::delete(&path.join(name))).await,
+                Access::Folder(folder) => on_thread(move || Ok(folder.delete(&name)?)).await,
                 Access::Shell(connection, folder) => shell::delete(&connection, &folder, &name).await,
                 Access::S3(bucket) => on_thread(move || bucket.delete(&name)).await,
             }
@@ -158,7 +157,7 @@ impl<'a> Store<'a> {
 
 async fn list(access: Access) -> Result<BTreeMap<String, u64>, TaskError> {
     match access {
-        Access::Folder(path) => on_thread(move || folder::list(&path)).await,
+        Access::Folder(folder) => on_thread(move || Ok(folder.files()?)).await,
         Access::Shell(connection, folder) => shell::list(&connection, &folder).await,
         Access::S3(bucket) => on_thread(move || bucket.list()).await,
     }

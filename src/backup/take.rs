@@ -110,23 +110,16 @@ impl Backups<'_> {
         cluster_id: String,
         proof: Proof,
     ) -> Result<Manifest, TaskError> {
-        let (cluster, taken) = (self.fleet.inventory.cluster.clone(), OffsetDateTime::now_utc());
+        let (cluster, taken) = (&self.fleet.inventory.cluster, OffsetDateTime::now_utc());
+        // A timer's backup of the same second has its member's name, too.
+        let file = format!("{cluster}-{}.db", timestamp(taken));
         Ok(Manifest {
-            // A timer's backup of the same second has its member's name, too.
-            file: format!("{cluster}-{}.db", timestamp(taken)),
-            cluster,
-            cluster_id,
             ca: Some(sha256(self.fleet.pki().await?.ca_pem())),
-            member: host.name.clone(),
             taken,
-            size: opened.contents.size,
-            sha256: opened.contents.sha256.clone(),
             proof,
             revision: Some(opened.contents.newest),
             keys: Some(opened.keys.count()),
-            before_break: None,
-            wrong_key: false,
-            more: serde_json::Map::new(),
+            ..Manifest::new(file, cluster, cluster_id, &host.name, &opened.contents)
         })
     }
 
@@ -169,9 +162,7 @@ impl Backups<'_> {
     }
 
     pub(super) async fn write_manifest(&self, store: &Store<'_>, manifest: &Manifest) -> Result<(), TaskError> {
-        let mut marked = manifest.clone();
-        marked.more.insert("format".to_owned(), super::manifest::MANIFEST_FORMAT.version.into());
-        let (file, json) = (self.temporary()?, format!("{:#}\n", serde_json::json!(marked)));
+        let (file, json) = (self.temporary()?, manifest.to_json());
         std::fs::write(file.path(), &json).map_err(StorageError::Io)?;
         store.put(&manifest_name(&manifest.file), file.path(), &(json.len() as u64, sha256(&json))).await
     }

@@ -2,7 +2,7 @@
 
 use super::catalog::{LATEST, Stored};
 use super::choose::Purpose;
-use super::manifest::{ENCRYPTED, Proof};
+use super::manifest::{ENCRYPTED, ITS_MANIFEST, Proof};
 use super::session::{Backups, Opened, during, measure};
 use super::store::{Store, on_thread};
 use crate::fleet::TaskError;
@@ -90,7 +90,7 @@ impl Backups<'_> {
         if let Some(manifest) = &stored.manifest
             && measure(&path).await?.1 != manifest.sha256
         {
-            damaged("it was changed: its SHA-256 is not the one in its manifest".to_owned())?;
+            damaged(format!("it was changed: its SHA-256 is not the one in {ITS_MANIFEST}"))?;
         }
         Ok((path, temporary))
     }

@@ -15,7 +15,6 @@ use etcd::snapshot::{ENCRYPTED, Keyspace, Manifest, SnapshotStore, file_name};
 use serde::Deserialize;
 use std::cmp::Reverse;
 use std::path::Path;
-use time::OffsetDateTime;
 
 /// The maximum age of an earlier run's snapshot that this run can use.
 const MAX_AGE: time::Duration = time::Duration::hours(1);
@@ -280,27 +279,21 @@ impl ControllerTask for Snapshot {
         };
         let Taken { mut draft, contents, applied } = fleet.take_snapshot(host, plan.folder).await?;
         let plain = draft.path().to_owned();
+        let cluster_id = report.status.cluster.to_string();
         let mut manifest = Manifest {
-            file: plan.file,
-            cluster: cluster.inventory.cluster.clone(),
-            cluster_id: report.status.cluster.to_string(),
-            member: host.name.clone(),
-            member_id: report.status.member.to_string(),
-            from: plan.change.from,
-            to: plan.change.to,
+            member_id: Some(report.status.member.to_string()),
+            from: Some(plan.change.from),
+            to: Some(plan.change.to),
             // Only informative, so an error does not matter.
             cluster_version: member.cluster_version().await.ok(),
             applied: Some(applied),
-            revision: contents.revision,
-            keys: contents.keys,
+            revision: Some(contents.revision),
+            keys: Some(contents.keys),
             client_revision: Some(contents.newest),
             client_keys: Some(on_disk(host, move || Ok(Keyspace::open(&plain)?.count())).await?),
-            before_break: None,
-            hash: format!("{:08x}", contents.hash),
-            size: contents.size,
-            sha256: contents.sha256,
-            taken: OffsetDateTime::now_utc(),
-            etcd_ha: env!("CARGO_PKG_VERSION").to_owned(),
+            hash: Some(format!("{:08x}", contents.hash)),
+            etcd_ha: Some(env!("CARGO_PKG_VERSION").to_owned()),
+            ..Manifest::new(plan.file, &cluster.inventory.cluster, cluster_id, &host.name, &contents)
         };
         if manifest.file.ends_with(ENCRYPTED) {
             let store = SnapshotStore::new(plan.folder.to_owned());

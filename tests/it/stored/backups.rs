@@ -1,7 +1,8 @@
 //! Backups, and the snapshots from before upgrades.
 
-use super::{Home, NEWER, RELEASES, STATE, files};
-use etcd::snapshot::SnapshotStore;
+use super::{Home, NEWER, RELEASES, STATE, files, fixture};
+use etcd::snapshot::{Manifest, SnapshotStore};
+use serde_json::{Value, json};
 use std::fs;
 
 const BACKUP: &str = "lab-20261225T182900Z";
@@ -27,6 +28,21 @@ fn backups_are_listed_verified_and_read() {
     home.says("backup list", 0, &[BACKUP, "1 key at revision 441"]);
     home.says("backup verify latest", 0, &["the same as on node02"]);
     home.says("backup get latest greeting", 0, &["hello"]);
+}
+
+/// The released programs require their fields, with their types.
+#[test]
+fn manifests_are_written_back_whole() {
+    for folder in ["first/snapshots", "second/snapshots", "second/backups"] {
+        let file = files(&fixture(folder)).pop().unwrap();
+        let (name, bytes) = (file.file_name().unwrap().to_str().unwrap(), fs::read(&file).unwrap());
+        let mut want: Value = serde_json::from_slice(&bytes).unwrap();
+        want["format"] = json!(1);
+        want.as_object_mut().unwrap().entry("proof").or_insert(json!({ "state": "unverified" }));
+        let manifest = Manifest::parse(folder, name, &bytes).unwrap().unwrap();
+        assert!(manifest.more.is_empty(), "{manifest:?}");
+        assert_eq!(serde_json::from_str::<Value>(&manifest.to_json()).unwrap(), want);
+    }
 }
 
 #[test]

@@ -4,10 +4,12 @@ mod bolt;
 mod contents;
 pub mod history;
 mod keyspace;
+pub mod manifest;
 mod store;
 #[cfg(test)]
 mod tests;
 
 pub use contents::{Contents, SnapshotError, measure, read};
 pub use keyspace::Keyspace;
-pub use store::{ENCRYPTED, MANIFEST_FORMAT, Manifest, NewSnapshot, SnapshotStore, file_name, timestamp};
+pub use manifest::{ENCRYPTED, Manifest};
+pub use store::{NewSnapshot, SnapshotStore, file_name, timestamp};

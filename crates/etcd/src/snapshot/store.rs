@@ -1,14 +1,14 @@
-//! The folder on the controller where snapshots are kept, each with a manifest. Only its owner has access.
+//! A folder on the controller where snapshots or backups are kept, each with a manifest. Only its owner has access to the files.
 
 use super::contents::{Contents, SnapshotError, measure, read};
-use super::history::{Break, Condition, Entry, Point, Step, breaks, next_step};
+use super::history::{Condition, Entry, Step, breaks, next_step};
 use super::keyspace::Keyspace;
-use common::error::StoredFormat;
+use super::manifest::{Manifest, manifest_name};
 use common::files;
 use semver::Version;
-use serde::{Deserialize, Serialize};
-use std::fs::{self, DirBuilder, File, Permissions};
-use std::io::{self, Write as _};
+use std::collections::BTreeMap;
+use std::fs::{self, DirBuilder, DirEntry, File, Permissions};
+use std::io::{self, Read, Write as _};
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
@@ -17,11 +17,6 @@ use tempfile::NamedTempFile;
 use time::macros::format_description;
 use time::{OffsetDateTime, UtcOffset};
 
-/// The end of the names of encrypted snapshots.
-pub const ENCRYPTED: &str = ".age";
-/// The format of the manifests of snapshots and backups, which the key `format` has. Programs read both kinds alike.
-pub const MANIFEST_FORMAT: StoredFormat = StoredFormat { name: "a manifest", version: 1 };
-
 const MAX_SNAPSHOTS: usize = 5;
 /// The maximum size of a manifest in bytes.
 const MAX_MANIFEST: u64 = 1 << 20;
@@ -29,64 +24,6 @@ const MAX_MANIFEST: u64 = 1 << 20;
 const INCOMPLETE: &str = ".incoming-";
 /// The time without changes after which an incomplete file counts as a leftover, unless a run has locked it.
 const LEFTOVER_AGE: Duration = Duration::from_secs(60);
-
-/// The description of a snapshot, in a JSON file beside it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Manifest {
-    /// The name of the snapshot file.
-    pub file: String,
-    /// The cluster's name in the inventory.
-    pub cluster: String,
-    /// The cluster's ID in hexadecimal.
-    pub cluster_id: String,
-    /// The host of the member that the snapshot was taken from.
-    pub member: String,
-    /// The ID of that member in hexadecimal.
-    pub member_id: String,
-    /// The oldest version that a member ran.
-    pub from: Version,
-    /// The version that was deployed next.
-    pub to: Version,
-    /// The cluster version, if it was known.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub cluster_version: Option<String>,
-    /// The snapshot contains all raft entries up to this index. Older versions of etcd-ha did not record it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub applied: Option<u64>,
-    /// See [`Contents::revision`].
-    pub revision: i64,
-    /// See [`Contents::keys`].
-    pub keys: u64,
-    /// [`Contents::newest`] and [`Keyspace::count`]. Older versions of etcd-ha did not record them.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub client_revision: Option<i64>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub client_keys: Option<u64>,
-    /// The break before which it is the last snapshot.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub before_break: Option<Break>,
-    /// [`Contents::hash`] in hexadecimal.
-    pub hash: String,
-    /// The size of the file in bytes.
-    pub size: u64,
-    /// The SHA-256 of the file in hexadecimal.
-    pub sha256: String,
-    /// The time when the snapshot was taken.
-    #[serde(with = "time::serde::rfc3339")]
-    pub taken: OffsetDateTime,
-    /// The version of etcd-ha that took the snapshot.
-    pub etcd_ha: String,
-}
-
-impl Manifest {
-    fn entry(&self, condition: Condition) -> Entry {
-        Entry {
-            point: Point::new(&self.cluster_id, self.client_revision, self.client_keys),
-            condition,
-            mark: self.before_break,
-        }
-    }
-}
 
 /// The name of a snapshot file, such as `20261124T021500Z-3.4.23-to-3.5.16.db`. The names sort by time.
 #[must_use]
@@ -126,7 +63,7 @@ impl SnapshotStore {
     /// The folder cannot be created or written to.
     pub fn create(&self) -> Result<NewSnapshot, SnapshotError> {
         let error = write_error(&self.folder);
-        DirBuilder::new().recursive(true).mode(0o700).create(&self.folder).map_err(&error)?;
+        self.create_folder().map_err(&error)?;
         fs::set_permissions(&self.folder, Permissions::from_mode(0o700)).map_err(&error)?;
         let file = self.incomplete_file().map_err(&error)?;
         Ok(NewSnapshot { store: self.clone(), path: file.path().to_owned(), file })
@@ -148,10 +85,7 @@ impl SnapshotStore {
     }
 
     /// Creates a temporary file that only this user can read. If this run is killed, a later one deletes it.
-    ///
-    /// # Errors
-    /// The folder does not exist, or cannot be written to.
-    pub fn incomplete_file(&self) -> io::Result<NamedTempFile> {
+    fn incomplete_file(&self) -> io::Result<NamedTempFile> {
         self.delete_leftovers();
         let file = tempfile::Builder::new().prefix(INCOMPLETE).tempfile_in(&self.folder)?;
         // On a file system without locks, leftovers stay.
@@ -175,32 +109,65 @@ impl SnapshotStore {
         }
     }
 
-    /// The manifests of all snapshots, the newest first. Other files are ignored.
+    /// The names of all files, with their sizes in bytes.
+    ///
+    /// # Errors
+    /// The folder cannot be read.
+    pub fn files(&self) -> io::Result<BTreeMap<String, u64>> {
+        let file = |entry: DirEntry| {
+            let metadata = fs::metadata(entry.path()).ok().filter(fs::Metadata::is_file)?;
+            Some((entry.file_name().into_string().ok()?, metadata.len()))
+        };
+        match fs::read_dir(&self.folder) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(BTreeMap::new()),
+            entries => Ok(entries?.flatten().filter_map(file).collect()),
+        }
+    }
+
+    /// The first bytes of a file.
+    ///
+    /// # Errors
+    /// It cannot be read.
+    pub fn head(&self, name: &str, length: u64) -> io::Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        files::open(&self.path(name))?.take(length).read_to_end(&mut bytes)?;
+        Ok(bytes)
+    }
+
+    /// Writes or replaces a file. It appears completely or not at all.
+    ///
+    /// # Errors
+    /// The folder cannot be created or written to.
+    pub fn put(&self, name: &str, content: impl Read) -> io::Result<()> {
+        self.create_folder()?;
+        self.draft_of(content)?.persist(self.path(name))?;
+        self.sync()
+    }
+
+    /// Deletes a file, if it exists.
+    ///
+    /// # Errors
+    /// The folder cannot be written to.
+    pub fn delete(&self, name: &str) -> io::Result<()> {
+        match fs::remove_file(self.path(name)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            deleted => deleted,
+        }
+    }
+
+    /// The manifests of the snapshots that runs took, the newest first. What is not listed is neither relied on nor deleted.
     ///
     /// # Errors
     /// The folder cannot be read.
     pub fn list(&self) -> Result<Vec<Manifest>, SnapshotError> {
-        let entries = match fs::read_dir(&self.folder) {
-            Ok(entries) => entries,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-            Err(error) => return Err(write_error(&self.folder)(error)),
+        let described = |(file, size): (String, u64)| {
+            let name = manifest_name(&file);
+            let manifest =
+                Manifest::parse(self.folder.display(), &name, &self.head(&name, MAX_MANIFEST).ok()?).ok()??;
+            let matches = manifest.file == file && manifest.size == size && !self.path(&file).is_symlink();
+            (matches && manifest.is_of_run() && manifest.from.is_some() && manifest.to.is_some()).then_some(manifest)
         };
-        let names = entries.flatten().filter_map(|entry| entry.file_name().into_string().ok());
-        let mut manifests: Vec<_> = names.filter_map(|name| self.manifest(&name)).collect();
-        manifests.sort_by(|a, b| b.file.cmp(&a.file));
-        Ok(manifests)
-    }
-
-    /// The manifest of a snapshot, if it matches the file.
-    fn manifest(&self, name: &str) -> Option<Manifest> {
-        let path = self.path(name);
-        let metadata = fs::symlink_metadata(&path).ok()?;
-        let json: serde_json::Value =
-            serde_json::from_slice(&files::read(&manifest_path(&path), MAX_MANIFEST).ok()?).ok()?;
-        // What is not listed is neither relied on nor deleted.
-        MANIFEST_FORMAT.check(name, json["format"].as_u64()).ok()?;
-        let manifest: Manifest = serde_json::from_value(json).ok()?;
-        (metadata.is_file() && metadata.len() == manifest.size && manifest.file == name).then_some(manifest)
+        Ok(self.files().map_err(write_error(&self.folder))?.into_iter().rev().filter_map(described).collect())
     }
 
     /// Reads a snapshot, and completes its manifest. Of an encrypted one, it checks the SHA-256.
@@ -216,20 +183,21 @@ impl SnapshotStore {
         Ok(Condition::Intact)
     }
 
-    /// A manifest in a temporary file.
-    fn draft_of(&self, manifest: &Manifest) -> io::Result<NamedTempFile> {
-        #[derive(Serialize)]
-        struct Marked<'a> {
-            format: u64,
-            #[serde(flatten)]
-            manifest: &'a Manifest,
-        }
+    /// A temporary file with this content, which is on the disk.
+    fn draft_of(&self, mut content: impl Read) -> io::Result<NamedTempFile> {
         let mut file = self.incomplete_file()?;
-        file.write_all(
-            (serde_json::to_string_pretty(&Marked { format: MANIFEST_FORMAT.version, manifest })? + "\n").as_bytes(),
-        )?;
+        io::copy(&mut content, file.as_file_mut())?;
         file.as_file().sync_all()?;
         Ok(file)
+    }
+
+    fn create_folder(&self) -> io::Result<()> {
+        DirBuilder::new().recursive(true).mode(0o700).create(&self.folder)
+    }
+
+    /// Writes the directory entries to the disk.
+    fn sync(&self) -> io::Result<()> {
+        File::open(&self.folder)?.sync_all()
     }
 
     /// Deletes the oldest snapshots, but never `new`, which may have an older name if the clock was set back.
@@ -254,14 +222,13 @@ impl SnapshotStore {
         for (manifest, found) in all.iter_mut().zip(breaks(&entries)).filter(|(old, found)| old.before_break != *found)
         {
             manifest.before_break = found;
-            let path = manifest_path(&self.path(&manifest.file));
-            self.draft_of(manifest).and_then(|file| Ok(file.persist(&path)?)).map_err(write_error(&path))?;
+            let name = manifest_name(&manifest.file);
+            self.put(&name, manifest.to_json().as_bytes()).map_err(write_error(&self.path(&name)))?;
         }
         for old in expired.into_iter().map(|index| &all[index]) {
-            let path = self.path(&old.file);
             // The manifest is deleted last, because a snapshot without one would never be deleted.
-            for path in [&path, &manifest_path(&path)] {
-                fs::remove_file(path).map_err(write_error(path))?;
+            for name in [&old.file, &manifest_name(&old.file)] {
+                self.delete(name).map_err(write_error(&self.path(name)))?;
             }
         }
         Ok(())
@@ -321,21 +288,16 @@ impl NewSnapshot {
         let Self { store, file, .. } = self;
         file.as_file().sync_all().map_err(write_error(&store.folder))?;
         let path = store.path(&manifest.file);
-        let manifest_path = manifest_path(&path);
+        let manifest_path = store.path(&manifest_name(&manifest.file));
         let error = write_error(&manifest_path);
         // The manifest is saved first, so that every snapshot has one.
-        let manifest_file = store.draft_of(manifest).map_err(&error)?;
+        let manifest_file = store.draft_of(manifest.to_json().as_bytes()).map_err(&error)?;
         manifest_file.persist_noclobber(&manifest_path).map_err(|failed| error(failed.error))?;
         file.persist_noclobber(&path).map_err(|failed| write_error(&path)(failed.error))?;
         // The directory entries have to be on the disk before the cluster changes.
-        File::open(&store.folder).and_then(|folder| folder.sync_all()).map_err(write_error(&store.folder))?;
+        store.sync().map_err(write_error(&store.folder))?;
         Ok(path)
     }
-}
-
-fn manifest_path(snapshot: &Path) -> PathBuf {
-    let name = snapshot.file_name().unwrap_or_default().to_string_lossy();
-    snapshot.with_file_name(name.trim_end_matches(ENCRYPTED)).with_extension("json")
 }
 
 fn write_error(path: &Path) -> impl Fn(io::Error) -> SnapshotError {

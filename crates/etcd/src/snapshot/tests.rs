@@ -286,25 +286,12 @@ fn save(store: &SnapshotStore, at: OffsetDateTime) -> Result<(std::path::PathBuf
     REAL.chunks(7000).try_for_each(|part| snapshot.write(part))?;
     let contents = snapshot.verify(9)?;
     let manifest = Manifest {
-        file: file_name(at, &FROM, &TO),
-        cluster: "prod".into(),
-        cluster_id: "c1".into(),
-        member: "node02".into(),
-        member_id: "a2".into(),
-        from: FROM,
-        to: TO,
-        cluster_version: Some("3.4.0".into()),
+        from: Some(FROM),
+        to: Some(TO),
         applied: Some(9),
-        revision: contents.revision,
-        keys: contents.keys,
-        client_revision: None,
-        client_keys: None,
-        before_break: None,
-        hash: format!("{:08x}", contents.hash),
-        size: contents.size,
-        sha256: contents.sha256,
         taken: at,
-        etcd_ha: "0.1.0".into(),
+        etcd_ha: Some("0.1.0".into()),
+        ..Manifest::new(file_name(at, &FROM, &TO), "prod", "c1".into(), "node02", &contents)
     };
     snapshot.save(&manifest).map(|path| (path, manifest))
 }
@@ -406,7 +393,7 @@ fn other_snapshots_do_not_push_out_that_of_an_upgrade() {
         let file = file_name(upgrade.taken + time::Duration::hours(hour), &TO, &TO);
         let mut snapshot = store.create().unwrap();
         snapshot.write(REAL).unwrap();
-        snapshot.save(&Manifest { file, from: TO, ..upgrade.clone() }).unwrap();
+        snapshot.save(&Manifest { file, from: Some(TO), ..upgrade.clone() }).unwrap();
     }
     assert_eq!((path.exists(), store.list().unwrap().len()), (true, 6));
 }

@@ -33,3 +33,20 @@ fn a_damaged_snapshot_replaces_none() {
     save(&store, day(6)).unwrap();
     assert_eq!(days(&store), [6, 5, 4, 3, 1]);
 }
+
+#[test]
+fn a_backup_in_the_folder_is_not_deleted_and_a_mark_keeps_the_other_fields() {
+    let state = tempfile::tempdir().unwrap();
+    let store = SnapshotStore::new(state.path().to_owned());
+    let write =
+        |manifest: &Manifest| store.put(&manifest::manifest_name(&manifest.file), manifest.to_json().as_bytes());
+    let [(backup, first), (_, mut second)] = [1, 2].map(|number| save(&store, day(number)).unwrap());
+    write(&Manifest { etcd_ha: None, ..first }).unwrap();
+    (second.cluster_id, second.proof) = ("c0".to_owned(), manifest::Proof::Checksum);
+    second.more.insert("later".to_owned(), 1.into());
+    write(&second).unwrap();
+    (3..=9).for_each(|number| drop(save(&store, day(number)).unwrap()));
+    assert_eq!((backup.exists(), days(&store)), (true, vec![9, 8, 7, 6, 5, 2]));
+    second.before_break = Some(history::Break::Cluster);
+    assert_eq!(store.list().unwrap()[5], second);
+}

@@ -1,0 +1,247 @@
+//! The JSON file beside each snapshot or backup.
+
+use super::contents::Contents;
+use super::history::{Break, Condition, Entry, Point};
+use common::error::{NewerFormat, StoredFormat};
+use semver::Version;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+use std::fmt;
+use time::OffsetDateTime;
+
+/// The end of the names of encrypted snapshots.
+pub const ENCRYPTED: &str = ".age";
+/// The version is in the key `format`.
+const FORMAT: StoredFormat = StoredFormat { name: "a manifest", version: 1 };
+
+/// The description of a backup, or of a snapshot that a run took before a change. The members write it too, in
+/// `desired/backup_job.sh`. They read the first `revision` and `keys` in it, so `proof` has to stay above those.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Manifest {
+    pub file: String,
+    /// The cluster's name in the inventory.
+    pub cluster: String,
+    /// The cluster's ID in hexadecimal. Each restore gives the cluster a new one.
+    pub cluster_id: String,
+    /// The SHA-256 of the CA certificates, which distinguishes clusters with the same name.
+    pub ca: Option<String>,
+    /// The member that it was taken from.
+    pub member: String,
+    #[serde(with = "time::serde::rfc3339")]
+    pub taken: OffsetDateTime,
+    /// The size in bytes and the SHA-256 of the file as it is stored, so after any encryption.
+    pub size: u64,
+    pub sha256: String,
+    #[serde(default)]
+    pub proof: Proof,
+    /// A run records [`Contents::revision`] and [`Contents::keys`], and a backup what clients see. Use [`Manifest::point`].
+    pub revision: Option<i64>,
+    pub keys: Option<u64>,
+    /// The break before which it is the last one.
+    pub before_break: Option<Break>,
+    /// Whether the private key of the last verification did not fit.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub wrong_key: bool,
+    /// The version of etcd-ha whose run took the snapshot. A backup has neither this field nor the following ones.
+    pub etcd_ha: Option<String>,
+    /// The member's ID in hexadecimal.
+    pub member_id: Option<String>,
+    /// The oldest version that a member ran, and the version that was deployed next.
+    pub from: Option<Version>,
+    pub to: Option<Version>,
+    pub cluster_version: Option<String>,
+    /// The snapshot contains all raft entries up to this index. Older versions did not record it.
+    pub applied: Option<u64>,
+    /// [`Contents::newest`] and the number of keys that clients see. Older versions did not record them.
+    pub client_revision: Option<i64>,
+    pub client_keys: Option<u64>,
+    /// [`Contents::hash`] in hexadecimal.
+    pub hash: Option<String>,
+    /// The fields that newer programs have added.
+    #[serde(flatten)]
+    pub more: Map<String, Value>,
+}
+
+impl Manifest {
+    /// The fields that every manifest has, for a snapshot that was just taken.
+    #[must_use]
+    pub fn new(file: String, cluster: &str, cluster_id: String, member: &str, contents: &Contents) -> Self {
+        Self {
+            file,
+            cluster: cluster.to_owned(),
+            cluster_id,
+            ca: None,
+            member: member.to_owned(),
+            taken: OffsetDateTime::now_utc(),
+            size: contents.size,
+            sha256: contents.sha256.clone(),
+            proof: Proof::Unverified,
+            revision: None,
+            keys: None,
+            before_break: None,
+            wrong_key: false,
+            etcd_ha: None,
+            member_id: None,
+            from: None,
+            to: None,
+            cluster_version: None,
+            applied: None,
+            client_revision: None,
+            client_keys: None,
+            hash: None,
+            more: Map::new(),
+        }
+    }
+
+    /// Parses the manifest with this name in a folder. `None` if it is damaged, or belongs to another file.
+    ///
+    /// # Errors
+    /// A newer program wrote it.
+    pub fn parse(folder: impl fmt::Display, name: &str, json: &[u8]) -> Result<Option<Self>, NewerFormat> {
+        let Ok(mut json) = serde_json::from_slice::<Map<String, Value>>(json) else { return Ok(None) };
+        FORMAT.check(format_args!("{folder}/{name}"), json.shift_remove("format").and_then(|found| found.as_u64()))?;
+        Ok(serde_json::from_value(json.into()).ok().filter(|manifest: &Self| manifest_name(&manifest.file) == name))
+    }
+
+    /// The text of the file, without the fields that have no value.
+    #[must_use]
+    pub fn to_json(&self) -> String {
+        let mut json = json!(self);
+        if let Some(fields) = json.as_object_mut() {
+            fields.retain(|_, value| !value.is_null());
+            fields.insert("format".to_owned(), FORMAT.version.into());
+        }
+        format!("{json:#}\n")
+    }
+
+    /// Whether a run took the snapshot, so that it is no backup.
+    pub(super) fn is_of_run(&self) -> bool {
+        self.etcd_ha.is_some()
+    }
+
+    #[must_use]
+    pub fn entry(&self, condition: Condition) -> Entry {
+        Entry { point: self.point(), condition, mark: self.before_break }
+    }
+
+    /// The cluster ID, the revision and the number of keys, as far as they are known.
+    #[must_use]
+    pub fn point(&self) -> Point {
+        let (revision, keys) = match self.proof {
+            Proof::Verified { revision, keys, .. } => (Some(revision), Some(keys)),
+            _ if self.is_of_run() => (self.client_revision, self.client_keys),
+            _ => (self.revision, self.keys),
+        };
+        Point::new(&self.cluster_id, revision, keys)
+    }
+
+    pub fn set_content(&mut self, revision: i64, keys: u64) {
+        if !self.is_of_run() {
+            (self.revision, self.keys) = (Some(revision), Some(keys));
+        }
+    }
+
+    /// Replaces the proof, and keeps what the old one says of the content.
+    pub fn set_proof(&mut self, proof: Proof) {
+        // Otherwise a repair of the file would clear the contradiction.
+        if self.proof.is_contradicted() && proof.is_mismatch() {
+            return;
+        }
+        if let Proof::Verified { revision, keys, .. } = std::mem::replace(&mut self.proof, proof) {
+            self.set_content(revision, keys);
+        }
+    }
+}
+
+/// These words in the reason of [`Proof::Damaged`] mean that members contradicted the data. Stored manifests have no other sign of it.
+pub const DIFFERS: &str = "differs from that of";
+/// These mean that the file is not the one that its manifest describes.
+pub const ITS_MANIFEST: &str = "its manifest";
+
+/// The result of the last verification.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "state", rename_all = "snake_case")]
+pub enum Proof {
+    /// Only the member that took the backup has checked its checksum.
+    #[default]
+    Unverified,
+    /// The stored file has the right checksum, but the controller has no key to read it.
+    Checksum,
+    /// All pages are intact. The members in `confirmed_by` reported the same hash of all keys.
+    Verified {
+        revision: i64,
+        compacted: i64,
+        hash: u32,
+        keys: u64,
+        confirmed_by: Vec<String>,
+    },
+    Damaged {
+        reason: String,
+    },
+}
+
+impl Proof {
+    /// Whether only this copy was not the file that the manifest describes. A new copy repairs that.
+    #[must_use]
+    pub fn is_mismatch(&self) -> bool {
+        matches!(self, Self::Damaged { reason } if reason.contains(ITS_MANIFEST))
+    }
+
+    /// Whether the data itself is wrong, and so every copy.
+    #[must_use]
+    pub fn is_contradicted(&self) -> bool {
+        matches!(self, Self::Damaged { reason } if reason.contains(DIFFERS))
+    }
+
+    #[must_use]
+    pub fn is_confirmed(&self) -> bool {
+        matches!(self, Self::Verified { confirmed_by, .. } if !confirmed_by.is_empty())
+    }
+
+    #[must_use]
+    pub fn is_good(&self) -> bool {
+        matches!(self, Self::Checksum | Self::Verified { .. })
+    }
+}
+
+impl fmt::Display for Proof {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unverified => f.write_str("not verified yet"),
+            Self::Checksum => f.write_str("checksum verified, not decrypted"),
+            Self::Verified { revision, keys, confirmed_by, .. } => {
+                write!(f, "{keys} key{} at revision {revision}, ", if *keys == 1 { "" } else { "s" })?;
+                match &confirmed_by[..] {
+                    [] => f.write_str("intact, not compared with members"),
+                    members => write!(f, "the same as on {}", members.join(" and ")),
+                }
+            }
+            Self::Damaged { reason } => write!(f, "DAMAGED: {reason}"),
+        }
+    }
+}
+
+/// The name of a snapshot's manifest.
+#[must_use]
+pub fn manifest_name(file: &str) -> String {
+    format!("{}.json", file.trim_end_matches(ENCRYPTED).trim_end_matches(".db"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_manifest_of_an_earlier_versions_snapshot_survives_a_verification() {
+        let json = r#"{"file":"20261124T010000Z-3.4.23-to-3.5.16.db","cluster":"prod","cluster_id":"c1","member":"a",
+            "member_id":"1","from":"3.4.23","to":"3.5.16","applied":9,"revision":4,"keys":17,"hash":"0","size":1,"sha256":"0",
+            "taken":"2026-11-24T01:00:00Z","etcd_ha":"0.1.0"}"#;
+        let mut manifest: Manifest = serde_json::from_str(json).unwrap();
+        assert_eq!(manifest.point(), Point::new("c1", None, None));
+        manifest.set_content(5, 2);
+        manifest.set_proof(Proof::Checksum);
+        let mut want: Value = serde_json::from_str(json).unwrap();
+        (want["format"], want["proof"]) = (json!(1), json!({ "state": "checksum" }));
+        assert_eq!(serde_json::from_str::<Value>(&manifest.to_json()).unwrap(), want);
+    }
+}
