@@ -2,7 +2,7 @@
 
 use super::evidence::Halt;
 use super::membership::leave;
-use super::next_pass::{Decision, built_in};
+use super::next_pass::Decision;
 use super::pass::{Pass, Step};
 use super::request::NamedHost;
 use crate::cluster::health::UnknownHost;
@@ -25,7 +25,8 @@ impl Decision<'_> {
         let leaving = |hosts: Vec<UnknownHost>| -> Result<Vec<Pass>, Halt> {
             let pass = |UnknownHost { name, address, serves }| {
                 // The deploy repairs the others, and checks their health.
-                let playbook = if serves { built_in("remove")? } else { built_in("remove")?.without_health() };
+                let playbook =
+                    if serves { Playbook::built_in("remove")? } else { Playbook::built_in("remove")?.without_health() };
                 leave(inventory, &NamedHost { name, address: Some(address) }, playbook)
             };
             hosts.into_iter().map(pass).collect()

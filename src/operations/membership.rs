@@ -1,7 +1,7 @@
 //! The passes in which members leave, join, or move to another host.
 
 use super::evidence::Halt;
-use super::next_pass::{Decision, built_in};
+use super::next_pass::Decision;
 use super::pass::{Edit, Pass, Step};
 use super::request::NamedHost;
 use crate::cluster::bootstrap::Found;
@@ -52,7 +52,7 @@ fn after_leaving(inventory: &Inventory, name: &str, new: String) -> Edit {
 
 /// The pass in which a host gets a new member. It may have data of one that was removed.
 fn join(inventory: &Arc<Inventory>, name: &str) -> Result<Pass, Halt> {
-    Ok(Pass::new(Step::Join(name.to_owned()), built_in("replace")?, inventory).on(name))
+    Ok(Pass::new(Step::Join(name.to_owned()), Playbook::built_in("replace")?, inventory).on(name))
 }
 
 impl Decision<'_> {
@@ -74,7 +74,7 @@ impl Decision<'_> {
         }
         let host =
             NamedHost { name: name.clone(), address: left_out.map(|other| other.address).or(host.address.clone()) };
-        let pass = leave(inventory, &host, built_in(if forget { "remove-forget" } else { "remove" })?)?;
+        let pass = leave(inventory, &host, Playbook::built_in(if forget { "remove-forget" } else { "remove" })?)?;
         Ok(Pass {
             edit: without_host(inventory.written(), name).map(|new| after_leaving(inventory, name, new)),
             ..pass
@@ -114,7 +114,10 @@ impl Decision<'_> {
             let by_hand = format!("add `{}` to its `hosts` by hand", new.name);
             let edit =
                 (with_new != text).then(|| Edit { old: text.to_owned(), new: with_new, by_hand, notes: Vec::new() });
-            return Ok(vec![Pass { edit, ..join(&both, &new.name)? }, leave_from(&both, built_in("remove")?)?]);
+            return Ok(vec![
+                Pass { edit, ..join(&both, &new.name)? },
+                leave_from(&both, Playbook::built_in("remove")?)?,
+            ]);
         }
         let join = join(&after, &new.name)?;
         let prepare = Pass {
@@ -122,7 +125,7 @@ impl Decision<'_> {
             playbook: join.playbook.clone().preparation(),
             ..join.clone()
         };
-        Ok(vec![prepare, leave_from(inventory, built_in("remove")?.without_health())?, join])
+        Ok(vec![prepare, leave_from(inventory, Playbook::built_in("remove")?.without_health())?, join])
     }
 
     /// What is known of the old member.

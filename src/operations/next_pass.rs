@@ -4,7 +4,7 @@ use super::evidence::{Evidence, Halt};
 use super::pass::{Pass, Step};
 use super::request::{Intent, Request};
 use crate::cluster::Cluster;
-use crate::playbook::{Playbook, embedded};
+use crate::playbook::Playbook;
 
 #[derive(Debug)]
 pub struct Next {
@@ -39,19 +39,15 @@ pub fn next_pass(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) 
     Next { passes: decision.passes(), remarks: decision.remarks }
 }
 
-pub(super) fn built_in(name: &str) -> Result<Playbook, Halt> {
-    Ok(Playbook::parse(format!("playbooks/{name}.yaml"), embedded(name).unwrap_or_default())?)
-}
-
 impl Decision<'_> {
     fn passes(&mut self) -> Result<Vec<Pass>, Halt> {
         let Request { inventory, limit, intent, .. } = self.request;
         let play = |playbook| Pass::new(Step::Play, playbook, inventory).within(limit);
         Ok(match intent {
             Intent::Playbook(playbook) => vec![play(playbook.clone())],
-            Intent::Stop => vec![play(built_in(if limit.is_empty() { "stop" } else { "stop-some" })?)],
+            Intent::Stop => vec![play(Playbook::built_in(if limit.is_empty() { "stop" } else { "stop-some" })?)],
             Intent::Destroy { data } => {
-                vec![Pass { outage: true, ..play(built_in(if *data { "destroy-data" } else { "destroy" })?) }]
+                vec![Pass { outage: true, ..play(Playbook::built_in(if *data { "destroy-data" } else { "destroy" })?) }]
             }
             Intent::Deploy { playbook, upgrade, prune } => self.deploy(playbook, upgrade, *prune)?,
             Intent::Remove { host, forget } => vec![self.remove(host, *forget)?],

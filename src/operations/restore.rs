@@ -1,7 +1,7 @@
 //! The pass that restores a backup, or undoes a restore.
 
 use super::evidence::{Halt, Origin};
-use super::next_pass::{Decision, Remark, built_in};
+use super::next_pass::{Decision, Remark};
 use super::pass::{Edit, Pass, Step};
 use super::request::Data;
 use crate::backup::LATEST;
@@ -42,7 +42,7 @@ impl Origin {
 
 pub(super) fn pass_for(restore: Restore, inventory: &Arc<Inventory>, loss: &'static str) -> Result<Pass, Halt> {
     let Restore { action, record, .. } = &restore;
-    let playbook = built_in(match action {
+    let playbook = Playbook::built_in(match action {
         Action::Undo => "restore-undo",
         Action::Cancel => "restore-cancel",
         Action::Restore if record.undoes => "restore-return",
@@ -250,7 +250,7 @@ impl Decision<'_> {
                 return Err(refused(format!("host `{}`: {why}", host.name), DiscardOldData::hint(host)));
             }
         }
-        let pass = Pass::new(Step::Play, built_in("restore-discard")?, &self.request.inventory);
+        let pass = Pass::new(Step::Play, Playbook::built_in("restore-discard")?, &self.request.inventory);
         Ok(Pass { loss: Some("This deletes the old data for good."), ..pass })
     }
 

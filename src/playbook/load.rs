@@ -1,5 +1,6 @@
 //! Loads playbooks.
 
+use super::embedded::embedded;
 use super::model::{Hooks, LEADER, NamedTask, Play, Playbook, Tasks};
 use super::old_plays;
 use crate::tasks::{Entry, HostTaskKind, Mode, TaskKind};
@@ -57,6 +58,14 @@ impl Playbook {
     /// The file cannot be read, or has problems. The error has all of them.
     pub fn load(path: &Path) -> Result<Self, DocumentError> {
         Self::parse(path, &FORMAT.load(path)?)
+    }
+
+    /// The embedded playbook of this name.
+    ///
+    /// # Errors
+    /// There is none.
+    pub fn built_in(name: &str) -> Result<Self, DocumentError> {
+        Self::parse(format!("playbooks/{name}.yaml"), embedded(name).unwrap_or_default())
     }
 
     /// Reads a playbook from its text. `path` is for messages.

@@ -7,7 +7,7 @@ use etcd_ha::desired::upgrade::Choice;
 use etcd_ha::host::Stage;
 use etcd_ha::inventory::{Inventory, with_host, without_host};
 use etcd_ha::operations::{Data, Intent, NamedHost, Request};
-use etcd_ha::playbook::{Playbook, embedded};
+use etcd_ha::playbook::Playbook;
 use std::sync::Arc;
 
 /// The built-in playbooks that commands run as they are.
@@ -47,7 +47,7 @@ pub fn places(inventory: &Inventory) -> Vec<usize> {
 impl Command {
     /// The request that the command line makes of it.
     pub fn request(&self, mut inventory: Arc<Inventory>, nonce: u64) -> Request {
-        let playbook = |name| Playbook::parse("playbook.yaml", embedded(name).unwrap()).unwrap();
+        let playbook = |name| Playbook::built_in(name).unwrap();
         let named = |place: usize| NamedHost { name: name(place), address: Some(address(place)) };
         let limit = match self {
             Self::Stop(Some(host)) | Self::Replace { host, with: None } => vec![name(*host)],

@@ -6,7 +6,7 @@ use common::error::Error;
 use etcd_ha::cluster::SnapshotPlace;
 use etcd_ha::cluster::restore::Restore;
 use etcd_ha::operations::Intent;
-use etcd_ha::playbook::{Playbook, embedded};
+use etcd_ha::playbook::Playbook;
 use etcd_ha::report::Waits;
 use release::Arch;
 use semver::Version;
@@ -80,7 +80,7 @@ impl RunOptions<'_> {
 pub(crate) fn playbook(name: &str, file: Option<&Path>) -> Result<Playbook, Error> {
     Ok(match file {
         Some(file) => Playbook::load(file)?,
-        None => Playbook::parse(format!("playbooks/{name}.yaml"), embedded(name).unwrap_or_default())?,
+        None => Playbook::built_in(name)?,
     })
 }
 
