@@ -45,12 +45,8 @@ impl Hosts {
 
     pub async fn explain(&self) -> Result<Explanation, TaskError> {
         let scene = explain::observe(&self.fleet).await?;
-        let mut explanation = explain::explain(&scene);
-        if let Some(finding) = existing::finding(&self.fleet, &scene).await {
-            explanation.summary = explanation.summary.replace("; nothing to explain", "");
-            explanation.findings.push(finding);
-        }
-        Ok(explanation)
+        let backups = existing::finding(&self.fleet, &scene).await;
+        Ok(explain::explain(&scene).with(backups, &scene))
     }
 
     /// Tests whether these hosts can run etcd. `disk` is the duration of the disk measurement.

@@ -1,6 +1,6 @@
 //! Combines the findings about hosts with those about the cluster.
 
-use super::finding::Explanation;
+use super::finding::{Explanation, Finding};
 use super::member::{Diagnosis, diagnose, unexplained};
 use super::view::ClusterView;
 use super::{certificates, clients, cluster, data, notices};
@@ -58,4 +58,13 @@ pub fn explain(view: &ClusterView) -> Explanation {
         findings.splice(0..0, cluster::running(view));
     }
     Explanation { summary, findings }
+}
+
+impl Explanation {
+    /// The same with one more finding, if there is one.
+    #[must_use]
+    pub fn with(mut self, finding: Option<Finding>, view: &ClusterView) -> Self {
+        self.findings.extend(finding);
+        Self { summary: cluster::summary(view, self.findings.is_empty()), ..self }
+    }
 }
