@@ -11,6 +11,7 @@ use crate::inventory::Host;
 use crate::report::Event;
 use common::error::{ExitStatus, line};
 use etcd::identity::{ClusterId, read_wal_head};
+use etcd::snapshot::manifest::Proof;
 use etcd::snapshot::{ENCRYPTED, Keyspace, Manifest, SnapshotStore, file_name};
 use serde::Deserialize;
 use std::cmp::Reverse;
@@ -120,6 +121,7 @@ fn last<'a>(cluster: &'a Cluster<'_>) -> Result<Option<&'a Manifest>, Reason> {
         !age.is_negative()
             && age < MAX_AGE
             && kept.from == kept.to
+            && !matches!(kept.proof, Proof::Damaged { .. })
             && cluster.observed().filter_map(|(host, facts)| Some((host, facts.data.as_ref()?))).all(has_data_of)
     };
     Ok(snapshots.iter().find(has_all))

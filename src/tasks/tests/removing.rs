@@ -8,7 +8,7 @@ use crate::host::{DataDir, HostLayout, InstalledFile, InstalledFiles, InstalledK
 use crate::tasks::{TaskKind, remove_member_files};
 use common::error::ExitStatus;
 use common::testing::sh;
-use etcd::snapshot::Manifest;
+use etcd::snapshot::manifest::{Manifest, Proof};
 use etcd::wal::Wal;
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -227,6 +227,16 @@ pub(super) fn cases() -> Vec<Case> {
             LAST,
             "the snapshot does not say what is in it",
             given_up(stopped(Scene::deployed()), Manifest { applied: None, ..kept("02:00") }, WHOLE),
+            not_the_last.clone(),
+        ),
+        case(
+            LAST,
+            "the snapshot is damaged",
+            given_up(
+                stopped(Scene::deployed()),
+                Manifest { proof: Proof::Damaged { reason: "a page".into() }, ..kept("02:00") },
+                WHOLE,
+            ),
             not_the_last.clone(),
         ),
         case(
