@@ -16,6 +16,7 @@ pub mod host;
 pub mod inventory;
 pub mod operations;
 pub mod playbook;
+pub mod probe;
 pub mod report;
 pub mod tasks;
 pub mod tools;

@@ -232,6 +232,20 @@ impl Fleet {
         call(member).await.map_err(|source| TaskError::Member { member: host.name.clone(), source })
     }
 
+    /// A connection to the host's member that the run does not use. It uses an existing SSH connection, but never opens
+    /// one, since that could change the run.
+    pub(crate) async fn separate_client(&self, host: &Host, limit: Duration) -> Option<MemberClient> {
+        let access = self.standing_access().await.ok()?;
+        if self.options.direct {
+            return connect(None, host, &access, limit).await.ok();
+        }
+        let connection = self.state(host)?.connection.try_lock().ok()?.clone()?.ok()?;
+        if connection.session().is_closed() {
+            return None;
+        }
+        connect(Some(&connection), host, &access, limit).await.ok()
+    }
+
     /// The admin certificate and the CA.
     pub(super) async fn access(&self) -> Result<Access, TaskError> {
         Ok(admin_access(&*self.pki().await?))
@@ -248,7 +262,7 @@ pub(crate) fn admin_access(pki: &Pki) -> Access {
 }
 
 /// Connects to the host's member, through SSH if there is a connection.
-pub(super) async fn connect(
+async fn connect(
     connection: Option<&Connection>,
     host: &Host,
     access: &Access,

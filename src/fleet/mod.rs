@@ -6,7 +6,6 @@ mod host_log;
 mod hosts;
 mod kept_version;
 mod last_inventory;
-mod latency;
 mod left_out;
 mod local;
 mod lock;
@@ -15,24 +14,17 @@ mod members;
 mod membership;
 mod notes;
 mod observe;
-mod port_probe;
 mod snapshot;
 mod verdict;
 mod wals;
 mod why;
-mod writer;
 
 pub(crate) use error::below_cluster_version;
 pub use error::{LONGEST, TaskError, Why, blocking};
 pub use host_log::{Note, file as host_log_file};
 pub use hosts::{Fleet, FleetOptions, ports};
-pub use latency::Latency;
 pub use local::certificate_names;
 pub(crate) use members::admin_access;
-pub use port_probe::{
-    NARROW_HINT, Port, PortProbe, PortState, Reach, narrow_paths, probe_and_measure, probe_peers, probe_ports,
-};
 pub(crate) use snapshot::{Taken, main_cluster, on_disk};
 pub use verdict::Depth;
 pub use why::{Journal, last_said, why};
-pub use writer::{Tally, Writer};

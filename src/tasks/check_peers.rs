@@ -2,7 +2,8 @@
 
 use super::{ControllerTask, Decision};
 use crate::cluster::Cluster;
-use crate::fleet::{Fleet, TaskError, probe_peers};
+use crate::fleet::{Fleet, TaskError};
+use crate::probe::{probe_peers};
 use serde::Deserialize;
 
 /// Check that every host reaches every other's peer port.

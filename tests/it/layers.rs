@@ -46,9 +46,11 @@ const LAYERS: &[(&str, &[&str])] = &[
             "words",
         ],
     ),
+    ("probe", &["error", "inventory", "host", "desired", "fleet", "etcd", "testing"]),
     (
         "tasks",
         &[
+            "probe",
             "error",
             "files",
             "inventory",
@@ -66,10 +68,14 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("backup", &["error", "inventory", "host", "desired", "cluster", "fleet", "etcd", "pki", "report", "storage"]),
     ("playbook", &["tasks", "words", "yaml"]),
     ("engine", &["error", "words", "inventory", "playbook", "tasks", "host", "desired", "cluster", "fleet", "report"]),
-    ("diagnosis", &["error", "inventory", "tasks", "host", "desired", "cluster", "fleet", "etcd", "pki", "report"]),
+    (
+        "diagnosis",
+        &["probe", "error", "inventory", "tasks", "host", "desired", "cluster", "fleet", "etcd", "pki", "report"],
+    ),
     (
         "operations",
         &[
+            "probe",
             "error",
             "words",
             "inventory",

@@ -1,8 +1,8 @@
 //! Judges which ports a host can listen on, and which ports of the others it reaches.
 
 use super::finding::{Finding, Source, Verdict};
-use crate::fleet::{NARROW_HINT, Port, PortProbe, PortState};
 use crate::inventory::Host;
+use crate::probe::{NARROW_HINT, Port, PortProbe, PortState};
 
 /// Judges the probes of one host. `hosts` are all probed hosts.
 pub(super) fn judge(host: &Host, hosts: &[&Host], probes: &[PortProbe]) -> Vec<Finding> {

@@ -3,8 +3,9 @@
 use super::view::{ClusterView, HostView, Unreachable};
 use crate::diagnosis::certificates::served;
 use crate::diagnosis::status::backups;
-use crate::fleet::{Depth, Fleet, TaskError, narrow_paths};
+use crate::fleet::{Depth, Fleet, TaskError};
 use crate::inventory::Host;
+use crate::probe::narrow_paths;
 use common::error::{Explain as _, line};
 use futures::future::join_all;
 use std::time::Duration;

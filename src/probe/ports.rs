@@ -3,10 +3,9 @@
 //! If no etcd listens yet, systemd's `systemd-socket-activate` listens for a few seconds. The hosts' SSH servers open the
 //! connections (`direct-tcpip`), so nothing is installed.
 
-use super::error::TaskError;
-use super::hosts::Fleet;
 use super::latency::{self, Latency};
 use crate::desired::config::listening;
+use crate::fleet::{Fleet, TaskError};
 use crate::host::{Connection, Held, HostError, HostFacts, LISTENS, Script, with_parameters};
 use crate::inventory::Host;
 use common::error::ExitStatus;

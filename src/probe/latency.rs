@@ -1,6 +1,6 @@
 //! Measures the round trip times between hosts.
 
-use super::hosts::Fleet;
+use crate::fleet::Fleet;
 use crate::inventory::Host;
 use futures::future::join_all;
 use std::time::{Duration, Instant};

@@ -6,9 +6,7 @@
 
 mod tally;
 
-use super::Fleet;
-use super::members::connect;
-use crate::inventory::Host;
+use crate::fleet::Fleet;
 use etcd::client::{CallError, LeaseId, MemberClient};
 use rand::Rng as _;
 use std::sync::Arc;
@@ -112,7 +110,7 @@ async fn keep_open(fleet: Arc<Fleet>, place: usize, open: watch::Sender<Open>) {
     let mut changes = open.subscribe();
     let mut pause = PAUSES.0;
     loop {
-        match fleet.separate_client(host).await {
+        match fleet.separate_client(host, LIMIT).await {
             Some(client) => {
                 open.send_modify(|open| open[place] = Some(client.clone()));
                 pause = PAUSES.0;
@@ -126,22 +124,6 @@ async fn keep_open(fleet: Arc<Fleet>, place: usize, open: watch::Sender<Open>) {
                 pause = (pause * 2).min(PAUSES.1);
             }
         }
-    }
-}
-
-impl Fleet {
-    /// A connection to the host's member that the run does not use. It uses an existing SSH connection, but never opens
-    /// one, since that could change the run.
-    async fn separate_client(&self, host: &Host) -> Option<MemberClient> {
-        let access = self.standing_access().await.ok()?;
-        if self.options.direct {
-            return connect(None, host, &access, LIMIT).await.ok();
-        }
-        let connection = self.state(host)?.connection.try_lock().ok()?.clone()?.ok()?;
-        if connection.session().is_closed() {
-            return None;
-        }
-        connect(Some(&connection), host, &access, LIMIT).await.ok()
     }
 }
 
