@@ -25,7 +25,7 @@ impl Backups<'_> {
         // Which backups may go depends on all of them.
         backups.iter().try_for_each(Stored::require_known_format)?;
         // Another cluster may have the same name.
-        let ca = Some(sha256(self.fleet.pki().await?.ca_pem()));
+        let ca = Some(sha256(self.fleet.controller.pki().await?.ca_pem()));
         backups.retain(|backup| backup.manifest.as_ref().is_some_and(|manifest| manifest.ca == ca));
         let rules = self.fleet.inventory.backup.keep.filter(|_| !matches!(place, Place::Member { .. }));
         let live = if rules.is_some() && has_several_clusters(&backups) { self.live().await } else { None };

@@ -35,7 +35,7 @@ pub(super) fn foreign(
 impl Backups<'_> {
     /// Why a backup is not one of this cluster.
     pub(crate) async fn why_foreign(&self, opened: &Opened) -> Result<Option<String>, TaskError> {
-        let ca = sha256(self.fleet.pki().await?.ca_pem());
+        let ca = sha256(self.fleet.controller.pki().await?.ca_pem());
         Ok(foreign(opened.manifest.as_ref(), &opened.keys.peer_urls, &self.fleet.inventory, &ca))
     }
 

@@ -114,7 +114,7 @@ impl Backups<'_> {
         // A timer's backup of the same second has its member's name, too.
         let file = format!("{cluster}-{}.db", timestamp(taken));
         Ok(Manifest {
-            ca: Some(sha256(self.fleet.pki().await?.ca_pem())),
+            ca: Some(sha256(self.fleet.controller.pki().await?.ca_pem())),
             taken,
             proof,
             revision: Some(opened.contents.newest),

@@ -142,10 +142,10 @@ pub struct ClusterStatus {
 /// Observes all hosts and asks all members at once. `limit` is the time limit for a host's facts after the login.
 pub async fn gather(fleet: &Fleet, limit: Duration) -> ClusterStatus {
     let (facts, cluster) = assess(fleet, limit).await;
-    let pki = fleet.pki().await.ok();
+    let pki = fleet.controller.pki().await.ok();
     let cluster = cluster.map_err(|error| line(&error));
     let mut status = ClusterStatus::of(&fleet.inventory, pki.as_deref(), &facts, &cluster, OffsetDateTime::now_utc());
-    status.problems.extend(fleet.client_certificate_warnings().await);
+    status.problems.extend(fleet.controller.client_certificate_warnings().await);
     status
 }
 

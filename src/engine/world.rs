@@ -119,6 +119,6 @@ impl World for Fleet {
     }
 
     async fn ending_clients(&self) -> Vec<String> {
-        self.client_certificate_warnings().await
+        self.controller.client_certificate_warnings().await
     }
 }

@@ -1,7 +1,7 @@
 //! Why a task failed.
 
-use crate::cluster::Change;
 use crate::cluster::bootstrap::BootstrapError;
+use crate::cluster::{Change, Reason};
 use crate::host::HostError;
 use crate::inventory::Host;
 use common::error::{ExitStatus, Explain};
@@ -202,6 +202,15 @@ impl TaskError {
     /// Whether the run must stop, since it does not hold the lock.
     pub(crate) fn is_of_lock(&self) -> bool {
         matches!(self, Self::Host(error) if error.is_of_lock())
+    }
+}
+
+impl From<Reason> for TaskError {
+    fn from(reason: Reason) -> Self {
+        match reason {
+            Reason::Unobserved { host, .. } => Self::Unobserved { host },
+            reason => Self::Problems { problems: vec![reason.to_string()], hint: None, exit: ExitStatus::Failed },
+        }
     }
 }
 

@@ -3,30 +3,26 @@
 //! Everything is fetched when it is first needed, and kept until a change. A run with nothing to do therefore needs one
 //! connection, one observation and one status request per host.
 
+use super::controller::Controller;
 use super::error::TaskError;
-use crate::cluster::SnapshotPlace;
+use super::options::FleetOptions;
 use crate::cluster::bootstrap::BootstrapError;
 use crate::cluster::health::{ClusterHealth, Findings};
-use crate::cluster::restore::Restore;
-use crate::desired::{BackupJob, Desired, Founding, Membership};
-use crate::host::{Connection, HostError, HostFacts, HostLayout, HostLock, OtherHost, Password, RunName, observe};
+use crate::desired::{Desired, Founding, Membership};
+use crate::host::{Connection, HostError, HostFacts, HostLayout, HostLock, OtherHost, observe};
 use crate::inventory::{Host, Inventory};
 use crate::report::{Event, Reporter};
 use common::error::Explain as _;
 use etcd::client::MemberClient;
 use futures::future::join_all;
-use pki::{PassphraseProvider, Pki};
 use rand::Rng as _;
-use release::{Arch, Archive};
-use ssh::{Bandwidth, Connector};
+use release::Arch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 use time::OffsetDateTime;
-use tokio::sync::{Mutex, OnceCell, Semaphore, SemaphorePermit};
+use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
 /// The cluster to which the hosts belong, or why this is unclear.
@@ -50,39 +46,6 @@ pub(super) struct Compared {
     pub silent: BTreeSet<OtherHost>,
 }
 
-/// Options from the command line.
-#[derive(Debug, Clone)]
-pub struct FleetOptions {
-    /// The cache folder for release archives on the controller.
-    pub cache: PathBuf,
-    /// Whether the controller connects to members directly instead of through SSH.
-    pub direct: bool,
-    /// The timeout of a call to a member.
-    pub call_limit: Duration,
-    /// How long a member may take to become healthy.
-    pub health_timeout: Duration,
-    /// The folder for snapshots on the controller.
-    pub snapshots: SnapshotPlace,
-    /// Whether members may go down a minor version by etcd's downgrade procedure.
-    pub downgrade: bool,
-    /// The host whose member is to leave the cluster.
-    pub leaving: Option<String>,
-    /// The restore that the run works on.
-    pub restore: Option<Restore>,
-    /// The password for sudo or doas on the hosts.
-    pub become_password: Option<Arc<Password>>,
-    /// Connects to the hosts.
-    pub connector: Connector,
-    /// The maximum number of hosts that are connected to or observed at once.
-    pub forks: usize,
-    /// This run's name in the hosts' logs.
-    pub run: Option<RunName>,
-    /// The bandwidth limit for all uploads together.
-    pub bandwidth: Option<Bandwidth>,
-    /// Provides the CA key's passphrase.
-    pub passphrase_provider: Option<Arc<dyn PassphraseProvider>>,
-}
-
 /// The hosts of a run.
 pub struct Fleet {
     /// The inventory.
@@ -91,6 +54,7 @@ pub struct Fleet {
     pub reporter: Reporter,
     /// Options from the command line.
     pub options: FleetOptions,
+    pub controller: Controller,
     /// The hosts, by name.
     pub(super) hosts: BTreeMap<String, Arc<HostState>>,
     /// The hosts of all passes so far.
@@ -100,9 +64,6 @@ pub struct Fleet {
     /// Increases whenever the facts about a host change; caches compare it.
     pub(super) epoch: AtomicU64,
     pub(super) membership: Mutex<Option<(u64, Bootstrap)>>,
-    pub(super) pki: Mutex<Option<Arc<Pki>>>,
-    pub(super) backup_job: OnceCell<BackupJob>,
-    pub(super) archives: Mutex<BTreeMap<Arch, Archive>>,
     /// The token for a new cluster, the same for the whole run.
     pub(super) fresh: Founding,
     pub(super) cluster: Mutex<Option<(Instant, Arc<ClusterHealth>)>>,
@@ -118,8 +79,6 @@ pub struct Fleet {
     pub(super) recorded: Arc<std::sync::Mutex<BTreeSet<OtherHost>>>,
     /// Whether a host must be locked before anything is done there.
     pub(super) locking: Arc<AtomicBool>,
-    /// The snapshot that this run has taken.
-    pub(crate) snapshot: OnceLock<PathBuf>,
     pub(crate) started: OffsetDateTime,
 }
 
@@ -148,6 +107,7 @@ impl Fleet {
         Self {
             hosts: pool.iter().map(|(host, state)| (host.name.clone(), Arc::clone(state))).collect(),
             pool,
+            controller: Controller::new(inventory.clone(), reporter.clone(), options.clone()),
             host_permits: Arc::new(Semaphore::new(options.forks.max(1))),
             epoch: AtomicU64::new(0),
             membership: Mutex::default(),
@@ -155,9 +115,6 @@ impl Fleet {
             inventory,
             reporter,
             options,
-            pki: Mutex::default(),
-            backup_job: OnceCell::new(),
-            archives: Mutex::default(),
             cluster: Mutex::default(),
             findings: Mutex::default(),
             compared: Mutex::default(),
@@ -166,7 +123,6 @@ impl Fleet {
             changed: AtomicBool::new(false),
             recorded: Arc::default(),
             locking: Arc::default(),
-            snapshot: OnceLock::new(),
             started: OffsetDateTime::now_utc(),
         }
     }
@@ -354,9 +310,9 @@ impl Fleet {
     pub async fn desired(&self, host: &Host) -> Result<Desired, TaskError> {
         let facts = self.facts(host).await?;
         let arch = Arch::from_uname(&facts.machine).ok_or_else(|| TaskError::unobserved(host))?;
-        let archive = self.archive(arch).await?;
+        let archive = self.controller.archive(arch).await?;
         let membership = self.membership().await??;
-        let pki = self.pki().await?;
+        let pki = self.controller.pki().await?;
         let desired = Desired::of(&self.inventory, host, &facts, &membership, &pki, archive);
         let desired = desired.ok_or_else(|| TaskError::unobserved(host))?;
         if facts.has_wal() || matches!(membership, Membership::Founding(_)) {
@@ -364,12 +320,6 @@ impl Fleet {
         }
         let members = self.standing_cluster(None).await.ok();
         Ok(desired.joining(host, members.as_deref().map(ClusterHealth::list).unwrap_or_default()))
-    }
-
-    /// The snapshot that this run has taken.
-    #[must_use]
-    pub fn snapshot(&self) -> Option<PathBuf> {
-        self.snapshot.get().cloned()
     }
 
     /// Releases all locks and closes all connections.

@@ -69,7 +69,7 @@ impl Fleet {
     /// # Errors
     /// One of them is missing or has expired.
     pub async fn standing_access(&self) -> Result<Access, TaskError> {
-        if self.pki().await?.changes().iter().any(is_needed) {
+        if self.controller.pki().await?.changes().iter().any(is_needed) {
             return Err(PkiError::NoCertificates(self.inventory.pki.dir.clone()).into());
         }
         self.access().await
@@ -248,7 +248,7 @@ impl Fleet {
 
     /// The admin certificate and the CA.
     pub(super) async fn access(&self) -> Result<Access, TaskError> {
-        Ok(admin_access(&*self.pki().await?))
+        Ok(admin_access(&*self.controller.pki().await?))
     }
 }
 

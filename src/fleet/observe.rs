@@ -1,28 +1,19 @@
 //! Collects the state of the cluster.
 
+use super::TaskError;
 use super::hosts::{Fleet, HostState};
-use super::{TaskError, blocking};
-use crate::cluster::{Cluster, Fact, Local, LocalPki, Needs, Reason, SnapshotPlace};
-use crate::desired::{BackupJob, sha256};
+use crate::cluster::{Cluster, Fact, Local, LocalPki, Needs, SnapshotPlace};
+use crate::desired::sha256;
 use crate::host::{HostFacts, HostLayout, InstalledFiles};
 use crate::inventory::{Host, Inventory};
-use common::error::ExitStatus;
 use etcd::snapshot::SnapshotStore;
+use release::Arch;
 use semver::Version;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::time::Instant;
-
-impl From<Reason> for TaskError {
-    fn from(reason: Reason) -> Self {
-        match reason {
-            Reason::Unobserved { host, .. } => Self::Unobserved { host },
-            reason => Self::Problems { problems: vec![reason.to_string()], hint: None, exit: ExitStatus::Failed },
-        }
-    }
-}
 
 impl Fleet {
     /// The state of the cluster. Observes `host` (without one, all hosts) and asks the members, unless their answers are
@@ -95,7 +86,7 @@ impl Fleet {
     async fn local(&self, needs: Needs) -> Result<Local<'_>, TaskError> {
         let mut pki = LocalPki::default();
         if needs.pki {
-            let loaded = self.pki().await?;
+            let loaded = self.controller.pki().await?;
             pki.issue = loaded.changes().iter().map(ToString::to_string).collect();
             pki.warnings = loaded.warnings().to_vec();
             pki.ca = loaded.ca_pem().to_owned();
@@ -107,15 +98,13 @@ impl Fleet {
         }
         let mut backup_job = None;
         if needs.backup_job && self.inventory.backup.schedule.is_some() {
-            let inventory = self.inventory.clone();
-            let load = async || Ok::<_, TaskError>(blocking(move || BackupJob::load(&inventory.backup)).await??);
-            let job = self.backup_job.get_or_try_init(load).await;
+            let job = self.controller.backup_job().await;
             backup_job = if needs.backup_job_is_optional { job.ok() } else { Some(job?) };
         }
         let mut missing_releases = Vec::new();
         if needs.releases {
             for arch in self.architectures().await {
-                if !self.has_archive(arch).await? {
+                if !self.controller.has_archive(arch).await? {
                     missing_releases.push(arch);
                 }
             }
@@ -134,7 +123,7 @@ impl Fleet {
             pki: Fact::requested(needs.pki, "pki", pki),
             missing_releases: Fact::requested(needs.releases, "releases", missing_releases),
             snapshots: &self.options.snapshots,
-            snapshot: self.snapshot(),
+            snapshot: self.controller.snapshot.get().cloned(),
             kept: Fact::requested(needs.snapshots, "snapshots", kept),
             wals: Fact::requested(needs.snapshots, "snapshots", wals),
             downgrade: self.options.downgrade,
@@ -143,6 +132,17 @@ impl Fleet {
             backup_job: Fact::requested(needs.backup_job, "backup_job", backup_job),
             begun: self.started,
         })
+    }
+
+    /// The architectures of the hosts that can be observed.
+    async fn architectures(&self) -> BTreeSet<Arch> {
+        let mut architectures = BTreeSet::new();
+        for host in &self.inventory.hosts {
+            if let Ok(facts) = self.facts(host).await {
+                architectures.extend(Arch::from_uname(&facts.machine));
+            }
+        }
+        architectures
     }
 
     /// The current facts, by host. Hosts without current facts are left out.

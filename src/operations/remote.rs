@@ -102,8 +102,8 @@ impl<'a> Remote<'a> {
         for fleet in &fleets {
             fleet.close().await;
         }
-        let snapshot = fleets.iter().find_map(|fleet| fleet.snapshot());
-        Finished { snapshot, waits: self.waits.clone(), digests: fleet.archive_digests().await, ..finished }
+        let snapshot = fleets.iter().find_map(|fleet| fleet.controller.snapshot.get().cloned());
+        Finished { snapshot, waits: self.waits.clone(), digests: fleet.controller.archive_digests().await, ..finished }
     }
 
     async fn end_probe(&mut self) {

@@ -39,10 +39,10 @@ impl ControllerTask for Certificates {
     }
 
     async fn apply(&self, _cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
-        let pki = fleet.issued_pki().await?;
+        let pki = fleet.controller.issued_pki().await?;
         blocking(move || pki.persist()).await??;
         // From now on, the new files are used, also for calls to the members.
-        fleet.forget_pki().await;
+        fleet.controller.forget_pki().await;
         fleet.forget_answers().await;
         Ok(())
     }

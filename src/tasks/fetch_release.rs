@@ -24,7 +24,7 @@ impl ControllerTask for FetchRelease {
 
     async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
         for arch in cluster.local.missing_releases.as_ref().required()? {
-            fleet.archive(*arch).await?;
+            fleet.controller.archive(*arch).await?;
         }
         Ok(())
     }

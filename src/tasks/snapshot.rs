@@ -305,7 +305,7 @@ impl ControllerTask for Snapshot {
         }
         let path =
             on_disk(host, move || if key_fits { draft.save(&manifest) } else { draft.save_beside(&manifest) }).await?;
-        let _ = fleet.snapshot.set(path);
+        let _ = fleet.controller.snapshot.set(path);
         Ok(())
     }
 }

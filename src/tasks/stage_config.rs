@@ -34,7 +34,7 @@ impl HostTask for StageConfig {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         // A playbook may lack the task that issues the certificates.
-        if let Some(request) = context.fleet.pki().await?.passphrase_request() {
+        if let Some(request) = context.fleet.controller.pki().await?.passphrase_request() {
             return Err(PkiError::NoPassphrase(request.clone()).into());
         }
         let desired = node.desired()?;

@@ -103,7 +103,7 @@ async fn releases<'a>(
     let mut findings = BTreeMap::new();
     for arch in archs {
         progress(&format!("fetching etcd {version}"));
-        let finding = match fleet.archive(arch).await {
+        let finding = match fleet.controller.archive(arch).await {
             Ok(_) => Finding::new("release", Verdict::Ok, format!("etcd {version} is on this machine")),
             Err(error) => Finding { hint: error.hint(), ..Finding::new("release", Verdict::Failed, line(&error)) },
         };

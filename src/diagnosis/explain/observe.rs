@@ -45,7 +45,7 @@ pub async fn observe(fleet: &Fleet) -> Result<ClusterView, TaskError> {
         health,
         hosts: views,
         ports: ports.unwrap_or_default(),
-        clients: fleet.expiring_clients().await,
+        clients: fleet.controller.expiring_clients().await,
         revision,
         narrow,
         running,

@@ -1,16 +1,43 @@
-//! The certificates and release archives on the controller.
+//! What a run has on this machine: certificates, release archives, the backup job, and its snapshot.
 
 use super::error::{TaskError, blocking};
-use super::hosts::Fleet;
-use crate::inventory::Host;
-use crate::report::Event;
+use super::options::FleetOptions;
+use crate::desired::BackupJob;
+use crate::inventory::{Host, Inventory};
+use crate::report::{Event, Reporter};
 use pki::{self, ExpiringClient, Passphrase, Pki, PkiError};
 use release::{self, Arch, Archive};
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
 use time::OffsetDateTime;
+use tokio::sync::{Mutex, OnceCell};
 
-impl Fleet {
+/// Each part is loaded when it is first needed. None of them needs a host.
+pub struct Controller {
+    inventory: Arc<Inventory>,
+    reporter: Reporter,
+    options: FleetOptions,
+    pki: Mutex<Option<Arc<Pki>>>,
+    archives: Mutex<BTreeMap<Arch, Archive>>,
+    backup_job: OnceCell<BackupJob>,
+    /// The snapshot that this run has taken.
+    pub(crate) snapshot: OnceLock<PathBuf>,
+}
+
+impl Controller {
+    pub(super) fn new(inventory: Arc<Inventory>, reporter: Reporter, options: FleetOptions) -> Self {
+        let (pki, archives, backup_job, snapshot) = Default::default();
+        Self { inventory, reporter, options, pki, archives, backup_job, snapshot }
+    }
+
+    /// The members' backup job, with its credentials.
+    pub(super) async fn backup_job(&self) -> Result<&BackupJob, TaskError> {
+        let inventory = self.inventory.clone();
+        let load = async || Ok(blocking(move || BackupJob::load(&inventory.backup)).await??);
+        self.backup_job.get_or_try_init(load).await
+    }
+
     /// The certificates in the PKI folder, and those that have to be issued.
     ///
     /// # Errors
@@ -28,7 +55,7 @@ impl Fleet {
     /// Issues the missing certificates, in memory. Asks for the passphrase if the CA key is needed and encrypted.
     ///
     /// # Errors
-    /// As [`Fleet::pki`], or the right passphrase is not available.
+    /// As [`Controller::pki`], or the right passphrase is not available.
     pub async fn issued_pki(&self) -> Result<Arc<Pki>, TaskError> {
         let pki = self.pki().await?;
         let Some(request) = pki.passphrase_request() else { return Ok(pki) };
@@ -76,17 +103,6 @@ impl Fleet {
     /// Drops the cached certificates after a change of the PKI folder.
     pub async fn forget_pki(&self) {
         *self.pki.lock().await = None;
-    }
-
-    /// The architectures of the hosts that can be observed.
-    pub async fn architectures(&self) -> BTreeSet<Arch> {
-        let mut architectures = BTreeSet::new();
-        for host in &self.inventory.hosts {
-            if let Ok(facts) = self.facts(host).await {
-                architectures.extend(Arch::from_uname(&facts.machine));
-            }
-        }
-        architectures
     }
 
     /// The verified release archive for an architecture. Fetches it if it is not on the controller.

@@ -1,0 +1,43 @@
+//! How a run reaches its hosts, and what it works on.
+
+use crate::cluster::SnapshotPlace;
+use crate::cluster::restore::Restore;
+use crate::host::{Password, RunName};
+use pki::PassphraseProvider;
+use ssh::{Bandwidth, Connector};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Options from the command line.
+#[derive(Debug, Clone)]
+pub struct FleetOptions {
+    /// The cache folder for release archives on the controller.
+    pub cache: PathBuf,
+    /// Whether the controller connects to members directly instead of through SSH.
+    pub direct: bool,
+    /// The timeout of a call to a member.
+    pub call_limit: Duration,
+    /// How long a member may take to become healthy.
+    pub health_timeout: Duration,
+    /// The folder for snapshots on the controller.
+    pub snapshots: SnapshotPlace,
+    /// Whether members may go down a minor version by etcd's downgrade procedure.
+    pub downgrade: bool,
+    /// The host whose member is to leave the cluster.
+    pub leaving: Option<String>,
+    /// The restore that the run works on.
+    pub restore: Option<Restore>,
+    /// The password for sudo or doas on the hosts.
+    pub become_password: Option<Arc<Password>>,
+    /// Connects to the hosts.
+    pub connector: Connector,
+    /// The maximum number of hosts that are connected to or observed at once.
+    pub forks: usize,
+    /// This run's name in the hosts' logs.
+    pub run: Option<RunName>,
+    /// The bandwidth limit for all uploads together.
+    pub bandwidth: Option<Bandwidth>,
+    /// Provides the CA key's passphrase.
+    pub passphrase_provider: Option<Arc<dyn PassphraseProvider>>,
+}
