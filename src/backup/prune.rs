@@ -75,7 +75,7 @@ impl Backups<'_> {
     /// # Errors
     /// Another run holds the lock.
     pub async fn lock(&self) -> Result<(), TaskError> {
-        self.fleet.lock_where_possible().await
+        self.fleet.connections.lock_where_possible().await
     }
 
     /// Locks the hosts, and records the run on them.

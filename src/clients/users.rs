@@ -64,7 +64,7 @@ impl Explain for RoleError {
 
 /// Creates the user and `root` under the hosts' lock. Returns the names of all users.
 pub async fn create(hosts: &Hosts, user: &User, warn: impl Fn(&str)) -> Result<Vec<String>, Error> {
-    hosts.fleet.lock_where_possible().await?;
+    hosts.fleet.connections.lock_where_possible().await?;
     let users = create_by(&hosts.fleet, user, warn).await;
     hosts.fleet.end_change(users.as_ref().map(|_| ExitStatus::Done)).await;
     users

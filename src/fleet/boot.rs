@@ -19,17 +19,12 @@ impl Fleet {
     /// Another run has locked the host meanwhile.
     pub(crate) async fn wait_for_boot(&self, host: &Host, before: &str, limit: Duration) -> Result<bool, TaskError> {
         let (started, mut back) = (Instant::now(), None);
-        let Some(state) = self.state(host) else { return Err(TaskError::unobserved(host)) };
         while started.elapsed() < limit {
             let minutes = started.elapsed().as_secs() / 60;
             let since = if minutes > 0 { format!(", for {minutes} min") } else { String::new() };
             self.progress(&host.name, "reboot", format!("waiting until the host is back{since}"));
             tokio::time::sleep(PAUSE).await;
-            // The lock went with the host.
-            drop(state.lock.lock().await.take());
-            if let Some(Ok(connection)) = state.connection.lock().await.take() {
-                connection.close().await;
-            }
+            self.connections.disconnect(host).await;
             self.observe_again(host).await;
             match self.facts(host).await {
                 Ok(facts) if facts.boot_id != before => {

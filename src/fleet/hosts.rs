@@ -1,20 +1,19 @@
-//! The hosts of a run: their connections, facts and members.
+//! The hosts of a run: their facts and members.
 //!
 //! Everything is fetched when it is first needed, and kept until a change. A run with nothing to do therefore needs one
 //! connection, one observation and one status request per host.
 
+use super::connections::{Connections, Link};
 use super::controller::Controller;
 use super::error::TaskError;
 use super::options::FleetOptions;
 use crate::cluster::bootstrap::BootstrapError;
 use crate::cluster::health::{ClusterHealth, Findings};
 use crate::desired::{Desired, Founding, Membership};
-use crate::host::{Connection, HostError, HostFacts, HostLayout, HostLock, OtherHost, observe};
+use crate::host::{Connection, HostError, HostFacts, HostLayout, OtherHost, observe};
 use crate::inventory::{Host, Inventory};
 use crate::report::{Event, Reporter};
-use common::error::Explain as _;
 use etcd::client::MemberClient;
-use futures::future::join_all;
 use rand::Rng as _;
 use release::Arch;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,18 +21,11 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use time::OffsetDateTime;
-use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
+use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 /// The cluster to which the hosts belong, or why this is unclear.
 pub(super) type Bootstrap = Result<Membership, Vec<BootstrapError>>;
-
-/// A lock on a host, and its connection.
-pub(super) struct Lock {
-    pub held: HostLock,
-    /// A connection of its own, for hosts that allow only one session per connection.
-    pub own: Option<Connection>,
-}
 
 /// The comparisons of a run.
 #[derive(Default)]
@@ -55,12 +47,11 @@ pub struct Fleet {
     /// Options from the command line.
     pub options: FleetOptions,
     pub controller: Controller,
+    pub connections: Connections,
     /// The hosts, by name.
     pub(super) hosts: BTreeMap<String, Arc<HostState>>,
     /// The hosts of all passes so far.
-    pool: Vec<(OtherHost, Arc<HostState>)>,
-    /// Limits how many hosts are connected to or observed at once.
-    pub(super) host_permits: Arc<Semaphore>,
+    pool: Vec<(OtherHost, Arc<Link>, Arc<HostState>)>,
     /// Increases whenever the facts about a host change; caches compare it.
     pub(super) epoch: AtomicU64,
     pub(super) membership: Mutex<Option<(u64, Bootstrap)>>,
@@ -77,14 +68,11 @@ pub struct Fleet {
     pub(super) changed: AtomicBool,
     /// The hosts whose logs have the beginning of this run, but not its end.
     pub(super) recorded: Arc<std::sync::Mutex<BTreeSet<OtherHost>>>,
-    /// Whether a host must be locked before anything is done there.
-    pub(super) locking: Arc<AtomicBool>,
     pub(crate) started: OffsetDateTime,
 }
 
 #[derive(Default)]
 pub(super) struct HostState {
-    pub(super) connection: Mutex<Option<Result<Connection, Arc<HostError>>>>,
     pub(super) facts: Mutex<Option<Arc<HostFacts>>>,
     /// The latest facts, kept even after a change.
     pub(super) last: Mutex<Option<Arc<HostFacts>>>,
@@ -93,9 +81,6 @@ pub(super) struct HostState {
     /// The refusal, if a newer etcd-ha has stored something there.
     pub(super) newer: OnceLock<Arc<HostError>>,
     pub(super) client: Mutex<Option<MemberClient>>,
-    pub(super) lock: Mutex<Option<Lock>>,
-    /// Whether this run has held the host's lock.
-    pub(super) locked: AtomicBool,
 }
 
 impl Fleet {
@@ -103,12 +88,15 @@ impl Fleet {
     #[must_use]
     pub fn new(inventory: Arc<Inventory>, reporter: Reporter, options: FleetOptions) -> Self {
         let token = format!("{}-{:016x}", inventory.cluster, rand::rng().random::<u64>());
-        let pool: Vec<_> = inventory.hosts.iter().map(|host| (OtherHost::of(host), Arc::default())).collect();
+        let connections = Connections::new(inventory.clone(), reporter.clone(), options.clone());
+        let link = |host: &Host| connections.links.get(&host.name).cloned().unwrap_or_default();
+        let pool: Vec<_> =
+            inventory.hosts.iter().map(|host| (OtherHost::of(host), link(host), Arc::default())).collect();
         Self {
-            hosts: pool.iter().map(|(host, state)| (host.name.clone(), Arc::clone(state))).collect(),
+            hosts: pool.iter().map(|(host, _, state)| (host.name.clone(), Arc::clone(state))).collect(),
             pool,
+            connections,
             controller: Controller::new(inventory.clone(), reporter.clone(), options.clone()),
-            host_permits: Arc::new(Semaphore::new(options.forks.max(1))),
             epoch: AtomicU64::new(0),
             membership: Mutex::default(),
             fresh: Founding::of(&inventory, token),
@@ -122,7 +110,6 @@ impl Fleet {
             observed: AtomicBool::new(false),
             changed: AtomicBool::new(false),
             recorded: Arc::default(),
-            locking: Arc::default(),
             started: OffsetDateTime::now_utc(),
         }
     }
@@ -131,13 +118,16 @@ impl Fleet {
     pub async fn continued(&self, inventory: Arc<Inventory>, options: FleetOptions) -> Self {
         let mut next = Self::new(inventory, self.reporter.clone(), options);
         let mut pool = self.pool.clone();
-        for (host, state) in std::mem::take(&mut next.pool) {
+        for (host, link, state) in std::mem::take(&mut next.pool) {
             // A host that gets another name would be refused the lock that this run holds there.
-            let is_locked = |state: &HostState| state.lock.try_lock().is_ok_and(|lock| lock.is_some());
+            let is_locked = |link: &Link| link.lock.try_lock().is_ok_and(|lock| lock.is_some());
             let is_renamed = |known: &OtherHost| OtherHost { name: host.name.clone(), ..known.clone() } == host;
-            match self.pool.iter().find(|(known, state)| *known == host || (is_renamed(known) && is_locked(state))) {
-                Some((_, known)) => _ = next.hosts.insert(host.name, known.clone()),
-                None => pool.push((host, state)),
+            match self.pool.iter().find(|(known, link, _)| *known == host || (is_renamed(known) && is_locked(link))) {
+                Some((_, link, state)) => {
+                    next.connections.links.insert(host.name.clone(), link.clone());
+                    next.hosts.insert(host.name, state.clone());
+                }
+                None => pool.push((host, link, state)),
             }
         }
         // The facts include the routes to the other hosts.
@@ -148,9 +138,8 @@ impl Fleet {
         } else {
             next.fresh = self.fresh.clone();
         }
-        let (host_permits, recorded, locking) =
-            (self.host_permits.clone(), self.recorded.clone(), self.locking.clone());
-        Self { pool, host_permits, recorded, locking, started: self.started, ..next }
+        next.connections.follow(&self.connections);
+        Self { pool, recorded: self.recorded.clone(), started: self.started, ..next }
     }
 
     pub(super) fn state(&self, host: &Host) -> Option<&HostState> {
@@ -168,48 +157,12 @@ impl Fleet {
         self.reporter.emit(Event::Warning { host: Some(host.to_owned()), message });
     }
 
-    /// A permit to connect to a host or to observe it. Take it before locking the connection, so that no task waits for
-    /// another while holding one.
-    pub(super) async fn permit(&self) -> Option<SemaphorePermit<'_>> {
-        // The semaphore is never closed.
-        self.host_permits.acquire().await.ok()
-    }
-
     /// The connection to `host`, opened by the first call.
     ///
     /// # Errors
     /// The host cannot be reached. Later calls fail with the same cause, without another attempt.
     pub async fn connection(&self, host: &Host) -> Result<Connection, TaskError> {
-        let state = self.state(host).ok_or_else(|| TaskError::unobserved(host))?;
-        if let Some(known) = known(&*state.connection.lock().await) {
-            return known;
-        }
-        let _permit = self.permit().await;
-        self.connected(state, host).await
-    }
-
-    /// The connection to `host`, opened with the permit of the caller.
-    async fn connected(&self, state: &HostState, host: &Host) -> Result<Connection, TaskError> {
-        let mut slot = state.connection.lock().await;
-        if let Some(known) = known(&slot) {
-            return known;
-        }
-        let password = self.options.become_password.clone();
-        let open = async {
-            let connection = Connection::open(&self.options.connector, host, password).await?;
-            self.lock_late(host, &connection).await?;
-            if let Err(error) = connection.check_trust() {
-                let hint = error.hint().map_or_else(String::new, |hint| format!("; {hint}"));
-                self.warn(&host.name, format!("{}{hint}", common::error::line(&error)));
-            }
-            if let Some(bandwidth) = &self.options.bandwidth {
-                connection.session().throttle(bandwidth);
-            }
-            Ok::<_, HostError>(connection)
-        };
-        let opened = open.await.map_err(Arc::new);
-        *slot = Some(opened.clone());
-        opened.map_err(TaskError::Host)
+        self.connections.get(host).await
     }
 
     /// The current facts about the host. Observes it if that was not done since the last change.
@@ -222,12 +175,12 @@ impl Fleet {
         if let Some(facts) = &*slot {
             return Ok(facts.clone());
         }
-        let _permit = self.permit().await;
+        let _permit = self.connections.permit().await;
         let members = self.inventory.hosts.iter().filter_map(|host| host.address.parse().ok());
         let addresses: Vec<IpAddr> =
             members.chain(host.listen.iter().copied().filter(|address| !address.is_unspecified())).collect();
         let attempt = async || {
-            let connection = self.connected(state, host).await?;
+            let connection = self.connections.connected(host).await?;
             observe(&connection, &HostLayout::of(host), &ports(host), &addresses).await.map_err(TaskError::from)
         };
         let facts = match attempt().await {
@@ -295,9 +248,9 @@ impl Fleet {
     /// Drops all cached facts, answers and connection failures. Open connections are kept.
     pub async fn refresh(&self) {
         *self.compared.lock().await = Compared::default();
+        self.connections.forget_failures().await;
         for state in self.hosts.values() {
             *state.facts.lock().await = None;
-            state.connection.lock().await.take_if(|connection| connection.is_err());
         }
         self.epoch.fetch_add(1, Ordering::SeqCst);
         *self.cluster.lock().await = None;
@@ -324,22 +277,7 @@ impl Fleet {
 
     /// Releases all locks and closes all connections.
     pub async fn close(&self) {
-        self.unlock().await;
-        let closing = self.hosts.values().map(|state| async {
-            if let Some(Ok(connection)) = &*state.connection.lock().await {
-                connection.close().await;
-            }
-        });
-        join_all(closing).await;
-    }
-}
-
-/// The open connection if it still works, or why there is none.
-fn known(slot: &Option<Result<Connection, Arc<HostError>>>) -> Option<Result<Connection, TaskError>> {
-    match slot {
-        Some(Ok(connection)) if !connection.session().is_closed() => Some(Ok(connection.clone())),
-        Some(Err(error)) => Some(Err(TaskError::Host(error.clone()))),
-        Some(Ok(_)) | None => None,
+        self.connections.close().await;
     }
 }
 

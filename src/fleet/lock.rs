@@ -1,7 +1,7 @@
 //! The lock that a run holds on each host, so that two runs never work on one cluster at the same time.
 
 use super::TaskError;
-use super::hosts::{Fleet, HostState, Lock};
+use super::connections::{Connections, Link, Lock};
 use crate::host::{Connection, HostError, LockHolder, RunName};
 use crate::inventory::{Host, Inventory};
 use futures::future::join_all;
@@ -24,7 +24,7 @@ fn in_order(inventory: &Inventory) -> Vec<&Host> {
     hosts
 }
 
-impl Fleet {
+impl Connections {
     /// Locks every host that can be reached: first the one with the lowest address, so that only one of several runs
     /// gets all locks. Hosts that are reached later are locked then.
     ///
@@ -45,15 +45,15 @@ impl Fleet {
 
     /// Whether this run has taken the lock of the host.
     pub(super) async fn holds_lock(&self, host: &Host) -> bool {
-        let Some(state) = self.state(host) else { return false };
-        state.lock.lock().await.is_some()
+        let Some(link) = self.link(host) else { return false };
+        link.lock.lock().await.is_some()
     }
 
     async fn lock_all(&self, required: bool) -> Result<(), Arc<HostError>> {
         let Some(run) = &self.options.run else { return Ok(()) };
         let hosts = in_order(&self.inventory);
         // A host that cannot be reached fails when it is needed.
-        let connections = join_all(hosts.iter().map(|host| self.connection(host))).await;
+        let connections = join_all(hosts.iter().map(|host| self.get(host))).await;
         // A host that is new in a later pass is locked with its connection.
         if let Some(TaskError::Host(error)) =
             connections.iter().find_map(|opened| opened.as_ref().err().filter(|error| error.is_of_lock()))
@@ -93,15 +93,15 @@ impl Fleet {
         run: &RunName,
         required: bool,
     ) -> Result<bool, Arc<HostError>> {
-        let Some(state) = self.state(host) else { return Ok(false) };
-        if state.lock.lock().await.is_some() {
+        let Some(link) = self.link(host) else { return Ok(false) };
+        if link.lock.lock().await.is_some() {
             return Ok(true);
         }
-        match self.hold_lock(state, host, connection, run).await.map_err(Arc::new) {
+        match self.hold_lock(link, host, connection, run).await.map_err(Arc::new) {
             Ok(()) => Ok(true),
             Err(error) if !required && !error.is_of_lock() => Ok(false),
             Err(error) if error.is_of_access() => {
-                *state.connection.lock().await = Some(Err(error));
+                *link.connection.lock().await = Some(Err(error));
                 Ok(false)
             }
             Err(error) => Err(error),
@@ -111,15 +111,15 @@ impl Fleet {
     /// Locks a host and keeps the lock.
     async fn hold_lock(
         &self,
-        state: &HostState,
+        link: &Link,
         host: &Host,
         connection: &Connection,
         run: &RunName,
     ) -> Result<(), HostError> {
         let locked = |holder| HostError::Locked { host: host.name.clone(), holder: Box::new(holder) };
-        let again = state.locked.load(Ordering::SeqCst);
+        let again = link.locked.load(Ordering::SeqCst);
         let held = connection.lock(run, again).await?.map_err(locked)?;
-        state.locked.store(true, Ordering::SeqCst);
+        link.locked.store(true, Ordering::SeqCst);
         let lock = if connection.has_room().await? {
             Lock { held, own: None }
         } else {
@@ -127,15 +127,15 @@ impl Fleet {
             let own = Connection::open(&self.options.connector, host, self.options.become_password.clone()).await?;
             Lock { held: own.lock(run, true).await?.map_err(locked)?, own: Some(own) }
         };
-        *state.lock.lock().await = Some(lock);
+        *link.lock.lock().await = Some(lock);
         Ok(())
     }
 
     /// Locks a host that this run reaches only now, or again.
     pub(super) async fn lock_late(&self, host: &Host, connection: &Connection) -> Result<(), HostError> {
-        match (&self.options.run, self.state(host)) {
-            (Some(run), Some(state)) if self.locking.load(Ordering::SeqCst) => {
-                self.hold_lock(state, host, connection, run).await
+        match (&self.options.run, self.link(host)) {
+            (Some(run), Some(link)) if self.locking.load(Ordering::SeqCst) => {
+                self.hold_lock(link, host, connection, run).await
             }
             _ => Ok(()),
         }
@@ -143,8 +143,8 @@ impl Fleet {
 
     /// Releases all locks.
     pub(super) async fn unlock(&self) {
-        let releasing = self.hosts.values().map(|state| async {
-            let lock = state.lock.lock().await.take();
+        let releasing = self.links.values().map(|link| async {
+            let lock = link.lock.lock().await.take();
             if let Some(lock) = lock {
                 lock.release().await;
             }
@@ -157,7 +157,7 @@ impl Fleet {
     /// # Errors
     /// The host cannot be reached.
     pub async fn lock_holder(&self, host: &Host) -> Result<Option<LockHolder>, TaskError> {
-        Ok(self.connection(host).await?.lock_holder().await?)
+        Ok(self.get(host).await?.lock_holder().await?)
     }
 
     /// Takes the lock on a host away from a run. Returns false if that run does not hold it any more.
@@ -165,7 +165,7 @@ impl Fleet {
     /// # Errors
     /// The run still holds it, or the host cannot be reached.
     pub async fn break_lock(&self, host: &Host, run: &RunName) -> Result<bool, TaskError> {
-        Ok(self.connection(host).await?.break_lock(run).await?)
+        Ok(self.get(host).await?.break_lock(run).await?)
     }
 }
 

@@ -239,11 +239,7 @@ impl Fleet {
         if self.options.direct {
             return connect(None, host, &access, limit).await.ok();
         }
-        let connection = self.state(host)?.connection.try_lock().ok()?.clone()?.ok()?;
-        if connection.session().is_closed() {
-            return None;
-        }
-        connect(Some(&connection), host, &access, limit).await.ok()
+        connect(Some(&self.connections.existing(host)?), host, &access, limit).await.ok()
     }
 
     /// The admin certificate and the CA.

@@ -1,6 +1,7 @@
 //! The hosts of a run, their members, and the files on the controller.
 
 mod boot;
+mod connections;
 mod controller;
 mod error;
 mod host_log;
@@ -20,6 +21,7 @@ mod verdict;
 mod wals;
 mod why;
 
+pub use connections::Connections;
 pub use controller::{Controller, certificate_names};
 pub(crate) use error::below_cluster_version;
 pub use error::{LONGEST, TaskError, Why, blocking};

@@ -44,9 +44,9 @@ impl Fleet {
     /// # Errors
     /// Another run holds the lock.
     pub(crate) async fn begin_change(&self) -> Result<Option<String>, TaskError> {
-        self.lock_where_possible().await?;
+        self.connections.lock_where_possible().await?;
         let begin = async |host: &Host| {
-            if !self.holds_lock(host).await {
+            if !self.connections.holds_lock(host).await {
                 return Ok(false);
             }
             match self.connection(host).await {

@@ -158,7 +158,7 @@ impl<'a> Remote<'a> {
         // Taking the lock again ends the steps that still run. If that fails, the next run deletes the copy.
         self.fleet.close().await;
         let again = self.apart(self.fleet.inventory.hosts.clone());
-        if again.lock().await.is_ok() {
+        if again.connections.lock().await.is_ok() {
             let _ = self.backups(&again)?.discard_copies().await;
         }
         again.close().await;
@@ -199,14 +199,14 @@ impl Site for Remote<'_> {
             FleetOptions { leaving: scope.leaving.clone(), restore: scope.restore.clone(), ..options.clone() };
         let next = self.fleet.continued(scope.inventory.clone(), options).await;
         self.turn_to(next);
-        if self.is_locked { self.fleet.lock().await.map_err(TaskError::Host) } else { Ok(()) }
+        if self.is_locked { self.fleet.connections.lock().await.map_err(TaskError::Host) } else { Ok(()) }
     }
 
     async fn lock(&mut self) -> Result<(), TaskError> {
         for fleet in self.earlier.iter().chain([&self.fleet]) {
             fleet.refresh().await;
         }
-        self.fleet.lock().await.map_err(TaskError::Host)?;
+        self.fleet.connections.lock().await.map_err(TaskError::Host)?;
         self.is_locked = true;
         Ok(())
     }

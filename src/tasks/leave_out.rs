@@ -36,7 +36,7 @@ fn list<'a>(cluster: &Cluster<'a>) -> Result<(Vec<OtherHost>, Vec<&'a Host>), Ta
 
 /// Disables etcd and the backup timer on all hosts of a fleet.
 async fn disable(fleet: &Fleet) -> Result<(), TaskError> {
-    fleet.lock().await.map_err(TaskError::Host)?;
+    fleet.connections.lock().await.map_err(TaskError::Host)?;
     for host in &fleet.inventory.hosts {
         let text = parameters(host, &[("BACKUP", &HostLayout::of(host).backup_unit())], include_str!("leave_out.sh"));
         let connection = fleet.connection(host).await?;

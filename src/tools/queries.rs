@@ -73,11 +73,11 @@ impl Hosts {
 
     pub async fn lock_holders(&self) -> PerHost<Option<LockHolder>> {
         let hosts = self.inventory().hosts.iter();
-        join_all(hosts.map(|host| async { (host.name.clone(), self.fleet.lock_holder(host).await) })).await
+        join_all(hosts.map(|host| async { (host.name.clone(), self.fleet.connections.lock_holder(host).await) })).await
     }
 
     /// Takes the lock on a host away from a run. Returns false if that run does not hold it any more.
     pub async fn break_lock(&self, host: &Host, run: &RunName) -> Result<bool, TaskError> {
-        self.fleet.break_lock(host, run).await
+        self.fleet.connections.break_lock(host, run).await
     }
 }

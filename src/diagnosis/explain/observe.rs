@@ -21,7 +21,7 @@ const LIMIT: Duration = Duration::from_secs(10);
 pub async fn observe(fleet: &Fleet) -> Result<ClusterView, TaskError> {
     let hosts = &fleet.inventory.hosts;
     // Look for another run first, since the other answers may already show its changes.
-    let holder = async |host| tokio::time::timeout(LIMIT, fleet.lock_holder(host)).await.ok()?.ok()?;
+    let holder = async |host| tokio::time::timeout(LIMIT, fleet.connections.lock_holder(host)).await.ok()?.ok()?;
     let running = join_all(hosts.iter().map(holder)).await.into_iter().flatten().next();
     let (_, views, ports, narrow) = tokio::join!(
         fleet.standing_cluster(None),
