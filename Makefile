@@ -87,8 +87,6 @@ deny: ## the crates' licences, sources and duplicates; known holes, too, where a
 lint: ## formatting, clippy, shellcheck
 	@tests/lab/install-needs build lint
 	cargo fmt --all --check
-	@# A macro declares these, where cargo fmt does not look.
-	rustfmt --check --edition 2024 src/tasks/*.rs
 	cargo clippy --workspace --all-targets --test runner --locked -- -D warnings
 	find src -name '*.sh' -exec shellcheck -s sh {} +
 	shellcheck -x .ci/run benches/openssh fuzz/run packaging/{packages,release} tests/lab/{baseline,bench,build-released,debian.sh,demo,install-needs,lab,official-releases,record,recording,releases,rootfs}

@@ -1,6 +1,6 @@
 //! The tasks that the engine adds to each member's turn.
 
-use super::{HostTaskKind, confirm, move_leadership, start, wait_healthy};
+use super::{HostTaskKind, install::confirm, service::move_leadership, service::start, service::wait_healthy};
 
 impl HostTaskKind {
     /// Moves leadership to another member before this one is taken down.

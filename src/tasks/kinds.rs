@@ -1,19 +1,16 @@
 //! The macro behind the lists of tasks.
 
-/// Declares the module of each task, and an enum of all tasks. A task's module is its name in playbooks.
+/// Declares an enum of all tasks. A task's module is its name in playbooks.
 macro_rules! tasks {
     ($(#[$enum_doc:meta])* $enum:ident: $trait:ident on $state:ty, with $context:ty {
-         $(#[doc = $doc:literal] $module:ident :: $kind:ident),* $(,)?
+         $(#[doc = $doc:literal] $group:ident :: $module:ident :: $kind:ident),* $(,)?
      }
-     of the engine { $(#[doc = $own_doc:literal] $own_module:ident :: $own_kind:ident),* $(,)? }) => {
-        $(mod $module;)*
-        $(mod $own_module;)*
-
+     of the engine { $(#[doc = $own_doc:literal] $own_group:ident :: $own_module:ident :: $own_kind:ident),* $(,)? }) => {
         $(#[$enum_doc])*
         #[derive(Debug, Clone, PartialEq)]
         pub enum $enum {
-            $(#[doc = $doc] $kind($module::$kind),)*
-            $(#[doc = $own_doc] $own_kind($own_module::$own_kind),)*
+            $(#[doc = $doc] $kind($group::$module::$kind),)*
+            $(#[doc = $own_doc] $own_kind($own_group::$own_module::$own_kind),)*
         }
 
         impl $enum {
@@ -35,10 +32,10 @@ macro_rules! tasks {
             /// Reads a task's parameters from a playbook. `None` if there is no such task.
             fn read<'de, A: serde::de::MapAccess<'de>>(name: &str, map: &mut A) -> Option<Result<Self, A::Error>> {
                 match name {
-                    $(stringify!($module) => Some(match map.next_value::<Option<$module::$kind>>() {
+                    $(stringify!($module) => Some(match map.next_value::<Option<$group::$module::$kind>>() {
                         Ok(Some(task)) => Ok(Self::$kind(task)),
                         // A key without a value is the same as the name alone.
-                        Ok(None) => $module::$kind::deserialize(none()).map(Self::$kind),
+                        Ok(None) => $group::$module::$kind::deserialize(none()).map(Self::$kind),
                         Err(error) => Err(error),
                     }),)*
                     _ => None,
@@ -48,7 +45,7 @@ macro_rules! tasks {
             /// A task without parameters.
             fn bare<E: serde::de::Error>(name: &str) -> Option<Result<Self, E>> {
                 match name {
-                    $(stringify!($module) => Some($module::$kind::deserialize(none()).map(Self::$kind)),)*
+                    $(stringify!($module) => Some($group::$module::$kind::deserialize(none()).map(Self::$kind)),)*
                     _ => None,
                 }
             }

@@ -1,35 +1,35 @@
-//! All tasks that a playbook can use: one file per task, and one line below for each.
+//! All tasks that a playbook can use: one file per task in the folder of its group, and one line below for each.
 //!
 //! A task has a *check*, a pure function of the observed state that returns the changes to make, and an *apply*, which
 //! makes them. After an apply, the engine observes again, and the check must find nothing left to do.
 
 #[macro_use]
 mod kinds;
+mod backup;
+mod check;
 mod decision;
 mod engine_tasks;
 mod entry;
-pub mod fitness;
-mod foreign;
-mod marked_removed;
-mod member_unit;
-mod objection;
+mod general;
+mod install;
+mod membership;
 mod old_names;
-mod restoring;
-mod rollback;
+mod restore;
+mod service;
 mod task;
-mod template;
 #[cfg(test)]
 pub(crate) mod tests;
-mod version_change;
+mod upgrade;
 
+pub use check::fitness;
 pub use decision::{Decision, ObservedIn, Summary, TextDiff, Waiting};
-pub(crate) use discard_old_data::DiscardOldData;
 pub use entry::{Entry, TaskKind};
-pub use move_leadership::successor;
-pub use rollback::{BUSY, GRACE, roll_back, rolled_back};
+pub use general::template::VARIABLES;
+pub use install::rollback::{BUSY, GRACE, roll_back, rolled_back};
+pub(crate) use restore::discard_old_data::DiscardOldData;
+pub use service::move_leadership::successor;
+pub(crate) use service::wait_healthy::{crash_cause, was_turned_away};
 pub use task::{Mode, TaskContext};
-pub use template::VARIABLES;
-pub(crate) use wait_healthy::{crash_cause, was_turned_away};
 
 use crate::cluster::{Cluster, HostNode};
 use crate::fleet::{Fleet, TaskError};
@@ -40,85 +40,85 @@ tasks! {
     /// A task that runs on hosts, with its parameters.
     HostTaskKind: HostTask on &HostNode<'_>, with &TaskContext<'_> {
         /// Check that the host can run a member, and has no foreign data.
-        preflight::Preflight,
+        check::preflight::Preflight,
         /// Create the system user and the folders.
-        prepare_host::PrepareHost,
+        install::prepare_host::PrepareHost,
         /// Upload the release, and unpack it beside the others.
-        stage_release::StageRelease,
+        install::stage_release::StageRelease,
         /// Upload configuration, certificates and unit, beside the active ones.
-        stage_config::StageConfig,
+        install::stage_config::StageConfig,
         /// Remove a member from the cluster whose data is gone or damaged.
-        remove_member::RemoveMember,
+        membership::remove_member::RemoveMember,
         /// Stop a removed member for good, and move its data aside.
-        retire_data::RetireData,
+        membership::retire_data::RetireData,
         /// Add a member to an existing cluster.
-        add_member::AddMember,
+        membership::add_member::AddMember,
         /// Tell the other members the new address of a member.
-        move_member::MoveMember,
+        membership::move_member::MoveMember,
         /// Let members without a quorum meet at the addresses that their hosts had before.
-        former_addresses::FormerAddresses,
+        membership::former_addresses::FormerAddresses,
         /// Activate the staged files.
-        activate::Activate,
+        install::activate::Activate,
         /// Activate the files from before the last change.
-        activate_previous::ActivatePrevious,
+        install::activate_previous::ActivatePrevious,
         /// Start the member. With `new`, only if its cluster is new, or before its next minor version.
-        start::Start,
+        service::start::Start,
         /// Restart the member if it is down or its process does not match the active files, with `always` in any case.
-        restart::Restart,
+        service::restart::Restart,
         /// Give a member a vote once it has all data.
-        promote_member::PromoteMember,
+        membership::promote_member::PromoteMember,
         /// Reboot the host. Without `all`, not within an hour after its last boot; with `if_required`, only if its updates need it.
-        reboot::Reboot,
+        service::reboot::Reboot,
         /// Kill the member, and start it again 5 seconds later.
-        crash::Crash,
+        service::crash::Crash,
         /// Stop the member.
-        stop::Stop,
+        service::stop::Stop,
         /// Stop the member for good, and delete its files. With `data`, delete its data, too.
-        remove_member_files::RemoveMemberFiles,
+        install::remove_member_files::RemoveMemberFiles,
         /// Check that the host has the programs for scheduled backups.
-        check_backup_job::CheckBackupJob,
+        backup::check_backup_job::CheckBackupJob,
         /// Install the backup timer if the inventory has a schedule, and try its job; with `optional`, a failure is only a warning. Without a schedule, or with `remove`, remove it.
-        schedule_backups::ScheduleBackups,
+        backup::schedule_backups::ScheduleBackups,
         /// Restore: check that the host can take part.
-        check_restore::CheckRestore,
+        restore::check_restore::CheckRestore,
         /// Restore: upload the snapshot, and restore it beside the member's data.
-        stage_data::StageData,
+        restore::stage_data::StageData,
         /// Restore: stop the member, also for reboots.
-        stop_for_swap::StopForSwap,
+        restore::stop_for_swap::StopForSwap,
         /// Restore: put the restored data in place, and keep clients out.
-        swap_data::SwapData,
+        restore::swap_data::SwapData,
         /// Restore: start the member.
-        start_restored::StartRestored,
+        restore::start_restored::StartRestored,
         /// Restore: stop the member, so that its next start serves clients.
-        open_fence::OpenFence,
+        restore::open_fence::OpenFence,
         /// Restore: note that it is complete.
-        finish_restore::FinishRestore,
+        restore::finish_restore::FinishRestore,
         /// Restore: return to the data from before. With `staged`, to a copy of it that was restored anew.
-        swap_back::SwapBack,
+        restore::swap_back::SwapBack,
         /// Delete the data that restores have put aside.
-        discard_old_data::DiscardOldData,
+        restore::discard_old_data::DiscardOldData,
         /// Run the command `argv`, `on` the host or the controller, if the path `creates` is missing and the command `unless` fails.
-        command::Command,
+        general::command::Command,
         /// Copy the controller's file `src` to the path `dest`, with `mode` and `owner`.
-        copy::Copy,
+        general::copy::Copy,
         /// Bring the systemd `unit` into a `state`, and enable it or not.
-        systemd::Systemd,
+        general::systemd::Systemd,
         /// Wait for a `port` or a `path`.
-        wait_for::WaitFor,
+        general::wait_for::WaitFor,
     }
     of the engine {
         /// Move leadership to another member before this one is taken down.
-        move_leadership::MoveLeadership,
+        service::move_leadership::MoveLeadership,
         /// Wait until the member is healthy.
-        wait_healthy::WaitHealthy,
+        service::wait_healthy::WaitHealthy,
         /// Stop the rollback timer of a healthy member.
-        confirm::Confirm,
+        install::confirm::Confirm,
         /// Move leadership to another member if a restart is due.
-        hand_over_leadership::HandOverLeadership,
+        service::hand_over_leadership::HandOverLeadership,
         /// Do nothing.
-        record_cluster::RecordCluster,
+        install::record_cluster::RecordCluster,
         /// Activate the staged files of a member that is down, or start it.
-        revive::Revive,
+        service::revive::Revive,
     }
 }
 
@@ -126,35 +126,35 @@ tasks! {
     /// A task that runs once, on the controller.
     ControllerTaskKind: ControllerTask on &Cluster<'_>, with &Fleet {
         /// Fetch and check the release.
-        fetch_release::FetchRelease,
+        install::fetch_release::FetchRelease,
         /// Issue the certificates.
-        certificates::Certificates,
+        install::certificates::Certificates,
         /// Check that every host reaches every other's peer port.
-        check_peers::CheckPeers,
+        check::check_peers::CheckPeers,
         /// Have the member leave the cluster that `etcd-ha remove` names.
-        leave_cluster::LeaveCluster,
+        membership::leave_cluster::LeaveCluster,
         /// Check that everything to be deleted belongs to this cluster.
-        check_owner::CheckOwner,
+        check::check_owner::CheckOwner,
         /// If the version is about to change, check that all members have the same data.
-        compare_members::CompareMembers,
+        check::compare_members::CompareMembers,
         /// Take a snapshot of the data. With `before: upgrade`, `destroy` or `restore`, only if that needs one.
-        snapshot::Snapshot,
+        backup::snapshot::Snapshot,
         /// If members are to run an earlier minor version, have the cluster agree on that first.
-        downgrade::Downgrade,
+        upgrade::downgrade::Downgrade,
         /// If members are to run the next minor version, have them take raft snapshots.
-        take_raft_snapshots::TakeRaftSnapshots,
+        upgrade::take_raft_snapshots::TakeRaftSnapshots,
         /// If the database was full and every member has room again, have the cluster accept writes.
-        disarm_alarm::DisarmAlarm,
+        service::disarm_alarm::DisarmAlarm,
         /// If etcd has found different data and all members have the same again, have the cluster accept writes.
-        disarm_corrupt::DisarmCorrupt,
+        service::disarm_corrupt::DisarmCorrupt,
         /// Restore: disable the hosts that take no part, and note them on the others.
-        leave_out::LeaveOut,
+        restore::leave_out::LeaveOut,
         /// Stop looking for the host that `etcd-ha remove` names. With `gone`, also if it cannot be reached.
-        forget_left_out::ForgetLeftOut,
+        restore::forget_left_out::ForgetLeftOut,
         /// Restore: compare the members with the backup, and disarm its alarms.
-        verify_restore::VerifyRestore,
+        restore::verify_restore::VerifyRestore,
         /// Check that all members are healthy.
-        health::Health,
+        check::health::Health,
     }
     of the engine {}
 }

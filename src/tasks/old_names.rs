@@ -1,14 +1,14 @@
 //! The names and parameters of tasks that only the first release had, and the tasks that they stand for now.
 
-use super::hand_over_leadership::HandOverLeadership;
-use super::record_cluster::RecordCluster;
-use super::restart::Restart;
-use super::revive::Revive;
-use super::schedule_backups::ScheduleBackups;
-use super::snapshot::{Occasion, Snapshot};
-use super::stage_config::StageConfig;
-use super::start::Start;
-use super::take_raft_snapshots::TakeRaftSnapshots;
+use super::backup::schedule_backups::ScheduleBackups;
+use super::backup::snapshot::{Occasion, Snapshot};
+use super::install::record_cluster::RecordCluster;
+use super::install::stage_config::StageConfig;
+use super::service::hand_over_leadership::HandOverLeadership;
+use super::service::restart::Restart;
+use super::service::revive::Revive;
+use super::service::start::Start;
+use super::upgrade::take_raft_snapshots::TakeRaftSnapshots;
 use super::{ControllerTaskKind, HostTaskKind};
 use serde::Deserialize;
 

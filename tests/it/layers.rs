@@ -317,7 +317,7 @@ const PROGRAMS: &[&str] = &[
     // `ssh-keygen -Q` with a key in a file.
     "ssh/host_key/revoked.rs",
     // The task `command` of a playbook.
-    "tasks/command.rs",
+    "tasks/general/command.rs",
     // The private etcd of `backup verify --drill`.
     "backup/drill.rs",
     // A `command` that prints credentials for backups.

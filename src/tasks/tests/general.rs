@@ -2,7 +2,7 @@
 
 use super::scene::{Scene, stop};
 use super::{Case, Want, case, changes, fails, not_yet, nothing, said, task};
-use crate::tasks::template::Template;
+use crate::tasks::general::template::Template;
 use crate::tasks::{Entry, TaskKind};
 use common::error::{ExitStatus, Explain as _};
 use std::os::unix::fs::PermissionsExt as _;

@@ -428,7 +428,7 @@ fn warnings() {
         ("a note that somebody cut", Scene::deployed().facts(|facts| facts.rolled_back = Some(String::new())), vec![]),
     ] {
         let cluster = scene.cluster();
-        let said = crate::tasks::preflight::Preflight { replaces: false }.warnings(&scene.node(&cluster));
+        let said = crate::tasks::check::preflight::Preflight { replaces: false }.warnings(&scene.node(&cluster));
         assert_eq!(said, want, "{what}");
     }
 }

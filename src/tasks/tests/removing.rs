@@ -5,7 +5,7 @@ use super::{Case, case, changes, fails, nothing, refusal, task};
 use crate::cluster::SnapshotPlace;
 use crate::cluster::testing::State::*;
 use crate::host::{DataDir, HostLayout, InstalledFile, InstalledFiles, InstalledKind as Kind, MARK};
-use crate::tasks::{TaskKind, remove_member_files};
+use crate::tasks::{TaskKind, install::remove_member_files};
 use common::error::ExitStatus;
 use common::testing::sh;
 use etcd::snapshot::manifest::{Manifest, Proof};

@@ -3,7 +3,9 @@
 
 use super::scene::{Scene, other_pki};
 use crate::host::BINARIES;
-use crate::tasks::{activate, prepare_host, rollback, stage_config, stage_release};
+use crate::tasks::{
+    install::activate, install::prepare_host, install::rollback, install::stage_config, install::stage_release,
+};
 use common::testing::{Ran, SHELLS, run_in, shells};
 use sha2::{Digest, Sha256};
 use std::os::unix::fs::PermissionsExt as _;

@@ -7,7 +7,7 @@ use crate::cluster::{Change, after};
 use crate::desired::config::{self, value_of};
 use crate::desired::{Desired, Membership};
 use crate::host::{GENERATION, Generation, HostFacts, Release};
-use crate::tasks::activate::Activate;
+use crate::tasks::install::activate::Activate;
 use crate::tasks::{Decision, HostTask as _};
 use common::error::ExitStatus;
 
@@ -365,7 +365,7 @@ fn only_an_existing_member_may_be_named_root() {
         let cluster = scene.cluster();
         let root = crate::inventory::Host { name: "root".to_owned(), ..scene.node(&cluster).host.clone() };
         let node = crate::cluster::HostNode { host: &root, ..scene.node(&cluster) };
-        assert_eq!(crate::tasks::prepare_host::PrepareHost {}.check(&node).is_ok(), allowed);
+        assert_eq!(crate::tasks::install::prepare_host::PrepareHost {}.check(&node).is_ok(), allowed);
     }
 }
 
@@ -374,7 +374,7 @@ fn the_folder_with_the_trusted_ca_is_named() {
     let mut scene = wanting_another_ca();
     scene.other_cas.insert(scene.facts["node01"].trusted_ca().unwrap().to_owned(), "old.pki".into());
     let case = case("stage_config", "another CA", scene, nothing());
-    let needs = crate::tasks::stage_config::StageConfig {}.needs();
+    let needs = crate::tasks::install::stage_config::StageConfig {}.needs();
     let (_, hint) = super::refusal(&case, &case.scene.cluster_for(needs));
     assert_eq!(hint.unwrap(), "`old.pki` has that CA: write `pki: { dir: old.pki }` into the inventory");
 }

@@ -1,0 +1,58 @@
+//! `check_backup_job`: checks beforehand that the host can take the backups that the inventory schedules.
+
+use crate::cluster::{HostNode, Needs};
+use crate::fleet::TaskError;
+use crate::inventory::{BackupSettings, Place};
+use crate::tasks::{Decision, HostTask};
+use common::error::ExitStatus;
+use serde::Deserialize;
+use ssh::quote;
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CheckBackupJob {}
+
+/// Each test for the host's shell, and the problem if it fails. The probe's exit status has a bit for each.
+fn tests(settings: &BackupSettings) -> Vec<(String, &'static str)> {
+    let Some(schedule) = &settings.schedule else { return Vec::new() };
+    let has = |is: fn(&Place) -> bool| settings.targets.iter().any(|target| is(&target.place));
+    let (s3, ssh) = (has(|place| matches!(place, Place::S3(_))), has(|place| matches!(place, Place::Ssh { .. })));
+    let calendar = format!("systemd-analyze calendar -- {}", quote(schedule));
+    let elapses = format!("! LC_ALL=C {calendar} | grep 'Next elapse: never'");
+    let all = [
+        (true, calendar.as_str(), "`systemd-analyze calendar` does not accept `backup.schedule`"),
+        (true, elapses.as_str(), "`backup.schedule` names no time in the future"),
+        (s3, "curl --help all | grep -e --aws-sigv4", "backups to S3 need `curl` 7.75 or later"),
+        (s3, "command -v basenc", "backups to S3 need `basenc` of coreutils 8.31 or later"),
+        (ssh, "command -v ssh", "backups to another host need `ssh`"),
+        (!settings.recipients.is_empty(), "command -v age", "encrypted backups need `age`"),
+    ];
+    all.into_iter().filter(|(needed, ..)| *needed).map(|(_, test, problem)| (test.to_owned(), problem)).collect()
+}
+
+impl HostTask for CheckBackupJob {
+    /// Credentials that cannot be read also stop the run here.
+    fn needs(&self) -> Needs {
+        Needs { backup_job: true, ..Needs::default() }
+    }
+
+    fn probe(&self, node: &HostNode<'_>) -> Option<String> {
+        let tests = tests(&node.cluster.inventory.backup).into_iter().enumerate();
+        let lines: String = tests
+            .map(|(bit, (test, _))| format!("{{ {test}; }} >/dev/null 2>&1 || bits=$((bits + {}))\n", 1 << bit))
+            .collect();
+        (!lines.is_empty()).then(|| format!("bits=0\n{lines}exit $bits\n"))
+    }
+
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        let tests = tests(&node.cluster.inventory.backup).into_iter().enumerate();
+        let failed = tests.filter(|(bit, _)| node.probe.unwrap_or_default() & (1 << bit) != 0);
+        let problems: Vec<String> = failed.map(|(_, (_, problem))| problem.to_owned()).collect();
+        let hint = Some("install what is missing on the host, or change `backup` in the inventory".to_owned());
+        if problems.is_empty() {
+            Ok(Decision::Nothing)
+        } else {
+            Err(TaskError::Problems { problems, hint, exit: ExitStatus::Failed })
+        }
+    }
+}

@@ -1,0 +1,5 @@
+//! Snapshots and scheduled backups.
+
+pub(super) mod check_backup_job;
+pub(super) mod schedule_backups;
+pub(super) mod snapshot;

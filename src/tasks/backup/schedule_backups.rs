@@ -1,0 +1,158 @@
+//! `schedule_backups`: installs the timer with which the member takes backups and tries its job, or removes it. The backups stay.
+
+use crate::cluster::{Change, HostNode, Needs, Reason};
+use crate::desired::{BackupJob, JobFiles};
+use crate::fleet::TaskError;
+use crate::host::{BackupTimer, Script, with_parameters};
+use crate::tasks::{Decision, HostTask, TaskContext};
+use bytes::Bytes;
+use common::error::{ExitStatus, line};
+use serde::Deserialize;
+use ssh::quote;
+use std::time::Duration;
+use zeroize::Zeroizing;
+
+/// The time limit of a trial, which includes a snapshot.
+const LIMIT: Duration = Duration::from_secs(15 * 60);
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ScheduleBackups {
+    /// Remove the timer: from the host that leaves the cluster or, if none does, from all.
+    #[serde(default)]
+    pub remove: bool,
+    /// Only warn if the job cannot be installed or does not work. A repair must not depend on the backup targets.
+    #[serde(default)]
+    pub optional: bool,
+}
+
+impl ScheduleBackups {
+    /// The job to install. `None` without a schedule, if it is to be removed, or if its credentials cannot be read.
+    fn job<'a>(&self, node: &HostNode<'a>) -> Result<Option<&'a BackupJob>, Reason> {
+        if self.remove { Ok(None) } else { node.cluster.local.backup_job.clone().required() }
+    }
+
+    fn files(&self, node: &HostNode<'_>) -> JobFiles {
+        let job = self.job(node).ok().flatten();
+        job.map(|job| job.files(node.cluster.inventory, node.host)).unwrap_or_default()
+    }
+
+    /// The host's timer, if it runs with the desired files.
+    fn installed<'a>(&self, node: &HostNode<'a>) -> Option<&'a BackupTimer> {
+        let files = self.files(node);
+        node.facts.backup_timer.as_ref().filter(|timer| !files.is_empty() && timer.digest == BackupJob::digest(&files))
+    }
+
+    /// The change to the job's files.
+    fn file_change(&self, node: &HostNode<'_>) -> Decision {
+        let stays = node.cluster.leaving().is_some_and(|leaving| leaving.name != node.host.name);
+        let schedule = node.cluster.inventory.backup.schedule.as_ref().filter(|_| !self.remove);
+        let restores = node.cluster.local.restore.is_some();
+        match (schedule, &node.facts.backup_timer) {
+            // The user may have stopped it for the restore.
+            (_, Some(timer)) if restores && timer.paused && timer.untried.is_none() => Decision::Nothing,
+            (None, Some(_)) if !stays && !restores => {
+                Decision::one(Change::Harmless, "remove the backup timer and its credentials")
+            }
+            (Some(schedule), _) if self.installed(node).is_none() && !self.lacks_credentials(node) => {
+                Decision::one(Change::Harmless, format!("install the backup timer ({schedule})"))
+            }
+            _ => Decision::Nothing,
+        }
+    }
+
+    fn lacks_credentials(&self, node: &HostNode<'_>) -> bool {
+        !self.remove && node.cluster.inventory.backup.schedule.is_some() && matches!(self.job(node), Ok(None))
+    }
+
+    async fn install(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        let (files, layout) = (self.files(node), node.layout());
+        let list: String = files.iter().map(|(name, text)| format!("{}:{name} ", text.len())).collect();
+        let input = Zeroizing::new(files.values().map(|text| text.as_bytes()).collect::<Vec<_>>().concat());
+        let text = with_parameters(
+            &[("JOB", &layout.backup_folder()), ("NAME", &layout.backup_unit()), ("FILES", &list)],
+            include_str!("schedule_backups.sh"),
+        );
+        let script = Script::new("set up the backup timer", &text);
+        context.run(if files.is_empty() { script } else { script.with_bytes(Bytes::from_owner(input)) }).await
+    }
+}
+
+/// Whether the probe found that etcd's authentication keeps the job out.
+fn is_denied(node: &HostNode<'_>) -> bool {
+    node.probe == Some(0)
+}
+
+/// Tries the job, and returns why it fails.
+async fn trial(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<Option<String>, TaskError> {
+    context.progress("trying the backup job");
+    let text = with_parameters(
+        &[("JOB", &node.layout().backup_folder()), ("LIMIT", &LIMIT.as_secs())],
+        include_str!("try_backup_job.sh"),
+    );
+    let answer = context.connection.run(Script::new("try the backup job", &text).extend_limit(LIMIT)).await?;
+    Ok(String::from_utf8_lossy(&answer).lines().next().map(|why| why.chars().take(300).collect()))
+}
+
+impl HostTask for ScheduleBackups {
+    fn needs(&self) -> Needs {
+        Needs { backup_job: !self.remove, backup_job_is_optional: self.optional, ..Needs::default() }
+    }
+
+    fn probe(&self, node: &HostNode<'_>) -> Option<String> {
+        self.installed(node).map(|_| format!("sh {}/run.sh denied", quote(&node.layout().backup_folder())))
+    }
+
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        self.job(node)?;
+        let fails = |timer: &BackupTimer| timer.untried.is_some() || timer.failed.is_some() || is_denied(node);
+        // A finished restore has nothing left to do.
+        if self.installed(node).is_some_and(fails) && node.cluster.local.restore.is_none() {
+            return Ok(Decision::one(Change::Harmless, "try the backup job again"));
+        }
+        Ok(self.file_change(node))
+    }
+
+    fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        Ok(if self.optional { Decision::Nothing } else { self.file_change(node) })
+    }
+
+    fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
+        let warning = if self.lacks_credentials(node) {
+            "its backup job is not set up, since the credentials cannot be read; `etcd-ha deploy` says why"
+        } else if is_denied(node) {
+            "etcd's authentication keeps its backup job out; `backup.client` has to name a user with the role `root`"
+        } else {
+            return Vec::new();
+        };
+        vec![warning.to_owned()]
+    }
+
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        let installed = self.installed(node);
+        let work = async {
+            if installed.is_none() {
+                if !self.optional && !self.files(node).is_empty() {
+                    context.fleet.check_identity().await?;
+                }
+                self.install(node, context).await?;
+            }
+            if self.files(node).is_empty() { Ok(None) } else { trial(node, context).await }
+        };
+        let (why, remedy) = match work.await {
+            Ok(None) => return Ok(()),
+            Ok(Some(why)) => (why.clone(), BackupTimer::remedy(&why)),
+            Err(error) if self.optional && !error.is_of_lock() => (line(&error), "check `backup` in the inventory"),
+            Err(error) => return Err(error),
+        };
+        let problem = format!("its backup job does not work: {why}");
+        let hint = format!("{remedy}; then `etcd-ha deploy` tries it again");
+        // A target that is down today does not hold up other changes.
+        let has_worked = installed.is_some_and(|timer| timer.untried.is_none()) && !is_denied(node);
+        if self.optional || has_worked {
+            context.fleet.warn(context.host, format!("{problem}; {hint}"));
+            return Ok(());
+        }
+        Err(TaskError::problem(ExitStatus::Failed, problem, hint))
+    }
+}

@@ -1,0 +1,26 @@
+//! `check_peers`: before a member is started, checks that every host reaches every other's peer port.
+
+use crate::cluster::Cluster;
+use crate::fleet::{Fleet, TaskError};
+use crate::probe::probe_peers;
+use crate::tasks::{ControllerTask, Decision};
+use serde::Deserialize;
+
+/// Check that every host reaches every other's peer port.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CheckPeers {}
+
+impl ControllerTask for CheckPeers {
+    fn check(&self, _cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        Ok(Decision::Probe)
+    }
+
+    async fn apply(&self, _cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
+        let reach = probe_peers(fleet).await;
+        for message in &reach.unknown {
+            fleet.warn("controller", message.clone());
+        }
+        reach.check()
+    }
+}

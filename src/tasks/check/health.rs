@@ -1,0 +1,63 @@
+//! `health`: checks that all members are healthy and have the same data.
+
+use super::compare_members::{compared, require_sound};
+use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth, Verdict};
+use crate::cluster::problem::Problem;
+use crate::cluster::{Cluster, Needs};
+use crate::fleet::{Depth, Fleet, TaskError};
+use crate::tasks::{ControllerTask, Decision, ObservedIn};
+use common::error::ExitStatus;
+use serde::Deserialize;
+
+/// Check that all members are healthy.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Health {}
+
+impl ControllerTask for Health {
+    fn needs(&self) -> Needs {
+        Needs { members: true, ..Needs::default() }
+    }
+
+    fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        let Some(members) = &cluster.members else { return Ok(Decision::Nothing) };
+        if members.verdict == Verdict::Healthy {
+            return Ok(Decision::Probe);
+        }
+        if cluster.leaving().is_some() && has_only_hosts_to_retire(members) {
+            return Ok(Decision::Nothing);
+        }
+        require_working(members)?;
+        let unhealthy: Vec<_> = members.members.iter().filter(|member| member.issue.is_some()).collect();
+        let is_learner = |member: &&MemberHealth| member.issue == Some(HealthIssue::Learner);
+        if !unhealthy.is_empty() && members.problems.is_empty() && unhealthy.iter().all(is_learner) {
+            let names: Vec<_> = unhealthy.iter().map(|member| format!("`{}`", member.probe.host)).collect();
+            let problem = format!("no vote yet: {} joined as a learner", names.join(", "));
+            let hint = "`etcd-ha deploy` gives it one, once it has all data";
+            return Err(TaskError::problem(ExitStatus::Unhealthy, problem, hint));
+        }
+        let lines: Vec<String> = unhealthy.iter().map(|member| member.line()).chain([members.summary()]).collect();
+        Ok(Decision::unhealthy(lines.join("\n    "), ObservedIn::Cluster))
+    }
+
+    /// Hashes a large database only if this run has changed a host, since each member reads all of its data for it.
+    async fn apply(&self, _cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
+        let depth = if fleet.has_changed() { Depth::Hashes } else { Depth::Quick };
+        require_working(&*compared(fleet, depth).await?)
+    }
+}
+
+/// Whether all problems are hosts of another cluster. They are removed one by one, and the last line of each run names the rest.
+fn has_only_hosts_to_retire(members: &ClusterHealth) -> bool {
+    let is_outside = |member: &MemberHealth| member.id.is_none() && matches!(member.issue, Some(HealthIssue::Stray(_)));
+    members.members.iter().all(|member| member.issue.is_none() || is_outside(member))
+        && members.problems.iter().all(|problem| matches!(problem, Problem::Rival(..) | Problem::NoMember { .. }))
+}
+
+/// Fails for problems that do not end by waiting.
+fn require_working(members: &ClusterHealth) -> Result<(), TaskError> {
+    require_sound(members)?;
+    let Some(alarm) = members.refuses_writes() else { return Ok(()) };
+    let problem = format!("the cluster refuses writes ({alarm})");
+    Err(TaskError::problem(ExitStatus::Unhealthy, problem, "`etcd-ha explain` says what to do"))
+}

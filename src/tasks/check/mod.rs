@@ -1,0 +1,11 @@
+//! Checks that change nothing.
+
+pub(super) mod check_owner;
+pub(super) mod check_peers;
+pub(super) mod compare_members;
+pub mod fitness;
+pub(super) mod foreign;
+pub(super) mod health;
+pub(super) mod marked_removed;
+pub(super) mod objection;
+pub(super) mod preflight;

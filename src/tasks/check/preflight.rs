@@ -1,0 +1,121 @@
+//! `preflight`: checks that the host can run a member, and has no foreign data.
+
+use super::fitness::{
+    Objection, WAL_SPACE, behind, data_problems, notes, quota_below_database, unfit, version_objection,
+};
+use super::foreign::{foreign, occupant};
+use crate::cluster::bootstrap::DataProblem;
+use crate::cluster::health::ClusterHealth;
+use crate::cluster::{HostNode, MemberState, Needs};
+use crate::fleet::TaskError;
+use crate::host::OLD_DATA;
+use crate::report::human_bytes;
+use crate::tasks::membership::remove_member::unusable;
+use crate::tasks::{Decision, HostTask, ObservedIn, Waiting, check::marked_removed};
+use common::error::ExitStatus;
+use serde::Deserialize;
+
+/// Check that the host can run a member, and has no foreign data.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Preflight {
+    /// Whether the host gets a new member if its data is gone or damaged.
+    #[serde(default)]
+    pub replaces: bool,
+}
+
+impl HostTask for Preflight {
+    fn needs(&self) -> Needs {
+        Needs { hashes: self.replaces, ..Needs::default() }
+    }
+
+    fn probe(&self, node: &HostNode<'_>) -> Option<String> {
+        marked_removed::probe(node)
+    }
+
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        refuse(occupant(node.host, node.facts).into_iter().collect(), ExitStatus::Refused)?;
+        let mut own = data_problems(node);
+        if self.replaces {
+            own.retain(|error| {
+                let is_rest = error.problem == DataProblem::NotEtcd && node.has_rest();
+                !is_rest
+                    && !matches!(
+                        error.problem,
+                        DataProblem::Lost { quorum: true, .. }
+                            | DataProblem::Removed { .. }
+                            | DataProblem::Stray { .. }
+                    )
+            });
+            intact(node)?;
+            has_space(node)?;
+        }
+        if !own.is_empty() {
+            return Err(own.into());
+        }
+        let change =
+            version_objection(node).or_else(|| quota_below_database(node)).or_else(|| marked_removed::objection(node));
+        refuse(change.into_iter().collect(), ExitStatus::Refused)?;
+        refuse(unfit(node), ExitStatus::Failed)?;
+        refuse(foreign(node.host, node.facts), ExitStatus::Refused)?;
+        Ok(match behind(node.cluster) {
+            Some(reason) => {
+                Decision::Wait(Waiting { reason, observed_in: ObservedIn::Cluster, exit: ExitStatus::Refused })
+            }
+            None => Decision::Nothing,
+        })
+    }
+
+    fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
+        notes(node.host, node.facts).into_iter().map(|objection| objection.message).collect()
+    }
+}
+
+/// Fails if the host's member is down, but has its data.
+fn intact(node: &HostNode<'_>) -> Result<(), TaskError> {
+    let has_data = matches!(node.member_state(), MemberState::Voter(_) | MemberState::Learner(_));
+    let unit = &node.facts.unit;
+    if !has_data || unusable(node).is_some() || unit.ready() || (unit.comes_up() && !unit.keeps_crashing()) {
+        return Ok(());
+    }
+    let (name, data) = (&node.host.name, &node.host.paths.data);
+    let problem = "its member is down, but nothing says that its data is damaged";
+    let hint = format!(
+        "`etcd-ha start --limit {name}` starts it, and `etcd-ha explain` says why it is down. To replace it nevertheless, move \
+         its data aside first: `etcd-ha exec {name} -- mv {data}/member {data}/{OLD_DATA}1`"
+    );
+    Err(TaskError::problem(ExitStatus::Refused, problem, hint))
+}
+
+/// Fails if a new member's data does not fit on the host. The old member's data stays there, too.
+fn has_space(node: &HostNode<'_>) -> Result<(), TaskError> {
+    if unusable(node).is_none() && !node.is_to_be_added() {
+        return Ok(());
+    }
+    let database = node.cluster.members.as_deref().map_or(0, ClusterHealth::largest_database);
+    let hint = "free some space; the old data is kept beside the new";
+    require_space(node, database.saturating_add(WAL_SPACE), "a new member", hint)
+}
+
+/// Fails unless the data directory has `data` bytes free, and a separate disk has room for another write-ahead log.
+pub(crate) fn require_space(node: &HostNode<'_>, data: u64, what: &str, hint: &str) -> Result<(), TaskError> {
+    let paths = &node.host.paths;
+    for (path, needed) in [(&paths.data, data)].into_iter().chain(paths.wal.iter().map(|path| (path, WAL_SPACE))) {
+        if let Some(space) = node.facts.space.get(path).filter(|space| space.free < needed) {
+            let (free, needed) = (human_bytes(space.free), human_bytes(needed));
+            let problem = format!("{free} are free on {}, and {what} needs {needed}", space.mount);
+            return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+        }
+    }
+    Ok(())
+}
+
+/// Fails if there are objections.
+pub(crate) fn refuse(objections: Vec<Objection>, exit: ExitStatus) -> Result<(), TaskError> {
+    if objections.is_empty() {
+        return Ok(());
+    }
+    let hint = objections.iter().find_map(|objection| objection.hint.clone());
+    let problems = objections.into_iter().map(|objection| objection.message).collect();
+    Err(TaskError::Problems { problems, hint, exit })
+}

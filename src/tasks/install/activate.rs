@@ -1,0 +1,141 @@
+//! `activate`: activates the staged files.
+//!
+//! On a host with a member, this happens only in the member's turn in a rolling play, even if the member is down: a
+//! restart by systemd or a reboot would use the new files.
+
+use super::rollback::{GRACE, parameters, script};
+use crate::cluster::bootstrap::has_member;
+use crate::cluster::health::HealthIssue;
+use crate::cluster::{Change, HostNode, MemberState, Needs};
+use crate::desired::{Desired, Founding, Membership, sha256};
+use crate::fleet::TaskError;
+use crate::host::{BINARIES, Generation, LAYOUT, Script};
+use crate::tasks::{Decision, HostTask, Summary, TaskContext, TextDiff};
+use serde::Deserialize;
+use std::fmt::Display;
+
+/// Activate the staged files.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Activate {}
+
+/// Whether the member is unreachable and needs only new certificates of the same CA, for example because the old ones have
+/// expired. They are activated outside of a turn: the gate would never open, and etcd reads certificates at each handshake,
+/// so it does not need a restart.
+fn heals(node: &HostNode<'_>, desired: &Desired, active: Option<&Generation>) -> bool {
+    let unreachable =
+        matches!(node.member().and_then(|member| member.issue.as_ref()), Some(HealthIssue::Unreachable(_)));
+    let same = |active: &Generation| {
+        let folder = desired.release_folder(node.host, node.facts);
+        desired.has_ca(active) && active.release_folder() == Some(&folder) && has_texts(node, desired, active)
+    };
+    unreachable && active.is_some_and(same)
+}
+
+/// Whether the active environment file and the unit are the desired ones.
+fn has_texts(node: &HostNode<'_>, desired: &Desired, active: &Generation) -> bool {
+    active.sha256("etcd.conf") == Some(&sha256(&desired.environment))
+        && node.facts.sha256(&node.layout().unit_file()) == Some(&sha256(&desired.unit))
+}
+
+/// Whether the host has a file that allows the first start. If the host is slow, the other members may have formed the new cluster
+/// since the file was written, which makes no difference. A member that was replaced since then has another ID.
+fn may_start(node: &HostNode<'_>, desired: &Desired) -> bool {
+    let written = node.facts.join.as_deref();
+    let membership = node.cluster.membership.as_ref().and_then(|membership| membership.as_ref().ok());
+    let founds = |founding: &Founding| {
+        let replaced =
+            matches!(node.member_state(), MemberState::Added(id) if founding.member_id(&node.host.name) != Some(id));
+        Some(founding.cluster_id()) == membership.map(Membership::cluster_id) && !replaced
+    };
+    written == Some(&desired.join) || written.and_then(Founding::read).as_ref().is_some_and(founds)
+}
+
+/// The changes that the activation makes.
+fn changes(node: &HostNode<'_>, desired: &Desired) -> Vec<Summary> {
+    let (facts, layout) = (node.facts, node.layout());
+    let active = facts.generation();
+    let mut changes = Vec::new();
+    if facts.has_layout1() {
+        changes.push(Summary::new(format!(
+            "move to host layout {}, and keep the old files for a rollback",
+            LAYOUT.version
+        )));
+    }
+    let release = desired.release_folder(node.host, facts);
+    if active.and_then(Generation::release_folder) != Some(&release) {
+        changes.push(Summary::new(format!("use the release in {release}")));
+    }
+    if !active.is_some_and(|active| desired.certificates.iter().all(|file| file.is_in(active))) {
+        let ca = !active.is_some_and(|active| desired.has_ca(active));
+        changes.push(Summary::new(if ca { "activate CA and certificates" } else { "activate certificates" }));
+    }
+    if node.starts_first() && !may_start(node, desired) {
+        changes.push(Summary::new(format!("allow the first start ({})", layout.join_file())));
+    }
+    let mut text = |path: String, old: &Option<String>, new: &str| {
+        if old.as_deref() != Some(new) {
+            let diff = TextDiff { path: path.clone(), old: old.clone().unwrap_or_default(), new: new.to_owned() };
+            changes.push(Summary { text: format!("write {path}"), diff: Some(diff) });
+        }
+    };
+    text(layout.environment_file(), &facts.environment, &desired.environment);
+    text(layout.unit_file(), &facts.unit_text, &desired.unit);
+    let linked = |name: &str| {
+        facts.link(&format!("{}/{name}", node.host.paths.bin)) == Some(&format!("{}/bin/{name}", layout.active()))
+    };
+    if changes.is_empty() && !linked("etcd") {
+        changes.push(Summary::new(format!("link {}/etcd to it", node.host.paths.bin)));
+    }
+    if changes.is_empty() && facts.has_leftovers() {
+        changes.push(Summary::new("delete files that an interrupted run left staged"));
+    }
+    changes
+}
+
+impl HostTask for Activate {
+    fn needs(&self) -> Needs {
+        Needs { desired: true, ..Needs::default() }
+    }
+
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        let (facts, desired) = (node.facts, node.desired()?);
+        let member = has_member(facts) || facts.unit.ready();
+        if node.turn.is_none() && (member || node.is_to_be_added()) && !heals(node, desired, facts.generation()) {
+            return Ok(Decision::Nothing);
+        }
+        // With the same generation there is nothing to roll back.
+        let same = facts.active.as_ref() == Some(&desired.generation_on(node.host, facts));
+        Ok(Decision::all(if same { Change::Harmless } else { Change::Activate }, changes(node, desired)))
+    }
+
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        let desired = node.desired()?;
+        let generation = desired.generation_on(node.host, node.facts);
+        let join = Some(desired.join.as_str()).filter(|_| node.starts_first());
+        let text = activation(node, &generation, "fallback", join);
+        context.run(Script::new("activate the staged files", &text).extend_limit(super::rollback::LIMIT)).await
+    }
+}
+
+/// The script that activates a generation. In a member's turn, if another generation is active, it first starts the rollback timer
+/// and links the active generation as `fallback`.
+pub(crate) fn activation(node: &HostNode<'_>, generation: &str, fallback: &str, join: Option<&str>) -> String {
+    let other = node.facts.active.as_deref().is_some_and(|active| active != generation);
+    let rollback = node.turn.filter(|_| other);
+    let timeout = rollback.map(|turn| (turn.patience + GRACE).as_secs().to_string()).unwrap_or_default();
+    let yes = |is: bool| if is { "yes" } else { "" };
+    let rollback = rollback.map(|turn| script(node.host, turn.patience)).unwrap_or_default();
+    let own: [(&str, &dyn Display); 9] = [
+        ("GENERATION", &generation),
+        ("FALLBACK", &fallback),
+        ("JOIN", &join.unwrap_or_default()),
+        ("TIMEOUT", &timeout),
+        ("ROLLBACK", &rollback),
+        ("UNCONFIRMED", &yes(node.facts.kept().is_some())),
+        ("ENABLED", &yes(node.facts.unit.enabled == "enabled")),
+        ("LAYOUT", &LAYOUT.version),
+        ("BINARIES", &BINARIES.join(" ")),
+    ];
+    parameters(node.host, &own, include_str!("activate.sh"))
+}

@@ -1,0 +1,67 @@
+//! `activate_previous`: activates the files from before the last change.
+//!
+//! A second run changes nothing, since the host does not keep the generation that it left.
+
+use super::activate::activation;
+use super::rollback::{LIMIT, roll_back};
+use crate::cluster::{Change, HostNode};
+use crate::fleet::{TaskError, below_cluster_version};
+use crate::host::Script;
+use crate::tasks::{Decision, HostTask, TaskContext};
+use common::error::ExitStatus;
+use serde::Deserialize;
+
+/// Activate the files from before the last change.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ActivatePrevious {}
+
+impl HostTask for ActivatePrevious {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        let facts = node.facts;
+        if facts.fallback.is_some() && facts.unconfirmed().is_some() {
+            return Ok(Decision::one(Change::RollBack, "roll back the last change, which is not confirmed yet"));
+        }
+        let Some(previous) = previous(node) else { return Ok(Decision::Nothing) };
+        let Some(then) = facts.version_of(previous) else { return Ok(Decision::Nothing) };
+        let release = facts.generations.get(previous).and_then(|generation| generation.release());
+        if !release.and_then(|name| facts.releases.get(name)).is_some_and(|release| release.whole) {
+            let problem = format!("its previous release {then} is no longer on the host");
+            let hint = format!("set `etcd.version: {then}` and deploy");
+            return Err(TaskError::problem(ExitStatus::Failed, problem, hint));
+        }
+        if let Some(cluster) = node.cluster.agreed_version.as_ref().filter(|cluster| cluster.minor > then.minor) {
+            let hint = "install a newer patch release of the current version instead; only a restore of the snapshot from \
+                        before the upgrade leads back, and loses all later writes";
+            return Err(TaskError::problem(ExitStatus::Refused, below_cluster_version(&then, cluster), hint));
+        }
+        let version = match facts.active_version() {
+            Some(now) if now != then => format!("etcd {then} instead of {now}"),
+            _ => format!("etcd {then} as now"),
+        };
+        Ok(Decision::one(Change::RollBack, format!("return to the files from before the last change ({version})")))
+    }
+
+    fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
+        let facts = node.facts;
+        if previous(node).is_some() || facts.unconfirmed().is_some() {
+            return Vec::new();
+        }
+        vec!["there is no earlier change to roll back".to_owned()]
+    }
+
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        if node.facts.fallback.is_some() && node.facts.unconfirmed().is_some() {
+            return roll_back(context.connection, node.host).await;
+        }
+        let Some(previous) = previous(node) else { return Ok(()) };
+        let text = activation(node, previous, "newer", None);
+        let script = Script::new("activate the files from before the last change", &text).extend_limit(LIMIT);
+        context.run(script).await
+    }
+}
+
+/// The generation to return to.
+fn previous<'a>(node: &HostNode<'a>) -> Option<&'a String> {
+    node.facts.previous.as_ref().filter(|previous| node.facts.active.as_ref() != Some(previous))
+}

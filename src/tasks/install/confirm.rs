@@ -1,0 +1,33 @@
+//! `confirm`: the member is healthy with its last change, so its rollback timer is stopped.
+
+use super::rollback::parameters;
+use crate::cluster::{Change, HostNode};
+use crate::fleet::TaskError;
+use crate::host::Script;
+use crate::tasks::{Decision, HostTask, TaskContext};
+
+/// Stop the rollback timer of a healthy member.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Confirm {
+    /// Confirm even if the process does not run with the active files.
+    pub always: bool,
+}
+
+impl HostTask for Confirm {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        let facts = node.facts;
+        Ok(if facts.kept().is_some() && (self.always || facts.runs_active()) {
+            Decision::one(Change::Harmless, "confirm the change: stop the rollback timer")
+        } else if facts.rolled_back.is_some() && facts.unit.ready() {
+            // The run has already reported the rollback.
+            Decision::one(Change::Harmless, "forget the change that the host rolled back by itself")
+        } else {
+            Decision::Nothing
+        })
+    }
+
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        let text = parameters(node.host, &[], "stop_timer\nconfirm\n");
+        context.run(Script::new("confirm the change", &text)).await
+    }
+}

@@ -1,0 +1,13 @@
+//! A member's files: staging, activation, rollback and deletion.
+
+pub(super) mod activate;
+pub(super) mod activate_previous;
+pub(super) mod certificates;
+pub(super) mod confirm;
+pub(super) mod fetch_release;
+pub(super) mod prepare_host;
+pub(super) mod record_cluster;
+pub(super) mod remove_member_files;
+pub(super) mod rollback;
+pub(super) mod stage_config;
+pub(super) mod stage_release;

@@ -1,0 +1,87 @@
+//! `prepare_host`: creates the system user and the folders.
+
+use crate::cluster::{Change, HostNode};
+use crate::fleet::TaskError;
+use crate::host::{ENTER, FileKind, Script, USER, with_parameters};
+use crate::inventory::{Host, ROOT, WHY_NOT_ROOT};
+use crate::tasks::{Decision, HostTask, Summary, TaskContext};
+use common::error::ExitStatus;
+use serde::Deserialize;
+
+/// Create the system user and the folders.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PrepareHost {}
+
+struct Folder {
+    path: String,
+    owner: &'static str,
+    mode: u32,
+    /// Whether owner and mode must be exactly these. Otherwise, it suffices that only root can write to the folder.
+    exact: bool,
+}
+
+fn folders(host: &Host) -> Vec<Folder> {
+    let shared = |path: String| Folder { path, owner: "root:root", mode: 0o755, exact: false };
+    // etcd refuses a data directory that other users can read.
+    let own = |path: &String| Folder { path: path.clone(), owner: "etcd:etcd", mode: 0o700, exact: true };
+    let mut folders = vec![
+        shared(host.paths.install.clone()),
+        shared(format!("{}/releases", host.paths.install)),
+        shared(host.paths.config.clone()),
+        shared(format!("{}/generations", host.paths.config)),
+        own(&host.paths.data),
+    ];
+    folders.extend(host.paths.wal.as_ref().map(own));
+    folders
+}
+
+impl HostTask for PrepareHost {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        if node.host.name == ROOT && node.facts.data.is_none() {
+            let problem = format!("a new member cannot be named `{ROOT}`");
+            return Err(TaskError::problem(ExitStatus::Usage, problem, WHY_NOT_ROOT));
+        }
+        let mut changes = Vec::new();
+        if !node.facts.account {
+            changes.push(Summary::new(format!("create the system user `{USER}`")));
+        }
+        for folder in folders(node.host) {
+            match node.facts.files.get(&folder.path) {
+                None => changes.push(Summary::new(format!("create {}", folder.path))),
+                Some(state) if folder.exact && state.kind == FileKind::Folder => {
+                    if state.owner != folder.owner || state.mode & 0o7777 != folder.mode {
+                        changes.push(Summary::new(format!("set owner and mode of {}", folder.path)));
+                    }
+                }
+                // Users who can write there could replace the binaries.
+                Some(state)
+                    if state.kind == FileKind::Folder
+                        && (!state.owner.starts_with("root:") || state.mode & 0o022 != 0) =>
+                {
+                    changes.push(Summary::new(format!("keep others from writing in {}", folder.path)));
+                }
+                Some(_) => {}
+            }
+        }
+        if let Some(path) = &node.facts.not_owned {
+            changes.push(Summary::new(format!("give `{USER}` its data, of which {path} belongs to another user")));
+        }
+        Ok(Decision::all(Change::Stage, changes))
+    }
+
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        context.run(Script::new("create the user and the folders", &script(node.host))).await
+    }
+}
+
+pub(crate) fn script(host: &Host) -> String {
+    let mut list = String::new();
+    for Folder { path, owner, mode, exact } in folders(host) {
+        list += &if exact { format!("{owner} {mode:o} {path}\n") } else { format!("root go-w {path}\n") };
+    }
+    with_parameters(
+        &[("ACCOUNT", &USER), ("DATA", &host.paths.data), ("BIN", &host.paths.bin), ("FOLDERS", &list)],
+        &[ENTER, include_str!("prepare_host.sh")].concat(),
+    )
+}

@@ -1,0 +1,14 @@
+//! `record_cluster`: has nothing to do, since the unit deletes the file for the first start by itself.
+
+use crate::cluster::HostNode;
+use crate::fleet::TaskError;
+use crate::tasks::{Decision, HostTask};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RecordCluster;
+
+impl HostTask for RecordCluster {
+    fn check(&self, _node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        Ok(Decision::Nothing)
+    }
+}

@@ -1,0 +1,131 @@
+//! `remove_member_files`: stops the member permanently, and deletes its files.
+//!
+//! It disables the unit before it stops the member, so that a reboot never starts an incomplete member. It deletes the unit file
+//! first, and the file that names the cluster last, after the data.
+
+use crate::cluster::bootstrap::Found;
+use crate::cluster::{Change, HostNode, Needs};
+use crate::fleet::TaskError;
+use crate::host::{ENTER, InstalledFile, InstalledFiles, InstalledKind, Script, TRASH_DIR, with_parameters};
+use crate::inventory::Paths;
+use crate::report::human_bytes;
+use crate::tasks::check::check_owner::{objections, refused};
+use crate::tasks::{Decision, HostTask, Summary, TaskContext};
+use serde::Deserialize;
+use std::time::Duration;
+
+/// The time limit. systemd kills a member after 20 seconds, and deleting its files may take minutes.
+const LIMIT: Duration = Duration::from_secs(600);
+
+/// Stop the member for good, and delete its files.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RemoveMemberFiles {
+    /// Delete its data, too.
+    #[serde(default)]
+    pub data: bool,
+}
+
+impl RemoveMemberFiles {
+    /// The files to delete. If the data is kept, the file that names its cluster is kept, too.
+    pub(crate) fn to_delete<'a>(&self, node: &HostNode<'_>, installed: &'a InstalledFiles) -> Vec<&'a InstalledFile> {
+        let Paths { config, data, wal, .. } = &node.host.paths;
+        let kept: Vec<&String> = [data].into_iter().chain(wal).collect();
+        let keep = !self.data && installed.ours.iter().any(|file| file.kind == InstalledKind::Data);
+        let delete = |file: &&InstalledFile| match file.kind {
+            InstalledKind::Data => self.data,
+            InstalledKind::Record => !keep,
+            InstalledKind::Folder => !keep || !(kept.contains(&&file.path) || file.path.starts_with(config)),
+            InstalledKind::Unit | InstalledKind::Link | InstalledKind::Release | InstalledKind::Config => true,
+        };
+        installed.ours.iter().filter(delete).collect()
+    }
+}
+
+impl HostTask for RemoveMemberFiles {
+    fn needs(&self) -> Needs {
+        Needs { installed: true, ..Needs::default() }
+    }
+
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        let installed = node.installed()?;
+        // `check_owner` has not checked this host if it was not reachable then.
+        let wal = Found::on(node.host, node.facts).wal.is_some();
+        let problems = objections(node.cluster.inventory, std::iter::once((node.host, node.facts)), self.data && wal);
+        if !problems.is_empty() {
+            return Err(refused(problems));
+        }
+        let mut changes = Vec::new();
+        let unit = installed.ours.iter().any(|file| file.kind == InstalledKind::Unit);
+        let stops = (unit || self.data) && !node.facts.unit.is_down();
+        if stops {
+            changes.push(Summary::new("stop etcd for good"));
+        }
+        for file in self.to_delete(node, installed) {
+            let path = &file.path;
+            changes.push(Summary::new(match file.kind {
+                InstalledKind::Data => format!("delete the data in {path} ({})", human_bytes(file.bytes)),
+                InstalledKind::Release => format!("delete {path} ({})", human_bytes(file.bytes)),
+                _ => format!("delete {path}"),
+            }));
+        }
+        let deletes_data = self.to_delete(node, installed).iter().any(|file| file.kind == InstalledKind::Data);
+        let change = if deletes_data { Change::DeleteData } else { Change::Harmless };
+        Ok(Decision::all(if stops { Change::Stop } else { change }, changes))
+    }
+
+    fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
+        let Ok(installed) = node.installed() else { return Vec::new() };
+        let mut warnings = Vec::new();
+        let data: Vec<&InstalledFile> = installed.ours.iter().filter(|file| file.kind == InstalledKind::Data).collect();
+        if !self.data && !data.is_empty() {
+            warnings.push(format!(
+                "its data stays in `{}` ({}), and so does `{}`, which names its cluster",
+                node.host.paths.data,
+                human_bytes(data.iter().map(|file| file.bytes).sum()),
+                node.layout().environment_file(),
+            ));
+        }
+        let backup = &node.cluster.inventory.backup;
+        if self.data && !data.is_empty() && backup.schedule.is_some() {
+            warnings.push(format!("the backups that it took stay in `{}`", backup.member_folder));
+        }
+        let others: Vec<&str> = installed.others.iter().map(String::as_str).collect();
+        let drop_ins = node.facts.unit.drop_ins.as_str();
+        for stays in [&others[..], &[drop_ins]].into_iter().filter(|all| all.iter().any(|path| !path.is_empty())) {
+            let shown: Vec<_> = stays.iter().take(5).map(|path| format!("`{path}`")).collect();
+            let more = stays.len() - shown.len();
+            let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+            warnings.push(format!("not created by etcd-ha, and therefore kept: {}{more}", shown.join(", ")));
+        }
+        warnings
+    }
+
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        context.progress("stopping etcd and deleting its files");
+        let text = script(node, &self.to_delete(node, node.installed()?));
+        context.run(Script::new("stop etcd for good and delete its files", &text).extend_limit(LIMIT)).await
+    }
+}
+
+/// The script that deletes these files, and the folders among them if they are empty then.
+pub(crate) fn script(node: &HostNode<'_>, files: &[&InstalledFile]) -> String {
+    let list = |kinds: &[InstalledKind]| -> String {
+        files.iter().filter(|file| kinds.contains(&file.kind)).map(|file| format!("{}\n", file.path)).collect()
+    };
+    use InstalledKind::{Config, Data, Folder, Link, Record, Release, Unit};
+    let layout = node.layout();
+    with_parameters(
+        &[
+            ("UNIT_FILE", &layout.unit_file()),
+            ("TIMER", &layout.timer()),
+            ("UNIT", &layout.unit),
+            ("UNITS", &list(&[Unit])),
+            ("DATA", &list(&[Data])),
+            ("FILES", &(list(&[Link, Release, Config]) + &list(&[Record]))),
+            ("FOLDERS", &list(&[Folder])),
+            ("TRASH", &TRASH_DIR),
+        ],
+        &[ENTER, include_str!("remove_member_files.sh")].concat(),
+    )
+}

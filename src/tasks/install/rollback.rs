@@ -1,0 +1,66 @@
+//! The automatic rollback: a host returns to its last generation by itself, unless its member becomes healthy with the
+//! new one.
+//!
+//! Before a change is activated, the host starts a transient timer that rolls it back. The controller stops the timer once
+//! the member is healthy, and has the host roll back at once if it is not. If the controller dies or its connection breaks,
+//! the timer runs the same script.
+
+use crate::cluster::HostNode;
+use crate::desired::config::own_address;
+use crate::fleet::{LONGEST, TaskError};
+use crate::host::{Connection, Script, member_script, rollback_script};
+use crate::inventory::Host;
+use std::fmt::Display;
+use std::time::Duration;
+use time::OffsetDateTime;
+use time::macros::format_description;
+
+/// The time between the controller's timeout and that of the rollback timer.
+pub const GRACE: Duration = Duration::from_secs(30);
+
+/// A process that is starting makes progress if its work grows by this much in a second: a twentieth of a CPU.
+pub const BUSY: u64 = 5;
+
+/// How long the controller waits for the host's script, beyond the script's own limits.
+pub(crate) const LIMIT: Duration = Duration::from_secs(120);
+
+/// A script that works on the host's member.
+pub(crate) fn parameters(host: &Host, own: &[(&str, &dyn Display)], text: &str) -> String {
+    member_script(host, &own_address(host).url(), own, text)
+}
+
+/// The script that the timer runs.
+pub(crate) fn script(host: &Host, patience: Duration) -> String {
+    rollback_script(host, &own_address(host).url(), (patience * LONGEST).as_secs(), 2 * BUSY)
+}
+
+/// The new timeout, in seconds, of the rollback timer of an earlier run. That timer is about to expire, so it is restarted before
+/// the member. Empty if no earlier change is unconfirmed.
+pub(crate) fn renewed(node: &HostNode<'_>) -> String {
+    let turn = node.turn.filter(|_| node.facts.unconfirmed().is_some());
+    turn.map(|turn| (turn.patience + GRACE).as_secs().to_string()).unwrap_or_default()
+}
+
+/// Has the host roll back its last change now.
+///
+/// # Errors
+/// The host failed to do it, or cannot be reached.
+pub async fn roll_back(connection: &Connection, host: &Host) -> Result<(), TaskError> {
+    let text = parameters(host, &[], include_str!("rollback.sh"));
+    connection.run(Script::new("roll back the last change", &text).extend_limit(LIMIT)).await?;
+    Ok(())
+}
+
+/// Parses the file that the host writes after an automatic rollback: `1763953537 0123abcd failed`.
+#[must_use]
+pub fn rolled_back(line: &str) -> Option<String> {
+    let mut words = line.split(' ');
+    let at = OffsetDateTime::from_unix_timestamp(words.next()?.parse().ok()?).ok()?;
+    let format = format_description!("[year]-[month]-[day] [hour]:[minute]:[second] UTC");
+    let at = at.format(format).ok()?;
+    let why = match words.nth(1)? {
+        "untried" => "the run that made it ended before the member was restarted",
+        _ => "its member did not become healthy with it",
+    };
+    Some(format!("it rolled back its last change at {at}: {why}"))
+}

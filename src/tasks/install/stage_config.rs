@@ -1,0 +1,72 @@
+//! `stage_config`: uploads configuration, certificates and unit as a new generation, beside the active one.
+
+use super::certificates::same_ca;
+use crate::cluster::{Change, HostNode, Needs};
+use crate::desired::Desired;
+use crate::fleet::TaskError;
+use crate::host::{Script, USER, with_parameters};
+use crate::tasks::{Decision, HostTask, TaskContext};
+use bytes::Bytes;
+use pki::PkiError;
+use serde::Deserialize;
+use zeroize::Zeroizing;
+
+/// Upload configuration, certificates and unit, beside the active ones.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct StageConfig {}
+
+impl HostTask for StageConfig {
+    fn needs(&self) -> Needs {
+        Needs { desired: true, pki: true, ..Needs::default() }
+    }
+
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        let desired = node.desired()?;
+        if let Some(ca) = desired.certificates.iter().find(|file| file.name == "ca.pem") {
+            same_ca(node.host, node.facts, &ca.content, &node.cluster.local.pki.as_ref().required()?.other_cas)?;
+        }
+        if node.facts.generations.contains_key(&desired.generation_on(node.host, node.facts)) {
+            return Ok(Decision::Nothing);
+        }
+        Ok(Decision::one(Change::Stage, "stage configuration, certificates and unit"))
+    }
+
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        // A playbook may lack the task that issues the certificates.
+        if let Some(request) = context.fleet.controller.pki().await?.passphrase_request() {
+            return Err(PkiError::NoPassphrase(request.clone()).into());
+        }
+        let desired = node.desired()?;
+        let (text, data) = script(node, desired);
+        context.run(Script::new("stage the configuration", &text).with_bytes(data)).await
+    }
+}
+
+/// The script, and its input: the contents of all files. The script itself never contains keys.
+pub(crate) fn script(node: &HostNode<'_>, desired: &Desired) -> (String, Bytes) {
+    let texts = [("etcd.conf", &desired.environment), ("etcd.service", &desired.unit)];
+    let texts = texts.map(|(name, text)| (name.to_owned(), text.as_str(), 0o644, "root:root".to_owned()));
+    let certificates = desired
+        .certificates
+        .iter()
+        .map(|file| (format!("ssl/{}", file.name), file.content.as_str(), file.mode, format!("{USER}:{USER}")));
+    let files: Vec<_> = texts.into_iter().chain(certificates).collect();
+    // It has its final size from the start, since growing would leave copies of the keys in memory.
+    let mut data = Zeroizing::new(Vec::with_capacity(files.iter().map(|(_, content, ..)| content.len()).sum()));
+    let mut list = String::new();
+    for (name, content, mode, owner) in &files {
+        list += &format!("{} {mode:o} {owner} {name}\n", content.len());
+        data.extend_from_slice(content.as_bytes());
+    }
+    let text = with_parameters(
+        &[
+            ("CONFIG", &node.host.paths.config),
+            ("GENERATION", &desired.generation_on(node.host, node.facts)),
+            ("RELEASE", &desired.release_folder(node.host, node.facts)),
+            ("FILES", &list),
+        ],
+        include_str!("stage_config.sh"),
+    );
+    (text, Bytes::from_owner(data))
+}

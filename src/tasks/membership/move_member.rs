@@ -1,0 +1,62 @@
+//! `move_member`: tells the other members the new address of one. The member listens there after its next restart.
+
+use super::add_member::peer_address;
+use crate::cluster::{Change, HostNode, MemberState};
+use crate::desired::config::peer_url;
+use crate::fleet::{TaskError, certificate_names};
+use crate::tasks::{Decision, HostTask, TaskContext};
+use common::error::ExitStatus;
+use etcd::client::Listed;
+use serde::Deserialize;
+
+/// Tell the other members the new address of a member.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MoveMember {}
+
+/// The member's entry in the member list, if it has another address there than in the inventory.
+fn moved<'a>(node: &HostNode<'a>) -> Option<&'a Listed> {
+    let MemberState::Voter(id) = node.member_state() else { return None };
+    let listed = node.cluster.members.as_deref()?.list().iter().find(|member| member.id == id)?;
+    (!listed.peer_urls.contains(&peer_url(node.host))).then_some(listed)
+}
+
+/// The address from which the host connects to other members, if its certificate does not name it. They would refuse it.
+fn unnamed_source(node: &HostNode<'_>) -> Option<String> {
+    let names = certificate_names(node.host).names;
+    let address = node.host.address.parse().ok()?;
+    let others = node.cluster.inventory.hosts.iter().filter_map(|host| host.address.parse().ok());
+    let others = others.filter(|other| *other != address && node.facts.has_address(address));
+    let sources = others.filter_map(|other| node.facts.sources.get(&other));
+    sources.map(ToString::to_string).find(|source| !names.contains(source))
+}
+
+impl HostTask for MoveMember {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        let Some(listed) = moved(node).filter(|_| node.turn.is_some()) else { return Ok(Decision::Nothing) };
+        // Up to 3.5.30 and 3.6.11, etcd gives a learner a vote when any member is updated.
+        if node.cluster.members.as_deref().is_some_and(|members| members.list().iter().any(|member| member.learner)) {
+            let hint = "deploy the new member first, with the old address in the inventory";
+            return Err(TaskError::problem(
+                ExitStatus::Refused,
+                "it cannot move while another member has no vote",
+                hint,
+            ));
+        }
+        if let Some(source) = unnamed_source(node) {
+            let problem = format!("it connects to the others from {source}, which its new certificate would not name");
+            let hint = format!(
+                "add `extra_names: [\"{source}\"]` to the host in the inventory, at least until that address is gone"
+            );
+            return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+        }
+        let (old, new) = (listed.peer_urls.join(", "), peer_url(node.host));
+        Ok(Decision::one(Change::MoveMember, format!("tell the others its new address: {new} instead of {old}")))
+    }
+
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        let Some(listed) = moved(node) else { return Ok(()) };
+        let (id, url) = (listed.id, peer_address(node.host)?);
+        context.change_list(async |leader| leader.move_member(id, &url).await).await
+    }
+}

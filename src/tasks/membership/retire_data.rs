@@ -1,0 +1,86 @@
+//! `retire_data`: moves the data of a member aside that was removed from the cluster. etcd never uses it again.
+
+use crate::cluster::bootstrap::Found;
+use crate::cluster::health::ClusterHealth;
+use crate::cluster::left_out::host_of;
+use crate::cluster::strays::strays;
+use crate::cluster::{Change, HostNode, MemberState};
+use crate::fleet::TaskError;
+use crate::host::{ENTER, HostLayout, OLD_DATA, OtherHost, Script};
+use crate::tasks::install::rollback::parameters;
+use crate::tasks::service::stop::LIMIT;
+use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
+use common::error::ExitStatus;
+use serde::Deserialize;
+use std::fmt::Display;
+
+/// Stop a removed member for good, and move its data aside.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RetireData {}
+
+/// Whether the host has served this cluster under another ID.
+fn was_ours(node: &HostNode<'_>) -> bool {
+    let (all, own) = (node.cluster.found(), Found::on(node.host, node.facts));
+    let left_out = |other: &Found| other.left_out.contains(&own.address) && other.cluster_name() == own.cluster_name();
+    strays(&all).contains_key(&own.host) || all.iter().any(left_out)
+}
+
+impl HostTask for RetireData {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        let unit = &node.facts.unit;
+        let leaves = node.cluster.leaving().is_some_and(|leaving| leaving.name == node.host.name);
+        let text = match node.member_state() {
+            MemberState::Removed(id) => {
+                format!(
+                    "stop the removed member {id} for good, and move its data to {}/{OLD_DATA}…",
+                    node.host.paths.data
+                )
+            }
+            // Its write-ahead log was on another disk. The next member must not find the rest.
+            _ if node.turn.is_some() && node.has_rest() => {
+                format!("move what is left of the old member's data to {}/{OLD_DATA}…", node.host.paths.data)
+            }
+            // Its data is gone, but systemd still tries to start it.
+            MemberState::New | MemberState::Unknown if leaves && (unit.enabled == "enabled" || !unit.stopped()) => {
+                "stop the removed member for good".to_owned()
+            }
+            _ => return Ok(Decision::Nothing),
+        };
+        let clusters = node.cluster.members.iter().flat_map(|members| members.reports());
+        let here = clusters.map(|(_, report)| report.status.cluster).next();
+        if let Some((there, here)) = Found::on(node.host, node.facts)
+            .cluster()
+            .zip(here)
+            .filter(|(there, here)| there != here && !was_ours(node))
+        {
+            let problem = format!("the etcd there belongs to cluster {there}, not to {here}");
+            let hint = "check the host's address; nothing was changed there";
+            return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+        }
+        // A member that is cut off from the others may have an old member list. After a removal, they may elect a leader first.
+        if !node.cluster.members.as_deref().is_some_and(ClusterHealth::has_quorum) {
+            let waiting = "without a quorum, it is not certain that the others have removed the member";
+            return Ok(Decision::unhealthy(waiting, ObservedIn::Cluster));
+        }
+        Ok(Decision::one(Change::Retire, text))
+    }
+
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        let wal = node.host.paths.wal.as_deref().unwrap_or_default();
+        let text = [ENTER, include_str!("retire_data.sh")].concat();
+        let rest_of =
+            if node.has_rest() && node.facts.without_wal { HostLayout::of(node.host).wal } else { String::new() };
+        let members = node.cluster.members.iter().filter(|_| node.cluster.leaving().is_some());
+        let staying: Vec<OtherHost> = members.flat_map(|members| members.list()).filter_map(host_of).collect();
+        let own: [(&str, &dyn Display); 5] = [
+            ("DATA", &node.host.paths.data),
+            ("WAL", &wal),
+            ("OLD", &OLD_DATA),
+            ("REST_OF", &rest_of),
+            ("SUCCESSORS", &OtherHost::lines(&staying)),
+        ];
+        let script = parameters(node.host, &own, &text);
+        context.run(Script::new("move the old data aside", &script).extend_limit(LIMIT)).await
+    }
+}

@@ -1,0 +1,121 @@
+//! `check_restore`: checks that a restore, or its undo, can go through on all hosts and harms no other cluster.
+
+use super::restoring::request;
+use crate::cluster::bootstrap::{DataProblem, Found, of_others};
+use crate::cluster::restore::{Action, Restore};
+use crate::cluster::{Cluster, HostNode};
+use crate::fleet::TaskError;
+use crate::host::Stage;
+use crate::tasks::check::fitness::{DATA_SPACE, unfit};
+use crate::tasks::check::foreign::{foreign, occupant};
+use crate::tasks::check::preflight::{refuse, require_space};
+use crate::tasks::{Decision, HostTask};
+use common::error::ExitStatus;
+use serde::Deserialize;
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CheckRestore {}
+
+fn refused(problem: impl Into<String>, hint: impl Into<String>) -> Result<(), TaskError> {
+    Err(TaskError::problem(ExitStatus::Refused, problem, hint))
+}
+
+/// The request was made before the hosts were locked.
+fn is_current(cluster: &Cluster<'_>, restore: &Restore) -> bool {
+    match cluster.last_restore() {
+        Some(last) if *last.record == restore.record => match restore.action {
+            Action::Restore => !last.reached(Stage::Undoing),
+            Action::Undo => true,
+            Action::Cancel => last.is_only_staged(),
+        },
+        Some(last) => last.record.number < restore.record.number && (last.allows_another() || restore.supersedes),
+        None => restore.file.is_some(),
+    }
+}
+
+fn check_members(cluster: &Cluster<'_>, restore: &Restore) -> Result<(), TaskError> {
+    let Some(members) = &cluster.members else { return Ok(()) };
+    if restore.recovers() && members.has_quorum() && members.undecided().is_none() {
+        return refused(
+            "the cluster has a quorum again, and may have newer data",
+            "`etcd-ha restore --undo` takes back what was begun",
+        );
+    }
+    let Some(other) = cluster.nodes().find(|node| node.host().is_none() && node.serves()) else { return Ok(()) };
+    refused(
+        format!("the member {other} is not among the hosts, and would go on serving other data"),
+        format!("add it to the inventory, or remove it first: `etcd-ha remove {other}`"),
+    )
+}
+
+fn check_host(node: &HostNode<'_>, restore: &Restore) -> Result<(), TaskError> {
+    refuse(occupant(node.host, node.facts).into_iter().collect(), ExitStatus::Refused)?;
+    let found = Found::on(node.host, node.facts);
+    let mut problems = of_others(std::slice::from_ref(&found), &node.cluster.inventory.cluster, true);
+    // Damaged data and another address are reasons for a restore.
+    problems.retain(|error| found.environment.is_none() || matches!(error.problem, DataProblem::OtherName { .. }));
+    if !problems.is_empty() {
+        return Err(problems.into());
+    }
+    refuse(unfit(node), ExitStatus::Failed)?;
+    refuse(foreign(node.host, node.facts), ExitStatus::Refused)?;
+    if node.restore_stage() >= Some(Stage::Staged) {
+        return Ok(());
+    }
+    let needed = restore.record.size.saturating_mul(2).saturating_add(DATA_SPACE);
+    let hint = "free some space; `etcd-ha restore --discard-old` deletes the data that earlier restores replaced";
+    require_space(node, needed, "the restore", hint)
+}
+
+impl HostTask for CheckRestore {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        let (cluster, name) = (node.cluster, &node.host.name);
+        let restore = request(cluster)?;
+        if !is_current(cluster, restore) {
+            return Err(TaskError::overtaken());
+        }
+        if restore.action == Action::Cancel {
+            return Ok(Decision::Nothing);
+        }
+        if cluster.is_before_swap() {
+            check_members(cluster, restore)?;
+        }
+        if restore.action == Action::Undo {
+            let is_restored =
+                Found::on(node.host, node.facts).wal.is_some_and(|wal| wal.cluster.0 == restore.record.cluster_id);
+            let was_touched = (Some(Stage::Stopped)..Some(Stage::Undone)).contains(&node.restore_stage());
+            if (is_restored || was_touched) && !node.has_restored_data() {
+                let hint = if is_restored {
+                    "its member joined later, so there is no undo any more; restore a backup from before instead"
+                        .to_owned()
+                } else {
+                    format!("mount its disks. If they are lost, add `--without {name}`")
+                };
+                refused("it does not have the data from before the restore", hint)?;
+            }
+        } else if !cluster.restore_reached(Stage::Stopped) {
+            check_host(node, restore)?;
+        } else if !node.has_restored_data() {
+            refused(
+                "it does not have the restored data",
+                format!(
+                    "mount its disks. If they are lost, add `--without {name}`, or begin anew: `etcd-ha restore FILE --again`"
+                ),
+            )?;
+        } else if restore.record.version != cluster.inventory.version {
+            refused(
+                "the restore began with another version",
+                format!("set `etcd.version` to {} until it is finished", restore.record.version),
+            )?;
+        }
+        Ok(Decision::Nothing)
+    }
+
+    fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
+        let others = node.cluster.nodes().filter(|other| other.host().is_none() && !other.serves());
+        others
+            .map(|host| format!("the member {host} is left out, and must never start with its old data again"))
+            .collect()
+    }
+}

@@ -1,0 +1,74 @@
+//! `leave_out`: keeps the hosts that take no part in a restore from forming a second cluster. It disables those that can be reached,
+//! and notes all of them on the other hosts, so that `status` looks for them.
+
+use super::restoring::request;
+use crate::cluster::left_out::{left_out, outside};
+use crate::cluster::restore::Action;
+use crate::cluster::{Change, Cluster};
+use crate::fleet::{Fleet, TaskError};
+use crate::host::{HostFacts, HostLayout, OtherHost, Script};
+use crate::inventory::{Host, Inventory};
+use crate::tasks::install::rollback::parameters;
+use crate::tasks::service::stop::LIMIT;
+use crate::tasks::{ControllerTask, Decision, Summary};
+use common::error::{ExitStatus, Explain};
+use serde::Deserialize;
+use std::sync::Arc;
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LeaveOut {}
+
+/// The hosts that this restore and earlier ones leave out, and the hosts that have another list.
+fn list<'a>(cluster: &Cluster<'a>) -> Result<(Vec<OtherHost>, Vec<&'a Host>), TaskError> {
+    // The note must be on every host before the members stop.
+    for host in &cluster.inventory.hosts {
+        cluster.node(host).facts().required()?;
+    }
+    let earlier = left_out(cluster.inventory, cluster.observed().map(|(_, facts)| facts));
+    let list = outside(cluster.inventory, earlier.into_iter().chain(request(cluster)?.left_out.clone()));
+    // An undo leaves hosts alone that the restore did not reach.
+    let restores = request(cluster)?.action == Action::Restore;
+    let differs = |facts: &HostFacts| (restores || facts.restore.is_some()) && facts.left_out != list;
+    let hosts = cluster.observed().filter(|(_, facts)| differs(facts)).map(|(host, _)| host).collect();
+    Ok((list, hosts))
+}
+
+/// Disables etcd and the backup timer on all hosts of a fleet.
+async fn disable(fleet: &Fleet) -> Result<(), TaskError> {
+    fleet.connections.lock().await.map_err(TaskError::Host)?;
+    for host in &fleet.inventory.hosts {
+        let text = parameters(host, &[("BACKUP", &HostLayout::of(host).backup_unit())], include_str!("leave_out.sh"));
+        let connection = fleet.connection(host).await?;
+        fleet.note_begin(host, &connection).await?;
+        connection.run(Script::new("disable etcd", &text).extend_limit(LIMIT)).await?;
+    }
+    Ok(())
+}
+
+impl ControllerTask for LeaveOut {
+    fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        let hosts = &request(cluster)?.to_disable;
+        let disable = hosts.iter().map(|host| format!("disable etcd and its backup timer on `{}`", host.name));
+        let note = (!list(cluster)?.1.is_empty()).then(|| "note the hosts that are left out".to_owned());
+        Ok(Decision::all(Change::Harmless, disable.chain(note).map(Summary::new).collect()))
+    }
+
+    /// The disabled hosts are not among the observed ones. Their script fails if it has no effect.
+    fn verify(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        if list(cluster)?.1.is_empty() { Ok(Decision::Nothing) } else { self.check(cluster) }
+    }
+
+    async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
+        let (list, hosts) = list(cluster)?;
+        for host in hosts {
+            fleet.write_left_out(host, &list).await?;
+        }
+        let inventory = Inventory { hosts: request(cluster)?.to_disable.clone(), ..cluster.inventory.clone() };
+        let others = Fleet::new(Arc::new(inventory), fleet.reporter.clone(), fleet.options.clone());
+        let disabled = disable(&others).await;
+        others.note_end(disabled.as_ref().err().map_or(ExitStatus::Done, Explain::exit), |_| None).await;
+        others.close().await;
+        disabled
+    }
+}

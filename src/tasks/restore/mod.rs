@@ -1,0 +1,15 @@
+//! The steps of a restore and of its undo.
+
+pub(super) mod check_restore;
+pub(super) mod discard_old_data;
+pub(super) mod finish_restore;
+pub(super) mod forget_left_out;
+pub(super) mod leave_out;
+pub(super) mod open_fence;
+pub(super) mod restoring;
+pub(super) mod stage_data;
+pub(super) mod start_restored;
+pub(super) mod stop_for_swap;
+pub(super) mod swap_back;
+pub(super) mod swap_data;
+pub(super) mod verify_restore;

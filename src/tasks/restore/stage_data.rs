@@ -1,0 +1,58 @@
+//! `stage_data`: uploads the snapshot, and restores it beside the member's data. The member keeps serving.
+
+use super::restoring::{LIMIT, request, script};
+use crate::cluster::{Change, HostNode, Needs};
+use crate::desired::Founding;
+use crate::desired::config::peer_url;
+use crate::fleet::TaskError;
+use crate::host::{Script, Stage};
+use crate::report::{count, human_bytes};
+use crate::tasks::{Decision, HostTask, TaskContext};
+use serde::Deserialize;
+use ssh::quote;
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct StageData {}
+
+impl HostTask for StageData {
+    fn needs(&self) -> Needs {
+        Needs { desired: true, ..Needs::default() }
+    }
+
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        node.desired()?;
+        let record = &request(node.cluster)?.record;
+        if node.has_restored_data() {
+            return Ok(Decision::Nothing);
+        }
+        let (keys, size) = (count(record.keys as usize, "key"), human_bytes(record.size));
+        let source = &record.source;
+        let what = if record.undoes { format!("the data from before {source}") } else { format!("`{source}`") };
+        Ok(Decision::one(Change::Stage, format!("restore {what} ({keys}, {size}) beside the current data")))
+    }
+
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        let (restore, host) = (request(node.cluster)?, node.host);
+        let (desired, file) = (node.desired()?, restore.file.as_ref().ok_or_else(|| TaskError::unobserved(host))?);
+        let record = &restore.record;
+        let abandoned = node.facts.restore.as_ref().filter(|earlier| earlier.stage <= Stage::Staged);
+        let mut words = vec![
+            record.text(),
+            abandoned.map(|earlier| earlier.record.folder()).unwrap_or_default(),
+            desired.release_folder(host, node.facts),
+            record.sha256.clone(),
+            format!("--name={}", host.name),
+            format!("--initial-advertise-peer-urls={}", peer_url(host)),
+            format!("--initial-cluster={}", Founding::of(node.cluster.inventory, String::new()).initial_cluster()),
+            format!("--initial-cluster-token={}", record.token),
+        ];
+        if record.bump > 0 {
+            words.extend([format!("--bump-revision={}", record.bump), "--mark-compacted".to_owned()]);
+        }
+        let words: Vec<String> = words.iter().map(|word| quote(word)).collect();
+        let text = script(node, &format!("stage_data {}", words.join(" ")));
+        let progress = context.upload_progress("uploading the snapshot".to_owned(), record.size);
+        context.run(Script::new("restore the snapshot", &text).with_file(file, progress).extend_limit(LIMIT)).await
+    }
+}

@@ -1,0 +1,35 @@
+//! `stop_for_swap`: stops and disables the member before its data is swapped, in either direction.
+
+use super::restoring::{request, run};
+use crate::cluster::restore::Action;
+use crate::cluster::{Change, HostNode};
+use crate::fleet::TaskError;
+use crate::host::Stage;
+use crate::tasks::{Decision, HostTask, TaskContext};
+use serde::Deserialize;
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct StopForSwap {}
+
+impl HostTask for StopForSwap {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        let may_run = !node.facts.unit.stopped() || node.facts.unit.enabled == "enabled";
+        let due = match (request(node.cluster)?.action, node.restore_stage()) {
+            (Action::Undo, Some(Stage::Undoing)) => may_run,
+            (Action::Undo, stage) => (Some(Stage::Stopped)..Some(Stage::Undoing)).contains(&stage),
+            (_, Some(Stage::Stopped)) => may_run,
+            (_, stage) => stage < Some(Stage::Stopped),
+        };
+        Ok(if due {
+            Decision::one(Change::Stop, "stop etcd: clients cannot read or write from here on")
+        } else {
+            Decision::Nothing
+        })
+    }
+
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        let undoes = request(node.cluster)?.action == Action::Undo;
+        run(node, context, "stop etcd", if undoes { "take_down undoing" } else { "take_down stopped" }).await
+    }
+}

@@ -1,0 +1,41 @@
+//! `swap_data`: puts the restored data and its generation in place, and closes the fence.
+//!
+//! Behind the fence, etcd listens for clients only on an unusual loopback address. That also keeps out clients on the host itself,
+//! and those that verify no certificates.
+
+use super::restoring::{request, run};
+use crate::cluster::{Change, HostNode, Needs};
+use crate::desired::config::fence_address;
+use crate::fleet::TaskError;
+use crate::host::Stage;
+use crate::tasks::install::activate::activation;
+use crate::tasks::{Decision, HostTask, TaskContext};
+use serde::Deserialize;
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SwapData {}
+
+impl HostTask for SwapData {
+    fn needs(&self) -> Needs {
+        Needs { desired: true, ..Needs::default() }
+    }
+
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        node.desired()?;
+        let folder = request(node.cluster)?.record.folder();
+        if node.restore_stage() >= Some(Stage::Swapped) {
+            return Ok(Decision::Nothing);
+        }
+        let old =
+            node.facts.data.as_ref().map(|_| format!("; keep the current data in {}/{folder}", node.host.paths.data));
+        Ok(Decision::one(Change::Activate, format!("put the restored data in place{}", old.unwrap_or_default())))
+    }
+
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        let desired = node.desired()?;
+        let activate = activation(node, &desired.generation_on(node.host, node.facts), "fallback", None);
+        let calls = format!("swap_data {}\n{activate}write restore/stage swapped", fence_address(node.host).url());
+        run(node, context, "swap the data", &calls).await
+    }
+}

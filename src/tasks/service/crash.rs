@@ -1,0 +1,42 @@
+//! `crash`: kills the member, and starts it again some seconds later, to see what clients notice.
+
+use crate::cluster::{Change, HostNode};
+use crate::fleet::TaskError;
+use crate::host::Script;
+use crate::tasks::install::rollback::parameters;
+use crate::tasks::{Decision, HostTask, TaskContext};
+use common::error::ExitStatus;
+use serde::Deserialize;
+use std::time::Duration;
+
+/// The time limit. A member with a large database needs a while to start.
+const LIMIT: Duration = Duration::from_secs(300);
+
+/// Kill the member, and start it again 5 seconds later.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Crash {}
+
+impl HostTask for Crash {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        let members = node.cluster.inventory.hosts.len();
+        if members < 3 {
+            let problem = format!("a cluster of {members} cannot do without a member");
+            return Err(TaskError::problem(ExitStatus::Refused, problem, "three members can spare one"));
+        }
+        if !node.facts.unit.ready() {
+            return Ok(Decision::Nothing);
+        }
+        Ok(Decision::one(Change::Crash, "kill etcd, and start it again 5 seconds later"))
+    }
+
+    fn verify(&self, _: &HostNode<'_>) -> Result<Decision, TaskError> {
+        Ok(Decision::Nothing)
+    }
+
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        context.progress("the member is down for 5 seconds");
+        let text = parameters(node.host, &[], include_str!("crash.sh"));
+        context.run(Script::new("kill etcd and start it again", &text).extend_limit(LIMIT)).await
+    }
+}

@@ -1,0 +1,132 @@
+//! `reboot`: reboots the host, and waits until it is back.
+
+use crate::cluster::{Change, HostNode};
+use crate::fleet::TaskError;
+use crate::host::{Script, with_parameters};
+use crate::tasks::install::rollback::parameters;
+use crate::tasks::{Decision, HostTask, TaskContext};
+use common::error::ExitStatus;
+use serde::Deserialize;
+use std::time::Duration;
+
+/// How long a host may take to boot. Large servers check their memory for several minutes.
+const LIMIT: Duration = Duration::from_secs(20 * 60);
+
+/// The exit status of `reboot_due.sh` if the host has booted only recently.
+const RECENT: i64 = 4;
+
+/// The same if its updates need no reboot.
+const NOT_REQUIRED: i64 = 3;
+
+/// The lowest exit status with which `reboot_neighbours.sh` objects.
+const FIRST_OBJECTION: i64 = 10;
+
+/// Why another cluster cannot spare its member on the host.
+#[derive(Clone, Copy)]
+enum Objection {
+    Needed,
+    Unknown,
+    /// It is the only voter. The gate lets such a member go down, too.
+    TooSmall,
+}
+
+/// Reboot the host.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Reboot {
+    /// Only if its updates need it.
+    #[serde(default)]
+    pub if_required: bool,
+    /// Also if it booted less than an hour ago. Otherwise it counts as done, so that an interrupted run continues.
+    #[serde(default)]
+    pub all: bool,
+}
+
+/// The units of other clusters that run on the host.
+fn running<'a>(node: &HostNode<'a>) -> impl Iterator<Item = &'a str> {
+    node.facts.neighbours.iter().filter(|(_, runs)| **runs).map(|(unit, _)| unit.as_str())
+}
+
+/// The unit for which the probe objects, and why.
+fn objection<'a>(node: &HostNode<'a>) -> Option<(&'a str, Objection)> {
+    let code = usize::try_from(node.probe?.checked_sub(FIRST_OBJECTION)?).ok()?;
+    Some((running(node).nth(code / 3)?, [Objection::Needed, Objection::Unknown, Objection::TooSmall][code % 3]))
+}
+
+/// A member of another cluster that runs on the host, and the name of a host where another one is down. That cluster may need both.
+fn needed<'a>(node: &'a HostNode<'_>) -> Option<(&'a str, &'a str)> {
+    running(node).find_map(|unit| {
+        let down = node.cluster.observed().find(|(_, facts)| facts.neighbours.get(unit) == Some(&false));
+        down.map(|(host, _)| (unit, host.name.as_str()))
+    })
+}
+
+impl HostTask for Reboot {
+    fn probe(&self, node: &HostNode<'_>) -> Option<String> {
+        let mut text = String::new();
+        if !self.all {
+            text = format!("REQUIRED={}\n(\n{}) || exit\n", u8::from(self.if_required), include_str!("reboot_due.sh"));
+        }
+        let units = running(node).collect::<Vec<_>>().join(" ");
+        if !units.is_empty() && needed(node).is_none() {
+            text += &with_parameters(
+                &[("UNITS", &units), ("FIRST", &FIRST_OBJECTION)],
+                include_str!("reboot_neighbours.sh"),
+            );
+        }
+        (!text.is_empty()).then_some(text)
+    }
+
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        let problem = match (node.probe, objection(node)) {
+            (Some(RECENT | NOT_REQUIRED), _) => return Ok(Decision::Nothing),
+            (_, Some((unit, Objection::Needed))) => {
+                format!("the cluster of its `{unit}` would have no quorum: too few of the other members serve")
+            }
+            (_, Some((unit, Objection::Unknown))) => {
+                format!("its `{unit}` does not say whether its cluster can spare it")
+            }
+            (Some(0) | None, _) | (_, Some((_, Objection::TooSmall))) => match needed(node) {
+                None => return Ok(Decision::one(Change::Reboot, "reboot the host")),
+                Some((unit, host)) => format!("its `{unit}` may be needed, since that of `{host}` is down"),
+            },
+            (Some(_), None) => {
+                let hint = "`etcd-ha reboot --all` reboots it in any case";
+                return Err(TaskError::problem(ExitStatus::Failed, "it does not say when it booted", hint));
+            }
+        };
+        let hint = format!(
+            "repair that cluster first: `etcd-ha explain` with its inventory names the cause. If it is healthy, run \
+             `etcd-ha stop --limit {}` with its inventory, and then reboot only this host",
+            node.host.name
+        );
+        Err(TaskError::problem(ExitStatus::Refused, problem, hint))
+    }
+
+    fn verify(&self, _: &HostNode<'_>) -> Result<Decision, TaskError> {
+        Ok(Decision::Nothing)
+    }
+
+    fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
+        if let Some((unit, Objection::TooSmall)) = objection(node) {
+            return vec![format!("the cluster of its `{unit}` has no other voter, and is down during the reboot")];
+        }
+        let recent = "it booted less than an hour ago, and is left out; `--all` reboots it, too".to_owned();
+        if node.probe == Some(RECENT) { vec![recent] } else { Vec::new() }
+    }
+
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        context.progress("stopping etcd, and rebooting");
+        let text = parameters(node.host, &[], include_str!("reboot.sh"));
+        match context.run(Script::new("reboot the host", &text)).await {
+            Err(error) if !error.is_connection_lost() => return Err(error),
+            _ => {}
+        }
+        if context.fleet.wait_for_boot(node.host, &node.facts.boot_id, LIMIT).await? {
+            return Ok(());
+        }
+        let problem = format!("it did not come back within {} min after its reboot", LIMIT.as_secs() / 60);
+        let hint = "look at its console. Once it is up, the same command continues with the other hosts";
+        Err(TaskError::problem(ExitStatus::Failed, problem, hint))
+    }
+}

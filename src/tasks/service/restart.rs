@@ -1,0 +1,101 @@
+//! `restart`: restarts the member if its process was not started with the active files, no matter which run changed them.
+
+use super::start::{fit, start};
+use super::wait_healthy::{crashed, readiness};
+use crate::cluster::{Change, HostNode};
+use crate::desired::config::{additional, options_in, runs_with_others};
+use crate::fleet::TaskError;
+use crate::host::Script;
+use crate::tasks::install::rollback::{parameters, renewed};
+use crate::tasks::{Decision, HostTask, TaskContext};
+use common::error::ExitStatus;
+use serde::Deserialize;
+use std::time::Duration;
+
+/// How long the script waits until the member is ready. After that the engine waits, which also watches the other members.
+const READY_WITHIN: Duration = Duration::from_secs(1);
+
+/// Restart the member if its process does not match the active files, or start it if it is down.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Restart {
+    /// Restart the member in any case.
+    #[serde(default)]
+    pub always: bool,
+}
+
+/// Why the running process does not match the active files, if it does not.
+#[must_use]
+pub(crate) fn outdated(node: &HostNode<'_>) -> Option<&'static str> {
+    let facts = node.facts;
+    let process = facts.process.as_ref()?;
+    let options = options_in(facts.environment.as_deref().unwrap_or_default());
+    // Drop-ins of the unit may add options.
+    let altered = || runs_with_others(&process.variables, &options, !facts.unit.drop_ins.is_empty());
+    match facts.running_generation() {
+        None => Some("its process was not started by our unit"),
+        Some(_) if !facts.runs_active() && altered() => Some("its configuration was changed"),
+        Some(_) if !facts.runs_active() => Some("its binary, unit or CA was changed"),
+        Some(_) if altered() => Some("it runs with options that were changed on the host"),
+        // An interrupted run wrote the unit, but did not reload systemd.
+        Some(_) if facts.unit.needs_reload => Some("systemd has not read its unit file since it was changed"),
+        Some(_) => None,
+    }
+}
+
+/// An option of etcd that the process has got, although neither its files nor a drop-in set it.
+fn inherited(node: &HostNode<'_>) -> Option<String> {
+    let (facts, process) = (node.facts, node.facts.process.as_ref()?);
+    let own = options_in(facts.environment.as_deref().unwrap_or_default());
+    if !facts.unit.drop_ins.is_empty() || !facts.runs_active() || !own.is_subset(&process.variables) {
+        return None;
+    }
+    let variable = additional(&process.variables, &own).next()?;
+    variable.split('=').next().map(str::to_owned)
+}
+
+impl HostTask for Restart {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        // systemd is about to start a member that was killed.
+        if node.facts.unit.is_down() && !node.facts.unit.comes_up() {
+            fit(node)?;
+            return Ok(Decision::one(Change::Restart, "start etcd, which is down"));
+        }
+        Ok(match outdated(node) {
+            _ if self.always => Decision::one(Change::Restart, "restart etcd"),
+            Some(why) => Decision::one(Change::Restart, format!("restart etcd: {why}")),
+            None => Decision::Nothing,
+        })
+    }
+
+    fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        crashed(node)?;
+        if let Some(variable) = inherited(node) {
+            let problem = format!("systemd gives every service on the host `{variable}`, which changes etcd's options");
+            let hint = "remove it from `DefaultEnvironment=` in /etc/systemd/system.conf and its drop-ins, run `systemctl \
+                        daemon-reexec` on the host, then deploy again; options of etcd belong into the inventory's `etcd.settings`";
+            return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+        }
+        let decided = if self.always { Decision::Nothing } else { self.check(node)? };
+        let alone = node.turn.is_some_and(|turn| turn.without_quorum);
+        match decided {
+            Decision::Nothing if !node.facts.unit.ready() && !alone => readiness(node),
+            decided => Ok(decided),
+        }
+    }
+
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        if node.turn.is_some_and(|turn| turn.without_quorum) {
+            // The member becomes ready only with a quorum, which may need members that are changed later.
+            return start(node, context).await.map(drop);
+        }
+        let limit = context.fleet.options.health_timeout;
+        let text = parameters(
+            node.host,
+            &[("LIMIT", &READY_WITHIN.min(limit).as_secs()), ("RENEW", &renewed(node))],
+            include_str!("restart.sh"),
+        );
+        context.progress("restarting");
+        context.run(Script::new("restart etcd", &text).extend_limit(limit)).await
+    }
+}

@@ -1,0 +1,121 @@
+//! `start`: starts the member.
+//!
+//! A member becomes ready only with a quorum, so the task cannot wait until the first member of a new cluster is healthy. It ends
+//! once the process listens on its peer port. The play ends once the member is healthy.
+
+use super::wait_healthy::readiness;
+use crate::cluster::bootstrap::has_member;
+use crate::cluster::{Change, HostNode};
+use crate::desired::Membership;
+use crate::fleet::TaskError;
+use crate::host::{Script, start_and_wait};
+use crate::tasks::check::fitness::unusable_data;
+use crate::tasks::install::rollback::{parameters, renewed};
+use crate::tasks::{Decision, HostTask, Summary, TaskContext};
+use common::error::ExitStatus;
+use serde::Deserialize;
+use std::time::Duration;
+
+/// The time limit until a process listens on its peer port. It usually takes 0.1 s.
+const LISTEN_LIMIT: Duration = Duration::from_secs(20);
+
+/// Start the member.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Start {
+    /// Start only members of a new cluster, and those that have to run before they get the next minor version. The others start
+    /// in their turns in a rolling play.
+    #[serde(default)]
+    pub new: bool,
+}
+
+impl Start {
+    /// Whether the member starts in its turn in a rolling play.
+    fn leaves_to_turn(&self, node: &HostNode<'_>) -> bool {
+        self.new && has_member(node.facts) && !node.is_before_next_minor()
+    }
+}
+
+impl HostTask for Start {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        if self.new && node.is_to_be_added() {
+            return Ok(Decision::Nothing);
+        }
+        let (unit, member, later) = (&node.facts.unit, has_member(node.facts), self.leaves_to_turn(node));
+        if !later {
+            fit(node)?;
+        }
+        let mut changes = Vec::new();
+        if unit.enabled != "enabled" && node.facts.unit_text.is_some() {
+            changes.push(Summary::new(format!("enable {}, so that a reboot starts it", node.layout().unit)));
+        }
+        if later {
+            return Ok(Decision::all(Change::Harmless, changes));
+        }
+        if unit.is_down() {
+            changes.push(Summary::new("start etcd"));
+        } else if !unit.ready() && !member && !node.facts.runs_active() {
+            // It does not serve yet, so restarting it needs no gate.
+            changes.push(Summary::new("restart etcd, which is still starting with an older configuration"));
+        }
+        Ok(Decision::all(Change::Start, changes))
+    }
+
+    fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        // A member that was ready before is no longer new.
+        if self.new && (node.is_to_be_added() || (self.leaves_to_turn(node) && node.facts.join.is_none())) {
+            return Ok(Decision::Nothing);
+        }
+        readiness(node)
+    }
+
+    fn comes_up_later(&self) -> bool {
+        true
+    }
+
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        if self.leaves_to_turn(node) {
+            let text = format!("systemctl enable --quiet {}\n", node.layout().unit);
+            return context.run(Script::new("enable etcd", &text)).await;
+        }
+        let listens = start(node, context).await?;
+        context.look_now.set(!listens);
+        Ok(())
+    }
+}
+
+/// Starts the member. Returns whether its process listens on its peer port.
+pub(crate) async fn start(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<bool, TaskError> {
+    context.progress("waiting for its peer port");
+    let (unit, port) = (node.layout().unit, node.host.peer_port);
+    Ok(start_and_wait(context.connection, &script(node), &unit, port, LISTEN_LIMIT).await?)
+}
+
+/// Fails if the host cannot start a member: no files, or data that does not fit.
+pub(crate) fn fit(node: &HostNode<'_>) -> Result<(), TaskError> {
+    if let Some(Err(errors)) = &node.cluster.membership {
+        let own: Vec<_> = errors.iter().filter(|error| error.concerns(&node.host.name)).cloned().collect();
+        if !own.is_empty() {
+            return Err(own.into());
+        }
+    }
+    if let Some(Ok(Membership::Standing(cluster))) = &node.cluster.membership
+        && let Some(problem) = unusable_data(node, *cluster)
+    {
+        return Err(vec![problem].into());
+    }
+    if node.facts.unit_text.is_none() || node.facts.environment.is_none() {
+        return Err(TaskError::problem(ExitStatus::Failed, "no member is set up on it", "`etcd-ha deploy` sets it up"));
+    }
+    Ok(())
+}
+
+/// The script that starts the unit from any state, without waiting.
+pub(crate) fn script(node: &HostNode<'_>) -> String {
+    let unit = &node.facts.unit;
+    let yes = |is: bool| if is { "yes" } else { "" };
+    // Stop it first, so that the old process and its failure are not mistaken for the new ones.
+    // That includes a start that had no process yet when it was observed, and may have failed since.
+    let stops = !unit.ready() && (unit.runs() || unit.crashed() || unit.comes_up());
+    parameters(node.host, &[("STOP", &yes(stops)), ("RENEW", &renewed(node))], include_str!("start.sh"))
+}
