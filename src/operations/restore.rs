@@ -243,10 +243,13 @@ impl Decision<'_> {
     /// The hosts delete at the same time, so none may begin if another has to refuse.
     fn discard_old(&self) -> Result<Pass, Halt> {
         let cluster = self.cluster;
-        for (host, _) in cluster.observed().filter(|(_, facts)| facts.has_restore_files()) {
-            if let Some(why) =
-                why_keep_old_data(cluster.members.as_ref().and_then(|members| members.member(&host.name)))
-            {
+        if let Some(unfinished) = cluster.unfinished_restore() {
+            return Err(unfinished.into());
+        }
+        for host in &cluster.inventory.hosts {
+            let member = cluster.members.as_ref().and_then(|members| members.member(&host.name));
+            let may_have_some = cluster.node(host).facts().is_unknown_or(HostFacts::has_restore_files);
+            if let Some(why) = why_keep_old_data(member).filter(|_| may_have_some) {
                 return Err(refused(format!("host `{}`: {why}", host.name), DiscardOldData::hint(host)));
             }
         }
