@@ -18,6 +18,8 @@ use crate::tasks::DiscardOldData;
 use common::error::ExitStatus;
 use std::sync::Arc;
 
+/// For how long the same command counts as the rerun of a restore. Later, it may come from an old copy of the inventory.
+const RERUN_WITHIN: time::Duration = time::Duration::DAY;
 const SINCE_BACKUP: &str = "The cluster loses everything that was written since the backup.";
 const SINCE_RESTORE: &str = "The cluster loses everything that was written since that restore.";
 pub(super) const OF_LOST_MEMBERS: &str =
@@ -84,7 +86,9 @@ impl Decision<'_> {
             self.require_all_hosts()?;
         }
         if let Some(record) = self.completed_without(data, without)? {
-            self.remarks.push(Remark::Warning(format!("{record} is complete already, so only the inventory changes")));
+            self.remarks.push(Remark::Warning(format!(
+                "{record} is complete already, so only the inventory changes; `etcd-ha restore FILE --again` restores once more"
+            )));
             return Ok(Pass { edit: deletion(inventory, without), ..nothing("restore", inventory) });
         }
         let mut pass = match data {
@@ -108,10 +112,12 @@ impl Decision<'_> {
     /// The last restore, if it is the requested one and has left out these hosts. Its run ended before it changed the inventory.
     fn completed_without(&self, data: &Data, without: &[Host]) -> Result<Option<String>, Halt> {
         let cluster = self.cluster;
-        let serves = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
+        let serves =
+            cluster.members.as_ref().is_some_and(|members| members.has_quorum() && members.undecided().is_none());
         let left_out = left_out(cluster.inventory, cluster.observed().map(|(_, facts)| facts));
         let are_left_out = without.iter().all(|host| left_out.iter().any(|other| other.address == host.address));
-        let last = cluster.last_restore().filter(|last| last.is_at(Stage::Done) && serves);
+        let is_recent = |last: &LastRestore<'_>| cluster.local.begun - last.record.begun < RERUN_WITHIN;
+        let last = cluster.last_restore().filter(|last| last.is_at(Stage::Done) && serves && is_recent(last));
         let Some(LastRestore { record, .. }) = last.filter(|_| !without.is_empty() && are_left_out) else {
             return Ok(None);
         };

@@ -28,8 +28,10 @@ fn a_complete_restore_still_deletes_the_hosts_that_it_left_out() {
         assert!(text.contains("node02") && !text.contains("node03"), "{text}");
     }
     assert!(said(&scene, backup("a.db")).ends_with("is complete"));
-    let recover = Intent::Restore { data: Data::Survivor { from: None }, without: vec![gone] };
+    let recover = Intent::Restore { data: Data::Survivor { from: None }, without: vec![gone.clone()] };
     assert!(said(&scene, recover).contains("nothing to recover"));
+    let old = scene.facts_of_all(|facts| facts.restore.as_mut().unwrap().record.begun -= time::Duration::WEEK);
+    assert!(said(&old, Intent::Restore { data: of_backup(false), without: vec![gone] }).ends_with("is complete"));
 }
 
 #[test]
