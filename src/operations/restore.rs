@@ -215,6 +215,11 @@ impl Decision<'_> {
                 return Ok(Restore::of(Action::Restore, last.record.clone()));
             }
             supersedes = must_begin_anew || again;
+            if supersedes {
+                let record = last.record;
+                self.remarks
+                    .push(Remark::Warning(format!("this gives up {record}, which cannot be undone afterwards")));
+            }
             if !supersedes && !last.allows_another() {
                 return Err(unfinished.into());
             }
