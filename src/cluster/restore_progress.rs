@@ -10,13 +10,15 @@ impl Cluster<'_> {
         LastRestore::on(self.observed().map(|(_, facts)| facts))
     }
 
-    /// The restore that has to be finished before anything else may change the cluster. A host that the others completed it without
+    /// The restore that has to be finished before anything else may change the cluster. A host that the others completed or undid it without
     /// may leave, however far it had come.
     #[must_use]
     pub fn unfinished_restore(&self) -> Option<Unfinished> {
         let last = self.last_restore()?;
         let staying = self.observed().filter(|(host, _)| Some(host.name.as_str()) != self.local.leaving);
-        let is_complete = |others: LastRestore<'_>| others.record == last.record && others.is_at(Stage::Done);
+        let is_complete = |others: LastRestore<'_>| {
+            others.record == last.record && (others.is_at(Stage::Done) || others.is_at(Stage::Undone))
+        };
         last.unfinished().filter(|_| !LastRestore::on(staying.map(|(_, facts)| facts)).is_some_and(is_complete))
     }
 

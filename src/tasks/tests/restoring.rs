@@ -197,6 +197,7 @@ fn a_host_may_leave_if_the_others_have_completed_the_restore() {
     for (stages, leaving, is_unfinished) in [
         ([Done, Done, Stopped], Some("node03"), false),
         ([Done, Done, Stopped], Some("node01"), true),
+        ([Undone, Undone, Swapped], Some("node03"), false),
         ([Done, Done, Stopped], None, true),
         ([Staged, Staged, Stopped], Some("node03"), true),
     ] {
