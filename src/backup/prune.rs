@@ -70,14 +70,6 @@ impl Backups<'_> {
         Ok(deleted)
     }
 
-    /// Locks the hosts that can be reached.
-    ///
-    /// # Errors
-    /// Another run holds the lock.
-    pub async fn lock(&self) -> Result<(), TaskError> {
-        self.fleet.connections.lock_where_possible().await
-    }
-
     /// Locks the hosts, and records the run on them.
     async fn begin_deleting(&self) -> Result<(), TaskError> {
         self.fleet.begin_change().await?.into_iter().for_each(|warning| self.warn(warning));

@@ -168,9 +168,6 @@ impl Prune {
             context.output.warn("the inventory has no `backup.keep`, so all backups stay");
         }
         change_backups("backup prune", self.query, context, inventory, async |backups| {
-            if !self.dry_run {
-                backups.lock().await?;
-            }
             let mut exit = ExitStatus::Done;
             for place in backups.places(&[]) {
                 let deleted = match backups.expired(&place, self.dry_run).await {
