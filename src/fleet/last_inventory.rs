@@ -64,7 +64,9 @@ pub(super) fn returning(
     let mut notes = logs.iter().flat_map(|(_, notes)| notes.iter().rev().take_while(|note| note.command != "destroy"));
     let deployed = notes.any(|note| note.exit == Some(0) && note.inventory.as_deref() == Some(digest));
     let (host, _) = logs.iter().filter(|(host, _)| joining.contains(host)).find(|(_, notes)| {
-        let left = notes.last().is_some_and(|note| ["replace", "remove"].contains(&note.command.as_str()));
+        // A scheduled `backup` with the old inventory may still record its deletions there.
+        let last = notes.iter().rfind(|note| !note.command.starts_with("backup") && note.command != "connect");
+        let left = last.is_some_and(|note| ["replace", "remove"].contains(&note.command.as_str()));
         [deployed, left, !unknown.is_empty()].into_iter().filter(|sign| *sign).count() >= 2
     })?;
     let lacks = if unknown.is_empty() { String::new() } else { format!(", and lacks {}", unknown.join(", ")) };
