@@ -104,9 +104,9 @@ const MUTANTS_OF_SEQUENCES: [Mutant; 6] = [
         invariants: &[5],
     },
     Mutant {
-        what: "a recovery from the last host",
+        what: "a recovery from the oldest data",
         from: 1,
-        apply: |runner| runner.next_pass = from_last,
+        apply: |runner| runner.next_pass = from_oldest,
         invariants: &[8],
     },
     Mutant {
@@ -253,11 +253,12 @@ fn stubborn(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Ne
     })
 }
 
-/// Does not compare the survivors' logs.
-fn from_last(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+/// Takes the survivor whose log ends first.
+fn from_oldest(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+    let oldest = evidence.logs.iter().flatten().min_by_key(|(_, wal)| wal.end.last()).map(|(host, _)| host.clone());
     with_data(request, cluster, evidence, |data| {
         if let Data::Survivor { from: from @ None } = data {
-            *from = request.inventory.hosts.last().map(|host| host.name.clone());
+            from.clone_from(&oldest);
         }
     })
 }

@@ -239,10 +239,12 @@ impl Site {
             3 => most.for_each(|host| self.lose_disk(host)),
             4 => most.for_each(|host| self.start_fault(Fault::PowerOff(host))),
             5 => {
-                // One of those that are left falls behind first.
-                self.start_fault(Fault::Lags(hosts[(first + hosts.len() - 1) % hosts.len()]));
+                // One of those that are left has fallen behind.
+                let behind = hosts[(first + hosts.len() - 1) % hosts.len()];
+                self.start_fault(Fault::Lags(behind));
                 self.write_until(self.now + 1);
                 most.for_each(|host| self.start_fault(random.pick(&[Fault::PowerOff, Fault::LosesDisk])(host)));
+                self.end_fault(Fault::Lags(behind));
             }
             6 | 7 => self.restore_hosts(),
             _ => {}
