@@ -215,7 +215,10 @@ impl<'a> Sequence<'a> {
             Command::Restore { data: Data::Backup { name, again: true, other_cluster: false }, without: Vec::new() };
         for command in [restore, deploy] {
             self.pause(3000).await;
-            if self.run(&command, true).await.is_some_and(|exit| exit != ExitStatus::Done) {
+            // A continued restore may leave a change for `deploy`, and two members cannot spare one for it.
+            let spares_none = hosts.len() == 2 && matches!(command, Command::Deploy { .. });
+            let fails = |exit| exit != ExitStatus::Done && !(spares_none && exit == ExitStatus::Refused);
+            if self.run(&command, true).await.is_some_and(fails) {
                 self.site.borrow_mut().invariants.report(5, format!("without any fault, {command:?} fails"));
             }
         }
