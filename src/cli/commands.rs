@@ -46,6 +46,7 @@ commands! {
     backup::Backup,
     restore::Restore,
     recover::Recover,
+    maintain::Maintain,
     replace::Replace,
     reboot::Reboot,
     remove::Remove,

@@ -23,6 +23,7 @@ mod inventory_file;
 mod limits;
 mod lock;
 mod logs;
+mod maintain;
 mod man;
 mod old_spellings;
 mod operation;

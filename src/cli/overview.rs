@@ -10,7 +10,7 @@ const LEADING: [(&str, &[&str]); 2] =
 
 /// The subcommands that are only named, in groups.
 const MORE: [(&str, &[&str]); 4] = [
-    ("data", &["backup", "restore", "recover"]),
+    ("data", &["backup", "restore", "recover", "maintain"]),
     ("members", &["replace", "remove", "restart", "reboot", "stop", "start", "rollback", "drill", "destroy"]),
     ("look", &["plan", "health", "logs", "history", "certs"]),
     ("tools", &["etcdctl", "exec", "playbook", "ssh", "help"]),

@@ -38,6 +38,10 @@ pub enum Change {
     DiscardOld,
     /// Has the cluster agree on an earlier minor version.
     Downgrade,
+    /// Drops old revisions on all members.
+    Compact,
+    /// Has a member rewrite its database.
+    Defragment,
 }
 
 /// What a change puts at risk, and therefore what the gate checks.
@@ -57,6 +61,10 @@ pub enum Risk {
     OldData,
     /// The cluster's version.
     Version,
+    /// Old revisions, which clients may still want to read or watch.
+    History,
+    /// The clients of a member that runs, but serves none for a while. If it leads, all clients.
+    Pause,
 }
 
 impl Change {
@@ -76,7 +84,8 @@ impl Change {
             Self::Reboot => "rebooted",
             Self::Crash => "killed and started again",
             Self::Stop => "stopped",
-            Self::Fetch | Self::Harmless | Self::Stage => return None,
+            Self::Defragment => "defragmented",
+            Self::Fetch | Self::Harmless | Self::Stage | Self::Compact => return None,
             Self::Retire | Self::DeleteData | Self::DiscardOld | Self::Downgrade => return None,
         })
     }
@@ -92,6 +101,8 @@ impl Change {
             Self::DeleteData => Risk::Data,
             Self::DiscardOld => Risk::OldData,
             Self::Downgrade => Risk::Version,
+            Self::Compact => Risk::History,
+            Self::Defragment => Risk::Pause,
         }
     }
 
@@ -99,6 +110,12 @@ impl Change {
     #[must_use]
     pub fn takes_down(self) -> bool {
         self.risk() == Risk::Vote
+    }
+
+    /// Whether the member keeps running, but serves no client meanwhile.
+    #[must_use]
+    pub fn pauses(self) -> bool {
+        self.risk() == Risk::Pause
     }
 
     /// Whether the member list changes.

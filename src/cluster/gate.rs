@@ -7,6 +7,7 @@ use super::change::{Change, Risk};
 use super::health::{ClusterHealth, HealthIssue, MemberHealth, quorum};
 use super::problem::Problem;
 use crate::host::UnitState;
+use etcd::client::NOSPACE;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -105,6 +106,7 @@ pub fn gate(scene: &GateInput<'_>, host: &str) -> Gate {
         // A turn may take its member down, whatever it begins with.
         Risk::None | Risk::Vote => wrong_data().unwrap_or_else(|| may_take_down(scene, host, margin, target_healthy)),
         Risk::List => wrong_data().unwrap_or_else(|| may_change_list(scene, host, margin, target_healthy)),
+        Risk::Pause | Risk::History => may_free_space(scene, margin),
         Risk::RemovedData => may_retire(health, host, margin),
         Risk::Data => may_delete_data(scene, host, margin),
         Risk::OldData => why_keep_old_data(health.member(host)).map_or(Gate::Go(margin), Gate::refuse),
@@ -310,6 +312,58 @@ fn may_get_quorum(health: &ClusterHealth, margin: Margin) -> Gate {
     let names = others.iter().map(|member| format!("`{}`", member.probe.host));
     let names: Vec<String> = names.chain(health.lost_unknown_voter().map(|unknown| unknown.to_string())).collect();
     Gate::refuse(format!("there is no quorum to decide it ({margin}); to be repaired: {}", names.join(", ")))
+}
+
+/// Decides whether the history may be compacted, or a member may pause. Neither repairs a member, so all of them have to serve.
+///
+/// They also have to be caught up, the one to be changed included. One that is far behind may be receiving a snapshot, and before
+/// etcd 3.5.23 and 3.6.5 a defragmentation at that time can corrupt its data.
+fn may_free_space(scene: &GateInput<'_>, margin: Margin) -> Gate {
+    let health = scene.health;
+    if let Some(unknown) = health.lost_unknown_voter() {
+        return Gate::Refuse { reason: format!("{unknown} ({margin})"), fix: Some(PRUNE.to_owned()) };
+    }
+    let mut wait = None;
+    for member in health.members.iter().filter(|member| !member.serves()) {
+        let (name, Some(issue)) = (&member.probe.host, &member.issue) else { continue };
+        let process = scene.processes.get(name);
+        let fix = match issue {
+            // A member that is being defragmented runs, but may not answer.
+            HealthIssue::Unreachable(_) if process.is_none_or(Process::is_down) => {
+                let stopped = process.is_some_and(|process| process.unit.stopped());
+                stopped.then(|| format!("`etcd-ha start --limit {name}` starts it"))
+            }
+            HealthIssue::Unreachable(_) | HealthIssue::NoLeader | HealthIssue::Call(_) => {
+                wait = wait.or(Some(format!("member `{name}`: {issue}")));
+                continue;
+            }
+            HealthIssue::Diverged | HealthIssue::Stray(_) => Some(health.data_remedy()),
+            HealthIssue::Alarm(_) | HealthIssue::Learner => None,
+        };
+        return Gate::Refuse { reason: format!("all members have to serve; member `{name}`: {issue}"), fix };
+    }
+    for problem in &health.problems {
+        match problem {
+            Problem::Lists | Problem::Leaders => wait = wait.or(Some(problem.to_string())),
+            Problem::Alarm(kind) if kind == NOSPACE => {}
+            Problem::AtQuota(_) | Problem::Moved { .. } | Problem::UnknownMember { failure: None, .. } => {}
+            _ => return Gate::refuse(problem.to_string()),
+        }
+    }
+    let behind = health.reports().find_map(|(probe, report)| {
+        let lag = health.front().saturating_sub(report.status.applied_index.min(report.status.raft_index));
+        (lag > MAX_LAG).then(|| format!("member `{}` catches up: {lag} raft entries behind", probe.host))
+    });
+    wait.or(behind).map_or(Gate::Go(margin), Gate::Wait)
+}
+
+/// Why the member on `host` must not pause yet: it leads, and another one could. The engine asks this after the gate, since the
+/// leader's turn begins while it leads.
+#[must_use]
+pub fn why_not_pause(health: &ClusterHealth, host: &str) -> Option<String> {
+    let id = health.member(host)?.id?;
+    let leads = health.reports().any(|(_, report)| report.status.leader == Some(id));
+    (leads && health.voters() > 1).then(|| format!("member `{host}` still leads"))
 }
 
 #[cfg(test)]

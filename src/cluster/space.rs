@@ -4,12 +4,73 @@
 //! is disarmed. Reads, elections, member changes and restarts still work.
 
 use super::health::ClusterHealth;
+use super::state::Cluster;
+use crate::inventory::Host;
 use etcd::client::{NOSPACE, Report};
 use etcd::options::DEFAULT_QUOTA_BYTES;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) const OPTION: &str = "quota-backend-bytes";
 const VARIABLE: &str = "ETCD_QUOTA_BACKEND_BYTES";
+
+/// The free space in bytes below which a defragmentation is not worth its pause, unless the quota is near.
+const WORTH: u64 = 100 << 20;
+
+/// The database of a member. Sizes are in bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Database {
+    /// The size of the file, which counts for the quota.
+    pub size: u64,
+    /// The pages that hold keys and their history.
+    pub in_use: u64,
+    /// The quota with which the member runs.
+    pub quota: u64,
+    /// Whether the alarm NOSPACE is raised for any member, or this one would raise it with the next write.
+    pub refuses_writes: bool,
+}
+
+impl Database {
+    /// The database on a host. `None` if its member does not answer.
+    #[must_use]
+    pub fn of(cluster: &Cluster<'_>, host: &Host) -> Option<Self> {
+        let members = cluster.members.as_deref()?;
+        let report = members.member(&host.name)?.probe.report.as_ref().ok()?;
+        let process = cluster.node(host).facts().required().ok().and_then(|facts| facts.process.as_ref());
+        let quota = match process.map(|process| &process.variables).filter(|variables| !variables.is_empty()) {
+            None => report.status.db_quota.unwrap_or_else(|| quota_in_settings(&host.settings)),
+            variables => quota_in_use(Some(report), variables),
+        };
+        let (size, in_use) = (report.status.db_size, report.status.db_in_use);
+        Some(Self { size, in_use, quota, refuses_writes: members.is_full() || size >= quota })
+    }
+
+    #[must_use]
+    pub fn free(&self) -> u64 {
+        self.size.saturating_sub(self.in_use)
+    }
+
+    /// Whether writes cannot be allowed until this database is smaller.
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        self.refuses_writes && !has_room(self.size, self.quota)
+    }
+
+    /// Whether it is full, and would be without its free pages.
+    #[must_use]
+    pub fn needs_compaction(&self) -> bool {
+        self.is_full() && !has_room(self.in_use, self.quota)
+    }
+
+    /// Whether a fifth of it and 100 MiB are free, or a tenth if it is near its quota.
+    ///
+    /// A full one always needs it, even right after a defragmentation: pages that are half empty count as used, so only a try
+    /// tells how small it can get.
+    #[must_use]
+    pub fn needs_defragmentation(&self) -> bool {
+        let least = if has_room(self.size, self.quota) { WORTH.max(self.size / 5) } else { self.size / 10 };
+        self.is_full() || self.free() >= least
+    }
+}
 
 /// A database that is too large for a quota.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -106,6 +167,26 @@ mod tests {
             (0, 0, false),
         ] {
             assert_eq!(has_room(size, quota), want, "{size} of {quota}");
+        }
+    }
+
+    #[test]
+    fn what_a_database_needs() {
+        // Size, use and quota in MiB, and whether writes are refused; then compaction and defragmentation.
+        for (size, in_use, quota, refuses_writes, want) in [
+            (90, 1, 2048, false, (false, false)),
+            (200, 100, 2048, false, (false, true)),
+            (1000, 801, 2048, false, (false, false)),
+            (1000, 800, 2048, false, (false, true)),
+            (90, 82, 100, false, (false, false)),
+            (90, 81, 100, false, (false, true)),
+            (100, 79, 100, true, (false, true)),
+            (100, 100, 100, true, (true, true)),
+            (79, 79, 100, true, (false, false)),
+            (10, 20, 100, false, (false, false)),
+        ] {
+            let database = Database { size: size << 20, in_use: in_use << 20, quota: quota << 20, refuses_writes };
+            assert_eq!((database.needs_compaction(), database.needs_defragmentation()), want, "{database:?}");
         }
     }
 

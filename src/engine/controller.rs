@@ -26,17 +26,20 @@ impl<W: World> Steps<'_, W> {
             return Ok(Vec::new());
         }
         let mut cluster = world.observe(None, task.needs(), None).await?;
+        let mut task = world.informed(task).await?;
         self.record.warn("controller", task.warnings(&cluster));
         let mut decided = task.check(&cluster)?;
         while let Decision::Wait(waiting) = decided {
             if dry {
                 return Ok(Vec::new());
             }
-            self.wait_on_controller(task, waiting, |task, cluster| task.check(cluster)).await?;
+            self.wait_on_controller(&task, waiting, |task, cluster| task.check(cluster)).await?;
             // The task may have changes to make after the wait.
             cluster = world.observe(None, task.needs(), None).await?;
+            task = world.informed(&task).await?;
             decided = task.check(&cluster)?;
         }
+        let task = &task;
         let parts = match decided {
             Decision::Probe if !dry => {
                 world.apply_on_controller(task, &cluster).await?;

@@ -6,6 +6,7 @@ mod controller;
 #[allow(clippy::module_inception, reason = "the struct that the folder is about")]
 mod engine;
 mod failure;
+mod follower;
 mod order;
 mod others;
 mod outage;

@@ -237,7 +237,7 @@ impl<'a, W: World> Steps<'a, W> {
         match decided {
             Decision::Nothing | Decision::Probe | Decision::Wait(_) => Ok(Vec::new()),
             Decision::Do(change, parts) if self.engine.dry => {
-                if change.takes_down() {
+                if change.takes_down() || change.pauses() {
                     self.move_leadership(host, change).await?;
                 }
                 self.record.pending(&host.name, task.name(), change, &parts);
@@ -250,6 +250,13 @@ impl<'a, W: World> Steps<'a, W> {
                     self.record.changed(&host.name, change);
                 }
                 Ok(if taken_down { parts } else { Vec::new() })
+            }
+            Decision::Do(change, parts) if change.pauses() => {
+                let _alone = self.disrupting.lock().await;
+                self.pass_gate_as_follower(host, change).await?;
+                self.apply(host, task, change, &node).await?;
+                self.record.changed(&host.name, change);
+                Ok(parts)
             }
             Decision::Do(change, parts) => {
                 if change.risk() != Risk::None && !self.is_outage(change) {
@@ -310,10 +317,11 @@ impl<'a, W: World> Steps<'a, W> {
     }
 
     /// In a rolling play, a leader that is about to be taken down passes on its leadership. etcd tries that, too, when it is
-    /// stopped, so that a failure is only reported. A crash shows what happens without that.
-    async fn move_leadership(&self, host: &Host, change: Change) -> Result<(), TaskError> {
+    /// stopped, so that a failure is only reported. A crash shows what happens without that. A leader that is about to pause
+    /// passes it on in every mode.
+    pub async fn move_leadership(&self, host: &Host, change: Change) -> Result<(), TaskError> {
         let task = HostTaskKind::move_leadership();
-        if !self.rolling.get() || change == Change::Crash {
+        if !(self.rolling.get() || change.pauses()) || change == Change::Crash {
             return Ok(());
         }
         let observed = self.observe(host, &task, None).await?;
@@ -331,7 +339,8 @@ impl<'a, W: World> Steps<'a, W> {
             }
             Err(error) if error.is_of_lock() => return Err(error),
             Err(error) => {
-                let message = format!("leadership was not moved before the restart: {}", common::error::line(&error));
+                let next = if change.pauses() { "pause" } else { "restart" };
+                let message = format!("leadership was not moved before the {next}: {}", common::error::line(&error));
                 self.record.finished(&host.name, task.name(), begun, Ok(&[]));
                 self.record.warn(&host.name, vec![message]);
             }

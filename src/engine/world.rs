@@ -7,7 +7,7 @@ use crate::cluster::{Cluster, HostNode, Needs};
 use crate::fleet::{Fleet, TaskError, Why};
 use crate::host::{HostFacts, Script};
 use crate::inventory::Host;
-use crate::tasks::{ControllerTaskKind, HostTaskKind, TaskContext, roll_back};
+use crate::tasks::{Compact, ControllerTaskKind, HostTaskKind, TaskContext, roll_back};
 use std::cell::Cell;
 use std::future::Future;
 use std::sync::Arc;
@@ -39,6 +39,11 @@ pub trait World {
 
     /// The exit status of a script that changes nothing.
     fn probe(&self, host: &Host, script: &str) -> impl Future<Output = Result<i64, TaskError>>;
+
+    /// The task with the answers to the questions that only it has for the members. Changes nothing.
+    fn informed(&self, task: &ControllerTaskKind) -> impl Future<Output = Result<ControllerTaskKind, TaskError>> {
+        std::future::ready(Ok(task.clone()))
+    }
 
     /// Makes the change that a task's check decided on. Returns true if the host has to be observed before the next task.
     fn apply(&self, task: &HostTaskKind, node: &HostNode<'_>) -> impl Future<Output = Result<bool, TaskError>>;
@@ -88,6 +93,13 @@ impl World for Fleet {
         let text = format!("code=0; (\n{script}\n) >/dev/null 2>&1 || code=$?; echo \"$code\"\n");
         let answer = self.connection(host).await?.run(Script::read_only("check a condition", &text)).await?;
         Ok(String::from_utf8_lossy(&answer).trim().parse().unwrap_or(-1))
+    }
+
+    async fn informed(&self, task: &ControllerTaskKind) -> Result<ControllerTaskKind, TaskError> {
+        match task {
+            ControllerTaskKind::Compact(_) => Box::pin(Compact::informed(self)).await.map(ControllerTaskKind::Compact),
+            task => Ok(task.clone()),
+        }
     }
 
     async fn apply(&self, task: &HostTaskKind, node: &HostNode<'_>) -> Result<bool, TaskError> {

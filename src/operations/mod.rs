@@ -4,6 +4,7 @@
 mod deploy;
 mod evidence;
 pub(crate) mod existing;
+mod maintain;
 mod membership;
 mod next_pass;
 mod outcome;

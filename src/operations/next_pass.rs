@@ -1,6 +1,7 @@
 //! Decides the passes that lead from the observed cluster to a request.
 
 use super::evidence::{Evidence, Halt};
+use super::maintain::maintain;
 use super::pass::{Pass, Step};
 use super::request::{Intent, Request};
 use crate::cluster::Cluster;
@@ -45,6 +46,7 @@ impl Decision<'_> {
         let play = |playbook| Pass::new(Step::Play, playbook, inventory).within(limit);
         Ok(match intent {
             Intent::Playbook(playbook) => vec![play(playbook.clone())],
+            Intent::Maintain => vec![maintain(self.request, self.cluster)?],
             Intent::Stop => vec![play(Playbook::built_in(if limit.is_empty() { "stop" } else { "stop-some" })?)],
             Intent::Destroy { data } => {
                 vec![Pass { outage: true, ..play(Playbook::built_in(if *data { "destroy-data" } else { "destroy" })?) }]

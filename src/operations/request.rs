@@ -29,6 +29,8 @@ pub enum Intent {
         upgrade: Choice,
         prune: bool,
     },
+    /// Free space in the database, and apply nothing else of the inventory.
+    Maintain,
     /// Stop all members, or those of the limit.
     Stop,
     Destroy {

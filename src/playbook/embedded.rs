@@ -5,6 +5,7 @@ const EMBEDDED: &[(&str, &str)] = &[
     ("destroy", include_str!("../../playbooks/destroy.yaml")),
     ("destroy-data", include_str!("../../playbooks/destroy-data.yaml")),
     ("drill", include_str!("../../playbooks/drill.yaml")),
+    ("maintain", include_str!("../../playbooks/maintain.yaml")),
     ("reboot", include_str!("../../playbooks/reboot.yaml")),
     ("reboot-all", include_str!("../../playbooks/reboot-all.yaml")),
     ("reboot-if-required", include_str!("../../playbooks/reboot-if-required.yaml")),

@@ -27,6 +27,7 @@ pub use entry::{Entry, TaskKind};
 pub use general::template::VARIABLES;
 pub use install::rollback::{BUSY, GRACE, roll_back, rolled_back};
 pub(crate) use restore::discard_old_data::DiscardOldData;
+pub(crate) use service::compact::Compact;
 pub use service::move_leadership::successor;
 pub(crate) use service::wait_healthy::{crash_cause, was_turned_away};
 pub use task::{Mode, TaskContext};
@@ -71,6 +72,8 @@ tasks! {
         service::reboot::Reboot,
         /// Kill the member, and start it again 5 seconds later.
         service::crash::Crash,
+        /// Defragment the member if that frees enough, or if the database is full. A leader hands over its leadership first.
+        service::defragment::Defragment,
         /// Stop the member.
         service::stop::Stop,
         /// Stop the member for good, and delete its files. With `data`, delete its data, too.
@@ -143,7 +146,9 @@ tasks! {
         upgrade::downgrade::Downgrade,
         /// If members are to run the next minor version, have them take raft snapshots.
         upgrade::take_raft_snapshots::TakeRaftSnapshots,
-        /// If the database was full and every member has room again, have the cluster accept writes.
+        /// Compact the history if nothing else does, or if the database is full.
+        service::compact::Compact,
+        /// If the database was full and every member has room again, have the cluster accept writes. With `in_force`, by the quota with which the members run instead of the inventory's.
         service::disarm_alarm::DisarmAlarm,
         /// If etcd has found different data and all members have the same again, have the cluster accept writes.
         service::disarm_corrupt::DisarmCorrupt,

@@ -12,6 +12,7 @@ mod restoring;
 mod running;
 pub(crate) mod scene;
 pub(crate) mod scripts;
+mod space;
 mod staging;
 
 use super::{Decision, Entry, HostTaskKind, TaskKind};
@@ -96,6 +97,7 @@ fn all() -> Vec<Case> {
         controller::cases(),
         removing::cases(),
         restoring::cases(),
+        space::cases(),
     ]
     .into_iter()
     .flatten()

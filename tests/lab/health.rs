@@ -139,13 +139,11 @@ pub fn a_full_database_gets_a_higher_quota() {
     let written = site.lab.exec("node01", &fill.replace("CTL", &members.etcdctl_line(1)));
     assert!(written.status.success(), "{written:?}");
     site.run("health").exits(3).says(&["alarm NOSPACE"]);
-    let ran = site.run("explain").exits(3).says(&[
+    site.run("explain").exits(3).says(&[
         "the database has reached its quota, and the cluster refuses writes",
         "of its quota of 16.00 MiB",
-        "etcd-ha etcdctl -i lab.yaml alarm disarm",
+        "etcd-ha maintain -i lab.yaml",
     ]);
-    let compact = ran.stdout.lines().find_map(|line| line.trim().strip_prefix("etcd-ha etcdctl -i lab.yaml compact "));
-    assert!(compact.is_some_and(|revision| revision.parse::<u64>().is_ok_and(|revision| revision > 1)), "{ran:?}");
     let pids = site.pids();
 
     // A change that frees no space is refused. The error names the setting to change.

@@ -33,6 +33,7 @@ mod layout1;
 mod lock;
 mod login;
 mod logs;
+mod maintain;
 mod members;
 mod membership;
 mod metrics;
@@ -188,6 +189,7 @@ fn main() -> ExitCode {
         mishaps::a_setting_can_change_the_systemd_unit,
         mishaps::a_member_is_repaired_while_another_host_is_down,
         change::members_are_restarted_stopped_started_and_rolled_back,
+        maintain::space_is_freed_without_a_restart,
         destroy::a_destroyed_cluster_can_be_deployed_again,
         change::hooks_run_before_and_after_each_member_s_turn,
         change::a_host_specific_setting_restarts_only_that_host,
@@ -270,7 +272,10 @@ fn main() -> ExitCode {
     // `make compat` builds the programs for these.
     let released = tests![released::a_cluster_of_5154f56_is_managed, released::a_cluster_of_b637715_is_managed];
     let released = released.map(|test| trial(test).with_ignored_flag(!enabled || released::programs().is_none()));
-    let ended = libtest_mimic::run(&arguments, labs.chain(released).chain(pure.into_iter().map(trial)).collect());
+    let bench = tests![maintain::benchmark];
+    let bench = bench.map(|test| trial(test).with_ignored_flag(!enabled || maintain::bench_size().is_none()));
+    let ended =
+        libtest_mimic::run(&arguments, labs.chain(released).chain(bench).chain(pure.into_iter().map(trial)).collect());
     if let (Some(page), false) = (std::env::var_os("ETCD_HA_LAB_FAULTS_PAGE"), ended.has_failed()) {
         faults::publish(page.as_ref());
     }

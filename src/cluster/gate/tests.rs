@@ -442,3 +442,44 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn space_is_freed_only_while_all_members_serve() {
+    let (runs, stopped) = (process("active", "running", 7), process("inactive", "dead", 0));
+    let refused = "refuse: all members have to serve; member `node03`: ";
+    for (what, states, third, want) in [
+        ("all are healthy", &[Leads, Follows, Follows][..], &runs, "go: 3 voters"),
+        ("one member", &[Leads], &runs, "go: 1 voter"),
+        ("two members", &[Leads, Follows], &runs, "go: 2 voters"),
+        ("the database is full", &[Leads, Alarm("NOSPACE"), Alarm("NOSPACE")], &runs, "go: 3 voters"),
+        ("one is down, with a quorum to spare", &[Leads, Follows, Down, Follows, Follows], &stopped, refused),
+        ("one runs, but is busy", &[Leads, Follows, Down], &runs, "wait: member `node03`: "),
+        ("one serves no reads", &[Leads, Follows, Stuck], &runs, "wait: member `node03`: "),
+        ("one may get a snapshot", &[Leads, Follows, Behind(1001)], &runs, "wait: member `node03` catches up"),
+        ("an election", &[Leads, Follows, FollowsOther(2)], &runs, "wait: the members follow different leaders"),
+        ("a learner", &[Leads, Follows, Learner], &runs, refused),
+        ("different data", &[Leads, Stuck, Alarm("CORRUPT")], &runs, refused),
+    ] {
+        let (health, processes) = (cluster(states), BTreeMap::from([(name(3), third.clone())]));
+        for (change, place) in
+            [(Change::Compact, 1), (Change::Defragment, 1), (Change::Defragment, states.len().min(3))]
+        {
+            let said =
+                words(&gate(&GateInput { change, health: &health, processes: &processes, quota: QUOTA }, &name(place)));
+            assert!(said.starts_with(want), "{what}, {change:?} of {place}: {said}");
+        }
+    }
+}
+
+#[test]
+fn a_leader_pauses_only_if_it_is_alone() {
+    for (states, place, may) in [
+        (&[Leads, Follows, Follows][..], 1, false),
+        (&[Leads, Follows, Follows], 2, true),
+        (&[Leads, Follows, FollowsOther(2)], 2, false),
+        (&[Leads, Follows], 1, false),
+        (&[Leads], 1, true),
+    ] {
+        assert_eq!(why_not_pause(&cluster(states), &name(place)).is_none(), may, "{states:?}, {place}");
+    }
+}

@@ -8,7 +8,7 @@ use crate::cluster::health::{Verdict, quorum};
 use crate::cluster::left_out::outside;
 use crate::cluster::problem::Problem;
 use crate::cluster::restore::LastRestore;
-use crate::cluster::space::setting_for;
+use crate::cluster::space::{has_room, setting_for};
 use crate::diagnosis::status::quota;
 use crate::inventory::Host;
 use crate::probe::NARROW_HINT;
@@ -218,7 +218,7 @@ fn no_space(view: &ClusterView, hosts: &BTreeSet<String>) -> Finding {
         let Some(report) = view.member(host).and_then(|member| member.probe.report.as_ref().ok()) else { continue };
         let quota = quota(Some(report), view.host(host).map(|found| &found.facts));
         let size = report.status.db_size;
-        full |= size > quota / 10 * 9;
+        full |= !has_room(size, quota);
         largest = largest.max(size);
         evidence.push(format!(
             "the database of {} uses {} of its quota of {}",
@@ -227,14 +227,11 @@ fn no_space(view: &ClusterView, hosts: &BTreeSet<String>) -> Finding {
             human_bytes(quota)
         ));
     }
-    let disarm = view.ctl("alarm disarm");
+    let maintain = view.run("maintain", "");
     let next = if full || evidence.is_empty() {
-        let revision = view.revision.map_or_else(|| "REVISION".to_owned(), |revision| revision.to_string());
         vec![
             Step::text("compact the history, defragment the members, and then disarm the alarm:"),
-            view.ctl(&format!("compact {revision}")),
-            view.ctl("defrag --command-timeout=60s"),
-            disarm,
+            maintain,
             Step::text(format!(
                 "or write `{}` into the inventory's `etcd.settings`; deploy then raises the quota and disarms the alarm:",
                 setting_for(largest)
@@ -242,7 +239,7 @@ fn no_space(view: &ClusterView, hosts: &BTreeSet<String>) -> Finding {
             view.run("deploy", ""),
         ]
     } else {
-        vec![Step::text("there is free space again; disarm the alarm to allow writes:"), disarm]
+        vec![Step::text("there is free space again; disarm the alarm to allow writes:"), maintain]
     };
     let has = if full { "has" } else { "had" };
     Finding::fault("nospace", format!("the database {has} reached its quota, and the cluster refuses writes"))

@@ -1,8 +1,9 @@
 //! `disarm_alarm`: makes a cluster accept writes again after its database was full.
 
-use crate::cluster::space::{has_room, quota_in_settings, quota_in_use};
-use crate::cluster::{Change, Cluster};
+use crate::cluster::space::{Database, has_room, quota_in_settings, quota_in_use, setting_for};
+use crate::cluster::{Change, Cluster, Needs};
 use crate::fleet::{Fleet, TaskError};
+use crate::report::human_bytes;
 use crate::tasks::{ControllerTask, Decision};
 use common::error::ExitStatus;
 use serde::Deserialize;
@@ -10,24 +11,55 @@ use serde::Deserialize;
 /// If the database was full and every member has room again, have the cluster accept writes.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct DisarmAlarm {}
+pub struct DisarmAlarm {
+    /// Judge by the quota with which the members run, after `compact` and `defragment`.
+    #[serde(default)]
+    pub in_force: bool,
+}
+
+const DISARM: &str = "disarm the alarm NOSPACE, so that the cluster accepts writes again";
+
+/// Fails if a database is too large for the quota with which its member runs.
+fn require_room(cluster: &Cluster<'_>) -> Result<(), TaskError> {
+    let databases = cluster.inventory.hosts.iter().filter_map(|host| Some((&host.name, Database::of(cluster, host)?)));
+    let full = databases.filter(|(_, database)| database.is_full());
+    let Some((host, database)) = full.max_by_key(|(_, database)| database.in_use) else { return Ok(()) };
+    let (size, quota) = (human_bytes(database.size), human_bytes(database.quota));
+    let problem =
+        format!("the cluster refuses writes: the database of `{host}` still has {size} of a quota of {quota}");
+    let hint = if database.needs_compaction() {
+        format!(
+            "live keys fill it. Write `{}` into the inventory's `etcd.settings` and run `etcd-ha deploy`; or delete keys, and run \
+             `etcd-ha maintain` again. `etcd-ha usage` shows the largest prefixes",
+            setting_for(database.size)
+        )
+    } else {
+        "`etcd-ha maintain` without `--limit` defragments all members".to_owned()
+    };
+    Err(TaskError::problem(ExitStatus::Unhealthy, problem, hint))
+}
 
 impl ControllerTask for DisarmAlarm {
+    /// A plan cannot tell how much space earlier tasks free. It skips tasks that need the members' answers after a change.
+    fn needs(&self) -> Needs {
+        Needs { members: self.in_force, ..Needs::default() }
+    }
+
     /// Uses the quota in the inventory, so that a plan shows the change before the members have that quota.
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        if self.in_force {
+            require_room(cluster)?;
+        }
         let Some(members) = cluster.members.as_deref().filter(|members| members.is_full()) else {
             return Ok(Decision::Nothing);
         };
         let quotas = cluster.inventory.hosts.iter().map(|host| quota_in_settings(&host.settings));
         match members.no_room_in(quotas.min().unwrap_or_default()) {
-            Some(full) => {
+            Some(full) if !self.in_force => {
                 let problem = format!("{full}, and the cluster refuses writes");
                 Err(TaskError::problem(ExitStatus::Unhealthy, problem, full.cure()))
             }
-            None => {
-                let text = "disarm the alarm NOSPACE, so that the cluster accepts writes again";
-                Ok(Decision::one(Change::Harmless, text))
-            }
+            _ => Ok(Decision::one(Change::Harmless, DISARM)),
         }
     }
 

@@ -1,6 +1,8 @@
 //! A member's process, its leadership and its alarms.
 
+pub(super) mod compact;
 pub(super) mod crash;
+pub(super) mod defragment;
 pub(super) mod disarm_alarm;
 pub(super) mod disarm_corrupt;
 pub(super) mod hand_over_leadership;

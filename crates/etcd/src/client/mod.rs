@@ -7,6 +7,7 @@ mod download;
 mod error;
 mod member_list;
 mod report;
+mod space;
 mod stream;
 mod version;
 

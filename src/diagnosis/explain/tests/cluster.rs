@@ -92,7 +92,7 @@ fn a_database_at_its_quota() {
    because: alarm NOSPACE, raised by node02
    because: the database of node02 uses 24.41 KiB of its quota of 2.00 GiB
    do: there is free space again; disarm the alarm to allow writes:
-       etcd-ha etcdctl -i prod.yaml alarm disarm
+       etcd-ha maintain -i prod.yaml
 "
     );
     for member in &mut Arc::make_mut(&mut full.health).members {
@@ -106,9 +106,7 @@ fn a_database_at_its_quota() {
    because: alarm NOSPACE, raised by node02
    because: the database of node02 uses 2.00 GiB of its quota of 2.00 GiB
    do: compact the history, defragment the members, and then disarm the alarm:
-       etcd-ha etcdctl -i prod.yaml compact 812
-       etcd-ha etcdctl -i prod.yaml defrag --command-timeout=60s
-       etcd-ha etcdctl -i prod.yaml alarm disarm
+       etcd-ha maintain -i prod.yaml
        or write `quota-backend-bytes: 4GiB` into the inventory's
        `etcd.settings`; deploy then raises the quota and disarms the alarm:
        etcd-ha deploy -i prod.yaml

@@ -1,0 +1,32 @@
+//! `etcd-ha maintain`
+
+use crate::cli::context::Context;
+use crate::cli::flags::common::RollingArgs;
+use crate::cli::operation::Operation;
+use crate::cli::operation::run_options::{Confirmation, RunOptions};
+use clap::Args;
+use common::error::{Error, ExitStatus};
+use etcd_ha::operations::Intent;
+
+/// Free space in the database: compact, defragment, and disarm the alarm NOSPACE.
+#[derive(Debug, Args)]
+pub(super) struct Maintain {
+    #[command(flatten)]
+    operation: Operation,
+    #[command(flatten)]
+    rolling: RollingArgs,
+    /// Do not ask before anything changes. Without a terminal, this is the default.
+    #[arg(long)]
+    yes: bool,
+}
+
+impl Maintain {
+    pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
+        let options = RunOptions {
+            rolling: self.rolling,
+            confirmation: if context.may_ask(self.yes) { Confirmation::Changes } else { Confirmation::Never },
+            ..RunOptions::of("maintain", Intent::Maintain)
+        };
+        self.operation.run(&context, options)
+    }
+}

@@ -1,0 +1,43 @@
+//! Decides whether space can be freed now. The tasks decide what is due.
+
+use super::evidence::Halt;
+use super::pass::{Pass, Step};
+use super::request::Request;
+use crate::cluster::gate::{Gate, GateInput, Process, gate};
+use crate::cluster::space::{Database, has_room};
+use crate::cluster::{Change, Cluster};
+use crate::fleet::TaskError;
+use crate::playbook::Playbook;
+use crate::report::human_bytes;
+use common::error::ExitStatus;
+
+/// The only pass. It is refused unless all members are there, since the need of the others is unknown.
+pub(super) fn maintain(request: &Request, cluster: &Cluster<'_>) -> Result<Pass, Halt> {
+    let refuse = |problem: String, hint: &str| Halt::Refused(TaskError::problem(ExitStatus::Refused, problem, hint));
+    let explain = "`etcd-ha explain` checks all members, and names what to repair first";
+    let Some(health) = cluster.members.as_deref() else {
+        return Err(refuse("no member can be asked for the size of its database".to_owned(), explain));
+    };
+    let processes = cluster.observed().map(|(host, facts)| {
+        (host.name.clone(), Process { unit: facts.unit.clone(), stuck: facts.unit.keeps_crashing() })
+    });
+    let input = GateInput { change: Change::Defragment, health, processes: &processes.collect(), quota: None };
+    if let Some(Gate::Refuse { reason, fix }) = cluster.inventory.hosts.first().map(|host| gate(&input, &host.name)) {
+        return Err(refuse(reason, fix.as_deref().unwrap_or(explain)));
+    }
+    let pass = Pass::new(Step::Play, Playbook::built_in("maintain")?, &request.inventory).within(&request.limit);
+    Ok(Pass { warnings: warning(cluster).into_iter().collect(), ..pass })
+}
+
+/// What the plan cannot say about a database that is full, or nearly.
+fn warning(cluster: &Cluster<'_>) -> Option<String> {
+    let databases = cluster.inventory.hosts.iter().filter_map(|host| Database::of(cluster, host));
+    let fullest = databases.max_by_key(|database| (database.refuses_writes, database.in_use))?;
+    if fullest.refuses_writes {
+        let when = "it accepts them again if every database ends below 80 % of its quota";
+        return Some(format!("the database is full, and the cluster refuses writes; {when}"));
+    }
+    let (in_use, quota) = (human_bytes(fullest.in_use), human_bytes(fullest.quota));
+    (!has_room(fullest.in_use, fullest.quota))
+        .then(|| format!("keys and their history take {in_use} of a quota of {quota}; `etcd-ha usage` shows which"))
+}

@@ -1,0 +1,128 @@
+//! `compact`: drops old revisions if nothing else does, or if the database is full.
+
+use crate::cluster::health::MemberHealth;
+use crate::cluster::space::Database;
+use crate::cluster::{Change, Cluster, Needs};
+use crate::fleet::{Fleet, TaskError};
+use crate::host::HostFacts;
+use crate::inventory::Host;
+use crate::tasks::{ControllerTask, Decision, ObservedIn};
+use etcd::client::{CallError, MemberClient};
+use etcd::options::environment_name;
+use serde::Deserialize;
+use tokio::time::Instant;
+
+/// The number of revisions that stay for watches that lag. etcd does not know the age of a revision.
+const KEPT: i64 = 10_000;
+
+const RETENTION: &str = "auto-compaction-retention";
+
+/// Compact the history if nothing else does, or if the database is full.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Compact {
+    /// `None` until [`Compact::informed`] has asked a member that serves.
+    #[serde(skip)]
+    pub(crate) history: Option<History>,
+}
+
+/// The revisions that the cluster has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct History {
+    pub newest: i64,
+    /// Whether there is a revision before the newest.
+    pub has_earlier: bool,
+    /// Whether there are more than twice as many as are kept. So the next run does not compact again at once.
+    pub is_long: bool,
+    /// Whether an API server of Kubernetes compacts it. Another compaction would end that server's watches.
+    pub has_api_server: bool,
+}
+
+impl History {
+    async fn of(member: &MemberClient) -> Result<Self, CallError> {
+        let newest = member.acknowledged_revision().await?;
+        let (has_earlier, is_long, has_api_server) = tokio::try_join!(
+            member.has_revision(newest - 1),
+            member.has_revision(newest - 2 * KEPT),
+            member.has_api_server()
+        )?;
+        Ok(Self { newest, has_earlier, is_long, has_api_server })
+    }
+}
+
+/// Whether the host's member compacts by itself when it leads: by the options of its process or, without those, by the inventory.
+fn compacts_itself(host: &Host, facts: Option<&HostFacts>) -> bool {
+    let (variable, process) = (environment_name(RETENTION), facts.and_then(|facts| facts.process.as_ref()));
+    let retention = match process.map(|process| &process.variables).filter(|variables| !variables.is_empty()) {
+        Some(variables) => variables.iter().find_map(|line| line.strip_prefix(&variable)?.strip_prefix('=')),
+        None => host.settings.get(RETENTION).map(String::as_str),
+    };
+    // `0` and `0h` turn it off.
+    retention.is_some_and(|retention| retention.contains(|c| matches!(c, '1'..='9')))
+}
+
+/// Whether the cluster refuses writes, and free pages alone do not make room.
+fn is_urgent(cluster: &Cluster<'_>) -> bool {
+    let mut databases = cluster.inventory.hosts.iter().filter_map(|host| Database::of(cluster, host));
+    databases.any(|database| database.needs_compaction())
+}
+
+impl Compact {
+    /// The task with the cluster's history, which no other task needs.
+    pub(crate) async fn informed(fleet: &Fleet) -> Result<Self, TaskError> {
+        let members = fleet.standing_cluster(None).await?;
+        let serves = |host: &&Host| members.member(&host.name).is_some_and(MemberHealth::serves);
+        let Some(host) = fleet.inventory.hosts.iter().find(serves) else { return Ok(Self { history: None }) };
+        let history = History::of(&fleet.member(host).await?).await;
+        Ok(Self { history: Some(history.map_err(|source| TaskError::Member { member: host.name.clone(), source })?) })
+    }
+}
+
+impl ControllerTask for Compact {
+    fn needs(&self) -> Needs {
+        Needs { members: true, ..Needs::default() }
+    }
+
+    fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        if cluster.members.as_deref().is_some_and(|members| !members.has_quorum()) {
+            return Ok(Decision::unhealthy("the members have no quorum", ObservedIn::Cluster));
+        }
+        let Some(history) = self.history else { return Ok(Decision::Nothing) };
+        if is_urgent(cluster) {
+            let text = "compact the whole history, since the database is full: watches that lag have to start over";
+            // Members may still be working on the compaction of a run that was killed. The probe waits for that.
+            return Ok(if history.has_earlier { Decision::one(Change::Compact, text) } else { Decision::Probe });
+        }
+        let mut hosts = cluster.inventory.hosts.iter();
+        let is_automatic = hosts.any(|host| compacts_itself(host, cluster.node(host).facts().required().ok()));
+        if is_automatic || history.has_api_server || !history.is_long {
+            return Ok(Decision::Nothing);
+        }
+        let text =
+            format!("compact the history except for the last {KEPT} revisions, and defragment if that frees enough");
+        Ok(Decision::one(Change::Compact, text))
+    }
+
+    /// The members have confirmed it. Clients have written more since then.
+    fn verify(&self, _cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        Ok(Decision::Nothing)
+    }
+
+    async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
+        let Some(History { newest, has_earlier, .. }) = self.history else { return Ok(()) };
+        let revision = if is_urgent(cluster) { newest } else { newest - KEPT };
+        let hosts = || cluster.inventory.hosts.iter().filter(|host| cluster.node(host).serves());
+        if has_earlier {
+            for host in hosts() {
+                fleet.note_begin(host, &fleet.connection(host).await?).await?;
+            }
+        }
+        // Each call waits for one member, which then commits. A member counts pages as free only some commits later.
+        for _ in 0..3 {
+            for host in hosts() {
+                fleet.change_member(host, async |member| member.compact(revision).await).await?;
+            }
+        }
+        fleet.cluster(Some(Instant::now())).await.map(drop)
+    }
+}
