@@ -63,7 +63,7 @@ pub enum Risk {
     Version,
     /// Old revisions, which clients may still want to read or watch.
     History,
-    /// The clients of a member that runs, but serves none for a while. If it leads, all clients.
+    /// The clients of a member that runs, but serves none for a while. If it leads, also the leases of all clients.
     Pause,
 }
 

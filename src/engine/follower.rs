@@ -1,4 +1,4 @@
-//! Lets a member pause only while it does not lead. All writes and the renewals of leases would wait for a leader.
+//! Lets a member pause only while it does not lead. The leader renews the leases of all clients.
 
 use super::step::Steps;
 use super::world::World;
