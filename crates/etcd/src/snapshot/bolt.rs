@@ -12,7 +12,7 @@ use std::io::{self, Read, Seek, SeekFrom};
 const MAGIC: u32 = 0xED0C_DAED;
 const VERSION: u32 = 2;
 /// The length in bytes of the header of a page, of an element and of a bucket.
-const HEADER: usize = 16;
+pub(super) const HEADER: usize = 16;
 /// The length of a meta page's content in bytes.
 const META: usize = 64;
 const BRANCH_PAGE: u16 = 0x01;
@@ -33,6 +33,14 @@ pub(super) enum Item<'a> {
     Entry(&'a [u8], &'a [u8]),
 }
 
+/// The size of a database's pages in bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Extent {
+    pub all: u64,
+    /// The pages that belong to no tree.
+    pub free: u64,
+}
+
 pub(super) fn invalid(problem: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, problem.into())
 }
@@ -49,7 +57,7 @@ pub(super) fn walk<R: Read + Seek>(
     mut source: R,
     size: u64,
     mut visit: impl FnMut(Item<'_>) -> io::Result<()>,
-) -> io::Result<()> {
+) -> io::Result<Extent> {
     let meta = newest_meta(&mut source, size)?;
     let pages = size / meta.page_size;
     if meta.pages > pages {
@@ -74,7 +82,10 @@ pub(super) fn walk<R: Read + Seek>(
             0 => pages.leaf(page, entry.value.get(HEADER..).unwrap_or_default(), previous, &mut visit_entry),
             root => pages.tree(root, 0, previous, &mut visit_entry),
         }
-    })
+    })?;
+    // The first two are meta pages.
+    let free = pages.visited.iter().skip(2).filter(|visited| !**visited).count() as u64;
+    Ok(Extent { all: meta.pages * meta.page_size, free: free * meta.page_size })
 }
 
 fn invalid_size(_: std::num::TryFromIntError) -> io::Error {

@@ -1,7 +1,8 @@
 //! The keys in a snapshot, and the hash that a member with the same data reports (HashKV).
 
-use super::bolt::{self, Item};
+use super::bolt::{self, Extent, Item};
 use super::contents::{SnapshotError, revision};
+use super::usage::{Tally, Usage};
 use crc32c::{crc32c, crc32c_append};
 use prost::Message;
 use semver::Version;
@@ -90,6 +91,19 @@ impl Keyspace {
         })
     }
 
+    /// What fills the database.
+    pub fn usage(&self) -> Result<Usage, SnapshotError> {
+        let mut tally = Tally::default();
+        let extent = entries(&self.file, |bucket, name, entry| {
+            if bucket == b"key" {
+                let is_put = EntryName::try_from(name).is_ok();
+                tally.add(decode::<Key>(entry)?.key, (bolt::HEADER + name.len() + entry.len()) as u64, is_put);
+            }
+            Ok(())
+        })?;
+        Ok(tally.finish(extent))
+    }
+
     /// The hash at the snapshot's newest revision, for a member that is compacted up to this revision (etcd,
     /// `server/storage/mvcc/hash.go`).
     pub fn hash(&self, compacted: i64) -> Result<u32, SnapshotError> {
@@ -134,6 +148,7 @@ impl Keyspace {
                 if bucket == b"key" && current.contains(name) { visit(name, entry) } else { Ok(()) }
             },
         )
+        .map(drop)
     }
 }
 
@@ -152,7 +167,7 @@ fn decode<T: Message + Default>(entry: &[u8]) -> io::Result<T> {
 }
 
 /// Visits bucket, name and value of all entries.
-fn entries(file: &File, mut visit: impl FnMut(&[u8], &[u8], &[u8]) -> io::Result<()>) -> Result<(), SnapshotError> {
+fn entries(file: &File, mut visit: impl FnMut(&[u8], &[u8], &[u8]) -> io::Result<()>) -> Result<Extent, SnapshotError> {
     let mut bucket = Vec::new();
     let walked = bolt::walk(BufReader::with_capacity(4 << 10, file), file.metadata()?.len(), |item| match item {
         Item::Bucket(name) => {

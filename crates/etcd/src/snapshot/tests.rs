@@ -67,7 +67,7 @@ impl Database {
             entries += u64::from(matches!(item, Item::Entry(..)));
             Ok(())
         });
-        result.map(|()| entries).map_err(|error| error.to_string())
+        result.map(|_| entries).map_err(|error| error.to_string())
     }
 
     fn snapshot(mut self) -> Vec<u8> {
