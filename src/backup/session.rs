@@ -107,7 +107,7 @@ impl Opened {
     }
 
     /// Reads the keys on a thread that may block.
-    pub(super) async fn read<T: Send + 'static>(
+    pub(crate) async fn read<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Keyspace) -> Result<T, SnapshotError> + Send + 'static,
     ) -> Result<T, TaskError> {

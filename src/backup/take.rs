@@ -55,7 +55,7 @@ fn without_certificates(error: TaskError) -> TaskError {
 
 impl Backups<'_> {
     /// Downloads a member's snapshot into a temporary file.
-    pub(super) async fn snapshot_of(&self, host: &Host) -> Result<Opened, TaskError> {
+    pub(crate) async fn snapshot_of(&self, host: &Host) -> Result<Opened, TaskError> {
         self.step(format!("taking a snapshot of {}", host.name));
         let Taken { draft, contents, .. } = self.fleet.take_snapshot(host, &self.scratch()).await?;
         Opened::with_contents(format!("snapshot of {}", host.name), draft.path().to_owned(), contents, Some(draft))

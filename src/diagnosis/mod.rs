@@ -10,6 +10,7 @@ pub mod logs;
 mod status;
 pub mod survivors;
 pub mod undo;
+pub mod usage;
 
 #[cfg(test)]
 mod tests;

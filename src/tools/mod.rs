@@ -7,6 +7,7 @@ mod host_keys;
 mod hosts;
 mod logs;
 mod queries;
+mod usage;
 
 pub use etcdctl::CtlError;
 pub use exec::Status;

@@ -1,0 +1,97 @@
+//! Measures what fills the database of a member or a backup.
+
+use super::hosts::Hosts;
+use crate::backup::{Backups, Notice, Opened};
+use crate::cluster::health::{ClusterHealth, MemberHealth};
+use crate::cluster::space::{quota_in_settings, quota_in_use};
+use crate::diagnosis::usage::{Space, has_auto_compaction};
+use crate::fleet::{TaskError, main_cluster};
+use common::error::{Error, ExitStatus};
+use etcd::client::Report;
+use etcd::snapshot::Keyspace;
+use std::cmp::Reverse;
+use tokio::sync::watch;
+
+impl Hosts {
+    /// Reads the backup of this name, or else a member's snapshot. `stop` ends it at once.
+    pub async fn usage(
+        &self,
+        backup: Option<&str>,
+        tell: &dyn Fn(Notice),
+        stop: watch::Receiver<bool>,
+    ) -> Result<Space, Error> {
+        self.with_backups(tell, stop, async |backups| match backup {
+            Some(name) => Ok(self.space_in(&backups.open_to_read(name).await?).await?),
+            None => Ok(self.space_of_member(backups).await?),
+        })
+        .await
+    }
+
+    /// Measures a snapshot, against the inventory's lowest quota.
+    async fn space_in(&self, opened: &Opened) -> Result<Space, TaskError> {
+        let settings = || self.inventory().hosts.iter().map(|host| &host.settings);
+        Ok(Space {
+            source: opened.name.clone(),
+            revision: opened.contents.newest,
+            usage: opened.read(Keyspace::usage).await?,
+            quota: settings().map(quota_in_settings).min().unwrap_or_default(),
+            largest: 0,
+            alarm: false,
+            auto_compaction: settings().all(has_auto_compaction),
+        })
+    }
+
+    async fn space_of_member(&self, backups: &Backups<'_>) -> Result<Space, TaskError> {
+        let members = self.fleet.standing_cluster(None).await?;
+        let (name, report) = source(&members)?;
+        let host = self.inventory().hosts.iter().find(|host| host.name == name);
+        let host = host.ok_or_else(|| TaskError::Unobserved { host: name.to_owned() })?;
+        let space = self.space_in(&backups.snapshot_of(host).await?).await?;
+        // The inventory may have a quota that is not deployed yet.
+        let facts = self.fleet.facts(host).await.ok();
+        let variables = facts.as_ref().and_then(|facts| facts.process.as_ref()).map(|process| &process.variables);
+        let quota = match variables.filter(|variables| !variables.is_empty()) {
+            None => report.status.db_quota.unwrap_or(space.quota),
+            variables => quota_in_use(Some(report), variables),
+        };
+        Ok(Space { quota, largest: members.largest_database(), alarm: members.is_full(), ..space })
+    }
+}
+
+/// The host to read from: that of the serving follower with the largest database, if there is one. Unlike for a backup, a
+/// member without a leader will do.
+fn source(members: &ClusterHealth) -> Result<(&str, &Report), TaskError> {
+    let main = main_cluster(members);
+    let answers = members.members.iter().filter_map(|member| Some((member, member.probe.report.as_ref().ok()?)));
+    // A learner sends no snapshot.
+    let best = answers.filter(|(_, report)| !report.status.learner).min_by_key(|(member, Report { status, .. })| {
+        (Some(status.cluster) != main, !member.serves(), status.leader == Some(status.member), Reverse(status.db_size))
+    });
+    best.map(|(member, report)| (member.probe.host.as_str(), report)).ok_or_else(|| {
+        let states: Vec<String> = members.members.iter().map(MemberHealth::line).collect();
+        let problem = format!("no member can send its database:\n    {}", states.join("\n    "));
+        let hint = "`etcd-ha explain` says what to repair; `etcd-ha usage latest` reads the newest backup instead";
+        TaskError::problem(ExitStatus::Unhealthy, problem, hint)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::testing::State::*;
+    use crate::cluster::testing::cluster;
+
+    #[test]
+    fn a_follower_is_read_if_one_serves() {
+        for (states, want) in [
+            (&[Leads, Follows, Follows][..], Some("node02")),
+            (&[Leads, NoLeader, Follows], Some("node03")),
+            (&[Elsewhere, Leads, Follows], Some("node03")),
+            (&[Leads], Some("node01")),
+            (&[Down, NoLeader, Down], Some("node02")),
+            (&[Down, Down, Down], None),
+        ] {
+            assert_eq!(source(&cluster(states)).ok().map(|(host, _)| host), want);
+        }
+    }
+}
