@@ -227,12 +227,7 @@ fn reported<T: ToString>(member: &MemberStatus, value: impl Fn(&Status) -> T) ->
 
 /// Whether the table highlights anything, or has a line about a problem.
 pub(super) fn has_warnings(status: &ClusterStatus) -> bool {
-    let is_filling = |member: &MemberStatus| {
-        member.report.as_ref().is_some_and(|report| !has_room(report.status.db_size, member.quota))
-    };
-    !notes(status).is_empty()
-        || status.members.iter().any(is_filling)
-        || status.backups.as_ref().is_some_and(|backups| backups.overdue)
+    !notes(status).is_empty() || status.backups.as_ref().is_some_and(|backups| backups.overdue)
 }
 
 /// One line per problem.
@@ -260,7 +255,20 @@ fn notes(status: &ClusterStatus) -> Vec<String> {
             notes.push(format!("{name} differs from the inventory: {}", differences.join("; ")));
         }
     }
+    notes.extend(filling(status));
     notes
+}
+
+/// One line for all databases that have reached 80 % of their quota.
+fn filling(status: &ClusterStatus) -> Option<String> {
+    let share = |member: &MemberStatus| {
+        let size = member.report.as_ref()?.status.db_size;
+        let percent = (u128::from(size) * 100).checked_div(member.quota.into())?;
+        (!has_room(size, member.quota)).then(|| format!("{} ({} %)", name(member), percent.max(80)))
+    };
+    let members: Vec<String> = status.members.iter().filter_map(share).collect();
+    let advice = "`etcd-ha usage` shows what fills it";
+    (!members.is_empty()).then(|| format!("the database is near or at its quota on {}; {advice}", members.join(", ")))
 }
 
 #[cfg(test)]
@@ -323,6 +331,19 @@ mod tests {
             members: (1..=3).map(member).collect(),
             problems: vec![],
             at: NOW,
+        }
+    }
+
+    #[test]
+    fn a_database_at_80_percent_of_its_quota_is_a_warning() {
+        let line = "the database is near or at its quota on node01 (80 %), node03 (104 %); `etcd-ha usage` shows what fills it";
+        for (sizes, want) in [([79, 79, 79], vec![]), ([80, 79, 104], vec![line])] {
+            let mut status = healthy();
+            for (member, size) in status.members.iter_mut().zip(sizes) {
+                (member.report.as_mut().unwrap().status.db_size, member.quota) = (size << 20, 100 << 20);
+            }
+            assert_eq!(notes(&status), want);
+            assert_eq!(has_warnings(&status), !want.is_empty());
         }
     }
 
