@@ -1,6 +1,6 @@
 //! `etcd-ha backup`
 
-mod escapes;
+pub(super) mod escapes;
 mod keys;
 mod stored;
 

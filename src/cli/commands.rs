@@ -59,6 +59,7 @@ commands! {
     status::Status,
     health::Health,
     explain::Explain,
+    usage::Usage,
     logs::Logs,
     history::History,
     connect::Connect,

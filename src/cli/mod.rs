@@ -47,6 +47,7 @@ mod terminal;
 mod timings;
 mod topics;
 mod upgrade;
+mod usage;
 mod user_name;
 mod who;
 

@@ -12,7 +12,7 @@ const LEADING: [(&str, &[&str]); 2] =
 const MORE: [(&str, &[&str]); 4] = [
     ("data", &["backup", "restore", "recover", "maintain"]),
     ("members", &["replace", "remove", "restart", "reboot", "stop", "start", "rollback", "drill", "destroy"]),
-    ("look", &["plan", "health", "logs", "history", "certs"]),
+    ("look", &["plan", "health", "usage", "logs", "history", "certs"]),
     ("tools", &["etcdctl", "exec", "playbook", "ssh", "help"]),
 ];
 

@@ -18,6 +18,7 @@ mod operations;
 mod queries;
 mod trust;
 mod upgrade;
+mod usage;
 
 use assert_cmd::Command;
 use etcd_ha::inventory::Inventory;

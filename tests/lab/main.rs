@@ -68,6 +68,7 @@ mod status;
 mod surroundings;
 mod terminal;
 mod upgrades;
+mod usage;
 mod waiting;
 mod writer;
 mod wrong_data;
@@ -101,6 +102,7 @@ fn main() -> ExitCode {
         backups::a_backup_is_proven_and_a_bad_one_is_refused,
         retention::the_last_good_backup_outlives_damage_wipes_and_wrong_keys,
         hashes::our_hash_is_that_of_etcd,
+        usage::the_shares_follow_writes_and_a_compaction,
         backups::backups_reach_s3_and_ssh_targets_that_restart,
         schedule::an_accepted_schedule_produces_backups,
         schedule::repairs_set_up_the_timer_despite_a_broken_target,

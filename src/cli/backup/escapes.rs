@@ -3,7 +3,7 @@
 use data_encoding::HEXLOWER_PERMISSIVE;
 
 /// One line that no other key has: `\\` for a backslash, and `\xNN` for each byte of what cannot be seen.
-pub(super) fn escape(key: &[u8]) -> String {
+pub(in crate::cli) fn escape(key: &[u8]) -> String {
     let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("\\x{byte:02x}")).collect::<String>();
     let mut text = String::new();
     for chunk in key.utf8_chunks() {
