@@ -2,7 +2,7 @@
 
 use super::restore::{Action, LastRestore, Unfinished};
 use super::{Cluster, HostNode};
-use crate::host::Stage;
+use crate::host::{HostRestore, RestoreRecord, Stage};
 
 impl Cluster<'_> {
     #[must_use]
@@ -20,6 +20,14 @@ impl Cluster<'_> {
             others.record == last.record && (others.is_at(Stage::Done) || others.is_at(Stage::Undone))
         };
         last.unfinished().filter(|_| !LastRestore::on(staying.map(|(_, facts)| facts)).is_some_and(is_complete))
+    }
+
+    /// Whether every observed host has the data of this restore, and the inventory has its version. It can go on then.
+    #[must_use]
+    pub fn has_all_restored_data(&self, record: &RestoreRecord) -> bool {
+        let has_data = |own: &HostRestore| own.record == *record && own.has_data;
+        record.version == self.inventory.version
+            && self.observed().all(|(_, facts)| facts.restore.as_ref().is_some_and(has_data))
     }
 
     /// Whether the members still have the data that the restore or undo of this run replaces, and clients may have written to it.

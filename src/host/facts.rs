@@ -360,6 +360,14 @@ pub struct Space {
     pub free_inodes: Option<u64>,
 }
 
+impl Space {
+    /// Whether there is no room for one more request, which can have 1 MiB (etcd's `--max-request-bytes`).
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        self.free < 1 << 20 || self.free_inodes == Some(0)
+    }
+}
+
 /// A file, folder or link.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FileState {

@@ -201,10 +201,7 @@ impl Decision<'_> {
         if let Some(last) = &last
             && let Some(unfinished) = last.unfinished()
         {
-            let has_data = |(_, facts): (_, &HostFacts)| {
-                facts.restore.as_ref().is_some_and(|own| own.record == *last.record && own.has_data)
-            };
-            let can_go_on = cluster.observed().all(has_data) && last.record.version == cluster.inventory.version;
+            let can_go_on = cluster.has_all_restored_data(last.record);
             let must_begin_anew = name.is_some() && (last.is_stranded() || (again && !can_go_on));
             let is_same = || match name {
                 Some(name) if name != last.record.source => open(name).map(|file| file.sha256 == last.record.sha256),

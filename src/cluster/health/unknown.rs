@@ -50,7 +50,7 @@ impl ClusterHealth {
     }
 
     /// The same with the members' IDs.
-    pub(in crate::cluster) fn outside(&self) -> Vec<(MemberId, UnknownHost)> {
+    pub(crate) fn outside(&self) -> Vec<(MemberId, UnknownHost)> {
         let host = |(member, problem): (&Listed, &Problem)| {
             let url: MemberUrl = member.peer_urls.first()?.parse().ok()?;
             let is_taken = member.name.is_empty() || self.member(&member.name).is_some();

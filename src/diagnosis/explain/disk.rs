@@ -9,10 +9,6 @@ use crate::report::human_bytes;
 /// The kind of the finding.
 pub(super) const DISK_FULL: &str = "disk-full";
 
-/// A disk with less free space than this, in bytes, counts as full. One request can be that large (etcd's
-/// `--max-request-bytes`).
-const MIN_SPACE: u64 = 1 << 20;
-
 /// The usage of the disk with the data directory.
 pub(super) fn usage(host: &Host, found: &HostView) -> Option<String> {
     let Space { free, mount, free_inodes, .. } = found.facts.space.get(&host.paths.data)?;
@@ -27,7 +23,7 @@ pub(super) fn usage(host: &Host, found: &HostView) -> Option<String> {
 /// The finding if the disk with the data directory is full, even if the member has not noticed it yet.
 pub(super) fn full(view: &ClusterView, host: &Host, found: &HostView) -> Option<Finding> {
     let space = found.facts.space.get(&host.paths.data)?;
-    if space.free >= MIN_SPACE && space.free_inodes != Some(0) {
+    if !space.is_full() {
         return None;
     }
     let down = (!found.facts.unit.ready()).then(|| found.unit_state());
