@@ -54,6 +54,7 @@ impl Decision<'_> {
             Intent::Deploy { playbook, upgrade, prune } => self.deploy(playbook, upgrade, *prune)?,
             Intent::Remove { host, forget } => vec![self.remove(host, *forget)?],
             Intent::Replace { host, with } => self.replace(host, with.as_ref())?,
+            Intent::Repair => vec![self.repair()?],
             Intent::Restore { data, without } => vec![self.restore(data, without)?],
         })
     }

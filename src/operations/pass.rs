@@ -1,5 +1,6 @@
 //! One run of a playbook, on the way to a request.
 
+use super::repair::Fix;
 use crate::cluster::restore::{Action, Restore};
 use crate::inventory::Inventory;
 use crate::playbook::Playbook;
@@ -40,6 +41,8 @@ pub enum Step {
     Join(String),
     /// This host's member has left the cluster.
     Leave(String),
+    /// This remedy was tried for these hosts. If it has failed, another one may still help.
+    Repair(Fix, Vec<String>),
     /// The restore with this number and this snapshot is done, undone or cancelled.
     Restore { action: Action, number: u64, sha256: String },
 }
@@ -63,6 +66,13 @@ pub struct Edit {
     pub by_hand: String,
     /// What the user is told afterwards.
     pub notes: Vec<String>,
+}
+
+impl Step {
+    /// Whether it is a remedy that changes something.
+    pub(super) fn repairs(&self) -> bool {
+        matches!(self, Self::Repair(fix, _) if *fix != Fix::Wait)
+    }
 }
 
 impl Scope {

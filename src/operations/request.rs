@@ -46,6 +46,8 @@ pub enum Intent {
         host: String,
         with: Option<NamedHost>,
     },
+    /// Do all that loses nothing, until the cluster is healthy.
+    Repair,
     /// Replace the data on the inventory's hosts. Those in `without` are gone, and not among them.
     Restore {
         data: Data,

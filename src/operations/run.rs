@@ -7,10 +7,10 @@ use super::pass::{Pass, Scope, Step};
 use super::request::Request;
 use super::site::{Site, User};
 use crate::cluster::gate::GateFn;
-use crate::engine::{Ask, Engine, Failure, World as _};
+use crate::engine::{Ask, Engine, Failure, Run, World as _};
 use crate::fleet::TaskError;
 use crate::report::{self, Event, Reporter};
-use common::error::{Explain as _, line};
+use common::error::{ExitStatus, Explain as _, line};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -186,6 +186,8 @@ impl<S: Site, U: User> Runner<'_, S, U> {
         let loses = matches!(pass.step, Step::Leave(_) | Step::Restore { .. });
         match &self.consent {
             Consent::All => false,
+            // The plan of a repair that only waits has nothing to ask about.
+            Consent::Steps(steps) if pass.step.repairs() => !steps.iter().any(Step::repairs),
             Consent::Steps(steps) => loses && !steps.contains(&pass.step),
             Consent::Copy(agreed) => self.evidence.snapshot.as_ref().is_none_or(|(origin, _)| origin != agreed),
         }
@@ -200,6 +202,9 @@ impl<S: Site, U: User> Runner<'_, S, U> {
             if !self.user.confirm(&preview).await? {
                 outcome.run.add(preview.run);
                 return Ok(false);
+            }
+            if let Consent::Steps(steps) = &mut self.consent {
+                steps.push(pass.step.clone());
             }
         }
         for message in pass.warnings.iter().cloned() {
@@ -216,7 +221,13 @@ impl<S: Site, U: User> Runner<'_, S, U> {
             self.site.begin(&pass).await;
         }
         self.play(pass.clone(), outcome).await?;
-        if !outcome.run.failures.is_empty() || outcome.run.stopped_in.is_some() {
+        if matches!(pass.step, Step::Repair(..)) && !outcome.dry && self.may_go_on(&outcome.run) {
+            // The next decision is about all hosts, and about what this pass has done to the others.
+            self.site.enter(&Scope::of(&self.request.inventory)).await?;
+            for host in &self.request.inventory.hosts {
+                self.site.world().forget(host, true).await;
+            }
+        } else if !outcome.run.failures.is_empty() || outcome.run.stopped_in.is_some() {
             return Ok(false);
         }
         if !outcome.dry {
@@ -224,6 +235,12 @@ impl<S: Site, U: User> Runner<'_, S, U> {
         }
         self.evidence.done.push(pass.step);
         Ok(outcome.not_recorded.is_none())
+    }
+
+    /// Whether the user has not stopped the run, and it still has its locks.
+    fn may_go_on(&self, run: &Run) -> bool {
+        let has_lost_lock = run.failures.iter().any(|failure| failure.source.is_of_lock());
+        !*self.settings.stop.borrow() && run.exit() != ExitStatus::Interrupted && !has_lost_lock
     }
 
     /// Has the engine run the pass's playbook, and adds the result.

@@ -1,5 +1,6 @@
 //! The passes of each intent, as tables.
 
+mod repairs;
 mod restores;
 
 use super::*;
@@ -62,6 +63,7 @@ fn said(scene: &Scene, intent: Intent) -> String {
         Step::Prepare(host) => format!("prepare {host}"),
         Step::Join(host) => format!("join {host}"),
         Step::Leave(host) => format!("leave {host}"),
+        Step::Repair(fix, hosts) => format!("{fix:?} {}", hosts.join(",")),
         Step::Restore { action, number, .. } => format!("{action:?} {number}"),
     };
     decide(scene, intent, None)

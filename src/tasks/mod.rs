@@ -26,6 +26,7 @@ pub use decision::{Decision, ObservedIn, Summary, TextDiff, Waiting};
 pub use entry::{Entry, TaskKind};
 pub use general::template::VARIABLES;
 pub use install::rollback::{BUSY, GRACE, roll_back, rolled_back};
+pub(crate) use membership::remove_member::unusable;
 pub(crate) use restore::discard_old_data::DiscardOldData;
 pub(crate) use service::compact::Compact;
 pub use service::move_leadership::successor;

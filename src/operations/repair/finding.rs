@@ -1,0 +1,104 @@
+//! What is wrong with a cluster, and what helps.
+
+use crate::inventory::Host;
+
+/// A remedy that loses nothing. Those that others depend on come first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fix {
+    RenewCertificates,
+    Start,
+    RollBack,
+    RestoreFiles,
+    Restart,
+    Wait,
+    /// Removes a member that the inventory lacks and that never started.
+    CancelJoin,
+    Remove,
+    Disarm,
+    Rebuild,
+    FreeSpace,
+}
+
+impl Fix {
+    pub(super) fn describe(self) -> &'static str {
+        match self {
+            Self::RenewCertificates => "renew them",
+            Self::Start => "start it",
+            Self::RollBack => "roll that change back",
+            Self::RestoreFiles => "give it its files again",
+            Self::Restart => "restart it",
+            Self::Wait => "wait for it",
+            Self::CancelJoin => "take it off the member list",
+            Self::Remove => "remove it, and put its data aside; a new member follows once all other voters serve",
+            Self::FreeSpace => "compact and defragment the database, and disarm the alarm if that makes room",
+            Self::Disarm => "disarm the alarm",
+            Self::Rebuild => "give the host a member with the data of the others; old data is kept aside",
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Remedy {
+    Run(Fix),
+    /// May lose data or service: the arguments of a command, and what it loses.
+    Choose(String, String),
+    /// What a person has to do.
+    Outside(String),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Finding {
+    /// The host or, as `NAME=ADDRESS`, the member. Empty if it concerns the whole cluster.
+    pub subject: String,
+    pub cause: String,
+    /// The one that loses least comes first. None if only the remedy of another finding helps.
+    pub remedies: Vec<Remedy>,
+}
+
+impl Finding {
+    pub fn on(host: &Host, cause: impl Into<String>) -> Self {
+        Self { subject: host.name.clone(), ..Self::new(cause) }
+    }
+
+    pub fn new(cause: impl Into<String>) -> Self {
+        Self { subject: String::new(), cause: cause.into(), remedies: Vec::new() }
+    }
+
+    pub fn run(mut self, fixes: impl IntoIterator<Item = Fix>) -> Self {
+        self.remedies.extend(fixes.into_iter().map(Remedy::Run));
+        self
+    }
+
+    pub fn choose(mut self, command: impl Into<String>, loss: impl Into<String>) -> Self {
+        self.remedies.push(Remedy::Choose(command.into(), loss.into()));
+        self
+    }
+
+    pub fn outside(mut self, step: impl Into<String>) -> Self {
+        self.remedies.push(Remedy::Outside(step.into()));
+        self
+    }
+
+    /// The first remedy that needs no decision.
+    pub fn fix(&self) -> Option<Fix> {
+        self.remedies.iter().find_map(|remedy| if let Remedy::Run(fix) = remedy { Some(*fix) } else { None })
+    }
+
+    pub fn headline(&self) -> String {
+        if self.subject.is_empty() { self.cause.clone() } else { format!("{}: {}", self.subject, self.cause) }
+    }
+
+    /// Whole lines: the cause, and what `repair` does or else what the user can do.
+    pub fn text(&self) -> String {
+        let step = |remedy: &Remedy| match remedy {
+            Remedy::Run(fix) => format!("repair: {}", fix.describe()),
+            Remedy::Choose(command, loss) => format!("choice: `etcd-ha {command}` {loss}"),
+            Remedy::Outside(step) => format!("by hand: {step}"),
+        };
+        let steps: Vec<String> = match self.fix() {
+            Some(fix) => vec![step(&Remedy::Run(fix))],
+            None => self.remedies.iter().map(step).collect(),
+        };
+        steps.iter().fold(self.headline() + "\n", |text, step| format!("{text}    {step}\n"))
+    }
+}

@@ -1,0 +1,169 @@
+//! What is wrong with the member on one host.
+
+use super::finding::{Finding, Fix};
+use crate::cluster::bootstrap::Found;
+use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
+use crate::cluster::strays::{forced_out, strays};
+use crate::cluster::{Cluster, Fact, HostNode, MemberState, Reason};
+use crate::host::{HostFacts, HostLayout};
+use crate::inventory::Host;
+use crate::tasks::{crash_cause, unusable};
+use etcd::client::CallError;
+
+const NETWORK: &str = "check the network between it and the other hosts: `etcd-ha check`, `etcd-ha explain`";
+
+/// Why the host needs a new member, if it does.
+pub(super) fn needs_new_member(node: &HostNode<'_>) -> Option<String> {
+    let is_stray = || strays(&node.cluster.found()).contains_key(&node.host.name);
+    let crash = || crash_cause(node.facts).filter(|cause| cause.needs_new_member);
+    Some(match (unusable(node), node.member_state()) {
+        (Some((_, why)), _) => format!("its member {why}"),
+        (_, MemberState::Removed(_) | MemberState::New) => "the cluster has no member for it".to_owned(),
+        (_, MemberState::Added(_) | MemberState::Learner(_)) => "its member has not finished joining".to_owned(),
+        (_, MemberState::Unknown) if is_stray() => "its data belongs to a separate cluster".to_owned(),
+        (_, MemberState::Unknown) if !node.facts.can_start() || Found::on(node.host, node.facts).is_lost() => {
+            "its member has lost its data".to_owned()
+        }
+        (_, MemberState::Unknown) => format!("its member cannot start: {}", crash()?.cause),
+        (_, MemberState::Voter(_) | MemberState::Lost { .. }) => return None,
+    })
+}
+
+/// The finding on a host of the cluster, unless its member is in order.
+pub(super) fn finding(cluster: &Cluster<'_>, members: &ClusterHealth, host: &Host) -> Option<Finding> {
+    let facts = match cluster.node(host).facts() {
+        Fact::Known(facts) => facts,
+        Fact::Unknown(why) => return Some(unreachable(host, &why)),
+    };
+    let node = HostNode { cluster, host, facts, turn: None, probe: None };
+    if let Some(finding) = blocked(host, facts) {
+        return Some(finding);
+    }
+    if let Some(why) = needs_new_member(&node) {
+        return Some(new_member(&node, members, Finding::on(host, why)));
+    }
+    let issue = node.member().and_then(|member| member.issue.as_ref());
+    let has_files = facts.unit_text.is_some() && facts.environment.is_some() && has_release(facts);
+    let logs = format!("`etcd-ha explain` and `etcd-ha logs {}` may show the cause", host.name);
+    Some(if !has_files {
+        Finding::on(host, "its unit, configuration or release is missing").run([Fix::RestoreFiles]).outside(logs)
+    } else if facts.unit.keeps_crashing() && !(facts.unit.crashed() && facts.unit.comes_up()) {
+        crashing(host, facts, logs)
+    } else if facts.unit.stopped() {
+        Finding::on(host, "its member is stopped").run([Fix::Start]).outside(logs)
+    } else {
+        match issue {
+            None if facts.unit.enabled != "enabled" => {
+                Finding::on(host, "a reboot would not start its member").run([Fix::Start]).outside(logs)
+            }
+            None | Some(HealthIssue::Alarm(_)) => return None,
+            Some(issue @ HealthIssue::Unreachable(CallError::Tls(_))) => {
+                Finding::on(host, format!("its certificates are not accepted: {issue}"))
+                    .run([Fix::RestoreFiles])
+                    .outside(logs)
+            }
+            Some(HealthIssue::Unreachable(CallError::Timeout { .. })) if facts.unit.ready() => {
+                let restart =
+                    format!("`etcd-ha exec {} -- systemctl restart {}` needs no quorum", host.name, host.service);
+                Finding::on(host, "its member runs, but does not answer").run([Fix::Restart]).outside(restart)
+            }
+            Some(issue) => {
+                Finding::on(host, format!("its member does not serve: {issue}")).run([Fix::Wait]).outside(NETWORK)
+            }
+        }
+    })
+}
+
+/// What keeps a restore from finishing on the host. Its member cannot be asked meanwhile.
+pub(super) fn obstacle(cluster: &Cluster<'_>, host: &Host) -> Option<Finding> {
+    let facts = match cluster.node(host).facts() {
+        Fact::Known(facts) => facts,
+        Fact::Unknown(why) => return Some(unreachable(host, &why)),
+    };
+    let others_are_ready = cluster.observed().any(|(_, other)| other.unit.ready());
+    match blocked(host, facts) {
+        None if facts.unit.keeps_crashing() => Some(
+            Finding::on(host, "its member does not stay up")
+                .outside(format!("`etcd-ha logs {}` may show the cause", host.name)),
+        ),
+        None if facts.unit.runs() && !facts.unit.ready() && others_are_ready => {
+            Some(Finding::on(host, "its member is not ready").outside(NETWORK))
+        }
+        finding => finding,
+    }
+}
+
+fn unreachable(host: &Host, why: &Reason) -> Finding {
+    let step = "bring the host back. If it is gone for good, `etcd-ha replace HOST --with NAME=ADDRESS` moves its member to a new one \
+                while the others have a quorum";
+    Finding::on(host, format!("the host cannot be reached: {why}")).outside(step)
+}
+
+fn has_release(facts: &HostFacts) -> bool {
+    let release = facts.generation().and_then(|generation| facts.releases.get(generation.release()?));
+    facts.has_layout1() || release.is_some_and(|release| release.whole)
+}
+
+/// A fault of the host that no change of the member repairs.
+fn blocked(host: &Host, facts: &HostFacts) -> Option<Finding> {
+    let unit = HostLayout::of(host).unit;
+    let (cause, step) = if let Some(space) = facts.space.get(&host.paths.data).filter(|space| space.is_full()) {
+        (
+            "the disk with its data is full".to_owned(),
+            format!("free some space on {}, but keep {}/member", space.mount, host.paths.data),
+        )
+    } else if facts.unit.load == "masked" {
+        (format!("{unit} is masked"), format!("`etcd-ha exec {} -- systemctl unmask {unit}`", host.name))
+    } else if let Some(other) = facts.other_etcd.as_ref().filter(|other| other.uses_data) {
+        ("another etcd uses its data".to_owned(), format!("stop process {}, unless something needs it", other.process))
+    } else {
+        // A new member would write below the mount point, and not to the disk.
+        let cause = crash_cause(facts).filter(|cause| cause.name == "not-mounted")?;
+        (cause.cause.to_owned(), cause.next.to_owned())
+    };
+    Some(Finding::on(host, cause).outside(step))
+}
+
+fn crashing(host: &Host, facts: &HostFacts, logs: String) -> Finding {
+    let Some(cause) = crash_cause(facts).filter(|_| facts.unconfirmed().is_none()) else {
+        let finding = Finding::on(host, "its member does not stay up");
+        let fixes = if facts.unconfirmed().is_some() {
+            [Fix::RollBack, Fix::RestoreFiles]
+        } else {
+            [Fix::RestoreFiles, Fix::Wait]
+        };
+        return finding.run(fixes).outside(logs);
+    };
+    Finding::on(host, format!("its member does not stay up: {}", cause.cause))
+        .run([Fix::RestoreFiles])
+        .outside(cause.next)
+}
+
+/// Adds how the host gets a new member. That loses nothing only if a majority has all data without it.
+fn new_member(node: &HostNode<'_>, members: &ClusterHealth, finding: Finding) -> Finding {
+    let (name, state) = (&node.host.name, node.member_state());
+    if !members.has_quorum() || members.undecided().is_some() {
+        return finding;
+    }
+    let replace =
+        |finding: Finding| finding.choose(format!("replace {name}"), "loses the writes that only this host has");
+    // The only member may have been forced into a cluster of its own, with older data.
+    if matches!(state, MemberState::Removed(_)) && members.list().len() == 1 && node.facts.has_data() {
+        return match forced_out(&node.cluster.found(), members) {
+            Some(advice) => replace(finding.outside(advice)),
+            None => replace(finding),
+        };
+    }
+    let is_other = |member: &&MemberHealth| member.probe.host != *name && members.votes(member);
+    let others_serve =
+        members.members.iter().filter(is_other).all(MemberHealth::serves) && members.lost_unknown_voter().is_none();
+    let other_learner = members
+        .list()
+        .iter()
+        .any(|member| member.learner && node.cluster.node(node.host).listed() != Fact::Known(Some(member.id)));
+    let is_wrong = members.with_wrong_data().any(|member| member.probe.host == *name);
+    let can_join = others_serve && !other_learner;
+    let leaves_first = unusable(node).is_some() && (is_wrong || !can_join);
+    let finding = finding.run(leaves_first.then_some(Fix::Remove)).run(can_join.then_some(Fix::Rebuild));
+    if can_join { finding.outside("see why the attempt above failed") } else { finding }
+}

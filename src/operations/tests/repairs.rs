@@ -1,0 +1,64 @@
+//! The first pass of a repair, or its advice.
+
+use super::*;
+use crate::cluster::testing::State::{Alarm, Learner, NoLeader};
+use common::error::Explain as _;
+
+fn lose_data(facts: &mut HostFacts) {
+    stop(facts);
+    facts.data = None;
+}
+
+/// The scene with this change on a host.
+fn on(mut scene: Scene, host: &str, change: fn(&mut HostFacts)) -> Scene {
+    change(Arc::make_mut(scene.facts.get_mut(host).unwrap()));
+    scene
+}
+
+/// The first pass after these, or the advice.
+fn next(scene: &Scene, done: &[(Fix, &str)]) -> String {
+    let inventory = Arc::new(scene.inventory.clone());
+    let request = Request { inventory, limit: Vec::new(), intent: Intent::Repair, dry_run: false, nonce: 7 };
+    let done = done.iter().map(|(fix, host)| Step::Repair(*fix, vec![(*host).to_owned()])).collect();
+    let mut evidence = Evidence { done, logs: Some(scene.wals.clone()), ..Evidence::default() };
+    evidence.needs.hashes = true;
+    evidence.answers.extend(scene.inventory.hosts.iter().map(|host| (OtherHost::of(host), None)));
+    match next_pass(&request, &scene.cluster(), &evidence).passes {
+        Ok(passes) => format!("{:?}", passes[0].step),
+        Err(Halt::Refused(error)) => error.hint().unwrap(),
+        Err(Halt::Needs(need)) => panic!("{need:?}"),
+    }
+}
+
+#[test]
+fn what_loses_nothing_runs_and_the_rest_is_advice() {
+    let with = |states: &[State]| Scene::deployed().members(states);
+    let first_down = || with(&[Down, Leads, Follows]);
+    let full = |facts: &mut HostFacts| facts.space.values_mut().for_each(|space| space.free = 0);
+    let two_down = || with(&[Down, Down, NoLeader]).facts(lose_data);
+    for (what, scene, done, want) in [
+        ("a healthy cluster", with(&[Leads, Follows, Follows]), &[][..], "Play"),
+        ("a stopped member", first_down().facts(stop), &[], r#"Repair(Start, ["node01"])"#),
+        ("it did not start", first_down().facts(stop), &[(Fix::Start, "node01")], "by hand: `etcd-ha explain`"),
+        ("a lost disk", first_down().facts(lose_data), &[], r#"Repair(Rebuild, ["node01"])"#),
+        ("a learner", with(&[Learner, Leads, Follows]), &[], r#"Repair(Rebuild, ["node01"])"#),
+        ("a full disk", first_down().facts(lose_data).facts(full), &[], "by hand: free some space"),
+        ("a silent host", first_down().unobserved("node01"), &[], "by hand: bring the host back"),
+        ("a lost disk and a stopped member", on(two_down(), "node02", stop), &[], r#"Repair(Start, ["node02"])"#),
+        ("two lost disks", on(two_down(), "node02", lose_data), &[], "choice: `etcd-ha recover"),
+        ("a lost disk and a silent host", two_down().unobserved("node02"), &[], "--without node02` loses"),
+        ("a full database", with(&[Leads, Follows, Alarm("NOSPACE")]), &[], "Repair(FreeSpace"),
+    ] {
+        let said = next(&scene, done);
+        assert!(said.contains(want), "{what}: {said}");
+    }
+}
+
+#[test]
+fn a_new_member_gets_the_version_and_the_settings_that_run() {
+    let mut scene = Scene::deployed().members(&[Down, Leads, Follows]).facts(lose_data).wanting_version("3.5.30");
+    scene.inventory.hosts.iter_mut().for_each(|host| _ = host.settings.insert("log-level".into(), "warn".into()));
+    let inventory = decide(&scene, Intent::Repair, None).0.unwrap().remove(0).scope.inventory;
+    assert_eq!(inventory.version.to_string(), "3.5.16");
+    assert!(inventory.hosts.iter().all(|host| host.settings.is_empty()));
+}
