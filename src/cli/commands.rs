@@ -47,6 +47,7 @@ commands! {
     restore::Restore,
     recover::Recover,
     maintain::Maintain,
+    repair::Repair,
     replace::Replace,
     reboot::Reboot,
     remove::Remove,

@@ -33,6 +33,7 @@ mod query;
 mod reboot;
 mod recover;
 mod remove;
+mod repair;
 mod replace;
 mod restart;
 mod restore;

@@ -11,7 +11,7 @@ const LEADING: [(&str, &[&str]); 2] =
 /// The subcommands that are only named, in groups.
 const MORE: [(&str, &[&str]); 4] = [
     ("data", &["backup", "restore", "recover", "maintain"]),
-    ("members", &["replace", "remove", "restart", "reboot", "stop", "start", "rollback", "drill", "destroy"]),
+    ("members", &["repair", "replace", "remove", "restart", "reboot", "stop", "start", "rollback", "drill", "destroy"]),
     ("look", &["plan", "health", "usage", "logs", "history", "certs"]),
     ("tools", &["etcdctl", "exec", "playbook", "ssh", "help"]),
 ];

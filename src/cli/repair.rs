@@ -1,0 +1,48 @@
+//! `etcd-ha repair`
+
+use crate::cli::context::Context;
+use crate::cli::flags::common::RollingArgs;
+use crate::cli::flags::provisioning::Provisioning;
+use crate::cli::operation::Operation;
+use crate::cli::operation::run_options::{Confirmation, RunOptions};
+use clap::Args;
+use common::error::{Error, ExitStatus};
+use etcd_ha::fleet::TaskError;
+use etcd_ha::operations::Intent;
+
+/// Do all that loses nothing, until the cluster is healthy.
+///
+/// It starts members, renews certificates, gives members their files back, rebuilds those whose data is lost or wrong, ends half-finished
+/// joins, and disarms alarms. Old data is kept aside. New hosts, versions and settings of the inventory are left to `deploy`. Where a step
+/// could lose data or needs a person, it prints the choices, and exits with 3.
+#[derive(Debug, Args)]
+#[command(mut_arg("limit", |limit| limit.hide(true)))]
+pub(super) struct Repair {
+    #[command(flatten)]
+    operation: Operation,
+    #[command(flatten)]
+    provisioning: Provisioning,
+    /// Show the findings and the first step, without changing anything.
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask for confirmation.
+    #[arg(long)]
+    yes: bool,
+}
+
+impl Repair {
+    pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
+        if !self.operation.limit.is_empty() {
+            let hint =
+                "leave out `--limit`; `etcd-ha start --limit HOST` and `etcd-ha replace HOST` work on one member";
+            return Err(TaskError::problem(ExitStatus::Usage, "`repair` works on the whole cluster", hint).into());
+        }
+        let options = RunOptions {
+            rolling: RollingArgs { dry_run: self.dry_run, ..RollingArgs::default() },
+            provisioning: Some(self.provisioning),
+            confirmation: if context.may_ask(self.yes) { Confirmation::Changes } else { Confirmation::Never },
+            ..RunOptions::of("repair", Intent::Repair)
+        };
+        self.operation.run(&context, options)
+    }
+}
