@@ -213,7 +213,10 @@ impl Site {
                 self.check_shutdown(place, true);
                 self.stop(place);
             }
-            Step::PutAside => disk.retired |= disk.data.take().is_some(),
+            Step::PutAside => {
+                disk.retired |= disk.data.take().is_some();
+                machine.alarm = false;
+            }
             Step::NoteSuccessors(hosts) if hosts.is_empty() || !disk.prepared => {}
             Step::NoteSuccessors(hosts) => (disk.successors, disk.left_out) = (hosts.clone(), Vec::new()),
             Step::DropPrevious => disk.previous = None,

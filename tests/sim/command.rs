@@ -21,6 +21,7 @@ pub enum Command {
         prune: bool,
     },
     Playbook(&'static str),
+    Repair,
     /// All members, or this one.
     Stop(Option<usize>),
     Destroy {
@@ -58,6 +59,7 @@ impl Command {
                 Intent::Deploy { playbook: playbook("deploy"), upgrade: Choice::default(), prune }
             }
             Self::Playbook(name) => Intent::Playbook(playbook(name)),
+            Self::Repair => Intent::Repair,
             Self::Stop(_) => Intent::Stop,
             Self::Destroy { data } => Intent::Destroy { data },
             Self::Remove { host, forget } => Intent::Remove { host: named(host), forget },
@@ -69,6 +71,30 @@ impl Command {
             }
         };
         Request { inventory, limit, intent, dry_run: false, nonce }
+    }
+
+    /// Reads the arguments of a command that the program has printed.
+    pub fn read(arguments: &str) -> Self {
+        let words: Vec<&str> = arguments.split(' ').collect();
+        let value = |flag: &str| words.iter().skip_while(|word| **word != flag).nth(1).copied();
+        let host = |word: &str| match word.split_once('=') {
+            Some((_, address)) => place(address),
+            None => (0..MAX_HOSTS).find(|place| name(*place) == word).expect("a host"),
+        };
+        let without = value("--without").iter().flat_map(|hosts| hosts.split(',')).map(host).collect();
+        let data = match words[..] {
+            ["deploy"] => return Self::Deploy { prune: false },
+            ["remove", word] => return Self::Remove { host: host(word), forget: false },
+            ["replace", word] => return Self::Replace { host: host(word), with: None },
+            ["recover", ..] => Data::Survivor { from: value("--from").map(str::to_owned) },
+            ["restore", "--undo", ..] => Data::Before { allow_outage: false },
+            ["restore", "--continue", ..] => Data::Backup { name: None, again: false, other_cluster: false },
+            ["restore", name, "--again", ..] => {
+                Data::Backup { name: Some(name.to_owned()), again: true, other_cluster: false }
+            }
+            _ => panic!("the simulation does not know `{arguments}`"),
+        };
+        Self::Restore { data, without }
     }
 
     /// Mostly a command that suits the state of the site, and sometimes any. The user may edit the inventory for it.

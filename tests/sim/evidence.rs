@@ -94,7 +94,12 @@ impl Sim<'_> {
         let (place, content) = match origin {
             Origin::Backup(name) => {
                 let site = self.site.borrow();
-                return Ok(site.backups.iter().find(|backup| backup.name == *name).expect("a backup").clone());
+                return Ok(site
+                    .backups
+                    .iter()
+                    .rfind(|backup| backup.name == *name || name == "latest")
+                    .expect("a backup")
+                    .clone());
             }
             Origin::Survivor(host) => (place(&host.address), self.content(place(&host.address))),
             Origin::Before(record, holders) => {

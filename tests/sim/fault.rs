@@ -15,6 +15,8 @@ pub enum Trigger {
     Step(usize),
     /// Between a pass and its change of the inventory.
     PassDone,
+    /// When a restore begins to stop the members.
+    Stopped,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

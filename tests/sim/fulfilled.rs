@@ -51,6 +51,18 @@ impl Runner {
                     _ => change.all("was not rebooted", |host| is(host).boot > was(host).boot),
                 }
             }
+            Command::Repair => {
+                let members = change.members();
+                let is_pending =
+                    |host: usize| !members.contains(&host) && (is(host).disk.data.is_none() || !after.is_reached(host));
+                change.all("does not serve", |host| {
+                    is_pending(host) || (after.is_healthy(host) && after.votes(host) && is(host).unit.enabled)
+                })?;
+                require(
+                    !members.is_empty() && members.iter().all(|member| after.is_healthy(*member)),
+                    "a member does not serve",
+                )
+            }
             Command::Stop(one) => {
                 change.all("runs", |host| one.is_some_and(|one| one != host) || is(host).process.is_none())
             }
@@ -106,7 +118,7 @@ impl Change<'_> {
                 return self.all("has old data", |host| without.contains(&host) || restores(host).folders.is_empty());
             }
             Data::Before { .. } => return self.undone(without),
-            Data::Backup { name, .. } => name.as_deref().map(Content::named),
+            Data::Backup { name, .. } => name.as_deref().filter(|name| *name != "latest").map(Content::named),
             Data::Survivor { .. } => None,
         };
         require(

@@ -12,6 +12,7 @@
 //! 10. At most one cluster serves, or `status` says so.
 //! 11. The revision never falls for a client, unless the user was warned.
 //! 12. A refusal has changed no member that served, and deleted no data.
+//! 13. The advice of `repair` leads to a healthy cluster, and no command that it prints is refused.
 
 use crate::machine::Time;
 use crate::site::Site;

@@ -84,6 +84,8 @@ pub struct Data {
     pub raft_snapshot: u64,
     /// Whether the data belongs to another program's cluster.
     pub foreign: bool,
+    /// Whether etcd cannot open its database.
+    pub damaged: bool,
 }
 
 /// etcd's unit.
@@ -121,6 +123,8 @@ pub struct Process {
     pub stage: Stage,
     /// Whether it listens for clients only on an address that they do not know.
     pub fenced: bool,
+    /// Whether it was stopped by a signal.
+    pub frozen: bool,
     /// Whether the process stays at its stage forever.
     pub hangs: bool,
     /// Whether the process is about to serve.
@@ -158,6 +162,10 @@ pub enum Bad {
 impl Machine {
     pub fn stage(&self) -> Option<Stage> {
         self.process.as_ref().filter(|_| self.up).map(|process| process.stage)
+    }
+
+    pub fn is_frozen(&self) -> bool {
+        self.process.as_ref().is_some_and(|process| process.frozen)
     }
 
     /// Whether the host may start a member, now or at its next boot.

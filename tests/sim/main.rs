@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, missing_docs)]
 
 mod act;
+mod breakage;
 mod clients;
 mod command;
 mod controller;
@@ -21,6 +22,7 @@ mod mutants;
 mod observe;
 mod raft;
 mod random;
+mod repairs;
 mod request;
 mod restoring;
 mod runner;
@@ -80,10 +82,10 @@ fn search(play: Play, from: u64, histories: u64, runner: impl Fn() -> Runner + S
     found.into_inner().unwrap()
 }
 
-/// Plays `histories / share` histories. `test` is the name for a replay.
-fn check(test: &str, play: Play, share: u64) {
+/// Plays as many histories as `number` makes of the requested number. `test` is the name for a replay.
+fn check(test: &str, play: Play, number: fn(u64) -> u64) {
     let from = from_environment("ETCD_HA_SIM_SEED").unwrap_or(1);
-    let histories = from_environment("ETCD_HA_SIM_HISTORIES").unwrap_or(HISTORIES).div_ceil(share);
+    let histories = number(from_environment("ETCD_HA_SIM_HISTORIES").unwrap_or(HISTORIES));
     let begun = Instant::now();
     if let Some((seed, violation)) = search(play, from, histories, Runner::new) {
         let played = std::panic::catch_unwind(|| play(&Runner::new(), seed, true).1);
@@ -99,11 +101,19 @@ fn check(test: &str, play: Play, share: u64) {
 
 #[test]
 fn no_history_breaks_an_invariant() {
-    check("no_history_breaks", Runner::run_history, 1);
+    check("no_history_breaks", Runner::run_history, |histories| histories);
 }
 
 /// Such a history takes several times as long.
 #[test]
 fn no_history_of_several_commands_breaks_an_invariant() {
-    check("no_history_of_several", Runner::run_sequence, 5);
+    check("no_history_of_several", Runner::run_sequence, |histories| histories.div_ceil(5));
 }
+
+#[test]
+fn no_history_of_faults_is_beyond_the_advice_of_repair() {
+    check("no_history_of_faults", Runner::run_repair, |histories| histories.div_ceil(5));
+}
+
+// The 20,000 histories of `make test` include all pairs.
+const _: () = assert!(repairs::PAIRS <= 20_000 / 5);

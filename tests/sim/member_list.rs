@@ -115,7 +115,9 @@ impl Site {
         let runs = self.machines[place].stage().is_some_and(|stage| stage >= Stage::Peers);
         let of_same = |other: usize| self.cluster_of(other).is_some_and(|own| self.clusters[own].id == data.cluster);
         let tells = |other: usize| other != place && self.reaches(place, other) && of_same(other);
-        runs && self.cluster_of(place).is_none() && (0..self.machines.len()).any(tells)
+        runs && !self.machines[place].is_frozen()
+            && self.cluster_of(place).is_none()
+            && (0..self.machines.len()).any(tells)
     }
 
     /// Whether the cluster's member on this host has served, and its data is gone, or it cannot start because it has

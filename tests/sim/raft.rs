@@ -18,7 +18,7 @@ pub const SNAPSHOT_COUNT: u64 = 100_000;
 impl Site {
     /// The cluster of the member at this position, if its process takes part in it.
     pub fn cluster_of(&self, place: usize) -> Option<usize> {
-        self.machines[place].stage().filter(|stage| *stage >= Stage::Peers)?;
+        self.machines[place].stage().filter(|stage| *stage >= Stage::Peers && !self.machines[place].is_frozen())?;
         self.cluster_of_data(place)
     }
 
@@ -316,8 +316,15 @@ impl Site {
             let old = self.clusters.iter().find(|cluster| cluster.id == id).map_or(0, |cluster| cluster.old);
             let machine = &mut self.machines[place];
             // The leader sends its own raft snapshot.
-            machine.disk.data =
-                Some(Data { member, cluster: id, had_leader: false, log: 0, raft_snapshot: old, foreign: false });
+            machine.disk.data = Some(Data {
+                member,
+                cluster: id,
+                had_leader: false,
+                log: 0,
+                raft_snapshot: old,
+                foreign: false,
+                damaged: false,
+            });
         }
         if let Some(process) = &mut self.machines[place].process
             && !hangs
@@ -355,6 +362,9 @@ impl Site {
     /// The member's answer to a client that reaches its host, and may know the address behind the fence.
     pub fn report(&self, place: usize, behind_fence: bool) -> Result<Report, CallError> {
         let machine = &self.machines[place];
+        if machine.is_frozen() {
+            return Err(CallError::Timeout { call: "status", limit: Duration::from_secs(5) });
+        }
         let is_hidden = machine.process.as_ref().is_some_and(|process| process.fenced && !behind_fence);
         let serves = machine.stage().is_some_and(|stage| stage >= Stage::Serves) && !is_hidden;
         let cluster = self.cluster_of(place).filter(|_| serves).map(|cluster| &self.clusters[cluster]);

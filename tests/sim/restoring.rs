@@ -2,6 +2,7 @@
 
 use crate::act::{Step, activate, start};
 use crate::clients::Content;
+use crate::fault::Trigger;
 use crate::host_files::HostFiles;
 use crate::machine::{Data, Disk};
 use crate::member_list::{Cluster, founders};
@@ -162,7 +163,12 @@ impl Site {
                 let new = self.restored_data(place, founding, &record);
                 self.machines[place].disk.restores.folder()?.new = Some(new);
             }
-            RestoreStep::Write(stage) => restores.note()?.stage = *stage,
+            RestoreStep::Write(stage) => {
+                restores.note()?.stage = *stage;
+                if *stage == Stage::Stopped {
+                    self.start_faults_at(Trigger::Stopped);
+                }
+            }
             RestoreStep::KeepGeneration if restores.note()?.stage == Stage::Staged => {
                 restores.note()?.generation = active
             }
@@ -175,7 +181,7 @@ impl Site {
             }
             RestoreStep::MoveFromNew if restores.folder()?.new.is_some() => {
                 *data = restores.folder()?.new.take();
-                machine.served = false;
+                (machine.served, machine.alarm) = (false, false);
                 self.clients.abandoned.remove(&place);
             }
             RestoreStep::MoveToNew if restores.folder()?.new.is_none() => restores.folder()?.new = data.take(),
@@ -223,6 +229,6 @@ impl Site {
             let first_revision = self.revision(origin) + record.bump;
             self.clusters.push(Cluster { origin: Some(origin), first_revision, ..Cluster::new(id, members) });
         }
-        Data { member, cluster: id, had_leader: false, log: 0, raft_snapshot: 0, foreign: false }
+        Data { member, cluster: id, had_leader: false, log: 0, raft_snapshot: 0, foreign: false, damaged: false }
     }
 }

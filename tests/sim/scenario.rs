@@ -188,8 +188,15 @@ impl Scenario {
         }
         if let Some(place) = self.foreign {
             let (member, cluster) = (MemberId(7), ClusterId(7));
-            site.machines[place].disk.data =
-                Some(Data { member, cluster, had_leader: true, log: 7, raft_snapshot: 0, foreign: true });
+            site.machines[place].disk.data = Some(Data {
+                member,
+                cluster,
+                had_leader: true,
+                log: 7,
+                raft_snapshot: 0,
+                foreign: true,
+                damaged: false,
+            });
         }
     }
 

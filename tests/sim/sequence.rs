@@ -24,9 +24,9 @@ use std::time::Duration;
 /// How long a member may take to become healthy.
 const PATIENCE: Duration = Duration::from_secs(6);
 
-struct Sequence<'a> {
+pub struct Sequence<'a> {
     runner: &'a Runner,
-    site: RefCell<Site>,
+    pub site: RefCell<Site>,
     shared: Shared,
     /// The number of runs so far.
     runs: Cell<u64>,
@@ -37,13 +37,24 @@ impl Runner {
     pub fn run_sequence(&self, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
         let mut random = Random::new(seed);
         let hosts = random.pick(&[1, 2, 3, 3, 3, 3, 3, 5]);
+        self.on_cluster(hosts, random.next(), with_trace, async |sequence| sequence.play(&mut random).await)
+    }
+
+    /// Plays a history that begins with a healthy cluster of this size.
+    pub fn on_cluster(
+        &self,
+        hosts: usize,
+        seed: u64,
+        with_trace: bool,
+        play: impl AsyncFnOnce(&Sequence<'_>),
+    ) -> (Option<Violation>, String) {
         let mut site = self.deployed(hosts);
         site.add_hosts(MAX_HOSTS);
         site.inventory = inventory_text(hosts, Variant::Base);
-        (site.random, site.trace) = (Random::new(random.next()), with_trace.then(String::new));
+        (site.random, site.trace) = (Random::new(seed), with_trace.then(String::new));
         let play = async |clock| {
             let sequence = Sequence::new(self, site, clock, 0);
-            sequence.play(&mut random).await;
+            play(&sequence).await;
             sequence.site.into_inner()
         };
         let site = self.block_on(play, BEGIN);
@@ -60,11 +71,11 @@ impl<'a> Sequence<'a> {
         self.site.borrow().invariants.violation.is_some()
     }
 
-    fn hosts(&self) -> Vec<usize> {
+    pub fn hosts(&self) -> Vec<usize> {
         places(&self.runner.cache.parsed(&self.site.borrow().inventory))
     }
 
-    async fn pause(&self, time: Time) {
+    pub async fn pause(&self, time: Time) {
         tokio::time::sleep(Duration::from_millis(time)).await;
         self.site.borrow_mut().advance(self.shared.clock.now());
     }
@@ -134,7 +145,7 @@ impl<'a> Sequence<'a> {
     }
 
     /// Runs the program once, and checks what its exit status promises. `None` if it was killed.
-    async fn run(&self, command: &Command, agrees: bool) -> Option<ExitStatus> {
+    pub async fn run(&self, command: &Command, agrees: bool) -> Option<ExitStatus> {
         if self.has_failed() {
             return None;
         }
@@ -155,6 +166,12 @@ impl<'a> Sequence<'a> {
         let exit = ended.as_ref().map_or_else(|error| error.exit(), |outcome| outcome.run.exit());
         if let Ok(outcome) = &ended {
             check_reasons(&mut site, &outcome.run, true);
+            let last = outcome.run.failures.last();
+            site.controller.advice = last
+                .map(|failure| format!("{}\n{}", failure.source, failure.hint().unwrap_or_default()))
+                .unwrap_or_default();
+            let advice = site.controller.advice.clone();
+            site.record(|| advice);
         }
         if !agrees && site.controller.steps > 0 {
             site.invariants.report(12, "the run changed a host, although the user said no".to_owned());
@@ -226,7 +243,7 @@ impl<'a> Sequence<'a> {
 }
 
 impl Site {
-    fn take_backup(&mut self, hosts: &[usize]) {
+    pub fn take_backup(&mut self, hosts: &[usize]) {
         let cluster =
             (0..self.clusters.len()).find(|cluster| self.endpoints(*cluster).any(|place| hosts.contains(&place)));
         let backup = cluster.map(|cluster| self.snapshot(Content { cluster, log: self.clusters[cluster].committed }));

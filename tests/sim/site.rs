@@ -94,6 +94,8 @@ pub struct Controller {
     pub outage: bool,
     /// Its first change of a member that served, or deletion of data.
     pub harm: Option<String>,
+    /// Its last failure, with the hint.
+    pub advice: String,
     /// The number of changes that it made.
     pub changes: usize,
 }
@@ -275,6 +277,7 @@ impl Site {
             release: Arc::clone(release),
             join: machine.disk.join.clone(),
             stage: Stage::Born,
+            frozen: false,
             fenced: machine.disk.restores.fenced,
             hangs: bad == Some(Bad::Hangs),
             coming: false,
@@ -284,7 +287,7 @@ impl Site {
                 _ => None,
             },
         };
-        let broken = machine.broken;
+        let (broken, damaged) = (machine.broken, machine.disk.data.as_ref().is_some_and(|data| data.damaged));
         let generation = process.environment.digest.clone().unwrap_or_default();
         machine.process = Some(process);
         machine.unit.phase = Phase::Running;
@@ -293,6 +296,9 @@ impl Site {
         let listens = self.random.between(60, 150);
         match bad {
             _ if broken => self.after(200, Event::Crash(place, pid, "panic: the host is broken")),
+            _ if damaged => {
+                self.after(100, Event::Crash(place, pid, "panic: failed to open database: invalid database"))
+            }
             Some(Bad::Crashes) => self.after(200, Event::Crash(place, pid, "panic: runtime error")),
             Some(Bad::Refuses) => self.after(50, Event::Crash(place, pid, "failed to verify flags")),
             Some(Bad::Flaps) if self.random.percent(30) => {

@@ -1,0 +1,122 @@
+//! Breaks a cluster in one to three ways, and then does only what `repair` says.
+
+use crate::act::REBOOT_TIME;
+use crate::breakage::{BREAKAGES, Breakage};
+use crate::command::Command;
+use crate::fault::Fault;
+use crate::host_files::name;
+use crate::invariants::Violation;
+use crate::random::Random;
+use crate::runner::Runner;
+use crate::sequence::Sequence;
+use crate::site::Site;
+use common::error::ExitStatus;
+
+const SIZES: [usize; 3] = [1, 3, 5];
+/// The seeds up to this one are all ordered pairs, on one host and on two. Later seeds have three faults.
+pub const PAIRS: u64 = (SIZES.len() * 2 * BREAKAGES.len() * BREAKAGES.len()) as u64;
+const MAX_COMMANDS: usize = 3;
+
+/// The number of members, and the faults with their hosts.
+fn choose(seed: u64, random: &mut Random) -> (usize, Vec<(usize, usize)>) {
+    let (number, all) = (usize::try_from(seed - 1).unwrap(), BREAKAGES.len());
+    let size = SIZES[number % SIZES.len()];
+    if seed > PAIRS {
+        return (size, (0..3).map(|_| (random.below(all), random.below(size))).collect());
+    }
+    let (first, number) = (random.below(size), number / SIZES.len());
+    (size, vec![(number / 2 % all, first), (number / 2 / all, (first + number % 2) % size)])
+}
+
+impl Runner {
+    pub fn run_repair(&self, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
+        let mut random = Random::new(seed);
+        let (size, faults) = choose(seed, &mut random);
+        self.on_cluster(size, random.next(), with_trace, async |sequence| {
+            let outside = sequence.break_cluster(&faults).await;
+            sequence.follow_advice(outside).await;
+        })
+    }
+}
+
+impl Sequence<'_> {
+    /// Returns the faults that only a person can end, with their hosts.
+    async fn break_cluster(&self, faults: &[(usize, usize)]) -> Vec<(usize, Fault)> {
+        let mut outside = Vec::new();
+        self.pause(1000).await;
+        let hosts = self.hosts();
+        self.site.borrow_mut().take_backup(&hosts);
+        for &(number, host) in faults {
+            let (what, breakage) = BREAKAGES[number];
+            self.pause(1000).await;
+            self.site.borrow_mut().record(|| format!("FAULT {what} on {}", name(host)));
+            match breakage {
+                Breakage::Damage(damage) => {
+                    let mut site = self.site.borrow_mut();
+                    damage(&mut site, host);
+                    site.clear_facts(host);
+                    site.settle();
+                }
+                Breakage::Outside(fault) => {
+                    let mut site = self.site.borrow_mut();
+                    site.start_fault(fault(host));
+                    site.no_more_faults();
+                    outside.push((host, fault(host)));
+                }
+                Breakage::Killed(command, trigger) => {
+                    self.site.borrow_mut().faults = vec![(trigger, Fault::Killed)];
+                    self.run(&command(host), true).await;
+                    self.pause(REBOOT_TIME).await;
+                }
+            }
+        }
+        self.pause(5000).await;
+        outside
+    }
+
+    async fn follow_advice(&self, mut outside: Vec<(usize, Fault)>) {
+        let (mut command, mut commands, mut had_extra_round) = (Command::Repair, 0, false);
+        let had_outside = !outside.is_empty();
+        while commands < MAX_COMMANDS {
+            let Some(exit) = self.run(&command, true).await else { return };
+            let is_choice = !matches!(command, Command::Repair);
+            if is_choice && matches!(exit, ExitStatus::Refused | ExitStatus::Usage) {
+                return self.site.borrow_mut().invariants.report(13, format!("the printed {command:?} is refused"));
+            } else if !is_choice && exit == ExitStatus::Done {
+                return;
+            }
+            let advice = self.site.borrow().controller.advice.clone();
+            let choice = advice.split("choice: `etcd-ha ").nth(1).and_then(|rest| rest.split('`').next());
+            let by_hand = self.site.borrow_mut().do_by_hand(&advice, &mut outside);
+            command = choice.filter(|_| !by_hand && !is_choice).map_or(Command::Repair, Command::read);
+            // A run that only names a fault which a person then ends does not count.
+            commands += usize::from(!by_hand);
+            // A fault that shows only once a restore begins costs another round.
+            if is_choice && exit != ExitStatus::Done && had_outside && !std::mem::replace(&mut had_extra_round, true) {
+                commands = 0;
+            }
+            self.pause(10_000).await;
+        }
+        self.site.borrow_mut().invariants.report(13, "the advice does not lead to a healthy cluster".to_owned());
+    }
+}
+
+impl Site {
+    /// Ends the faults on the hosts that the advice names. Returns whether there were any.
+    fn do_by_hand(&mut self, advice: &str, outside: &mut Vec<(usize, Fault)>) -> bool {
+        let is_named = |(host, _): &mut (usize, Fault)| {
+            let host = name(*host);
+            advice.lines().any(|line| line.starts_with(&host) || line.contains(&format!("does not reach `{host}`")))
+        };
+        let named: Vec<_> = outside.extract_if(.., is_named).collect();
+        named.iter().for_each(|(_, fault)| self.end_fault(*fault));
+        let restart = |host: &usize| advice.contains(&format!("`etcd-ha exec {} -- systemctl restart", name(*host)));
+        let frozen: Vec<usize> =
+            (0..self.machines.len()).filter(|host| self.machines[*host].is_frozen()).filter(restart).collect();
+        for &host in &frozen {
+            self.stop(host);
+            self.launch(host);
+        }
+        !named.is_empty() || !frozen.is_empty()
+    }
+}
