@@ -52,6 +52,7 @@ mod probe;
 mod quiet;
 mod refusals;
 mod released;
+mod repair;
 mod restore;
 mod retention;
 mod rollback;
@@ -99,6 +100,8 @@ fn main() -> ExitCode {
     let tests = tests![
         soak::the_same_command_finishes_a_killed_run_without_data_loss,
         soak::a_killed_restore_undo_or_recovery_loses_only_what_it_must,
+        repair::what_repair_says_leads_to_a_healthy_cluster,
+        repair::repair_leaves_the_pending_changes_of_the_inventory_to_deploy,
         backups::a_backup_is_proven_and_a_bad_one_is_refused,
         retention::the_last_good_backup_outlives_damage_wipes_and_wrong_keys,
         hashes::our_hash_is_that_of_etcd,

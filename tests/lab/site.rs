@@ -216,9 +216,9 @@ impl Site {
 
 /// Adds the inventory, and for commands that change the cluster the option to print each task.
 fn with_defaults(words: &str) -> String {
-    const OPERATIONS: [&str; 12] = [
+    const OPERATIONS: [&str; 13] = [
         "deploy", "upgrade", "restart", "reboot", "start", "stop", "rollback", "destroy", "playbook", "plan",
-        "restore", "recover",
+        "restore", "recover", "repair",
     ];
     let operation =
         words.split(' ').next().is_some_and(|command| OPERATIONS.contains(&command)) && !words.contains("--quiet");

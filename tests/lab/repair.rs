@@ -1,0 +1,218 @@
+//! Breaks a cluster in one to three ways, and then does only what `repair` says.
+//!
+//! `ETCD_HA_REPAIR_ROUNDS=N` plays that many random combinations of `ETCD_HA_REPAIR_SEED`. `ETCD_HA_REPAIR_PLAY=3:stopped@1+frozen@2`
+//! plays one: the number of members, and each fault with its host.
+
+use crate::members::{Members, node};
+use crate::site::{Site, shell};
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+const MAX_COMMANDS: usize = 3;
+const PLAYS: [&str; 4] = [
+    "3:certificates-expired@1+data-gone@3",
+    "3:learner-added@1+value-changed@2+disabled@3",
+    "3:unit-deleted@1+stopped@2",
+    "3:data-gone@1+log-zeroed@2",
+];
+
+enum Fault {
+    /// A script on the host, in which `$CTL` is its etcdctl.
+    Script(&'static str),
+    /// A script in the data directory, while the member is stopped.
+    Data(&'static str),
+    /// A script, and the one with which a person ends the fault.
+    Outside(&'static str, &'static str),
+    /// The same with commands of the lab.
+    Lab(&'static str, &'static str),
+    /// A command that is killed once it prints these words, if it comes that far.
+    Killed(&'static str, &'static str),
+    Other(fn(&Site, usize)),
+}
+
+use Fault::{Data, Killed, Lab, Other, Outside, Script};
+
+const FAULTS: [(&str, Fault); 22] = [
+    ("stopped", Script("systemctl stop etcd")),
+    ("killed", Script("systemctl kill -s KILL etcd")),
+    ("frozen", Script("systemctl kill -s STOP etcd")),
+    ("disabled", Script("systemctl disable -q etcd")),
+    (
+        "unit-deleted",
+        Script("systemctl disable -q --now etcd; rm /etc/systemd/system/etcd.service; systemctl daemon-reload"),
+    ),
+    ("release-deleted", Script("systemctl stop etcd; rm -r /opt/etcd/releases/*; systemctl start --no-block etcd")),
+    ("certificates-deleted", Script("rm /etc/etcd/active/ssl/*; systemctl restart --no-block etcd")),
+    ("certificates-expired", Other(expire_certificates)),
+    ("data-gone", Data("rm -r member")),
+    ("database-gone", Data("rm member/snap/db")),
+    ("database-damaged", Data("dd if=/dev/zero of=member/snap/db bs=8K count=1 conv=notrunc")),
+    ("log-zeroed", Data("dd if=/dev/zero of=$(ls member/wal/*.wal) bs=256K count=1 conv=notrunc")),
+    ("value-changed", Data("LC_ALL=C sed -i s/the-truth/a-mistake/g member/snap/db")),
+    (
+        "restored-by-hand",
+        Data(
+            "etcdutl snapshot restore --skip-hash-check member/snap/db --data-dir /root/r; rm -r member; mv /root/r/member .",
+        ),
+    ),
+    ("learner-added", Other(|site, host| add_member(site, host, "--learner"))),
+    ("voter-added", Other(|site, host| add_member(site, host, ""))),
+    ("member-removed", Script("$CTL member remove $($CTL member list | grep \", $(hostname),\" | cut -d, -f1)")),
+    (
+        "masked",
+        Outside(
+            "systemctl stop etcd; rm /etc/systemd/system/etcd.service; systemctl mask -q etcd",
+            "systemctl unmask etcd.service",
+        ),
+    ),
+    ("power-off", Lab("kill", "start")),
+    ("cable-pulled", Lab("cut", "heal")),
+    ("restart-killed", Killed("restart", "restart: changed")),
+    ("restore-killed", Killed("restore latest --again --yes-restore lab", "stop_for_swap: changed")),
+];
+
+/// Lets the admin's and all members' certificates expire.
+fn expire_certificates(site: &Site, _: usize) {
+    let expire = |name: &str| {
+        let script = format!(
+            "set -e; openssl x509 -x509toreq -in {name}.pem -signkey {name}-key.pem -copy_extensions copyall -out req.tmp
+            openssl x509 -req -in req.tmp -CA ca.pem -CAkey ca-key.pem -days -1 -copy_extensions copyall -out {name}.pem
+            rm -f req.tmp ca.srl; cat {name}.pem"
+        );
+        shell(&site.path("lab.pki"), &script)
+    };
+    expire("admin");
+    for host in (1..=5).map(node).filter(|host| site.path(&format!("lab.pki/{host}-server.pem")).exists()) {
+        site.lab
+            .exec(&host, &format!("cat >/etc/etcd/ssl/server.pem <<'END'\n{}END\n", expire(&format!("{host}-server"))));
+    }
+}
+
+/// Adds a member at an address of the lab that has no host. etcd refuses that for some seconds after a member has connected.
+fn add_member(site: &Site, host: usize, flags: &str) {
+    let (etcdctl, address) = (Members::of(site, host).etcdctl_line(host), site.lab.address(6));
+    site.lab
+        .exec(&node(host), &format!("sleep 6; {etcdctl} member add other {flags} --peer-urls https://{address}:2380"));
+}
+
+impl Fault {
+    /// An earlier fault may have left nothing to break.
+    fn set(&self, members: &Members<'_>, host: usize) {
+        let (site, name) = (members.site, node(host));
+        match self {
+            Script(script) | Outside(script, _) => {
+                site.lab.exec(&name, &format!("CTL='{}'; {script}", members.etcdctl_line(host)));
+            }
+            Data(script) => {
+                let change = format!("cd /var/lib/etcd; {script}; chown -R etcd:etcd .");
+                site.lab.exec(&name, &format!("systemctl stop etcd; {change}; systemctl start --no-block etcd"));
+            }
+            Lab(verb, _) => _ = site.lab.command().args([*verb, &name]).output(),
+            Killed(words, at) => _ = catch_unwind(AssertUnwindSafe(|| site.start(words).kill_at(at))),
+            Other(set) => set(site, host),
+        }
+    }
+
+    /// Ends the fault, if that takes a person.
+    fn end(&self, site: &Site, host: usize) -> bool {
+        match self {
+            Outside(_, script) => _ = site.lab.exec(&node(host), script),
+            Lab(_, verb) => _ = site.lab.command().args([*verb, &node(host)]).output(),
+            _ => return false,
+        }
+        true
+    }
+}
+
+fn play(text: &str) {
+    let (size, faults) = text.split_once(':').unwrap();
+    let size: usize = size.parse().unwrap();
+    let read = |word: &str| {
+        let (name, host) = word.split_once('@').unwrap();
+        (&FAULTS.iter().find(|(own, _)| *own == name).expect("a known fault").1, host.parse::<usize>().unwrap())
+    };
+    let mut faults: Vec<(&Fault, usize)> = faults.split('+').map(read).collect();
+    let site = if size == 3 { Site::deployed() } else { Site::up(size).with_release() };
+    site.run("deploy").exits(0);
+    let mut members = Members::of(&site, size);
+    members.etcdctl(1, "put key the-truth");
+    site.run("backup").exits(0);
+    members.etcdctl(1, "put late kept");
+    faults.iter().for_each(|(fault, host)| fault.set(&members, *host));
+
+    let (mut commands, mut may_lose) = (0, false);
+    loop {
+        let ran = site.run("repair --yes");
+        commands += 1;
+        if ran.code == Some(0) {
+            break;
+        }
+        let advice = ran.stderr.split("Choose a step").nth(1).unwrap_or_default().to_owned();
+        let before = faults.len();
+        faults.retain(|(fault, host)| !(advice.contains(&format!("{}: ", node(*host))) && fault.end(&site, *host)));
+        let choice = advice.split("choice: `etcd-ha ").nth(1).and_then(|rest| rest.split('`').next());
+        assert!(commands < MAX_COMMANDS && (faults.len() < before || choice.is_some()), "{text}: {}", ran.report());
+        if let Some(choice) = choice.filter(|_| faults.len() == before) {
+            let restores = choice.starts_with("re") && !choice.starts_with("remove") && !choice.starts_with("replace");
+            let ran = site.run(&format!("{choice} {}", if restores { "--yes-restore lab" } else { "" }));
+            assert!(!matches!(ran.code, Some(2 | 4)), "{text}: {}", ran.report());
+            (commands, may_lose) = (commands + 1, may_lose || choice.starts_with("restore"));
+        }
+    }
+    let inventory = std::fs::read_to_string(site.path("lab.yaml")).unwrap();
+    members.hosts.retain(|host| inventory.contains(&node(*host)));
+    site.run("status").exits(0);
+    members.assert_healthy();
+    let value = |key: &str| members.etcdctl(members.hosts[0], &format!("get {key} --print-value-only"));
+    assert!(may_lose || value("late") == "kept", "{text}: an acknowledged write is lost");
+    // If half of the members have another value, only a person knows which is right.
+    assert!(value("key") == "the-truth" || (text.contains("value-changed") && (size == 1 || commands > 1)), "{text}");
+    let pids = || members.hosts.iter().map(|host| site.pid(*host)).collect::<Vec<_>>();
+    let before = pids();
+    site.run("repair --yes").exits(0).says(&["nothing to do"]);
+    assert_eq!(pids(), before);
+}
+
+fn random_plays(rounds: usize, seed: u64) -> Vec<String> {
+    let mut chance = StdRng::seed_from_u64(seed);
+    let mut next = || {
+        let size = [1, 3, 3, 5][chance.random_range(0..4)];
+        let count = chance.random_range(1..=3);
+        let fault = |_| format!("{}@{}", FAULTS[chance.random_range(0..FAULTS.len())].0, chance.random_range(1..=size));
+        format!("{size}:{}", (0..count).map(fault).collect::<Vec<_>>().join("+"))
+    };
+    (0..rounds).map(|_| next()).collect()
+}
+
+pub fn what_repair_says_leads_to_a_healthy_cluster() {
+    let number = |name| std::env::var(name).ok().map(|value| value.parse::<u64>().unwrap());
+    let plays = match (std::env::var("ETCD_HA_REPAIR_PLAY"), number("ETCD_HA_REPAIR_ROUNDS")) {
+        (Ok(plays), _) => plays.split(' ').map(str::to_owned).collect(),
+        (_, Some(rounds)) => random_plays(rounds as usize, number("ETCD_HA_REPAIR_SEED").unwrap_or(1)),
+        _ => PLAYS.map(str::to_owned).to_vec(),
+    };
+    let fails = |text: &&String| {
+        let failed = catch_unwind(|| play(text)).is_err();
+        eprintln!("{text}: {}", if failed { "FAILED" } else { "healthy" });
+        failed
+    };
+    let failed: Vec<&String> = plays.iter().filter(fails).collect();
+    assert!(failed.is_empty(), "{} of {} failed: {failed:?}", failed.len(), plays.len());
+}
+
+pub fn repair_leaves_the_pending_changes_of_the_inventory_to_deploy() {
+    let site = Site::deployed();
+    let members = Members::of(&site, 3);
+    let pids = site.pids();
+    site.write_settings("heartbeat-interval: 150");
+    Data("rm -r member").set(&members, 3);
+    site.run("repair --dry-run")
+        .exits(0)
+        .says(&["node03: its member has lost its data", "repair: give the host a member"]);
+    assert!(!site.lab.exec("node03", "test -e /var/lib/etcd/member").status.success());
+    site.run("repair --yes").exits(0).is_healthy(3);
+    assert_eq!(site.pids()[..2], pids[..2]);
+    members.assert_variable("ETCD_HEARTBEAT_INTERVAL", None);
+    members.assert_healthy();
+}
