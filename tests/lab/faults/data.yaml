@@ -78,7 +78,7 @@ rows:
     tested_by: ["explain::explain_names_the_cause_of_each_fault_and_its_remedy"]
   - id: N11
     fault: defragmentation
-    not_covered: there is no command that defragments; `etcd-ha etcdctl` runs the one of etcdctl
+    tested_by: ["maintain::space_is_freed_without_a_restart"]
   - id: N12
     fault: an upgrade starts while no member answers
     tested_by: ["snapshots::an_upgrade_stops_if_members_hold_different_data", "snapshots::an_incomplete_snapshot_is_not_kept"]
