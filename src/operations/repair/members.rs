@@ -3,6 +3,7 @@
 use super::finding::{Finding, Fix};
 use crate::cluster::bootstrap::Found;
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
+use crate::cluster::problem::Problem;
 use crate::cluster::strays::{forced_out, strays};
 use crate::cluster::{Cluster, Fact, HostNode, MemberState, Reason};
 use crate::host::{HostFacts, HostLayout};
@@ -36,6 +37,10 @@ pub(super) fn finding(cluster: &Cluster<'_>, members: &ClusterHealth, host: &Hos
         Fact::Unknown(why) => return Some(unreachable(host, &why)),
     };
     let node = HostNode { cluster, host, facts, turn: None, probe: None };
+    // The cluster's member of that name is on another host. A finding of its own says so.
+    if members.problems.iter().any(|problem| matches!(problem, Problem::Moved { name, .. } if *name == host.name)) {
+        return None;
+    }
     if let Some(finding) = blocked(host, facts) {
         return Some(finding);
     }
@@ -148,11 +153,18 @@ fn new_member(node: &HostNode<'_>, members: &ClusterHealth, finding: Finding) ->
     let replace =
         |finding: Finding| finding.choose(format!("replace {name}"), "loses the writes that only this host has");
     // The only member may have been forced into a cluster of its own, with older data.
-    if matches!(state, MemberState::Removed(_)) && members.list().len() == 1 && node.facts.has_data() {
-        return match forced_out(&node.cluster.found(), members) {
-            Some(advice) => replace(finding.outside(advice)),
-            None => replace(finding),
-        };
+    let is_removed =
+        |other: &HostNode<'_>| matches!(other.member_state(), MemberState::Removed(_)) && other.facts.has_data();
+    let mut nodes = node.cluster.observed().map(|(host, facts)| HostNode { host, facts, ..*node });
+    if members.list().len() == 1 && nodes.any(|other| is_removed(&other)) {
+        let finding = forced_out(&node.cluster.found(), members).into_iter().fold(finding, Finding::outside);
+        return if is_removed(node) { replace(finding) } else { finding };
+    }
+    // The inventory may be from before this host was replaced by another one.
+    if matches!(state, MemberState::Removed(_) | MemberState::New)
+        && members.unknown_hosts().iter().any(|host| host.serves)
+    {
+        return replace(finding.outside("the inventory lacks a member; if it is an old copy, get the current one"));
     }
     let is_other = |member: &&MemberHealth| member.probe.host != *name && members.votes(member);
     let others_serve =

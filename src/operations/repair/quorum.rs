@@ -110,7 +110,7 @@ pub(super) fn others(members: &ClusterHealth) -> Vec<Finding> {
                 finding.choose(format!("remove {host}"), "loses the writes that went to that cluster")
             }
             Problem::Moved { .. } => {
-                finding.choose("deploy", "loses nothing, but applies all changes of the inventory")
+                finding.outside("if this inventory is an old copy, get the current one; otherwise run `etcd-ha deploy`")
             }
             _ => continue,
         });

@@ -1,8 +1,11 @@
 //! The first pass of a repair, or its advice.
 
 use super::*;
+use crate::cluster::health::ClusterHealth;
 use crate::cluster::testing::State::{Alarm, Learner, NoLeader};
+use crate::cluster::testing::probes;
 use common::error::Explain as _;
+use etcd::client::Listed;
 
 fn lose_data(facts: &mut HostFacts) {
     stop(facts);
@@ -52,6 +55,25 @@ fn what_loses_nothing_runs_and_the_rest_is_advice() {
         let said = next(&scene, done);
         assert!(said.contains(want), "{what}: {said}");
     }
+}
+
+#[test]
+fn an_old_inventory_or_a_forced_cluster_costs_no_member() {
+    let changed = |states: &[State], change: fn(&mut Vec<Listed>)| {
+        let mut probes = probes(states);
+        probes.iter_mut().flat_map(|probe| &mut probe.report).flat_map(|report| &mut report.members).for_each(change);
+        Scene { members: Some(Arc::new(ClusterHealth::assess(probes))), ..Scene::deployed() }
+    };
+    let moved = |list: &mut Vec<Listed>| {
+        list.iter_mut()
+            .filter(|member| member.name == "node01")
+            .for_each(|member| member.peer_urls = vec!["https://10.0.0.9:2380".into()]);
+    };
+    let said = next(&changed(&[Down, Leads, Follows], moved).facts(lose_data), &[]);
+    assert!(said.contains("if this inventory is an old copy"), "{said}");
+    let forced = changed(&[Down, Down, Leads], |list| list.retain(|member| member.name == "node03"));
+    let said = next(&on(forced.facts(lose_data), "node02", stop), &[]);
+    assert!(said.contains("choice: `etcd-ha replace node02`") && !said.contains("replace node01"), "{said}");
 }
 
 #[test]
