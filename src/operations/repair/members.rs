@@ -17,7 +17,10 @@ const NETWORK: &str = "check the network between it and the other hosts: `etcd-h
 pub(super) fn needs_new_member(node: &HostNode<'_>) -> Option<String> {
     let is_stray = || strays(&node.cluster.found()).contains_key(&node.host.name);
     let crash = || crash_cause(node.facts).filter(|cause| cause.needs_new_member);
-    Some(match (unusable(node), node.member_state()) {
+    // etcd's alarm may blame a member whose hash is that of the majority.
+    let is_cleared =
+        node.member().is_some_and(MemberHealth::serves) && !Found::runs_without_files(node.host, node.facts);
+    Some(match (unusable(node).filter(|_| !is_cleared), node.member_state()) {
         (Some((_, why)), _) => format!("its member {why}"),
         (_, MemberState::Removed(_) | MemberState::New) => "the cluster has no member for it".to_owned(),
         (_, MemberState::Added(_) | MemberState::Learner(_)) => "its member has not finished joining".to_owned(),

@@ -77,6 +77,15 @@ fn an_old_inventory_or_a_forced_cluster_costs_no_member() {
 }
 
 #[test]
+fn an_alarm_costs_no_member_that_agrees_with_the_majority() {
+    let mut health = cluster(&[Alarm("CORRUPT"), Leads, Follows]);
+    health.members.iter_mut().for_each(|member| member.issue = None);
+    let scene = Scene { members: Some(Arc::new(health)), ..Scene::deployed() };
+    assert_eq!(next(&scene, &[]), r#"Repair(Disarm, [""])"#);
+    assert!(next(&scene, &[(Fix::Disarm, "")]).ends_with("the cluster refuses writes (CORRUPT)"));
+}
+
+#[test]
 fn a_new_member_gets_the_version_and_the_settings_that_run() {
     let mut scene = Scene::deployed().members(&[Down, Leads, Follows]).facts(lose_data).wanting_version("3.5.30");
     scene.inventory.hosts.iter_mut().for_each(|host| _ = host.settings.insert("log-level".into(), "warn".into()));
