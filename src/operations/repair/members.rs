@@ -6,7 +6,7 @@ use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 use crate::cluster::problem::Problem;
 use crate::cluster::strays::{forced_out, strays};
 use crate::cluster::{Cluster, Fact, HostNode, MemberState, Reason};
-use crate::host::{HostFacts, HostLayout};
+use crate::host::{Generation, HostFacts, HostLayout};
 use crate::inventory::Host;
 use crate::tasks::{crash_cause, unusable};
 use etcd::client::CallError;
@@ -51,9 +51,12 @@ pub(super) fn finding(cluster: &Cluster<'_>, members: &ClusterHealth, host: &Hos
         return Some(new_member(&node, members, Finding::on(host, why)));
     }
     let issue = node.member().and_then(|member| member.issue.as_ref());
-    let has_files = facts.unit_text.is_some() && facts.environment.is_some() && has_release(facts);
+    let has_files = facts.unit_text.is_some() && facts.environment.is_some() && has_release(host, facts);
     let logs = format!("`etcd-ha explain` and `etcd-ha logs {}` may show the cause", host.name);
-    Some(if !has_files {
+    Some(if !has_files && node.member().is_some_and(MemberHealth::serves) {
+        let finding = Finding::on(host, "its member serves, but the files for its next start are missing");
+        finding.choose("deploy", "loses nothing, but applies all changes of the inventory")
+    } else if !has_files {
         Finding::on(host, "its unit, configuration or release is missing").run([Fix::RestoreFiles]).outside(logs)
     } else if facts.unit.keeps_crashing() && !(facts.unit.crashed() && facts.unit.comes_up()) {
         crashing(host, facts, logs)
@@ -107,9 +110,12 @@ fn unreachable(host: &Host, why: &Reason) -> Finding {
     Finding::on(host, format!("the host cannot be reached: {why}")).outside(step)
 }
 
-fn has_release(facts: &HostFacts) -> bool {
+/// A release in another folder than the inventory's is not observed.
+fn has_release(host: &Host, facts: &HostFacts) -> bool {
+    let folder = facts.generation().and_then(Generation::release_folder);
+    let is_elsewhere = folder.is_some_and(|folder| !folder.starts_with(&format!("{}/releases/", host.paths.install)));
     let release = facts.generation().and_then(|generation| facts.releases.get(generation.release()?));
-    facts.has_layout1() || release.is_some_and(|release| release.whole)
+    facts.has_layout1() || is_elsewhere || release.is_some_and(|release| release.whole)
 }
 
 /// A fault of the host that no change of the member repairs.

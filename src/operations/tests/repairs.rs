@@ -39,7 +39,16 @@ fn what_loses_nothing_runs_and_the_rest_is_advice() {
     let first_down = || with(&[Down, Leads, Follows]);
     let full = |facts: &mut HostFacts| facts.space.values_mut().for_each(|space| space.free = 0);
     let two_down = || with(&[Down, Down, NoLeader]).facts(lose_data);
+    let mut moves = with(&[Leads, Follows, Follows]).facts_of_all(|facts| facts.releases.clear());
+    moves.inventory.hosts.iter_mut().for_each(|host| host.paths.install = "/srv/etcd".to_owned());
     for (what, scene, done, want) in [
+        ("a pending move of the releases", moves, &[][..], "Play"),
+        (
+            "a member that serves without files",
+            with(&[Leads, Follows, Follows]).facts(|facts| facts.releases.clear()),
+            &[],
+            "choice: `etcd-ha deploy`",
+        ),
         ("a healthy cluster", with(&[Leads, Follows, Follows]), &[][..], "Play"),
         ("a stopped member", first_down().facts(stop), &[], r#"Repair(Start, ["node01"])"#),
         ("it did not start", first_down().facts(stop), &[(Fix::Start, "node01")], "by hand: `etcd-ha explain`"),
