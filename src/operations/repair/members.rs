@@ -184,7 +184,8 @@ fn new_member(node: &HostNode<'_>, members: &ClusterHealth, finding: Finding) ->
         .any(|member| member.learner && node.cluster.node(node.host).listed() != Fact::Known(Some(member.id)));
     let is_wrong = members.with_wrong_data().any(|member| member.probe.host == *name);
     let can_join = others_serve && !other_learner;
-    let leaves_first = unusable(node).is_some() && (is_wrong || !can_join);
+    let leaves_first = unusable(node).is_some()
+        && (is_wrong || (!can_join && node.cluster.nodes().all(|other| other.host().is_none() || other.is_observed())));
     let finding = finding.run(leaves_first.then_some(Fix::Remove)).run(can_join.then_some(Fix::Rebuild));
     if can_join { finding.outside("see why the attempt above failed") } else { finding }
 }

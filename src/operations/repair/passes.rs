@@ -65,8 +65,7 @@ impl Decision<'_> {
             return Ok(vec![quorum::without_data()]);
         }
         let Some(members) = cluster.members.as_deref() else { return Ok(self.untried(self.without_answers())) };
-        // This run may have removed the member of a host that has nothing else.
-        let hosts = hosts.filter(|host| !is_pending(cluster, host) || self.has_tried(Fix::Remove, &host.name));
+        let hosts = hosts.filter(|host| !is_pending(cluster, host));
         let findings = hosts.filter_map(|host| members::finding(cluster, members, host)).chain(quorum::others(members));
         let mut findings = self.untried(findings.collect());
         let is_lost = quorum::is_lost(cluster, members);
