@@ -13,6 +13,7 @@ const EMBEDDED: &[(&str, &str)] = &[
     ("remove", include_str!("../../playbooks/remove.yaml")),
     ("remove-forget", include_str!("../../playbooks/remove-forget.yaml")),
     ("repair-alarm", include_str!("../../playbooks/repair-alarm.yaml")),
+    ("repair-cancel-join", include_str!("../../playbooks/repair-cancel-join.yaml")),
     ("repair-certificates", include_str!("../../playbooks/repair-certificates.yaml")),
     ("repair-files", include_str!("../../playbooks/repair-files.yaml")),
     ("repair-remove", include_str!("../../playbooks/repair-remove.yaml")),

@@ -115,14 +115,14 @@ impl Decision<'_> {
             Fix::RestoreFiles => "repair-files",
             Fix::Restart => "restart",
             Fix::Wait => "health",
-            Fix::CancelJoin => "remove",
+            Fix::CancelJoin => "repair-cancel-join",
             Fix::Remove => "repair-remove",
             Fix::Disarm => "repair-alarm",
             Fix::Rebuild => "replace",
             Fix::FreeSpace => "maintain",
         })?;
         let pass = match (fix, first.parse::<NamedHost>()) {
-            (Fix::CancelJoin, Ok(member)) => leave(&inventory, &member, playbook.without_health())?,
+            (Fix::CancelJoin, Ok(member)) => leave(&inventory, &member, playbook)?,
             (Fix::RenewCertificates | Fix::Wait | Fix::Disarm | Fix::FreeSpace, _) => {
                 Pass::new(Step::Play, playbook, &inventory)
             }
