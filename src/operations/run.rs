@@ -93,13 +93,19 @@ pub async fn run(
         runner.consent = match &preview.copy {
             Some(origin) => runner.accept(origin).await?,
             None if !user.confirm(&preview).await? => return Ok(preview),
-            None => Consent::Steps(preview.passes.into_iter().map(|planned| planned.pass.step).collect()),
+            None => Consent::Steps(agreed(preview)),
         };
         runner.evidence.forget_members();
     }
     runner.site.enter(&Scope::of(&request.inventory)).await.map_err(NotStarted::NotLocked)?;
     runner.site.lock().await.map_err(NotStarted::NotLocked)?;
     runner.passes(false).await
+}
+
+/// The steps of a preview that the user has agreed to. No question comes with an empty plan.
+fn agreed(preview: Outcome) -> Vec<Step> {
+    let steps = preview.passes.into_iter().map(|planned| planned.pass.step);
+    steps.filter(|step| !step.repairs() || !preview.run.plan.is_empty()).collect()
 }
 
 impl<S: Site, U: User> Runner<'_, S, U> {
@@ -186,7 +192,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
         let loses = matches!(pass.step, Step::Leave(_) | Step::Restore { .. });
         match &self.consent {
             Consent::All => false,
-            // The plan of a repair that only waits has nothing to ask about.
+            // One question covers a whole repair.
             Consent::Steps(steps) if pass.step.repairs() => !steps.iter().any(Step::repairs),
             Consent::Steps(steps) => loses && !steps.contains(&pass.step),
             Consent::Copy(agreed) => self.evidence.snapshot.as_ref().is_none_or(|(origin, _)| origin != agreed),
@@ -204,7 +210,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
                 return Ok(false);
             }
             if let Consent::Steps(steps) = &mut self.consent {
-                steps.push(pass.step.clone());
+                steps.extend(agreed(preview));
             }
         }
         for message in pass.warnings.iter().cloned() {
