@@ -135,8 +135,8 @@ pub fn explain_names_the_cause_of_each_fault_and_its_remedy() {
         ),
         // The peers only see a closed port.
         fault(
-            "systemctl stop etcd; dd if=/dev/zero of=/var/lib/etcd/member/snap/db \
-             bs=4096 seek=2 count=4 conv=notrunc; systemctl start --no-block etcd",
+            "systemctl stop etcd; db=/var/lib/etcd/member/snap/db; size=$(stat -c %s $db); \
+             truncate -s 8192 $db; truncate -s $size $db; systemctl start --no-block etcd",
             "node03: its database file is damaged",
             "etcd-ha replace -i lab.yaml node03",
             Heal::Run("replace node03"),
