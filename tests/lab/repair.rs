@@ -139,6 +139,8 @@ fn play(text: &str) {
     members.etcdctl(1, "put key the-truth");
     site.run("backup").exits(0);
     members.etcdctl(1, "put late kept");
+    // A linearizable read waits until the member has it, so that any survivor does.
+    (1..=size).for_each(|host| assert_eq!(members.etcdctl(host, "get late --print-value-only"), "kept"));
     faults.iter().for_each(|(fault, host)| fault.set(&members, *host));
 
     let (mut commands, mut may_lose) = (0, false);
