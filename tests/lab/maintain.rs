@@ -31,6 +31,14 @@ impl Clients {
         results.filter_map(Result::err).any(|error| error.to_string().contains("database space exceeded"))
     }
 
+    /// Writes keys until every member's file has this size. How many that takes depends on when the members commit.
+    fn grow_to(&self, size: u64, prefix: &str) {
+        let mut keys = keys(prefix, u64::MAX);
+        while self.sizes().iter().any(|member| *member < size) {
+            assert!(!self.fill(keys.by_ref().take(4)), "the database is full: {:?}", self.sizes());
+        }
+    }
+
     /// Deletes a prefix, and returns the revision.
     fn delete(&self, prefix: &str) -> i64 {
         let mut client = self.all[0].clone();
@@ -86,7 +94,8 @@ fn defragmentations(site: &Site, host: usize) -> usize {
 }
 
 pub fn space_is_freed_without_a_restart() {
-    let site = deploy(16 * MIB);
+    let quota = 64 * MIB;
+    let site = deploy(quota);
     let (members, clients, pids) = (Members::of(&site, 3), Clients::of(&site), site.pids());
     let counts = || (1..=3).map(|host| defragmentations(&site, host)).collect::<Vec<_>>();
     let maintain = || site.run("maintain --yes -v");
@@ -95,7 +104,7 @@ pub fn space_is_freed_without_a_restart() {
     site.write_settings("quota-backend-bytes: 1GiB\nmax-request-bytes: 2097152");
 
     // Free pages, near the quota. The history stays.
-    assert!(!clients.fill(keys("old/", 210)), "the database is full");
+    clients.grow_to(quota * 81 / 100, "old/");
     clients.discard("old/");
     members.etcdctl(1, "put kept first");
     let first: Value = serde_json::from_str(&members.etcdctl(1, "get kept -w json")).unwrap();
