@@ -5,6 +5,7 @@
 
 use super::health::ClusterHealth;
 use super::state::Cluster;
+use crate::host::HostFacts;
 use crate::inventory::Host;
 use etcd::client::{NOSPACE, Report};
 use etcd::options::DEFAULT_QUOTA_BYTES;
@@ -12,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) const OPTION: &str = "quota-backend-bytes";
 const VARIABLE: &str = "ETCD_QUOTA_BACKEND_BYTES";
+pub const RETENTION: &str = "auto-compaction-retention";
 
 /// The free space in bytes below which a defragmentation is not worth its pause, unless the quota is near.
 const WORTH: u64 = 100 << 20;
@@ -35,11 +37,8 @@ impl Database {
     pub fn of(cluster: &Cluster<'_>, host: &Host) -> Option<Self> {
         let members = cluster.members.as_deref()?;
         let report = members.member(&host.name)?.probe.report.as_ref().ok()?;
-        let process = cluster.node(host).facts().required().ok().and_then(|facts| facts.process.as_ref());
-        let quota = match process.map(|process| &process.variables).filter(|variables| !variables.is_empty()) {
-            None => report.status.db_quota.unwrap_or_else(|| quota_in_settings(&host.settings)),
-            variables => quota_in_use(Some(report), variables),
-        };
+        let quota = known_quota(report, cluster.node(host).facts().required().ok())
+            .unwrap_or_else(|| quota_in_settings(&host.settings));
         let (size, in_use) = (report.status.db_size, report.status.db_in_use);
         Some(Self { size, in_use, quota, refuses_writes: members.is_full() || size >= quota })
     }
@@ -128,6 +127,19 @@ pub fn quota_in_use(report: Option<&Report>, variables: Option<&BTreeSet<String>
     let said = report.and_then(|report| report.status.db_quota);
     let mut variables = variables.into_iter().flatten();
     said.unwrap_or_else(|| quota(variables.find_map(|line| line.strip_prefix(VARIABLE)?.strip_prefix('='))))
+}
+
+/// The same, but `None` unless the member reports it or the options of its process are known.
+#[must_use]
+pub fn known_quota(report: &Report, facts: Option<&HostFacts>) -> Option<u64> {
+    let variables = facts.and_then(HostFacts::process_variables);
+    (report.status.db_quota.is_some() || variables.is_some()).then(|| quota_in_use(Some(report), variables))
+}
+
+/// Whether this value of [`RETENTION`] turns auto-compaction on. `0` and `0h` do not.
+#[must_use]
+pub fn enables_auto_compaction(retention: &str) -> bool {
+    retention.contains(|c| matches!(c, '1'..='9'))
 }
 
 impl ClusterHealth {

@@ -1,6 +1,6 @@
 //! What to do about the contents of a database.
 
-use crate::cluster::space::{has_room, setting_for};
+use crate::cluster::space::{RETENTION, enables_auto_compaction, has_room, setting_for};
 use etcd::snapshot::Usage;
 use std::collections::BTreeMap;
 
@@ -44,7 +44,7 @@ pub enum Advice {
 /// Whether a member with these settings compacts its history. A retention of zero turns that off.
 #[must_use]
 pub fn has_auto_compaction(settings: &BTreeMap<String, String>) -> bool {
-    settings.get("auto-compaction-retention").is_some_and(|value| value.contains(|c| ('1'..='9').contains(&c)))
+    settings.get(RETENTION).is_some_and(|value| enables_auto_compaction(value))
 }
 
 impl Space {

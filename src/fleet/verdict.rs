@@ -4,7 +4,7 @@ use super::{Fleet, TaskError};
 use crate::cluster::bootstrap::Found;
 use crate::cluster::compare::{Answer, Comparison, shared_revision};
 use crate::cluster::health::ClusterHealth;
-use crate::cluster::space::quota_in_use;
+use crate::cluster::space::known_quota;
 use crate::inventory::Host;
 use etcd::client::{CallError, MemberClient};
 use futures::future::join_all;
@@ -87,9 +87,7 @@ impl Fleet {
         for host in &self.inventory.hosts {
             let Some(Ok(report)) = health.member(&host.name).map(|member| &member.probe.report) else { continue };
             let facts = self.last_facts(host).await;
-            let variables = facts.as_ref().and_then(|facts| facts.process.as_ref()).map(|process| &process.variables);
-            let is_known = report.status.db_quota.is_some() || variables.is_some_and(|variables| !variables.is_empty());
-            if is_known && report.status.db_size >= quota_in_use(Some(report), variables) {
+            if known_quota(report, facts.as_deref()).is_some_and(|quota| report.status.db_size >= quota) {
                 full.push(host.name.clone());
             }
         }

@@ -224,6 +224,12 @@ impl HostFacts {
         self.has_wal() && !self.without_database
     }
 
+    /// The options of the member's process, if it runs and they could be read.
+    #[must_use]
+    pub fn process_variables(&self) -> Option<&BTreeSet<String>> {
+        self.process.as_ref().map(|process| &process.variables).filter(|variables| !variables.is_empty())
+    }
+
     /// Whether a restore has left its record or data there.
     #[must_use]
     pub fn has_restore_files(&self) -> bool {

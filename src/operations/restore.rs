@@ -112,8 +112,7 @@ impl Decision<'_> {
     /// The last restore, if it is the requested one and has left out these hosts. Its run ended before it changed the inventory.
     fn completed_without(&self, data: &Data, without: &[Host]) -> Result<Option<String>, Halt> {
         let cluster = self.cluster;
-        let serves =
-            cluster.members.as_ref().is_some_and(|members| members.has_quorum() && members.undecided().is_none());
+        let serves = cluster.members.as_ref().is_some_and(|members| members.has_undisputed_quorum());
         let left_out = left_out(cluster.inventory, cluster.observed().map(|(_, facts)| facts));
         let are_left_out = without.iter().all(|host| left_out.iter().any(|other| other.address == host.address));
         let is_recent = |last: &LastRestore<'_>| cluster.local.begun - last.record.begun < RERUN_WITHIN;

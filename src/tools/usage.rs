@@ -3,7 +3,7 @@
 use super::hosts::Hosts;
 use crate::backup::{Backups, Notice, Opened};
 use crate::cluster::health::{ClusterHealth, MemberHealth};
-use crate::cluster::space::{quota_in_settings, quota_in_use};
+use crate::cluster::space::{known_quota, quota_in_settings};
 use crate::diagnosis::usage::{Space, has_auto_compaction};
 use crate::fleet::{TaskError, main_cluster};
 use common::error::{Error, ExitStatus};
@@ -49,11 +49,7 @@ impl Hosts {
         let space = self.space_in(&backups.snapshot_of(host).await?).await?;
         // The inventory may have a quota that is not deployed yet.
         let facts = self.fleet.facts(host).await.ok();
-        let variables = facts.as_ref().and_then(|facts| facts.process.as_ref()).map(|process| &process.variables);
-        let quota = match variables.filter(|variables| !variables.is_empty()) {
-            None => report.status.db_quota.unwrap_or(space.quota),
-            variables => quota_in_use(Some(report), variables),
-        };
+        let quota = known_quota(report, facts.as_deref()).unwrap_or(space.quota);
         Ok(Space { quota, largest: members.largest_database(), alarm: members.is_full(), ..space })
     }
 }

@@ -118,6 +118,12 @@ impl ClusterHealth {
         self.members.iter().filter(|member| member.issue.as_ref().is_some_and(HealthIssue::is_wrong_data))
     }
 
+    /// Whether there is a quorum, and it is clear which members are right.
+    #[must_use]
+    pub fn has_undisputed_quorum(&self) -> bool {
+        self.has_quorum() && self.undecided().is_none()
+    }
+
     /// The problem if members contradict each other, and no majority says which are right.
     #[must_use]
     pub fn undecided(&self) -> Option<&Problem> {

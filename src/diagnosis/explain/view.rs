@@ -78,7 +78,7 @@ impl ClusterView {
     }
 
     pub(super) fn has_quorum(&self) -> bool {
-        self.health.has_quorum() && self.health.undecided().is_none()
+        self.health.has_undisputed_quorum()
     }
 
     /// Whether the cluster has a quorum without the member on `host`. The member can then get all data from the others.

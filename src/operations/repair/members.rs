@@ -156,7 +156,7 @@ fn crashing(host: &Host, facts: &HostFacts, logs: String) -> Finding {
 /// Adds how the host gets a new member. That loses nothing only if a majority has all data without it.
 fn new_member(node: &HostNode<'_>, members: &ClusterHealth, finding: Finding) -> Finding {
     let (name, state) = (&node.host.name, node.member_state());
-    if !members.has_quorum() || members.undecided().is_some() {
+    if !members.has_undisputed_quorum() {
         return finding;
     }
     let replace =

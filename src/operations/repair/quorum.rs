@@ -90,7 +90,7 @@ pub(super) fn beyond_repair(
 /// The findings on members that the inventory lacks, on rivals and on alarms.
 pub(super) fn others(members: &ClusterHealth) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let can_decide = members.has_quorum() && members.undecided().is_none();
+    let can_decide = members.has_undisputed_quorum();
     for (id, host) in members.outside().into_iter().filter(|(_, host)| !host.serves) {
         let never_started = members.list().iter().any(|member| member.id == id && member.name.is_empty());
         let cause = if never_started { "it was added, but never started" } else { "it does not serve" };

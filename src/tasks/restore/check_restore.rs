@@ -36,7 +36,7 @@ fn is_current(cluster: &Cluster<'_>, restore: &Restore) -> bool {
 
 fn check_members(cluster: &Cluster<'_>, restore: &Restore) -> Result<(), TaskError> {
     let Some(members) = &cluster.members else { return Ok(()) };
-    if restore.recovers() && members.has_quorum() && members.undecided().is_none() {
+    if restore.recovers() && members.has_undisputed_quorum() {
         return refused(
             "the cluster has a quorum again, and may have newer data",
             "`etcd-ha restore --undo` takes back what was begun",

@@ -1,7 +1,7 @@
 //! `compact`: drops old revisions if nothing else does, or if the database is full.
 
 use crate::cluster::health::MemberHealth;
-use crate::cluster::space::Database;
+use crate::cluster::space::{Database, RETENTION, enables_auto_compaction};
 use crate::cluster::{Change, Cluster, Needs};
 use crate::fleet::{Fleet, TaskError};
 use crate::host::HostFacts;
@@ -14,8 +14,6 @@ use tokio::time::Instant;
 
 /// The number of revisions that stay for watches that lag. etcd does not know the age of a revision.
 const KEPT: i64 = 10_000;
-
-const RETENTION: &str = "auto-compaction-retention";
 
 /// Compact the history if nothing else does, or if the database is full.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -52,13 +50,12 @@ impl History {
 
 /// Whether the host's member compacts by itself when it leads: by the options of its process or, without those, by the inventory.
 fn compacts_itself(host: &Host, facts: Option<&HostFacts>) -> bool {
-    let (variable, process) = (environment_name(RETENTION), facts.and_then(|facts| facts.process.as_ref()));
-    let retention = match process.map(|process| &process.variables).filter(|variables| !variables.is_empty()) {
+    let variable = environment_name(RETENTION);
+    let retention = match facts.and_then(HostFacts::process_variables) {
         Some(variables) => variables.iter().find_map(|line| line.strip_prefix(&variable)?.strip_prefix('=')),
         None => host.settings.get(RETENTION).map(String::as_str),
     };
-    // `0` and `0h` turn it off.
-    retention.is_some_and(|retention| retention.contains(|c| matches!(c, '1'..='9')))
+    retention.is_some_and(enables_auto_compaction)
 }
 
 /// Whether the cluster refuses writes, and free pages alone do not make room.

@@ -146,7 +146,7 @@ impl Ledger {
         acknowledged.filter(|(key, _)| !there.contains_key(*key)).map(|(key, _)| key.clone()).collect()
     }
 
-    /// Keys that nobody wrote, that must be gone, or that have a wrong value or revision.
+    /// Keys that no client wrote, that must be gone, or that have a wrong value or revision.
     pub fn wrong(&self, there: &BTreeMap<String, Found>) -> Vec<String> {
         let mut wrong = Vec::new();
         for (key, found) in there {
