@@ -9,7 +9,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
 /// Copies the files as the comments of the configuration say.
-fn copy_files(site: &Site, host: usize, configuration: &str, owner: &str) {
+pub fn copy_files(site: &Site, host: usize, configuration: &str, owner: &str) {
     let rows: Vec<_> = configuration.lines().filter_map(|line| line.strip_prefix("#   ")?.split_once(' ')).collect();
     assert_eq!(rows.len(), 3, "{configuration}");
     for (from, to) in rows {
@@ -18,7 +18,7 @@ fn copy_files(site: &Site, host: usize, configuration: &str, owner: &str) {
     }
 }
 
-fn write(site: &Site, host: usize, path: &str, text: &str, owner: &str) {
+pub fn write(site: &Site, host: usize, path: &str, text: &str, owner: &str) {
     let script = format!(
         "mkdir -p $(dirname {path}); cat >{path} <<'END'\n{text}\nEND\nchmod 600 {path}; chown -R {owner}: $(dirname {path})"
     );
@@ -66,28 +66,6 @@ fn assert_undisturbed(site: &Site) {
     assert_eq!(sql(site, "select timeline_id, pg_is_in_recovery() from pg_control_checkpoint()"), "1|f");
 }
 
-/// Writes through the HTTP gateways of all members all the time, as many clients do, and prints errors in their answers.
-const WRITER: &str = r#"
-import http.client, ssl, sys, threading, time
-folder = "/etc/patroni/etcd/"
-tls = ssl.create_default_context(cafile=folder + "ca.pem")
-tls.load_cert_chain(folder + "cert.pem", folder + "key.pem")
-def write(host):
-    while True:
-        try:
-            connection = http.client.HTTPSConnection(host, 2379, timeout=5, context=tls)
-            while True:
-                connection.request("POST", "/v3/kv/put", '{"key": "YQ==", "value": "YQ=="}')
-                answer = connection.getresponse()
-                text = answer.read()
-                if answer.status != 200:
-                    print(text, flush=True)
-        except (OSError, http.client.HTTPException):
-            time.sleep(0.01)
-for host in sys.argv[1:] * 4:
-    threading.Thread(target=write, args=[host]).start()
-"#;
-
 /// Patroni demotes its primary when it cannot use etcd, or gets an error that it does not know.
 pub fn patroni_keeps_its_primary_while_authentication_is_enabled() {
     let site = Site::up_from(3, "clients").with_release();
@@ -107,20 +85,9 @@ pub fn patroni_keeps_its_primary_while_authentication_is_enabled() {
     let insert = "PGCONNECT_TIMEOUT=2 psql -U postgres -h /tmp -qc 'insert into rows values (now())'";
     write(&site, 1, "/srv/insert", &format!("while :; do {insert} 2>>/tmp/failed; sleep 0.3; done"), "root");
     site.lab.read("node01", ": >/tmp/failed; systemd-run --quiet --unit=insert sh /srv/insert");
-    write(&site, 1, "/srv/write.py", WRITER, "root");
-    let hosts = [1, 2, 3].map(|host| site.lab.address(host)).join(" ");
-    site.lab.read(
-        "node01",
-        &format!("systemd-run --quiet --unit=write sh -c 'exec python3 /srv/write.py {hosts} >/tmp/errors'"),
-    );
     for _ in 0..3 {
         site.run("restart").exits(0);
     }
-    let errors = site.lab.read("node01", "systemctl stop write; cat /tmp/errors");
-    assert!(!errors.contains("malformed header"), "{errors}");
-    let written = Members::of(&site, 3).etcdctl(1, "get a -w fields");
-    let version = written.lines().find_map(|line| line.strip_prefix("\"Version\" : ")).unwrap();
-    assert!(version.parse::<u32>().unwrap() > 100, "{written}");
     assert_undisturbed(&site);
 
     // The refusal says how to get a certificate that Patroni can use with authentication.

@@ -227,6 +227,7 @@ fn main() -> ExitCode {
         fixture::a_host_starts,
         quiet::no_write_fails_in_a_rolling_change_or_an_upgrade,
         quiet::no_write_fails_in_a_replacement_and_silent_hosts_cost_only_a_timeout,
+        quiet::restarts_cause_no_malformed_answer_at_the_http_gateway,
         quiet::a_power_cut_loses_nothing_that_a_run_has_reported,
     ];
     let mut arguments = Arguments::from_args();

@@ -1,6 +1,7 @@
 //! Tests that have the machine to themselves. They require that no write fails, that the leader goes last, and that time limits hold.
 
 use crate::change::assert_restarted_one_by_one;
+use crate::clients::{copy_files, write};
 use crate::fixture::Lab;
 use crate::members::{Members, node};
 use crate::site::{Inventory, Ran, Site};
@@ -134,4 +135,48 @@ pub fn a_power_cut_loses_nothing_that_a_run_has_reported() {
     site.run("deploy").exits(0);
     cut_power();
     assert!(!site.lab.exec("node01", "grep INTERVAL=130 /etc/etcd/active/etcd.conf").status.success());
+}
+
+/// Writes through the HTTP gateways of all members all the time, as many clients do, and prints errors in their answers.
+const WRITER: &str = r#"
+import http.client, ssl, sys, threading, time
+folder = "/etc/patroni/etcd/"
+tls = ssl.create_default_context(cafile=folder + "ca.pem")
+tls.load_cert_chain(folder + "cert.pem", folder + "key.pem")
+def write(host):
+    while True:
+        try:
+            connection = http.client.HTTPSConnection(host, 2379, timeout=5, context=tls)
+            while True:
+                connection.request("POST", "/v3/kv/put", '{"key": "YQ==", "value": "YQ=="}')
+                answer = connection.getresponse()
+                text = answer.read()
+                if answer.status != 200:
+                    print(text, flush=True)
+        except (OSError, http.client.HTTPException):
+            time.sleep(0.01)
+for host in sys.argv[1:] * 4:
+    threading.Thread(target=write, args=[host]).start()
+"#;
+
+/// Patroni demotes its primary after this error. If etcd waits for a CPU when it should stop, clients come back and can still get it.
+pub fn restarts_cause_no_malformed_answer_at_the_http_gateway() {
+    let site = Site::up_from(3, "clients").with_release();
+    site.run("deploy").exits(0);
+    site.run("certs issue --name patroni").exits(0);
+    copy_files(&site, 1, &site.run("connect patroni").exits(0).stdout, "postgres");
+    write(&site, 1, "/srv/write.py", WRITER, "root");
+    let hosts = [1, 2, 3].map(|host| site.lab.address(host)).join(" ");
+    site.lab.read(
+        "node01",
+        &format!("systemd-run --quiet --unit=write sh -c 'exec python3 /srv/write.py {hosts} >/tmp/errors'"),
+    );
+    for _ in 0..3 {
+        site.run("restart").exits(0);
+    }
+    let errors = site.lab.read("node01", "systemctl stop write; cat /tmp/errors");
+    assert!(!errors.contains("malformed header"), "{errors}");
+    let written = Members::of(&site, 3).etcdctl(1, "get a -w fields");
+    let version = written.lines().find_map(|line| line.strip_prefix("\"Version\" : ")).unwrap();
+    assert!(version.parse::<u32>().unwrap() > 100, "{written}");
 }
