@@ -48,6 +48,11 @@ impl Run<'_> {
                                 outcome.wall
                             );
                         }
+                        if !outcome.passed {
+                            // A log that is cut in the middle still has the cause.
+                            let cause = outcome.output.lines().skip_while(|line| !line.contains("panicked at"));
+                            cause.take(12).for_each(|line| println!("    {line:.300}"));
+                        }
                         self.outcomes.lock().unwrap().push(outcome);
                     }
                 });
