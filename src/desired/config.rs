@@ -213,7 +213,9 @@ fn values(text: &str) -> BTreeMap<String, String> {
 /// The inventory's settings from which an environment file was made.
 #[must_use]
 pub fn settings_in(environment: &str) -> BTreeMap<String, String> {
-    values(environment.split_once(SETTINGS).unwrap_or_default().1)
+    let settings = environment.split_once(SETTINGS).unwrap_or_default().1;
+    // Lines that were appended by hand are no settings.
+    values(settings.split(&format!("\n{CLUSTER}=")).next().unwrap_or_default())
 }
 
 /// The options that differ between two environment files.

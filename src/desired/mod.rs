@@ -2,6 +2,7 @@
 
 mod backup_job;
 pub mod config;
+pub mod deployed;
 mod files;
 pub mod kept_version;
 mod membership;
