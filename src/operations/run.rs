@@ -92,6 +92,7 @@ pub async fn run(
         let preview = runner.passes(true).await?;
         runner.consent = match &preview.copy {
             Some(origin) => runner.accept(origin).await?,
+            None if runner.has_failed_remedy(&preview) => Consent::Steps(Vec::new()),
             None if !user.confirm(&preview).await? => return Ok(preview),
             None => Consent::Steps(agreed(preview)),
         };
@@ -205,6 +206,10 @@ impl<S: Site, U: User> Runner<'_, S, U> {
         if !outcome.dry && self.lacks_consent(&pass) {
             let mut preview = Outcome { dry: true, ..Outcome::default() };
             self.play(pass.clone(), &mut preview).await?;
+            if self.has_failed_remedy(&preview) {
+                self.evidence.done.push(pass.step);
+                return Ok(true);
+            }
             if !self.user.confirm(&preview).await? {
                 outcome.run.add(preview.run);
                 return Ok(false);
@@ -241,6 +246,12 @@ impl<S: Site, U: User> Runner<'_, S, U> {
         }
         self.evidence.done.push(pass.step);
         Ok(outcome.not_recorded.is_none())
+    }
+
+    /// Whether the preview shows that a remedy fails. Another one may still help.
+    fn has_failed_remedy(&self, preview: &Outcome) -> bool {
+        let is_remedy = preview.passes.last().is_some_and(|planned| matches!(planned.pass.step, Step::Repair(..)));
+        is_remedy && !preview.run.failures.is_empty() && self.may_go_on(&preview.run)
     }
 
     /// Whether the user has not stopped the run, and it still has its locks.
