@@ -1,5 +1,4 @@
-# How `etcd-ha repair` removes members whose data is lost or wrong. etcd adds no member while a voter is down, and refuses writes while
-# one has wrong data.
+# How `etcd-ha repair` removes members whose data is lost. etcd adds no member while a voter is down.
 name: repair-remove
 plays:
   - name: Check the host

@@ -7,7 +7,6 @@ use super::strays::{live_cluster, strays};
 use crate::desired::{Founding, Membership};
 use crate::host::HostFacts;
 use etcd::identity::{WalHead, read_wal_head};
-use found::{DATA_DIR, WAL_DIR, moved};
 
 mod error;
 mod found;
@@ -15,6 +14,7 @@ mod owner;
 
 pub use error::{BootstrapError, Damage, DataProblem, STALE_INVENTORY};
 pub use found::Found;
+pub(crate) use found::moved;
 pub use owner::of_others;
 
 /// Whether the host has data of a cluster that had a quorum. The member need not run.
@@ -93,10 +93,8 @@ pub fn membership(found: &[Found], fresh: Founding) -> Result<Membership, Vec<Bo
         return if problems.is_empty() { Ok(Membership::Founding(founding)) } else { Err(problems) };
     }
     // A member may get another name and other addresses, but its data stays where it is.
-    let elsewhere =
-        |error: &BootstrapError| matches!(error.problem, DataProblem::Moved { what: DATA_DIR | WAL_DIR, .. });
     for host in found.iter().filter(|host| !host.first_start) {
-        problems.extend(moved(host).into_iter().find(elsewhere));
+        problems.extend(moved(host).into_iter().find(|error| error.problem.moves_data()));
     }
     if problems.is_empty() { Ok(Membership::Standing(head.cluster)) } else { Err(problems) }
 }

@@ -1,6 +1,7 @@
 //! The certificates that the members' ports serve, and the clients that the ports accept.
 
 use crate::fleet::{Fleet, TaskError, certificate_names};
+use crate::host::HostFacts;
 use crate::inventory::Host;
 use etcd::client::{Access, CallError};
 use etcd::handshake::{Admission, Handshake, probe};
@@ -188,4 +189,11 @@ async fn connect(fleet: &Fleet, host: &Host, port: u16, limit: Duration) -> Resu
         Ok(Err(error)) => Err((&error).into()),
         Err(_) => Err(CallError::Timeout { call: "connect", limit }),
     }
+}
+
+/// Whether one of the member's own certificates on the host has expired.
+#[must_use]
+pub fn have_expired(facts: &HostFacts, now: OffsetDateTime) -> bool {
+    let ends = ["server", "peer"].into_iter().filter_map(|name| pki::not_after(facts.certificates.get(name)?));
+    ends.min().is_some_and(|end| end < now)
 }

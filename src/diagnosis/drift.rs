@@ -23,9 +23,16 @@ impl Drift {
     }
 
     /// Whether the member's version, options or unit differ, which decide whether it can start.
-    pub(super) fn affects_start(&self) -> bool {
+    fn affects_start(&self) -> bool {
         matches!(self.kind, "not_deployed" | "version" | "options" | "foreign_environment" | "unit")
     }
+}
+
+/// Whether the member fails although it starts with exactly what the inventory says. Another deploy changes nothing
+/// then.
+#[must_use]
+pub fn starts_as_desired(inventory: &Inventory, host: &Host, facts: &HostFacts) -> bool {
+    !facts.unit.ready() && !drift(inventory, host, None, facts).iter().any(Drift::affects_start)
 }
 
 /// The differences between `host` and the inventory. Certificates are only compared if `pki` is given.

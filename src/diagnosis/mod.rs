@@ -16,5 +16,5 @@ pub mod usage;
 mod tests;
 
 pub use backups::BackupStatus;
-pub use drift::{Drift, drift};
+pub use drift::{Drift, drift, starts_as_desired};
 pub use status::{ClusterStatus, MemberState, MemberStatus, assess, gather};

@@ -17,6 +17,7 @@ const EMBEDDED: &[(&str, &str)] = &[
     ("repair-certificates", include_str!("../../playbooks/repair-certificates.yaml")),
     ("repair-files", include_str!("../../playbooks/repair-files.yaml")),
     ("repair-remove", include_str!("../../playbooks/repair-remove.yaml")),
+    ("repair-remove-wrong", include_str!("../../playbooks/repair-remove-wrong.yaml")),
     ("replace", include_str!("../../playbooks/replace.yaml")),
     ("restart", include_str!("../../playbooks/restart.yaml")),
     ("restore", include_str!("../../playbooks/restore.yaml")),

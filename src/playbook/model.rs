@@ -18,6 +18,14 @@ impl Playbook {
         self
     }
 
+    /// The playbook without the plays that set up scheduled backups.
+    #[must_use]
+    pub fn without_backup_job(mut self) -> Self {
+        let schedules = |named: &NamedTask<HostTaskKind>| matches!(named.task, HostTaskKind::ScheduleBackups(_));
+        self.plays.retain(|play| !matches!(&play.tasks, Tasks::Hosts { tasks, .. } if tasks.iter().any(schedules)));
+        self
+    }
+
     /// Whether a play stops the members on all these hosts at once, which is an outage on purpose.
     #[must_use]
     pub fn stops_all(&self, all: &[&str]) -> bool {

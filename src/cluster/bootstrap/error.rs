@@ -4,6 +4,9 @@ use common::error::{ExitStatus, Explain};
 use etcd::identity::{ClusterId, MemberId};
 use std::fmt;
 
+pub(super) const DATA_DIR: &str = "data dir";
+pub(super) const WAL_DIR: &str = "write-ahead log";
+
 /// What to do if the inventory has only hosts that were removed.
 pub const STALE_INVENTORY: &str =
     "this inventory may be an old copy, and the cluster may run on other hosts by now: get the current inventory";
@@ -73,6 +76,13 @@ pub enum DataProblem {
     Retired,
     #[error("belongs to cluster {cluster}, but the other members to cluster {live}")]
     Stray { cluster: ClusterId, live: ClusterId },
+}
+
+impl DataProblem {
+    /// Whether the inventory has another folder for the member's data.
+    pub(crate) fn moves_data(&self) -> bool {
+        matches!(self, Self::Moved { what: DATA_DIR | WAL_DIR, .. })
+    }
 }
 
 impl BootstrapError {

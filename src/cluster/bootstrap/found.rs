@@ -1,14 +1,11 @@
 //! What a host shows about the cluster to which its member belongs.
 
-use super::error::{BootstrapError, Damage, DataProblem};
+use super::error::{BootstrapError, DATA_DIR, Damage, DataProblem, WAL_DIR};
 use crate::desired::Founding;
 use crate::desired::config::{CLUSTER, CLUSTER_ID, TOKEN, client_url, value_of};
 use crate::host::{HostFacts, HostLayout, is_ours};
 use crate::inventory::Host;
 use etcd::identity::{ClusterId, WalHead, read_wal_head};
-
-pub(super) const DATA_DIR: &str = "data dir";
-pub(super) const WAL_DIR: &str = "write-ahead log";
 
 /// A member's state on a host.
 #[derive(Debug, Clone, Default)]
@@ -151,7 +148,7 @@ impl Found {
 }
 
 /// The settings that have changed in the inventory since the member on `found` was set up.
-pub(super) fn moved(found: &Found) -> Vec<BootstrapError> {
+pub(crate) fn moved(found: &Found) -> Vec<BootstrapError> {
     let Some(environment) = found.environment.as_deref() else { return Vec::new() };
     let pairs = [
         ("name", "ETCD_NAME", &found.host),

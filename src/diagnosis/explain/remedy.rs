@@ -6,7 +6,7 @@ use super::rejoin::{replace, replace_lost};
 use super::view::{ClusterView, HostView};
 use crate::cluster::bootstrap::Found;
 use crate::cluster::strays::forced_out;
-use crate::diagnosis::drift::{Drift, drift};
+use crate::diagnosis::starts_as_desired;
 use crate::fleet::Why;
 use crate::host::{Holder, USER};
 use crate::inventory::Host;
@@ -147,7 +147,7 @@ fn remedy(view: &ClusterView, host: &Host, found: &HostView, why: &Why) -> (Opti
 
 /// The signature's own next step, and a deploy or rollback if that can help.
 fn general(view: &ClusterView, host: &Host, found: &HostView, next: &str) -> Vec<Step> {
-    if !starts_as_desired(view, host, found) {
+    if !starts_as_desired(&view.inventory, host, &found.facts) {
         return vec![
             Step::text(format!("{next}; deploy also reverts changes that were made on the host:")),
             view.deploy(),
@@ -162,12 +162,6 @@ fn general(view: &ClusterView, host: &Host, found: &HostView, next: &str) -> Vec
         steps.push(view.run("rollback", ""));
     }
     steps
-}
-
-/// Whether the member fails although it starts with exactly what the inventory says. Another deploy changes nothing
-/// then.
-fn starts_as_desired(view: &ClusterView, host: &Host, found: &HostView) -> bool {
-    !found.facts.unit.ready() && !drift(&view.inventory, host, None, &found.facts).iter().any(Drift::affects_start)
 }
 
 #[cfg(test)]

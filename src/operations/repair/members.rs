@@ -1,16 +1,23 @@
 //! What is wrong with the member on one host.
 
+use super::deployed::is_pending;
 use super::finding::{Finding, Fix};
-use crate::cluster::bootstrap::Found;
+use crate::cluster::bootstrap::{DataProblem, Found, moved};
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 use crate::cluster::problem::Problem;
 use crate::cluster::strays::{forced_out, strays};
 use crate::cluster::{Cluster, Fact, HostNode, MemberState, Reason};
+use crate::desired::config::{peer_url, value_of};
+use crate::diagnosis::certificates::have_expired;
+use crate::diagnosis::starts_as_desired;
 use crate::host::{Generation, HostFacts, HostLayout};
 use crate::inventory::Host;
 use crate::tasks::{crash_cause, unusable};
+use common::error::Explain as _;
 use etcd::client::CallError;
 
+const APPLIES_CHANGES: &str = "loses nothing, but applies the pending changes of the inventory";
+const PEER_URL: &str = "ETCD_INITIAL_ADVERTISE_PEER_URLS";
 const NETWORK: &str = "check the network between it and the other hosts: `etcd-ha check`, `etcd-ha explain`";
 
 /// Why the host needs a new member, if it does.
@@ -44,7 +51,7 @@ pub(super) fn finding(cluster: &Cluster<'_>, members: &ClusterHealth, host: &Hos
     if members.problems.iter().any(|problem| matches!(problem, Problem::Moved { name, .. } if *name == host.name)) {
         return None;
     }
-    if let Some(finding) = blocked(host, facts) {
+    if let Some(finding) = blocked(host, facts).or_else(|| unclear_data(cluster, host)) {
         return Some(finding);
     }
     if let Some(why) = needs_new_member(&node) {
@@ -55,11 +62,14 @@ pub(super) fn finding(cluster: &Cluster<'_>, members: &ClusterHealth, host: &Hos
     let logs = format!("`etcd-ha explain` and `etcd-ha logs {}` may show the cause", host.name);
     Some(if !has_files && node.member().is_some_and(MemberHealth::serves) {
         let finding = Finding::on(host, "its member serves, but the files for its next start are missing");
-        finding.choose("deploy", "loses nothing, but applies all changes of the inventory")
+        finding.choose("deploy", APPLIES_CHANGES)
     } else if !has_files {
         Finding::on(host, "its unit, configuration or release is missing").run([Fix::RestoreFiles]).outside(logs)
+    } else if have_expired(facts, cluster.local.begun) {
+        // A member that was restarted with them does not get as far as a handshake.
+        Finding::on(host, "its certificates have expired").run([Fix::RestoreFiles]).outside(logs)
     } else if facts.unit.keeps_crashing() && !(facts.unit.crashed() && facts.unit.comes_up()) {
-        crashing(host, facts, logs)
+        crashing(cluster, host, facts, logs)
     } else if facts.unit.stopped() {
         Finding::on(host, "its member is stopped").run([Fix::Start]).outside(logs)
     } else {
@@ -138,19 +148,47 @@ fn blocked(host: &Host, facts: &HostFacts) -> Option<Finding> {
     Some(Finding::on(host, cause).outside(step))
 }
 
-fn crashing(host: &Host, facts: &HostFacts, logs: String) -> Finding {
-    let Some(cause) = crash_cause(facts).filter(|_| facts.unconfirmed().is_none()) else {
-        let finding = Finding::on(host, "its member does not stay up");
-        let fixes = if facts.unconfirmed().is_some() {
-            [Fix::RollBack, Fix::RestoreFiles]
-        } else {
-            [Fix::RestoreFiles, Fix::Wait]
-        };
-        return finding.run(fixes).outside(logs);
+fn crashing(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts, logs: String) -> Finding {
+    let finding = match crash_cause(facts).filter(|_| facts.unconfirmed().is_none()) {
+        Some(cause) => Finding::on(host, format!("its member does not stay up: {}", cause.cause))
+            .run([Fix::RestoreFiles])
+            .outside(cause.next),
+        None => {
+            let fixes = if facts.unconfirmed().is_some() {
+                [Fix::RollBack, Fix::RestoreFiles]
+            } else {
+                [Fix::RestoreFiles, Fix::Wait]
+            };
+            Finding::on(host, "its member does not stay up").run(fixes).outside(logs)
+        }
     };
-    Finding::on(host, format!("its member does not stay up: {}", cause.cause))
-        .run([Fix::RestoreFiles])
-        .outside(cause.next)
+    if starts_as_desired(cluster.inventory, host, facts) {
+        finding
+    } else {
+        finding.choose(format!("deploy --limit {}", host.name), APPLIES_CHANGES)
+    }
+}
+
+/// The finding if the inventory has another name, address, port or data folder for the member. It would look lost.
+pub(super) fn moves(host: &Host, facts: &HostFacts) -> Option<Finding> {
+    let found = Found::on(host, facts);
+    let was = value_of(found.environment.as_deref().filter(|_| !found.first_start)?, PEER_URL);
+    let peer = was.filter(|was| *was != peer_url(host));
+    let peer = peer.map(|was| DataProblem::Moved { what: "peer URL", was: was.to_owned(), now: peer_url(host) });
+    let problems: Vec<DataProblem> = moved(&found).into_iter().map(|error| error.problem).chain(peer).collect();
+    let of_data = problems.iter().find(|problem| problem.moves_data());
+    let finding = Finding::on(host, of_data.or(problems.first())?.to_string());
+    let finding = finding.outside("take that change of the inventory back");
+    Some(if of_data.is_some() { finding } else { finding.choose("deploy", APPLIES_CHANGES) })
+}
+
+/// The finding if the host has data that no command moves aside.
+fn unclear_data(cluster: &Cluster<'_>, host: &Host) -> Option<Finding> {
+    use DataProblem::{Foreign, SameMember, Unrecorded};
+    let errors = cluster.membership.as_ref()?.as_ref().err()?;
+    let mut own = errors.iter().filter(|error| error.host == host.name);
+    let error = own.find(|error| matches!(error.problem, Foreign(_) | SameMember { .. } | Unrecorded { .. }))?;
+    Some(Finding::on(host, format!("its data dir {}", error.problem)).outside(error.hint()?))
 }
 
 /// Adds how the host gets a new member. That loses nothing only if a majority has all data without it.
@@ -184,8 +222,9 @@ fn new_member(node: &HostNode<'_>, members: &ClusterHealth, finding: Finding) ->
         .any(|member| member.learner && node.cluster.node(node.host).listed() != Fact::Known(Some(member.id)));
     let is_wrong = members.with_wrong_data().any(|member| member.probe.host == *name);
     let can_join = others_serve && !other_learner;
-    let leaves_first = unusable(node).is_some()
-        && (is_wrong || (!can_join && node.cluster.nodes().all(|other| other.host().is_none() || other.is_observed())));
+    let is_known = |host: &Host| node.cluster.node(host).is_observed() || is_pending(node.cluster, host);
+    let leaves_first =
+        unusable(node).is_some() && (is_wrong || (!can_join && node.cluster.inventory.hosts.iter().all(is_known)));
     let finding = finding.run(leaves_first.then_some(Fix::Remove)).run(can_join.then_some(Fix::Rebuild));
     if can_join { finding.outside("see why the attempt above failed") } else { finding }
 }

@@ -6,4 +6,5 @@ mod members;
 mod passes;
 mod quorum;
 
+pub(super) use deployed::is_pending;
 pub use finding::Fix;

@@ -64,6 +64,11 @@ impl Decision<'_> {
         if let Some(Ok(Membership::Founding(_))) = cluster.membership {
             return Ok(vec![quorum::without_data()]);
         }
+        let in_use = cluster.observed().filter(|(host, _)| !is_pending(cluster, host));
+        let moves: Vec<Finding> = in_use.filter_map(|(host, facts)| members::moves(host, facts)).collect();
+        if !moves.is_empty() {
+            return Ok(moves);
+        }
         let Some(members) = cluster.members.as_deref() else { return Ok(self.untried(self.without_answers())) };
         let hosts = hosts.filter(|host| !is_pending(cluster, host));
         let findings = hosts.filter_map(|host| members::finding(cluster, members, host)).chain(quorum::others(members));
@@ -99,6 +104,21 @@ impl Decision<'_> {
         problems.map(outside).chain([certificates]).collect()
     }
 
+    fn has_wrong_data(&self, host: &str) -> bool {
+        self.cluster
+            .members
+            .iter()
+            .flat_map(|members| members.with_wrong_data())
+            .any(|member| member.probe.host == host)
+    }
+
+    /// Whether only other hosts take scheduled backups. Otherwise the inventory's job is left to `deploy`.
+    fn lacks_backup_job(&self, name: &str) -> bool {
+        let with_job = self.cluster.observed().filter(|(_, facts)| facts.backup_timer.is_some());
+        let names: Vec<&str> = with_job.map(|(host, _)| host.name.as_str()).collect();
+        !names.is_empty() && !names.contains(&name)
+    }
+
     fn pass_for(&self, fix: Fix, mut subjects: Vec<String>) -> Result<Pass, Halt> {
         let version = |host: &String| deployed(self.cluster, Some(host)).version;
         match (fix, subjects.first().map(version)) {
@@ -116,11 +136,13 @@ impl Decision<'_> {
             Fix::Restart => "restart",
             Fix::Wait => "health",
             Fix::CancelJoin => "repair-cancel-join",
+            Fix::Remove if self.has_wrong_data(first) => "repair-remove-wrong",
             Fix::Remove => "repair-remove",
             Fix::Disarm => "repair-alarm",
             Fix::Rebuild => "replace",
             Fix::FreeSpace => "maintain",
         })?;
+        let playbook = if self.lacks_backup_job(first) { playbook } else { playbook.without_backup_job() };
         let pass = match (fix, first.parse::<NamedHost>()) {
             (Fix::CancelJoin, Ok(member)) => leave(&inventory, &member, playbook)?,
             (Fix::RenewCertificates | Fix::Wait | Fix::Disarm | Fix::FreeSpace, _) => {

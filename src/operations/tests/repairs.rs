@@ -1,9 +1,10 @@
 //! The first pass of a repair, or its advice.
 
 use super::*;
-use crate::cluster::health::ClusterHealth;
+use crate::cluster::health::{ClusterHealth, HealthIssue};
 use crate::cluster::testing::State::{Alarm, Learner, NoLeader};
 use crate::cluster::testing::probes;
+use crate::inventory::Host;
 use common::error::Explain as _;
 use etcd::client::Listed;
 
@@ -101,4 +102,54 @@ fn a_new_member_gets_the_version_and_the_settings_that_run() {
     let inventory = decide(&scene, Intent::Repair, None).0.unwrap().remove(0).scope.inventory;
     assert_eq!(inventory.version.to_string(), "3.5.16");
     assert!(inventory.hosts.iter().all(|host| host.settings.is_empty()));
+}
+
+#[test]
+fn a_pending_move_is_no_disaster() {
+    type Change = fn(&mut Host);
+    let changes: [(Change, bool); 4] = [
+        (|host| host.client_port += 10, true),
+        (|host| host.peer_port += 10, true),
+        (|host| host.address.push('0'), true),
+        (|host| host.paths.data.push('2'), false),
+    ];
+    for (change, can_deploy) in changes {
+        let mut scene = Scene::deployed().members(&[Down, Down, Down]).facts_of_all(stop);
+        scene.inventory.hosts.iter_mut().for_each(change);
+        let said = next(&scene, &[]);
+        assert!(said.contains("take that change of the inventory back") && !said.contains("restore"), "{said}");
+        assert_eq!(said.contains("choice: `etcd-ha deploy"), can_deploy, "{said}");
+    }
+}
+
+#[test]
+fn a_member_with_wrong_data_leaves_without_waiting_for_a_release() {
+    let mut health = cluster(&[Follows, Leads, Follows]);
+    health.members[0].issue = Some(HealthIssue::Diverged);
+    let scene = Scene { members: Some(Arc::new(health)), ..Scene::deployed() };
+    assert_eq!(decide(&scene, Intent::Repair, None).0.unwrap()[0].playbook.name, "repair-remove-wrong");
+}
+
+#[test]
+fn only_a_host_that_has_lost_its_backup_job_gets_one() {
+    let with_job = |facts: &mut HostFacts| facts.backup_timer = Some(Default::default());
+    let lost = || Scene::deployed().members(&[Down, Leads, Follows]).facts(lose_data);
+    let schedules = |scene: Scene| {
+        format!("{:?}", decide(&scene, Intent::Repair, None).0.unwrap()[0].playbook).contains("ScheduleBackups")
+    };
+    assert!(!schedules(lost()) && !schedules(lost().facts_of_all(with_job)));
+    assert!(schedules(on(lost(), "node02", with_job)));
+}
+
+#[test]
+fn a_pending_host_does_not_block_maintenance() {
+    let mut probes = probes(&[Leads, Follows, Down]);
+    probes
+        .iter_mut()
+        .flat_map(|probe| &mut probe.report)
+        .flat_map(|report| &mut report.members)
+        .for_each(|list| list.truncate(2));
+    let scene =
+        Scene { members: Some(Arc::new(ClusterHealth::assess(probes))), ..Scene::deployed().unobserved("node03") };
+    assert_eq!(decide(&scene, Intent::Maintain, None).0.unwrap()[0].scope.inventory.hosts.len(), 2);
 }

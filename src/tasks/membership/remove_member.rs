@@ -5,7 +5,7 @@
 use super::leave_cluster::remove;
 use crate::cluster::bootstrap::Found;
 use crate::cluster::health::HealthIssue;
-use crate::cluster::{Change, HostNode, MemberState};
+use crate::cluster::{Change, HostNode, MemberState, Needs};
 use crate::fleet::TaskError;
 use crate::tasks::service::stop::stop;
 use crate::tasks::service::wait_healthy::crash_cause;
@@ -43,6 +43,10 @@ pub(crate) fn unusable(node: &HostNode<'_>) -> Option<(MemberId, String)> {
 }
 
 impl HostTask for RemoveMember {
+    fn needs(&self) -> Needs {
+        Needs { hashes: true, ..Needs::default() }
+    }
+
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let unusable = unusable(node).filter(|_| node.turn.is_some());
         Ok(unusable.map_or(Decision::Nothing, |(_, why)| {
