@@ -23,6 +23,7 @@ pub struct Needs {
     /// The members' answers. An error if they cannot be asked. Without this, [`Cluster::members`] can be `None`.
     pub members: bool,
     /// A comparison of the members' hashes, however large the database is. A run repeats it only for members that it has missed.
+    /// The files of a member that crashes for an unknown reason are examined instead.
     pub hashes: bool,
     /// The files that the host should have. The release has to be on the controller.
     pub desired: bool,

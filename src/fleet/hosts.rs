@@ -10,10 +10,11 @@ use super::options::FleetOptions;
 use crate::cluster::bootstrap::BootstrapError;
 use crate::cluster::health::{ClusterHealth, Findings};
 use crate::desired::{Desired, Founding, Membership};
-use crate::host::{Connection, HostError, HostFacts, HostLayout, OtherHost, observe};
+use crate::host::{Connection, DataFile, HostError, HostFacts, HostLayout, OtherHost, observe};
 use crate::inventory::{Host, Inventory};
 use crate::report::{Event, Reporter};
 use etcd::client::MemberClient;
+use etcd::identity::{MemberId, read_wal_head};
 use rand::Rng as _;
 use release::Arch;
 use std::collections::{BTreeMap, BTreeSet};
@@ -81,6 +82,13 @@ pub(super) struct HostState {
     /// The refusal, if a newer etcd-ha has stored something there.
     pub(super) newer: OnceLock<Arc<HostError>>,
     pub(super) client: Mutex<Option<MemberClient>>,
+    /// The member whose files were examined, and the damaged one.
+    pub(super) examined: Mutex<Option<(MemberId, Option<DataFile>)>>,
+}
+
+/// The member whose data the host has.
+pub(super) fn member_in(facts: &HostFacts) -> Option<MemberId> {
+    Some(read_wal_head(&facts.data.as_ref()?.wal)?.member)
 }
 
 impl Fleet {
@@ -193,7 +201,8 @@ impl Fleet {
             }
             facts => facts?,
         };
-        let facts = Arc::new(facts);
+        let examined = state.examined.lock().await.filter(|(member, _)| member_in(&facts) == Some(*member));
+        let facts = Arc::new(HostFacts { damaged: examined.and_then(|(_, file)| file), ..facts });
         *slot = Some(facts.clone());
         self.epoch.fetch_add(1, Ordering::SeqCst);
         *state.last.lock().await = Some(facts.clone());
@@ -207,7 +216,7 @@ impl Fleet {
     }
 
     /// The latest facts about the host, if there are any.
-    pub(super) async fn last_facts(&self, host: &Host) -> Option<Arc<HostFacts>> {
+    pub(crate) async fn last_facts(&self, host: &Host) -> Option<Arc<HostFacts>> {
         self.state(host)?.last.lock().await.clone()
     }
 

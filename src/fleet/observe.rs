@@ -33,6 +33,7 @@ impl Fleet {
             None => self.observe_all().await,
         };
         if needs.hashes {
+            self.examine_crashing().await;
             // Members that cannot be asked are reported below.
             let _ = self.hash_all(since).await;
         }

@@ -67,6 +67,8 @@ pub struct HostFacts {
     pub without_wal: bool,
     /// Whether there is a write-ahead log, but the database is missing or empty.
     pub without_database: bool,
+    /// The damaged file of a member that crashes, if its files were examined.
+    pub damaged: Option<DataFile>,
     /// A file of the member's data that does not belong to its user, which etcd therefore may not be able to use.
     pub not_owned: Option<String>,
     /// The free space, by path of the inventory.
@@ -131,6 +133,12 @@ pub struct HostFacts {
     /// The routes of the task `former_addresses`: each address, and the host's own one for connections to it, if that is not the
     /// usual one.
     pub former_routes: BTreeMap<IpAddr, Option<IpAddr>>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DataFile {
+    Database,
+    Log,
 }
 
 /// A process with the name `etcd` that does not belong to the unit.

@@ -34,7 +34,8 @@ pub use connection::Connection;
 pub use disk::sync_times;
 pub use error::HostError;
 pub use facts::{
-    DataDir, FileKind, FileState, Generation, HostFacts, OtherEtcd, Package, Process, Release, Space, digest_of,
+    DataDir, DataFile, FileKind, FileState, Generation, HostFacts, OtherEtcd, Package, Process, Release, Space,
+    digest_of,
 };
 pub use held::Held;
 pub use installed::{InstalledFile, InstalledFiles, InstalledKind};

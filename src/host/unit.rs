@@ -110,6 +110,12 @@ impl UnitState {
         self.active == "activating" && (self.sub != "auto-restart" || was_ready(self.started_at, self.ready_at))
     }
 
+    /// Whether it keeps crashing, and was not merely killed once.
+    #[must_use]
+    pub fn fails_to_start(&self) -> bool {
+        self.keeps_crashing() && !(self.crashed() && self.comes_up())
+    }
+
     /// Whether the unit neither serves nor is about to.
     #[must_use]
     pub fn is_down(&self) -> bool {

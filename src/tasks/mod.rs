@@ -30,7 +30,7 @@ pub(crate) use membership::remove_member::unusable;
 pub(crate) use restore::discard_old_data::DiscardOldData;
 pub(crate) use service::compact::Compact;
 pub use service::move_leadership::successor;
-pub(crate) use service::wait_healthy::{crash_cause, was_turned_away};
+pub(crate) use service::wait_healthy::was_turned_away;
 pub use task::{Mode, TaskContext};
 
 use crate::cluster::{Cluster, HostNode};

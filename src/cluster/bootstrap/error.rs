@@ -1,5 +1,6 @@
 //! Why the hosts' data directories do not fit together, and what to do about it.
 
+use crate::host::DataFile;
 use common::error::{ExitStatus, Explain};
 use etcd::identity::{ClusterId, MemberId};
 use std::fmt;
@@ -24,6 +25,8 @@ pub struct BootstrapError {
 pub enum Damage {
     NoDatabase,
     UnreadableLog,
+    /// An examination has found it.
+    Within(DataFile),
 }
 
 impl Damage {
@@ -32,7 +35,8 @@ impl Damage {
     pub fn describe(self) -> &'static str {
         match self {
             Self::NoDatabase => "no database",
-            Self::UnreadableLog => "a damaged write-ahead log",
+            Self::UnreadableLog | Self::Within(DataFile::Log) => "a damaged write-ahead log",
+            Self::Within(DataFile::Database) => "a damaged database",
         }
     }
 }

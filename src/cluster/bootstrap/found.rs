@@ -55,7 +55,7 @@ impl Found {
         let damage = match wal {
             _ if !facts.has_wal() || environment.is_none() || facts.join.is_some() || facts.unit.ready() => None,
             None => Some(Damage::UnreadableLog),
-            Some(_) => facts.without_database.then_some(Damage::NoDatabase),
+            Some(_) => facts.without_database.then_some(Damage::NoDatabase).or(facts.damaged.map(Damage::Within)),
         };
         let mut restores = facts.restore.iter().chain(&facts.previous_restore).map(|restore| &restore.record);
         let restored = restores.find(|record| wal.is_some_and(|wal| wal.cluster.0 == record.cluster_id));

@@ -23,12 +23,18 @@ pub async fn observe(fleet: &Fleet) -> Result<ClusterView, TaskError> {
     // Look for another run first, since the other answers may already show its changes.
     let holder = async |host| tokio::time::timeout(LIMIT, fleet.connections.lock_holder(host)).await.ok()?.ok()?;
     let running = join_all(hosts.iter().map(holder)).await.into_iter().flatten().next();
-    let (_, views, ports, narrow) = tokio::join!(
+    let (_, mut views, ports, narrow) = tokio::join!(
         fleet.standing_cluster(None),
         join_all(hosts.iter().map(|host| observe_host(fleet, host))),
         served(fleet, OffsetDateTime::now_utc()),
         narrow_paths(fleet),
     );
+    fleet.examine_crashing().await;
+    for (host, view) in hosts.iter().zip(&mut views) {
+        if let Ok(view) = view {
+            view.facts = fleet.last_facts(host).await.unwrap_or_else(|| view.facts.clone());
+        }
+    }
     let health = fleet.verdict(Depth::Hashes).await?;
     let observed = hosts.iter().zip(&views).filter_map(|(host, view)| Some((host, &*view.as_ref().ok()?.facts)));
     let backups = backups(&fleet.inventory, observed, OffsetDateTime::now_utc());

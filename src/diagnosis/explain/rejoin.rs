@@ -4,7 +4,7 @@ use super::finding::{Finding, Step};
 use super::view::{ClusterView, HostView};
 use crate::cluster::bootstrap::{Damage, Found};
 use crate::cluster::{MemberState, member_state};
-use crate::host::HostLayout;
+use crate::host::{DataFile, HostLayout};
 use crate::inventory::Host;
 use etcd::identity::MemberId;
 
@@ -15,16 +15,20 @@ pub(super) fn data_lost(view: &ClusterView, host: &Host, found: &HostView) -> Fi
         return Finding::fault("removed", "it was removed from the cluster").on(host).next(replace(view, host, advice));
     }
     let (data, wal) = (&host.paths.data, HostLayout::of(host).wal);
+    let broken = |kind, cause: String, evidence: &str| {
+        let finding = Finding::fault(kind, cause).on(host).because([evidence.to_owned(), found.unit_state()]);
+        finding.next(replace(view, host, "the others have all the data; replace the member:"))
+    };
+    let broken_log = |evidence| broken("broken-wal", format!("its write-ahead log in {wal} is damaged"), evidence);
     let cause = match Found::on(host, &found.facts).damage {
         None => format!("it has lost its data: there is no write-ahead log in {wal}"),
         Some(Damage::NoDatabase) => {
             format!("it has lost its data: there is a write-ahead log, but no database in {data}")
         }
-        Some(Damage::UnreadableLog) => {
-            return Finding::fault("broken-wal", format!("its write-ahead log in {wal} is damaged"))
-                .on(host)
-                .because(["the newest file does not begin with the member's ID".to_owned(), found.unit_state()])
-                .next(replace(view, host, "the others have all the data; replace the member:"));
+        Some(Damage::UnreadableLog) => return broken_log("the newest file does not begin with the member's ID"),
+        Some(Damage::Within(DataFile::Log)) => return broken_log("the newest file has an invalid record"),
+        Some(Damage::Within(DataFile::Database)) => {
+            return broken("broken-db", "its database file is damaged".to_owned(), "the check of its pages fails");
         }
     };
     Finding::fault("data-lost", cause).on(host).because([found.unit_state()]).next(replace_lost(view, host))

@@ -10,9 +10,10 @@ use crate::cluster::{Cluster, Fact, HostNode, MemberState, Reason};
 use crate::desired::config::{peer_url, value_of};
 use crate::diagnosis::certificates::have_expired;
 use crate::diagnosis::starts_as_desired;
+use crate::fleet::crash_cause;
 use crate::host::{Generation, HostFacts, HostLayout};
 use crate::inventory::Host;
-use crate::tasks::{crash_cause, unusable};
+use crate::tasks::unusable;
 use common::error::Explain as _;
 use etcd::client::CallError;
 
@@ -68,7 +69,7 @@ pub(super) fn finding(cluster: &Cluster<'_>, members: &ClusterHealth, host: &Hos
     } else if have_expired(facts, cluster.local.begun) {
         // A member that was restarted with them does not get as far as a handshake.
         Finding::on(host, "its certificates have expired").run([Fix::RestoreFiles]).outside(logs)
-    } else if facts.unit.keeps_crashing() && !(facts.unit.crashed() && facts.unit.comes_up()) {
+    } else if facts.unit.fails_to_start() {
         crashing(cluster, host, facts, logs)
     } else if facts.unit.stopped() {
         Finding::on(host, "its member is stopped").run([Fix::Start]).outside(logs)

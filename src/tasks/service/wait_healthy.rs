@@ -3,12 +3,11 @@
 use crate::cluster::HostNode;
 use crate::cluster::gate::MAX_LAG;
 use crate::cluster::health::{HealthIssue, MemberHealth};
-use crate::fleet::TaskError;
+use crate::fleet::{TaskError, crash_cause};
 use crate::host::HostFacts;
 use crate::tasks::check::compare_members::require_sound;
 use crate::tasks::{Decision, HostTask, ObservedIn};
 use etcd::journal::exit_reason;
-use etcd::signature::{Signature, known};
 use std::time::Duration;
 
 /// How long the process must stay the same after a restart, so that a member that crashes right after its start does
@@ -34,11 +33,6 @@ pub(super) fn crashed(node: &HostNode<'_>) -> Result<(), TaskError> {
 fn unsteady(node: &HostNode<'_>) -> TaskError {
     let state = node.facts.unit.describe();
     TaskError::Crashed { state, last_message: exit_reason(node.facts.journal.lines()), unit: node.layout().unit }
-}
-
-/// Why the member keeps crashing, if it does and the cause is known.
-pub(crate) fn crash_cause(facts: &HostFacts) -> Option<&'static Signature> {
-    known(&facts.unit.keeps_crashing().then(|| exit_reason(facts.journal.lines())).flatten()?)
 }
 
 /// Whether the member has exited because another one takes it for removed. It will do so at every start.

@@ -6,6 +6,7 @@ pub mod history;
 mod keyspace;
 pub mod manifest;
 mod prefixes;
+mod status;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -15,5 +16,6 @@ pub use contents::{Contents, SnapshotError, measure, read};
 pub use keyspace::Keyspace;
 pub use manifest::{ENCRYPTED, Manifest};
 pub use prefixes::{Amount, Prefix};
+pub use status::reports_damage;
 pub use store::{NewSnapshot, SnapshotStore, file_name, timestamp};
 pub use usage::Usage;

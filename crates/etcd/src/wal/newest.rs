@@ -3,7 +3,7 @@
 //! etcd appends every raft entry to the newest of its WAL files before it acknowledges the entry.
 
 use super::end::LogEnd;
-use super::record::{Content, ENTRY, Entry, Next, next};
+use super::record::{CHECKSUM, Content, ENTRY, Entry, Next, next};
 use prost::Message;
 
 /// The fields of `InternalRaftRequest` that change no key (etcd, `api/etcdserverpb/raft_internal.proto`).
@@ -39,6 +39,9 @@ pub struct Wal {
     /// The beginning of a record that is not complete yet.
     rest: Vec<u8>,
     state: State,
+    /// The checksum of the last record. Each one continues that of the one before.
+    checksum: u32,
+    has_wrong_checksum: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -65,6 +68,9 @@ impl Wal {
         while self.state == State::Reading {
             match next(&self.rest[start..]) {
                 Next::Record { record, length } => {
+                    let expected = crc32c::crc32c_append(self.checksum, &record.data);
+                    self.has_wrong_checksum |= record.kind != CHECKSUM && record.checksum != expected;
+                    self.checksum = record.checksum;
                     let content = record.content();
                     self.end.add(&record, content.as_ref(), length);
                     match content {
@@ -86,6 +92,12 @@ impl Wal {
             self.state = if self.rest.is_empty() { State::Complete } else { State::Damaged };
         }
         self.state == State::Reading
+    }
+
+    /// Whether a record is invalid or has a wrong checksum.
+    #[must_use]
+    pub fn is_damaged(&self) -> bool {
+        self.state == State::Damaged || self.has_wrong_checksum
     }
 
     /// Whether the member's data certainly contains no client write after this raft index.
@@ -186,5 +198,14 @@ mod tests {
         let bytes = &include_bytes!("../identity/3.5.16.wal")[..1016];
         let wal = wal(NAME, bytes, 4096);
         assert_eq!((wal.last_write, wal.state), (0, State::Complete));
+    }
+
+    #[test]
+    fn a_changed_byte_is_found() {
+        let mut bytes = include_bytes!("../identity/3.5.16.wal")[..1016].to_vec();
+        assert!(!wal(NAME, &bytes, 100).is_damaged());
+        let url = bytes.windows(4).position(|word| word == b"http").unwrap();
+        bytes[url] ^= 1;
+        assert!(wal(NAME, &bytes, 100).is_damaged());
     }
 }

@@ -1,0 +1,64 @@
+//! Examines the data files of a member that crashes, if its journal does not say why.
+
+use super::hosts::member_in;
+use super::{Fleet, TaskError};
+use crate::host::{AS_USER, DataFile, HostFacts, HostLayout, Script, USER, with_parameters};
+use crate::inventory::Host;
+use etcd::journal::exit_reason;
+use etcd::signature::{Signature, Specificity, known};
+use etcd::snapshot::reports_damage;
+use etcd::wal::Wal;
+use futures::future::join_all;
+use std::time::Duration;
+
+/// The time limit for reading a database.
+const LIMIT: Duration = Duration::from_secs(60);
+
+/// Why the member keeps crashing, if it does and the cause is known.
+pub(crate) fn crash_cause(facts: &HostFacts) -> Option<&'static Signature> {
+    known(&facts.unit.keeps_crashing().then(|| exit_reason(facts.journal.lines())).flatten()?)
+}
+
+impl Fleet {
+    /// Reads the files of each observed member that crashes for an unknown reason, once per run. Its facts then name the damaged one.
+    pub async fn examine_crashing(&self) {
+        let hosts = self.observed_hosts().await;
+        join_all(hosts.iter().map(|(host, facts)| self.examine(host, facts))).await;
+    }
+
+    async fn examine(&self, host: &Host, facts: &HostFacts) {
+        let is_explained = crash_cause(facts).is_some_and(|cause| cause.specificity == Specificity::Cause);
+        let is_due = facts.unit.fails_to_start() && facts.has_data() && !is_explained;
+        let Some((state, id)) = self.state(host).zip(member_in(facts)).filter(|_| is_due) else { return };
+        if state.examined.lock().await.is_some_and(|(examined, _)| examined == id) {
+            return;
+        }
+        let Ok(damaged) = self.damaged_file(host).await else { return };
+        *state.examined.lock().await = Some((id, damaged));
+        if damaged.is_some() {
+            self.observe_again(host).await;
+            // A host that stops answering fails where its facts are needed.
+            let _ = self.facts(host).await;
+        }
+    }
+
+    async fn damaged_file(&self, host: &Host) -> Result<Option<DataFile>, TaskError> {
+        let layout = HostLayout::of(host);
+        let text = with_parameters(
+            &[
+                ("ACCOUNT", &USER),
+                ("BIN", &format!("{}/bin", layout.active())),
+                ("DATABASE", &format!("{}/member/snap/db", host.paths.data)),
+                ("LIMIT", &LIMIT.as_secs()),
+            ],
+            &[AS_USER, include_str!("examine.sh")].concat(),
+        );
+        let script = Script::read_only("examine the database", &text).extend_limit(LIMIT);
+        let answer = self.connection(host).await?.run(script).await?;
+        Ok(match String::from_utf8_lossy(&answer).trim() {
+            "in use" => None,
+            errors if reports_damage(errors) => Some(DataFile::Database),
+            _ => self.wal_in(host, &layout.wal).await?.filter(Wal::is_damaged).map(|_| DataFile::Log),
+        })
+    }
+}
