@@ -1,6 +1,7 @@
 //! The state of hosts and members, for users who examine a cluster. In each module, one function gathers the facts, and
 //! pure functions judge them.
 
+pub mod advice;
 mod backups;
 pub mod certificates;
 pub mod check;

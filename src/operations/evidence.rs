@@ -39,6 +39,8 @@ pub enum Need {
     Proof,
     /// After a bump to this revision, if there is one.
     Hash(Option<i64>),
+    /// Whether there is any backup of the cluster.
+    Backup,
     /// A backup with later writes than this host's member has, or than the revision if that is known.
     NewerBackup(Box<Host>, Option<i64>),
 }
@@ -97,6 +99,8 @@ pub struct Evidence {
     pub proven: bool,
     /// The hash of a member with the snapshot's data, by the revision after the bump.
     pub hashes: BTreeMap<Option<i64>, u32>,
+    /// True also if a place for backups could not be searched.
+    pub has_backup: Option<bool>,
     /// A sentence on a backup that is newer than the survivor, by the survivor's revision.
     pub newer_backups: BTreeMap<Option<i64>, Option<String>>,
 }
@@ -156,6 +160,10 @@ impl Evidence {
 
     pub(super) fn hash(&self, bumped: Option<i64>) -> Result<u32, Halt> {
         or_ask(self.hashes.get(&bumped).copied(), || Need::Hash(bumped))
+    }
+
+    pub(super) fn has_backup(&self) -> Result<bool, Halt> {
+        or_ask(self.has_backup, || Need::Backup)
     }
 
     pub(super) fn newer_backup(&self, host: &Host, revision: Option<i64>) -> Result<Option<&str>, Halt> {

@@ -11,6 +11,11 @@ async fn search(fleet: &Fleet, before: OffsetDateTime) -> Option<Result<Stored, 
     Box::pin(Backups { fleet, state, tell: &drop }.existing(before)).await.transpose()
 }
 
+/// Whether there is a backup, or may be one in a place that could not be searched.
+pub(super) async fn may_have_backup(fleet: &Fleet) -> bool {
+    search(fleet, OffsetDateTime::now_utc()).await.is_some()
+}
+
 fn list_command(fleet: &Fleet) -> String {
     format!("etcd-ha backup list -i {}", fleet.inventory.shell_path())
 }

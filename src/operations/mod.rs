@@ -27,7 +27,7 @@ pub use outcome::{NotStarted, Outcome, Planned};
 pub use pass::{Edit, Pass, Scope, Step};
 pub use remote::Finished;
 pub(crate) use remote::Remote;
-pub use repair::Fix;
+pub(crate) use repair::advise;
 pub use request::{Data, Intent, NamedHost, Request};
 pub use run::{Settings, run};
 pub use site::{Site, User};

@@ -1,7 +1,7 @@
 //! One run of a playbook, on the way to a request.
 
-use super::repair::Fix;
 use crate::cluster::restore::{Action, Restore};
+use crate::diagnosis::advice::Fix;
 use crate::inventory::Inventory;
 use crate::playbook::Playbook;
 use semver::Version;

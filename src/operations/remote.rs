@@ -5,10 +5,12 @@ use super::existing;
 use super::outcome::Outcome;
 use super::pass::{Pass, Scope, Step};
 use super::probe::Probe;
+use super::repair::advise;
 use super::request::{Intent, Request};
 use super::site::Site;
 use crate::backup::{Backups, Notice, Opened};
-use crate::cluster::health::ClusterHealth;
+use crate::cluster::health::{ClusterHealth, Verdict};
+use crate::diagnosis::advice::Finding;
 use crate::engine::Failure;
 use crate::fleet::{Depth, Fleet, FleetOptions, TaskError};
 use crate::host::OtherHost;
@@ -48,6 +50,8 @@ pub struct Finished {
     pub waits: Waits,
     /// The digests of the release archives of the inventory's version.
     pub digests: BTreeMap<Arch, String>,
+    /// What is wrong with the cluster, if the run was refused.
+    pub findings: Vec<Finding>,
 }
 
 impl<'a> Remote<'a> {
@@ -83,6 +87,9 @@ impl<'a> Remote<'a> {
             if request.intent.ends_in_service() && !dry && run.exit() == ExitStatus::Done {
                 finished.health = fleet.verdict(Depth::Quick).await.ok();
             }
+            if run.exit() == ExitStatus::Refused {
+                finished.findings = self.findings(request).await;
+            }
             if matches!(request.intent, Intent::Deploy { .. }) {
                 let undoes = if request.dry_run { fleets[0].would_undo(&run.plan.hosts()).await } else { None };
                 let backups = if run.founded { existing::warning(&fleet).await } else { None };
@@ -104,6 +111,21 @@ impl<'a> Remote<'a> {
         }
         let snapshot = fleets.iter().find_map(|fleet| fleet.controller.snapshot.get().cloned());
         Finished { snapshot, waits: self.waits.clone(), digests: fleet.controller.archive_digests().await, ..finished }
+    }
+
+    /// What `repair` would find, if the cluster is not healthy. The errors of a restore have their own way out.
+    async fn findings(&mut self, request: &Request) -> Vec<Finding> {
+        let fleet = self.fleet.clone();
+        let is_users = fleet.options.leaving.is_none() && fleet.inventory.hosts == request.inventory.hosts;
+        if !is_users || matches!(request.intent, Intent::Repair | Intent::Restore { .. } | Intent::Destroy { .. }) {
+            return Vec::new();
+        }
+        match fleet.standing_cluster(None).await {
+            Ok(health) if health.verdict != Verdict::Healthy && health.reports().next().is_some() => {
+                Box::pin(advise(self)).await.unwrap_or_default()
+            }
+            _ => Vec::new(),
+        }
     }
 
     async fn end_probe(&mut self) {
@@ -245,6 +267,7 @@ impl Site for Remote<'_> {
                 evidence.proven = true;
             }
             Need::Hash(bumped) => _ = evidence.hashes.insert(bumped, opened()?.restored_hash(bumped).await?),
+            Need::Backup => evidence.has_backup = Some(existing::may_have_backup(fleet).await),
             Need::NewerBackup(host, revision) => {
                 let backups = self.backups(fleet)?;
                 let newer = self.unless_stopped(async { Ok(backups.newer_than(&host, revision).await) }).await?;

@@ -37,6 +37,7 @@ fn decide(scene: &Scene, intent: Intent, others: Option<&Arc<HostFacts>>) -> (Re
             Need::Snapshot(origin) => evidence.set_snapshot(origin.clone(), snapshot(&origin)),
             Need::Proof => evidence.proven = true,
             Need::Hash(bumped) => _ = evidence.hashes.insert(bumped, 1),
+            Need::Backup => evidence.has_backup = Some(true),
             Need::NewerBackup(_, revision) => _ = evidence.newer_backups.insert(revision, None),
         }
     }

@@ -28,6 +28,7 @@ fn fault(set: impl Into<String>, cause: &'static str, next: &'static str, heal: 
 }
 
 const DEPLOY: &str = "etcd-ha deploy -i lab.yaml";
+const REPAIR: &str = "etcd-ha repair -i lab.yaml";
 const AGAIN: &str = "systemctl restart --no-block etcd";
 
 /// A script that installs a peer certificate from the cluster's own CA, with these names and this validity.
@@ -73,8 +74,8 @@ pub fn explain_names_the_cause_of_each_fault_and_its_remedy() {
         fault(
             "systemctl stop etcd",
             "node03: etcd was stopped, and does not start again by itself",
-            "etcd-ha start -i lab.yaml --limit node03",
-            Heal::Run("start --limit node03"),
+            REPAIR,
+            Heal::Run("repair"),
         ),
         fault(
             thief,
@@ -91,8 +92,8 @@ pub fn explain_names_the_cause_of_each_fault_and_its_remedy() {
         fault(
             certificate(&site, &format!("IP:{address}"), "-2 days", "-1 hour"),
             "node03: its certificate has expired or is not valid yet",
-            DEPLOY,
-            Heal::Run("deploy"),
+            REPAIR,
+            Heal::Run("repair"),
         ),
         fault(
             certificate(&site, "IP:10.99.9.9", "-1 hour", "1 day"),
@@ -103,50 +104,50 @@ pub fn explain_names_the_cause_of_each_fault_and_its_remedy() {
         fault(
             format!("echo ETCD_ELECTION_TIMEOUT=150 >>/etc/etcd/active/etcd.conf; {AGAIN}"),
             "node03: the options do not fit together",
-            DEPLOY,
-            Heal::Run("deploy"),
+            REPAIR,
+            Heal::Run("repair"),
         ),
         fault(
             format!(
                 "chown root:root /etc/etcd/active/ssl/peer-key.pem; chmod 600 /etc/etcd/active/ssl/peer-key.pem; {AGAIN}"
             ),
             "node03: etcd's user, `etcd`, may not open /etc/etcd/active/ssl/peer-key.pem",
-            DEPLOY,
-            Heal::Run("deploy"),
+            REPAIR,
+            Heal::Run("repair"),
         ),
         // As after a restore by root.
         fault(
             format!("chown -R root: /var/lib/etcd; {AGAIN}"),
             "node03: etcd's user, `etcd`, may not open /var/lib/etcd",
-            DEPLOY,
-            Heal::Run("deploy"),
+            REPAIR,
+            Heal::Run("repair"),
         ),
         fault(
             format!("rm /etc/etcd/active/bin; {AGAIN}"),
             "node03: the binary is missing",
-            DEPLOY,
-            Heal::Run("deploy"),
+            REPAIR,
+            Heal::Run("repair"),
         ),
         fault(
             "systemctl stop etcd; rm -r /var/lib/etcd/member; systemctl start --no-block etcd",
             "node03: it has lost its data",
-            "etcd-ha replace -i lab.yaml node03",
-            Heal::Run("replace node03"),
+            REPAIR,
+            Heal::Run("repair"),
         ),
         // The peers only see a closed port.
         fault(
             "systemctl stop etcd; db=/var/lib/etcd/member/snap/db; size=$(stat -c %s $db); \
              truncate -s 8192 $db; truncate -s $size $db; systemctl start --no-block etcd",
             "node03: its database file is damaged",
-            "etcd-ha replace -i lab.yaml node03",
-            Heal::Run("replace node03"),
+            REPAIR,
+            Heal::Run("repair"),
         ),
         fault(
             "cp -rL /etc/etcd/active/bin /opt/broken; printf '#!/bin/sh\\necho panic: never heard of >&2; exit 2\\n' \
              >/opt/broken/etcd; ln -sfn /opt/broken /etc/etcd/active/bin; systemctl restart --no-block etcd",
             "node03: etcd does not stay up, for an unknown reason",
             "its last message: panic: never heard of",
-            Heal::Run("deploy"),
+            Heal::Run("repair"),
         ),
         fault(
             "systemctl mask --now etcd 2>/dev/null || { rm -f /root/unit; mv /etc/systemd/system/etcd.service /root/unit; \
@@ -172,7 +173,7 @@ pub fn explain_names_the_cause_of_each_fault_and_its_remedy() {
     site.lab.read("node02", "systemctl stop etcd");
     site.lab.read("node03", "systemctl stop etcd");
     wait_for_cause(&site, "there is no quorum: 1 of 3 members can vote, 2 are needed", "do not restart node01");
-    heal_and_wait(&site, &Heal::Run("start --limit node02,node03"));
+    heal_and_wait(&site, &Heal::Run("repair"));
 
     remove_and_add_member(&site);
 
@@ -201,10 +202,15 @@ fn remove_and_add_member(site: &Site) {
     };
     let remove = format!("etcdctl -i lab.yaml --on node01 member remove {id}");
     until("the member is removed", &remove, &|listed| !listed.contains(&id));
-    wait_for_cause(site, "node03: it was removed from the cluster", "etcd-ha replace -i lab.yaml node03");
+    wait_for_cause(site, "node03: it was removed from the cluster", REPAIR);
     // The message is also in the journals of the other members.
     site.run("explain").exits(3).never_says(&["node01: it was", "node02: it was"]);
-    site.run("deploy").exits(4).says(&["which was removed from cluster", "`etcd-ha replace node03`"]);
+    site.run("deploy").exits(4).says(&[
+        "which was removed from cluster",
+        "`etcd-ha replace node03`",
+        "node03: the cluster has no member for it",
+        REPAIR,
+    ]);
     site.run("replace node03").exits(0).is_healthy(3);
     site.wait_until_healthy();
 
@@ -218,8 +224,8 @@ fn remove_and_add_member(site: &Site) {
     let url = format!("https://{}:2380", site.lab.address(3));
     let add = format!("etcdctl -i lab.yaml --on node01 member add node03 --learner --peer-urls={url}");
     until("the member is added", &add, &|listed| listed.contains(&url));
-    wait_for_cause(site, "node03: it was added to the cluster as a new member", "etcd-ha deploy -i lab.yaml");
-    site.run("deploy").exits(0).is_healthy(3);
+    wait_for_cause(site, "node03: it was added to the cluster as a new member", REPAIR);
+    site.run("repair").exits(0).is_healthy(3);
     site.wait_until_healthy();
 }
 
@@ -252,4 +258,31 @@ fn heal_and_wait(site: &Site, heal: &Heal) {
         Heal::Lab(verb) => site.lab.run(&[verb, "node03"]),
     }
     site.wait_until_healthy();
+}
+
+pub fn damaged_files_are_found_without_a_journal() {
+    let site = Site::deployed();
+    let mute = "mkdir -p /run/systemd/system/etcd.service.d; printf '[Service]\\nStandardOutput=null\\nStandardError=null\\n' \
+                >/run/systemd/system/etcd.service.d/mute.conf; systemctl daemon-reload";
+    site.lab.read("node03", mute);
+    for (damage, cause, evidence) in [
+        (
+            "size=$(stat -c %s snap/db); truncate -s 8192 snap/db; truncate -s $size snap/db",
+            "its database file is damaged",
+            "the check of its pages fails",
+        ),
+        (
+            "at=$(grep -abo https wal/*.wal | head -n 1); printf x | dd of=$(ls wal/*.wal) bs=1 seek=${at%:*} conv=notrunc",
+            "its write-ahead log in",
+            "has an invalid record",
+        ),
+    ] {
+        site.lab.read(
+            "node03",
+            &format!("set -e; systemctl stop etcd; cd /var/lib/etcd/member; {damage}; systemctl start --no-block etcd"),
+        );
+        wait_for_cause(&site, &format!("node03: {cause}"), evidence);
+        heal_and_wait(&site, &Heal::Run("repair"));
+    }
+    assert_eq!(site.lab.read("node03", "ls -d /var/lib/etcd/member.old-* | wc -l"), "2");
 }

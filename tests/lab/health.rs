@@ -142,7 +142,7 @@ pub fn a_full_database_gets_a_higher_quota() {
     site.run("explain").exits(3).says(&[
         "the database has reached its quota, and the cluster refuses writes",
         "of its quota of 16.00 MiB",
-        "etcd-ha maintain -i lab.yaml",
+        "etcd-ha repair -i lab.yaml",
     ]);
     let pids = site.pids();
 

@@ -194,6 +194,7 @@ fn main() -> ExitCode {
         mishaps::a_setting_can_change_the_systemd_unit,
         mishaps::a_member_is_repaired_while_another_host_is_down,
         change::members_are_restarted_stopped_started_and_rolled_back,
+        explain::damaged_files_are_found_without_a_journal,
         maintain::space_is_freed_without_a_restart,
         destroy::a_destroyed_cluster_can_be_deployed_again,
         change::hooks_run_before_and_after_each_member_s_turn,

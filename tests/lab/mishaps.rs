@@ -323,7 +323,7 @@ pub fn a_member_is_repaired_while_another_host_is_down() {
         let ran = site.run("explain");
         ran.code == Some(3) && ran.contains("restarted ") && ran.contains("node03: the host cannot be reached")
     });
-    site.run("explain").exits(3).says(&["etcd-ha deploy -i lab.yaml --limit node01,node02"]);
+    site.run("explain").exits(3).says(&["etcd-ha repair -i lab.yaml"]);
     let survivor = site.pid(1);
     let ran = site.run("deploy --limit node01,node02 --health-timeout 5").exits(3);
     ran.says(&["node02 wait_healthy: ok", "cluster is degraded: 2 of 3 members healthy"]);

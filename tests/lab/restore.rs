@@ -166,7 +166,9 @@ pub fn the_survivor_with_the_newest_log_brings_the_cluster_back() {
     let writer = members.writer("during");
     eventually("the client writes", Duration::from_secs(30), || !members.etcdctl(1, "get during/9").is_empty());
     (1..=3).filter(|host| *host != leader).for_each(|host| drop(lose_disk(host)));
-    eventually("the quorum is lost", Duration::from_secs(30), || site.run("explain").contains("`etcd-ha recover`"));
+    eventually("the quorum is lost", Duration::from_secs(30), || {
+        site.run("explain").contains("etcd-ha recover -i lab.yaml")
+    });
     site.run("backup").exits(3).says(&["a backup needs a member that is up to date"]);
     site.run(RECOVER).exits(0).is_healthy(3).never_says(&["may lack the last writes"]);
     writer.stop();

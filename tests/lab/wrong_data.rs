@@ -5,6 +5,7 @@ use crate::site::{Inventory, Site};
 use crate::waiting::eventually;
 use std::time::Duration;
 
+const REPAIR: &str = "etcd-ha repair -i lab.yaml";
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// Runs a script in a host's data directory while its member is stopped.
@@ -19,13 +20,12 @@ fn tamper(site: &Site, host: usize, script: &str) {
 #[track_caller]
 fn is_replaced(members: &Members<'_>, host: usize, cause: &str) {
     let (site, name) = (members.site, node(host));
-    let replace = format!("etcd-ha replace -i lab.yaml {name}");
     eventually("explain names the cause", LIMIT, || {
         let said = site.run("explain");
-        said.contains(&format!("{name}: {cause}")) && said.contains(&replace)
+        said.contains(&format!("{name}: {cause}")) && said.contains(REPAIR)
     });
     let said = site.run("explain").exits(3).never_says(&[" mv "]);
-    assert_eq!(said.stdout.matches("etcd-ha replace").count(), 1, "{}", said.report());
+    assert_eq!(said.stdout.matches(REPAIR).count(), 1, "{}", said.report());
     site.run("status").exits(3).says(&["2 of 3 voters"]);
     site.run("health").exits(3);
     let deploy = site.run("deploy").says(&[&format!("`etcd-ha replace {name}`")]).ends("nothing was changed");
@@ -91,7 +91,7 @@ pub fn members_without_a_database_or_a_log_count_as_lost() {
     is_replaced(&members, 1, "its write-ahead log in /var/lib/etcd/member/wal is damaged");
 
     site.lab.read("node02", "rm /var/lib/etcd/member/snap/db");
-    site.run("explain").exits(3).says(&["etcd-ha replace -i lab.yaml node02"]);
+    site.run("explain").exits(3).says(&["node02: it serves from deleted files", REPAIR]);
     site.run("restart").exits(4).says(&["the data files of `node02` are gone"]);
     site.run("replace node02").exits(0).is_healthy(3);
     site.run("status --strict").exits(0);

@@ -75,7 +75,8 @@ impl Command {
 
     /// Reads the arguments of a command that the program has printed.
     pub fn read(arguments: &str) -> Self {
-        let words: Vec<&str> = arguments.split(' ').collect();
+        let mut words: Vec<&str> = arguments.split(' ').collect();
+        assert_eq!(words.drain(1..3).next(), Some("-i"));
         let value = |flag: &str| words.iter().skip_while(|word| **word != flag).nth(1).copied();
         let host = |word: &str| match word.split_once('=') {
             Some((_, address)) => place(address),

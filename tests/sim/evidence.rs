@@ -67,6 +67,7 @@ impl operations::Site for Sim<'_> {
             // Simulated data is never damaged.
             Need::Proof => evidence.proven = true,
             Need::Hash(bumped) => _ = evidence.hashes.insert(bumped, 0),
+            Need::Backup => evidence.has_backup = Some(!self.site.borrow().backups.is_empty()),
             Need::NewerBackup(host, revision) => {
                 let (site, own) = (self.site.borrow(), self.content(place(&host.address)));
                 let is_newer = |backup: &&Snapshot| {

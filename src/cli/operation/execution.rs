@@ -8,6 +8,7 @@ use crate::cli::operation::run_options::{RunOptions, RunSummary};
 use crate::cli::terminal::confirm::name_question;
 use common::error::{self, Error, ExitStatus, Explain};
 use etcd_ha::cluster::health::Verdict;
+use etcd_ha::diagnosis::advice;
 use etcd_ha::operations::{Edit, Finished, NotStarted, Outcome, Pass, Remark, Request, Step, User};
 use etcd_ha::report::{Detail, Event, Reporter, visible};
 use std::cell::RefCell;
@@ -125,6 +126,7 @@ impl Execution<'_> {
                 notes.extend(error.hint().map(|hint| format!("hint: {hint}")));
             }
         }
+        notes.extend(advice::lines(&finished.findings, inventory));
         notes.extend(finished.snapshot.as_ref().map(|path| format!("snapshot from before: {}", path.display())));
         Conclusion { exit, message, notes }
     }

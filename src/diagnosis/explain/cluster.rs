@@ -9,6 +9,7 @@ use crate::cluster::left_out::outside;
 use crate::cluster::problem::Problem;
 use crate::cluster::restore::LastRestore;
 use crate::cluster::space::{has_room, setting_for};
+use crate::diagnosis::advice::{self, Topic};
 use crate::diagnosis::status::quota;
 use crate::inventory::Host;
 use crate::probe::NARROW_HINT;
@@ -91,9 +92,10 @@ pub(super) fn no_quorum(view: &ClusterView, faulty: &[&str]) -> Option<Finding> 
         needed - able.len(),
         faulty.join(", ")
     )));
-    next.push(Step::text(
-        "if they are gone for good, `etcd-ha recover` rebuilds the cluster from the newest data that is left",
-    ));
+    if let Some(choices) = view.remedies(Topic::Quorum) {
+        next.push(Step::text("only if they are gone for good:"));
+        next.extend(choices);
+    }
     let cause = format!("there is no quorum: {} of {voters} members can vote, {needed} are needed", able.len());
     let effect = "the cluster serves no requests except serializable reads and snapshots";
     Some(Finding::fault("no-quorum", cause).because([effect.to_owned()]).next(next))
@@ -143,8 +145,9 @@ fn problem(view: &ClusterView, problem: &Problem) -> Option<Finding> {
         Problem::UnknownMember { name, .. } => {
             let next = "add its host to the inventory, or remove all members that the inventory lacks:";
             let name = if name.is_empty() { "a member without a name" } else { name };
-            Finding::fault("stranger", format!("the cluster has {name}, which is not in the inventory"))
-                .next([Step::text(next), view.run("deploy", "--prune")])
+            Finding::fault("stranger", format!("the cluster has {name}, which is not in the inventory")).next(
+                view.remedies(Topic::Outsider).unwrap_or_else(|| vec![Step::text(next), view.run("deploy", "--prune")]),
+            )
         }
         Problem::NoMember { host } => {
             let is_ready = |host: &Host| view.host(host).is_some_and(|found| found.facts.unit.ready());
@@ -202,7 +205,7 @@ fn alarms(view: &ClusterView) -> Vec<Finding> {
     }
     let alarm = |(kind, hosts): (&str, BTreeSet<String>)| {
         let names = hosts.iter().cloned().collect::<Vec<_>>().join(", ");
-        let finding = if kind == NOSPACE { no_space(view, &hosts) } else { data::corrupt(view, &hosts) };
+        let finding = if kind == NOSPACE { no_space(view, &hosts) } else { data::corrupt(view) };
         let mut evidence = vec![format!("alarm {kind}, raised by {names}")];
         evidence.extend(finding.evidence);
         Finding { evidence, ..finding }
@@ -227,11 +230,11 @@ fn no_space(view: &ClusterView, hosts: &BTreeSet<String>) -> Finding {
             human_bytes(quota)
         ));
     }
-    let maintain = view.run("maintain", "");
+    let repair = view.repair();
     let next = if full || evidence.is_empty() {
         vec![
             Step::text("compact the history, defragment the members, and then disarm the alarm:"),
-            maintain,
+            repair,
             Step::text(format!(
                 "or write `{}` into the inventory's `etcd.settings`; deploy then raises the quota and disarms the alarm:",
                 setting_for(largest)
@@ -239,7 +242,7 @@ fn no_space(view: &ClusterView, hosts: &BTreeSet<String>) -> Finding {
             view.run("deploy", ""),
         ]
     } else {
-        vec![Step::text("there is free space again; disarm the alarm to allow writes:"), maintain]
+        vec![Step::text("there is free space again; disarm the alarm to allow writes:"), repair]
     };
     let has = if full { "has" } else { "had" };
     Finding::fault("nospace", format!("the database {has} reached its quota, and the cluster refuses writes"))
@@ -255,25 +258,17 @@ fn learners(view: &ClusterView) -> Vec<Finding> {
         let name = if name.is_empty() { "a member that never started" } else { name };
         Finding::fault("learner", format!("{name} is a learner and has no vote yet"))
             .because([format!("the cluster lists {id} as a learner")])
-            .next([Step::text("deploy gives it one, once it has caught up:"), view.deploy()])
+            .next([Step::text("repair gives it one, once it has caught up:"), view.repair()])
     };
     learners.into_iter().map(finding).collect()
 }
 
 /// The finding for an unfinished restore, which explains everything else.
 pub(super) fn restoring(view: &ClusterView) -> Option<Finding> {
-    let last = LastRestore::on(view.hosts.iter().flatten().map(|host| &*host.facts))?;
-    let restore = last.unfinished()?;
-    let go_on =
-        [Step::text("finish it:"), view.run("restore", "--continue"), Step::text("or return to the data from before:")];
-    let steps = go_on.into_iter().filter(|_| !restore.undoing).chain([view.run("restore", "--undo")]);
-    let silent = view.hosts().filter(|(_, found)| found.is_err() && !last.is_stranded()).map(|(host, _)| &host.name);
-    let silent = silent
-        .map(|name| Step::text(format!("{name} does not answer; if it is gone for good, add `--without {name}`")));
-    let anew = last.is_stranded().then(|| {
-        Step::text("the hosts that answer are no quorum. If the others are gone, only a new `etcd-ha restore FILE --without HOSTS` helps")
-    });
-    Some(Finding::fault("restoring", restore.to_string()).next(steps).next(silent).next(anew))
+    let restore = LastRestore::on(view.hosts.iter().flatten().map(|host| &*host.facts))?.unfinished()?;
+    let obstacles = view.advice.iter().filter(|finding| finding.topic == Topic::Host).map(advice::Finding::headline);
+    let next = view.remedies(Topic::Restore).unwrap_or_else(|| vec![view.repair()]);
+    Some(Finding::fault("restoring", restore.to_string()).because(obstacles).next(next))
 }
 
 /// The finding if scheduled backups fail.

@@ -5,54 +5,45 @@ use super::rejoin::replace;
 use super::view::ClusterView;
 use crate::cluster::health::HealthIssue;
 use crate::cluster::problem::Problem;
+use crate::diagnosis::advice::Topic;
 use crate::inventory::Host;
-use std::collections::BTreeSet;
 
 /// The finding if the majority contradicts the host's member.
 pub(super) fn wrong(view: &ClusterView, host: &Host) -> Option<Finding> {
     let issue = view.member(host)?.issue.as_ref().filter(|issue| issue.is_wrong_data())?;
     let kind = if *issue == HealthIssue::Diverged { "wrong-data" } else { "other-cluster" };
     let evidence = view.health.problems.iter().filter(|problem| matches!(problem, Problem::Data(_)));
-    let advice = "keep clients away from it, and have the others send their data; its own is kept aside:";
     let finding = Finding::fault(kind, issue.to_string()).on(host).because(evidence.map(Problem::to_string));
-    Some(finding.next(replace(view, host, advice)))
+    Some(finding.next([Step::text("keep clients away from it")]).next(replace(view, host)))
 }
 
 /// The finding if only the user can say which data is right.
 pub(super) fn undecided(view: &ClusterView, kind: &'static str, cause: &str) -> Finding {
-    Finding::fault(kind, cause).next([
-        Step::text("stop all writes, delete nothing, and find out which member has the right data:"),
-        view.ctl("endpoint status -w table"),
-        Step::text(
-            "members that are down may make a majority, so start them first. Otherwise `etcd-ha recover --from HOST` gives all \
-             members the data of that host",
-        ),
-    ])
+    Finding::fault(kind, cause)
+        .next([
+            Step::text("stop all writes, delete nothing, and find out which member has the right data:"),
+            view.ctl("endpoint status -w table"),
+            Step::text("members that are down may make a majority, so start them first"),
+        ])
+        .next(view.remedies(Topic::Quorum).unwrap_or_else(|| vec![view.repair()]))
 }
 
-/// The finding for the alarm CORRUPT, which names these hosts or members.
-pub(super) fn corrupt(view: &ClusterView, named: &BTreeSet<String>) -> Finding {
+/// The finding for the alarm CORRUPT.
+pub(super) fn corrupt(view: &ClusterView) -> Finding {
     let health = &view.health;
-    let named = view.inventory.hosts.iter().find(|host| named.contains(&host.name));
-    let next = if health.with_wrong_data().next().is_some() || health.undecided().is_some() {
-        vec![Step::text("replacing the wrong data also disarms the alarm")]
-    } else if let Some(host) = named {
-        replace(view, host, "replace the member that etcd names; this also disarms the alarm:")
-    } else if health.serving() == health.voters() && health.not_compared.is_empty() {
-        vec![
-            Step::text("all members have the same data now; disarm the alarm to allow writes:"),
-            view.ctl("alarm disarm"),
-        ]
+    let otherwise = if health.with_wrong_data().next().is_some() || health.undecided().is_some() {
+        "replacing the wrong data also disarms the alarm"
     } else {
-        vec![Step::text("keep every data dir, and repair the other members, so that all can be compared")]
+        "keep every data dir, and repair the other members, so that all can be compared"
     };
+    let next = view.remedies(Topic::Alarm).unwrap_or_else(|| vec![Step::text(otherwise)]);
     Finding::fault("corrupt", "etcd has found damaged data; the cluster refuses writes").next(next)
 }
 
 /// The finding for a member that serves from deleted files.
 pub(super) fn files_gone(view: &ClusterView, host: &str) -> Finding {
     let next = if view.health.voters() > 1 {
-        [Step::text("do not stop it; have the others send their data:"), view.run("replace", host)]
+        [Step::text("do not stop it; have the others send their data:"), view.repair()]
     } else {
         [
             Step::text("do not stop it: its process has the only copy. Save the keys before you restore a backup:"),

@@ -160,7 +160,7 @@ fn data_in_use(view: &ClusterView, host: &Host, found: &HostView, other: &OtherE
         .on(host)
         .because([found.unit_state()])
         .next([Step::text("stop that etcd, unless something needs it:"), view.exec(host, &stop)])
-        .next(found.facts.unit.stopped().then(|| view.run_on(host, "start")))
+        .next(found.facts.unit.stopped().then(|| view.repair()))
 }
 
 fn last_message(found: &HostView) -> Option<String> {
@@ -179,7 +179,7 @@ fn unreachable(host: &Host, error: &Unreachable) -> Finding {
 fn not_startable(view: &ClusterView, host: &Host, found: &HostView) -> Option<Finding> {
     let (facts, unit) = (&*found.facts, &found.facts.unit);
     let name = HostLayout::of(host).unit;
-    let start = || view.run_on(host, "start");
+    let start = || view.repair();
     let finding = if !facts.booted_by_systemd {
         Finding::fault("no-systemd", "the host was not booted with systemd")
             .because(["there is no /run/systemd/system".to_owned()])
@@ -235,7 +235,7 @@ fn stopped(view: &ClusterView, host: &Host, found: &HostView) -> Finding {
     Finding::fault("stopped", "etcd was stopped, and does not start again by itself")
         .on(host)
         .because([format!("{}{since}{enabled}", found.unit_state())])
-        .next([view.run_on(host, "start")])
+        .next(view.remedy_or_repair(host))
 }
 
 /// The finding for a member to whose client port no TLS connection is possible.
@@ -248,7 +248,7 @@ fn no_tls(view: &ClusterView, host: &Host, error: &str) -> Finding {
     Finding::fault(kind, cause)
         .on(host)
         .because([format!("client port {}: {error}", host.client_port)])
-        .next([Step::text(next), view.deploy()])
+        .next(view.remedy_or_deploy(host, &next))
 }
 
 /// The finding for a member that accepts connections, but does not answer.
@@ -259,12 +259,10 @@ fn frozen(view: &ClusterView, host: &Host, found: &HostView, issue: &HealthIssue
         .on(host)
         .because([issue.to_string(), format!("{}, process {pid}", found.unit_state())])
         .next([
-            Step::text(
-                "check the state of the process (T: stopped, D: waits for the disk), and restart it if necessary:",
-            ),
+            Step::text("check the state of the process (T: stopped, D: waits for the disk):"),
             view.exec(host, &format!("cat /proc/{pid}/status")),
-            view.run_on(host, "restart"),
         ])
+        .next(view.remedy_or_repair(host))
 }
 
 /// The finding for a member that does not serve, although the others have a quorum.
@@ -281,5 +279,10 @@ pub(super) fn unexplained(view: &ClusterView, host: &Host) -> Option<Finding> {
 /// The finding if nothing explains the problem. It shows the member's last message.
 fn unknown(view: &ClusterView, host: &Host, found: &HostView, cause: &str, unit: String) -> Finding {
     let next = [view.run("logs", &host.name), view.run("plan", "")];
-    Finding::fault("unknown", cause).on(host).because(last_message(found)).because([unit]).next(next)
+    Finding::fault("unknown", cause)
+        .on(host)
+        .because(last_message(found))
+        .because([unit])
+        .next(next)
+        .next(view.remedy(host).unwrap_or_default())
 }

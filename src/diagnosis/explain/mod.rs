@@ -1,7 +1,8 @@
 //! `etcd-ha explain`: why a cluster is not healthy, and the commands that fix it.
 //!
 //! [`observe`] gathers everything at once. [`explain`] is pure: it finds at most one fault of each host, omits the
-//! consequences of other faults, and adds the findings about the whole cluster.
+//! consequences of other faults, and adds the findings about the whole cluster. Commands that repair a member are those of
+//! `repair`.
 
 mod certificates;
 mod clients;
@@ -15,6 +16,7 @@ mod notices;
 mod observe;
 mod rejoin;
 mod remedy;
+mod shared;
 mod view;
 
 #[cfg(test)]

@@ -27,7 +27,7 @@ pub(super) fn findings(view: &ClusterView, others: &[Finding]) -> Vec<Finding> {
         let is_full = others.iter().any(|other| other.kind == DISK_FULL && other.host.as_ref() == Some(&host.name));
         let space = if is_full { None } else { little_space(view, host, found) };
         let of_host =
-            [clock(view, host, found), space, not_enabled(view, host, found), rolled_back(view, found), slow(found)];
+            [clock(view, host, found), space, not_enabled(view, found), rolled_back(view, found), slow(found)];
         notices.extend(of_host.into_iter().flatten().map(|notice| notice.on(host)));
     }
     notices
@@ -51,11 +51,11 @@ fn little_space(view: &ClusterView, host: &Host, found: &HostView) -> Option<Fin
     Some(notice.because(usage(host, found)).next([view.exec(host, &format!("df -h {}", host.paths.data))]))
 }
 
-fn not_enabled(view: &ClusterView, host: &Host, found: &HostView) -> Option<Finding> {
+fn not_enabled(view: &ClusterView, found: &HostView) -> Option<Finding> {
     let unit = &found.facts.unit;
     let notice = Finding::notice("not-enabled", "etcd runs, but a reboot would not start it");
     (unit.ready() && unit.enabled != "enabled")
-        .then(|| notice.because([format!("the unit is {}", unit.enabled)]).next([view.run_on(host, "start")]))
+        .then(|| notice.because([format!("the unit is {}", unit.enabled)]).next([view.repair()]))
 }
 
 fn rolled_back(view: &ClusterView, found: &HostView) -> Option<Finding> {

@@ -56,6 +56,7 @@ pub async fn observe(fleet: &Fleet) -> Result<ClusterView, TaskError> {
         narrow,
         running,
         backups,
+        advice: Vec::new(),
     })
 }
 

@@ -12,12 +12,14 @@ use etcd::identity::MemberId;
 pub(super) fn data_lost(view: &ClusterView, host: &Host, found: &HostView) -> Finding {
     if found.facts.is_retired() && !view.is_listed(host) {
         let advice = "take the host out of the inventory, or give the cluster a new member there:";
-        return Finding::fault("removed", "it was removed from the cluster").on(host).next(replace(view, host, advice));
+        return Finding::fault("removed", "it was removed from the cluster")
+            .on(host)
+            .next([Step::text(advice), view.run("replace", &host.name)]);
     }
     let (data, wal) = (&host.paths.data, HostLayout::of(host).wal);
     let broken = |kind, cause: String, evidence: &str| {
         let finding = Finding::fault(kind, cause).on(host).because([evidence.to_owned(), found.unit_state()]);
-        finding.next(replace(view, host, "the others have all the data; replace the member:"))
+        finding.next(replace(view, host))
     };
     let broken_log = |evidence| broken("broken-wal", format!("its write-ahead log in {wal} is damaged"), evidence);
     let cause = match Found::on(host, &found.facts).damage {
@@ -39,41 +41,33 @@ pub(super) fn added(view: &ClusterView, host: &Host, found: &HostView, id: Membe
     Finding::fault("awaited", "it was added to the cluster as a new member, but has not started yet")
         .on(host)
         .because([format!("the cluster lists {id} with its peer URL, but without a name"), found.unit_state()])
-        .next([Step::text("deploy starts it, and gives it a vote once it has all data:"), view.deploy()])
-}
-
-/// The step that comes before any change to a member's data.
-fn quorum_first() -> Step {
-    Step::text(
-        "leave every data dir as it is: the member can get its data from the others only once they have a quorum. Repair \
-         them first; if most members have lost their data, `etcd-ha recover` rebuilds the cluster from the rest",
-    )
+        .next(view.remedy_or_repair(host))
 }
 
 /// Replaces a member whose data is gone or too old.
 pub(super) fn replace_lost(view: &ClusterView, host: &Host) -> Vec<Step> {
     let data = &host.paths.data;
-    let advice = format!(
-        "if the data is on a disk that is not mounted, mount it at {data}, and etcd starts by itself. If the data is lost, \
-         have the others send it again:"
-    );
-    replace(view, host, &advice)
+    let mount = format!("if the data is on a disk that is not mounted, mount it at {data}, and etcd starts by itself");
+    [Step::text(mount)].into_iter().chain(replace(view, host)).collect()
 }
 
 /// Sets up a host on which nothing is deployed.
 pub(super) fn set_up(view: &ClusterView, host: &Host, found: &HostView) -> Vec<Step> {
     match member_state(host, &found.facts, &view.health) {
         MemberState::Lost { learner: false, .. } => {
-            replace(view, host, "the cluster expects its member, which has lost everything; replace it:")
+            let lost = Step::text("the cluster expects its member, which has lost everything");
+            [lost].into_iter().chain(replace(view, host)).collect()
         }
-        _ => vec![view.deploy()],
+        _ => view.remedy(host).unwrap_or_else(|| vec![view.deploy()]),
     }
 }
 
-/// Replaces a member by a new one, which needs a quorum of the others.
-pub(super) fn replace(view: &ClusterView, host: &Host, advice: &str) -> Vec<Step> {
-    if !view.has_quorum_without(host) {
-        return vec![quorum_first()];
+/// Replaces a member by a new one, which needs the others.
+pub(super) fn replace(view: &ClusterView, host: &Host) -> Vec<Step> {
+    if view.advice_on(host).is_none() {
+        return vec![view.repair()];
     }
-    vec![Step::text(advice), view.run("replace", &host.name)]
+    let others_first =
+        "leave every data dir as it is: the member can get its data from the others only once they serve";
+    view.remedy(host).unwrap_or_else(|| vec![Step::text(others_first)])
 }

@@ -74,8 +74,8 @@ fn other_program(found: &HostView) -> Option<&Holder> {
 fn remedy(view: &ClusterView, host: &Host, found: &HostView, why: &Why) -> (Option<String>, Vec<Step>) {
     let signature = why.told.signature;
     let data = &host.paths.data;
-    let replace = |advice| replace(view, host, advice);
     let deploy = |advice: &str| vec![Step::text(advice.replace("`etcd-ha deploy`", "deploy")), view.deploy()];
+    let new_files = |advice: &str| view.remedy_or_deploy(host, &advice.replace("`etcd-ha deploy`", "deploy"));
     match signature.name {
         "port-taken" => {
             let mut next =
@@ -91,11 +91,13 @@ fn remedy(view: &ClusterView, host: &Host, found: &HostView, why: &Why) -> (Opti
         }
         "removed" => {
             let cause = "it was removed from the cluster, but still has its old data";
-            let advice = "remove the host from the inventory, or give the cluster a new member there:";
+            let rejoin = || {
+                [vec![Step::text("remove the host from the inventory if it is no longer wanted")], replace(view, host)]
+            };
             let found: Vec<_> =
                 view.hosts().filter_map(|(host, found)| Some(Found::on(host, &found.as_ref().ok()?.facts))).collect();
             let forced = forced_out(&found, &view.health);
-            (Some(cause.to_owned()), forced.map_or_else(|| replace(advice), |advice| vec![Step::text(advice)]))
+            (Some(cause.to_owned()), forced.map_or_else(|| rejoin().concat(), |advice| vec![Step::text(advice)]))
         }
         "other-cluster" => {
             let advice =
@@ -105,9 +107,7 @@ fn remedy(view: &ClusterView, host: &Host, found: &HostView, why: &Why) -> (Opti
                 vec![Step::text(advice), view.run("plan", "")],
             )
         }
-        "broken-db" | "broken-wal" | "db-missing" => {
-            (None, replace("the others have all the data; replace the member:"))
-        }
+        "broken-db" | "broken-wal" | "db-missing" => (None, replace(view, host)),
         "wrong-name" | "wrong-dns-name" => {
             let from = why.from.as_deref().unwrap_or(&host.address);
             let cause = format!("its certificate does not name {from}, so the other members refuse it");
@@ -120,13 +120,16 @@ fn remedy(view: &ClusterView, host: &Host, found: &HostView, why: &Why) -> (Opti
         }
         "expired" | "told-expired" => {
             let cause = "its certificate has expired or is not valid yet, so the other members refuse it";
-            (Some(cause.to_owned()), deploy("correct the clock if it is wrong; otherwise deploy a new certificate:"))
+            (
+                Some(cause.to_owned()),
+                [vec![Step::text("correct the clock if it is wrong")], new_files("deploy a new certificate:")].concat(),
+            )
         }
-        _ if is_certificate(why) => (None, deploy(signature.next)),
+        _ if is_certificate(why) => (None, new_files(signature.next)),
         "disk-full" => (None, make_room(view, host)),
         "no-permission" => {
             let path = why.told.summary.split("open ").nth(1).and_then(|rest| rest.split(": permission denied").next());
-            (path.map(|path| format!("etcd's user, `{USER}`, may not open {path}")), deploy(signature.next))
+            (path.map(|path| format!("etcd's user, `{USER}`, may not open {path}")), new_files(signature.next))
         }
         "peer-refuses" | "peer-silent" | "no-answer-of-others" | "no-quorum" | "start-timeout" => {
             (None, vec![Step::text(signature.next), view.run("check", "")])
@@ -148,10 +151,8 @@ fn remedy(view: &ClusterView, host: &Host, found: &HostView, why: &Why) -> (Opti
 /// The signature's own next step, and a deploy or rollback if that can help.
 fn general(view: &ClusterView, host: &Host, found: &HostView, next: &str) -> Vec<Step> {
     if !starts_as_desired(&view.inventory, host, &found.facts) {
-        return vec![
-            Step::text(format!("{next}; deploy also reverts changes that were made on the host:")),
-            view.deploy(),
-        ];
+        return view
+            .remedy_or_deploy(host, &format!("{next}; deploy also reverts changes that were made on the host:"));
     }
     let mut steps = vec![Step::text(format!(
         "{next}; the member was started as the inventory says, so deploy changes nothing until the inventory or the host \

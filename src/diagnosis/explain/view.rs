@@ -1,9 +1,10 @@
 //! Everything that is known about a cluster, and the commands that change it.
 
 use super::finding::Step;
-use crate::cluster::health::{ClusterHealth, MemberHealth, quorum};
+use crate::cluster::health::{ClusterHealth, MemberHealth};
 use crate::desired::config::peer_url;
 use crate::diagnosis::BackupStatus;
+use crate::diagnosis::advice;
 use crate::diagnosis::certificates::PortReport;
 use crate::fleet::Journal;
 use crate::host::{CloseUp, HostFacts, LockHolder};
@@ -31,6 +32,8 @@ pub struct ClusterView {
     pub running: Option<LockHolder>,
     /// The members' backups, if the inventory has a schedule.
     pub backups: Option<BackupStatus>,
+    /// What `repair` finds.
+    pub advice: Vec<advice::Finding>,
 }
 
 /// A host that answered.
@@ -81,12 +84,6 @@ impl ClusterView {
         self.health.has_undisputed_quorum()
     }
 
-    /// Whether the cluster has a quorum without the member on `host`. The member can then get all data from the others.
-    pub(super) fn has_quorum_without(&self, host: &Host) -> bool {
-        let others = self.health.members.iter().filter(|member| member.probe.host != host.name);
-        self.has_quorum() && others.filter(|member| member.serves()).count() >= quorum(self.health.voters())
-    }
-
     /// Whether large packets do not pass between the host and another.
     pub(super) fn is_cut_off(&self, host: &Host) -> bool {
         self.narrow.iter().any(|(from, to)| *from == host.name || *to == host.name)
@@ -120,11 +117,6 @@ impl ClusterView {
     pub(super) fn run(&self, command: &str, arguments: &str) -> Step {
         let file = self.inventory.shell_path();
         Step::Command(format!("etcd-ha {command} -i {file} {arguments}").trim_end().to_owned())
-    }
-
-    /// The same, limited to one host.
-    pub(super) fn run_on(&self, host: &Host, command: &str) -> Step {
-        self.run(command, &format!("--limit {}", host.name))
     }
 
     /// The command that runs `etcdctl` on a member.

@@ -1,13 +1,13 @@
 //! What is wrong with the member on one host.
 
 use super::deployed::is_pending;
-use super::finding::{Finding, Fix};
 use crate::cluster::bootstrap::{DataProblem, Found, moved};
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 use crate::cluster::problem::Problem;
 use crate::cluster::strays::{forced_out, strays};
 use crate::cluster::{Cluster, Fact, HostNode, MemberState, Reason};
 use crate::desired::config::{peer_url, value_of};
+use crate::diagnosis::advice::{Finding, Fix};
 use crate::diagnosis::certificates::have_expired;
 use crate::diagnosis::starts_as_desired;
 use crate::fleet::crash_cause;

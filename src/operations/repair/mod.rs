@@ -1,10 +1,12 @@
 //! `repair`: finds what is wrong, runs the remedies that lose nothing one after the other, and names the rest.
 
 mod deployed;
-mod finding;
+mod findings;
 mod members;
 mod passes;
 mod quorum;
 
 pub(super) use deployed::is_pending;
-pub use finding::Fix;
+pub(crate) use findings::advise;
+#[cfg(test)]
+pub(super) use findings::findings;

@@ -1,19 +1,17 @@
 //! What is wrong with the cluster as a whole.
 
-use super::finding::{Finding, Fix};
 use super::members::needs_new_member;
 use crate::cluster::health::{ClusterHealth, MemberHealth, quorum};
 use crate::cluster::problem::Problem;
 use crate::cluster::restore::Unfinished;
 use crate::cluster::{Cluster, HostNode};
+use crate::diagnosis::advice::{Finding, Fix, Topic};
 use crate::diagnosis::survivors::{best, survivors};
 use crate::diagnosis::undo::undo;
 use crate::host::OtherHost;
 use crate::inventory::Host;
 use crate::operations::evidence::{Evidence, Halt};
 use etcd::client::CORRUPT;
-
-const SINCE_BACKUP: &str = "loses the writes since that backup";
 
 /// The flag that leaves out the hosts that do not answer. `None` if no restore can begin: none answers, or the member of a silent host
 /// answers the others.
@@ -25,16 +23,24 @@ fn without(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Option<String>,
     Ok((silent.len() < cluster.inventory.hosts.len() && evidence.answering(&silent)?.is_empty()).then_some(flag))
 }
 
+/// Adds the restore of the newest backup, if there is one.
+fn or_restore(finding: Finding, without: &str, evidence: &Evidence) -> Result<Finding, Halt> {
+    Ok(if evidence.has_backup()? {
+        finding.choose(format!("restore latest --again{without}"), "loses the writes since that backup")
+    } else {
+        finding.outside(format!("no backup was found; if you have one elsewhere, run `etcd-ha restore FILE{without}`"))
+    })
+}
+
 /// Hosts that have lost everything look like new ones.
-pub(super) fn without_data() -> Finding {
-    Finding::new("no host has the data of a cluster")
-        .choose("restore latest --again", SINCE_BACKUP)
-        .choose("deploy", "loses all data that the cluster had: it starts empty")
+pub(super) fn without_data(evidence: &Evidence) -> Result<Finding, Halt> {
+    let finding = or_restore(Finding::new(Topic::Quorum, "no host has the data of a cluster"), "", evidence)?;
+    Ok(finding.choose("deploy", "loses all data that the cluster had: it starts empty"))
 }
 
 /// Only the user knows whether the restore is still wanted.
 pub(super) fn restoring(cluster: &Cluster<'_>, unfinished: &Unfinished, evidence: &Evidence) -> Result<Finding, Halt> {
-    let mut finding = Finding::new(unfinished.to_string());
+    let mut finding = Finding::new(Topic::Restore, unfinished.to_string());
     let (Some(without), Some(last)) = (without(cluster, evidence)?, cluster.last_restore()) else { return Ok(finding) };
     let can_go_on = !last.is_stranded() && cluster.has_all_restored_data(last.record);
     if can_go_on && !unfinished.undoing {
@@ -43,7 +49,7 @@ pub(super) fn restoring(cluster: &Cluster<'_>, unfinished: &Unfinished, evidence
     if can_go_on && undo(cluster, false).is_ok() {
         finding = finding.choose(format!("restore --undo{without}"), "loses the writes since that restore");
     }
-    Ok(finding.choose(format!("restore latest --again{without}"), SINCE_BACKUP))
+    or_restore(finding, &without, evidence)
 }
 
 /// The number of hosts that are known to have a member with usable data.
@@ -65,14 +71,17 @@ pub(super) fn beyond_repair(
     members: &ClusterHealth,
     evidence: &Evidence,
 ) -> Result<Finding, Halt> {
-    let mut finding = Finding::new(match members.undecided() {
-        Some(problem) => format!("{problem}, and no majority says which is right"),
-        None => format!(
-            "there is no quorum: {} of {} voters are known to have their data",
-            usable(cluster),
-            members.voters()
-        ),
-    });
+    let mut finding = Finding::new(
+        Topic::Quorum,
+        match members.undecided() {
+            Some(problem) => format!("{problem}, and no majority says which is right"),
+            None => format!(
+                "there is no quorum: {} of {} voters are known to have their data",
+                usable(cluster),
+                members.voters()
+            ),
+        },
+    );
     let Some(without) = without(cluster, evidence)? else { return Ok(finding) };
     let survivors = survivors(cluster, evidence.logs()?);
     let mut intact = survivors.iter().filter(|survivor| survivor.damage.is_none()).peekable();
@@ -84,7 +93,7 @@ pub(super) fn beyond_repair(
                 .choose(format!("recover --from {name}{without}"), format!("loses the writes that {name} lacks"));
         }
     }
-    Ok(finding.choose(format!("restore latest --again{without}"), SINCE_BACKUP))
+    or_restore(finding, &without, evidence)
 }
 
 /// The findings on members that the inventory lacks, on rivals and on alarms.
@@ -94,8 +103,10 @@ pub(super) fn others(members: &ClusterHealth) -> Vec<Finding> {
     for (id, host) in members.outside().into_iter().filter(|(_, host)| !host.serves) {
         let never_started = members.list().iter().any(|member| member.id == id && member.name.is_empty());
         let cause = if never_started { "it was added, but never started" } else { "it does not serve" };
-        let mut finding =
-            Finding { subject: host.to_string(), ..Finding::new(format!("{cause}, and the inventory lacks it")) };
+        let mut finding = Finding {
+            subject: host.to_string(),
+            ..Finding::new(Topic::Outsider, format!("{cause}, and the inventory lacks it"))
+        };
         if can_decide {
             finding = finding
                 .run(never_started.then_some(Fix::CancelJoin))
@@ -104,7 +115,7 @@ pub(super) fn others(members: &ClusterHealth) -> Vec<Finding> {
         findings.push(finding.outside("if the member is wanted, add its host to the inventory"));
     }
     for problem in &members.problems {
-        let finding = Finding::new(problem.to_string());
+        let finding = Finding::new(Topic::Other, problem.to_string());
         findings.push(match problem {
             Problem::Rival(host, _) => {
                 finding.choose(format!("remove {host}"), "loses the writes that went to that cluster")
@@ -116,7 +127,7 @@ pub(super) fn others(members: &ClusterHealth) -> Vec<Finding> {
         });
     }
     if let Some(alarm) = members.refuses_writes() {
-        let finding = Finding::new(format!("the cluster refuses writes ({alarm})"));
+        let finding = Finding::new(Topic::Alarm, format!("the cluster refuses writes ({alarm})"));
         let mut voters = members.members.iter().filter(|member| members.votes(member));
         findings.push(if alarm == CORRUPT {
             let all_agree =

@@ -4,7 +4,10 @@ use super::*;
 use crate::cluster::health::{ClusterHealth, HealthIssue};
 use crate::cluster::testing::State::{Alarm, Learner, NoLeader};
 use crate::cluster::testing::probes;
+use crate::diagnosis::advice::{self, Finding, Fix};
+use crate::diagnosis::explain::{ClusterView, HostView, Unreachable, explain};
 use crate::inventory::Host;
+use crate::report::Style;
 use common::error::Explain as _;
 use etcd::client::Listed;
 
@@ -24,7 +27,7 @@ fn next(scene: &Scene, done: &[(Fix, &str)]) -> String {
     let inventory = Arc::new(scene.inventory.clone());
     let request = Request { inventory, limit: Vec::new(), intent: Intent::Repair, dry_run: false, nonce: 7 };
     let done = done.iter().map(|(fix, host)| Step::Repair(*fix, vec![(*host).to_owned()])).collect();
-    let mut evidence = Evidence { done, logs: Some(scene.wals.clone()), ..Evidence::default() };
+    let mut evidence = Evidence { done, logs: Some(scene.wals.clone()), has_backup: Some(true), ..Evidence::default() };
     evidence.needs.hashes = true;
     evidence.answers.extend(scene.inventory.hosts.iter().map(|host| (OtherHost::of(host), None)));
     match next_pass(&request, &scene.cluster(), &evidence).passes {
@@ -48,7 +51,7 @@ fn what_loses_nothing_runs_and_the_rest_is_advice() {
             "a member that serves without files",
             with(&[Leads, Follows, Follows]).facts(|facts| facts.releases.clear()),
             &[],
-            "choice: `etcd-ha deploy`",
+            "choice: `etcd-ha deploy -i prod.yaml`",
         ),
         ("a healthy cluster", with(&[Leads, Follows, Follows]), &[][..], "Play"),
         ("a stopped member", first_down().facts(stop), &[], r#"Repair(Start, ["node01"])"#),
@@ -83,7 +86,7 @@ fn an_old_inventory_or_a_forced_cluster_costs_no_member() {
     assert!(said.contains("if this inventory is an old copy"), "{said}");
     let forced = changed(&[Down, Down, Leads], |list| list.retain(|member| member.name == "node03"));
     let said = next(&on(forced.facts(lose_data), "node02", stop), &[]);
-    assert!(said.contains("choice: `etcd-ha replace node02`") && !said.contains("replace node01"), "{said}");
+    assert!(said.contains("choice: `etcd-ha replace -i prod.yaml node02`") && !said.contains("yaml node01"), "{said}");
 }
 
 #[test]
@@ -152,4 +155,67 @@ fn a_pending_host_does_not_block_maintenance() {
     let scene =
         Scene { members: Some(Arc::new(ClusterHealth::assess(probes))), ..Scene::deployed().unobserved("node03") };
     assert_eq!(decide(&scene, Intent::Maintain, None).0.unwrap()[0].scope.inventory.hosts.len(), 2);
+}
+
+/// The findings of a repair that has tried nothing yet.
+fn found(scene: &Scene, has_backup: bool) -> Vec<Finding> {
+    let mut evidence = Evidence { logs: Some(scene.wals.clone()), has_backup: Some(has_backup), ..Evidence::default() };
+    evidence.needs.hashes = true;
+    evidence.answers.extend(scene.inventory.hosts.iter().map(|host| (OtherHost::of(host), None)));
+    repair::findings(&scene.cluster(), &evidence).unwrap()
+}
+
+#[test]
+fn a_restore_is_a_choice_only_if_there_is_a_backup() {
+    let scene = Scene::deployed().members(&[Down, Down, Down]).facts_of_all(lose_data);
+    for has_backup in [true, false] {
+        let said = advice::lines(&found(&scene, has_backup), &scene.inventory).join("\n");
+        assert_eq!(
+            (said.contains(" latest "), said.contains("no backup was found")),
+            (has_backup, !has_backup),
+            "{said}"
+        );
+    }
+}
+
+#[test]
+fn explain_prints_the_remedies_of_repair_for_any_two_faults() {
+    let faults: [Option<fn(&mut HostFacts)>; 4] = [
+        Some(stop),
+        Some(lose_data),
+        Some(|facts| *facts = HostFacts { booted_by_systemd: true, ..HostFacts::default() }),
+        None,
+    ];
+    for (first, second) in faults.iter().flat_map(|first| faults.iter().map(move |second| (first, second))) {
+        let mut scene = Scene::deployed().members(&[Down, Down, NoLeader]);
+        for (host, fault) in [("node01", first), ("node02", second)] {
+            scene = fault.map_or_else(|| scene.clone().unobserved(host), |fault| on(scene.clone(), host, fault));
+        }
+        let advice = found(&scene, true);
+        let known = advice::lines(&advice, &scene.inventory).join("\n");
+        let host = |host: &Host| match scene.facts.get(&host.name) {
+            Some(facts) => Ok(HostView { facts: facts.clone(), close_up: Default::default() }),
+            None => Err(Unreachable { why: "no route".to_owned(), hint: None }),
+        };
+        let said = explain(&ClusterView {
+            inventory: Arc::new(scene.inventory.clone()),
+            health: scene.members.clone().unwrap(),
+            hosts: scene.inventory.hosts.iter().map(host).collect(),
+            ports: Vec::new(),
+            clients: Vec::new(),
+            revision: None,
+            narrow: Vec::new(),
+            running: None,
+            backups: None,
+            advice,
+        });
+        let said = said.text(200, Style::new(false));
+        let commands =
+            said.lines().filter_map(|line| Some(&line[line.find("  etcd-ha ").or(line.find(": etcd-ha "))? + 2..]));
+        let changing: Vec<&str> = commands.filter(|command| !command.contains(" snapshot save ")).collect();
+        assert!(
+            !changing.is_empty() && changing.iter().all(|command| known.contains(&format!("`{command}`"))),
+            "{said}{known}"
+        );
+    }
 }

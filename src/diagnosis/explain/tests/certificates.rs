@@ -26,7 +26,8 @@ fn a_certificate_that_the_peers_refuse() {
    because: node01 logged 2 s ago: rejected connection on peer endpoint: x509:
             certificate has expired or is not yet valid: current time
             2026-11-26T02:42:19Z is after 2026-11-26T01:42:18Z
-   do: correct the clock if it is wrong; otherwise deploy a new certificate:
+   do: correct the clock if it is wrong
+       deploy a new certificate:
        etcd-ha deploy -i prod.yaml
 "
     );

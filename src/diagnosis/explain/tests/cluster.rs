@@ -4,6 +4,7 @@ use super::scenes::{crashing, kinds, runs, text, unit, unreachable, view};
 use crate::cluster::health::ClusterHealth;
 use crate::cluster::testing::State::*;
 use crate::cluster::testing::{cluster, probes};
+use crate::diagnosis::advice::{Finding, Topic};
 use crate::diagnosis::explain::{ClusterView, HostView, Step, explain};
 use crate::host::{HostFacts, LockHolder, RunName, Space, UnitState};
 use std::sync::Arc;
@@ -48,7 +49,9 @@ fn a_run_that_changes_the_cluster_comes_first() {
 /// The remaining member has no fault of its own.
 #[test]
 fn two_of_three_hosts_are_unreachable() {
-    let explanation = explain(&view(&[NoLeader, Down, Down], vec![Ok(runs()), unreachable(2), unreachable(3)]));
+    let mut view = view(&[NoLeader, Down, Down], vec![Ok(runs()), unreachable(2), unreachable(3)]);
+    view.advice = vec![Finding::new(Topic::Quorum, "").choose("recover --without node02,node03", "loses some writes")];
+    let explanation = explain(&view);
     assert_eq!(kinds(&explanation), [("", "no-quorum"), ("node02", "unreachable"), ("node03", "unreachable")]);
     let begin = "cluster prod is unhealthy: 0 of 3 members healthy, quorum is 2
 
@@ -59,8 +62,9 @@ fn two_of_three_hosts_are_unreachable() {
        etcd-ha etcdctl -i prod.yaml --on node01 snapshot save /var/tmp/prod.db
        repair 1 of these members, as described below: node02, node03; do not
        restart node01, and leave every data dir as it is
-       if they are gone for good, `etcd-ha recover` rebuilds the cluster from
-       the newest data that is left
+       only if they are gone for good:
+       a choice that loses some writes:
+       etcd-ha recover -i prod.yaml --without node02,node03
 
 2. node02: the host cannot be reached over SSH
 ";
@@ -92,7 +96,7 @@ fn a_database_at_its_quota() {
    because: alarm NOSPACE, raised by node02
    because: the database of node02 uses 24.41 KiB of its quota of 2.00 GiB
    do: there is free space again; disarm the alarm to allow writes:
-       etcd-ha maintain -i prod.yaml
+       etcd-ha repair -i prod.yaml
 "
     );
     for member in &mut Arc::make_mut(&mut full.health).members {
@@ -106,7 +110,7 @@ fn a_database_at_its_quota() {
    because: alarm NOSPACE, raised by node02
    because: the database of node02 uses 2.00 GiB of its quota of 2.00 GiB
    do: compact the history, defragment the members, and then disarm the alarm:
-       etcd-ha maintain -i prod.yaml
+       etcd-ha repair -i prod.yaml
        or write `quota-backend-bytes: 4GiB` into the inventory's
        `etcd.settings`; deploy then raises the quota and disarms the alarm:
        etcd-ha deploy -i prod.yaml
@@ -126,7 +130,7 @@ fn an_unknown_member_and_a_learner() {
     view.health = Arc::new(cluster(&[Leads, Follows, Learner]));
     let explanation = explain(&view);
     assert_eq!(explanation.findings[0].cause, "node03 is a learner and has no vote yet");
-    assert_eq!(explanation.findings[0].next[1], Step::Command("etcd-ha deploy -i prod.yaml".to_owned()));
+    assert_eq!(explanation.findings[0].next[1], Step::Command("etcd-ha repair -i prod.yaml".to_owned()));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Lost, damaged and foreign data, and full disks.
 
-use super::scenes::{crashing, kinds, runs, says, text, unit, view};
+use super::scenes::{advised, crashing, kinds, runs, says, text, unit, view};
 use crate::cluster::testing::State::*;
 use crate::cluster::testing::{listing, probes};
 use crate::desired::config::CLUSTER_ID;
@@ -42,7 +42,7 @@ fn a_removed_member() {
     without.health = Arc::new(listing(probes(&[Follows, Leads, Down]), |list| list.truncate(2)));
     let explanation = explain(&without);
     assert_eq!(kinds(&explanation), [("node03", "removed")]);
-    assert!(text(&explanation).contains("etcd-ha replace -i prod.yaml node03\n"), "{}", text(&explanation));
+    assert!(text(&explanation).contains("etcd-ha repair -i prod.yaml\n"), "{}", text(&explanation));
     let own = r#"{"level":"fatal","msg":"failed to list","error":"member count is unequal"}"#;
     let explanation =
         explain(&view(&[Follows, Leads, Follows], vec![Ok(says(runs(), &[(2.0, own)])), Ok(runs()), Ok(runs())]));
@@ -53,13 +53,14 @@ fn a_removed_member() {
 #[test]
 fn damaged_data_without_a_quorum() {
     let broken = || Ok(crashing(r#"{"level":"fatal","msg":"failed to open WAL","error":"walpb: crc mismatch"}"#));
-    let explanation = explain(&view(&[NoLeader, Down, Down], vec![Ok(runs()), broken(), broken()]));
+    let two = view(&[NoLeader, Down, Down], vec![Ok(runs()), broken(), broken()]);
+    let explanation = explain(&advised(advised(two, "node02", None), "node03", None));
     let text = text(&explanation).split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(!text.contains(" mv ") && !text.contains("etcd-ha replace"), "{text}");
+    assert!(!text.contains(" mv ") && !text.contains("etcd-ha rep"), "{text}");
     assert!(text.contains("leave every data dir as it is: the member can get its data from the others only"), "{text}");
     let one = explain(&view(&[Leads, Follows, Down], vec![Ok(runs()), Ok(runs()), broken()]));
     assert_eq!(kinds(&one), [("node03", "broken-wal")]);
-    assert!(super::scenes::text(&one).contains("etcd-ha replace -i prod.yaml node03\n"), "{one:?}");
+    assert!(super::scenes::text(&one).contains("etcd-ha repair -i prod.yaml\n"), "{one:?}");
 }
 
 #[test]
@@ -78,7 +79,7 @@ fn an_added_member_that_never_started() {
     let explanation = explain(&half);
     assert_eq!(kinds(&explanation), [("node03", "awaited")]);
     let text = text(&explanation);
-    let next = "       etcd-ha deploy -i prod.yaml\n";
+    let next = "   do: etcd-ha repair -i prod.yaml\n";
     assert!(text.ends_with(next), "{text}");
 }
 
@@ -98,9 +99,8 @@ fn lost_data() {
    because: etcd does not stay up: activating (auto-restart), last result
             exit-code with status 1, restarted 3 times by systemd
    do: if the data is on a disk that is not mounted, mount it at /var/lib/etcd,
-       and etcd starts by itself. If the data is lost, have the others send it
-       again:
-       etcd-ha replace -i prod.yaml node03
+       and etcd starts by itself
+       etcd-ha repair -i prod.yaml
 "
     );
     // The data directory is empty, so older messages do not matter.
@@ -110,9 +110,9 @@ fn lost_data() {
     let explanation = explain(&view(&[Leads, Follows, Down], vec![Ok(runs()), Ok(runs()), Ok(host.clone())]));
     let said = text(&explanation);
     assert!(said.contains("1. node03: it has lost its data: there is no write-ahead log in\n"), "{said}");
-    assert!(!said.contains("tocommit") && said.contains("etcd-ha replace -i prod.yaml node03\n"), "{said}");
+    assert!(!said.contains("tocommit") && said.contains("etcd-ha repair -i prod.yaml\n"), "{said}");
     let host = says(host, &[(1.0, "etcd is not started: the disk for /var/lib/etcd cannot be mounted")]);
     let explanation = explain(&view(&[Leads, Follows, Down], vec![Ok(runs()), Ok(runs()), Ok(host)]));
     assert_eq!(kinds(&explanation), [("node03", "not-mounted")]);
-    assert!(!text(&explanation).contains("etcd-ha replace"), "{}", text(&explanation));
+    assert!(!text(&explanation).contains("etcd-ha rep"), "{}", text(&explanation));
 }

@@ -1,9 +1,10 @@
 //! Single members.
 
-use super::scenes::{INVENTORY, crashing, kinds, runs, says, text, unit, unreachable, view};
+use super::scenes::{INVENTORY, advised, crashing, kinds, runs, says, text, unit, unreachable, view};
 use crate::cluster::testing::State::*;
 use crate::cluster::testing::inventory;
 use crate::desired::{config, unit};
+use crate::diagnosis::advice::Fix;
 use crate::diagnosis::explain::explain;
 use crate::host::{FileKind, FileState, Generation, Holder};
 use crate::inventory::Host;
@@ -84,14 +85,16 @@ fn a_port_that_another_program_uses() {
 fn a_stopped_or_masked_unit() {
     let mut stopped = unit("inactive", "dead", 0);
     stopped.close_up.inactive_for = Some(780.0);
-    let explanation = explain(&view(&[Leads, Down, Follows], vec![Ok(runs()), Ok(stopped.clone()), Ok(runs())]));
+    let down = view(&[Leads, Down, Follows], vec![Ok(runs()), Ok(stopped.clone()), Ok(runs())]);
+    let explanation = explain(&advised(down, "node02", Some(Fix::Start)));
     assert_eq!(
         text(&explanation),
         "cluster prod is degraded: 2 of 3 members healthy, quorum is 2
 
 1. node02: etcd was stopped, and does not start again by itself
    because: systemd says: inactive (dead) for 13 min 00 s
-   do: etcd-ha start -i prod.yaml --limit node02
+   do: repair will start it:
+       etcd-ha repair -i prod.yaml
 "
     );
     Arc::make_mut(&mut stopped.facts).unit.load = "masked".into();

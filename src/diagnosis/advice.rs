@@ -1,6 +1,6 @@
-//! What is wrong with a cluster, and what helps.
+//! What is wrong with a cluster, and what helps. `repair` runs these remedies; `explain` and refusals print them.
 
-use crate::inventory::Host;
+use crate::inventory::{Host, Inventory};
 
 /// A remedy that loses nothing. Those that others depend on come first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,9 +20,10 @@ pub enum Fix {
 }
 
 impl Fix {
-    pub(super) fn describe(self) -> &'static str {
+    #[must_use]
+    pub fn describe(self) -> &'static str {
         match self {
-            Self::RenewCertificates => "renew them",
+            Self::RenewCertificates => "renew the certificates",
             Self::Start => "start it",
             Self::RollBack => "roll that change back",
             Self::RestoreFiles => "give it its files again",
@@ -38,7 +39,7 @@ impl Fix {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Remedy {
+pub enum Remedy {
     Run(Fix),
     /// May lose data or service: the arguments of a command, and what it loses.
     Choose(String, String),
@@ -46,8 +47,23 @@ pub(super) enum Remedy {
     Outside(String),
 }
 
+/// What a finding is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Topic {
+    /// A host of the inventory, or its member.
+    Host,
+    /// A member that the inventory lacks.
+    Outsider,
+    /// There is no quorum, no majority agrees, or no host has data.
+    Quorum,
+    Restore,
+    Alarm,
+    Other,
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Finding {
+pub struct Finding {
+    pub topic: Topic,
     /// The host or, as `NAME=ADDRESS`, the member. Empty if it concerns the whole cluster.
     pub subject: String,
     pub cause: String,
@@ -56,43 +72,51 @@ pub(super) struct Finding {
 }
 
 impl Finding {
+    #[must_use]
     pub fn on(host: &Host, cause: impl Into<String>) -> Self {
-        Self { subject: host.name.clone(), ..Self::new(cause) }
+        Self { subject: host.name.clone(), ..Self::new(Topic::Host, cause) }
     }
 
-    pub fn new(cause: impl Into<String>) -> Self {
-        Self { subject: String::new(), cause: cause.into(), remedies: Vec::new() }
+    #[must_use]
+    pub fn new(topic: Topic, cause: impl Into<String>) -> Self {
+        Self { topic, subject: String::new(), cause: cause.into(), remedies: Vec::new() }
     }
 
+    #[must_use]
     pub fn run(mut self, fixes: impl IntoIterator<Item = Fix>) -> Self {
         self.remedies.extend(fixes.into_iter().map(Remedy::Run));
         self
     }
 
+    #[must_use]
     pub fn choose(mut self, command: impl Into<String>, loss: impl Into<String>) -> Self {
         self.remedies.push(Remedy::Choose(command.into(), loss.into()));
         self
     }
 
+    #[must_use]
     pub fn outside(mut self, step: impl Into<String>) -> Self {
         self.remedies.push(Remedy::Outside(step.into()));
         self
     }
 
     /// The first remedy that needs no decision.
+    #[must_use]
     pub fn fix(&self) -> Option<Fix> {
         self.remedies.iter().find_map(|remedy| if let Remedy::Run(fix) = remedy { Some(*fix) } else { None })
     }
 
+    #[must_use]
     pub fn headline(&self) -> String {
         if self.subject.is_empty() { self.cause.clone() } else { format!("{}: {}", self.subject, self.cause) }
     }
 
     /// Whole lines: the cause, and what `repair` does or else what the user can do.
-    pub fn text(&self) -> String {
+    #[must_use]
+    pub fn text(&self, inventory: &Inventory) -> String {
         let step = |remedy: &Remedy| match remedy {
             Remedy::Run(fix) => format!("repair: {}", fix.describe()),
-            Remedy::Choose(command, loss) => format!("choice: `etcd-ha {command}` {loss}"),
+            Remedy::Choose(arguments, loss) => format!("choice: `{}` {loss}", command(inventory, arguments)),
             Remedy::Outside(step) => format!("by hand: {step}"),
         };
         let steps: Vec<String> = match self.fix() {
@@ -101,4 +125,20 @@ impl Finding {
         };
         steps.iter().fold(self.headline() + "\n", |text, step| format!("{text}    {step}\n"))
     }
+}
+
+/// The command line for a subcommand and its arguments.
+#[must_use]
+pub fn command(inventory: &Inventory, arguments: &str) -> String {
+    let (name, rest) = arguments.split_once(' ').unwrap_or((arguments, ""));
+    format!("etcd-ha {name} -i {} {rest}", inventory.shell_path()).trim_end().to_owned()
+}
+
+/// The lines after a refusal: the findings, and `repair` if it helps.
+#[must_use]
+pub fn lines(findings: &[Finding], inventory: &Inventory) -> Vec<String> {
+    let text: String = findings.iter().map(|finding| finding.text(inventory)).collect();
+    let repair = findings.iter().find_map(Finding::fix);
+    let repair = repair.map(|_| format!("`{}` does all that loses nothing", command(inventory, "repair")));
+    text.lines().map(str::to_owned).chain(repair).collect()
 }

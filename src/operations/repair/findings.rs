@@ -1,0 +1,91 @@
+//! All that is wrong with a cluster, with the remedies.
+
+use super::deployed::is_pending;
+use super::{members, quorum};
+use crate::cluster::Cluster;
+use crate::cluster::bootstrap::BootstrapError;
+use crate::desired::Membership;
+use crate::diagnosis::advice::{Finding, Fix, Remedy, Topic};
+use crate::engine::World as _;
+use crate::fleet::TaskError;
+use crate::operations::evidence::{Evidence, Halt};
+use crate::operations::pass::Step;
+use crate::operations::site::Site;
+use common::error::Explain as _;
+
+/// What a repair would find now. Changes nothing.
+pub(crate) async fn advise(site: &mut impl Site) -> Result<Vec<Finding>, TaskError> {
+    let mut evidence = Evidence::default();
+    evidence.needs.hashes = true;
+    loop {
+        let found = findings(&site.world().observe(None, evidence.needs, None).await?, &evidence);
+        match found {
+            Ok(findings) => return Ok(findings),
+            Err(Halt::Refused(error)) => return Err(error),
+            Err(Halt::Needs(need)) => site.find_out(need, &mut evidence).await?,
+        }
+    }
+}
+
+/// A wait counts only until something else is tried.
+fn has_tried(evidence: &Evidence, fix: Fix, subject: &str) -> bool {
+    let is_it = |step: &Step| matches!(step, Step::Repair(tried, subjects) if *tried == fix && subjects.iter().any(|own| own == subject));
+    let is_wait = |step: &&Step| matches!(step, Step::Repair(Fix::Wait, _));
+    let mut done = evidence.done.iter().rev();
+    if fix == Fix::Wait { done.take_while(is_wait).any(is_it) } else { done.any(is_it) }
+}
+
+/// The findings, without the remedies that this run has tried.
+pub(in crate::operations) fn findings(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Vec<Finding>, Halt> {
+    // Without a unit on any host, the members are asked only on request.
+    let has_no_unit = cluster.observed().all(|(_, facts)| facts.unit_text.is_none() && !facts.unit.runs());
+    let is_new = matches!(cluster.membership, Some(Ok(Membership::Founding(_))));
+    evidence.require_hashes(has_no_unit && !is_new)?;
+    let hosts = cluster.inventory.hosts.iter();
+    if let Some(unfinished) = cluster.unfinished_restore() {
+        let obstacles = hosts.filter_map(|host| members::obstacle(cluster, host));
+        return Ok(obstacles.chain([quorum::restoring(cluster, &unfinished, evidence)?]).collect());
+    }
+    if is_new {
+        return Ok(vec![quorum::without_data(evidence)?]);
+    }
+    let in_use = cluster.observed().filter(|(host, _)| !is_pending(cluster, host));
+    let moves: Vec<Finding> = in_use.filter_map(|(host, facts)| members::moves(host, facts)).collect();
+    if !moves.is_empty() {
+        return Ok(moves);
+    }
+    let Some(members) = cluster.members.as_deref() else { return Ok(untried(evidence, without_answers(cluster))) };
+    let hosts = hosts.filter(|host| !is_pending(cluster, host));
+    let findings = hosts.filter_map(|host| members::finding(cluster, members, host)).chain(quorum::others(members));
+    let mut findings = untried(evidence, findings.collect());
+    let is_lost = quorum::is_lost(cluster, members);
+    for finding in findings.iter_mut().filter(|finding| is_lost && finding.fix() == Some(Fix::Wait)) {
+        // It only lacks the others.
+        finding.remedies.clear();
+    }
+    let is_stuck = !members.has_quorum() && findings.iter().all(|finding| finding.fix().is_none());
+    if is_lost || is_stuck || members.undecided().is_some() {
+        findings.push(quorum::beyond_repair(cluster, members, evidence)?);
+    }
+    Ok(findings)
+}
+
+fn untried(evidence: &Evidence, mut findings: Vec<Finding>) -> Vec<Finding> {
+    for Finding { subject, remedies, .. } in &mut findings {
+        remedies.retain(|remedy| !matches!(remedy, Remedy::Run(fix) if has_tried(evidence, *fix, subject)));
+    }
+    findings
+}
+
+/// The findings if the controller has no certificate to ask the members with.
+fn without_answers(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let problems = cluster.membership.iter().filter_map(|membership| membership.as_ref().err()).flatten();
+    let outside = |error: &BootstrapError| {
+        Finding::new(Topic::Other, error.to_string()).outside(error.hint().unwrap_or_default())
+    };
+    let certificates = Finding::new(Topic::Other, "this machine has no valid certificates to ask the members with");
+    let certificates = certificates
+        .run([Fix::RenewCertificates])
+        .outside("put back the PKI folder with which the cluster was created");
+    problems.map(outside).chain([certificates]).collect()
+}
