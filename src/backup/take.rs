@@ -48,7 +48,7 @@ fn without_certificates(error: TaskError) -> TaskError {
     if !matches!(&error, TaskError::Pki(cause) if matches!(**cause, pki::PkiError::NoCertificates(_))) {
         return error;
     }
-    let hint = "put back the PKI folder, or renew expired certificates with `etcd-ha deploy`; if the folder is lost for good, \
+    let hint = "put back the PKI folder; if it is lost for good, \
                 `etcd-ha destroy --no-snapshot` and then `etcd-ha deploy` keep the data and make a new CA, with an outage";
     TaskError::problem(ExitStatus::Failed, line(&error), hint)
 }

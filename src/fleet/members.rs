@@ -69,10 +69,13 @@ impl Fleet {
     /// # Errors
     /// One of them is missing or has expired.
     pub async fn standing_access(&self) -> Result<Access, TaskError> {
-        if self.controller.pki().await?.changes().iter().any(is_needed) {
-            return Err(PkiError::NoCertificates(self.inventory.pki.dir.clone()).into());
+        match self.controller.pki().await?.changes().iter().find(|change| is_needed(change)) {
+            Some(pki::Change::Issue { file, reason: pki::Reason::Expired(end), .. }) => {
+                Err(PkiError::AdminExpired { file: file.clone(), end: *end }.into())
+            }
+            Some(_) => Err(PkiError::NoCertificates(self.inventory.pki.dir.clone()).into()),
+            None => self.access().await,
         }
-        self.access().await
     }
 
     /// Whether this run has changed a host.

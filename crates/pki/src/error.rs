@@ -43,6 +43,8 @@ pub enum PkiError {
     WrongPassphrase(PathBuf),
     #[error("there are no usable certificates in `{0}`")]
     NoCertificates(PathBuf),
+    #[error("the admin certificate `{file}` expired on {}", format_time(*.end))]
+    AdminExpired { file: PathBuf, end: OffsetDateTime },
     #[error("there is a client certificate `{name}` already: `{file}`")]
     ClientExists { name: String, file: PathBuf },
     #[error("there is no client certificate `{name}`")]
@@ -126,6 +128,7 @@ impl Explain for PkiError {
             Self::NoCertificates(_) => {
                 "`etcd-ha deploy` makes them; on another controller, copy the PKI folder from the one that deployed"
             }
+            Self::AdminExpired { .. } => "`etcd-ha repair` renews it, and those of the members",
             Self::ClientExists { .. } => {
                 "`--force` replaces it and its key; members accept the old certificate until it expires"
             }
@@ -141,7 +144,9 @@ impl Explain for PkiError {
     fn exit(&self) -> ExitStatus {
         match self {
             Self::Read { .. } | Self::Write { .. } | Self::Failed { .. } => ExitStatus::Failed,
-            Self::NoCertificates(_) | Self::Unusable { .. } | Self::Pkcs12 { .. } => ExitStatus::Failed,
+            Self::NoCertificates(_) | Self::AdminExpired { .. } | Self::Unusable { .. } | Self::Pkcs12 { .. } => {
+                ExitStatus::Failed
+            }
             Self::CaLost { .. } | Self::Newer(_) => ExitStatus::Refused,
             Self::Ca { files, .. } if !files.external => ExitStatus::Refused,
             Self::CaExists(_) => ExitStatus::Locked,

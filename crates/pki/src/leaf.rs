@@ -126,6 +126,7 @@ pub(super) fn names(certificate: &X509Certificate<'_>) -> Result<Vec<Name>, Stri
 pub enum Reason {
     /// There is no usable certificate. The text says why.
     Unusable(String),
+    Expired(OffsetDateTime),
     /// The existing certificate is valid, but expires soon.
     ExpiresSoon(OffsetDateTime),
 }
@@ -134,6 +135,7 @@ impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unusable(problem) => f.write_str(problem),
+            Self::Expired(end) => write!(f, "it expired on {}", format_time(*end)),
             Self::ExpiresSoon(end) => write!(f, "it expires on {}", format_time(*end)),
         }
     }
@@ -164,6 +166,8 @@ pub(super) fn outdated(leaf: &Leaf, desired: &Desired, renewal: Renewal) -> Opti
         let added = expected.difference(&actual).map(|name| format!("+{name}"));
         let removed = actual.difference(&expected).map(|name| format!("-{name}"));
         format!("names differ ({})", added.chain(removed).collect::<Vec<_>>().join(", "))
+    } else if now >= leaf.not_after {
+        return Some(Reason::Expired(leaf.not_after));
     } else if let Some(problem) = validity::problem(leaf.not_before, leaf.not_after, now) {
         problem
     } else if expires_soon(leaf.not_before, leaf.not_after, before, now) && not_after > leaf.not_after {
