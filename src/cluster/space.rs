@@ -15,6 +15,9 @@ pub(crate) const OPTION: &str = "quota-backend-bytes";
 const VARIABLE: &str = "ETCD_QUOTA_BACKEND_BYTES";
 pub const RETENTION: &str = "auto-compaction-retention";
 
+/// The number of revisions that stay for watches that lag. etcd does not know the age of a revision.
+pub const KEPT: i64 = 10_000;
+
 /// The free space in bytes below which a defragmentation is not worth its pause, unless the quota is near.
 const WORTH: u64 = 100 << 20;
 
@@ -60,13 +63,17 @@ impl Database {
         self.is_full() && !has_room(self.in_use, self.quota)
     }
 
-    /// Whether a fifth of it and 100 MiB are free, or a tenth if it is near its quota.
+    /// Whether a fifth of it is free, and 100 MiB or a tenth of the quota. Near the quota, a tenth of it is enough.
     ///
     /// A full one always needs it, even right after a defragmentation: pages that are half empty count as used, so only a try
     /// tells how small it can get.
     #[must_use]
     pub fn needs_defragmentation(&self) -> bool {
-        let least = if has_room(self.size, self.quota) { WORTH.max(self.size / 5) } else { self.size / 10 };
+        let least = if has_room(self.size, self.quota) {
+            WORTH.min(self.quota / 10).max(self.size / 5)
+        } else {
+            self.size / 10
+        };
         self.is_full() || self.free() >= least
     }
 }

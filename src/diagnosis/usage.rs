@@ -1,11 +1,8 @@
 //! What to do about the contents of a database.
 
-use crate::cluster::space::{RETENTION, enables_auto_compaction, has_room, setting_for};
+use crate::cluster::space::{Database, RETENTION, enables_auto_compaction, has_room, setting_for};
 use etcd::snapshot::Usage;
 use std::collections::BTreeMap;
-
-/// While there is room, fewer bytes than this, or than a tenth of the quota, are not worth a defragmentation.
-const WORTH_FREEING: u64 = 100 << 20;
 
 /// A database, and the circumstances of its cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -22,6 +19,8 @@ pub struct Space {
     pub alarm: bool,
     /// Whether the inventory has the members compact their history.
     pub auto_compaction: bool,
+    /// Whether `maintain` leaves the history alone until the database is full: it is short, or something else compacts it.
+    pub keeps_history: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,6 +28,10 @@ pub enum Advice {
     /// A compaction and a defragmentation free about this many bytes.
     Maintain {
         frees: u64,
+    },
+    /// Only a compaction by hand frees the history now.
+    Compact {
+        revision: i64,
     },
     /// There is room again, but the alarm is still raised.
     Disarm,
@@ -59,8 +62,13 @@ impl Space {
         if is_filling && (stays >= frees || !has_room(stays, self.quota)) {
             advice.push(Advice::DeleteOrRaiseQuota { prefix: self.main_prefix(), setting: setting_for(size) });
         }
-        let is_worth_it = frees > stays && frees >= WORTH_FREEING.min(self.quota / 10);
-        if (is_filling || is_worth_it) && has_room(stays, self.quota) {
+        let is_due =
+            |in_use| Database { size, in_use, quota: self.quota, refuses_writes: self.alarm }.needs_defragmentation();
+        if (is_filling || frees > stays) && is_due(stays) && has_room(stays, self.quota) {
+            let is_urgent = self.alarm && is_filling;
+            if self.keeps_history && !is_urgent && history > frees / 2 {
+                advice.push(Advice::Compact { revision: self.revision });
+            }
             advice.push(Advice::Maintain { frees });
             if history > free.max(live) {
                 advice.push(if self.auto_compaction { Advice::ShortenRetention } else { Advice::EnableAutoCompaction });
@@ -107,6 +115,16 @@ mod tests {
                 "long retention",
                 Space { auto_compaction: true, ..space(9, 900, 0) },
                 vec![maintain(900), ShortenRetention],
+            ),
+            (
+                "history that maintain keeps",
+                Space { keeps_history: true, revision: 7, ..space(100, 1700, 0) },
+                vec![Compact { revision: 7 }, maintain(1700), EnableAutoCompaction],
+            ),
+            (
+                "the same if it is full",
+                Space { keeps_history: true, alarm: true, ..space(100, 1900, 0) },
+                vec![maintain(1900), EnableAutoCompaction],
             ),
             ("live data at 80 %", space(1600, 0, 0), vec![delete()]),
             ("freeing makes no room", Space { alarm: true, ..space(1750, 150, 100) }, vec![delete()]),

@@ -3,7 +3,7 @@
 use super::hosts::Hosts;
 use crate::backup::{Backups, Notice, Opened};
 use crate::cluster::health::{ClusterHealth, MemberHealth};
-use crate::cluster::space::{known_quota, quota_in_settings};
+use crate::cluster::space::{KEPT, known_quota, quota_in_settings};
 use crate::diagnosis::usage::{Space, has_auto_compaction};
 use crate::fleet::{TaskError, main_cluster};
 use common::error::{Error, ExitStatus};
@@ -30,6 +30,7 @@ impl Hosts {
     /// Measures a snapshot, against the inventory's lowest quota.
     async fn space_in(&self, opened: &Opened) -> Result<Space, TaskError> {
         let settings = || self.inventory().hosts.iter().map(|host| &host.settings);
+        let auto_compaction = settings().all(has_auto_compaction);
         Ok(Space {
             source: opened.name.clone(),
             revision: opened.contents.newest,
@@ -37,7 +38,8 @@ impl Hosts {
             quota: settings().map(quota_in_settings).min().unwrap_or_default(),
             largest: 0,
             alarm: false,
-            auto_compaction: settings().all(has_auto_compaction),
+            auto_compaction,
+            keeps_history: auto_compaction || opened.contents.newest - opened.keys.compacted.max(1) < 2 * KEPT,
         })
     }
 
@@ -50,7 +52,9 @@ impl Hosts {
         // The inventory may have a quota that is not deployed yet.
         let facts = self.fleet.facts(host).await.ok();
         let quota = known_quota(report, facts.as_deref()).unwrap_or(space.quota);
-        Ok(Space { quota, largest: members.largest_database(), alarm: members.is_full(), ..space })
+        let has_api_server = async { self.fleet.member(host).await.ok()?.has_api_server().await.ok() };
+        let keeps_history = space.keeps_history || has_api_server.await == Some(true);
+        Ok(Space { quota, keeps_history, largest: members.largest_database(), alarm: members.is_full(), ..space })
     }
 }
 

@@ -61,7 +61,7 @@ pub fn the_shares_follow_writes_and_a_compaction() {
     let [leases, pods] = [0, 1].map(|index| &before["prefixes"][index]);
     assert_eq!((leases["prefix"].as_str(), values(leases)), (Some("/registry/leases/"), [1, 20]));
     assert_eq!((pods["mostly"]["prefix"].as_str(), values(pods)), (Some("/registry/pods/shop/"), [4, 0]));
-    assert_eq!(advice(&before).first(), Some(&"maintain"), "{before}");
+    assert_eq!(advice(&before)[..2], ["compact", "maintain"], "{before}");
 
     site.run("backup").exits(0);
     let backup = usage(&site, "latest");

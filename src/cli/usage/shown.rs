@@ -105,6 +105,13 @@ fn words(advice: &Advice, file: &str) -> (&'static str, String) {
         Advice::Maintain { frees } => {
             ("maintain", format!("history and free pages take {}: run {maintain}", human_bytes(*frees)))
         }
+        Advice::Compact { revision } => (
+            "compact",
+            format!(
+                "`maintain` keeps this history until the database is full. To drop it now, run \
+                 `etcd-ha etcdctl -i {file} compact --physical {revision}`; watches that lag have to start over"
+            ),
+        ),
         Advice::Disarm => ("disarm", format!("there is room again: {maintain} disarms the alarm")),
         Advice::EnableAutoCompaction => (
             "enable_auto_compaction",

@@ -1,7 +1,7 @@
 //! `compact`: drops old revisions if nothing else does, or if the database is full.
 
 use crate::cluster::health::MemberHealth;
-use crate::cluster::space::{Database, RETENTION, enables_auto_compaction};
+use crate::cluster::space::{Database, KEPT, RETENTION, enables_auto_compaction};
 use crate::cluster::{Change, Cluster, Needs};
 use crate::fleet::{Fleet, TaskError};
 use crate::host::HostFacts;
@@ -11,9 +11,6 @@ use etcd::client::{CallError, MemberClient};
 use etcd::options::environment_name;
 use serde::Deserialize;
 use tokio::time::Instant;
-
-/// The number of revisions that stay for watches that lag. etcd does not know the age of a revision.
-const KEPT: i64 = 10_000;
 
 /// Compact the history if nothing else does, or if the database is full.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
