@@ -281,6 +281,8 @@ fn main() -> ExitCode {
     let released = released.map(|test| trial(test).with_ignored_flag(!enabled || released::programs().is_none()));
     let bench = tests![maintain::benchmark];
     let bench = bench.map(|test| trial(test).with_ignored_flag(!enabled || maintain::bench_size().is_none()));
+    // `--ignored` runs it.
+    let bench = bench.into_iter().chain(tests![repair::benchmark].map(|test| trial(test).with_ignored_flag(true)));
     let ended =
         libtest_mimic::run(&arguments, labs.chain(released).chain(bench).chain(pure.into_iter().map(trial)).collect());
     if let (Some(page), false) = (std::env::var_os("ETCD_HA_LAB_FAULTS_PAGE"), ended.has_failed()) {

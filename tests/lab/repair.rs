@@ -5,15 +5,17 @@
 
 use crate::members::{Members, node};
 use crate::site::{Site, shell};
+use crate::waiting::eventually;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::{Duration, Instant};
 
 const MAX_COMMANDS: usize = 3;
 const PLAYS: [&str; 4] = [
-    "3:certificates-expired@1+data-gone@3",
+    "3:certificates-expired@1+data-gone@3+killed@2",
     "3:learner-added@1+value-changed@2+disabled@3",
-    "3:unit-deleted@1+stopped@2",
+    "3:alarm-nospace@3+unit-deleted@1+stopped@2",
     "3:data-gone@1+log-zeroed@2",
 ];
 
@@ -33,7 +35,7 @@ enum Fault {
 
 use Fault::{Data, Killed, Lab, Other, Outside, Script};
 
-const FAULTS: [(&str, Fault); 22] = [
+const FAULTS: [(&str, Fault); 31] = [
     ("stopped", Script("systemctl stop etcd")),
     ("killed", Script("systemctl kill -s KILL etcd")),
     ("frozen", Script("systemctl kill -s STOP etcd")),
@@ -45,6 +47,32 @@ const FAULTS: [(&str, Fault); 22] = [
     ("release-deleted", Script("systemctl stop etcd; rm -r /opt/etcd/releases/*; systemctl start --no-block etcd")),
     ("certificates-deleted", Script("rm /etc/etcd/active/ssl/*; systemctl restart --no-block etcd")),
     ("certificates-expired", Other(expire_certificates)),
+    (
+        "option-appended",
+        Script("echo ETCD_HEARTBEAT_INTERVAL=abc >>/etc/etcd/active/etcd.conf; systemctl restart --no-block etcd"),
+    ),
+    (
+        "host-wiped",
+        Script(
+            "systemctl disable -q --now etcd; rm -r /etc/systemd/system/etcd.service /etc/etcd /opt/etcd /var/lib/etcd/*; systemctl daemon-reload",
+        ),
+    ),
+    (
+        "old-copy",
+        Script(
+            "cd /var/lib/etcd; systemctl stop etcd; cp -a member /root/copy || exit; timeout 10 systemctl start etcd; $CTL put other x; \
+             systemctl stop etcd; rm -r member; mv /root/copy member; systemctl start --no-block etcd",
+        ),
+    ),
+    ("alarm-nospace", Other(|site, host| raise_alarm(site, host, "NOSPACE"))),
+    ("alarm-corrupt", Other(|site, host| raise_alarm(site, host, "CORRUPT"))),
+    (
+        "damaged-in-silence",
+        Data(
+            "truncate -c -s 8192 member/snap/db; mkdir -p /run/systemd/system/etcd.service.d; printf '[Service]\\nStandardOutput=null\\n\
+             StandardError=null\\n' >/run/systemd/system/etcd.service.d/mute.conf; systemctl daemon-reload",
+        ),
+    ),
     ("data-gone", Data("rm -r member")),
     ("database-gone", Data("rm member/snap/db")),
     ("database-damaged", Data("dd if=/dev/zero of=member/snap/db bs=8K count=1 conv=notrunc")),
@@ -66,6 +94,30 @@ const FAULTS: [(&str, Fault); 22] = [
             "systemctl unmask etcd.service",
         ),
     ),
+    (
+        "disk-full",
+        Outside(
+            "systemctl stop etcd; mv /var/lib/etcd/member /root/member; mount -t tmpfs -o mode=700,uid=etcd tmpfs /var/lib/etcd; \
+             mv /root/member /var/lib/etcd; mount -o remount,size=$(du -sk /var/lib/etcd | cut -f 1)k /var/lib/etcd; \
+             systemctl start --no-block etcd",
+            "mount -o remount,size=4g /var/lib/etcd",
+        ),
+    ),
+    (
+        "port-taken",
+        Outside(
+            "systemctl stop etcd; systemd-run -q -u thief systemd-socket-activate -a -l 2380 cat; \
+             until ss -Hltn | grep -q :2380; do sleep 0.05; done; systemctl start --no-block etcd",
+            "systemctl stop thief",
+        ),
+    ),
+    (
+        "peers-cut",
+        Outside(
+            "ip rule add ipproto tcp dport 2380 blackhole; ip rule add ipproto tcp sport 2380 blackhole",
+            "while ip rule del type blackhole; do :; done",
+        ),
+    ),
     ("power-off", Lab("kill", "start")),
     ("cable-pulled", Lab("cut", "heal")),
     ("restart-killed", Killed("restart", "restart: changed")),
@@ -84,9 +136,24 @@ fn expire_certificates(site: &Site, _: usize) {
     };
     expire("admin");
     for host in (1..=5).map(node).filter(|host| site.path(&format!("lab.pki/{host}-server.pem")).exists()) {
-        site.lab
-            .exec(&host, &format!("cat >/etc/etcd/ssl/server.pem <<'END'\n{}END\n", expire(&format!("{host}-server"))));
+        for role in ["server", "peer"] {
+            site.lab.exec(
+                &host,
+                &format!("cat >/etc/etcd/ssl/{role}.pem <<'END'\n{}END\n", expire(&format!("{host}-{role}"))),
+            );
+        }
     }
+}
+
+/// Raises one of etcd's alarms for the host's member.
+fn raise_alarm(site: &Site, host: usize, alarm: &str) {
+    let etcdctl = Members::of(site, host).etcdctl_line(host);
+    let script = format!(
+        r#"cd /etc/etcd/ssl; id=$({etcdctl} endpoint status -w fields | sed -n 's/^"MemberID" : //p')
+        curl -sm 5 --cacert ca.pem --cert server.pem --key server-key.pem https://127.0.0.1:2379/v3/maintenance/alarm \
+          -d "{{\"action\": \"ACTIVATE\", \"memberID\": \"$id\", \"alarm\": \"{alarm}\"}}""#
+    );
+    site.lab.exec(&node(host), &script);
 }
 
 /// Adds a member at an address of the lab that has no host. etcd refuses that for some seconds after a member has connected.
@@ -143,6 +210,10 @@ fn play(text: &str) {
     (1..=size).for_each(|host| assert_eq!(members.etcdctl(host, "get late --print-value-only"), "kept"));
     faults.iter().for_each(|(fault, host)| fault.set(&members, *host));
 
+    if site.run("status").code == Some(0) {
+        members.assert_healthy();
+    }
+
     let (mut commands, mut may_lose) = (0, false);
     loop {
         let ran = site.run("repair --yes");
@@ -157,7 +228,7 @@ fn play(text: &str) {
         assert!(commands < MAX_COMMANDS && (faults.len() < before || choice.is_some()), "{text}: {}", ran.report());
         if let Some(choice) = choice.filter(|_| faults.len() == before) {
             let restores = choice.starts_with("re") && !choice.starts_with("remove") && !choice.starts_with("replace");
-            let ran = site.run(&format!("{choice} {}", if restores { "--yes-restore lab" } else { "" }));
+            let ran = site.run_with(&format!("{choice} {}", if restores { "--yes-restore lab" } else { "" }));
             assert!(!matches!(ran.code, Some(2 | 4)), "{text}: {}", ran.report());
             (commands, may_lose) = (commands + 1, may_lose || choice.starts_with("restore"));
         }
@@ -217,4 +288,41 @@ pub fn repair_leaves_the_pending_changes_of_the_inventory_to_deploy() {
     assert_eq!(site.pids()[..2], pids[..2]);
     members.assert_variable("ETCD_HEARTBEAT_INTERVAL", None);
     members.assert_healthy();
+}
+
+/// Measures the time to the first accepted write after the alarm CORRUPT: with `repair`, and with the same calls by hand.
+pub fn benchmark() {
+    let site = Site::up(3).with_release();
+    site.write_settings("experimental-corrupt-check-time: 2s");
+    site.run("deploy").exits(0);
+    let members = Members::of(&site, 3);
+    let etcdctl = members.etcdctl_line(1);
+    let repair = || drop(site.run("repair --yes").exits(0));
+    let by_hand = || {
+        let hashes = format!("{etcdctl} endpoint hashkv --cluster");
+        for (host, command) in [
+            ("node01", hashes),
+            ("node03", "systemctl stop etcd".to_owned()),
+            ("node01", format!("{etcdctl} alarm disarm")),
+        ] {
+            site.lab.run(&["sh", host, &command]);
+        }
+    };
+    for (name, work) in [("repair", &repair as &dyn Fn()), ("by hand", &by_hand)].into_iter().cycle().take(6) {
+        members.etcdctl(1, "put key the-truth");
+        Data("LC_ALL=C sed -i s/the-truth/a-mistake/g member/snap/db").set(&members, 3);
+        eventually("etcd raises its alarm", Duration::from_secs(60), || {
+            members.etcdctl(1, "alarm list").contains("CORRUPT")
+        });
+        let begun = Instant::now();
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                site.lab.read("node01", &format!("until {etcdctl} put probe x; do sleep 0.05; done"));
+                eprintln!("{name}: first write after {:.1} s", begun.elapsed().as_secs_f64());
+            });
+            work();
+        });
+        site.lab.read("node03", "systemctl start --no-block etcd");
+        repair();
+    }
 }
