@@ -6,6 +6,9 @@ use super::end::LogEnd;
 use super::record::{CHECKSUM, Content, ENTRY, Entry, Next, next};
 use prost::Message;
 
+/// The number of bytes that a disk writes at once.
+const SECTOR: usize = 512;
+
 /// The fields of `InternalRaftRequest` that change no key (etcd, `api/etcdserverpb/raft_internal.proto`).
 #[derive(Message)]
 struct InternalRequest {
@@ -41,7 +44,7 @@ pub struct Wal {
     state: State,
     /// The checksum of the last record. Each one continues that of the one before.
     checksum: u32,
-    has_wrong_checksum: bool,
+    is_damaged: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -69,7 +72,8 @@ impl Wal {
             match next(&self.rest[start..]) {
                 Next::Record { record, length } => {
                     let expected = crc32c::crc32c_append(self.checksum, &record.data);
-                    self.has_wrong_checksum |= record.kind != CHECKSUM && record.checksum != expected;
+                    let is_wrong = record.kind != CHECKSUM && record.checksum != expected;
+                    self.is_damaged |= is_wrong && !may_be_torn(&self.rest[start..], length);
                     self.checksum = record.checksum;
                     let content = record.content();
                     self.end.add(&record, content.as_ref(), length);
@@ -84,7 +88,10 @@ impl Wal {
                 }
                 Next::Incomplete => break,
                 Next::End => self.state = State::Complete,
-                Next::Invalid => self.state = State::Damaged,
+                Next::Invalid => {
+                    self.is_damaged |= !may_be_torn(&self.rest[start..], SECTOR);
+                    self.state = State::Damaged;
+                }
             }
         }
         self.rest.drain(..start);
@@ -94,10 +101,10 @@ impl Wal {
         self.state == State::Reading
     }
 
-    /// Whether a record is invalid or has a wrong checksum.
+    /// Whether a record is invalid or has a wrong checksum, and etcd would not simply cut it off.
     #[must_use]
     pub fn is_damaged(&self) -> bool {
-        self.state == State::Damaged || self.has_wrong_checksum
+        self.is_damaged
     }
 
     /// Whether the member's data certainly contains no client write after this raft index.
@@ -105,6 +112,12 @@ impl Wal {
     pub fn ends_by(&self, index: u64) -> bool {
         self.state == State::Complete && self.first <= index.saturating_add(1) && self.last_write <= index
     }
+}
+
+/// Whether a power failure may have interrupted the write of the record with which `bytes` begin. etcd allocates the file in advance,
+/// so there are zeros in the record or right behind it.
+fn may_be_torn(bytes: &[u8], length: usize) -> bool {
+    bytes[..bytes.len().min(length + SECTOR)].windows(64).any(|run| run.iter().all(|byte| *byte == 0))
 }
 
 /// Whether a raft entry is a client's write, or unknown. etcd writes entries of its own: membership changes, an empty
@@ -201,11 +214,14 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_byte_is_found() {
-        let mut bytes = include_bytes!("../identity/3.5.16.wal")[..1016].to_vec();
-        assert!(!wal(NAME, &bytes, 100).is_damaged());
-        let url = bytes.windows(4).position(|word| word == b"http").unwrap();
-        bytes[url] ^= 1;
-        assert!(wal(NAME, &bytes, 100).is_damaged());
+    fn a_changed_byte_is_damage_and_a_torn_end_is_not() {
+        let whole = &include_bytes!("../identity/3.5.16.wal")[..1016];
+        let is_damaged = |bytes: &[u8]| wal(NAME, &[bytes, &[0; 1024]].concat(), 4096).is_damaged();
+        assert!((0..=whole.len()).all(|end| !is_damaged(&whole[..end])));
+        let mut changed = whole.to_vec();
+        changed[whole.windows(4).position(|word| word == b"http").unwrap()] ^= 1;
+        assert!(is_damaged(&changed));
+        changed[16..64].fill(0xff);
+        assert!(is_damaged(&changed));
     }
 }
