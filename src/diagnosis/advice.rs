@@ -134,11 +134,15 @@ pub fn command(inventory: &Inventory, arguments: &str) -> String {
     format!("etcd-ha {name} -i {} {rest}", inventory.shell_path()).trim_end().to_owned()
 }
 
-/// The lines after a refusal: the findings, and `repair` if it helps.
+/// The lines after a refusal. The refusal's own hint weighs the choices for a single host.
 #[must_use]
 pub fn lines(findings: &[Finding], inventory: &Inventory) -> Vec<String> {
-    let text: String = findings.iter().map(|finding| finding.text(inventory)).collect();
-    let repair = findings.iter().find_map(Finding::fix);
-    let repair = repair.map(|_| format!("`{}` does all that loses nothing", command(inventory, "repair")));
-    text.lines().map(str::to_owned).chain(repair).collect()
+    let mut text = String::new();
+    for mut finding in findings.iter().cloned() {
+        finding.remedies.retain(|remedy| finding.topic != Topic::Host || !matches!(remedy, Remedy::Choose(..)));
+        text += &finding.text(inventory);
+    }
+    let repair =
+        format!("`{}` does all that loses nothing, and lists the choices for the rest", command(inventory, "repair"));
+    text.lines().map(str::to_owned).chain((!findings.is_empty()).then_some(repair)).collect()
 }

@@ -122,7 +122,11 @@ impl<'a> Remote<'a> {
         }
         match fleet.standing_cluster(None).await {
             Ok(health) if health.verdict != Verdict::Healthy && health.reports().next().is_some() => {
-                Box::pin(advise(self)).await.unwrap_or_default()
+                let mut stop = self.stop.clone();
+                tokio::select! {
+                    findings = advise(self) => findings,
+                    Ok(_) = stop.wait_for(|stop| *stop) => Vec::new(),
+                }
             }
             _ => Vec::new(),
         }

@@ -17,9 +17,6 @@ use std::time::Duration;
 use time::OffsetDateTime;
 use tokio::sync::watch;
 
-/// How long `explain` may take to find the remedies. A host that hangs is asked again for them.
-const ADVICE_LIMIT: Duration = Duration::from_secs(15);
-
 /// The name of each host, and its answer.
 pub type PerHost<T> = Vec<(String, Result<T, TaskError>)>;
 
@@ -51,9 +48,7 @@ impl Hosts {
         let mut scene = explain::observe(&self.fleet).await?;
         if scene.hosts.iter().any(Result::is_ok) && !explain::explain(&scene).is_healthy() {
             let mut site = Remote::new(self.fleet.clone(), None, &drop, watch::channel(false).1);
-            // Without the remedies, the findings point to `repair`.
-            let advice = tokio::time::timeout(ADVICE_LIMIT, Box::pin(advise(&mut site))).await;
-            scene.advice = advice.ok().and_then(Result::ok).unwrap_or_default();
+            scene.advice = advise(&mut site).await;
         }
         let backups = existing::finding(&self.fleet, &scene).await;
         Ok(explain::explain(&scene).with(backups, &scene))

@@ -38,7 +38,7 @@ pub(super) fn served(view: &ClusterView, host: &Host) -> Option<Finding> {
         .iter()
         .flat_map(|(port, problems)| problems.iter().map(|problem| format!("{} port: {problem}", port.role)));
     let steps = next_steps(&problems).into_iter().map(|step| Step::text(step.replace("`etcd-ha deploy`", "deploy")));
-    let next = view.remedy(host).unwrap_or_else(|| steps.chain([view.deploy()]).collect());
+    let next = view.remedy_for_files(host).unwrap_or_else(|| steps.chain([view.deploy()]).collect());
     let finding = Finding::fault("certificate", cause).on(host).because(evidence).next(next);
     Some(Finding { severity, ..finding })
 }

@@ -95,6 +95,8 @@ pub(super) fn no_quorum(view: &ClusterView, faulty: &[&str]) -> Option<Finding> 
     if let Some(choices) = view.remedies(Topic::Quorum) {
         next.push(Step::text("only if they are gone for good:"));
         next.extend(choices);
+    } else if view.advice.is_empty() {
+        next.extend([Step::text("if they are gone for good, this lists the choices:"), view.repair()]);
     }
     let cause = format!("there is no quorum: {} of {voters} members can vote, {needed} are needed", able.len());
     let effect = "the cluster serves no requests except serializable reads and snapshots";
@@ -251,11 +253,10 @@ fn no_space(view: &ClusterView, hosts: &BTreeSet<String>) -> Finding {
 }
 
 fn learners(view: &ClusterView) -> Vec<Finding> {
-    let learners = view.health.listed().filter(|listed| listed.learner && !view.was_added(listed.id));
+    let learners = view.health.listed().filter(|listed| listed.learner && view.inventory.host(&listed.name).is_some());
     // The map removes duplicates, since every member has a list.
     let learners: BTreeMap<_, _> = learners.map(|listed| (listed.id, &listed.name)).collect();
     let finding = |(id, name): (_, &String)| {
-        let name = if name.is_empty() { "a member that never started" } else { name };
         Finding::fault("learner", format!("{name} is a learner and has no vote yet"))
             .because([format!("the cluster lists {id} as a learner")])
             .next([Step::text("repair gives it one, once it has caught up:"), view.repair()])
@@ -268,7 +269,12 @@ pub(super) fn restoring(view: &ClusterView) -> Option<Finding> {
     let restore = LastRestore::on(view.hosts.iter().flatten().map(|host| &*host.facts))?.unfinished()?;
     let obstacles = view.advice.iter().filter(|finding| finding.topic == Topic::Host).map(advice::Finding::headline);
     let next = view.remedies(Topic::Restore).unwrap_or_else(|| vec![view.repair()]);
-    Some(Finding::fault("restoring", restore.to_string()).because(obstacles).next(next))
+    Some(
+        Finding::fault("restoring", restore.to_string())
+            .because(obstacles)
+            .next(view.remedies(Topic::Host).unwrap_or_default())
+            .next(next),
+    )
 }
 
 /// The finding if scheduled backups fail.

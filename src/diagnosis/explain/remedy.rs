@@ -151,8 +151,8 @@ fn remedy(view: &ClusterView, host: &Host, found: &HostView, why: &Why) -> (Opti
 /// The signature's own next step, and a deploy or rollback if that can help.
 fn general(view: &ClusterView, host: &Host, found: &HostView, next: &str) -> Vec<Step> {
     if !starts_as_desired(&view.inventory, host, &found.facts) {
-        return view
-            .remedy_or_deploy(host, &format!("{next}; deploy also reverts changes that were made on the host:"));
+        let remedy = view.remedy_or_deploy(host, "deploy also reverts changes that were made on the host:");
+        return [vec![Step::text(next)], remedy].concat();
     }
     let mut steps = vec![Step::text(format!(
         "{next}; the member was started as the inventory says, so deploy changes nothing until the inventory or the host \

@@ -1,4 +1,4 @@
-//! The remedies of `repair`, as the steps of a finding. Each finding has its own steps for what takes a person.
+//! The remedies of `repair`, as the steps of a finding.
 
 use super::finding::Step;
 use super::view::ClusterView;
@@ -20,12 +20,17 @@ impl ClusterView {
         Some(self.steps(self.advice_on(host)?)).filter(|steps| !steps.is_empty())
     }
 
-    /// The same, or else the deploy that gives the host the inventory's files.
-    pub(super) fn remedy_or_deploy(&self, host: &Host, advice: &str) -> Vec<Step> {
-        self.remedy(host).unwrap_or_else(|| vec![Step::text(advice), self.deploy()])
+    /// The same for wrong files, which a mere start leaves as they are.
+    pub(super) fn remedy_for_files(&self, host: &Host) -> Option<Vec<Step>> {
+        self.remedy(host).filter(|_| self.advice_on(host).and_then(Finding::fix) != Some(Fix::Start))
     }
 
-    /// The same, or else only the command.
+    /// The same, or else the deploy that gives the host the inventory's files.
+    pub(super) fn remedy_or_deploy(&self, host: &Host, advice: &str) -> Vec<Step> {
+        self.remedy_for_files(host).unwrap_or_else(|| vec![Step::text(advice), self.deploy()])
+    }
+
+    /// The remedy, or else only the command.
     pub(super) fn remedy_or_repair(&self, host: &Host) -> Vec<Step> {
         self.remedy(host).unwrap_or_else(|| vec![self.repair()])
     }
@@ -37,15 +42,22 @@ impl ClusterView {
     }
 
     fn steps(&self, finding: &Finding) -> Vec<Step> {
-        if let Some(fix) = finding.fix().filter(|fix| *fix != Fix::Wait) {
-            return vec![Step::text(format!("repair will {}:", fix.describe())), self.repair()];
-        }
-        let choice = |remedy: &Remedy| match remedy {
-            Remedy::Choose(arguments, loss) => {
-                Some([Step::text(format!("a choice that {loss}:")), Step::Command(command(&self.inventory, arguments))])
-            }
-            Remedy::Run(_) | Remedy::Outside(_) => None,
+        let fix = finding.fix();
+        let mut steps = match fix {
+            Some(Fix::Wait) | None => Vec::new(),
+            Some(fix) => vec![Step::text(format!("repair will {}:", fix.describe())), self.repair()],
         };
-        finding.remedies.iter().filter_map(choice).flatten().collect()
+        for remedy in &finding.remedies {
+            match remedy {
+                Remedy::Choose(arguments, loss) => steps.extend([
+                    Step::text(format!("a choice that {loss}:")),
+                    Step::Command(command(&self.inventory, arguments)),
+                ]),
+                Remedy::Outside(step) if fix.is_none() => steps.push(Step::text(step)),
+                // Beside a fix, these steps say where to look if it fails, which the evidence shows already.
+                Remedy::Outside(_) | Remedy::Run(_) => {}
+            }
+        }
+        steps
     }
 }

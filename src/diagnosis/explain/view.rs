@@ -102,11 +102,6 @@ impl ClusterView {
         listed.map(|listed| listed.id)
     }
 
-    /// Whether a member was added for a host of the inventory and never started.
-    pub(super) fn was_added(&self, id: MemberId) -> bool {
-        self.inventory.hosts.iter().any(|host| self.added_member(host) == Some(id))
-    }
-
     /// Whether nothing is deployed on the host with this name.
     pub(super) fn lacks_unit(&self, name: &str) -> bool {
         let host = self.inventory.hosts.iter().find(|host| host.name == name);

@@ -7,24 +7,29 @@ use crate::cluster::bootstrap::BootstrapError;
 use crate::desired::Membership;
 use crate::diagnosis::advice::{Finding, Fix, Remedy, Topic};
 use crate::engine::World as _;
-use crate::fleet::TaskError;
 use crate::operations::evidence::{Evidence, Halt};
 use crate::operations::pass::Step;
 use crate::operations::site::Site;
 use common::error::Explain as _;
+use std::time::Duration;
 
-/// What a repair would find now. Changes nothing.
-pub(crate) async fn advise(site: &mut impl Site) -> Result<Vec<Finding>, TaskError> {
+/// How long a command may take to find the remedies that it only prints.
+const LIMIT: Duration = Duration::from_secs(20);
+
+/// What a repair would find now. Nothing if that cannot be found out in time.
+pub(crate) async fn advise(site: &mut impl Site) -> Vec<Finding> {
     let mut evidence = Evidence::default();
     evidence.needs.hashes = true;
-    loop {
-        let found = findings(&site.world().observe(None, evidence.needs, None).await?, &evidence);
-        match found {
-            Ok(findings) => return Ok(findings),
-            Err(Halt::Refused(error)) => return Err(error),
-            Err(Halt::Needs(need)) => site.find_out(need, &mut evidence).await?,
+    let search = async {
+        loop {
+            let found = findings(&site.world().observe(None, evidence.needs, None).await.ok()?, &evidence);
+            match found {
+                Err(Halt::Needs(need)) => site.find_out(need, &mut evidence).await.ok()?,
+                found => return found.ok(),
+            }
         }
-    }
+    };
+    tokio::time::timeout(LIMIT, Box::pin(search)).await.ok().flatten().unwrap_or_default()
 }
 
 /// A wait counts only until something else is tried.

@@ -198,8 +198,9 @@ fn new_member(node: &HostNode<'_>, members: &ClusterHealth, finding: Finding) ->
     if !members.has_undisputed_quorum() {
         return finding;
     }
-    let replace =
-        |finding: Finding| finding.choose(format!("replace {name}"), "loses the writes that only this host has");
+    let replace = |finding: Finding| {
+        finding.choose(format!("replace {name}"), "loses the writes that this host has and the serving members lack")
+    };
     // The only member may have been forced into a cluster of its own, with older data.
     let is_removed =
         |other: &HostNode<'_>| matches!(other.member_state(), MemberState::Removed(_)) && other.facts.has_data();

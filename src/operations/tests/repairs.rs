@@ -192,7 +192,9 @@ fn explain_prints_the_remedies_of_repair_for_any_two_faults() {
             scene = fault.map_or_else(|| scene.clone().unobserved(host), |fault| on(scene.clone(), host, fault));
         }
         let advice = found(&scene, true);
-        let known = advice::lines(&advice, &scene.inventory).join("\n");
+        let known: String = advice.iter().map(|finding| finding.text(&scene.inventory)).collect();
+        let known = known
+            + if advice.iter().any(|finding| finding.fix().is_some()) { "`etcd-ha repair -i prod.yaml`" } else { "" };
         let host = |host: &Host| match scene.facts.get(&host.name) {
             Some(facts) => Ok(HostView { facts: facts.clone(), close_up: Default::default() }),
             None => Err(Unreachable { why: "no route".to_owned(), hint: None }),
