@@ -6,17 +6,20 @@
 use crate::members::{Members, node};
 use crate::site::{Site, shell};
 use crate::waiting::eventually;
+use crate::writer::connect;
+use etcd_client::{AlarmAction, AlarmOptions, AlarmType};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
 const MAX_COMMANDS: usize = 3;
-const PLAYS: [&str; 4] = [
+const PLAYS: [&str; 5] = [
     "3:certificates-expired@1+data-gone@3+killed@2",
     "3:learner-added@1+value-changed@2+disabled@3",
     "3:alarm-nospace@3+unit-deleted@1+stopped@2",
-    "3:data-gone@1+log-zeroed@2",
+    "3:certificates-deleted@1+database-damaged@1+data-gone@3",
+    "1:restored-by-hand@1",
 ];
 
 enum Fault {
@@ -64,8 +67,8 @@ const FAULTS: [(&str, Fault); 31] = [
              systemctl stop etcd; rm -r member; mv /root/copy member; systemctl start --no-block etcd",
         ),
     ),
-    ("alarm-nospace", Other(|site, host| raise_alarm(site, host, "NOSPACE"))),
-    ("alarm-corrupt", Other(|site, host| raise_alarm(site, host, "CORRUPT"))),
+    ("alarm-nospace", Other(|site, host| raise_alarm(site, host, AlarmType::Nospace))),
+    ("alarm-corrupt", Other(|site, host| raise_alarm(site, host, AlarmType::Corrupt))),
     (
         "damaged-in-silence",
         Data(
@@ -145,15 +148,16 @@ fn expire_certificates(site: &Site, _: usize) {
     }
 }
 
-/// Raises one of etcd's alarms for the host's member.
-fn raise_alarm(site: &Site, host: usize, alarm: &str) {
-    let etcdctl = Members::of(site, host).etcdctl_line(host);
-    let script = format!(
-        r#"cd /etc/etcd/ssl; id=$({etcdctl} endpoint status -w fields | sed -n 's/^"MemberID" : //p')
-        curl -sm 5 --cacert ca.pem --cert server.pem --key server-key.pem https://127.0.0.1:2379/v3/maintenance/alarm \
-          -d "{{\"action\": \"ACTIVATE\", \"memberID\": \"$id\", \"alarm\": \"{alarm}\"}}""#
-    );
-    site.lab.exec(&node(host), &script);
+/// Raises one of etcd's alarms for the host's member, if that can be asked.
+fn raise_alarm(site: &Site, host: usize, alarm: AlarmType) {
+    let raise = async {
+        let mut client = connect(&site.path("lab.pki"), &site.lab.address(host)).await?;
+        let mut options = AlarmOptions::new();
+        options.with_member(client.status().await.ok()?.header()?.member_id());
+        client.alarm(AlarmAction::Activate, alarm, Some(options)).await.ok()
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    drop(runtime.block_on(async { tokio::time::timeout(Duration::from_secs(10), raise).await }));
 }
 
 /// Adds a member at an address of the lab that has no host. etcd refuses that for some seconds after a member has connected.
@@ -164,8 +168,8 @@ fn add_member(site: &Site, host: usize, flags: &str) {
 }
 
 impl Fault {
-    /// An earlier fault may have left nothing to break.
-    fn set(&self, members: &Members<'_>, host: usize) {
+    /// An earlier fault may have left nothing to break. Returns whether a restore has run to its end.
+    fn set(&self, members: &Members<'_>, host: usize) -> bool {
         let (site, name) = (members.site, node(host));
         match self {
             Script(script) | Outside(script, _) => {
@@ -176,9 +180,13 @@ impl Fault {
                 site.lab.exec(&name, &format!("systemctl stop etcd; {change}; systemctl start --no-block etcd"));
             }
             Lab(verb, _) => _ = site.lab.command().args([*verb, &name]).output(),
-            Killed(words, at) => _ = catch_unwind(AssertUnwindSafe(|| site.start(words).kill_at(at))),
+            Killed(words, at) => {
+                let has_ended = catch_unwind(AssertUnwindSafe(|| site.start(words).kill_at(at))).is_err();
+                return has_ended && words.starts_with("restore") && members.site.run("status").code == Some(0);
+            }
             Other(set) => set(site, host),
         }
+        false
     }
 
     /// Ends the fault, if that takes a person.
@@ -192,7 +200,8 @@ impl Fault {
     }
 }
 
-fn play(text: &str) {
+/// Returns the number of commands, or 0 if `status` was green before them.
+fn play(text: &str) -> usize {
     let (size, faults) = text.split_once(':').unwrap();
     let size: usize = size.parse().unwrap();
     let read = |word: &str| {
@@ -208,13 +217,15 @@ fn play(text: &str) {
     members.etcdctl(1, "put late kept");
     // A linearizable read waits until the member has it, so that any survivor does.
     (1..=size).for_each(|host| assert_eq!(members.etcdctl(host, "get late --print-value-only"), "kept"));
-    faults.iter().for_each(|(fault, host)| fault.set(&members, *host));
-
-    if site.run("status").code == Some(0) {
-        members.assert_healthy();
+    let mut may_lose = faults.iter().filter(|(fault, host)| fault.set(&members, *host)).count() > 0;
+    let is_green = site.run("status").code == Some(0);
+    if is_green {
+        (1..=size).for_each(|host| assert_eq!(members.etcdctl(host, "put green yes"), "OK"));
+        (1..=size).for_each(|host| assert_eq!(members.etcdctl(host, "get green --print-value-only"), "yes"));
+        members.assert_same_data();
     }
 
-    let (mut commands, mut may_lose) = (0, false);
+    let mut commands = 0;
     loop {
         let ran = site.run("repair --yes");
         commands += 1;
@@ -245,6 +256,7 @@ fn play(text: &str) {
     let before = pids();
     site.run("repair --yes").exits(0).says(&["nothing to do"]);
     assert_eq!(pids(), before);
+    if is_green { 0 } else { commands }
 }
 
 fn random_plays(rounds: usize, seed: u64) -> Vec<String> {
@@ -266,9 +278,13 @@ pub fn what_repair_says_leads_to_a_healthy_cluster() {
         _ => PLAYS.map(str::to_owned).to_vec(),
     };
     let fails = |text: &&String| {
-        let failed = catch_unwind(|| play(text)).is_err();
-        eprintln!("{text}: {}", if failed { "FAILED" } else { "healthy" });
-        failed
+        let commands = catch_unwind(|| play(text)).ok();
+        eprintln!(
+            "{text}: {}",
+            commands.map_or("FAILED".to_owned(), |count| format!("healthy after {count} commands"))
+        );
+        // A fault of these that has no effect would test nothing.
+        commands.is_none_or(|count| count == 0 && PLAYS.contains(&text.as_str()))
     };
     let failed: Vec<&String> = plays.iter().filter(fails).collect();
     assert!(failed.is_empty(), "{} of {} failed: {failed:?}", failed.len(), plays.len());
