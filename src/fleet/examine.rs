@@ -27,8 +27,17 @@ impl Fleet {
     }
 
     async fn examine(&self, host: &Host, facts: &HostFacts) {
-        let is_explained = crash_cause(facts).is_some_and(|cause| cause.specificity == Specificity::Cause);
-        let is_due = facts.unit.fails_to_start() && facts.has_data() && !is_explained;
+        if !facts.unit.fails_to_start() || !facts.has_data() {
+            return;
+        }
+        let is_due = match crash_cause(facts) {
+            Some(cause) if cause.needs_new_member => false,
+            // One cause can hide another. Without a quorum, the choices depend on whose data is intact.
+            Some(cause) if cause.specificity == Specificity::Cause => {
+                !self.standing_cluster(None).await.is_ok_and(|health| health.has_quorum())
+            }
+            _ => true,
+        };
         let Some((state, id)) = self.state(host).zip(member_in(facts)).filter(|_| is_due) else { return };
         if state.examined.lock().await.is_some_and(|(examined, _)| examined == id) {
             return;

@@ -17,6 +17,7 @@ impl Decision<'_> {
         if let Some(record) = interrupted(cluster)? {
             return Ok(Restore::of(Action::Restore, record.clone()));
         }
+        evidence.require_hashes(false)?;
         let survivors = survivors(cluster, evidence.logs()?);
         self.remarks.push(Remark::Note(ranking(inventory, &survivors)));
         let host = best(cluster, &survivors, without.len(), from)?;

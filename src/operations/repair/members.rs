@@ -17,7 +17,7 @@ use crate::tasks::unusable;
 use common::error::Explain as _;
 use etcd::client::CallError;
 
-const APPLIES_CHANGES: &str = "loses nothing, but applies the pending changes of the inventory";
+pub(super) const APPLIES_CHANGES: &str = "loses nothing, but applies the pending changes of the inventory";
 const PEER_URL: &str = "ETCD_INITIAL_ADVERTISE_PEER_URLS";
 const NETWORK: &str = "check the network between it and the other hosts: `etcd-ha check`, `etcd-ha explain`";
 

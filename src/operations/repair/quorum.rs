@@ -1,6 +1,6 @@
 //! What is wrong with the cluster as a whole.
 
-use super::members::needs_new_member;
+use super::members::{APPLIES_CHANGES, needs_new_member};
 use crate::cluster::health::{ClusterHealth, MemberHealth, quorum};
 use crate::cluster::problem::Problem;
 use crate::cluster::restore::Unfinished;
@@ -120,9 +120,9 @@ pub(super) fn others(members: &ClusterHealth) -> Vec<Finding> {
             Problem::Rival(host, _) => {
                 finding.choose(format!("remove {host}"), "loses the writes that went to that cluster")
             }
-            Problem::Moved { .. } => {
-                finding.outside("if this inventory is an old copy, get the current one; otherwise run `etcd-ha deploy`")
-            }
+            Problem::Moved { .. } => finding
+                .outside("if this inventory is an old copy, get the current one")
+                .choose("deploy", APPLIES_CHANGES),
             _ => continue,
         });
     }
