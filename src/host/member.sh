@@ -67,7 +67,8 @@ install_unit() {
 
 # prune: deletes generations that no link leads to.
 prune() {
-  used=$(readlink active fallback newer previous) || :
+  # The `readlink` of uutils stops at the first missing link.
+  used=$(for link in active fallback newer previous; do readlink "$link" || :; done)
   for generation in generations/* generations/.incoming.*; do
     for link in $used; do if [ "$link" = "$generation" ]; then continue 2; fi; done
     rm -rf "$generation"

@@ -23,6 +23,11 @@ impl HostTask for ActivatePrevious {
             return Ok(Decision::one(Change::RollBack, "roll back the last change, which is not confirmed yet"));
         }
         let Some(previous) = previous(node) else { return Ok(Decision::Nothing) };
+        if !facts.generations.contains_key(previous) {
+            let (problem, hint) =
+                ("its files from before the last change are gone", "take the change back in the inventory, and deploy");
+            return Err(TaskError::problem(ExitStatus::Failed, problem, hint));
+        }
         let Some(then) = facts.version_of(previous) else { return Ok(Decision::Nothing) };
         let release = facts.generations.get(previous).and_then(|generation| generation.release());
         if !release.and_then(|name| facts.releases.get(name)).is_some_and(|release| release.whole) {

@@ -179,6 +179,12 @@ fn rollback() -> Vec<Case> {
         |versions: &str| changes([&format!("return to the files from before the last change ({versions})")]);
     vec![
         case("activate_previous", "it was never changed", Scene::deployed(), nothing()),
+        case(
+            "activate_previous",
+            "those files are gone",
+            Scene::deployed().facts(|facts| facts.previous = Some("gone".into())),
+            fails("its files from before the last change are gone"),
+        ),
         case("activate_previous", "it had other settings", kept("3.5.16"), return_to("etcd 3.5.16 as now")),
         case("activate_previous", "it had another version", kept("3.4.23"), return_to("etcd 3.4.23 instead of 3.5.16")),
         case(

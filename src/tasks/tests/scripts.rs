@@ -184,6 +184,22 @@ fn a_first_activation_and_the_next_one() {
     });
 }
 
+#[test]
+fn the_previous_generation_stays_if_readlink_stops_at_a_missing_link() {
+    Root::in_each_shell(|root| {
+        root.program("readlink", r#"for link; do command -p readlink "$link" || exit; done"#);
+        for (link, generation) in [("active", "new"), ("previous", "old")] {
+            std::os::unix::fs::symlink(format!("generations/{generation}"), root.at("etc").join(link)).unwrap();
+        }
+        for generation in ["new", "old", "unused"] {
+            std::fs::create_dir(root.at("etc/generations").join(generation)).unwrap();
+        }
+        let prune = rollback::parameters(&root.host_of(Scene::fresh()).inventory.hosts[0], &[], "prune\n");
+        assert_eq!(root.run(&prune, b"").status, 0);
+        assert_eq!(root.names("etc/generations"), ["new", "old"]);
+    });
+}
+
 /// After a failed script, the next run can continue.
 #[test]
 fn an_interrupted_activation_can_be_repeated() {
