@@ -20,8 +20,8 @@ use semver::Version;
 use std::iter;
 use std::net::IpAddr;
 
-/// The oldest supported systemd. Older ones lack `ProtectSystem=strict`.
-pub const OLDEST_SYSTEMD: u32 = 232;
+/// The oldest supported systemd. Older ones lack the system calls `@system-service`, and kill etcd.
+pub const OLDEST_SYSTEMD: u32 = 239;
 /// The space for an unpacked release, in bytes.
 pub const RELEASE_SPACE: u64 = 150 << 20;
 /// The minimum space for a new member's data, in bytes. Its two WAL files take 123 MB.
@@ -186,6 +186,10 @@ pub(crate) fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
     if Arch::from_uname(&facts.machine).is_none() {
         let message = format!("there is no etcd release for its architecture `{}`", facts.machine);
         failed(Subject::Architecture, message, None);
+    }
+    if Arch::from_uname(&facts.machine) == Some(Arch::Arm64) && node.cluster.inventory.version.minor < 5 {
+        let hint = "set `etcd.version` to 3.5 or later";
+        failed(Subject::Architecture, "etcd 3.4 refuses to start on arm64".to_owned(), Some(hint));
     }
     if !facts.booted_by_systemd {
         let message = "it was not booted by systemd (/run/systemd/system is not there)";

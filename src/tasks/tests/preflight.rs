@@ -79,7 +79,13 @@ pub(super) fn cases() -> Vec<Case> {
             |facts| facts.booted_by_systemd = false,
             "it was not booted by systemd (/run/systemd/system is not there)",
         ),
-        unfit("an old systemd", |facts| facts.systemd = Some(229), "its systemd 229 is older than 232"),
+        unfit("an old systemd", |facts| facts.systemd = Some(237), "its systemd 237 is older than 239"),
+        case(
+            "preflight",
+            "3.4 on arm64",
+            Scene::fresh().wanting_version("3.4.30").facts(|facts| facts.machine = "aarch64".into()),
+            fails("etcd 3.4 refuses to start on arm64"),
+        ),
         unfit("no privilege", |facts| facts.uid = Some(1000), "the user who logs in is not root"),
         unfit("nobody knows who it is", |facts| facts.uid = None, "the user who logs in is not root"),
         unfit(
@@ -366,6 +372,7 @@ fn how_a_run_ends_and_what_to_do_next() {
                      version, so the only way back is a new cluster from a snapshot",
                 ),
             ),
+            "3.4 on arm64" => (ExitStatus::Failed, Some("set `etcd.version` to 3.5 or later")),
             _ => (ExitStatus::Failed, None),
         };
         assert_eq!((exit, hint.as_deref()), want, "{}", case.what);
