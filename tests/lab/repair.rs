@@ -117,7 +117,7 @@ const FAULTS: [(&str, Fault); 31] = [
     (
         "peers-cut",
         Outside(
-            "ip rule add ipproto tcp dport 2380 blackhole; ip rule add ipproto tcp sport 2380 blackhole",
+            "ip rule add ipproto 6 dport 2380 blackhole; ip rule add ipproto 6 sport 2380 blackhole",
             "while ip rule del type blackhole; do :; done",
         ),
     ),
