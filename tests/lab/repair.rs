@@ -14,7 +14,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
 const MAX_COMMANDS: usize = 3;
-const PLAYS: [&str; 5] = [
+const PLAYS: [&str; 7] = [
+    "3:certificates-expired@1+data-gone@3",
+    "3:data-gone@1+log-zeroed@2",
     "3:certificates-expired@1+data-gone@3+killed@2",
     "3:learner-added@1+value-changed@2+disabled@3",
     "3:alarm-nospace@3+unit-deleted@1+stopped@2",
