@@ -1,4 +1,4 @@
-//! Gives members that are starting time to become ready before a rolling play decides anything.
+//! Gives members that are starting or stopping the time to finish that before a rolling play decides anything.
 
 use super::progress::Progress;
 use super::step::Steps;
@@ -9,21 +9,21 @@ use crate::fleet::LONGEST;
 use crate::host::UnitState;
 use crate::tasks::{ObservedIn, Waiting};
 use common::error::ExitStatus;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// The pause between two observations of the hosts.
 const PAUSE: Duration = Duration::from_millis(400);
 
-/// The members to wait for, by their units: those that are starting, if they and the ready ones are a quorum of
-/// `voters`. Without a quorum no member becomes ready.
+/// The members to wait for, by their units: those that are starting or stopping, if they and the ready ones are a
+/// quorum of `voters`. Without a quorum no member becomes ready.
 fn worth_waiting<'u>(units: impl Iterator<Item = (&'u str, &'u UnitState)>, voters: usize) -> Vec<&'u str> {
     let (mut ready, mut coming) = (0, Vec::new());
     for (host, unit) in units {
         if unit.ready() {
             ready += 1;
-        } else if unit.comes_up() {
+        } else if unit.comes_up() || unit.is_stopping() {
             coming.push(host);
         }
     }
@@ -36,18 +36,25 @@ impl<W: World> Steps<'_, W> {
         let (world, hosts, patience) = (self.engine.world, &self.engine.inventory.hosts, self.engine.health_timeout);
         let mut limit = Instant::now() + patience;
         let (mut progress, longest) = (BTreeMap::<&str, Progress>::new(), limit + patience * (LONGEST - 1));
+        // systemd starts these again and again, so they have a process now and then.
+        let mut crashing = BTreeSet::new();
         loop {
             let Ok(cluster) = world.observe(None, Needs::default(), None).await else { return };
             for (host, facts) in cluster.observed() {
                 if progress.entry(&host.name).or_default().goes_on(facts, Instant::now()) {
                     limit = limit.max(Instant::now() + patience).min(longest);
                 }
+                if facts.unit.crashed() && !facts.unit.comes_up() && crashing.insert(&host.name) {
+                    self.stuck.borrow_mut().insert(host.name.clone());
+                }
             }
-            let able = cluster.observed().filter(|(_, facts)| facts.unit.ready() || facts.can_start());
+            let able = cluster
+                .observed()
+                .filter(|(host, facts)| facts.unit.ready() || (facts.can_start() && !crashing.contains(&host.name)));
             let units = able.map(|(host, facts)| (host.name.as_str(), &facts.unit));
             let coming = worth_waiting(units, hosts.len());
             let Some(first) = coming.first() else { return };
-            let reason = format!("etcd is starting on {}", coming.join(", "));
+            let reason = format!("etcd is starting or stopping on {}", coming.join(", "));
             self.record.progress(first, "gate", &format!("waiting: {reason}"));
             let waiting = Waiting { reason, observed_in: ObservedIn::Host, exit: ExitStatus::Refused };
             if self.pause(PAUSE, limit, &waiting).await.is_err() {
@@ -66,13 +73,14 @@ mod tests {
     use super::*;
 
     /// A unit by a letter: **r**eady, **s**tarting, **k**illed and about to be started again, **c**rashing at every start,
-    /// **d**ead.
+    /// s**t**opping, **d**ead.
     fn unit(letter: char) -> UnitState {
         let (active, sub, main_pid, started_at, ready_at) = match letter {
             'r' => ("active", "running", 7, 5, 6),
             's' => ("activating", "start", 7, 9, 6),
             'k' => ("activating", "auto-restart", 0, 5, 6),
             'c' => ("activating", "auto-restart", 0, 9, 6),
+            't' => ("deactivating", "stop-sigterm", 7, 5, 6),
             _ => ("inactive", "dead", 0, 0, 0),
         };
         UnitState { active: active.into(), sub: sub.into(), main_pid, started_at, ready_at, ..UnitState::default() }
@@ -94,6 +102,8 @@ mod tests {
             ("k", "0"),
             ("kd", ""),
             ("rrsck", "24"),
+            ("cst", "12"),
+            ("cct", ""),
         ] {
             let units: Vec<(String, UnitState)> =
                 units.chars().enumerate().map(|(place, letter)| (place.to_string(), unit(letter))).collect();

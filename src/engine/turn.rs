@@ -81,6 +81,7 @@ impl<W: World> Engine<'_, W> {
         }
         let mut idle: Vec<&Host> = Vec::new();
         let mut last: Option<&Host> = None;
+        let mut is_settled = false;
         while !waiting.is_empty() {
             let mut due = BTreeMap::new();
             for host in std::mem::take(&mut waiting) {
@@ -143,8 +144,15 @@ impl<W: World> Engine<'_, W> {
                 break;
             }
             let Some(next) = ordered.next() else { break };
-            if !together.is_empty() && (together.len() >= quorum(members.voters()) || !down(&next.name)) {
-                self.end_together(steps, play, together, run).await;
+            let is_quorum = together.len() >= quorum(members.voters());
+            if !together.is_empty() && (is_quorum || !down(&next.name)) {
+                // A process that is not ready may be about to crash, and then the changed members get no quorum.
+                if !is_quorum && !is_settled && processes.get(&next.name).is_some_and(|next| !next.unit.ready()) {
+                    steps.settle().await;
+                    is_settled = true;
+                } else {
+                    self.end_together(steps, play, together, run).await;
+                }
                 if !run.failures.is_empty() || steps.stopped() {
                     break;
                 }
@@ -167,7 +175,7 @@ impl<W: World> Engine<'_, W> {
                 Err(TaskError::Gate { .. }) if !steps.is_still_due(next, play.tasks).await => idle.push(next),
                 Err(source) => run.failures.push(steps.record.failed(&next.name, "gate", source)),
             }
-            last = Some(next);
+            (last, is_settled) = (Some(next), false);
             if !run.failures.is_empty() || (steps.stopped() && together.is_empty()) {
                 break;
             }

@@ -91,6 +91,12 @@ impl UnitState {
         !self.runs() && matches!(self.active.as_str(), "inactive" | "")
     }
 
+    /// Whether systemd is ending the process, which may be a part of a restart.
+    #[must_use]
+    pub fn is_stopping(&self) -> bool {
+        self.active == "deactivating"
+    }
+
     /// Whether the process ended, and systemd will restart it or has given up.
     #[must_use]
     pub fn crashed(&self) -> bool {

@@ -9,6 +9,9 @@ use std::time::Duration;
 /// No host has this address, so etcd exits at once.
 const REFUSED: &str = "listen-metrics-urls: \"http://192.0.2.1:2381\"";
 
+/// Restarts a member with such an option in its active file.
+const CRASH: &str = "echo ETCD_LISTEN_METRICS_URLS=http://192.0.2.2:2381 >>/etc/etcd/active/etcd.conf; systemctl restart --no-block etcd";
+
 fn deploy(site: &Site, settings: &str, flags: &str) -> Ran {
     site.write_settings(settings);
     site.run(&format!("deploy {flags}"))
@@ -26,11 +29,7 @@ fn kill(site: &Site, hosts: &[usize]) {
 /// Makes the members on these hosts crash at every start, by an invalid option in the active file.
 fn crash_at_start(site: &Site, hosts: &[usize]) {
     for host in hosts {
-        let line = "ETCD_LISTEN_METRICS_URLS=http://192.0.2.2:2381";
-        site.lab.read(
-            &node(*host),
-            &format!("echo {line} >>/etc/etcd/active/etcd.conf; systemctl restart --no-block etcd"),
-        );
+        site.lab.read(&node(*host), CRASH);
     }
     for host in hosts {
         eventually("the member crashes", Duration::from_secs(30), || {
@@ -89,12 +88,26 @@ pub fn changes_can_be_deployed_and_rolled_back_while_members_are_down() {
         assert_no_leftovers(&site);
     }
 
+    // One member crashes. The others still have a process, which is stopping, and will crash at their next start.
+    crash_at_start(&site, &[1]);
+    for host in [2, 3] {
+        let slowly = "mkdir -p /run/systemd/system/etcd.service.d; cd /run/systemd/system/etcd.service.d; \
+                      printf '[Service]\\nTimeoutStopSec=60\\nExecStop=-+/bin/sh -c \"rm /run/slow && sleep 25\"\\n' >slow.conf; \
+                      touch /run/slow; systemctl daemon-reload";
+        site.lab.read(&node(host), &format!("{slowly}; {CRASH}"));
+    }
+    deploy(&site, "heartbeat-interval: 135", "").exits(0).is_healthy(3);
+    assert_interval(&members, "135");
+    for host in [2, 3] {
+        site.lab.read(&node(host), "rm -r /run/systemd/system/etcd.service.d; systemctl daemon-reload");
+    }
+
     // All members are stopped, and the change is bad. It is rolled back, and all members start with the previous files.
     for host in 1..=3 {
         site.lab.read(&node(host), "systemctl stop etcd");
     }
     deploy(&site, REFUSED, "--health-timeout 20").exits(6);
     site.wait_until_healthy();
-    assert_interval(&members, "140");
+    assert_interval(&members, "135");
     assert_eq!(members.etcdctl(2, "get before --print-value-only"), "kept");
 }

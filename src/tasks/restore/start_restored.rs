@@ -15,7 +15,7 @@ pub struct StartRestored {}
 impl HostTask for StartRestored {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         request(node.cluster)?;
-        let down = node.facts.unit.is_down() || node.facts.unit.active == "deactivating";
+        let down = node.facts.unit.is_down() || node.facts.unit.is_stopping();
         Ok(if down { Decision::one(Change::Start, "start etcd") } else { Decision::Nothing })
     }
 
