@@ -37,6 +37,7 @@ pub fn the_deb_and_the_rpm_can_be_installed_and_removed() {
     assert!(upload.status().unwrap().success());
     lab.read("node01", "dpkg -i /root/etcd-ha.deb");
     assert!(lab.read("node01", "etcd-ha --version").starts_with(version));
+    assert_eq!(lab.read("node01", "dpkg-query -W -f '${Depends}' etcd-ha"), "ca-certificates");
     let installed = lab.read("node01", "dpkg -L etcd-ha");
     for file in FILES.iter().chain(&["/usr/share/zsh/vendor-completions/_etcd-ha"]) {
         assert!(installed.lines().any(|line| line == *file), "{file}\n{installed}");
