@@ -17,10 +17,11 @@ const LAYERS: &[(&str, &[&str])] = &[
     // Shared by the tests of scripts.
     ("testing", &[]),
     ("words", &[]),
+    ("no_proxy", &[]),
     ("yaml", &["error", "files", "words"]),
     ("ssh", &["error", "files", "testing", "timing"]),
     ("pki", &["error", "files"]),
-    ("release", &["error", "files"]),
+    ("release", &["error", "files", "no_proxy"]),
     ("etcd", &["error", "files", "ssh", "timing", "words"]),
     ("storage", &["error", "files"]),
     ("report", &["error"]),

@@ -2,6 +2,7 @@
 
 pub mod error;
 pub mod files;
+pub mod no_proxy;
 pub mod testing;
 pub mod timing;
 pub mod words;

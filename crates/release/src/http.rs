@@ -3,10 +3,12 @@
 use crate::ReleaseError;
 use crate::error::Fault;
 use crate::job::Job;
+use common::no_proxy;
 use data_encoding::BASE64;
 use std::error::Error;
 use std::io::{self, ErrorKind, Read as _};
 use std::time::Duration;
+use ureq::config::Config;
 use ureq::http::Uri;
 use ureq::tls::{RootCerts, TlsConfig};
 use ureq::unversioned::resolver::DefaultResolver;
@@ -21,6 +23,8 @@ use url::Url;
 pub struct Network {
     /// The proxy, with the hosts that are reached without it.
     pub proxy: Option<Proxy>,
+    /// More such hosts, as in `NO_PROXY`.
+    pub no_proxy: String,
     /// The time limit for resolving a name, and again for connecting, with the TLS handshake.
     pub connect_timeout: Duration,
     /// The time limit for each read and write. The whole download has none, since links may be slow.
@@ -33,6 +37,7 @@ impl Default for Network {
     fn default() -> Self {
         Self {
             proxy: None,
+            no_proxy: String::new(),
             connect_timeout: Duration::from_secs(15),
             io_timeout: Duration::from_secs(30),
             retry_delays: [500, 2_000, 5_000].map(Duration::from_millis).to_vec(),
@@ -44,27 +49,32 @@ impl Network {
     /// The defaults, with the proxy that the environment names.
     #[must_use]
     pub fn from_env() -> Self {
-        Self { proxy: Proxy::try_from_env(), ..Self::default() }
+        Self { proxy: Proxy::try_from_env(), no_proxy: no_proxy::from_env(), ..Self::default() }
     }
 
     /// An agent for one request. It follows redirects, but never from https to http.
     fn agent(&self, https_only: bool) -> Agent {
+        let (direct, no_proxy) = (self.config(https_only, None), self.no_proxy.clone());
+        let connector = ForwardConnector { inner: DefaultConnector::default(), direct, no_proxy };
+        Agent::with_parts(self.config(https_only, self.proxy.clone()), connector, DefaultResolver::default())
+    }
+
+    fn config(&self, https_only: bool, proxy: Option<Proxy>) -> Config {
         // The platform's verifier reads the system's CA bundle, or the one that SSL_CERT_FILE names.
         let tls = TlsConfig::builder().root_certs(RootCerts::PlatformVerifier).build();
-        let config = Agent::config_builder()
+        Agent::config_builder()
             .http_status_as_error(false)
             .https_only(https_only)
             // `ForwardTransport` changes only the first request of a connection.
             .max_idle_connections(0)
-            .proxy(self.proxy.clone())
+            .proxy(proxy)
             .tls_config(tls)
             .user_agent(concat!("etcd-ha/", env!("CARGO_PKG_VERSION")))
             .timeout_resolve(Some(self.connect_timeout))
             .timeout_connect(Some(self.connect_timeout))
             .timeout_per_read(Some(self.io_timeout))
             .timeout_per_write(Some(self.io_timeout))
-            .build();
-        Agent::with_parts(config, ForwardConnector::default(), DefaultResolver::default())
+            .build()
     }
 }
 
@@ -132,7 +142,8 @@ impl Response {
 /// Requests a URL, starting at byte `from`.
 pub(crate) fn get(network: &Network, url: &Url, from: u64) -> Result<Response, Failure> {
     let uri: Uri = url.as_str().parse().map_err(|error| ReleaseError::BadUrl(format!("{error}")))?;
-    let proxy = network.proxy.as_ref().filter(|proxy| !proxy.is_no_proxy(&uri));
+    let is_direct = no_proxy::covers(&network.no_proxy, uri.host().unwrap_or_default());
+    let proxy = network.proxy.as_ref().filter(|proxy| !is_direct && !proxy.is_no_proxy(&uri));
     let proxy = proxy.map(|proxy| format!("{}:{}", proxy.host(), proxy.port()));
     let mut route = Route { url: redacted(url), proxy };
     let mut request = network.agent(url.scheme() == "https").get(&uri).header("accept-encoding", "identity");
@@ -234,35 +245,52 @@ fn is_temporary(kind: ErrorKind) -> bool {
     )
 }
 
-/// Connects like ureq, except for plain http through an HTTP proxy.
+/// Connects like ureq, except for plain http through an HTTP proxy, and for the entries of `NO_PROXY` that ureq ignores.
 ///
 /// ureq asks the proxy for a tunnel (CONNECT) whatever the URL. Many proxies allow tunnels only to port 443; for plain
 /// http they expect a request with the whole URL (RFC 9112, section 3.2.2).
-#[derive(Debug, Default)]
-struct ForwardConnector(DefaultConnector);
+#[derive(Debug)]
+struct ForwardConnector {
+    inner: DefaultConnector,
+    /// The settings without a proxy.
+    direct: Config,
+    no_proxy: String,
+}
+
+/// The details of a connection to another place, or with other settings.
+fn redirected<'a>(
+    details: &ConnectionDetails<'a>,
+    uri: &'a Uri,
+    config: &'a Config,
+) -> Result<ConnectionDetails<'a>, ureq::Error> {
+    Ok(ConnectionDetails {
+        uri,
+        addrs: details.resolver.resolve(uri, config, details.timeout)?,
+        config,
+        request_level: details.request_level,
+        resolver: details.resolver,
+        now: details.now,
+        timeout: details.timeout,
+        current_time: details.current_time.clone(),
+        run_connector: details.run_connector.clone(),
+        register_shutdown: details.register_shutdown.clone(),
+    })
+}
 
 impl Connector for ForwardConnector {
     type Out = Box<dyn Transport>;
 
     fn connect(&self, details: &ConnectionDetails, chained: Option<()>) -> Result<Option<Self::Out>, ureq::Error> {
+        if no_proxy::covers(&self.no_proxy, details.uri.host().unwrap_or_default()) {
+            return self.inner.connect(&redirected(details, details.uri, &self.direct)?, chained);
+        }
         let proxy = details.config.proxy().filter(|proxy| {
             proxy.protocol() == ProxyProtocol::Http
                 && details.uri.scheme_str() == Some("http")
                 && !proxy.is_no_proxy(details.uri)
         });
-        let Some(proxy) = proxy else { return self.0.connect(details, chained) };
-        let to_proxy = ConnectionDetails {
-            uri: proxy.uri(),
-            addrs: details.resolver.resolve(proxy.uri(), details.config, details.timeout)?,
-            config: details.config,
-            request_level: details.request_level,
-            resolver: details.resolver,
-            now: details.now,
-            timeout: details.timeout,
-            current_time: details.current_time.clone(),
-            run_connector: details.run_connector.clone(),
-            register_shutdown: details.register_shutdown.clone(),
-        };
+        let Some(proxy) = proxy else { return self.inner.connect(details, chained) };
+        let to_proxy = redirected(details, proxy.uri(), details.config)?;
         let authority = details.uri.authority().map_or("", |authority| authority.as_str());
         let host = authority.rsplit_once('@').map_or(authority, |(_, host)| host);
         let credentials = proxy.username().map(|user| {

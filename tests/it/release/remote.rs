@@ -410,6 +410,17 @@ fn bypasses_the_proxy() {
 }
 
 #[test]
+fn bypasses_the_proxy_for_a_range_of_addresses() {
+    let content = release();
+    let (server, proxy) = (mirror(&content), Server::start(|_| Answer::status(502)));
+    let mut controller = Controller::new();
+    controller.network.proxy = self::proxy(&proxy.url(""));
+    controller.network.no_proxy = "example.net, 127.0.0.0/8".to_owned();
+    assert_complete(&controller.obtain(&url(server.url(TEMPLATE))).unwrap(), &content);
+    assert!(proxy.log().is_empty());
+}
+
+#[test]
 fn rejects_an_untrusted_certificate() {
     let rcgen::CertifiedKey { cert, signing_key } =
         rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
