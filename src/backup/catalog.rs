@@ -181,7 +181,7 @@ impl Backups<'_> {
         let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
         match (&mut place, self.fleet.inventory.hosts.first()) {
             (Place::S3(bucket), _) => {
-                (bucket.endpoint, bucket.region) = (variable("AWS_ENDPOINT_URL"), variable("AWS_REGION"));
+                bucket.endpoint = variable("AWS_ENDPOINT_URL_S3").or_else(|| variable("AWS_ENDPOINT_URL"));
                 bucket.ca = variable("AWS_CA_BUNDLE").map(Into::into);
             }
             (Place::Ssh { target, .. }, Some(host)) => {
@@ -217,7 +217,7 @@ impl Backups<'_> {
             (name.starts_with(&format!("{cluster}-")) || (has_snapshots && has_owner(name, "")))
                 && name.trim_end_matches(ENCRYPTED).ends_with(".db")
         };
-        let mut backups = files(store, is_backup).await?;
+        let mut backups = files(store, store.list(&format!("{cluster}-")).await?, is_backup).await?;
         backups.retain(|backup| match &backup.manifest {
             Some(manifest) => manifest.cluster == *cluster,
             None => has_snapshots || has_owner(&backup.file, cluster),
@@ -249,9 +249,17 @@ fn share_contradictions(backups: &mut [Stored]) {
     }
 }
 
-/// Some files of a place, with their manifests. A file of which only the manifest is left counts as empty.
-pub(super) async fn files(store: &Store<'_>, select: impl Fn(&str) -> bool) -> Result<Vec<Stored>, TaskError> {
-    let mut all = store.list().await?;
+/// The file with this name, if the place has it.
+pub(super) async fn named(store: &Store<'_>, file: &str) -> Result<Vec<Stored>, TaskError> {
+    files(store, store.list(manifest_name(file).trim_end_matches(".json")).await?, |other| other == file).await
+}
+
+/// Some files of a listing, with their manifests. A file of which only the manifest is left counts as empty.
+async fn files(
+    store: &Store<'_>,
+    mut all: BTreeMap<String, u64>,
+    select: impl Fn(&str) -> bool,
+) -> Result<Vec<Stored>, TaskError> {
     let is_selected = |stem: &str| ["", ".db", ENCRYPTED, ".db.age"].iter().any(|end| select(&format!("{stem}{end}")));
     let names: Vec<String> =
         all.keys().filter(|name| name.strip_suffix(".json").is_some_and(is_selected)).cloned().collect();

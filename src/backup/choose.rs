@@ -1,6 +1,6 @@
 //! Finds the backup that the user names, and tells of those that the user may want instead.
 
-use super::catalog::{LATEST, Listing, Stored, files};
+use super::catalog::{LATEST, Listing, Stored, named};
 use super::latest::{Doubt, Live, doubt};
 use super::session::Backups;
 use super::store::Store;
@@ -63,7 +63,7 @@ impl Backups<'_> {
                 Some((host, folder)) if is_host(host) => Place::Member { host: host.into(), folder: folder.into() },
                 _ => self.configured(Place::parse(&format!("{folder}/"))?),
             };
-            return files(&Store::new(self, &place), |other| other == file).await;
+            return named(&Store::new(self, &place), file).await;
         }
         let Listing { mut backups, failures } = self.list(&self.all_places(&[])).await;
         failures.iter().for_each(|(_, error)| self.warn(line(error)));

@@ -6,16 +6,19 @@ use super::session::{Backups, during};
 use crate::fleet::{TaskError, blocking};
 use crate::host::Connection;
 use crate::inventory::{Become, Host, Place};
+use crate::report::count;
 use common::error::line;
 use etcd::snapshot::SnapshotStore;
 pub(super) use shell::download;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::fs::File;
 use std::path::Path;
-use std::sync::Arc;
+use std::rc::Rc;
 use std::time::Duration;
 use storage::{Bucket, StorageError};
+use tokio::sync::{Mutex, mpsc};
 
 /// The pauses before further attempts of a transfer, in seconds. A server has a minute to restart.
 const RETRIES: [u64; 7] = [1, 2, 4, 8, 15, 15, 15];
@@ -26,18 +29,21 @@ pub(super) struct Store<'a> {
     backups: &'a Backups<'a>,
     pub place: Place,
     access: RefCell<Option<Access>>,
+    /// The failures after which a bucket repeats a request by itself.
+    retries: (mpsc::UnboundedSender<String>, Mutex<mpsc::UnboundedReceiver<String>>),
 }
 
 #[derive(Clone)]
 enum Access {
     Folder(SnapshotStore),
     Shell(Connection, String),
-    S3(Arc<Bucket>),
+    S3(Rc<Bucket>),
 }
 
 impl<'a> Store<'a> {
     pub fn new(backups: &'a Backups<'a>, place: &Place) -> Self {
-        Self { backups, place: place.clone(), access: RefCell::default() }
+        let (sender, receiver) = mpsc::unbounded_channel();
+        Self { backups, place: place.clone(), access: RefCell::default(), retries: (sender, receiver.into()) }
     }
 
     async fn access(&self) -> Result<Access, TaskError> {
@@ -57,7 +63,10 @@ impl<'a> Store<'a> {
                 let host = Host { name, ssh: *target, r#become, ..fleet.inventory.hosts[0].clone() };
                 Access::Shell(Connection::open(&fleet.options.connector, &host, None).await?, folder)
             }
-            Place::S3(settings) => Access::S3(Arc::new(on_thread(move || Bucket::new(&settings)).await?)),
+            Place::S3(settings) => {
+                let retries = self.retries.0.clone();
+                Access::S3(Rc::new(on_thread(move || Bucket::new(&settings, retries)).await?))
+            }
         };
         Ok(self.access.borrow_mut().insert(access).clone())
     }
@@ -71,7 +80,12 @@ impl<'a> Store<'a> {
     ) -> Result<T, TaskError> {
         let mut pauses = pauses.iter();
         loop {
-            let error = match async { work(self.access().await?).await }.await {
+            let result = tokio::select! {
+                biased;
+                never = self.tell_of_retry(what) => match never {},
+                result = async { work(self.access().await?).await } => result,
+            };
+            let error = match result {
                 Ok(done) => return Ok(done),
                 Err(error) => error,
             };
@@ -84,30 +98,46 @@ impl<'a> Store<'a> {
         }
     }
 
-    /// The names of the files, with their sizes in bytes.
-    pub async fn list(&self) -> Result<BTreeMap<String, u64>, TaskError> {
-        self.attempt("list", &[], list).await
+    /// Warns of the first request that is repeated from now on, and never ends.
+    async fn tell_of_retry(&self, what: &str) -> Infallible {
+        let mut retries = self.retries.1.lock().await;
+        while retries.try_recv().is_ok() {}
+        if let Some(why) = retries.recv().await {
+            self.backups.warn(format!("cannot {what} `{}`: {why}; trying again", self.place));
+        }
+        std::future::pending().await
     }
 
-    /// The contents of manifests, in the same order.
+    /// The names of the files, with their sizes in bytes. A bucket lists only those with this beginning.
+    pub async fn list(&self, beginning: &str) -> Result<BTreeMap<String, u64>, TaskError> {
+        self.attempt("list", &[], async |access| list(access, beginning).await).await
+    }
+
+    /// The contents of manifests, in the same order. One that cannot be read is empty, and does not hide the others.
     pub async fn read(&self, names: &[String]) -> Result<Vec<Vec<u8>>, TaskError> {
-        self.attempt("read from", &RETRIES, async |access| {
+        let read = self.attempt("read from", &RETRIES, async |access| {
             let names = names.to_vec();
             match access {
                 Access::Folder(folder) => {
-                    on_thread(move || names.iter().map(|name| Ok(folder.head(name, MAX_MANIFEST)?)).collect()).await
+                    let head = move |name: &String| Ok(folder.head(name, MAX_MANIFEST)?);
+                    on_thread(move || Ok(names.iter().map(head).collect())).await
                 }
-                Access::Shell(connection, folder) => shell::heads(&connection, &folder, &names, MAX_MANIFEST).await,
-                Access::S3(bucket) => {
-                    let read = move |name: String| {
-                        let mut bytes = Vec::new();
-                        bucket.get(&name, MAX_MANIFEST, &mut bytes).map(|()| bytes)
-                    };
-                    on_thread(move || names.into_iter().map(read).collect()).await
+                Access::Shell(connection, folder) => {
+                    Ok(shell::heads(&connection, &folder, &names, MAX_MANIFEST).await?.into_iter().map(Ok).collect())
                 }
+                Access::S3(bucket) => Ok(bucket.heads(&names, MAX_MANIFEST).await?),
             }
-        })
-        .await
+        });
+        let heads: Vec<Result<Vec<u8>, StorageError>> = read.await?;
+        let mut failures = names.iter().zip(&heads).filter_map(|(name, head)| Some((name, head.as_ref().err()?)));
+        if let Some((name, error)) = failures.next() {
+            let more = match failures.count() {
+                0 => String::new(),
+                more => format!(" and {}", count(more, "other manifest")),
+            };
+            self.backups.warn(format!("cannot read `{}/{name}`{more}: {}", self.place, line(error)));
+        }
+        Ok(heads.into_iter().map(Result::unwrap_or_default).collect())
     }
 
     /// Copies a file of this size to the controller.
@@ -120,7 +150,10 @@ impl<'a> Store<'a> {
                     download(&connection, &format!("cat {}\n", ssh::quote(&format!("{folder}/{name}"))), size, &to)
                         .await
                 }
-                Access::S3(bucket) => on_thread(move || bucket.get(&name, size, &mut File::create(to)?)).await,
+                Access::S3(bucket) => {
+                    let mut file = tokio::fs::File::create(to).await.map_err(StorageError::Io)?;
+                    Ok(bucket.get(&name, size, &mut file).await?)
+                }
             }
         })
         .await
@@ -133,9 +166,9 @@ impl<'a> Store<'a> {
             match access.clone() {
                 Access::Folder(folder) => on_thread(move || Ok(folder.put(&file, File::open(from)?)?)).await?,
                 Access::Shell(connection, folder) => shell::put(&connection, &folder, name, sha256, &from).await?,
-                Access::S3(bucket) => on_thread(move || bucket.put(&file, &from)).await?,
+                Access::S3(bucket) => bucket.put(&file, &from).await?,
             }
-            let stored = list(access).await?.remove(name).unwrap_or_default();
+            let stored = list(access, name).await?.remove(name).unwrap_or_default();
             let reason = format!("only {stored} of {size} bytes arrived");
             if stored == *size { Ok(()) } else { Err(TaskError::BadBackup { name: name.to_owned(), reason }) }
         })
@@ -148,18 +181,18 @@ impl<'a> Store<'a> {
             match access {
                 Access::Folder(folder) => on_thread(move || Ok(folder.delete(&name)?)).await,
                 Access::Shell(connection, folder) => shell::delete(&connection, &folder, &name).await,
-                Access::S3(bucket) => on_thread(move || bucket.delete(&name)).await,
+                Access::S3(bucket) => Ok(bucket.delete(&name).await?),
             }
         })
         .await
     }
 }
 
-async fn list(access: Access) -> Result<BTreeMap<String, u64>, TaskError> {
+async fn list(access: Access, beginning: &str) -> Result<BTreeMap<String, u64>, TaskError> {
     match access {
         Access::Folder(folder) => on_thread(move || Ok(folder.files()?)).await,
         Access::Shell(connection, folder) => shell::list(&connection, &folder).await,
-        Access::S3(bucket) => on_thread(move || bucket.list()).await,
+        Access::S3(bucket) => Ok(bucket.list(beginning).await?),
     }
 }
 

@@ -140,8 +140,9 @@ impl Backups<'_> {
             let store = Store::new(self, place);
             let mut manifest = manifest.clone();
             // Another backup of the same second may have other data.
-            let (names, first) = (store.list().await.unwrap_or_default(), manifest.file.clone());
+            let first = manifest.file.clone();
             let (stem, end) = first.split_at(first.rfind(".db").unwrap_or_default());
+            let names = store.list(stem).await.unwrap_or_default();
             for number in 2.. {
                 if !names.contains_key(&manifest_name(&manifest.file)) {
                     break;

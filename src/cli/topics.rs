@@ -11,12 +11,15 @@ use std::collections::BTreeSet;
 pub(super) const NAMES: [&str; 4] = ["inventory", "playbook", "exit-codes", "environment"];
 
 /// The environment variables that the program reads.
-const ENVIRONMENT: [(&str, &str); 16] = [
+const ENVIRONMENT: [(&str, &str); 19] = [
     ("ETCD_HA_INVENTORY", "The inventory where no `-i` is given."),
     ("ETCD_HA_RELEASE", "Where the etcd binaries come from, as `--release` says it."),
     ("ETCD_HA_RELEASE_LIST", "Where `upgrade` looks for new releases, as `--release-list` says it."),
     ("AWS_ACCESS_KEY_ID", "With AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN: for S3 targets without `credentials`."),
-    ("AWS_ENDPOINT_URL", "With AWS_REGION and AWS_CA_BUNDLE: for S3 targets that are not in the inventory."),
+    ("AWS_PROFILE", "The profile in AWS_SHARED_CREDENTIALS_FILE and AWS_CONFIG_FILE, by default in ~/.aws."),
+    ("AWS_REGION, AWS_DEFAULT_REGION", "For S3 targets without `region`."),
+    ("AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL", "With AWS_CA_BUNDLE: for S3 targets that are not in the inventory."),
+    ("AWS_EC2_METADATA_SERVICE_ENDPOINT", "The metadata service for `instance_role`."),
     ("NO_COLOR", "Set and not empty: no colours, and plain lines instead of bars (https://no-color.org)."),
     ("TERM", "`dumb` or unset: the same."),
     ("LC_ALL, LC_CTYPE, LANG", "The first that is set decides whether signs beyond ASCII are shown."),

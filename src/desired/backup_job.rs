@@ -6,7 +6,7 @@ use crate::inventory::{BackupSettings, Host, Inventory, Place};
 use sha2::{Digest as _, Sha256};
 use ssh::quote;
 use std::collections::BTreeMap;
-use storage::{Credentials, SecretSource, StorageError};
+use storage::{Credentials, DEFAULT_REGION, Keys, Login, SecretSource, StorageError};
 use zeroize::Zeroizing;
 
 /// The job's script, without its parameters.
@@ -47,15 +47,16 @@ impl BackupJob {
         for (number, target) in (1..).zip(&settings.targets) {
             let mut add = |name: &str, text: Zeroizing<String>| files.insert(format!("{number}.{name}"), text);
             let sender = match (&target.place, &target.member_credentials) {
-                (Place::S3(bucket), Some(source)) => {
-                    let Credentials { key, secret, token } = Credentials::load(Some(source))?;
+                (Place::S3(bucket), Some(Login::Keys(keys))) => {
+                    let Credentials { key, secret, token } = keys.load_for_others()?;
                     let token = token.map(|token| format!("header = \"x-amz-security-token: {}\"\n", *token));
-                    let (region, token) = (bucket.region(), token.unwrap_or_default());
+                    let (region, token) =
+                        (bucket.region.as_deref().unwrap_or(DEFAULT_REGION), token.unwrap_or_default());
                     add(
                         "curl",
                         format!("aws-sigv4 = \"aws:amz:{region}:s3\"\nuser = \"{}:{}\"\n{token}", *key, *secret).into(),
                     );
-                    let send = format!(r#"URL={}; "${{action}}_s3""#, quote(&bucket.url()?));
+                    let send = format!(r#"URL={}; "${{action}}_s3""#, quote(&bucket.url(region)?));
                     if let Some(path) = &bucket.ca {
                         add("ca.pem", read(path)?);
                         format!("export CURL_CA_BUNDLE=\"$JOB/{number}.ca.pem\"; {send}")
@@ -63,7 +64,7 @@ impl BackupJob {
                         send
                     }
                 }
-                (Place::Ssh { target: ssh, folder }, Some(source)) => {
+                (Place::Ssh { target: ssh, folder }, Some(Login::Keys(Keys { source: Some(source), .. }))) => {
                     add("key", format!("{}\n", source.read()?.trim_end()).into());
                     add("known_hosts", format!("target {}\n", target.public_key.as_deref().unwrap_or_default()).into());
                     let receive = ["set -eu\nread -r NAME SHA256\n", RECEIVE].concat();

@@ -4,7 +4,7 @@ use super::rules;
 use common::words::{Finding, quoted};
 use std::fmt;
 use std::path::PathBuf;
-use storage::{BucketSettings, SecretSource, StorageError};
+use storage::{BucketSettings, Login, SecretSource, StorageError};
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct BackupSettings {
@@ -57,7 +57,7 @@ impl Default for Retention {
 pub struct BackupTarget {
     pub place: Place,
     /// Credentials for S3, or a private key for SSH.
-    pub member_credentials: Option<SecretSource>,
+    pub member_credentials: Option<Login>,
     /// The public key of an SSH target: its type and its Base64.
     pub public_key: Option<String>,
 }

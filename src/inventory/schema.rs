@@ -229,15 +229,17 @@ pub(super) struct Target {
     /// A folder on the controller, `ssh://USER@HOST/FOLDER` or `s3://BUCKET/PREFIX`.
     pub(super) to: Field<String>,
     /// With a `schedule`: the members' credentials for S3, or their private key for SSH.
-    pub(super) member_credentials: Field<Secret>,
-    /// S3: the controller's credentials. Default: the variables AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN.
-    pub(super) credentials: Field<Secret>,
+    pub(super) member_credentials: Field<Credentials>,
+    /// S3: the controller's credentials. Default: AWS's variables, or else its profile in ~/.aws.
+    pub(super) credentials: Field<Credentials>,
     /// S3: URL of the server. Default: AWS.
     pub(super) endpoint: Field<String>,
-    /// S3: region. Default: us-east-1.
+    /// S3: region. Default: that of AWS's variables or profile, or the one that the server names.
     pub(super) region: Field<String>,
-    /// S3: put the bucket into the path instead of the host name. Default: true with an `endpoint`.
+    /// S3: put the bucket into the path instead of the host name. Default: true with an `endpoint`, or with a dot in the bucket's name.
     pub(super) path_style: Field<bool>,
+    /// S3: larger backups are uploaded in parts of this size, from 5MiB to 512MiB. Default: 16MiB.
+    pub(super) part_size: Field<String>,
     /// S3: CA certificates of the server (PEM). Default: the system's.
     pub(super) ca: Field<String>,
     /// SSH, with a `schedule`: the host's public key, by which the members recognize it.
@@ -290,6 +292,20 @@ pub(super) struct Secret {
     pub(super) file: Field<String>,
     /// Shell command on the controller that prints it.
     pub(super) command: Field<String>,
+}
+
+/// The source of credentials for a target.
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Credentials {
+    /// File on the controller.
+    pub(super) file: Field<String>,
+    /// Shell command on the controller that prints them.
+    pub(super) command: Field<String>,
+    /// S3: profile in that file or, without one, in ~/.aws.
+    pub(super) profile: Field<String>,
+    /// S3: use the role of the EC2 instance instead. Default: false.
+    pub(super) instance_role: Field<bool>,
 }
 
 /// A host that runs one member.

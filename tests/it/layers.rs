@@ -23,7 +23,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("pki", &["error", "files"]),
     ("release", &["error", "files", "no_proxy"]),
     ("etcd", &["error", "files", "ssh", "timing", "words"]),
-    ("storage", &["error", "files"]),
+    ("storage", &["error", "files", "no_proxy"]),
     ("report", &["error"]),
     // Their settings types are part of the inventory.
     ("inventory", &["error", "storage", "ssh", "pki", "release", "etcd", "yaml", "words"]),
@@ -184,6 +184,7 @@ const ITEMS: &[(&str, &str, &[&str])] = &[
 /// Dependencies that only some layers may use.
 const LIMITED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("age", &["storage"]),
+    ("async-trait", &["storage"]),
     ("clap", &["cli"]),
     ("clap_complete", &["cli"]),
     ("clap_mangen", &["cli"]),
@@ -193,11 +194,13 @@ const LIMITED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("flate2", &["release"]),
     ("getrandom", &["pki"]),
     ("hmac", &["ssh"]),
-    ("http-body-util", &["etcd"]),
+    ("http-body", &["storage"]),
+    ("http-body-util", &["etcd", "storage"]),
     ("hyper-util", &["etcd"]),
     ("indicatif", &["report"]),
     ("md5", &["storage"]),
     ("miette", &["yaml"]),
+    ("object_store", &["storage"]),
     ("p256", &["pki"]),
     ("p12-keystore", &["pki"]),
     ("pkcs8", &["pki"]),
@@ -208,7 +211,6 @@ const LIMITED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("russh", &["ssh"]),
     ("rustix", &["cli", "files"]),
     ("rustls", &["etcd", "pki"]),
-    ("rusty-s3", &["storage"]),
     ("schemars", &["inventory"]),
     ("serde-saphyr", &["etcd", "report", "yaml"]),
     ("sha1", &["etcd", "ssh"]),
@@ -322,7 +324,7 @@ const PROGRAMS: &[&str] = &[
     // The private etcd of `backup verify --drill`.
     "backup/drill.rs",
     // A `command` that prints credentials for backups.
-    "storage/credentials.rs",
+    "storage/secret.rs",
 ];
 
 #[test]

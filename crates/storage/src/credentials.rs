@@ -1,48 +1,32 @@
-//! Secrets from the environment, a file or a command.
+//! Credentials for S3, and where they come from.
 
 use crate::error::StorageError;
+use crate::profiles::{self, DEFAULT, Profile, Variables, variable};
+use crate::secret::SecretSource;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
-use std::process::{Command, Stdio};
-use std::{fmt, io};
 use zeroize::Zeroizing;
 
-/// Where a secret comes from.
+/// How a machine logs in.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum SecretSource {
-    File(PathBuf),
-    /// A shell command that prints it.
-    Command(String),
+pub enum Login {
+    Keys(Keys),
+    /// With the role of the EC2 instance, from its metadata service.
+    InstanceRole,
 }
 
-impl fmt::Display for SecretSource {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::File(path) => write!(f, "`{}`", path.display()),
-            // The command itself may contain a secret.
-            Self::Command(_) => f.write_str("the output of a `command` under `backup`"),
-        }
+impl Default for Login {
+    fn default() -> Self {
+        Self::Keys(Keys::default())
     }
 }
 
-impl SecretSource {
-    /// # Errors
-    /// The file cannot be read, or the command fails.
-    pub fn read(&self) -> Result<Zeroizing<String>, StorageError> {
-        let text = match self {
-            Self::File(path) => common::files::text(path, 1 << 20),
-            Self::Command(command) => output_of(command),
-        };
-        text.map(Zeroizing::new).map_err(|source| StorageError::Unreadable { what: self.to_string(), source })
-    }
-}
-
-fn output_of(command: &str) -> io::Result<String> {
-    let output = Command::new("sh").args(["-c", command]).stderr(Stdio::inherit()).output()?;
-    if !output.status.success() {
-        return Err(io::Error::other(output.status.to_string()));
-    }
-    String::from_utf8(output.stdout).map_err(|error| io::Error::other(error.utf8_error()))
+/// Where keys come from.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Keys {
+    /// `NAME=value` lines with the names of AWS's variables, or the JSON of AWS's `credential_process`. `None` is the environment,
+    /// and then AWS's files.
+    pub source: Option<SecretSource>,
+    pub profile: Option<String>,
 }
 
 /// Credentials for S3: printable ASCII without quotes and backslashes.
@@ -52,31 +36,69 @@ pub struct Credentials {
     pub token: Option<Zeroizing<String>>,
 }
 
-impl Credentials {
-    /// Reads `NAME=value` lines with the names of AWS's environment variables, or the JSON of AWS's `credential_process`. Without a
-    /// source, reads the environment.
+impl Keys {
+    /// Reads them for this machine.
     ///
     /// # Errors
     /// The source cannot be read, or has no credentials.
-    pub fn load(source: Option<&SecretSource>) -> Result<Self, StorageError> {
-        let found = match source {
-            Some(source) => Self::parse(&source.read()?),
-            None => Self::find(|variable, _| std::env::var(variable).ok()),
-        };
-        found.ok_or_else(|| StorageError::NoCredentials(source.map_or("the environment".into(), ToString::to_string)))
+    pub fn load(&self) -> Result<Credentials, StorageError> {
+        self.load_with(&variable)
     }
 
-    fn parse(text: &str) -> Option<Self> {
-        if let Ok(json) = serde_json::from_str::<BTreeMap<String, serde_json::Value>>(text) {
-            return Self::find(|_, field| Some(json.get(field)?.as_str()?.to_owned()));
-        }
-        // Of a file with several profiles, the first one counts.
-        let profile = text.split("\n[").find(|part| part.contains('='))?;
-        Self::find(|variable, _| {
-            let mut pairs = profile.lines().filter_map(|line| line.trim_start_matches("export ").split_once('='));
-            let (_, value) = pairs.find(|(name, _)| name.trim().eq_ignore_ascii_case(variable))?;
-            Some(value.trim().trim_matches(['"', '\'']).to_owned())
+    /// Reads them for other machines, which must not get those of the profile that this one happens to use.
+    ///
+    /// # Errors
+    /// As [`Keys::load`].
+    pub fn load_for_others(&self) -> Result<Credentials, StorageError> {
+        self.load_with(&|name| variable(name).filter(|_| name != "AWS_PROFILE"))
+    }
+
+    pub(crate) fn profile_name(&self, variables: Variables<'_>) -> String {
+        self.profile.clone().or_else(|| variables("AWS_PROFILE")).unwrap_or_else(|| DEFAULT.to_owned())
+    }
+
+    fn load_with(&self, variables: Variables<'_>) -> Result<Credentials, StorageError> {
+        let name = self.profile_name(variables);
+        let Some(source) = &self.source else { return self.of_user(&name, variables) };
+        self.in_text(&source.read()?, &name).ok_or_else(|| {
+            let profile = self.profile.as_ref().map(|name| format!("the profile `{name}` in "));
+            StorageError::NoCredentials(format!("{}{source}", profile.unwrap_or_default()))
         })
+    }
+
+    fn in_text(&self, text: &str, name: &str) -> Option<Credentials> {
+        if let Ok(json) = serde_json::from_str::<BTreeMap<String, serde_json::Value>>(text) {
+            return Credentials::find(|_, field| Some(json.get(field)?.as_str()?.to_owned()));
+        }
+        let profiles = profiles::parse(text);
+        let named = |name: &str| profiles.iter().find(|(other, _)| other == name);
+        // `AWS_PROFILE` may be meant for another file.
+        let other = || named(DEFAULT).or(profiles.first()).filter(|_| self.profile.is_none());
+        Credentials::in_profile(&named(name).or_else(other)?.1)
+    }
+
+    fn of_user(&self, name: &str, variables: Variables<'_>) -> Result<Credentials, StorageError> {
+        if let Some(found) = Credentials::find(|name, _| variables(name)).filter(|_| self.profile.is_none()) {
+            return Ok(found);
+        }
+        let profile = profiles::shared(name, variables);
+        // Any keys beside a role only serve to assume it.
+        if ["role_arn", "sso_session", "sso_start_url"].iter().any(|key| profile.contains_key(*key)) {
+            return Err(StorageError::IndirectProfile(name.to_owned()));
+        }
+        let found = match (Credentials::in_profile(&profile), profile.get("credential_process")) {
+            (None, Some(command)) => self.in_text(&SecretSource::Command(command.to_string()).read()?, name),
+            (found, _) => found,
+        };
+        let is_chosen = self.profile.is_some() || name != DEFAULT;
+        let place = if is_chosen { format!("AWS's profile `{name}`") } else { "the environment".to_owned() };
+        found.ok_or(StorageError::NoCredentials(place))
+    }
+}
+
+impl Credentials {
+    fn in_profile(profile: &Profile) -> Option<Self> {
+        Self::find(|name, _| Some(profile.get(&name.to_ascii_lowercase())?.trim_matches(['"', '\'']).to_owned()))
     }
 
     /// `value` gets the name of a variable, and that of the same field in JSON.
@@ -97,6 +119,10 @@ impl Credentials {
 mod tests {
     use super::*;
 
+    fn words(found: Credentials) -> String {
+        format!("{} {} {}", *found.key, *found.secret, *found.token.unwrap_or_default())
+    }
+
     #[test]
     fn the_usual_formats_are_read() {
         for (text, want) in [
@@ -107,8 +133,30 @@ mod tests {
             (r#"{"AccessKeyId": "k", "SecretAccessKey": "s\"\nurl = x"}"#, None),
             ("AWS_ACCESS_KEY_ID=k", None),
         ] {
-            let words = |c: Credentials| format!("{} {} {}", *c.key, *c.secret, *c.token.unwrap_or_default());
-            assert_eq!(Credentials::parse(text).map(words).as_deref(), want, "{text}");
+            assert_eq!(Keys::default().in_text(text, DEFAULT).map(words).as_deref(), want, "{text}");
+        }
+    }
+
+    #[test]
+    fn the_profile_is_the_written_one_or_that_of_the_environment_or_the_default() {
+        let text = ["first", "default", "profile b"]
+            .map(|name| {
+                format!(
+                    "[{name}]\n# aws_session_token = old\naws_access_key_id = {}\naws_secret_access_key = s\n",
+                    &name[..1]
+                )
+            })
+            .concat();
+        for (written, of_environment, want) in [
+            (None, None, Some("d s ")),
+            (None, Some("b"), Some("p s ")),
+            (None, Some("other"), Some("d s ")),
+            (Some("first"), Some("b"), Some("f s ")),
+            (Some("other"), None, None),
+        ] {
+            let keys = Keys { source: None, profile: written.map(str::to_owned) };
+            let name = keys.profile_name(&|_| of_environment.map(str::to_owned));
+            assert_eq!(keys.in_text(&text, &name).map(words).as_deref(), want, "{written:?} {of_environment:?}");
         }
     }
 }

@@ -2,8 +2,8 @@
 
 #![expect(deprecated, reason = "the `age` of most distributions has no post-quantum keys yet")]
 
-use crate::credentials::SecretSource;
 use crate::error::StorageError;
+use crate::secret::SecretSource;
 use age::x25519::{Identity, Recipient};
 use age::{DecryptError, Decryptor, Encryptor, IdentityFile};
 use std::fmt::Display;

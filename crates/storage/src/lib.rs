@@ -1,10 +1,16 @@
-//! Keeps files in S3 buckets, and encrypts them with age. All functions block.
+//! Keeps files in S3 buckets, and encrypts them with age. The functions that are not `async` may block.
 
 mod credentials;
 pub mod encryption;
 mod error;
+mod profiles;
 mod s3;
+mod secret;
+mod settings;
+mod transport;
 
-pub use credentials::{Credentials, SecretSource};
+pub use credentials::{Credentials, Keys, Login};
 pub use error::StorageError;
-pub use s3::{Bucket, BucketSettings};
+pub use s3::Bucket;
+pub use secret::SecretSource;
+pub use settings::{BucketSettings, DEFAULT_REGION, PART_SIZES};

@@ -6,9 +6,10 @@ use crate::inventory::backup::{BackupSettings, BackupTarget, Place, Retention};
 use crate::inventory::model::Host;
 use crate::inventory::{rules, schema};
 use crate::yaml::{At, Field, Problem};
+use std::ops::Range;
 use std::path::Path;
-use storage::SecretSource;
 use storage::encryption::is_recipient;
+use storage::{DEFAULT_REGION, Keys, Login, PART_SIZES, SecretSource};
 
 impl Checker<'_> {
     pub(super) fn backup(&mut self, written: schema::Backup, defaults: &Defaults, hosts: &[Host]) -> BackupSettings {
@@ -37,7 +38,7 @@ impl Checker<'_> {
                 let help = "`age-keygen -o backup.key` prints one, which begins with `age1`";
                 self.refuse(span, "`backup.encrypt.recipients` needs public keys of age", help);
             }
-            identity = self.secret(&value.identity);
+            identity = value.identity.at.and_then(|at| self.secret(&at.value.file, &at.value.command, &at.span));
         }
         let client = written.client.at.map(|At { value, span }| {
             let (cert, key) =
@@ -107,8 +108,14 @@ impl Checker<'_> {
                 bucket.region = written.region.value();
                 bucket.path_style = written.path_style.value();
                 bucket.ca = self.optional_path(&written.ca);
-                bucket.credentials = self.secret(&written.credentials);
-                if let Err(error) = bucket.url() {
+                bucket.credentials = self.login(&written.credentials, true).unwrap_or_default();
+                if let Some(At { value, span }) = &written.part_size.at {
+                    bucket.part_size = etcd::options::size(value).filter(|size| PART_SIZES.contains(size));
+                    if bucket.part_size.is_none() {
+                        self.refuse(span, "`part_size` is no size from 5MiB to 512MiB", "write for example `64MiB`");
+                    }
+                }
+                if let Err(error) = bucket.url(DEFAULT_REGION) {
                     self.add(Problem::new(error.to_string(), written.endpoint.at.map_or(span, |at| at.span)));
                 }
             }
@@ -117,12 +124,34 @@ impl Checker<'_> {
             let help = "write `member_credentials: { file: … }`; the members get a copy, so it should only allow to add backups";
             self.refuse(&to.span, "with a `schedule`, the members need credentials for this target", help);
         }
-        Some(BackupTarget { place, member_credentials: self.secret(&written.member_credentials), public_key })
+        let member_credentials = self.login(&written.member_credentials, matches!(place, Place::S3(_)));
+        Some(BackupTarget { place, member_credentials, public_key })
     }
 
-    fn secret(&mut self, written: &Field<schema::Secret>) -> Option<SecretSource> {
+    fn login(&mut self, written: &Field<schema::Credentials>, is_s3: bool) -> Option<Login> {
         let At { value, span } = written.at.as_ref()?;
-        match (&value.file.at, &value.command.at) {
+        let has_source = value.file.at.is_some() || value.command.at.is_some();
+        let (profile, has_role) = (value.profile.clone().value(), value.instance_role.clone().value() == Some(true));
+        if !is_s3 && (has_role || profile.is_some()) {
+            self.refuse(
+                span,
+                "`profile` and `instance_role` are only for S3",
+                "write `{ file: … }` or `{ command: … }`",
+            );
+        } else if has_role && (has_source || profile.is_some()) {
+            self.refuse(span, "`instance_role` needs no other credentials", "leave out the one or the other");
+        }
+        Some(match (has_role, has_source || profile.is_none()) {
+            (true, _) => Login::InstanceRole,
+            (false, true) => {
+                Login::Keys(Keys { source: Some(self.secret(&value.file, &value.command, span)?), profile })
+            }
+            (false, false) => Login::Keys(Keys { source: None, profile }),
+        })
+    }
+
+    fn secret(&mut self, file: &Field<String>, command: &Field<String>, span: &Range<usize>) -> Option<SecretSource> {
+        match (&file.at, &command.at) {
             (Some(file), None) => Some(SecretSource::File(self.local_path(file))),
             (None, Some(command)) => Some(SecretSource::Command(command.value.clone())),
             _ => {

@@ -1,0 +1,180 @@
+//! Sends the requests of `object_store` with `ureq`, which the downloads of releases use, too.
+//!
+//! Each failure becomes a [`StorageError`] here. Those of `object_store` quote the answer, which may contain credentials.
+
+use crate::error::StorageError;
+use crate::secret::SecretSource;
+use crate::settings::is_region;
+use bytes::Bytes;
+use common::no_proxy;
+use data_encoding::BASE64;
+use http_body::Frame;
+use http_body_util::{BodyExt as _, StreamBody};
+use md5::{Digest as _, Md5};
+use object_store::ClientOptions;
+use object_store::client::{
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody, HttpService,
+};
+use std::error::Error;
+use std::io::{self, ErrorKind, Read as _};
+use std::path::Path;
+use std::time::Duration;
+use tokio::sync::mpsc::UnboundedSender;
+use tokio::task::spawn_blocking;
+use ureq::http::{HeaderName, HeaderValue, Method, Request, Response};
+use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
+use ureq::{Agent, Body, BodyReader, Proxy};
+
+/// The time limit for connecting, and for each read and write.
+const LIMIT: Option<Duration> = Some(Duration::from_secs(30));
+/// The same for connecting to the metadata service, which is on this machine or nowhere.
+const METADATA_LIMIT: Option<Duration> = Some(Duration::from_secs(2));
+/// How many requests may run at the same time.
+pub(crate) const AT_ONCE: usize = 16;
+/// How many bytes of a download are read at a time.
+const CHUNK: u64 = 256 << 10;
+
+#[derive(Debug, Clone)]
+pub(crate) struct Transport {
+    agent: Agent,
+    /// The region for which the requests are signed.
+    pub region: String,
+    /// Gets each failure after which a request is repeated, as a rule.
+    retries: UnboundedSender<String>,
+}
+
+fn roots(ca: Option<&Path>) -> Result<RootCerts, StorageError> {
+    let Some(path) = ca else { return Ok(RootCerts::PlatformVerifier) };
+    let text = SecretSource::File(path.to_owned()).read()?;
+    let certificate = |item| if let Ok(PemItem::Certificate(one)) = item { Some(one) } else { None };
+    Ok(RootCerts::new_with_certs(&parse_pem(text.as_bytes()).filter_map(certificate).collect::<Vec<_>>()))
+}
+
+impl Transport {
+    pub fn new(ca: Option<&Path>, region: String, retries: UnboundedSender<String>) -> Result<Self, StorageError> {
+        let config = Agent::config_builder()
+            .http_status_as_error(false)
+            .max_redirects(0)
+            .max_idle_connections(AT_ONCE)
+            .max_idle_connections_per_host(AT_ONCE)
+            .tls_config(TlsConfig::builder().root_certs(roots(ca)?).build())
+            .timeout_resolve(LIMIT)
+            .timeout_connect(LIMIT)
+            .timeout_per_read(LIMIT)
+            .timeout_per_write(LIMIT);
+        Ok(Self { agent: config.build().into(), region, retries })
+    }
+
+    fn send(&self, mut request: Request<Bytes>) -> Result<HttpResponse, StorageError> {
+        let is_metadata = request.headers().keys().any(|name| name.as_str().starts_with("x-aws-ec2-metadata-"));
+        let is_direct =
+            is_metadata || no_proxy::covers(&no_proxy::from_env(), request.uri().host().unwrap_or_default());
+        let is_download = request.method() == Method::GET && request.uri().query().is_none();
+        let has_body = [Method::PUT, Method::POST].contains(request.method());
+        if has_body {
+            // This is the one checksum that nearly all servers verify, and an object lock requires it.
+            let md5 = HeaderValue::try_from(BASE64.encode(&Md5::digest(request.body())));
+            request.headers_mut().extend(md5.ok().map(|md5| (HeaderName::from_static("content-md5"), md5)));
+        }
+        let (head, body) = request.into_parts();
+        let configured = self.agent.configure_request(Request::from_parts(head, ()));
+        let configured = configured.proxy(Proxy::try_from_env().filter(|_| !is_direct));
+        let request = configured.timeout_connect(if is_metadata { METADATA_LIMIT } else { LIMIT }).build();
+        let sent = if has_body { self.agent.run(request.map(|()| &body[..])) } else { self.agent.run(request) };
+        let answer = sent.map_err(network).and_then(|response| self.receive(response, is_download));
+        answer.map_err(|error| if is_metadata { StorageError::NoRole(error.to_string()) } else { error })
+    }
+
+    fn receive(&self, response: Response<Body>, is_download: bool) -> Result<HttpResponse, StorageError> {
+        let (head, mut body) = response.into_parts();
+        if head.status.is_success() && is_download {
+            return Ok(Response::from_parts(head, streamed(body.into_reader())));
+        }
+        let body = body.read_to_vec().map_err(network)?;
+        let text = String::from_utf8_lossy(&body);
+        let status = match (head.status.as_u16(), element(&text, "Code")) {
+            (200..300, None) => return Ok(Response::from_parts(head, body.into())),
+            // The end of an upload can fail after the server has sent status 200.
+            (200..300, Some(_)) => 500,
+            (status, _) => status,
+        };
+        let named = head.headers.get("x-amz-bucket-region").and_then(|region| region.to_str().ok());
+        Err(match named.or(element(&text, "Region")).filter(|region| is_region(region) && *region != self.region) {
+            Some(region) if (300..=400).contains(&status) => StorageError::WrongRegion(region.to_owned()),
+            _ => {
+                let code = element(&text, "Code").unwrap_or_default();
+                StorageError::Status {
+                    status,
+                    code: code.chars().take_while(char::is_ascii_alphanumeric).take(60).collect(),
+                }
+            }
+        })
+    }
+}
+
+impl HttpConnector for Transport {
+    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(self.clone()))
+    }
+}
+
+#[async_trait::async_trait]
+impl HttpService for Transport {
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let (head, body) = request.into_parts();
+        let (request, own) = (Request::from_parts(head, body.collect().await?.to_bytes()), self.clone());
+        let sent = spawn_blocking(move || own.send(request)).await;
+        sent.unwrap_or_else(|error| Err(io::Error::other(error).into())).map_err(|error| {
+            if !error.is_worth_repeating() {
+                return HttpError::new(HttpErrorKind::Unknown, error);
+            }
+            let _ = self.retries.send(error.to_string());
+            HttpError::new(HttpErrorKind::Request, error)
+        })
+    }
+}
+
+fn streamed(reader: BodyReader<'static>) -> HttpResponseBody {
+    let next = |mut reader: BodyReader<'static>| async move {
+        let read = spawn_blocking(move || {
+            let mut bytes = Vec::new();
+            let length = reader.by_ref().take(CHUNK).read_to_end(&mut bytes)?;
+            Ok((length > 0).then(|| (Frame::data(Bytes::from(bytes)), reader)))
+        });
+        let read = read.await.unwrap_or_else(|error| Err(io::Error::other(error)));
+        read.map_err(|error| HttpError::new(HttpErrorKind::Interrupted, network(error.into())))
+    };
+    HttpResponseBody::new(StreamBody::new(futures::stream::try_unfold(reader, next)))
+}
+
+/// The text of the first element with this name.
+fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
+    xml.split_once(&format!("<{name}>"))?.1.split('<').next()
+}
+
+fn network(error: ureq::Error) -> StorageError {
+    let (why, temporary) = match error {
+        // rustls reports a bad certificate as invalid data.
+        ureq::Error::Io(error) => (error.to_string(), error.kind() != ErrorKind::InvalidData),
+        ureq::Error::Timeout(_) => return StorageError::Timeout,
+        ureq::Error::ConnectionFailed => (error.to_string(), true),
+        ureq::Error::BadUri(_) => ("the URL is invalid".to_owned(), false),
+        error => (error.to_string(), false),
+    };
+    StorageError::Network { why, temporary }
+}
+
+/// The failure of the transport behind an error. Any other one means that the answer could not be understood.
+pub(crate) fn cause(error: object_store::Error) -> StorageError {
+    let mut causes = std::iter::successors(Some(&error as &dyn Error), |error| (*error).source());
+    match causes.find_map(|cause| cause.downcast_ref()) {
+        Some(StorageError::Network { why, temporary }) => {
+            StorageError::Network { why: why.clone(), temporary: *temporary }
+        }
+        Some(StorageError::Status { status, code }) => StorageError::Status { status: *status, code: code.clone() },
+        Some(StorageError::WrongRegion(region)) => StorageError::WrongRegion(region.clone()),
+        Some(StorageError::NoRole(why)) => StorageError::NoRole(why.clone()),
+        Some(StorageError::Timeout) => StorageError::Timeout,
+        _ => StorageError::NotS3,
+    }
+}
