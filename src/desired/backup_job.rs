@@ -10,11 +10,12 @@ use storage::{Credentials, DEFAULT_REGION, Keys, Login, SecretSource, StorageErr
 use zeroize::Zeroizing;
 
 /// The job's script, without its parameters.
-const SCRIPT: [&str; 6] = [
+const SCRIPT: [&str; 7] = [
     ENTER,
     include_str!("backup_job/folder.sh"),
     include_str!("backup_job/members.sh"),
     include_str!("backup_job/turns.sh"),
+    include_str!("backup_job/s3.sh"),
     include_str!("backup_job/targets.sh"),
     include_str!("backup_job.sh"),
 ];
@@ -28,6 +29,8 @@ pub struct BackupJob {
     files: JobFiles,
     /// For each target's number, the shell functions that name it and reach it.
     senders: BTreeMap<usize, String>,
+    /// The targets for which the members get a session token.
+    pub expiring: Vec<String>,
 }
 
 impl BackupJob {
@@ -36,7 +39,7 @@ impl BackupJob {
     /// # Errors
     /// A file cannot be read, a command fails, or there are no credentials in it.
     pub fn load(settings: &BackupSettings) -> Result<Self, StorageError> {
-        let Self { mut files, mut senders } = Self::default();
+        let Self { mut files, mut senders, mut expiring } = Self::default();
         let read = |path: &std::path::PathBuf| SecretSource::File(path.clone()).read();
         if !settings.recipients.is_empty() {
             files.insert("recipients".to_owned(), (settings.recipients.join("\n") + "\n").into());
@@ -47,16 +50,18 @@ impl BackupJob {
         for (number, target) in (1..).zip(&settings.targets) {
             let mut add = |name: &str, text: Zeroizing<String>| files.insert(format!("{number}.{name}"), text);
             let sender = match (&target.place, &target.member_credentials) {
-                (Place::S3(bucket), Some(Login::Keys(keys))) => {
-                    let Credentials { key, secret, token } = keys.load_for_others()?;
-                    let token = token.map(|token| format!("header = \"x-amz-security-token: {}\"\n", *token));
-                    let (region, token) =
-                        (bucket.region.as_deref().unwrap_or(DEFAULT_REGION), token.unwrap_or_default());
-                    add(
-                        "curl",
-                        format!("aws-sigv4 = \"aws:amz:{region}:s3\"\nuser = \"{}:{}\"\n{token}", *key, *secret).into(),
-                    );
-                    let send = format!(r#"URL={}; "${{action}}_s3""#, quote(&bucket.url(region)?));
+                (Place::S3(bucket), Some(login)) => {
+                    if let Login::Keys(keys) = login {
+                        let Credentials { key, secret, token } = keys.load_for_others()?;
+                        expiring.extend(token.is_some().then(|| target.place.to_string()));
+                        add("s3", format!("{}\n{}\n{}\n", *key, *secret, *token.unwrap_or_default()).into());
+                    }
+                    // The job must not depend on the environment of the controller that installs it.
+                    let region = bucket.region.as_deref().unwrap_or(DEFAULT_REGION);
+                    let follow = if bucket.region.is_none() { "yes" } else { "" };
+                    let (url, part) = (quote(&bucket.url(region)?), bucket.part_size());
+                    let send =
+                        format!(r#"URL={url} REGION={} FOLLOW={follow} PART={part}; "${{action}}_s3""#, quote(region));
                     if let Some(path) = &bucket.ca {
                         add("ca.pem", read(path)?);
                         format!("export CURL_CA_BUNDLE=\"$JOB/{number}.ca.pem\"; {send}")
@@ -78,7 +83,7 @@ impl BackupJob {
             let reach = format!("target_{number}() (NUMBER={number} action=$1; shift; {sender} \"$@\")");
             senders.insert(number, format!("{name}\n{reach}\n"));
         }
-        Ok(Self { files, senders })
+        Ok(Self { files, senders, expiring })
     }
 
     /// All files of the job on a host.

@@ -22,7 +22,9 @@ close_folder() { rm -rf "$incoming"; }
 # is_open DESCRIPTOR NAME: whether it is that entry of the working folder, and not the target of a link.
 is_open() { [ "$(readlink "/proc/self/fd/$1")" = "$(pwd -P)/$2" ]; }
 
-digest() { set -- "$(sha256sum <"$1")"; echo "${1%% *}"; }
+sha256() { set -- "$(sha256sum)"; echo "${1%% *}"; }
+
+digest() { sha256 <"$1"; }
 
 # number NAME, word NAME: the first value of that name in JSON, at any depth.
 number() { sed -n "/.*\"$1\": *\([0-9]\{1,18\}\).*/{s//\1/p;q;}"; }

@@ -1,24 +1,6 @@
 # shellcheck shell=sh disable=SC2154
 # Copies backups to the targets. `target_N ACTION ARGUMENT...` calls `ACTION_s3` or `ACTION_ssh` with the settings of that target.
 
-# The credentials are in a file of options.
-s3() { curl -q --config "$JOB/$NUMBER.curl" --silent --show-error --fail --connect-timeout 30 --speed-time 30 --output /dev/null "$@"; }
-
-# put_s3 NAME PATH
-put_s3() {
-  md5=$(md5sum <"$2" | head -c 32 | tr a-f A-F | basenc --base16 -d | base64)
-  status=$(s3 --write-out '%{http_code}' --header "x-amz-content-sha256: $(digest "$2")" --header "content-md5: $md5" \
-    --upload-file "$2" "$URL$1") || return
-  if [ "$status" != 200 ]; then echo "it answered with HTTP status $status" >&2; return 1; fi
-}
-
-# Credentials that can only add leave this small object behind.
-try_s3() {
-  echo "etcd-ha tried whether this member can store backups here." >"$private/trial"
-  put_s3 "$CLUSTER-$MEMBER.trial" "$private/trial" || return
-  s3 --request DELETE --header "x-amz-content-sha256: $(digest /dev/null)" "$URL$CLUSTER-$MEMBER.trial" 2>/dev/null || :
-}
-
 receiver() {
   ssh -F /dev/null -T -i "$JOB/$NUMBER.key" -p "$PORT" -o BatchMode=yes -o IdentitiesOnly=yes -o StrictHostKeyChecking=yes \
     -o HostKeyAlias=target -o UserKnownHostsFile="$JOB/$NUMBER.known_hosts" -o ConnectTimeout=15 -o ServerAliveInterval=5 \
@@ -38,7 +20,7 @@ try_ssh() {
 at_target() {
   which=$1; shift
   if said=$("target_$which" "$@" 2>&1); then return; fi
-  printf 'cannot copy to %s: %s\n' "$("name_$which")" "$(printf '%s\n' "$said" | tr -d '\r' | grep -m 1 '^curl: ' || printf '%s\n' "$said" | tr -d '\r' | tail -n 1)" >&2
+  printf 'cannot copy to %s: %s\n' "$("name_$which")" "$(printf '%s\n' "$said" | tr -d '\r' | tail -n 1)" >&2
   return 1
 }
 

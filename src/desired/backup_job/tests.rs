@@ -157,6 +157,30 @@ fn a_member_needs_the_majority_of_those_that_can_be_compared() {
     }
 }
 
+/// The cases 2 and 6 of RFC 4231, and a key with zeros and backslashes against OpenSSL's result.
+#[test]
+fn all_shells_sign_alike() {
+    let long = "aa".repeat(131);
+    for (key, text, want) in [
+        (
+            "4a656665",
+            "what do ya want for nothing?",
+            "5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843",
+        ),
+        (
+            &long,
+            "Test Using Larger Than Block-Size Key - Hash Key First",
+            "60e431591ee0b67f0d8a26aacbf5b77f8e0bc6213728c5140546040f0ee37f54",
+        ),
+        ("005c36250a", "%s", "30e58033ba9013c2143f03ee746df73308d04440651bf0ddaa064d2e3d594d1d"),
+    ] {
+        for shell in shells(&SHELLS) {
+            let ran = Folder::new().run(shell, &format!("hmac {key} '{text}' >&2; url_encoded 'a+b/=~ %' >&2"));
+            assert_eq!(ran.stderr, format!("{want}\na%2Bb%2F%3D~%20%25"), "{shell}");
+        }
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(16))]
 

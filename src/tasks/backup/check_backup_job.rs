@@ -22,8 +22,7 @@ fn tests(settings: &BackupSettings) -> Vec<(String, &'static str)> {
     let all = [
         (true, calendar.as_str(), "`systemd-analyze calendar` does not accept `backup.schedule`"),
         (true, elapses.as_str(), "`backup.schedule` names no time in the future"),
-        (s3, "curl --help all | grep -e --aws-sigv4", "backups to S3 need `curl` 7.75 or later"),
-        (s3, "command -v basenc", "backups to S3 need `basenc` of coreutils 8.31 or later"),
+        (s3, "command -v curl", "backups to S3 need `curl`"),
         (ssh, "command -v ssh", "backups to another host need `ssh`"),
         (!settings.recipients.is_empty(), "command -v age", "encrypted backups need `age`"),
     ];

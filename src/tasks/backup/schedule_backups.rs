@@ -123,7 +123,14 @@ impl HostTask for ScheduleBackups {
         } else if is_denied(node) {
             "etcd's authentication keeps its backup job out; `backup.client` has to name a user with the role `root`"
         } else {
-            return Vec::new();
+            let expiring = self.job(node).ok().flatten().filter(|_| self.installed(node).is_none());
+            let warning = |target| {
+                format!(
+                    "its credentials for `{target}` have a session token, so its backups stop when that expires; give \
+                     `member_credentials` permanent keys, or `instance_role: true`"
+                )
+            };
+            return expiring.iter().flat_map(|job| &job.expiring).map(warning).collect();
         };
         vec![warning.to_owned()]
     }
