@@ -195,7 +195,16 @@ impl Backups<'_> {
 
     /// The cluster's backups at these places.
     pub async fn list(&self, places: &[Place]) -> Listing {
-        let lists = join_all(places.iter().map(async |place| self.backups_in(&Store::new(self, place)).await)).await;
+        self.gather(places, async |store| self.backups_in(store).await).await
+    }
+
+    /// The backups that `find` finds at each place.
+    pub(super) async fn gather(
+        &self,
+        places: &[Place],
+        find: impl AsyncFn(&Store<'_>) -> Result<Vec<Stored>, TaskError>,
+    ) -> Listing {
+        let lists = join_all(places.iter().map(async |place| find(&Store::new(self, place)).await)).await;
         let mut listing = Listing { backups: Vec::new(), failures: Vec::new() };
         for (place, list) in places.iter().zip(lists) {
             match list {
@@ -210,6 +219,28 @@ impl Backups<'_> {
 
     /// The cluster's backups at one place, the newest first.
     pub(super) async fn backups_in(&self, store: &Store<'_>) -> Result<Vec<Stored>, TaskError> {
+        self.backups_among(store, self.files_in(store).await?).await
+    }
+
+    /// The files of a place that may belong to the cluster's backups.
+    pub(super) async fn files_in(&self, store: &Store<'_>) -> Result<BTreeMap<String, u64>, TaskError> {
+        store.list(&format!("{}-", self.fleet.inventory.cluster)).await
+    }
+
+    /// The copies of the cluster's backup with this name.
+    pub(super) async fn list_named(&self, places: &[Place], file: &str) -> Listing {
+        let find = async |store: &Store<'_>| self.backups_among(store, files_of(store, file).await?).await;
+        let mut listing = self.gather(places, find).await;
+        listing.backups.retain(|backup| backup.file == file);
+        listing
+    }
+
+    /// The cluster's backups among some files of a place, the newest first.
+    pub(super) async fn backups_among(
+        &self,
+        store: &Store<'_>,
+        listed: BTreeMap<String, u64>,
+    ) -> Result<Vec<Stored>, TaskError> {
         let cluster = &self.fleet.inventory.cluster;
         let has_owner = |name: &str, owner: &str| time_in_name(name).is_some_and(|(found, _)| found == owner);
         let has_snapshots = self.snapshot_places().contains(&store.place);
@@ -217,7 +248,7 @@ impl Backups<'_> {
             (name.starts_with(&format!("{cluster}-")) || (has_snapshots && has_owner(name, "")))
                 && name.trim_end_matches(ENCRYPTED).ends_with(".db")
         };
-        let mut backups = files(store, store.list(&format!("{cluster}-")).await?, is_backup).await?;
+        let mut backups = files(store, listed, is_backup).await?;
         backups.retain(|backup| match &backup.manifest {
             Some(manifest) => manifest.cluster == *cluster,
             None => has_snapshots || has_owner(&backup.file, cluster),
@@ -251,7 +282,23 @@ fn share_contradictions(backups: &mut [Stored]) {
 
 /// The file with this name, if the place has it.
 pub(super) async fn named(store: &Store<'_>, file: &str) -> Result<Vec<Stored>, TaskError> {
-    files(store, store.list(manifest_name(file).trim_end_matches(".json")).await?, |other| other == file).await
+    files(store, files_of(store, file).await?, |other| other == file).await
+}
+
+/// The files of a place that belong to the backup with this name, and perhaps others with a similar one.
+async fn files_of(store: &Store<'_>, file: &str) -> Result<BTreeMap<String, u64>, TaskError> {
+    let manifest = manifest_name(file);
+    let stem = manifest.trim_end_matches(".json");
+    let mut listed = store.list(stem).await?;
+    // The marks of the members' job begin with a dot.
+    listed
+        .retain(|name, _| name.starts_with(stem) || name.strip_prefix('.').is_some_and(|name| name.starts_with(stem)));
+    Ok(listed)
+}
+
+/// The name of the manifest that a file is, or that belongs to it.
+pub(super) fn manifest_of(file: &str) -> String {
+    manifest_name(file.trim_end_matches(".json"))
 }
 
 /// Some files of a listing, with their manifests. A file of which only the manifest is left counts as empty.

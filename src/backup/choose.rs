@@ -65,15 +65,14 @@ impl Backups<'_> {
             };
             return named(&Store::new(self, &place), file).await;
         }
-        let Listing { mut backups, failures } = self.list(&self.all_places(&[])).await;
+        let Listing { backups, failures } = self.list_named(&self.all_places(&[]), name).await;
         failures.iter().for_each(|(_, error)| self.warn(line(error)));
-        backups.retain(|backup| backup.file == name);
         Ok(backups)
     }
 
     async fn latest(&self, purpose: Purpose) -> Result<Vec<Stored>, TaskError> {
         let hint = "name the backup instead of `latest`; `etcd-ha backup list` shows all";
-        let Listing { backups: mut copies, failures } = self.list(&self.places(&[])).await;
+        let Listing { backups: mut copies, failures } = self.sample(&self.places(&[])).await;
         let mut backups = distinct(&copies);
         for (place, error) in failures {
             if !matches!(place, Place::Member { .. }) {
@@ -116,7 +115,7 @@ impl Backups<'_> {
 
     /// The backup to try if the latest one turns out to be unusable.
     pub(super) async fn before_latest(&self) -> Option<Stored> {
-        let backups = distinct(&self.list(&self.places(&[])).await.backups);
+        let backups = distinct(&self.sample(&self.places(&[])).await.backups);
         backups.into_iter().skip(1).find(|backup| backup.entry().is_usable())
     }
 
@@ -162,7 +161,7 @@ impl Backups<'_> {
     /// None was found, but a target did not answer within a few seconds. The text says so.
     pub async fn existing(&self, before: OffsetDateTime) -> Result<Option<Stored>, String> {
         let places = self.all_places(&[]);
-        let list = async |place| tokio::time::timeout(MENTION_LIMIT, self.backups_in(&Store::new(self, place))).await;
+        let list = async |place| tokio::time::timeout(MENTION_LIMIT, self.sample_in(&Store::new(self, place))).await;
         let (mut backups, mut silent) = (Vec::new(), None);
         for (place, list) in places.iter().zip(join_all(places.iter().map(list)).await) {
             match list {

@@ -10,6 +10,7 @@ mod prune;
 mod restore;
 mod retention;
 mod salvage;
+mod sample;
 mod session;
 mod store;
 mod take;

@@ -124,7 +124,7 @@ impl Backups<'_> {
         let mut listing = if name.contains('/') {
             Listing { backups: self.copies(name).await?, failures: Vec::new() }
         } else {
-            self.list(&self.all_places(&[])).await
+            self.list_named(&self.all_places(&[]), name).await
         };
         listing.backups.retain(|backup| {
             let is_ours = backup.manifest.as_ref().map(|manifest| manifest.cluster == *cluster);
