@@ -11,6 +11,8 @@ use std::time::Duration;
 
 /// The minimum time limit for [`MemberClient::hash_kv`]: a member reads all of its data for the hash.
 const HASH_LIMIT: Duration = Duration::from_secs(30);
+/// The bytes per second that a slow disk reads in random order.
+const SLOW_DISK: u64 = 5 << 20;
 
 /// The duration in seconds of the lease that [`MemberClient::disarm_nospace`] requests.
 const TEST_LEASE: i64 = 10;
@@ -26,6 +28,24 @@ pub struct KeyHash {
 /// The ID of a lease. etcd deletes the keys of a lease when its client stops renewing it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeaseId(i64);
+
+/// The hash, unless it takes longer than `least` plus the time to read the database. `size` is only asked for after `least`.
+async fn within_reading_time<T>(
+    least: Duration,
+    size: impl Future<Output = u64>,
+    hash: impl Future<Output = Result<T, CallError>>,
+) -> Result<T, CallError> {
+    let limit = async {
+        tokio::time::sleep(least).await;
+        let more = Duration::from_secs(size.await / SLOW_DISK);
+        tokio::time::sleep(more).await;
+        least + more
+    };
+    tokio::select! {
+        hash = hash => hash,
+        limit = limit => Err(CallError::Timeout { call: "hash", limit }),
+    }
+}
 
 impl MemberClient {
     /// The newest revision that the member has applied.
@@ -81,8 +101,13 @@ impl MemberClient {
     pub async fn hash_and_revision(&self, revision: i64) -> Result<(KeyHash, i64), CallError> {
         let mut maintenance = self.client.maintenance_client();
         let mut client = self.clone();
-        client.limit = self.limit.max(HASH_LIMIT);
-        let hash = client.call("hash", maintenance.hash_kv(revision)).await?;
+        client.limit = Duration::MAX;
+        let size = async {
+            let status = self.call("status", self.client.maintenance_client().status()).await;
+            status.map_or(0, |status| status.db_size().unsigned_abs())
+        };
+        let hash = client.call("hash", maintenance.hash_kv(revision));
+        let hash = within_reading_time(self.limit.max(HASH_LIMIT), size, hash).await?;
         Ok((
             KeyHash { hash: hash.hash(), compacted: hash.compact_version() },
             hash.header().map_or(0, ResponseHeader::revision),
@@ -250,4 +275,26 @@ impl MemberClient {
 
 fn term(header: Option<&ResponseHeader>) -> u64 {
     header.map_or(0, ResponseHeader::raft_term)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_large_database_gets_more_time_for_its_hash() {
+        for (size, seconds, in_time) in
+            [(0, 29, true), (1 << 20, 31, false), (8 << 30, 900, true), (8 << 30, 9_000, false)]
+        {
+            let hash = async {
+                tokio::time::sleep(Duration::from_secs(seconds)).await;
+                Ok(())
+            };
+            assert_eq!(
+                within_reading_time(HASH_LIMIT, async { size }, hash).await.is_ok(),
+                in_time,
+                "{size} {seconds}"
+            );
+        }
+    }
 }

@@ -18,9 +18,9 @@ const META: usize = 64;
 const BRANCH_PAGE: u16 = 0x01;
 const LEAF_PAGE: u16 = 0x02;
 const BUCKET_ENTRY: u32 = 0x01;
-/// The maximum size in bytes of a page with its overflow pages. etcd warns of requests above 10 MiB, and a page contains
-/// about two of them.
-const MAX_PAGE: u64 = 64 << 20;
+/// The maximum size in bytes of a page with its overflow pages. bbolt keeps up to four values on a page, and etcd only
+/// warns of requests above 10 MiB.
+const MAX_PAGE: u64 = 512 << 20;
 /// The maximum depth of a tree. Even with one key per page, a deeper tree would have more than 2^32 keys.
 const MAX_DEPTH: usize = 32;
 
@@ -213,7 +213,7 @@ impl<R: Read + Seek> Pages<R> {
         }
         let size = length * self.page_size;
         if size > MAX_PAGE {
-            return Err(invalid("is larger than 64 MiB"));
+            return Err(invalid("is larger than 512 MiB"));
         }
         let range =
             usize::try_from(page).map_err(invalid_size)?..usize::try_from(page + length).map_err(invalid_size)?;

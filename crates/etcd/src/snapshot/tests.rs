@@ -126,6 +126,15 @@ fn database() -> Database {
 }
 
 #[test]
+fn a_page_can_hold_four_large_values() {
+    let value = vec![7; 17 << 20];
+    let mut database = Database::new(2, (69 << 20) / PAGE as u64);
+    database.leaf(2, &[(1, b"key", &[3, 0].map(u64::to_le_bytes).concat())]);
+    database.leaf(3, &[b"a", b"b", b"c", b"d"].map(|key| (0, &key[..], &value[..])));
+    assert_eq!(database.walk(), Ok(4));
+}
+
+#[test]
 fn contents_are_those_that_etcdutl_prints() {
     let contents = read(&mut Cursor::new(REAL)).unwrap();
     // etcdutl 3.5.16 snapshot status -w json: {"hash":3750297896,"revision":9,"totalKey":16,"totalSize":20480}
