@@ -1,7 +1,6 @@
 //! The names of a run and of its user.
 
 use etcd_ha::report::{cut, one_line};
-use std::os::unix::fs::MetadataExt as _;
 use time::OffsetDateTime;
 use time::macros::format_description;
 
@@ -17,10 +16,9 @@ const MAX_WIDTH: usize = 64;
 
 /// The user and the machine of this process, as `user@host`.
 pub(super) fn who() -> String {
-    let machine = std::fs::read_to_string("/proc/sys/kernel/hostname").ok();
-    let uid = std::fs::metadata("/proc/self").ok().map(|own| own.uid());
-    let account = uid.map(|uid| account(&std::fs::read_to_string("/etc/passwd").unwrap_or_default(), uid));
-    named(|name| std::env::var(name).ok(), account.as_deref(), machine.as_deref())
+    let account =
+        account(&std::fs::read_to_string("/etc/passwd").unwrap_or_default(), rustix::process::geteuid().as_raw());
+    named(|name| std::env::var(name).ok(), Some(&account), rustix::system::uname().nodename().to_str().ok())
 }
 
 /// The name of a user ID in the text of passwd(5), or the ID itself.

@@ -209,7 +209,7 @@ const LIMITED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("rlimit", &["cli"]),
     ("rsa", &["pki"]),
     ("russh", &["ssh"]),
-    ("rustix", &["cli", "files"]),
+    ("rustix", &["cli", "files", "ssh"]),
     ("rustls", &["etcd", "pki"]),
     ("schemars", &["inventory"]),
     ("serde-saphyr", &["etcd", "report", "yaml"]),
@@ -311,6 +311,8 @@ fn dependencies_are_used_only_in_their_layers() {
 const PROGRAMS: &[&str] = &[
     // The command of an option that provides a secret, as the user wrote it.
     "cli/terminal/secret.rs",
+    // A shell that sends itself SIGHUP.
+    "cli/terminal/interrupt.rs",
     // `ssh -G` with values from the inventory.
     "ssh/config/ssh.rs",
     // `id -un`.

@@ -3,6 +3,7 @@
 use crate::cli::terminal::times;
 use common::error::{ExitStatus, Explain, NewerFormat, StoredFormat};
 use etcd_ha::report::{cut, human_seconds, one_line};
+use rustix::process::{Pid, test_kill_process};
 use serde_json::{Value, json};
 use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader, Read as _};
@@ -125,9 +126,15 @@ impl Log {
                 _ => {}
             }
         })?;
-        let process = || fs::read_to_string(format!("/proc/{}/comm", self.pid));
-        summary.running = summary.end.is_none() && process().is_ok_and(|name| name.trim() == "etcd-ha");
+        summary.running = summary.end.is_none() && self.has_process();
         Ok(summary)
+    }
+
+    /// Whether the run's process exists. Where there is a `/proc`, another program with the same ID does not count.
+    fn has_process(&self) -> bool {
+        let pid = i32::try_from(self.pid).ok().and_then(Pid::from_raw);
+        let name = fs::read_to_string(format!("/proc/{}/comm", self.pid)).ok();
+        pid.is_some_and(|pid| test_kill_process(pid).is_ok()) && name.is_none_or(|name| name.trim() == "etcd-ha")
     }
 }
 

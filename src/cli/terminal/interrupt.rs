@@ -8,6 +8,7 @@ use crate::cli::terminal::ask::Asker;
 use common::error::{ExitStatus, Explain};
 use etcd_ha::report::{Event, Reporter};
 use std::future::Future;
+use std::process::{Command, Stdio};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 
@@ -90,10 +91,8 @@ async fn hung_up(signal: &mut Option<Signal>) {
 
 /// Whether the process was started with SIGHUP ignored. A handler would override that.
 fn ignores_hangup() -> bool {
-    // In the mask, the lowest bit is signal 1, SIGHUP: proc_pid_status(5).
-    let ignored = |status: String| {
-        let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"))?;
-        u64::from_str_radix(mask.trim(), 16).ok()
-    };
-    std::fs::read_to_string("/proc/self/status").ok().and_then(ignored).is_some_and(|mask| mask & 1 == 1)
+    // A child inherits that, and safe Rust has no other portable way to ask.
+    let mut shell = Command::new("/bin/sh");
+    shell.args(["-c", "kill -s HUP $$"]).env_clear().stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    shell.status().is_ok_and(|status| status.success())
 }

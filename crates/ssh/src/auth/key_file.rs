@@ -55,7 +55,7 @@ impl KeyFile {
         }
         // As in sshkey_perm_ok() of OpenSSH, others may read the file only if it belongs to another user.
         let mode = metadata.mode() & 0o7777;
-        if mode & 0o077 != 0 && own_user().is_none_or(|user| user == metadata.uid()) {
+        if mode & 0o077 != 0 && metadata.uid() == rustix::process::geteuid().as_raw() {
             return Err(Unusable::Permissions(mode));
         }
         if is_encrypted_pem(&text) {
@@ -109,11 +109,6 @@ fn read_public_file(path: &Path) -> Option<PublicKey> {
 fn is_encrypted_pem(text: &str) -> bool {
     text.lines()
         .any(|line| line.starts_with("-----BEGIN ENCRYPTED PRIVATE KEY") || line.starts_with("Proc-Type: 4,ENCRYPTED"))
-}
-
-/// The user ID of this process.
-fn own_user() -> Option<u32> {
-    Some(fs::metadata("/proc/self").ok()?.uid())
 }
 
 #[cfg(test)]
