@@ -10,10 +10,11 @@ use crate::host::Stage;
 use crate::inventory::Place;
 use crate::report::{count, one_line};
 use common::error::{ExitStatus, line};
+use etcd::snapshot::database_in;
 use etcd::snapshot::history::breaks;
 use futures::future::join_all;
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use time::OffsetDateTime;
 
@@ -51,13 +52,34 @@ fn with_candidates(problem: &str, backups: &[Stored], other: Option<usize>) -> S
     candidates.fold(problem.to_owned(), |text, backup| format!("{text}\n    {}", backup.summary()))
 }
 
+/// The file that a path on the controller means: itself, or the database in a data folder. `None` if there is no such path.
+fn local_file(path: &Path) -> Result<Option<PathBuf>, TaskError> {
+    if !path.is_dir() {
+        return Ok(path.is_file().then(|| path.to_owned()));
+    }
+    // A data folder belongs to etcd's user.
+    std::fs::read_dir(path).map_err(|source| TaskError::Local { path: path.display().to_string(), source })?;
+    database_in(path).map(Some).ok_or_else(|| {
+        let problem = format!("the folder `{}` is not the data folder of one member", path.display());
+        let hint =
+            "name a backup in it, or the folder that has `member/snap/db`; `etcd-ha backup list FOLDER` shows backups";
+        TaskError::problem(ExitStatus::Usage, problem, hint)
+    })
+}
+
 impl Backups<'_> {
     /// All copies of the backup that the user names: by [`LATEST`], its name, its path or its URL.
     pub(super) async fn find(&self, name: &str, purpose: Purpose) -> Result<Vec<Stored>, TaskError> {
         if name == LATEST {
             return self.latest(purpose).await;
         }
-        if let Some((folder, file)) = name.rsplit_once('/').or(Path::new(name).is_file().then_some((".", name))) {
+        if let Some(path) = local_file(Path::new(name))?
+            && let (Some(folder), Some(file)) = (path.parent(), path.file_name())
+        {
+            let folder = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
+            return named(&Store::new(self, &Place::Folder(folder.into())), &file.to_string_lossy()).await;
+        }
+        if let Some((folder, file)) = name.rsplit_once('/') {
             let is_host = |name: &str| self.fleet.inventory.hosts.iter().any(|host| host.name == name);
             let place = match folder.split_once(':') {
                 Some((host, folder)) if is_host(host) => Place::Member { host: host.into(), folder: folder.into() },

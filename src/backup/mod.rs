@@ -16,6 +16,7 @@ mod store;
 mod take;
 #[cfg(test)]
 mod testing;
+mod unpack;
 mod verify;
 
 use etcd::snapshot::manifest;

@@ -1,8 +1,8 @@
 //! Makes a snapshot from a member's files: if its cluster has lost its quorum, or a restore has put them aside.
 
 use super::manifest::Proof;
-use super::session::{Backups, Opened, measure};
-use super::store::download;
+use super::session::{Backups, Opened};
+use super::store::{download, on_thread};
 use crate::cluster::bootstrap::Found;
 use crate::cluster::space::quota_in_settings;
 use crate::fleet::TaskError;
@@ -11,12 +11,10 @@ use crate::host::{
 };
 use crate::inventory::{Host, Place};
 use common::error::{ExitStatus, line};
-use data_encoding::{BASE64, HEXLOWER};
+use data_encoding::BASE64;
+use etcd::snapshot::add_checksum;
 use std::collections::BTreeMap;
-use std::fs::OpenOptions;
-use std::io::Write as _;
 use std::time::Duration;
-use storage::StorageError;
 
 /// The time limit for copying the data, and again for applying the log.
 const LIMIT: Duration = Duration::from_secs(300);
@@ -180,10 +178,8 @@ impl Backups<'_> {
         let size = connection.run(Script::new("apply the log", &replay).extend_limit(LIMIT)).await?;
         let (file, size) = (self.temporary()?, String::from_utf8_lossy(&size).trim().parse().unwrap_or_default());
         download(&connection, &script(files, "send"), size, file.path()).await?;
-        // A snapshot is a database and its SHA-256.
-        let checksum = HEXLOWER.decode(measure(file.path()).await?.1.as_bytes()).unwrap_or_default();
-        let appended = OpenOptions::new().append(true).open(file.path()).and_then(|mut file| file.write_all(&checksum));
-        appended.map_err(StorageError::Io)?;
+        let path = file.path().to_owned();
+        on_thread(move || Ok(add_checksum(&path)?)).await?;
         Opened::of(format!("data of {}", host.name), file.path().to_owned(), Some(file)).await
     }
 }

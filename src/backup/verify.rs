@@ -122,7 +122,10 @@ impl Backups<'_> {
             })?;
             (path, temporary) = (plain.path().to_owned(), Some(plain));
         }
-        let mut opened = Opened::of(stored.to_string(), path, temporary).await?;
+        let mut opened = match stored.manifest {
+            Some(_) => Opened::of(stored.to_string(), path, temporary).await?,
+            None => self.open_any(stored.to_string(), path, temporary).await?,
+        };
         if let Some(manifest) = &mut stored.manifest {
             manifest.set_content(opened.contents.newest, opened.keys.count());
         }

@@ -191,7 +191,7 @@ const LIMITED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("console", &["report"]),
     ("crc32c", &["etcd"]),
     ("etcd-client", &["etcd"]),
-    ("flate2", &["release"]),
+    ("flate2", &["etcd", "release"]),
     ("getrandom", &["pki"]),
     ("hmac", &["ssh"]),
     ("http-body", &["storage"]),
@@ -217,13 +217,15 @@ const LIMITED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("similar", &["report"]),
     ("ssh2-config", &["ssh"]),
     ("strsim", &["tasks", "words"]),
-    ("tar", &["release"]),
+    ("tar", &["etcd", "release"]),
     ("tokio-rustls", &["etcd"]),
     ("tonic", &["etcd"]),
     ("tower", &["etcd"]),
     ("ureq", &["release", "storage"]),
     ("url", &["release", "storage"]),
     ("x509-parser", &["pki"]),
+    ("zip", &["etcd"]),
+    ("zstd", &["etcd"]),
 ];
 
 /// Dependencies that all layers may use.

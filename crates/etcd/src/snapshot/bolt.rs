@@ -41,6 +41,11 @@ pub(super) struct Extent {
     pub free: u64,
 }
 
+/// Whether a file with these first bytes is a database, as far as they can tell.
+pub(super) fn is_database(head: &[u8]) -> bool {
+    u32_at(head, HEADER) == Some(MAGIC)
+}
+
 pub(super) fn invalid(problem: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, problem.into())
 }

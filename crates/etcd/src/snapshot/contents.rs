@@ -5,13 +5,14 @@ use common::error::Explain;
 use crc32c::crc32c_append;
 use data_encoding::HEXLOWER;
 use sha2::{Digest, Sha256};
-use std::io::{self, BufReader, Read, Seek};
+use std::fs::OpenOptions;
+use std::io::{self, BufReader, Read, Seek, Write as _};
 use std::path::{Path, PathBuf};
 
 /// The length of the SHA-256 in bytes.
-const CHECKSUM: u64 = 32;
+pub(super) const CHECKSUM: u64 = 32;
 /// The size of a database is a multiple of this number of bytes.
-const SECTOR: u64 = 512;
+pub(super) const SECTOR: u64 = 512;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Contents {
@@ -37,7 +38,7 @@ pub enum SnapshotError {
     Write { path: PathBuf, source: io::Error },
     #[error("the snapshot cannot be read")]
     Read(#[from] io::Error),
-    #[error("the snapshot of {size} bytes is truncated, or a plain copy of a database: it does not end with a SHA-256")]
+    #[error("the snapshot of {size} bytes is truncated: it does not end with a SHA-256")]
     NoChecksum { size: u64 },
     #[error("the snapshot is damaged: its SHA-256 is {actual}, and it should be {expected}")]
     WrongChecksum { actual: String, expected: String },
@@ -123,6 +124,15 @@ pub fn measure(path: &Path) -> io::Result<(u64, String)> {
         hash.update(&buffer[..length]);
     }
     Ok((file.metadata()?.len(), HEXLOWER.encode(&hash.finalize())))
+}
+
+/// Makes a snapshot of a database: it appends the SHA-256.
+///
+/// # Errors
+/// The file cannot be read or written.
+pub fn add_checksum(path: &Path) -> io::Result<()> {
+    let checksum = HEXLOWER.decode(measure(path)?.1.as_bytes()).map_err(io::Error::other)?;
+    OpenOptions::new().append(true).open(path)?.write_all(&checksum)
 }
 
 /// The main revision, which is in the first eight bytes of a key.

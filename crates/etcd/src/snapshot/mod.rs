@@ -10,12 +10,14 @@ mod status;
 mod store;
 #[cfg(test)]
 mod tests;
+mod unpack;
 mod usage;
 
-pub use contents::{Contents, SnapshotError, measure, read};
+pub use contents::{Contents, SnapshotError, add_checksum, measure, read};
 pub use keyspace::Keyspace;
 pub use manifest::{ENCRYPTED, Manifest};
 pub use prefixes::{Amount, Prefix};
 pub use status::reports_damage;
 pub use store::{NewSnapshot, SnapshotStore, file_name, timestamp};
+pub use unpack::{UnpackError, Unpacked, database_in, needs_unpacking, unpack};
 pub use usage::Usage;

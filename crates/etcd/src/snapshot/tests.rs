@@ -176,11 +176,7 @@ fn newest_revision_includes_deleted_and_compacted_keys() {
 #[test]
 fn damaged_snapshots_are_rejected() {
     let error = |bytes: Vec<u8>| Error::from(read(&mut Cursor::new(bytes)).unwrap_err()).line();
-    let truncated = |size| {
-        format!(
-            "the snapshot of {size} bytes is truncated, or a plain copy of a database: it does not end with a SHA-256"
-        )
-    };
+    let truncated = |size| format!("the snapshot of {size} bytes is truncated: it does not end with a SHA-256");
     assert_eq!(error(Vec::new()), truncated(0));
     assert_eq!(error(vec![0; 32]), truncated(32));
     assert_eq!(error(REAL[..20_480].to_vec()), truncated(20_480));
