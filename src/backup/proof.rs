@@ -85,6 +85,10 @@ impl Backups<'_> {
 
     /// The members to compare with. The leader comes last, since computing a hash delays a member's writes.
     async fn witnesses(&self, source: &str, cluster_id: &str) -> Vec<&Host> {
+        // Without a manifest, the cluster is unknown.
+        if cluster_id.is_empty() || self.fleet.inventory.hosts.is_empty() {
+            return Vec::new();
+        }
         let Ok(members) = self.fleet.standing_cluster(None).await else { return Vec::new() };
         let status = |host: &Host| Some(&members.member(&host.name)?.probe.report.as_ref().ok()?.status);
         let all = &self.fleet.inventory.hosts;

@@ -44,6 +44,15 @@ impl Inventory {
         })
     }
 
+    /// An inventory without hosts, for work with files that belong to no known cluster.
+    ///
+    /// # Errors
+    /// None, as long as the defaults are valid.
+    pub fn without_cluster() -> Result<Self, DocumentError> {
+        let one = Self::parse(Path::new("INVENTORY"), "{ cluster: files, hosts: [{ name: a, address: a }] }")?;
+        Ok(Self { hosts: Vec::new(), warnings: Vec::new(), ..one.at(version::recommended()) })
+    }
+
     /// The same with the version for an inventory that names none.
     pub(super) fn parse_for(path: &Path, text: &str, default: &Version) -> Result<Self, DocumentError> {
         FORMAT.parse(path, text, |written: super::schema::Inventory, span, problems| {

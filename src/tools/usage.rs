@@ -8,6 +8,7 @@ use crate::diagnosis::usage::{Space, has_auto_compaction};
 use crate::fleet::{TaskError, main_cluster};
 use common::error::{Error, ExitStatus};
 use etcd::client::Report;
+use etcd::options::DEFAULT_QUOTA_BYTES;
 use etcd::snapshot::Keyspace;
 use std::cmp::Reverse;
 use tokio::sync::watch;
@@ -30,12 +31,12 @@ impl Hosts {
     /// Measures a snapshot, against the inventory's lowest quota.
     async fn space_in(&self, opened: &Opened) -> Result<Space, TaskError> {
         let settings = || self.inventory().hosts.iter().map(|host| &host.settings);
-        let auto_compaction = settings().all(has_auto_compaction);
+        let auto_compaction = settings().next().is_some() && settings().all(has_auto_compaction);
         Ok(Space {
             source: opened.name.clone(),
             revision: opened.contents.newest,
             usage: opened.read(Keyspace::usage).await?,
-            quota: settings().map(quota_in_settings).min().unwrap_or_default(),
+            quota: settings().map(quota_in_settings).min().unwrap_or(DEFAULT_QUOTA_BYTES),
             largest: 0,
             alarm: false,
             auto_compaction,

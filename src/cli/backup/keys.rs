@@ -74,7 +74,7 @@ impl Spelling {
 
 impl Get {
     pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
-        let inventory = self.identity.applied_to(self.query.target.load()?);
+        let inventory = self.identity.applied_to(self.query.target.load_for([Some(&*self.file)])?);
         let (exact, start) = (self.key.is_some(), self.spelling.bytes(self.key.or(self.prefix))?);
         let name = escape(&start);
         let hint = if start.contains(&b'\\') && !self.spelling.escaped {
@@ -121,7 +121,8 @@ const KINDS: [(Difference, &str); 3] =
 
 impl Diff {
     pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
-        let inventory = self.identity.applied_to(self.query.target.load()?);
+        let inventory =
+            self.identity.applied_to(self.query.target.load_for([Some(&*self.file), self.later.as_deref()])?);
         let prefix = self.spelling.bytes(self.prefix)?;
         let found = with_backups(self.query, context, inventory, async |backups| {
             let old = backups.open_to_read(&self.file).await?;

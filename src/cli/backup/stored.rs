@@ -132,7 +132,7 @@ impl List {
 
 impl Verify {
     pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
-        let inventory = self.identity.applied_to(self.query.target.load()?);
+        let inventory = self.identity.applied_to(self.query.target.load_for([Some(&*self.file)])?);
         with_backups(self.query, context, inventory, async |backups| {
             let (mut exit, mut good) = (ExitStatus::Done, None);
             for mut copy in backups.copies(&self.file).await? {

@@ -3,6 +3,7 @@
 use clap::Args;
 use common::error::{Error, ExitStatus, Explain};
 use common::words::quoted;
+use etcd_ha::backup::LATEST;
 use etcd_ha::inventory::Inventory;
 use std::path::{Path, PathBuf};
 
@@ -59,6 +60,13 @@ impl Target {
     /// Reads the inventory.
     pub fn load(&self) -> Result<Inventory, Error> {
         Ok(Inventory::load(&self.path()?)?)
+    }
+
+    /// The same for a command that only reads these backups. It needs no inventory for files of this machine, or in a bucket.
+    pub fn load_for<'a>(&self, backups: impl IntoIterator<Item = Option<&'a str>>) -> Result<Inventory, Error> {
+        let stands_alone = |name: &str| name != LATEST && (name.starts_with("s3://") || Path::new(name).exists());
+        let is_alone = backups.into_iter().all(|name| name.is_some_and(stands_alone));
+        if is_alone && self.path().is_err() { Ok(Inventory::without_cluster()?) } else { self.load() }
     }
 }
 
