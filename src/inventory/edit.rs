@@ -133,7 +133,7 @@ fn on_lines(keys: &[&str], value: &str, indent: &str, end: &str) -> String {
 }
 
 fn entry<'a>(entries: &'a [Entry], name: &str) -> Option<&'a Entry> {
-    entries.iter().find(|(key, _)| key.value.text() == name)
+    entries.iter().find(|(key, _)| key.value.is_key(name))
 }
 
 /// The value at a path of keys.
@@ -154,8 +154,8 @@ fn content(node: &Node, skipped: &[&str]) -> String {
         Node::Map(entries) => {
             let entries = entries.iter().filter_map(|(key, value)| {
                 let skipped = match skipped {
-                    [last] if key.value.text() == *last => return None,
-                    [first, rest @ ..] if key.value.text() == *first => rest,
+                    [last] if key.value.is_key(last) => return None,
+                    [first, rest @ ..] if key.value.is_key(first) => rest,
                     _ => &[],
                 };
                 let content = content(&value.value, skipped);

@@ -1,81 +1,132 @@
 //! Adds hosts to an inventory's text, and removes them. Comments and layout stay the same.
 
+use super::spellings;
 use crate::yaml::{At, Node, parse};
+use std::ops::Range;
 
-/// Adds a host after the last one. `None` if the text has no list of hosts that can be changed.
+/// A host as it is written: an item of a list, or a key with its value.
+struct Written {
+    name: String,
+    address: String,
+    key: Option<At<Node>>,
+    value: At<Node>,
+}
+
+/// Adds a host after the last one. `None` if the text has no hosts that can be changed.
 #[must_use]
 pub fn with_host(text: &str, name: &str, address: &str) -> Option<String> {
-    let (root, before) = (parse(text).ok()?, names(text)?);
-    let last = hosts(&root.value)?.last()?;
-    let entry = format!("{{ name: {name}, address: \"{address}\" }}");
-    let entry = if address.contains(':') { entry } else { entry.replace('"', "") };
+    let before = hosts(text)?;
+    let (last, written) = (before.last()?, scalar(address));
+    let entry = if last.key.is_some() { format!("{name}: {written}") } else { in_braces(name, address) };
     let mut new = text.to_owned();
-    match own_lines(text, last) {
-        Some((start, end)) => {
+    match last.own_lines(text) {
+        Some(Range { start, end }) => {
             let indent: String = text[start..].chars().take_while(|c| *c == ' ').collect();
             let newline = if text.contains("\r\n") { "\r\n" } else { "\n" };
             let gap = if text[..end].ends_with('\n') { "" } else { newline };
-            new.insert_str(end, &format!("{gap}{indent}- {entry}{newline}"));
+            let dash = if last.key.is_some() { "" } else { "- " };
+            new.insert_str(end, &format!("{gap}{indent}{dash}{entry}{newline}"));
         }
-        None => new.insert_str(end_of_braces(text, last)?, &format!(", {entry}")),
+        None => new.insert_str(last.end(text)?, &format!(", {entry}")),
     }
-    let after = names(&new)?;
-    (after.split_last() == Some((&name.to_owned(), &before[..]))).then_some(new)
+    checked(new, before.iter().map(Written::pair).chain([(name, address)]))
 }
 
 /// Removes a host. `None` if that would change anything else, for example because other hosts refer to it.
 #[must_use]
 pub fn without_host(text: &str, name: &str) -> Option<String> {
-    let (root, mut before) = (parse(text).ok()?, names(text)?);
-    let hosts = hosts(&root.value)?;
-    let place = hosts.iter().position(|host| name_of(host) == name)?;
-    let (start, end) = match (own_lines(text, &hosts[place]), hosts.get(place + 1)) {
+    let mut hosts = hosts(text)?;
+    let place = hosts.iter().position(|host| host.name == name)?;
+    let range = match (hosts[place].own_lines(text), hosts.get(place + 1)) {
         (Some(lines), _) => lines,
-        (None, Some(next)) => (hosts[place].span.start, next.span.start),
-        (None, None) => (end_of_braces(text, hosts.get(place.checked_sub(1)?)?)?, end_of_braces(text, &hosts[place])?),
+        (None, Some(next)) => hosts[place].start()..next.start(),
+        (None, None) => hosts.get(place.checked_sub(1)?)?.end(text)?..hosts[place].end(text)?,
     };
-    let new = [&text[..start], &text[end..]].concat();
-    before.remove(place);
-    (names(&new)? == before).then_some(new)
+    hosts.remove(place);
+    checked([text.get(..range.start)?, text.get(range.end..)?].concat(), hosts.iter().map(Written::pair))
 }
 
-/// Changes the address of a host, and keeps its other keys. `None` if the address is not written there as one word.
+/// Changes the address of a host, and keeps its name and its other keys. `None` if the address is not written there as one word.
 #[must_use]
 pub fn with_address(text: &str, name: &str, address: &str) -> Option<String> {
-    let root = parse(text).ok()?;
-    let host = hosts(&root.value)?.iter().find(|host| name_of(host) == name)?;
-    let Node::Map(entries) = &host.value else { return None };
-    let (key, old) = entries.iter().find(|(key, _)| key.value.text() == "address")?;
-    let is_plain = text.get(key.span.end..old.span.start)?.trim() == ":"
-        && text.get(old.span.start..old.span.end)?.trim_matches(['"', '\'']) == old.value.text();
-    let address = if address.contains(':') { format!("\"{address}\"") } else { address.to_owned() };
-    is_plain.then(|| [&text[..old.span.start], &address, &text[old.span.end..]].concat())
+    let hosts = hosts(text)?;
+    let host = hosts.iter().find(|host| host.name == name)?;
+    let (key, old) = match &host.value.value {
+        Node::Map(entries) => {
+            entries.iter().find(|(key, _)| key.value.is_key("address")).map(|(key, old)| (Some(key), old))?
+        }
+        _ => (host.key.as_ref(), &host.value),
+    };
+    let is_plain = key.is_none_or(|key| text.get(key.span.end..old.span.start).map(str::trim) == Some(":"))
+        && text.get(old.span.clone())?.trim_matches(['"', '\'']) == old.value.text();
+    let written = if key.is_some() { scalar(address) } else { in_braces(name, address) };
+    let new = is_plain.then(|| [&text[..old.span.start], &written, &text[old.span.end..]].concat())?;
+    checked(new, hosts.iter().map(|host| if host.name == name { (name, address) } else { host.pair() }))
 }
 
-fn hosts(root: &Node) -> Option<&[At<Node>]> {
-    let Node::Map(entries) = root else { return None };
-    let (_, hosts) = entries.iter().find(|(key, _)| key.value.text() == "hosts")?;
-    if let Node::List(hosts) = &hosts.value { Some(hosts) } else { None }
+fn scalar(address: &str) -> String {
+    if address.contains(':') { format!("\"{address}\"") } else { address.to_owned() }
 }
 
-fn name_of(host: &At<Node>) -> &str {
-    let Node::Map(entries) = &host.value else { return "" };
-    entries.iter().find(|(key, _)| key.value.text() == "name").map_or("", |(_, name)| name.value.text())
+fn in_braces(name: &str, address: &str) -> String {
+    format!("{{ name: {name}, address: {} }}", scalar(address))
 }
 
-fn names(text: &str) -> Option<Vec<String>> {
-    let root = parse(text).ok()?;
-    Some(hosts(&root.value)?.iter().map(|host| name_of(host).to_owned()).collect())
+/// The new text, if it has exactly these names and addresses.
+fn checked<'a>(new: String, expected: impl Iterator<Item = (&'a str, &'a str)>) -> Option<String> {
+    let (found, expected): (_, Vec<_>) = (hosts(&new)?, expected.collect());
+    (found.iter().map(Written::pair).collect::<Vec<_>>() == expected).then_some(new)
 }
 
-/// The beginning and the end of the lines of a host, if it is an item with a dash.
-fn own_lines(text: &str, host: &At<Node>) -> Option<(usize, usize)> {
-    let start = text[..host.span.start].rfind('\n').map_or(0, |newline| newline + 1);
-    if !text[start..host.span.start].trim_start().starts_with('-') {
-        return None;
+fn hosts(text: &str) -> Option<Vec<Written>> {
+    let Node::Map(entries) = parse(text).ok()?.value else { return None };
+    let (_, written) = entries.into_iter().find(|(key, _)| key.value.is_key("hosts"))?;
+    let mut meant = written.clone();
+    spellings::hosts(&mut meant);
+    let written: Vec<_> = match written.value {
+        Node::List(items) => items.into_iter().map(|item| (None, item)).collect(),
+        Node::Map(entries) => entries.into_iter().map(|(key, value)| (Some(key), value)).collect(),
+        Node::Null | Node::Scalar(_) => return None,
+    };
+    let Node::List(meant) = meant.value else { return None };
+    let host = |((key, value), meant): (_, &At<Node>)| {
+        let entries = if let Node::Map(entries) = &meant.value { &entries[..] } else { &[] };
+        let get =
+            |name| entries.iter().find(|(key, _)| key.value.is_key(name)).map_or("", |(_, value)| value.value.text());
+        Written { name: get("name").to_owned(), address: get("address").to_owned(), key, value }
+    };
+    (written.len() == meant.len()).then(|| written.into_iter().zip(&meant).map(host).collect())
+}
+
+impl Written {
+    fn pair(&self) -> (&str, &str) {
+        (&self.name, &self.address)
     }
-    let last = last_byte(host).max(host.span.start + 1) - 1;
-    Some((start, text[last..].find('\n').map_or(text.len(), |newline| last + newline + 1)))
+
+    fn start(&self) -> usize {
+        self.key.as_ref().unwrap_or(&self.value).span.start
+    }
+
+    /// Its end within brackets or braces.
+    fn end(&self, text: &str) -> Option<usize> {
+        if matches!(self.value.value, Node::Scalar(_)) {
+            Some(self.value.span.end)
+        } else {
+            end_of_braces(text, &self.value)
+        }
+    }
+
+    /// Its lines, if it begins one of its own: with a dash, or with its name as a key.
+    fn own_lines(&self, text: &str) -> Option<Range<usize>> {
+        let start = text[..self.start()].rfind('\n').map_or(0, |newline| newline + 1);
+        let before = text[start..self.start()].trim_start();
+        if !(if self.key.is_some() { before.is_empty() } else { before.starts_with('-') }) {
+            return None;
+        }
+        let end = if self.value.value == Node::Null { 0 } else { last_byte(&self.value) };
+        let last = text.floor_char_boundary(end.max(self.start() + 1) - 1);
+        Some(start..text[last..].find('\n').map_or(text.len(), |newline| last + newline + 1))
+    }
 }
 
 /// The end of a host in braces. The tree does not have it.
@@ -144,6 +195,38 @@ mod tests {
         assert_eq!(without_host(first, "a").as_deref(), Some("hosts: [{ name: b, address: 10.0.0.2 }]"));
         let six = with_host("hosts:\n  - { name: a, address: \"fd00::1\" }\n", "b", "fd00::2").unwrap();
         assert!(six.ends_with("  - { name: b, address: \"fd00::2\" }\n"), "{six}");
+    }
+
+    #[test]
+    fn short_forms_are_edited_in_their_own_style() {
+        for (old, added, removed, moved) in [
+            (
+                "hosts: [a, b]",
+                "hosts: [a, b, { name: c, address: x }]",
+                "hosts: [a]",
+                "hosts: [a, { name: b, address: x }]",
+            ),
+            (
+                "hosts:\n- a\n- b=y # old\n",
+                "hosts:\n- a\n- b=y # old\n- { name: c, address: x }\n",
+                "hosts:\n- a\n",
+                "hosts:\n- a\n- { name: b, address: x } # old\n",
+            ),
+            ("hosts: { a: z, b: y }", "hosts: { a: z, b: y, c: x }", "hosts: { a: z }", "hosts: { a: z, b: x }"),
+            (
+                "Hosts:\n  a:\n  b:\n    address: y\nssh: {}\n",
+                "Hosts:\n  a:\n  b:\n    address: y\n  c: x\nssh: {}\n",
+                "Hosts:\n  a:\nssh: {}\n",
+                "Hosts:\n  a:\n  b:\n    address: x\nssh: {}\n",
+            ),
+        ] {
+            assert_eq!(with_host(old, "c", "x").as_deref(), Some(added));
+            assert_eq!(without_host(old, "b").as_deref(), Some(removed));
+            assert_eq!(with_address(old, "b", "x").as_deref(), Some(moved));
+        }
+        // The member would get another name.
+        assert_eq!(with_address("hosts: [{ address: b }]", "b", "x"), None);
+        assert_eq!(without_host("hosts: a, b", "b"), None);
     }
 
     #[test]

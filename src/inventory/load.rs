@@ -2,6 +2,7 @@
 
 use super::check::check;
 use super::model::{Inventory, Source};
+use super::spellings::respell;
 use crate::yaml::{DocumentError, Format};
 use etcd::version;
 use semver::Version;
@@ -10,7 +11,7 @@ use std::path::Path;
 const FORMAT: Format = Format {
     name: "inventory",
     starter: "`etcd-ha init --cluster NAME --host ADDRESS …` writes a starter inventory",
-    yes_and_no: false,
+    respell,
 };
 
 impl Inventory {

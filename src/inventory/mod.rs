@@ -12,6 +12,7 @@ mod rules;
 mod schema;
 mod select;
 mod source;
+mod spellings;
 mod starter;
 mod values;
 
@@ -23,4 +24,3 @@ pub use model::{Become, Hardening, Host, Inventory, Metrics, Paths, ROOT, Source
 pub use schema::json_schema;
 pub use select::NoSuchHost;
 pub use starter::{SCHEMA_FILE, starter};
-pub use values::duration;

@@ -74,6 +74,8 @@ pub(super) fn address(address: &str) -> Verdict {
     let dns_name = "DNS names are labels of letters, digits and `-`, separated by dots (RFC 1123)";
     let faults = [
         (address.contains("://"), "is a URL", "give only the host: an IP address or a DNS name"),
+        (address.contains('@'), "has a user", "set it with `ssh.user`"),
+        (address.contains('/'), "has a prefix length", "give only the address"),
         (address.starts_with('['), "has brackets", "write IPv6 addresses without brackets: `fd00::1`"),
         (address.contains('%'), "has a zone", "an address with a zone is only valid on one machine"),
         (port, "has a port", "set ports with `etcd.client_port`, `etcd.peer_port` and `ssh.port`"),
@@ -107,12 +109,16 @@ pub(super) fn canonical_address(address: &str) -> String {
     }
 }
 
-/// A login name. `useradd` allows less, but names from directories can have dots, capitals and `@`.
+/// A login name. `useradd` allows less, but directories have names like `CORP\ada`, `ada@corp.example`, `Ada King` and `web01$`.
+/// None of them can start a command or an option if `%r` puts it into a ProxyCommand.
 pub(super) fn user(user: &str) -> Verdict {
-    let valid = user.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_')
-        && consists_of(user, "._@-")
-        && user.len() <= 64;
-    judge("", user, &[(!valid, "is not a user name", "letters, digits, `.`, `_`, `@` and `-`, 64 characters at most")])
+    let is_word = |word: &str| {
+        word.starts_with(|c: char| c.is_alphanumeric() || c == '_')
+            && word.chars().all(|c| c.is_alphanumeric() || "._@+-".contains(c))
+    };
+    let valid = user.strip_suffix('$').unwrap_or(user).split([' ', '\\']).all(is_word) && user.len() <= 256;
+    let help = "words of letters, digits, `.`, `_`, `@`, `+` and `-`, with a backslash or a space between them";
+    judge("", user, &[(!valid, "is not a user name", help)])
 }
 
 /// Folders of the system. etcd-ha would change their owner and mode.

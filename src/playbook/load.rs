@@ -13,7 +13,7 @@ use std::path::Path;
 const FORMAT: Format = Format {
     name: "playbook",
     starter: "`etcd-ha playbook show deploy` prints the one that `etcd-ha deploy` runs, to begin with",
-    yes_and_no: true,
+    respell: |_| {},
 };
 
 #[derive(Deserialize)]

@@ -1,8 +1,8 @@
 //! Files: how they are loaded, and how their problems are shown.
 
 use super::problem::Problem;
-use super::tree::Node;
-use super::{reader, tree};
+use super::tree::{At, Node};
+use super::{invisible, reader, tree};
 use common::error::{ExitStatus, Explain};
 use miette::{GraphicalReportHandler, GraphicalTheme, LabeledSpan, MietteDiagnostic, NamedSource, Report};
 use serde::de::DeserializeOwned;
@@ -22,8 +22,8 @@ pub(crate) struct Format {
     pub(crate) name: &'static str,
     /// How to get a first one.
     pub(crate) starter: &'static str,
-    /// Whether the booleans of YAML 1.1 are valid, such as `yes` and `off`.
-    pub(crate) yes_and_no: bool,
+    /// Replaces short forms and other spellings with the one that the reader expects.
+    pub(crate) respell: fn(&mut At<Node>),
 }
 
 /// A file in messages.
@@ -82,7 +82,10 @@ impl Format {
                 problems.push(Problem::new(format!("the {} is empty", self.name), 0..0).help(self.starter));
                 None
             }
-            Ok(root) => reader::read(&root, self.yes_and_no, &mut problems).map(|written| (written, root.span)),
+            Ok(mut root) => {
+                (self.respell)(&mut root);
+                reader::read(&root, &mut problems).map(|written| (written, root.span))
+            }
             Err(problem) => {
                 problems.push(problem);
                 None
@@ -93,6 +96,8 @@ impl Format {
         {
             return Ok(value);
         }
+        // They cause the others, as a rule.
+        problems = Some(invisible::problems(text)).filter(|causes| !causes.is_empty()).unwrap_or(problems);
         // A default that is wrong for every host is one problem.
         let mut known = HashSet::new();
         problems.retain(|problem| known.insert(problem.clone()));

@@ -4,6 +4,7 @@
 //! step adds to one list of problems, which the user sees as a whole.
 
 mod document;
+mod invisible;
 mod problem;
 mod reader;
 mod tree;
@@ -12,5 +13,5 @@ mod values;
 pub use document::DocumentError;
 pub(crate) use document::Format;
 pub use problem::Problem;
-pub(crate) use tree::{At, Entry, Node, parse};
+pub(crate) use tree::{At, Entry, Node, folded, parse};
 pub(crate) use values::{Entries, Field, Texts};

@@ -4,7 +4,8 @@
 //! empty, and the reader goes on. So the user sees every problem at once.
 
 use super::problem::Problem;
-use super::tree::{At, Entry, Node};
+use super::tree::{At, Entry, Node, folded};
+use common::units::{boolean, whole};
 use common::words::{nearest, quoted};
 use serde::de::value::SeqAccessDeserializer;
 use serde::de::{
@@ -12,15 +13,16 @@ use serde::de::{
     Visitor,
 };
 use serde::forward_to_deserialize_any;
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::{HashMap, hash_map};
 use std::fmt;
 use std::marker::PhantomData;
 
 /// Reads a value, and adds the problems. `None` if there is no value because of them.
-pub(super) fn read<T: DeserializeOwned>(root: &At<Node>, yes_and_no: bool, problems: &mut Vec<Problem>) -> Option<T> {
+pub(super) fn read<T: DeserializeOwned>(root: &At<Node>, problems: &mut Vec<Problem>) -> Option<T> {
     let found = RefCell::default();
-    let value = Reader { key: None, node: root, yes_and_no, problems: &found }.read(PhantomData).ok();
+    let value = Reader { key: None, node: root, problems: &found }.read(PhantomData).ok();
     problems.append(&mut found.into_inner());
     value
 }
@@ -84,8 +86,6 @@ struct Reader<'a> {
     /// The key that the value belongs to.
     key: Option<&'a At<Node>>,
     node: &'a At<Node>,
-    /// See `Format`.
-    yes_and_no: bool,
     problems: &'a RefCell<Vec<Problem>>,
 }
 
@@ -95,13 +95,11 @@ impl<'a> Reader<'a> {
         seed.deserialize(self).map_err(|error| self.report(error))
     }
 
-    /// The text of a scalar. Booleans are in lower case.
-    fn word(self) -> &'a str {
-        match self.node.value.text() {
-            "True" | "TRUE" => "true",
-            "False" | "FALSE" => "false",
-            other => other,
-        }
+    /// The one of these words that a scalar means, or else its text.
+    fn word(self, known: &[&'static str]) -> &'a str {
+        let text = self.node.value.text();
+        let find = |text: &str| known.iter().copied().find(|word| folded(word) == folded(text));
+        find(text).or_else(|| find(&boolean(text)?.to_string())).unwrap_or(text)
     }
 
     fn report(self, error: ReadError) -> ReadError {
@@ -132,15 +130,16 @@ impl<'a> Reader<'a> {
         ReadError::Reported
     }
 
-    /// The entries without repeated keys, which are problems.
-    fn unique(self, entries: &'a [Entry]) -> Vec<&'a Entry> {
-        let mut first: HashMap<&str, &At<Node>> = HashMap::new();
+    /// The entries without repeated keys, which are problems. `meaning` is the same for two spellings of a key.
+    fn unique(self, entries: &'a [Entry], meaning: fn(&str) -> Cow<'_, str>) -> Vec<&'a Entry> {
+        let mut first: HashMap<Cow<'_, str>, &At<Node>> = HashMap::new();
         let mut unique = Vec::new();
         for entry in entries {
             let key = &entry.0;
-            match first.entry(key.value.text()) {
+            match first.entry(meaning(key.value.text())) {
                 hash_map::Entry::Occupied(first) => {
-                    let problem = Problem::new(format!("key {} is given twice", quoted(first.key())), key.span.clone());
+                    let problem =
+                        Problem::new(format!("key {} is given twice", quoted(key.value.text())), key.span.clone());
                     self.add(problem.label("and again here").and(first.get().span.clone(), "first given here"));
                 }
                 hash_map::Entry::Vacant(vacant) => {
@@ -154,11 +153,11 @@ impl<'a> Reader<'a> {
 
     /// The entries by their names in `known`. An unknown key is a problem; it is read as the missing key that it resembles.
     fn known(self, entries: &'a [Entry], known: &'static [&'static str]) -> Vec<(Option<&'static str>, &'a Entry)> {
-        let find = |key: &str| known.iter().copied().find(|name| *name == key);
+        let find = |key: &str| known.iter().copied().find(|name| folded(name) == folded(key));
         let mut missing: Vec<&str> =
-            known.iter().copied().filter(|name| !entries.iter().any(|(key, _)| key.value.text() == *name)).collect();
+            known.iter().copied().filter(|name| !entries.iter().any(|(key, _)| key.value.is_key(name))).collect();
         let mut found = Vec::new();
-        for entry in self.unique(entries) {
+        for entry in self.unique(entries, |key| folded(key).into()) {
             let (key, span) = (entry.0.value.text(), entry.0.span.clone());
             if let Some(name) = find(key) {
                 found.push((Some(name), entry));
@@ -196,7 +195,8 @@ impl<'de> Deserializer<'de> for Reader<'de> {
             Node::Scalar(text) => visitor.visit_str(text),
             Node::List(items) => visitor.visit_seq(Items(items.iter().map(|node| Reader { key: None, node, ..self }))),
             Node::Map(entries) => {
-                let entries: Vec<_> = self.unique(entries).into_iter().map(|entry| (None, entry)).collect();
+                let entries: Vec<_> =
+                    self.unique(entries, |key| key.into()).into_iter().map(|entry| (None, entry)).collect();
                 visitor.visit_map(Entries { entries: entries.into_iter(), value: None, reader: self })
             }
         }
@@ -207,15 +207,8 @@ impl<'de> Deserializer<'de> for Reader<'de> {
     }
 
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ReadError> {
-        let is_any =
-            |words: [&str; 4]| self.yes_and_no && words.iter().any(|word| self.word().eq_ignore_ascii_case(word));
-        match self.word() {
-            "true" => visitor.visit_bool(true),
-            "false" => visitor.visit_bool(false),
-            _ if is_any(["true", "yes", "y", "on"]) => visitor.visit_bool(true),
-            _ if is_any(["false", "no", "n", "off"]) => visitor.visit_bool(false),
-            _ => Err(ReadError::Expected("`true` or `false`".to_owned())),
-        }
+        let state = boolean(self.node.value.text());
+        visitor.visit_bool(state.ok_or_else(|| ReadError::Expected("`true` or `false`".to_owned()))?)
     }
 
     /// All numbers of this type are ports.
@@ -227,8 +220,9 @@ impl<'de> Deserializer<'de> for Reader<'de> {
     }
 
     fn deserialize_u32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ReadError> {
-        let number = self.node.value.text().parse();
-        visitor.visit_u32(number.map_err(|_| ReadError::Expected("a whole number".to_owned()))?)
+        let text = self.node.value.text();
+        let number = text.parse().ok().or_else(|| whole(text)?.try_into().ok());
+        visitor.visit_u32(number.ok_or_else(|| ReadError::Expected("a whole number".to_owned()))?)
     }
 
     fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ReadError> {
@@ -278,7 +272,7 @@ impl<'de> Deserializer<'de> for Reader<'de> {
         visitor: V,
     ) -> Result<V::Value, ReadError> {
         match &self.node.value {
-            Node::Scalar(_) => visitor.visit_enum(self.word().into_deserializer()),
+            Node::Scalar(_) => visitor.visit_enum(self.word(variants).into_deserializer()),
             Node::Null | Node::List(_) | Node::Map(_) => Err(ReadError::Expected(format!("one of {}", list(variants)))),
         }
     }

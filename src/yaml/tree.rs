@@ -45,6 +45,11 @@ impl Node {
         if let Self::Scalar(text) = self { text } else { "" }
     }
 
+    /// Whether it is one of the spellings of a key.
+    pub(crate) fn is_key(&self, name: &str) -> bool {
+        folded(self.text()) == folded(name)
+    }
+
     /// Describes the value for an error message.
     pub(super) fn describe(&self) -> String {
         match self {
@@ -55,6 +60,11 @@ impl Node {
             Self::Map(_) => "a mapping".to_owned(),
         }
     }
+}
+
+/// What the spellings of a key or a word have in common: `client_port`, `client-port` and `clientPort` are the same.
+pub(crate) fn folded(word: &str) -> String {
+    word.chars().filter(|c| !"-_".contains(*c)).map(|c| c.to_ascii_lowercase()).collect()
 }
 
 /// Parses one document.

@@ -261,6 +261,64 @@ fn yaml_syntax() {
 }
 
 #[test]
+fn spellings_with_one_meaning_are_accepted() {
+    let digest = "a".repeat(64);
+    let digests = format!("release: {{ sha256: {{ v3.5.16: {{ x86_64: 'sha256:{digest}' }} }} }}");
+    let plain_digests = format!("release: {{ sha256: {{ 3.5.16: {{ amd64: {digest} }} }} }}");
+    for (other, usual) in [
+        ("etcd: { version: v3.5.16 }", "etcd: { version: 3.5.16 }"),
+        (
+            "Etcd: { client-port: 1, peerPort: 2, LOCAL_PLAINTEXT: on }",
+            "etcd: { client_port: 1, peer_port: 2, local_plaintext: true }",
+        ),
+        (
+            "etcd: { settings: { ETCD_HEARTBEAT_INTERVAL: 200ms, election_timeout: 2s, --pre-vote: yes, log-level: WARN } }",
+            "etcd: { settings: { heartbeat-interval: 200, election-timeout: 2000, pre-vote: true, log-level: warn } }",
+        ),
+        (
+            "etcd: { settings: { quota-backend-bytes: 8Gi, snapshot-count: 10_000, auto-compaction-retention: 2 days } }",
+            "etcd: { settings: { quota-backend-bytes: 8GiB, snapshot-count: 10000, auto-compaction-retention: 48h } }",
+        ),
+        (
+            "etcd: { version: 3.6.14, settings: { cors: [a, b], feature-gates: { InitialCorruptCheck: yes } } }",
+            "etcd: { version: 3.6.14, settings: { cors: 'a,b', feature-gates: InitialCorruptCheck=true } }",
+        ),
+        ("etcd: { metrics: 9100 }", "etcd: { metrics: { port: 9100 } }"),
+        ("etcd: { metrics: yes }", "etcd: { metrics: { scheme: HTTPS } }"),
+        ("etcd: { metrics: false }", ""),
+        (&digests, &plain_digests),
+        (
+            "pki: { key: RSA2048, ca_lifetime: 20y, subject: { country: de } }",
+            "pki: { key: rsa-2048, ca_lifetime: 175200h, subject: { country: DE } }",
+        ),
+        ("ssh: { become: yes, host_key_checking: accept_new }", "ssh: { become: sudo, host_key_checking: accept-new }"),
+        ("ssh: { become: No, host_key_checking: no }", "ssh: { become: false, host_key_checking: off }"),
+        ("paths: { data: /data//./etcd/ }\nservice: etcd-a.service", "paths: { data: /data/etcd }\nservice: etcd-a"),
+        ("backup: { keep: 3, targets: 's3://b/c' }", "backup: { keep: { last: 3 }, targets: [{ to: 's3://b/c' }] }"),
+    ] {
+        assert_eq!(three_hosts(other), three_hosts(usual), "{other}");
+    }
+    for user in [r"CORP\ada", "ada@corp.example", "Ada King", "web01$", "zoë"] {
+        assert_eq!(three_hosts(&format!("ssh: {{ user: '{user}' }}")).hosts[0].ssh.user.as_deref(), Some(user));
+    }
+}
+
+#[test]
+fn hosts_have_short_forms() {
+    for (written, want) in [
+        ("[a, b.example., 10.0.0.1, '[fd00::1]']", "a=a b.example=b.example 10.0.0.1=10.0.0.1 fd00--1=fd00::1"),
+        ("a, b=10.0.0.2", "a=a b=10.0.0.2"),
+        ("[{ name: a }, { address: 10.0.0.2, ssh: { port: 2 } }]", "a=a 10.0.0.2=10.0.0.2"),
+        ("\n  a:\n  b: 10.0.0.2\n  c: { address: 10.0.0.3 }", "a=a b=10.0.0.2 c=10.0.0.3"),
+        ("{ name: a, address: 10.0.0.1 }", "a=10.0.0.1"),
+    ] {
+        let hosts = parsed(&format!("cluster: c\nhosts: {written}")).hosts;
+        let pairs: Vec<String> = hosts.iter().map(|host| format!("{}={}", host.name, host.address)).collect();
+        assert_eq!(pairs.join(" "), want, "{written}");
+    }
+}
+
+#[test]
 fn warnings() {
     let hosts = |count: usize| {
         let lines: String = (1..=count).map(|n| format!("  - {{ name: n{n}, address: 10.0.0.{n} }}\n")).collect();
@@ -483,7 +541,11 @@ proptest! {
         ] {
             if let Ok(inventory) = parse(&line) {
                 let host = &inventory.hosts[0];
-                for word in [&inventory.cluster, &host.name, &host.address, &host.paths.data, host.ssh.user.as_ref().unwrap_or(&host.name)] {
+                // Directories have wider names, so a user's only has to be what `ssh` accepts.
+                let user = host.ssh.user.as_deref().unwrap_or("root");
+                let is_special = |c: char| c.is_control() || "'`\";&<>|(){}".contains(c);
+                prop_assert!(!user.contains(is_special) && !format!(" {user}").contains(" -") && !user.ends_with('\\'), "{line}");
+                for word in [&inventory.cluster, &host.name, &host.address, &host.paths.data] {
                     prop_assert!(
                         word.chars().all(|c| c.is_ascii_alphanumeric() || "._-/@+:".contains(c)) && !word.starts_with('-'),
                         "{line}: {word:?}"

@@ -5,4 +5,5 @@ pub mod files;
 pub mod no_proxy;
 pub mod testing;
 pub mod timing;
+pub mod units;
 pub mod words;

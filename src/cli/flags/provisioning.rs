@@ -90,7 +90,7 @@ mod tests {
             ("", false),
             ("MB", false),
             ("-1MB", false),
-            ("1.5MiB", false),
+            ("1.5MiB", true),
             ("20Mbit", false),
             ("20mb", false),
             ("99999999999999999GB", false),

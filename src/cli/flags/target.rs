@@ -83,7 +83,9 @@ fn inventories(folder: &Path) -> Vec<String> {
 }
 
 fn is_inventory(text: &str) -> bool {
-    ["cluster:", "hosts:"].iter().all(|key| text.lines().any(|line| line.starts_with(key)))
+    ["cluster:", "hosts:"]
+        .iter()
+        .all(|key| text.lines().any(|line| line.trim_start_matches('\u{feff}').to_ascii_lowercase().starts_with(key)))
 }
 
 #[cfg(test)]

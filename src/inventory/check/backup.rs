@@ -110,7 +110,7 @@ impl Checker<'_> {
                 bucket.ca = self.optional_path(&written.ca);
                 bucket.credentials = self.login(&written.credentials, true).unwrap_or_default();
                 if let Some(At { value, span }) = &written.part_size.at {
-                    bucket.part_size = etcd::options::size(value).filter(|size| PART_SIZES.contains(size));
+                    bucket.part_size = common::units::bytes(value).filter(|size| PART_SIZES.contains(size));
                     if bucket.part_size.is_none() {
                         self.refuse(span, "`part_size` is no size from 5MiB to 512MiB", "write for example `64MiB`");
                     }

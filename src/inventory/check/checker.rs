@@ -6,7 +6,8 @@ use std::ops::{Range, RangeInclusive};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::inventory::values::{Time, show_duration};
+use crate::inventory::values::Time;
+use common::units::show_duration;
 
 pub(super) const HOUR: Duration = Duration::from_secs(3600);
 

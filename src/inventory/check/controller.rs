@@ -1,9 +1,10 @@
 //! The source of the binaries, and the certificates.
 
 use super::checker::{Checker, HOUR};
-use crate::inventory::values::{ReleaseDigest, Time, show_duration};
+use crate::inventory::values::{ReleaseDigest, Time};
 use crate::inventory::{rules, schema};
 use crate::yaml::{At, Field};
+use common::units::show_duration;
 use common::words::quoted;
 use release::{Arch, OFFICIAL, Source};
 use semver::Version;

@@ -86,8 +86,14 @@ impl Checker<'_> {
                 Ok(()) => return (version.clone(), Some(version.clone())),
                 Err(finding) => finding,
             },
-            Err(_) => Finding::new(format!("{} is not a version", quoted(text)))
-                .help(format!("write three numbers without `v`, for example `{default}`")),
+            Err(_) => match Version::parse(&format!("{text}.0")).ok().and_then(|minor| version::series(&minor)) {
+                Some(series) => Finding::new(format!("{} has many releases", quoted(text))).help(format!(
+                    "name one, so that all runs install the same; the newest known is `{}`",
+                    series.newest
+                )),
+                None => Finding::new(format!("{} is not a version", quoted(text)))
+                    .help(format!("write three numbers, for example `{default}`")),
+            },
         };
         self.add(Problem::from_finding(finding, written.span.clone()));
         (default, parsed.ok().filter(|version| version::series(version).is_some()))

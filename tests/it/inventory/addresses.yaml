@@ -8,7 +8,7 @@ hosts:
   - { name: n06, address: localhost }
   - { name: n07, address: 127.0.0.1 }
   - { name: n08, address: "::1" }
-  - { name: n09, address: "[fd00::1]" }
+  - { name: n09, address: "[fd00::1]:2379" }
   - { name: n10, address: "fe80::1%eth0" }
   - { name: n11, address: "fe80::1" }
   - { name: n12, address: "10.0.0.1:2379" }

@@ -1,4 +1,4 @@
 cluster: prod
 hosts:
-  - node01
+  -
   - [10.0.0.1]

@@ -1,6 +1,5 @@
 etcd:
   version: 3.5.16
 hosts:
-  - name: node01
-  - address: 10.0.0.2
+  - ssh: { port: 22 }
   - {}

@@ -8,8 +8,8 @@ etcd:
     logger: capnslog
     initial-cluster: a=b
     cert-file: /x.pem
-    pre-vote: yes
-    max-wals: [1, 2]
+    pre-vote: maybe
+    max-wals: { a: 2 }
     quota-backend-bytes: 8GB
     auth-token: "a\nETCD_NAME=b"
     feature-gates: InitialCoruptCheck=true

@@ -5,7 +5,7 @@ ssh:
   connect_timeout: 100ms
   keepalive: 2d
   identity: [~other/.ssh/id, ""]
-  host_key_checking: accept_new
+  host_key_checking: accept_now
 hosts:
   - { name: node01, address: 10.0.0.1 }
   - { name: node02, address: 10.0.0.2 }

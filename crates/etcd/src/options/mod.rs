@@ -11,6 +11,6 @@ mod tests;
 mod values;
 
 pub use checks::{ADVISED_QUOTA_BYTES, DEFAULT_ELECTION_MS, DEFAULT_HEARTBEAT_MS, DEFAULT_QUOTA_BYTES};
+pub use common::units::bytes as size;
 pub use resolve::{Conflict, Resolved, for_stopover, resolve};
 pub use table::{environment_name, option_name};
-pub use values::bytes as size;

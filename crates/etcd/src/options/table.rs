@@ -19,6 +19,8 @@ pub(super) enum Kind {
     /// As for Go's `strconv.ParseBool`.
     Bool,
     Number(RangeInclusive<u64>),
+    /// A number of milliseconds, which users may also write with a unit.
+    Milliseconds(RangeInclusive<u64>),
     /// A size in bytes up to this maximum.
     Bytes(u64),
     /// As for Go's `time.ParseDuration`.
@@ -162,9 +164,9 @@ pub(super) const MANAGED: &[(&str, &str)] = &[
 pub(super) const OPTIONS: &[EtcdOption] = &[
     // Member
     option("snapshot-count", ALL, NUMBER),
-    option("heartbeat-interval", ALL, Kind::Number(1..=50_000)),
+    option("heartbeat-interval", ALL, Kind::Milliseconds(1..=50_000)),
     // etcd refuses more than 50 s (maxElectionMs).
-    option("election-timeout", ALL, Kind::Number(1..=50_000)),
+    option("election-timeout", ALL, Kind::Milliseconds(1..=50_000)),
     option("initial-election-tick-advance", ALL, Kind::Bool),
     option("max-snapshots", ALL, NUMBER),
     option("max-wals", ALL, NUMBER),

@@ -48,12 +48,13 @@ fn values() {
         ("3.5.16", "snapshot-count", "-1", "`snapshot-count` expects a whole number, found `-1`; 0 or more"),
         ("3.5.16", "quota-backend-bytes", "8GiB", "8589934592"),
         ("3.5.16", "quota-backend-bytes", "512MiB", "536870912"),
+        ("3.5.16", "grpc-keepalive-interval", "30d", "720h"),
         ("3.5.16", "quota-backend-bytes", "8589934592", "8589934592"),
         (
             "3.5.16",
             "quota-backend-bytes",
             "8GB",
-            "`quota-backend-bytes` expects a size, found `8GB`; a whole number of bytes, or with a unit of KiB, MiB, GiB: `8GiB`",
+            "`quota-backend-bytes` expects a size, found `8GB`; that unit means 1000 to some and 1024 to others: write `8GiB`, or bytes",
         ),
         (
             "3.5.16",
@@ -62,13 +63,13 @@ fn values() {
             "`quota-backend-bytes` expects a size, found `99999999TiB`; a whole number of bytes, or with a unit of KiB, MiB, GiB: `8GiB`",
         ),
         ("3.5.16", "pre-vote", "True", "true"),
-        ("3.5.16", "pre-vote", "yes", "`pre-vote` expects `true` or `false`, found `yes`; write `true` or `false`"),
+        ("3.5.16", "pre-vote", "yes", "true"),
         ("3.5.16", "grpc-keepalive-interval", "1h30m", "1h30m"),
         (
             "3.5.16",
             "grpc-keepalive-interval",
-            "30d",
-            "`grpc-keepalive-interval` expects a length of time, found `30d`; numbers with units of ms, s, m, h: `500ms`, `1h30m`",
+            "30",
+            "`grpc-keepalive-interval` expects a length of time, found `30`; numbers with units of ms, s, m, h: `500ms`, `1h30m`",
         ),
         (
             "3.5.16",
@@ -95,12 +96,7 @@ fn values() {
             "warning",
             "`log-level` expects one of debug, info, warn, error, panic, fatal in etcd 3.5.16, found `warning`; known are debug, info, warn, error, panic, fatal",
         ),
-        (
-            "3.5.16",
-            "log-level",
-            "INFO",
-            "`log-level` expects one of debug, info, warn, error, panic, fatal in etcd 3.5.16, found `INFO`; did you mean `info`?",
-        ),
+        ("3.5.16", "log-level", "INFO", "info"),
         (
             "3.6.14",
             "feature-gates",

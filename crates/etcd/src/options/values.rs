@@ -1,6 +1,7 @@
 //! The values that options take.
 
 use super::table::{Availability, EtcdOption, Kind};
+use common::units::{boolean, bytes, duration, show_duration, whole};
 use common::words::{Finding, nearest, quoted};
 use semver::Version;
 
@@ -10,40 +11,48 @@ pub(super) fn canonical(version: &Version, option: &EtcdOption, value: &str) -> 
     let refuse = |what: &str, help: String| {
         Err(Finding::new(format!("`{name}` expects {what}, found {}", quoted(value))).help(help))
     };
+    // Go's spelling stays as it is written, so that the members' files do not change.
+    let time = || go_duration(value).map(|_| value.to_owned()).or_else(|| duration(value).map(show_duration));
     match &option.kind {
         Kind::Text => Ok(value.to_owned()),
-        Kind::Bool => match value {
-            "true" | "false" => Ok(value.to_owned()),
+        Kind::Bool => match (value, boolean(value)) {
+            (_, Some(state)) => Ok(state.to_string()),
             // The other values that Go accepts.
-            "1" | "t" | "T" | "TRUE" | "True" => Ok("true".to_owned()),
-            "0" | "f" | "F" | "FALSE" | "False" => Ok("false".to_owned()),
+            ("1" | "t" | "T", _) => Ok("true".to_owned()),
+            ("0" | "f" | "F", _) => Ok("false".to_owned()),
             _ => refuse("`true` or `false`", "write `true` or `false`".to_owned()),
         },
-        Kind::Number(range) => match value.parse::<u64>() {
-            Ok(number) if value.bytes().all(|byte| byte.is_ascii_digit()) && range.contains(&number) => {
-                Ok(number.to_string())
-            }
+        Kind::Number(range) => match whole(value) {
+            Some(number) if range.contains(&number) => Ok(number.to_string()),
             _ if *range.end() == u64::MAX => refuse("a whole number", format!("{} or more", range.start())),
             _ => refuse("a whole number", format!("from {} to {}", range.start(), range.end())),
         },
-        Kind::Bytes(max) => match bytes(value) {
-            Some(size) if size <= *max => Ok(size.to_string()),
+        Kind::Milliseconds(range) => match whole(value).or_else(|| duration(value)?.as_millis().try_into().ok()) {
+            Some(number) if range.contains(&number) => Ok(number.to_string()),
+            _ => refuse("a whole number", format!("from {} to {}", range.start(), range.end())),
+        },
+        Kind::Bytes(max) => match (bytes(value), value.trim_end_matches(['B', 'b'])) {
+            (Some(size), _) if size <= *max => Ok(size.to_string()),
+            (None, short) if bytes(&format!("{short}i")).is_some() => refuse(
+                "a size",
+                format!("that unit means 1000 to some and 1024 to others: write `{short}iB`, or bytes"),
+            ),
             _ => refuse("a size", "a whole number of bytes, or with a unit of KiB, MiB, GiB: `8GiB`".to_owned()),
         },
-        Kind::Duration | Kind::PositiveDuration => match go_duration(value) {
-            Some(positive) if positive || matches!(option.kind, Kind::Duration) => Ok(value.to_owned()),
+        Kind::Duration | Kind::PositiveDuration => match time() {
+            Some(time) if go_duration(&time) == Some(true) || matches!(option.kind, Kind::Duration) => Ok(time),
             Some(_) => refuse("a length of time above zero", "for example `1m`".to_owned()),
             None => refuse("a length of time", "numbers with units of ms, s, m, h: `500ms`, `1h30m`".to_owned()),
         },
-        Kind::Retention => match value.parse::<u64>() {
-            Ok(_) => Ok(value.to_owned()),
-            Err(_) if go_duration(value).is_some() => Ok(value.to_owned()),
-            Err(_) => refuse("a length of time or a number", "`5m`, `8` (hours) or, by revision, `1000`".to_owned()),
+        Kind::Retention => match (value.parse::<u64>(), whole(value).map(|number| number.to_string()).or_else(time)) {
+            (Ok(_), _) => Ok(value.to_owned()),
+            (_, Some(retention)) => Ok(retention),
+            _ => refuse("a length of time or a number", "`5m`, `8` (hours) or, by revision, `1000`".to_owned()),
         },
         Kind::Words(words) => {
             let known = available(words, version);
-            if known.contains(&value) {
-                return Ok(value.to_owned());
+            if let Some(word) = known.iter().find(|word| word.eq_ignore_ascii_case(value)) {
+                return Ok((*word).to_owned());
             }
             refuse(&format!("one of {} in etcd {version}", known.join(", ")), suggestion(value, &known))
         }
@@ -79,21 +88,6 @@ fn suggestion(word: &str, known: &[&str]) -> String {
         Some(name) => format!("did you mean `{name}`?"),
         None => format!("known are {}", known.join(", ")),
     }
-}
-
-/// Parses a size in bytes, such as `8GiB`. Decimal units like `8GB` are refused because they are ambiguous.
-pub fn bytes(value: &str) -> Option<u64> {
-    let digits = value.len() - value.trim_start_matches(|c: char| c.is_ascii_digit()).len();
-    let (number, unit) = value.split_at_checked(digits)?;
-    let shift = match unit.trim_start_matches(' ') {
-        "" | "B" => 0,
-        "KiB" => 10,
-        "MiB" => 20,
-        "GiB" => 30,
-        "TiB" => 40,
-        _ => return None,
-    };
-    number.parse::<u64>().ok()?.checked_mul(1 << shift)
 }
 
 /// Checks a duration without a sign as Go's `time.ParseDuration` does. Returns whether it is above zero.

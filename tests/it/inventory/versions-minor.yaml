@@ -1,5 +1,5 @@
 cluster: prod
-etcd: { version: v3.5.16 }
+etcd: { version: v3.5 }
 hosts:
   - { name: node01, address: 10.0.0.1 }
   - { name: node02, address: 10.0.0.2 }
