@@ -4,19 +4,25 @@ use crate::cli::context::Context;
 use clap::Args;
 use common::error::{Error, ExitStatus, Explain};
 use etcd::version;
-use etcd_ha::inventory::{Inventory, SCHEMA_FILE, json_schema, starter};
+use etcd_ha::inventory::{Inventory, SCHEMA_FILE, from_ansible, json_schema, starter, starter_for};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 /// Create an inventory for your hosts.
 #[derive(Debug, Args)]
 pub(super) struct Init {
-    /// The cluster's name.
-    #[arg(long, value_name = "NAME")]
-    cluster: String,
+    /// The cluster's name. With `--from-ansible`, the default is that of the group.
+    #[arg(long, value_name = "NAME", required_unless_present = "from_ansible")]
+    cluster: Option<String>,
     /// The hosts, as ADDRESS or NAME=ADDRESS. The default names are node01, node02, …
-    #[arg(long, value_name = "[NAME=]ADDRESS", required = true, num_args = 1..)]
+    #[arg(long, value_name = "[NAME=]ADDRESS", required_unless_present = "from_ansible", num_args = 1..)]
     host: Vec<String>,
+    /// Take the hosts, their addresses and SSH settings from this INI or YAML inventory of Ansible.
+    #[arg(long, value_name = "FILE", conflicts_with = "host")]
+    from_ansible: Option<PathBuf>,
+    /// Its group with the members. The default is `etcd`, or the only group.
+    #[arg(long, value_name = "NAME", requires = "from_ansible", conflicts_with = "host")]
+    group: Option<String>,
     /// The file to write; by default the cluster's name with `.yaml`. `-` prints to stdout.
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
@@ -57,8 +63,15 @@ impl Init {
                 None => (format!("node{:02}", index + 1), host.clone()),
             })
             .collect();
-        let text = starter(&self.cluster, &hosts, &version::recommended());
-        let path = self.file.unwrap_or_else(|| PathBuf::from(format!("{}.yaml", self.cluster)));
+        let imported = self.from_ansible.map(|path| from_ansible(&path, self.group.as_deref())).transpose()?;
+        let group = imported.as_ref().map(|imported| &*imported.group).filter(|group| *group != "all");
+        let cluster = self.cluster.as_deref().or(group).unwrap_or("etcd");
+        let text = match &imported {
+            Some(imported) => starter_for(cluster, &imported.hosts, &version::recommended()),
+            None => starter(cluster, &hosts, &version::recommended()),
+        };
+        imported.iter().flat_map(|imported| &imported.notes).for_each(|note| context.output.warn(note));
+        let path = self.file.unwrap_or_else(|| PathBuf::from(format!("{cluster}.yaml")));
         // Do not write an invalid inventory, and say so where the file is named.
         let unwritten = PathBuf::from(format!("{} (not written)", path.display()));
         let inventory = Inventory::parse(&path, &text).or_else(|_| Inventory::parse(&unwritten, &text))?;

@@ -66,7 +66,7 @@ impl Fleet {
 fn unfit(version: &Version, error: &DocumentError) -> TaskError {
     let problems = match error {
         DocumentError::Invalid { problems, .. } => problems.iter().map(|problem| problem.message.clone()).collect(),
-        DocumentError::Unreadable { .. } => vec![error.to_string()],
+        DocumentError::Unreadable { .. } | DocumentError::Unusable { .. } => vec![error.to_string()],
     };
     let hint = format!("without `etcd.version`, etcd {version} applies: correct `etcd.settings`, or set the version");
     TaskError::Problems { problems, hint: Some(hint), exit: ExitStatus::Usage }

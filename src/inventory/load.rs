@@ -1,5 +1,6 @@
 //! Loads inventories.
 
+use super::ansible::mistaken;
 use super::check::check;
 use super::model::{Inventory, Source};
 use super::spellings::respell;
@@ -41,7 +42,10 @@ impl Inventory {
         // Without a version, the settings may be those of a cluster that runs another minor version than the default.
         Self::parse_for(path, text, &version::recommended()).or_else(|error| {
             let mut others = version::all_series().iter().rev().map(|series| &series.newest);
-            others.find_map(|version| Self::parse_for(path, text, version).ok()).ok_or(error)
+            others.find_map(|version| Self::parse_for(path, text, version).ok()).ok_or_else(|| {
+                mistaken(path, text.trim_start_matches('\u{feff}'))
+                    .map_or(error, |finding| FORMAT.unusable(path, finding))
+            })
         })
     }
 

@@ -2,6 +2,7 @@
 //!
 //! `schema` has the keys and their types, `check` fills in the defaults and checks the rules, and `model` has the result.
 
+mod ansible;
 mod backup;
 mod check;
 mod edit;
@@ -17,10 +18,11 @@ mod starter;
 mod values;
 
 pub use crate::yaml::{DocumentError, Problem};
+pub use ansible::{Imported, from_ansible};
 pub use backup::{BackupSettings, BackupTarget, Place, Retention};
 pub use edit::{with_digests, with_version};
 pub use edit_hosts::{with_address, with_host, without_host};
 pub use model::{Become, Hardening, Host, Inventory, Metrics, Paths, ROOT, Source, WHY_NOT_ROOT};
 pub use schema::json_schema;
 pub use select::NoSuchHost;
-pub use starter::{SCHEMA_FILE, starter};
+pub use starter::{NewHost, SCHEMA_FILE, starter, starter_for};

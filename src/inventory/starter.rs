@@ -1,16 +1,41 @@
 //! The inventory that `etcd-ha init` writes.
 
 use semver::Version;
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 /// The file with the JSON Schema, in the folder of the inventory. A comment in the inventory refers editors to it.
 pub const SCHEMA_FILE: &str = "etcd-ha.schema.json";
+
+/// A host of a new inventory.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NewHost {
+    pub name: String,
+    pub address: String,
+    /// The keys of its `ssh`.
+    pub ssh: BTreeMap<&'static str, String>,
+}
 
 /// Returns an inventory with comments. `hosts` are names and addresses.
 ///
 /// The arguments are not checked, so parse the result.
 #[must_use]
 pub fn starter(cluster: &str, hosts: &[(String, String)], version: &Version) -> String {
+    let host = |(name, address): &(String, String)| NewHost {
+        name: name.clone(),
+        address: address.clone(),
+        ssh: BTreeMap::new(),
+    };
+    starter_for(cluster, &hosts.iter().map(host).collect::<Vec<_>>(), version)
+}
+
+/// The same for hosts with SSH settings. Those that all hosts share are written once.
+#[must_use]
+pub fn starter_for(cluster: &str, hosts: &[NewHost], version: &Version) -> String {
+    let mut shared = hosts.first().map(|host| host.ssh.clone()).unwrap_or_default();
+    shared.retain(|key, value| *key != "address" && hosts.iter().all(|host| host.ssh.get(key) == Some(value)));
+    let lines: String = shared.iter().map(|(key, value)| format!("  {key}: {}\n", scalar(value))).collect();
+    let ssh = if shared.is_empty() { "# ssh:\n".to_owned() } else { format!("ssh:\n{lines}") };
     let mut text = format!(
         "# yaml-language-server: $schema={SCHEMA_FILE}
 # Editors use this schema to complete and check the file; `etcd-ha schema > {SCHEMA_FILE}` writes it.
@@ -50,8 +75,7 @@ etcd:
 #   renew_before: 30d
 
 # By default, the hosts are reached as by `ssh ADDRESS`: with the user, keys and jump hosts of ssh_config.
-# ssh:
-#   user: ops
+{ssh}#   user: ops
 #   port: 22
 #   jump: bastion.example         # [user@]host[:port], or a list
 #   become: doas                  # default: sudo, for users other than root
@@ -70,8 +94,11 @@ hosts:
 ",
         scalar(cluster)
     );
-    for (name, address) in hosts {
-        let _ = writeln!(text, "  - {{ name: {}, address: {} }}", scalar(name), scalar(address));
+    for NewHost { name, address, ssh } in hosts {
+        let own = ssh.iter().filter(|(key, _)| !shared.contains_key(*key));
+        let own: Vec<String> = own.map(|(key, value)| format!("{key}: {}", scalar(value))).collect();
+        let ssh = if own.is_empty() { String::new() } else { format!(", ssh: {{ {} }}", own.join(", ")) };
+        let _ = writeln!(text, "  - {{ name: {}, address: {}{ssh} }}", scalar(name), scalar(address));
     }
     if hosts.is_empty() {
         text.push_str("  # - { name: node01, address: 10.0.0.1 }\n");

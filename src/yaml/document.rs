@@ -4,6 +4,7 @@ use super::problem::Problem;
 use super::tree::{At, Node};
 use super::{invisible, reader, tree};
 use common::error::{ExitStatus, Explain};
+use common::words::Finding;
 use miette::{GraphicalReportHandler, GraphicalTheme, LabeledSpan, MietteDiagnostic, NamedSource, Report};
 use serde::de::DeserializeOwned;
 use std::collections::HashSet;
@@ -44,6 +45,8 @@ impl fmt::Display for File {
 pub enum DocumentError {
     #[error("cannot read {file}")]
     Unreadable { file: File, source: io::Error },
+    #[error("cannot use {file}: {}", finding.message)]
+    Unusable { file: File, finding: Finding },
     /// The problems are in the order of the text.
     #[error("{file} has {} problem{}", problems.len(), if problems.len() == 1 { "" } else { "s" })]
     Invalid { file: File, text: String, problems: Vec<Problem> },
@@ -52,6 +55,11 @@ pub enum DocumentError {
 impl Format {
     fn file(self, path: &Path) -> File {
         File { format: self, path: path.to_owned() }
+    }
+
+    /// The error for a file of which no line is shown.
+    pub(crate) fn unusable(self, path: &Path, finding: Finding) -> DocumentError {
+        DocumentError::Unusable { file: self.file(path), finding }
     }
 
     /// Loads the text of a file.
@@ -111,7 +119,11 @@ const MAX_SHOWN: usize = 50;
 
 impl Explain for DocumentError {
     fn hint(&self) -> Option<String> {
-        let Self::Unreadable { file, source } = self else { return None };
+        let (file, source) = match self {
+            Self::Unreadable { file, source } => (file, source),
+            Self::Unusable { finding, .. } => return finding.help.clone(),
+            Self::Invalid { .. } => return None,
+        };
         match source.kind() {
             io::ErrorKind::NotFound => Some(file.format.starter.to_owned()),
             io::ErrorKind::InvalidData => Some("save the file as UTF-8, for example with `iconv -t UTF-8`".to_owned()),

@@ -5,6 +5,7 @@
 
 #![allow(clippy::panic, clippy::unwrap_used)]
 
+mod ansible;
 mod become_password;
 mod ca_key;
 mod certs;

@@ -27,7 +27,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("storage", &["error", "files", "no_proxy"]),
     ("report", &["error"]),
     // Their settings types are part of the inventory.
-    ("inventory", &["error", "storage", "ssh", "pki", "release", "etcd", "yaml", "units", "words"]),
+    ("inventory", &["error", "storage", "ssh", "pki", "release", "etcd", "yaml", "files", "units", "words"]),
     ("host", &["error", "inventory", "ssh", "testing", "timing"]),
     ("desired", &["storage", "inventory", "host", "etcd", "pki", "release", "testing", "words"]),
     ("cluster", &["error", "inventory", "host", "desired", "etcd", "release"]),
@@ -216,6 +216,7 @@ const LIMITED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("schemars", &["inventory"]),
     ("serde-saphyr", &["etcd", "report", "yaml"]),
     ("sha1", &["etcd", "ssh"]),
+    ("shlex", &["inventory"]),
     ("similar", &["report"]),
     ("ssh2-config", &["ssh"]),
     ("strsim", &["tasks", "words"]),

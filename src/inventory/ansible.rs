@@ -1,0 +1,96 @@
+//! Takes hosts, addresses and SSH settings from an inventory of Ansible. It runs nothing, and copies no password.
+
+mod groups;
+mod hosts;
+mod ini;
+mod yaml;
+
+use super::starter::NewHost;
+use crate::yaml::{DocumentError, Format, Problem};
+use common::words::{Finding, quoted};
+use groups::Groups;
+use std::path::Path;
+
+const FORMAT: Format = Format { name: "Ansible inventory", starter: "name an INI or YAML file", respell: |_| {} };
+/// The group that the usual playbooks for etcd have.
+const USUAL_GROUP: &str = "etcd";
+
+/// What an inventory of Ansible says about a group.
+#[derive(Debug)]
+pub struct Imported {
+    pub group: String,
+    pub hosts: Vec<NewHost>,
+    /// What was left out, one sentence each.
+    pub notes: Vec<String>,
+}
+
+/// Reads a group, also with the folders `group_vars` and `host_vars` beside the file. The default is `etcd`, or the only group.
+///
+/// # Errors
+/// The file cannot be read, has problems, or lacks the group.
+pub fn from_ansible(path: &Path, group: Option<&str>) -> Result<Imported, DocumentError> {
+    let text = FORMAT.load(path)?;
+    let text = text.trim_start_matches('\u{feff}');
+    // Its lines may have passwords, so only the number of one is shown.
+    let invalid = |problem: Problem| {
+        let line = (problem.labels[0].0.end > 0).then(|| format!("line {}: ", problem.position(text).0));
+        FORMAT.unusable(path, Finding { message: line.unwrap_or_default() + &problem.message, help: problem.help })
+    };
+    let mut groups = parse(path, text).map_err(invalid)?;
+    let group = choose(&groups, group).map_err(invalid)?;
+    let mut notes = Vec::new();
+    let folder = path.parent().unwrap_or(Path::new(""));
+    groups.add_files(&group, |kind, name| yaml::variables_in(&folder.join(kind), name, &mut notes));
+    let members = groups.hosts_of(&group);
+    let convert = |name: &&str| hosts::convert(name, &groups.variables_of(name), &mut notes);
+    let hosts = members.iter().map(convert).collect::<Result<_, _>>();
+    let hosts = hosts.map_err(|(name, finding)| invalid(Problem::from_finding(finding, groups.place_of(&name))))?;
+    let mut seen = std::collections::HashSet::new();
+    notes.retain(|note| seen.insert(note.clone()));
+    Ok(Imported { group, hosts, notes })
+}
+
+/// What to say instead of all problems if a text that is no inventory of etcd-ha is one of Ansible.
+pub(super) fn mistaken(path: &Path, text: &str) -> Option<Finding> {
+    let has_sign = text.lines().map(str::trim).any(|line| ini::header(line).is_some() || line.contains("ansible_"));
+    let is_ours = text.lines().any(|line| line.starts_with("cluster:") || line.starts_with("hosts:"));
+    let groups = match yaml::parse(text) {
+        _ if is_ours => return None,
+        // Our own sections have no `hosts` or `children`.
+        Ok(Some(groups)) => groups,
+        _ if has_sign => ini::parse(text).ok()?,
+        _ => return None,
+    };
+    let file = ssh::quote(&path.display().to_string());
+    let help = format!("`etcd-ha init --from-ansible {file}` writes one for etcd-ha with its hosts");
+    (!groups.hosts_of(groups::ALL).is_empty()).then(|| Finding::new("it is an inventory of Ansible").help(help))
+}
+
+fn parse(path: &Path, text: &str) -> Result<Groups, Problem> {
+    let is_yaml = path.extension().is_some_and(|end| ["yaml", "yml", "json"].iter().any(|name| end == *name));
+    let help =
+        "`ansible-inventory -i FILE --list --yaml` turns a script, a plugin or an encrypted file into a plain one";
+    match yaml::parse(text) {
+        _ if text.starts_with("#!") || text.starts_with("$ANSIBLE_VAULT") => {
+            Err(Problem::new("it is no plain inventory", 0..0).help(help))
+        }
+        Ok(Some(groups)) => Ok(groups),
+        Ok(None) if is_yaml => Err(Problem::new("it has no groups with `hosts` or `children`", 0..0).help(help)),
+        Err(problem) if is_yaml => Err(problem),
+        _ => ini::parse(text),
+    }
+}
+
+fn choose(groups: &Groups, named: Option<&str>) -> Result<String, Problem> {
+    let all = groups.hosts_of(groups::ALL);
+    let filled: Vec<&str> = groups.names().filter(|name| !groups.hosts_of(name).is_empty()).collect();
+    let is_one = filled.iter().all(|name| groups.hosts_of(name).len() == all.len());
+    let message = match named.unwrap_or(USUAL_GROUP) {
+        name if filled.contains(&name) => return Ok(name.to_owned()),
+        _ if all.is_empty() => return Err(Problem::new("it has no hosts", 0..0)),
+        _ if named.is_none() && is_one => return Ok(groups::ALL.to_owned()),
+        name => format!("it has no group {} with hosts", quoted(name)),
+    };
+    let names: Vec<String> = filled.into_iter().take(30).map(quoted).collect();
+    Err(Problem::new(message, 0..0).help(format!("choose one with `--group`: {}", names.join(", "))))
+}

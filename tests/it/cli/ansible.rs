@@ -1,0 +1,112 @@
+//! `init --from-ansible`
+
+use super::Desk;
+use etcd_ha::inventory::Inventory;
+
+const INI: &str = "\u{feff}# The lab\r
+bastion ansible_host=192.0.2.9\r
+\r
+[db]  ; three\r
+db[08:09].example.net:2222\r
+db10 ansible_host=192.0.2.10 ip=10.0.0.10 ansible_user='CORP\\ada' etcd_member_name=third # new\r
+[etcd:children]\r
+db\r
+[etcd:vars]\r
+ansible_user = parent\r
+ansible_ssh_common_args='-o ProxyCommand=\"ssh -q -W %h:%p jump@192.0.2.9\" -o ControlMaster=auto'\r
+[db:vars]\r
+ansible_user={{ admin }}\r
+ansible_become_password=hunter2\r
+[all:vars]\r
+admin=ops\r
+ansible_user=all\r
+";
+
+const YAML: &str = "all:
+  vars: { admin: ops, ansible_user: all }
+  hosts: { bastion: { ansible_host: 192.0.2.9 } }
+  children:
+    etcd:
+      vars: { ansible_user: parent, ansible_ssh_extra_args: -J jump@192.0.2.9 }
+      children:
+        db:
+          vars:
+            ansible_user: '{{ admin }}'
+            ansible_become_password: !vault |
+              $ANSIBLE_VAULT;1.1;AES256
+              hunter2
+          hosts:
+            db[08:09].example.net: { ansible_port: 2222 }
+            db10: { ansible_host: 192.0.2.10, ip: 10.0.0.10, ansible_user: CORP\\ada, etcd_member_name: third }
+";
+
+/// Each host as `NAME ADDRESS USER@SSH_ADDRESS:PORT JUMP`.
+fn hosts(desk: &Desk, file: &str) -> Vec<String> {
+    let describe = |host: &etcd_ha::inventory::Host| {
+        let (ssh, jumps) = (&host.ssh, host.ssh.jump.iter().flatten().map(ToString::to_string).collect::<String>());
+        let (user, address) = (ssh.user.clone().unwrap_or_default(), ssh.ssh_address.clone().unwrap_or_default());
+        format!("{} {} {user}@{address}:{} {jumps}", host.name, host.address, ssh.port.unwrap_or(22))
+    };
+    Inventory::load(&desk.path(file)).unwrap().hosts.iter().map(describe).collect()
+}
+
+#[test]
+fn both_formats_give_the_same_hosts() {
+    for (file, text) in [("hosts", INI), ("hosts.yml", YAML), ("inventory", YAML)] {
+        let desk = Desk::new();
+        desk.write(file, text);
+        let said = desk.run(&format!("init --from-ansible {file}"));
+        assert!(said.status == 0 && said.stderr.contains("so use `--ask-become-pass`"), "{said:?}");
+        assert_eq!(
+            hosts(&desk, "etcd.yaml"),
+            [
+                "db08.example.net db08.example.net ops@:2222 jump@192.0.2.9",
+                "db09.example.net db09.example.net ops@:2222 jump@192.0.2.9",
+                r"third 10.0.0.10 CORP\ada@192.0.2.10:22 jump@192.0.2.9",
+            ],
+            "{file}"
+        );
+        let mistaken = desk.run(&format!("status -i {file}"));
+        let hint = format!("`etcd-ha init --from-ansible {file}`");
+        assert!(mistaken.status == 2 && mistaken.stderr.contains(&hint), "{mistaken:?}");
+        assert!(!format!("{said:?} {mistaken:?} {}", desk.read("etcd.yaml")).contains("hunter2"));
+    }
+}
+
+#[test]
+fn folders_of_variables_override_the_file() {
+    let desk = Desk::new();
+    desk.write("hosts", "[db]\n10.0.0.1\nb ansible_user=own\n[db:vars]\nansible_user=file\n");
+    std::fs::create_dir_all(desk.path("group_vars/all")).unwrap();
+    std::fs::create_dir_all(desk.path("host_vars")).unwrap();
+    desk.write("group_vars/all/main.yml", "ansible_user: folder\nansible_ssh_private_key_file: keys/id\n");
+    desk.write("group_vars/all/vault.yml", "$ANSIBLE_VAULT;1.1;AES256\n0011\n");
+    desk.write("host_vars/b.yaml", "ansible_host: 'fd00::2'\n");
+    let said = desk.run("init --from-ansible hosts --cluster prod");
+    assert!(said.status == 0 && said.stderr.contains("`group_vars/all/vault.yml` was left out"), "{said:?}");
+    assert_eq!(hosts(&desk, "prod.yaml"), ["10.0.0.1 10.0.0.1 folder@:22 ", "b fd00::2 own@:22 "]);
+    assert_eq!(Inventory::load(&desk.path("prod.yaml")).unwrap().hosts[1].ssh.identity, [desk.path("keys/id")]);
+}
+
+#[test]
+fn a_problem_has_its_line_and_nothing_is_written() {
+    for (text, flags, want) in [
+        ("[a]\nx\n[b]\ny\n", "", "choose one with `--group`: `a`, `all`, `b`"),
+        ("[etcd]\nx\n", "--group db", "no group `db` with hosts"),
+        ("[etcd]\nx ansible_password='hunter2\n", "", "line 2: a quote is not closed"),
+        ("[etcd]\n\nx[1:999999]\n", "", "line 3: `x[1:999999]` is no host, or too large a range"),
+        (
+            "[etcd]\nx ansible_host=\"{{ lookup('env', 'A') }}\"\n",
+            "",
+            "line 2: only Ansible can compute `ansible_host`",
+        ),
+        ("[etcd:children]\netcd\n", "", "it has no hosts"),
+        ("#!/bin/sh\ntouch ran\n", "", "it is no plain inventory"),
+    ] {
+        let desk = Desk::new();
+        desk.write("hosts", text);
+        let said = desk.run(&format!("init --from-ansible hosts {flags}"));
+        assert!(said.status == 2 && said.stderr.contains(want) && !said.stderr.contains("hunter2"), "{said:?}");
+        assert_eq!(desk.names(), ["hosts"]);
+    }
+}
