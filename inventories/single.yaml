@@ -2,5 +2,8 @@
 
 cluster: dev
 
+etcd:
+  version: 3.6.14
+
 hosts:
   - { name: dev01, address: 192.0.2.10 }

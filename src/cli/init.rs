@@ -67,8 +67,8 @@ impl Init {
         let group = imported.as_ref().map(|imported| &*imported.group).filter(|group| *group != "all");
         let cluster = self.cluster.as_deref().or(group).unwrap_or("etcd");
         let text = match &imported {
-            Some(imported) => starter_for(cluster, &imported.hosts, &version::recommended()),
-            None => starter(cluster, &hosts, &version::recommended()),
+            Some(imported) => starter_for(cluster, &imported.hosts, &version::for_starter()),
+            None => starter(cluster, &hosts, &version::for_starter()),
         };
         imported.iter().flat_map(|imported| &imported.notes).for_each(|note| context.output.warn(note));
         let path = self.file.unwrap_or_else(|| PathBuf::from(format!("{cluster}.yaml")));

@@ -291,7 +291,7 @@ mod tests {
     #[test]
     fn only_the_version_of_each_example_changes() {
         for text in [
-            include_str!("../../inventories/prod.yaml"),
+            include_str!("../../inventories/lab.yaml"),
             &super::super::starter("prod", &[("a".into(), "10.0.0.1".into())], &Version::new(3, 5, 16)),
         ] {
             let new = with_new_version(text).unwrap();

@@ -90,6 +90,8 @@ fn every_example_is_valid() {
         let single = "1 member tolerates no failure: while its host is down, so is the cluster";
         let want = if path.ends_with("single.yaml") { &[single][..] } else { &[] };
         assert_eq!(inventory.warnings, want, "{}", path.display());
+        // The lab has only Debian's releases.
+        assert!(path.ends_with("lab.yaml") || inventory.version == version::for_starter(), "{}", path.display());
     }
 }
 
@@ -98,7 +100,7 @@ fn the_production_example() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("inventories/prod.yaml");
     let inventory = Inventory::load(&path).unwrap();
     assert_eq!(inventory.cluster, "prod");
-    assert_eq!(inventory.version.to_string(), "3.5.16");
+    assert_eq!(inventory.version.to_string(), "3.6.14");
     assert_eq!(inventory.path, path);
     assert_eq!(inventory.pki.dir, path.with_extension("pki"));
     assert_eq!(inventory.pki.key, pki::KeyAlgorithm::Rsa2048);

@@ -13,12 +13,17 @@
 # The month of the newest entry.
 as_of: July 2026
 
-# The version for inventories that name none: the newest release of the minor version that most tests run with real binaries.
+# The version for new clusters whose inventories name none. It stays in its series, since such an inventory may name an archive.
 default: 3.5.33
+
+# The version that `init` writes: the newest release of the older one of the two series that etcd maintains.
+starter: 3.6.14
 
 series:
   - newest: 3.4.45
     end_of_life: June 2026
+    defects:
+      3.4.22: a crash during defragmentation can corrupt data
 
   - newest: 3.5.33
     first: 3.5.3

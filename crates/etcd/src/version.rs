@@ -12,6 +12,7 @@ use std::sync::LazyLock;
 struct Releases {
     as_of: String,
     default: Version,
+    starter: Version,
     series: Vec<Series>,
 }
 
@@ -63,6 +64,12 @@ pub fn known_until() -> &'static str {
 #[must_use]
 pub fn recommended() -> Version {
     RELEASES.default.clone()
+}
+
+/// The version for new inventories.
+#[must_use]
+pub fn for_starter() -> Version {
+    RELEASES.starter.clone()
 }
 
 /// Whether a restore by this release can bump the revision (changelogs of 3.4 and 3.5).
@@ -156,6 +163,11 @@ mod tests {
     }
 
     #[test]
+    fn new_inventories_get_one_of_the_two_maintained_series() {
+        assert!(all_series().iter().rev().take(2).any(|series| series.newest == for_starter()));
+    }
+
+    #[test]
     fn known_defects() {
         assert_eq!(
             warning(&Version::new(3, 6, 10)).unwrap(),
@@ -163,7 +175,8 @@ mod tests {
              no member can be added to five while one of them is down (fixed in 3.6.11)\n\
              users can watch keys without permission, and TLS handshakes without end can block a member (fixed in 3.6.14)"
         );
-        for (version, count) in [("3.4.23", 0), ("3.5.3", 8), ("3.5.16", 6), ("3.5.32", 1), ("3.6.4", 3), ("3.7.0", 1)]
+        for (version, count) in
+            [("3.4.21", 1), ("3.4.23", 0), ("3.5.3", 8), ("3.5.16", 6), ("3.5.32", 1), ("3.6.4", 3), ("3.7.0", 1)]
         {
             assert_eq!(defects(&version.parse().unwrap()).count(), count, "{version}");
         }
