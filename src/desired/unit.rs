@@ -19,6 +19,7 @@ pub fn unit(host: &Host) -> String {
         mark = MARK,
         user = USER,
         open_files = OPEN_FILES,
+        locked_memory = locked_memory(host),
         config = paths.config,
         active = layout.active(),
         join = layout.join_file(),
@@ -46,6 +47,12 @@ fn hidden(hardening: Hardening, data: &str) -> String {
         Hardening::Full => format!(include_str!("hidden.conf"), data = data),
         Hardening::Minimal => "# `hardening: minimal`: etcd sees all files that its user may read.\n".to_owned(),
     }
+}
+
+/// With `memory-mlock`, etcd locks its whole database into memory, and exits at systemd's usual limit.
+fn locked_memory(host: &Host) -> &'static str {
+    let locks = host.settings.iter().any(|(name, value)| name.ends_with("memory-mlock") && value == "true");
+    if locks { "LimitMEMLOCK=infinity\n" } else { "" }
 }
 
 /// The path and all its parent folders except the root: `/var`, `/var/lib`, `/var/lib/etcd`.

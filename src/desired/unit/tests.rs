@@ -150,3 +150,11 @@ fn a_unit_with_a_log_on_its_own_disk_and_less_hardening() {
     assert!(unit.contains(" srv-wal.mount") && unit.contains(" /srv/wal/wal/*.wal "), "{unit}");
     assert!(unit.contains("NoNewPrivileges=yes") && !unit.contains("ProtectSystem"), "{unit}");
 }
+
+#[test]
+fn memory_can_be_locked_only_if_the_settings_ask_for_it() {
+    for (version, state, want) in [("3.5.16", true, true), ("3.6.14", true, true), ("3.6.14", false, false)] {
+        let text = unit_with(&format!("etcd: {{ version: {version}, settings: {{ memory-mlock: {state} }} }}\n"));
+        assert_eq!(text.contains("\nLimitMEMLOCK=infinity\n"), want, "{version} {state}");
+    }
+}

@@ -9,6 +9,9 @@ if ! id -u "$ACCOUNT" >/dev/null 2>&1; then
   else
     printf 'u %s - "etcd" %s\n' "$ACCOUNT" "$DATA" | systemd-sysusers -
   fi
+elif command -v getent >/dev/null 2>&1 && ! getent group "$ACCOUNT" >/dev/null; then
+  # The account stays as it is. The unit gives its process this group.
+  if command -v groupadd >/dev/null 2>&1; then groupadd --system "$ACCOUNT"; else echo "g $ACCOUNT -" | systemd-sysusers -; fi
 fi
 while read -r owner mode path <&3; do
   if [ -z "$path" ]; then continue; fi
