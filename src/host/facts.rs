@@ -34,6 +34,14 @@ pub struct HostFacts {
     pub uid: Option<u32>,
     /// Required commands that are missing.
     pub missing: Vec<String>,
+    /// Missing commands without which a member still runs.
+    pub lacks: Vec<&'static str>,
+    /// The program that installs packages.
+    pub installer: Option<String>,
+    /// Whether SELinux enforces its policy.
+    pub selinux: bool,
+    /// The mount points in /etc/fstab and in mount units.
+    pub boot_mounts: BTreeSet<String>,
     /// Whether etcd's system user exists.
     pub account: bool,
     /// Whether systemd is PID 1.

@@ -3,6 +3,7 @@
 //! Nothing is installed on a host. It needs a POSIX shell, coreutils, util-linux, tar, gzip and systemd. Each step is
 //! one script and one round trip.
 
+mod abilities;
 mod backup_timer;
 mod close_up;
 mod connection;
@@ -13,6 +14,7 @@ mod facts;
 mod framing;
 mod held;
 mod installed;
+mod installer;
 mod journal;
 mod layout;
 mod lock;
@@ -28,6 +30,7 @@ mod script;
 mod stream;
 mod unit;
 
+pub use abilities::Inabilities;
 pub use backup_timer::BackupTimer;
 pub use close_up::{CloseUp, Holder, JournalLine, close_up};
 pub use connection::Connection;
@@ -39,6 +42,7 @@ pub use facts::{
 };
 pub use held::Held;
 pub use installed::{InstalledFile, InstalledFiles, InstalledKind};
+pub use installer::install_hint;
 pub use journal::{Begin, Entry, Journal, PATIENCE, Part};
 pub use layout::{BINARIES, GENERATION, HostLayout, LAYOUT, LAYOUT1_MARK, MARK, UNIT, USER, is_ours};
 pub use lock::HostLock;

@@ -3,6 +3,7 @@
 use super::connection::Connection;
 use super::error::HostError;
 use super::facts::{DataDir, FileKind, FileState, HostFacts, OtherEtcd, Package, Process, Release, Space};
+use super::installer;
 use super::layout::{HostLayout, LAYOUT, LAYOUT1_MARK, MARK, USER};
 use super::other_host::OtherHost;
 use super::restore::{HostRestore, RESTORE_DATA};
@@ -67,6 +68,7 @@ fn script(layout: &HostLayout, account: &str, ports: &[u16], addresses: &[IpAddr
             ("UNIT", &layout.unit),
             ("UNIT_FILE", &layout.unit_file()),
             ("ACCOUNT", &account),
+            ("INSTALLERS", &installer::programs()),
             ("INSTALL", &install),
             ("CONFIG", &config),
             ("DATA", &data),
@@ -122,6 +124,10 @@ impl HostFacts {
                 "clock" => facts.clock = value.parse().ok(),
                 "uid" => facts.uid = value.parse().ok(),
                 "missing" => facts.missing.push(value.to_owned()),
+                "lacks" => facts.lacks.extend(["ss", "ip"].into_iter().find(|program| *program == value)),
+                "installer" => facts.installer = Some(value.to_owned()),
+                "selinux" => facts.selinux = value == "1",
+                "boot-mount" => _ = facts.boot_mounts.insert(value.trim_end_matches('/').to_owned()),
                 "account" => facts.account = true,
                 "booted" => facts.booted_by_systemd = true,
                 "systemd" => facts.systemd = value.split_ascii_whitespace().nth(1).and_then(|v| v.parse().ok()),

@@ -6,8 +6,19 @@ v uid "$(id -u)"
 if input_logged; then v input-logged yes; fi
 if [ -r /etc/machine-id ]; then read -r id </etc/machine-id || :; v machine-id "$id"; fi
 if [ -r /proc/sys/kernel/random/boot_id ]; then read -r id </proc/sys/kernel/random/boot_id || :; v boot-id "$id"; fi
-for c in systemctl journalctl tar gzip grep sha256sum base64 stat mktemp mkfifo tee readlink df tr sync timeout flock systemd-run; do
+for c in systemctl journalctl tar gzip grep sed find sha256sum base64 stat mktemp mkfifo tee readlink df tr sync timeout flock systemd-run; do
   command -v "$c" >/dev/null 2>&1 || v missing "$c"
+done
+for c in ss ip; do command -v "$c" >/dev/null 2>&1 || v lacks "$c"; done
+for c in $INSTALLERS; do if command -v "$c" >/dev/null 2>&1; then v installer "$c"; break; fi; done
+if [ -r /sys/fs/selinux/enforce ]; then read -r line </sys/fs/selinux/enforce || :; v selinux "$line"; fi
+# What a boot mounts. The last line may lack its end.
+if [ -r /etc/fstab ]; then
+  while read -r what where _ || [ -n "$what" ]; do case $what in ''|'#'*) ;; *) v boot-mount "$where";; esac; done </etc/fstab
+fi
+for f in /etc/systemd/system/*.mount; do
+  if [ ! -f "$f" ]; then continue; fi
+  while read -r line || [ -n "$line" ]; do case $line in Where=*) v boot-mount "${line#*=}";; esac; done <"$f"
 done
 if id -u "$ACCOUNT" >/dev/null 2>&1; then v account "$ACCOUNT"; fi
 if [ -d /run/systemd/system ]; then

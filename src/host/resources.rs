@@ -1,5 +1,6 @@
 //! A host's resources for a member: memory, swap, open files, and the file systems of the inventory's paths.
 
+use super::abilities::Inabilities;
 use super::connection::Connection;
 use super::error::HostError;
 use super::run::Script;
@@ -20,6 +21,7 @@ pub struct Resources {
     pub zone: Option<String>,
     /// Whether creating a temporary file failed.
     pub no_temporary: bool,
+    pub inabilities: Inabilities,
     /// The file systems, by path of the inventory. The paths do not have to exist yet.
     pub mounts: BTreeMap<String, Mount>,
 }
@@ -59,6 +61,7 @@ impl Resources {
                     resources.open_files = if value == "unlimited" { Some(u64::MAX) } else { value.parse().ok() };
                 }
                 "zone" => resources.zone = zone(value),
+                "abilities" => resources.inabilities = Inabilities::of(value.parse().ok()),
                 "no-temporary" => resources.no_temporary = true,
                 "mount" => {
                     if let Some((path, mount)) = mount(value) {
@@ -88,7 +91,8 @@ impl Resources {
 fn script(paths: &Paths, open_files: u64) -> String {
     let Paths { install, config, data, bin, wal } = paths;
     let paths = [install, config, data, bin].into_iter().chain(wal).map(String::as_str).collect::<Vec<_>>().join("\n");
-    with_parameters(&[("OPEN_FILES", &open_files), ("PATHS", &paths)], include_str!("resources.sh"))
+    let text = format!("{}(\n{}) || v abilities $?\n", include_str!("resources.sh"), Inabilities::script());
+    with_parameters(&[("OPEN_FILES", &open_files), ("PATHS", &paths)], &text)
 }
 
 fn zone(value: &str) -> Option<String> {

@@ -66,7 +66,7 @@ pub fn a_backup_is_proven_and_a_bad_one_is_refused() {
     site.write_file("s3.env", "AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=b\n");
     let sections = "backup: { schedule: often, targets: [{ to: 's3://b', member_credentials: { file: s3.env } }] }\n";
     site.write(&Inventory { sections: sections.to_owned(), ..site.inventory(1..=3) });
-    site.run("deploy").exits(1).says(&["does not accept `backup.schedule`", "need `curl`"]);
+    site.run("deploy").exits(1).says(&["does not accept `backup.schedule`", "need `curl`", "apt-get install curl"]);
     site.write(&Inventory { sections: "backup: { schedule: '*-02-30' }\n".to_owned(), ..site.inventory(1..=3) });
     site.run("deploy").exits(1).says(&["names no time in the future"]);
     site.assert_unchanged(&before);

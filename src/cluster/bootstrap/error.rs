@@ -126,6 +126,10 @@ impl Explain for BootstrapError {
                     "check that this is the right inventory; if only the name was changed, set `cluster` to `{was}`"
                 )
             }
+            DataProblem::Moved { what, was, .. } if problem.moves_data() => format!(
+                "set the inventory's {what} to `{was}` again: a deploy does not move a member. To get another folder, one host \
+                 at a time: `etcd-ha remove {host}`, add the host again with the new `paths`, then `etcd-ha replace {host}`"
+            ),
             DataProblem::Moved { what, was, .. } => {
                 format!("set the inventory's {what} to `{was}` again: a deploy does not move a member")
             }

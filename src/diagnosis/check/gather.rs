@@ -10,7 +10,7 @@ use crate::host::{HostFacts, Resources, sync_times};
 use crate::inventory::{Host, Inventory};
 use crate::probe::{Port, probe_and_measure};
 use crate::report::count;
-use crate::tasks::fitness::objections;
+use crate::tasks::fitness::{inabilities, objections};
 use common::error::{Explain, line};
 use futures::future::join_all;
 use release::Arch;
@@ -57,7 +57,8 @@ pub async fn check(
             Err(error) => vec![unreachable(&error)],
             Ok(Answer { facts, resources, disk }) => {
                 let node = |cluster| HostNode { cluster, host, facts: &facts, turn: None, probe: None };
-                let objections = cluster.as_ref().map(|cluster| objections(&node(cluster))).unwrap_or_default();
+                let mut objections = cluster.as_ref().map(|cluster| objections(&node(cluster))).unwrap_or_default();
+                objections.extend(resources.iter().flat_map(|resources| inabilities(resources.inabilities)));
                 let check = HostCheck { host, facts: &facts, objections, resources, disk, compared, valid_from };
                 let mut findings = check.judge();
                 findings.extend(network::judge(host, &reached, &probes));

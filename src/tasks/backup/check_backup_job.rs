@@ -2,6 +2,7 @@
 
 use crate::cluster::{HostNode, Needs};
 use crate::fleet::TaskError;
+use crate::host::install_hint;
 use crate::inventory::{BackupSettings, Place};
 use crate::tasks::{Decision, HostTask};
 use common::error::ExitStatus;
@@ -11,6 +12,9 @@ use ssh::quote;
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CheckBackupJob {}
+
+/// The beginning of a test for a program.
+const HAS: &str = "command -v ";
 
 /// Each test for the host's shell, and the problem if it fails. The probe's exit status has a bit for each.
 fn tests(settings: &BackupSettings) -> Vec<(String, &'static str)> {
@@ -46,8 +50,11 @@ impl HostTask for CheckBackupJob {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let tests = tests(&node.cluster.inventory.backup).into_iter().enumerate();
         let failed = tests.filter(|(bit, _)| node.probe.unwrap_or_default() & (1 << bit) != 0);
-        let problems: Vec<String> = failed.map(|(_, (_, problem))| problem.to_owned()).collect();
-        let hint = Some("install what is missing on the host, or change `backup` in the inventory".to_owned());
+        let (tests, problems): (Vec<String>, Vec<String>) =
+            failed.map(|(_, (test, problem))| (test, problem.to_owned())).unzip();
+        let missing: Vec<&str> = tests.iter().filter_map(|test| test.strip_prefix(HAS)).collect();
+        let install = (!missing.is_empty()).then(|| install_hint(node.facts.installer.as_deref(), missing) + ", or ");
+        let hint = Some(install.unwrap_or_default() + "change `backup` in the inventory");
         if problems.is_empty() {
             Ok(Decision::Nothing)
         } else {

@@ -2,6 +2,8 @@
 
 use super::foreign::{foreign, later_package, occupant};
 pub use super::objection::{Objection, Subject, Weight};
+pub use super::surroundings::inabilities;
+use super::surroundings::{self, read_only_hint, unlisted_mounts};
 use crate::cluster::bootstrap::{BootstrapError, DataProblem, Found};
 use crate::cluster::health::{ClusterHealth, MemberHealth};
 use crate::cluster::space::{quota_in_settings, quota_in_use, setting_for};
@@ -9,7 +11,7 @@ use crate::cluster::strays::forced_out;
 use crate::cluster::{Cluster, HostNode, MemberState};
 use crate::desired::config::listening;
 use crate::desired::{Membership, upgrade};
-use crate::host::{HostFacts, Space};
+use crate::host::{HostFacts, Space, install_hint};
 use crate::inventory::{Hardening, Host};
 use crate::report::human_bytes;
 use crate::tasks::install::rollback::rolled_back;
@@ -80,6 +82,7 @@ pub fn objections(node: &HostNode<'_>) -> Vec<Objection> {
         .chain(foreign(node.host, node.facts))
         .chain(behind(node.cluster).map(|reason| Objection::warning(Subject::Version, reason)))
         .chain(notes(node.host, node.facts))
+        .chain(unlisted_mounts(node.host, node.facts))
         .collect()
 }
 
@@ -125,7 +128,7 @@ pub(super) fn quota_below_database(node: &HostNode<'_>) -> Option<Objection> {
 
 /// Problems that do not stop a deploy.
 pub(super) fn notes(host: &Host, facts: &HostFacts) -> Vec<Objection> {
-    let mut notes = Vec::new();
+    let mut notes = surroundings::notes(host, facts);
     let mut note = |subject, message: String| notes.push(Objection::warning(subject, message));
     if let Some(skew) = facts.clock_skew.filter(|skew| skew.abs() > NOTED_SKEW) {
         note(Subject::Clock, format!("its clock is {:.1} s {} the controller's", skew.abs(), direction(skew)));
@@ -202,10 +205,11 @@ pub(crate) fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
         failed(Subject::Privilege, "the user who logs in is not root".to_owned(), Some(hint));
     }
     if !facts.missing.is_empty() {
-        failed(Subject::Commands, format!("commands are missing: {}", facts.missing.join(", ")), None);
+        let hint = install_hint(facts.installer.as_deref(), facts.missing.iter().map(String::as_str));
+        failed(Subject::Commands, format!("commands are missing: {}", facts.missing.join(", ")), Some(&hint));
     }
     for path in &facts.read_only {
-        failed(Subject::Writing, format!("`{path}` cannot be written"), None);
+        failed(Subject::Writing, format!("`{path}` cannot be written"), Some(&read_only_hint(host, path)));
     }
     if let Some(drop_in) = &facts.replaces {
         let message = format!("`{drop_in}` has systemd start another program instead of the member's");

@@ -9,3 +9,4 @@ pub(super) mod health;
 pub(super) mod marked_removed;
 pub(super) mod objection;
 pub(super) mod preflight;
+pub(super) mod surroundings;

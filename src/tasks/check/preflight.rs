@@ -1,14 +1,15 @@
 //! `preflight`: checks that the host can run a member, and has no foreign data.
 
 use super::fitness::{
-    Objection, WAL_SPACE, behind, data_problems, notes, quota_below_database, unfit, version_objection,
+    Objection, WAL_SPACE, Weight, behind, data_problems, inabilities, notes, quota_below_database, unfit,
+    version_objection,
 };
 use super::foreign::{foreign, occupant};
 use crate::cluster::bootstrap::DataProblem;
 use crate::cluster::health::ClusterHealth;
 use crate::cluster::{HostNode, MemberState, Needs};
 use crate::fleet::TaskError;
-use crate::host::OLD_DATA;
+use crate::host::{Inabilities, OLD_DATA};
 use crate::report::human_bytes;
 use crate::tasks::membership::remove_member::unusable;
 use crate::tasks::{Decision, HostTask, ObservedIn, Waiting, check::marked_removed};
@@ -30,7 +31,8 @@ impl HostTask for Preflight {
     }
 
     fn probe(&self, node: &HostNode<'_>) -> Option<String> {
-        marked_removed::probe(node)
+        // A host that has our unit was tried before.
+        marked_removed::probe(node).or_else(|| node.facts.unit_text.is_none().then(Inabilities::script))
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
@@ -56,7 +58,7 @@ impl HostTask for Preflight {
         let change =
             version_objection(node).or_else(|| quota_below_database(node)).or_else(|| marked_removed::objection(node));
         refuse(change.into_iter().collect(), ExitStatus::Refused)?;
-        refuse(unfit(node), ExitStatus::Failed)?;
+        refuse(unfit(node).into_iter().chain(tried(node, Weight::Failed)).collect(), ExitStatus::Failed)?;
         refuse(foreign(node.host, node.facts), ExitStatus::Refused)?;
         Ok(match behind(node.cluster) {
             Some(reason) => {
@@ -67,8 +69,14 @@ impl HostTask for Preflight {
     }
 
     fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
-        notes(node.host, node.facts).into_iter().map(|objection| objection.message).collect()
+        let all = notes(node.host, node.facts).into_iter().chain(tried(node, Weight::Warning));
+        all.map(|objection| objection.message).collect()
     }
+}
+
+/// The objections of this weight to what the probe has found.
+fn tried(node: &HostNode<'_>, weight: Weight) -> impl Iterator<Item = Objection> {
+    inabilities(Inabilities::of(node.probe)).into_iter().filter(move |objection| objection.weight == weight)
 }
 
 /// Fails if the host's member is down, but has its data.

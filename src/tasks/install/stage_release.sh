@@ -26,7 +26,12 @@ said=$(as_user nobody env -i timeout -k 1 "$SECONDS_AT_MOST" ./etcd --version 2>
 case $said in
   *"etcd Version: $VERSION"[!0-9]*) ;;
   *"etcd Version: "*) echo "the unpacked etcd is another version: $said" >&2; exit 1;;
-  *) echo "the unpacked etcd cannot be run: ${said:-it said nothing within $SECONDS_AT_MOST s}" >&2; exit 1;;
+  *)
+    echo "the unpacked etcd cannot be run: ${said:-it said nothing within $SECONDS_AT_MOST s}" >&2
+    if systemctl is-active --quiet fapolicyd 2>/dev/null; then
+      echo "fapolicyd runs: write \`allow perm=any all : dir=$RELEASES/\` into /etc/fapolicyd/rules.d/50-etcd.rules, and run \`fagenrules --load\`" >&2
+    fi
+    exit 1;;
 esac
 { echo "$SHA256"; stat -c '%n %s %Y %a' etcd etcdctl etcdutl 2>/dev/null || :; } >.archive
 sync $BINARIES .archive

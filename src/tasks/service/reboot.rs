@@ -3,6 +3,7 @@
 use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use crate::host::{Script, with_parameters};
+use crate::tasks::check::surroundings::unlisted_mounts;
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
@@ -108,11 +109,19 @@ impl HostTask for Reboot {
     }
 
     fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
-        if let Some((unit, Objection::TooSmall)) = objection(node) {
-            return vec![format!("the cluster of its `{unit}` has no other voter, and is down during the reboot")];
+        match node.probe {
+            Some(RECENT) => {
+                return vec!["it booted less than an hour ago, and is left out; `--all` reboots it, too".to_owned()];
+            }
+            Some(NOT_REQUIRED) => return Vec::new(),
+            _ => {}
         }
-        let recent = "it booted less than an hour ago, and is left out; `--all` reboots it, too".to_owned();
-        if node.probe == Some(RECENT) { vec![recent] } else { Vec::new() }
+        let mut warnings: Vec<String> =
+            unlisted_mounts(node.host, node.facts).into_iter().map(|one| one.message).collect();
+        if let Some((unit, Objection::TooSmall)) = objection(node) {
+            warnings.push(format!("the cluster of its `{unit}` has no other voter, and is down during the reboot"));
+        }
+        warnings
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {

@@ -93,6 +93,13 @@ pub(super) fn cases() -> Vec<Case> {
             |facts| facts.missing = vec!["tar".into(), "gzip".into()],
             "commands are missing: tar, gzip",
         ),
+        case(
+            "preflight",
+            "an mv that replaces no link",
+            Scene { probe: Some(65), ..Scene::fresh() },
+            fails("its `mv` cannot replace a link, which every change needs"),
+        ),
+        case("preflight", "an ss that closes nothing", Scene { probe: Some(66), ..Scene::fresh() }, nothing()),
         unfit("read-only places", |facts| facts.read_only = vec!["/opt/etcd".into()], "`/opt/etcd` cannot be written"),
         unfit(
             "no room for the release",
@@ -227,6 +234,12 @@ fn how_a_run_ends_and_what_to_do_next() {
         let want = match case.what {
             "no privilege" | "nobody knows who it is" => {
                 (ExitStatus::Failed, Some("log in as root, or set `become: sudo` or `become: doas`"))
+            }
+            "commands are missing" => (ExitStatus::Failed, Some("install gzip, tar on the host")),
+            "several at once" => (ExitStatus::Failed, Some("install tar on the host")),
+            "read-only places" => (ExitStatus::Failed, Some("mount it writable, or set another `paths.install`")),
+            "an mv that replaces no link" => {
+                (ExitStatus::Failed, Some("install GNU coreutils, or uutils 0.2 or later"))
             }
             "a wrong clock" => (ExitStatus::Failed, Some("set the clocks by NTP")),
             "the distribution's etcd runs"
@@ -450,5 +463,23 @@ fn the_cluster_version_is_looked_up_when_it_matters() {
         ("another minor version", Scene::deployed().wanting_version("3.6.14"), true),
     ] {
         assert_eq!(scene.cluster().has_other_minors(), want, "{what}");
+    }
+}
+
+#[test]
+fn protections_that_are_not_available_cause_warnings() {
+    let elsewhere = ["/srv/etcd", "/etc/etcd", "/var/lib/etcd", "/usr/local/bin"].map(str::to_owned);
+    let with_selinux = |scene: Scene| scene.facts(|facts| facts.selinux = true);
+    let without_ss = Scene::deployed().facts(|facts| (facts.lacks, facts.installer) = (vec!["ss"], Some("dnf".into())));
+    for (scene, want) in [
+        (Scene { probe: Some(66), ..Scene::fresh() }, Some("`ss -K` closes no connections there")),
+        (without_ss, Some("run `dnf install iproute` on the host")),
+        (with_selinux(Scene::fresh().below(elsewhere)), Some("-t bin_t '/srv/etcd/releases(/.*)?'")),
+        (with_selinux(Scene::fresh()), None),
+    ] {
+        let cluster = scene.cluster();
+        let warnings = crate::tasks::check::preflight::Preflight { replaces: false }.warnings(&scene.node(&cluster));
+        assert_eq!(warnings.len(), usize::from(want.is_some()), "{warnings:?}");
+        assert!(want.is_none_or(|want| warnings[0].contains(want)), "{warnings:?}");
     }
 }

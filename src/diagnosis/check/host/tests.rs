@@ -32,6 +32,7 @@ fn resources(host: &Host) -> Resources {
         open_files: Some(OPEN_FILES),
         zone: Some("+0000".into()),
         no_temporary: false,
+        inabilities: Default::default(),
         mounts: [&host.paths.install, &host.paths.data].map(|path| (path.clone(), mount.clone())).into(),
     }
 }
