@@ -4,6 +4,7 @@
 //! connections (`direct-tcpip`), so nothing is installed.
 
 use super::latency::{self, Latency};
+use super::names::{MISRESOLVED_HINT, misresolved};
 use crate::desired::config::listening;
 use crate::fleet::{Fleet, TaskError};
 use crate::host::{Connection, Held, HostError, HostFacts, LISTENS, Script, with_parameters};
@@ -38,10 +39,10 @@ const PAUSE: Duration = Duration::from_millis(200);
 pub struct Reach {
     /// The connections and listeners that failed, one sentence each.
     pub failures: Vec<String>,
-    /// The probes that were not possible, one sentence each.
-    pub unknown: Vec<String>,
-    /// What to do about a failure, if its cause is known.
-    pub hint: Option<&'static str>,
+    /// The probes that were not possible, and the client ports that are closed, one sentence each.
+    pub warnings: Vec<String>,
+    /// What to do about a failure.
+    pub hint: Option<String>,
 }
 
 /// What to do about [`PortState::Narrow`].
@@ -52,6 +53,12 @@ pub const NARROW_HINT: &str = "a network between the hosts, such as a VPN or VXL
 const UNRESOLVED_HINT: &str =
     "add the name to the hosts' DNS or to their /etc/hosts, or set `address` to an IP address";
 
+/// The commands that open a port in the usual firewalls.
+#[must_use]
+pub fn firewall_commands(port: u16) -> String {
+    format!("`firewall-cmd --permanent --add-port={port}/tcp && firewall-cmd --reload`, or `ufw allow {port}/tcp`")
+}
+
 impl Reach {
     /// Fails if a host does not reach another one.
     ///
@@ -61,8 +68,7 @@ impl Reach {
         if self.failures.is_empty() {
             return Ok(());
         }
-        let closed = "open the peer port between the members' hosts in the firewall, or correct `address`";
-        let (problems, hint) = (self.failures.clone(), Some(self.hint.unwrap_or(closed).to_owned()));
+        let (problems, hint) = (self.failures.clone(), self.hint.clone());
         Err(TaskError::Problems { problems, hint, exit: ExitStatus::Failed })
     }
 }
@@ -127,13 +133,16 @@ pub struct PortProbe {
     pub state: PortState,
 }
 
-/// Probes whether the hosts reach each other's peer ports.
+/// Probes whether the hosts reach each other's peer ports, which they have to, and client ports.
 pub async fn probe_peers(fleet: &Fleet) -> Reach {
     let mut reach = Reach::default();
     let hosts: Vec<&Host> = fleet.inventory.hosts.iter().collect();
-    for probe in probe_ports(fleet, &hosts, &[Port::Peer]).await {
+    let (probes, names) =
+        tokio::join!(probe_ports(fleet, &hosts, &[Port::Peer, Port::Client]), misresolved(fleet, &hosts));
+    let (peers, clients): (Vec<_>, Vec<_>) = probes.into_iter().partition(|probe| probe.port == Port::Peer);
+    for probe in &peers {
         if let PortState::Unknown(why) = &probe.state {
-            reach.unknown.push(why.clone());
+            reach.warnings.push(why.clone());
         }
         let Some(why) = probe.state.problem() else { continue };
         if probe.from == probe.to {
@@ -142,9 +151,9 @@ pub async fn probe_peers(fleet: &Fleet) -> Reach {
         }
         let (from, to) = (hosts[probe.from], hosts[probe.to]);
         if probe.state == PortState::Narrow {
-            reach.hint = Some(NARROW_HINT);
+            reach.hint = Some(NARROW_HINT.to_owned());
         } else if !resolves(fleet, from, &to.address).await {
-            reach.hint = Some(UNRESOLVED_HINT);
+            reach.hint = Some(UNRESOLVED_HINT.to_owned());
             reach.failures.push(format!("host `{}` cannot resolve the name `{}`", from.name, to.address));
             continue;
         }
@@ -157,7 +166,37 @@ pub async fn probe_peers(fleet: &Fleet) -> Reach {
             from.name, to.name, to.address, to.peer_port
         ));
     }
+    if !names.is_empty() {
+        reach.failures.splice(..0, names.into_iter().map(|(_, text)| text));
+        reach.hint = Some(MISRESOLVED_HINT.to_owned());
+    }
+    match peers.iter().find(|probe| probe.state.problem().is_some()) {
+        None => reach.warnings.extend(closed_client_ports(&hosts, &clients)),
+        Some(probe) => {
+            let commands = firewall_commands(hosts[probe.to].peer_port);
+            let closed = format!(
+                "open the peer port between the members' hosts in the firewall, or correct `address`: {commands}"
+            );
+            reach.hint.get_or_insert(closed);
+        }
+    }
     reach
+}
+
+/// A warning for each host whose client port another one does not reach. The controller would not notice: it goes through SSH.
+fn closed_client_ports(hosts: &[&Host], probes: &[PortProbe]) -> Vec<String> {
+    let warning = |(to, host): (usize, &&Host)| {
+        let is_closed = |probe: &&PortProbe| probe.to == to && probe.from != to && probe.state.problem().is_some();
+        let from = &hosts[probes.iter().find(is_closed)?.from].name;
+        Some(format!(
+            "host `{from}` does not reach the client port of `{}`. Clients may not either, and each member takes its own \
+             scheduled backups. On `{}`, run {}",
+            host.name,
+            host.name,
+            firewall_commands(host.client_port)
+        ))
+    };
+    hosts.iter().enumerate().filter_map(warning).collect()
 }
 
 /// Whether the host can resolve a name. An address needs no resolving.
@@ -242,6 +281,10 @@ async fn listen(fleet: &Fleet, host: &Host, port: u16) -> (PortState, Option<Hel
     };
     let moves = facts.unit.ready() && listens_elsewhere(host, &facts);
     match &facts.unit {
+        // The member gets another client port with its next start.
+        unit if unit.ready() && !moves && port == host.client_port && !facts.listening.contains(&port) => {
+            return unknown(format!("the member on host `{name}` does not listen there yet"));
+        }
         // The member does not use the new address yet.
         _ if moves => {}
         unit if unit.ready() => return (PortState::Open, None),

@@ -220,7 +220,7 @@ impl Sim<'_> {
         for (place, host) in self.places() {
             let machine = &site.machines[place];
             if !self.reached(place) {
-                reach.unknown.push(format!("host `{}` could not be observed", host.name));
+                reach.warnings.push(format!("host `{}` could not be observed", host.name));
             } else if machine.unit.phase == Phase::Dead || machine.stage() == Some(Stage::Ready) {
                 let cut = |(from, _): &(usize, _)| *from != place && self.reached(*from) && !site.reaches(*from, place);
                 for (_, from) in self.places().filter(cut) {

@@ -8,7 +8,7 @@ use crate::desired::unit::OPEN_FILES;
 use crate::fleet::{Fleet, TaskError};
 use crate::host::{HostFacts, Resources, sync_times};
 use crate::inventory::{Host, Inventory};
-use crate::probe::{Port, probe_and_measure};
+use crate::probe::{Port, misresolved, probe_and_measure};
 use crate::report::count;
 use crate::tasks::fitness::{inabilities, objections};
 use common::error::{Explain, line};
@@ -48,6 +48,7 @@ pub async fn check(
     let valid_from = valid_from(&fleet.inventory).await;
     progress(&format!("probing the ports of {}", count(reached.len(), "host")));
     let (probes, latencies) = probe_and_measure(fleet, &reached, &[Port::Peer, Port::Client], latency).await;
+    let names = misresolved(fleet, &reached).await;
     let releases = releases(fleet, answers.iter().flatten().map(|answer| &*answer.facts), &progress).await;
     let paths = paths::paths(&reached, &probes, &latencies);
     let timing = paths::timing(&paths, slowest_disk(hosts, &answers));
@@ -62,6 +63,8 @@ pub async fn check(
                 let check = HostCheck { host, facts: &facts, objections, resources, disk, compared, valid_from };
                 let mut findings = check.judge();
                 findings.extend(network::judge(host, &reached, &probes));
+                let own = names.iter().filter(|(asked, _)| reached[*asked].name == host.name);
+                findings.extend(own.map(|(_, problem)| network::wrong_name(problem)));
                 findings.extend(Arch::from_uname(&facts.machine).and_then(|arch| releases.get(&arch).cloned()));
                 findings
             }

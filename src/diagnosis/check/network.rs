@@ -2,7 +2,7 @@
 
 use super::finding::{Finding, Source, Verdict};
 use crate::inventory::Host;
-use crate::probe::{NARROW_HINT, Port, PortProbe, PortState};
+use crate::probe::{MISRESOLVED_HINT, NARROW_HINT, Port, PortProbe, PortState, firewall_commands};
 
 /// Judges the probes of one host. `hosts` are all probed hosts.
 pub(super) fn judge(host: &Host, hosts: &[&Host], probes: &[PortProbe]) -> Vec<Finding> {
@@ -16,6 +16,13 @@ pub(super) fn judge(host: &Host, hosts: &[&Host], probes: &[PortProbe]) -> Vec<F
         }));
     }
     findings
+}
+
+/// The finding for a name that a host resolves to the wrong machine.
+pub(super) fn wrong_name(problem: &str) -> Finding {
+    Finding::new("names", Verdict::Failed, problem)
+        .expected("each leads to its member's host", Source::ETCD_HA)
+        .hint(MISRESOLVED_HINT)
 }
 
 /// The finding if the member cannot listen on its port, or if that could not be probed.
@@ -73,7 +80,9 @@ fn reaches_others(port: Port, hosts: &[&Host], probes: &[&PortProbe]) -> Finding
     let hint = if probes.iter().any(|probe| probe.state == PortState::Narrow) {
         NARROW_HINT.to_owned()
     } else {
-        format!("open the {name} port between the hosts in the firewall, or correct `address`")
+        let closed = probes.iter().find(|probe| probe.state.problem().is_some());
+        let commands = closed.map(|probe| firewall_commands(port.of(hosts[probe.to]))).unwrap_or_default();
+        format!("open the {name} port between the hosts in the firewall, or correct `address`: {commands}")
     };
     Finding {
         hint: (verdict == Verdict::Failed).then_some(hint),

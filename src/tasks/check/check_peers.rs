@@ -18,7 +18,7 @@ impl ControllerTask for CheckPeers {
 
     async fn apply(&self, _cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
         let reach = probe_peers(fleet).await;
-        for message in &reach.unknown {
+        for message in &reach.warnings {
             fleet.warn("controller", message.clone());
         }
         reach.check()
