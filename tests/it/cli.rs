@@ -7,11 +7,13 @@
 
 mod ansible;
 mod become_password;
+mod buckets;
 mod ca_key;
 mod certs;
 mod check;
 mod completions;
 mod ctl;
+mod files;
 mod help;
 mod history;
 mod logs;

@@ -6,7 +6,7 @@
 pub mod fake;
 mod local;
 mod remote;
-mod server;
+pub mod server;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -15,6 +15,7 @@ pub struct Request {
     pub target: String,
     /// Names in lower case.
     pub headers: HashMap<String, String>,
+    pub body: Vec<u8>,
 }
 
 impl Request {
@@ -183,7 +184,12 @@ fn serve(stream: TcpStream, shared: &Shared) -> std::io::Result<()> {
         };
         headers.insert(name.to_lowercase(), value.trim().to_owned());
     }
-    let request = Request { method, target, headers };
+    if headers.contains_key("expect") {
+        reader.get_mut().write_all(b"HTTP/1.1 100 Continue\r\n\r\n")?;
+    }
+    let mut body = vec![0; headers.get("content-length").map_or(0, |length: &String| length.parse().unwrap())];
+    reader.read_exact(&mut body)?;
+    let request = Request { method, target, headers, body };
     let answer = (shared.handler)(&request);
     shared.log.lock().unwrap().push(request);
 
