@@ -40,6 +40,13 @@ pub fn releases() -> PathBuf {
     PathBuf::from(String::from_utf8_lossy(&output.stdout).trim_end())
 }
 
+/// The folder with one of the programs of `tests/lab/programs`. The first call on a machine fetches it.
+pub fn programs(name: &str) -> PathBuf {
+    let output = script("programs").arg(name).output().expect("tests/lab/programs cannot be run");
+    assert!(output.status.success(), "tests/lab/programs failed: {}", String::from_utf8_lossy(&output.stderr));
+    PathBuf::from(String::from_utf8_lossy(&output.stdout).trim_end())
+}
+
 /// The URL template of a release in a folder like [`releases`].
 pub fn release_url(folder: &Path) -> String {
     format!("file://{}/v{{version}}/etcd-v{{version}}-linux-{{arch}}.tar.gz", folder.display())

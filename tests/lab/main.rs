@@ -13,6 +13,7 @@
 mod authentication;
 mod backups;
 mod broken;
+mod buckets;
 mod certs;
 mod change;
 mod check;
@@ -68,6 +69,7 @@ mod sources;
 mod status;
 mod surroundings;
 mod terminal;
+mod unlike;
 mod upgrades;
 mod usage;
 mod waiting;
@@ -102,11 +104,14 @@ fn main() -> ExitCode {
         soak::a_killed_restore_undo_or_recovery_loses_only_what_it_must,
         repair::what_repair_says_leads_to_a_healthy_cluster,
         repair::repair_leaves_the_pending_changes_of_the_inventory_to_deploy,
+        unlike::a_cluster_of_unlike_hosts_goes_through_its_whole_life,
         backups::a_backup_is_proven_and_a_bad_one_is_refused,
         retention::the_last_good_backup_outlives_damage_wipes_and_wrong_keys,
         hashes::our_hash_is_that_of_etcd,
         usage::the_shares_follow_writes_and_a_compaction,
         backups::backups_reach_s3_and_ssh_targets_that_restart,
+        buckets::s3s_fs_keeps_backups_in_parts,
+        buckets::rclone_keeps_backups_in_parts,
         schedule::an_accepted_schedule_produces_backups,
         schedule::repairs_set_up_the_timer_despite_a_broken_target,
         layout1::a_cluster_is_read_and_moved_with_one_restart_each,

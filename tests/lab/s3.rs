@@ -1,5 +1,6 @@
-//! An S3 server for a lab: `s3s-fs`, with TLS by `socat`.
+//! An S3 server for a lab: `s3s-fs` or `rclone serve s3`, with TLS by `socat`.
 
+use crate::fixture::programs;
 use crate::site::{Site, shell};
 use crate::waiting::eventually;
 use std::net::{TcpListener, TcpStream};
@@ -8,9 +9,16 @@ use std::time::Duration;
 
 pub const SECRET: &str = "wJalrXUtnFEMI-of-the-lab";
 
+#[derive(Clone, Copy)]
+pub enum Kind {
+    S3sFs,
+    Rclone,
+}
+
 /// The server. Its bucket `backups` is the site's folder `s3/backups`, `s3.pem` is its CA, and `s3.env` has the credentials.
 pub struct S3<'a> {
     site: &'a Site,
+    kind: Kind,
     address: String,
     /// Without TLS, and with it.
     ports: [u16; 2],
@@ -19,6 +27,10 @@ pub struct S3<'a> {
 
 impl<'a> S3<'a> {
     pub fn up(site: &'a Site) -> Self {
+        Self::of_kind(site, Kind::S3sFs)
+    }
+
+    pub fn of_kind(site: &'a Site, kind: Kind) -> Self {
         let address = format!("10.19.{}.1", site.lab.id());
         let new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes";
         let certificates = format!(
@@ -33,7 +45,7 @@ impl<'a> S3<'a> {
         // Below the ports that the kernel gives to clients, so that they are still free after a restart.
         let mut free = (9000..9100).filter(|port| TcpListener::bind((address.as_str(), *port)).is_ok());
         let ports = [free.next().unwrap(), free.next().unwrap()];
-        let mut server = Self { site, address, ports, processes: Vec::new() };
+        let mut server = Self { site, kind, address, ports, processes: Vec::new() };
         server.start();
         server
     }
@@ -42,10 +54,31 @@ impl<'a> S3<'a> {
         format!("https://{}:{}", self.address, self.ports[1])
     }
 
+    /// The keys of a target in the inventory, for a folder in the bucket.
+    pub fn target(&self, folder: &str) -> String {
+        format!(
+            "to: 's3://backups/{folder}', endpoint: '{}', ca: s3.pem, part_size: 5MiB, credentials: {{ file: s3.env }}, \
+             member_credentials: {{ file: s3.env }}",
+            self.endpoint()
+        )
+    }
+
     pub fn start(&mut self) {
         let (address, [plain, tls]) = (self.address.as_str(), self.ports);
+        let (server, words) = match self.kind {
+            Kind::S3sFs => (
+                "s3s-fs".to_owned(),
+                format!("--host {address} --port {plain} --access-key lab --secret-key {SECRET} s3"),
+            ),
+            Kind::Rclone => (
+                programs("rclone").join("bin/rclone").display().to_string(),
+                format!(
+                    "serve s3 --config /dev/null --cache-dir rclone --addr {address}:{plain} --auth-key lab,{SECRET} s3"
+                ),
+            ),
+        };
         for (program, port, words) in [
-            ("s3s-fs", plain, format!("--host {address} --port {plain} --access-key lab --secret-key {SECRET} s3")),
+            (&*server, plain, words),
             (
                 "socat",
                 tls,

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 /// What CI may skip, as tests print it after `skipped: `. With `LAB_RELEASES`, it has to have the releases.
 const RELEASE_SKIPS: [&str; 2] = ["there is no release of etcd 3.6", "there is no release of etcd 3.7"];
-const OTHER_SKIPS: [&str; 2] = ["Debian no longer has etcd 3.5.30", "there is no loop device"];
+const OTHER_SKIPS: [&str; 3] =
+    ["Debian no longer has etcd 3.5.30", "there is no loop device", "there is no micromamba"];
 
 fn is_set(variable: &str) -> bool {
     std::env::var_os(variable).is_some_and(|value| !value.is_empty())
