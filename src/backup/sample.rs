@@ -1,7 +1,7 @@
 //! Finds the newest backups in a bucket without a request for each manifest.
 
 use super::catalog::{Listing, Stored, manifest_of, time_in_name};
-use super::manifest::manifest_name;
+use super::manifest::{ENCRYPTED, manifest_name};
 use super::session::Backups;
 use super::store::Store;
 use crate::fleet::TaskError;
@@ -17,8 +17,8 @@ const NEWEST: usize = 4;
 
 /// The positions to read next in a series of `length` backups, the newest first.
 ///
-/// After the newest ones, the distances double, so that a loss of data shows however long ago it was. A bisection then finds the last
-/// backup before it.
+/// After the newest ones, the distances double. A loss of data shows however long ago it was, unless the data existed only between two
+/// samples. A bisection then finds the last backup before it.
 fn to_read(length: usize, known: &BTreeMap<usize, Point>) -> BTreeSet<usize> {
     if known.is_empty() {
         let is_sample = |at: &usize| length <= MAX_READ || *at < NEWEST || at.is_power_of_two() || at + 1 == length;
@@ -46,7 +46,9 @@ impl Backups<'_> {
         }
         // The files of each backup, by its time. All without a time in their names are read, since they may be the newest.
         let mut series = BTreeMap::<_, BTreeMap<String, u64>>::new();
-        for (file, size) in all {
+        // People keep other files beside backups, such as checksums and compressed copies.
+        let is_ours = |file: &str| file.ends_with(".json") || file.trim_end_matches(ENCRYPTED).ends_with(".db");
+        for (file, size) in all.into_iter().filter(|(file, _)| is_ours(file)) {
             let manifest = manifest_of(&file);
             let name = format!("{}.db", manifest.trim_end_matches(".json"));
             let time = match time_in_name(&name) {

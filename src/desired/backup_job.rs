@@ -58,10 +58,13 @@ impl BackupJob {
                     }
                     // The job must not depend on the environment of the controller that installs it.
                     let region = bucket.region.as_deref().unwrap_or(DEFAULT_REGION);
-                    let follow = if bucket.region.is_none() { "yes" } else { "" };
+                    let yes = |is: bool| if is { "yes" } else { "" };
+                    let (follow, role) = (yes(bucket.region.is_none()), yes(*login == Login::InstanceRole));
                     let (url, part) = (quote(&bucket.url(region)?), bucket.part_size());
-                    let send =
-                        format!(r#"URL={url} REGION={} FOLLOW={follow} PART={part}; "${{action}}_s3""#, quote(region));
+                    let send = format!(
+                        r#"URL={url} REGION={} FOLLOW={follow} ROLE={role} PART={part}; "${{action}}_s3""#,
+                        quote(region)
+                    );
                     if let Some(path) = &bucket.ca {
                         add("ca.pem", read(path)?);
                         format!("export CURL_CA_BUNDLE=\"$JOB/{number}.ca.pem\"; {send}")

@@ -42,31 +42,30 @@ impl Keys {
     /// # Errors
     /// The source cannot be read, or has no credentials.
     pub fn load(&self) -> Result<Credentials, StorageError> {
-        self.load_with(&variable)
+        self.load_profile(Some(&self.profile_name(&variable)))
     }
 
-    /// Reads them for other machines, which must not get those of the profile that this one happens to use.
+    /// Reads them for other machines. They get the written profile or the first one, and not the one that this machine uses.
     ///
     /// # Errors
     /// As [`Keys::load`].
     pub fn load_for_others(&self) -> Result<Credentials, StorageError> {
-        self.load_with(&|name| variable(name).filter(|_| name != "AWS_PROFILE"))
+        self.load_profile(self.profile.as_deref())
     }
 
     pub(crate) fn profile_name(&self, variables: Variables<'_>) -> String {
         self.profile.clone().or_else(|| variables("AWS_PROFILE")).unwrap_or_else(|| DEFAULT.to_owned())
     }
 
-    fn load_with(&self, variables: Variables<'_>) -> Result<Credentials, StorageError> {
-        let name = self.profile_name(variables);
-        let Some(source) = &self.source else { return self.of_user(&name, variables) };
-        self.in_text(&source.read()?, &name).ok_or_else(|| {
+    fn load_profile(&self, name: Option<&str>) -> Result<Credentials, StorageError> {
+        let Some(source) = &self.source else { return self.of_user(name.unwrap_or(DEFAULT)) };
+        self.in_text(&source.read()?, name).ok_or_else(|| {
             let profile = self.profile.as_ref().map(|name| format!("the profile `{name}` in "));
             StorageError::NoCredentials(format!("{}{source}", profile.unwrap_or_default()))
         })
     }
 
-    fn in_text(&self, text: &str, name: &str) -> Option<Credentials> {
+    fn in_text(&self, text: &str, name: Option<&str>) -> Option<Credentials> {
         if let Ok(json) = serde_json::from_str::<BTreeMap<String, serde_json::Value>>(text) {
             return Credentials::find(|_, field| Some(json.get(field)?.as_str()?.to_owned()));
         }
@@ -74,20 +73,20 @@ impl Keys {
         let named = |name: &str| profiles.iter().find(|(other, _)| other == name);
         // `AWS_PROFILE` may be meant for another file.
         let other = || named(DEFAULT).or(profiles.first()).filter(|_| self.profile.is_none());
-        Credentials::in_profile(&named(name).or_else(other)?.1)
+        Credentials::in_profile(&name.map_or(profiles.first(), |name| named(name).or_else(other))?.1)
     }
 
-    fn of_user(&self, name: &str, variables: Variables<'_>) -> Result<Credentials, StorageError> {
-        if let Some(found) = Credentials::find(|name, _| variables(name)).filter(|_| self.profile.is_none()) {
+    fn of_user(&self, name: &str) -> Result<Credentials, StorageError> {
+        if let Some(found) = Credentials::find(|name, _| variable(name)).filter(|_| self.profile.is_none()) {
             return Ok(found);
         }
-        let profile = profiles::shared(name, variables);
+        let profile = profiles::shared(name);
         // Any keys beside a role only serve to assume it.
         if ["role_arn", "sso_session", "sso_start_url"].iter().any(|key| profile.contains_key(*key)) {
             return Err(StorageError::IndirectProfile(name.to_owned()));
         }
         let found = match (Credentials::in_profile(&profile), profile.get("credential_process")) {
-            (None, Some(command)) => self.in_text(&SecretSource::Command(command.to_string()).read()?, name),
+            (None, Some(command)) => self.in_text(&SecretSource::Command(command.to_string()).read()?, None),
             (found, _) => found,
         };
         let is_chosen = self.profile.is_some() || name != DEFAULT;
@@ -133,7 +132,7 @@ mod tests {
             (r#"{"AccessKeyId": "k", "SecretAccessKey": "s\"\nurl = x"}"#, None),
             ("AWS_ACCESS_KEY_ID=k", None),
         ] {
-            assert_eq!(Keys::default().in_text(text, DEFAULT).map(words).as_deref(), want, "{text}");
+            assert_eq!(Keys::default().in_text(text, Some(DEFAULT)).map(words).as_deref(), want, "{text}");
         }
     }
 
@@ -156,7 +155,8 @@ mod tests {
         ] {
             let keys = Keys { source: None, profile: written.map(str::to_owned) };
             let name = keys.profile_name(&|_| of_environment.map(str::to_owned));
-            assert_eq!(keys.in_text(&text, &name).map(words).as_deref(), want, "{written:?} {of_environment:?}");
+            assert_eq!(keys.in_text(&text, Some(&name)).map(words).as_deref(), want, "{written:?} {of_environment:?}");
         }
+        assert_eq!(Keys::default().in_text(&text, None).map(words).as_deref(), Some("f s "), "for the members");
     }
 }

@@ -17,7 +17,7 @@ pub enum StorageError {
     Settings(String),
     #[error("the bucket is in the region `{0}`")]
     WrongRegion(String),
-    #[error("the connection timed out")]
+    #[error("connecting timed out")]
     Timeout,
     #[error("the connection failed: {why}")]
     Network { why: String, temporary: bool },

@@ -35,11 +35,11 @@ pub(crate) fn parse(text: &str) -> Vec<(String, Profile)> {
 }
 
 /// A profile in the user's two files. It is empty if they do not have it, or cannot be read.
-pub(crate) fn shared(name: &str, variables: Variables<'_>) -> Profile {
+pub(crate) fn shared(name: &str) -> Profile {
     let mut merged = Profile::new();
-    for (variable, file) in [("AWS_CONFIG_FILE", "config"), ("AWS_SHARED_CREDENTIALS_FILE", "credentials")] {
-        let usual = || Some(PathBuf::from(variables("HOME")?).join(".aws").join(file));
-        let text = variables(variable).map(PathBuf::from).or_else(usual).map(|path| SecretSource::File(path).read());
+    for (other_place, file) in [("AWS_CONFIG_FILE", "config"), ("AWS_SHARED_CREDENTIALS_FILE", "credentials")] {
+        let usual = || Some(PathBuf::from(variable("HOME")?).join(".aws").join(file));
+        let text = variable(other_place).map(PathBuf::from).or_else(usual).map(|path| SecretSource::File(path).read());
         let profiles = text.and_then(Result::ok).map(|text| parse(&text)).unwrap_or_default();
         merged.extend(profiles.into_iter().filter(|(other, _)| other == name).flat_map(|(_, profile)| profile));
     }

@@ -3,7 +3,7 @@
 use crate::credentials::{Credentials, Login};
 use crate::error::StorageError;
 use crate::profiles::variable;
-use crate::settings::BucketSettings;
+use crate::settings::{BucketSettings, DEFAULT_REGION};
 use crate::transport::{AT_ONCE, Transport, cause};
 use futures::{StreamExt as _, TryStreamExt as _};
 use object_store::aws::{AmazonS3, AmazonS3Builder};
@@ -11,7 +11,7 @@ use object_store::list::{PaginatedListOptions, PaginatedListStore as _};
 use object_store::multipart::MultipartStore as _;
 use object_store::path::Path as Object;
 use object_store::{BackoffConfig, MultipartId, ObjectStoreExt as _, PutPayload, RetryConfig};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
@@ -35,6 +35,8 @@ pub struct Bucket {
     builder: AmazonS3Builder,
     transport: Transport,
     store: RefCell<AmazonS3>,
+    /// Whether the settings have the region, or the server has accepted one.
+    has_region: Cell<bool>,
 }
 
 fn in_region(
@@ -70,7 +72,7 @@ impl Bucket {
         }
         let transport = Transport::new(settings.ca.as_deref(), settings.first_region(), retries)?;
         let store = in_region(settings, &builder, transport.clone())?.into();
-        Ok(Self { settings: settings.clone(), builder, transport, store })
+        Ok(Self { settings: settings.clone(), builder, transport, store, has_region: settings.region.is_some().into() })
     }
 
     /// The names of the files that begin with a text, with their sizes in bytes.
@@ -174,19 +176,29 @@ impl Bucket {
             .map_err(|_| StorageError::Settings("that is no valid name for a file in a bucket".to_owned()))
     }
 
-    /// Sends a request. Unless the settings have a region, it follows the server to that of the bucket.
+    /// Sends a request. Unless the settings have a region, it looks for that of the bucket.
     async fn call<T>(&self, request: impl AsyncFn(AmazonS3) -> object_store::Result<T>) -> Result<T, StorageError> {
-        let store = self.store.borrow().clone();
-        match request(store).await.map_err(cause) {
-            Err(StorageError::WrongRegion(region)) if self.settings.region.is_none() => {
-                let mut transport = self.transport.clone();
-                transport.region = region;
-                let store = in_region(&self.settings, &self.builder, transport)?;
-                self.store.replace(store.clone());
-                request(store).await.map_err(cause)
+        let (store, is_settled) = (self.store.borrow().clone(), self.has_region.get());
+        let answer = request(store).await.map_err(cause);
+        // The region of the environment may be meant for AWS, and not for this server.
+        let may_be_foreign = self.settings.endpoint.is_some() && self.transport.region != DEFAULT_REGION;
+        let region = match &answer {
+            Err(StorageError::WrongRegion(region)) if !is_settled => region.clone(),
+            Err(StorageError::Status { status: 400 | 403, .. }) if !is_settled && may_be_foreign => {
+                DEFAULT_REGION.to_owned()
             }
-            answer => answer,
-        }
+            _ => {
+                self.has_region.set(self.has_region.get() || answer.is_ok());
+                return answer;
+            }
+        };
+        let mut transport = self.transport.clone();
+        transport.region = region;
+        let store = in_region(&self.settings, &self.builder, transport)?;
+        let answer = request(store.clone()).await.map_err(cause)?;
+        self.store.replace(store);
+        self.has_region.set(true);
+        Ok(answer)
     }
 }
 

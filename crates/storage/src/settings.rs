@@ -40,7 +40,7 @@ impl BucketSettings {
                 Login::Keys(keys) => keys.profile_name(&variable),
                 Login::InstanceRole => Keys::default().profile_name(&variable),
             };
-            profiles::shared(&name, &variable).get("region").map(|region| region.to_string())
+            profiles::shared(&name).get("region").map(|region| region.to_string())
         };
         let usual = || variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION")).or_else(of_profile);
         let region = self.region.clone().or_else(|| usual().filter(|region| is_region(region)));

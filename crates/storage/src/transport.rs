@@ -23,7 +23,7 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::task::spawn_blocking;
 use ureq::http::{HeaderName, HeaderValue, Method, Request, Response};
 use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
-use ureq::{Agent, Body, BodyReader, Proxy};
+use ureq::{Agent, Body, BodyReader, Proxy, Timeout};
 
 /// The time limit for connecting, and for each read and write.
 const LIMIT: Option<Duration> = Some(Duration::from_secs(30));
@@ -41,6 +41,13 @@ pub(crate) struct Transport {
     pub region: String,
     /// Gets each failure after which a request is repeated, as a rule.
     retries: UnboundedSender<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Download,
+    Listing,
+    Change,
 }
 
 fn roots(ca: Option<&Path>) -> Result<RootCerts, StorageError> {
@@ -69,7 +76,11 @@ impl Transport {
         let is_metadata = request.headers().keys().any(|name| name.as_str().starts_with("x-aws-ec2-metadata-"));
         let is_direct =
             is_metadata || no_proxy::covers(&no_proxy::from_env(), request.uri().host().unwrap_or_default());
-        let is_download = request.method() == Method::GET && request.uri().query().is_none();
+        let kind = match (request.method() == Method::GET, request.uri().query()) {
+            (true, None) => Kind::Download,
+            (true, Some(_)) => Kind::Listing,
+            (false, _) => Kind::Change,
+        };
         let has_body = [Method::PUT, Method::POST].contains(request.method());
         if has_body {
             // This is the one checksum that nearly all servers verify, and an object lock requires it.
@@ -81,18 +92,21 @@ impl Transport {
         let configured = configured.proxy(Proxy::try_from_env().filter(|_| !is_direct));
         let request = configured.timeout_connect(if is_metadata { METADATA_LIMIT } else { LIMIT }).build();
         let sent = if has_body { self.agent.run(request.map(|()| &body[..])) } else { self.agent.run(request) };
-        let answer = sent.map_err(network).and_then(|response| self.receive(response, is_download));
+        let answer = sent.map_err(network).and_then(|response| self.receive(response, kind));
         answer.map_err(|error| if is_metadata { StorageError::NoRole(error.to_string()) } else { error })
     }
 
-    fn receive(&self, response: Response<Body>, is_download: bool) -> Result<HttpResponse, StorageError> {
-        let (head, mut body) = response.into_parts();
-        if head.status.is_success() && is_download {
+    fn receive(&self, response: Response<Body>, kind: Kind) -> Result<HttpResponse, StorageError> {
+        let (mut head, mut body) = response.into_parts();
+        if head.status.is_success() && kind == Kind::Download {
+            // `object_store` requires a length, which a proxy may drop. The callers know the size.
+            head.headers.entry("content-length").or_insert(HeaderValue::from(i64::MAX));
             return Ok(Response::from_parts(head, streamed(body.into_reader())));
         }
         let body = body.read_to_vec().map_err(network)?;
         let text = String::from_utf8_lossy(&body);
         let status = match (head.status.as_u16(), element(&text, "Code")) {
+            (200..300, None) if kind == Kind::Listing && !is_listing(&text) => return Err(StorageError::NotS3),
             (200..300, None) => return Ok(Response::from_parts(head, body.into())),
             // The end of an upload can fail after the server has sent status 200.
             (200..300, Some(_)) => 500,
@@ -147,6 +161,13 @@ fn streamed(reader: BodyReader<'static>) -> HttpResponseBody {
     HttpResponseBody::new(StreamBody::new(futures::stream::try_unfold(reader, next)))
 }
 
+/// Whether an answer is a page of a listing that says how to go on. `object_store` takes any XML for an empty bucket.
+fn is_listing(xml: &str) -> bool {
+    let is_cut =
+        element(xml, "IsTruncated") == Some("true") && element(xml, "NextContinuationToken").is_none_or(str::is_empty);
+    (xml.contains("<ListBucket") || xml.contains("<ListObjects") || xml.contains("<Contents>")) && !is_cut
+}
+
 /// The text of the first element with this name.
 fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
     xml.split_once(&format!("<{name}>"))?.1.split('<').next()
@@ -156,8 +177,8 @@ fn network(error: ureq::Error) -> StorageError {
     let (why, temporary) = match error {
         // rustls reports a bad certificate as invalid data.
         ureq::Error::Io(error) => (error.to_string(), error.kind() != ErrorKind::InvalidData),
-        ureq::Error::Timeout(_) => return StorageError::Timeout,
-        ureq::Error::ConnectionFailed => (error.to_string(), true),
+        ureq::Error::Timeout(Timeout::Resolve | Timeout::Connect) => return StorageError::Timeout,
+        ureq::Error::Timeout(_) | ureq::Error::ConnectionFailed => (error.to_string(), true),
         ureq::Error::BadUri(_) => ("the URL is invalid".to_owned(), false),
         error => (error.to_string(), false),
     };

@@ -64,9 +64,15 @@ impl Target {
 
     /// The same for a command that only reads these backups. It needs no inventory for files of this machine, or in a bucket.
     pub fn load_for<'a>(&self, backups: impl IntoIterator<Item = Option<&'a str>>) -> Result<Inventory, Error> {
-        let stands_alone = |name: &str| name != LATEST && (name.starts_with("s3://") || Path::new(name).exists());
-        let is_alone = backups.into_iter().all(|name| name.is_some_and(stands_alone));
-        if is_alone && self.path().is_err() { Ok(Inventory::without_cluster()?) } else { self.load() }
+        let Err(lack) = self.path() else { return self.load() };
+        // One of several inventories may say where the bucket is.
+        let is_bucket = |name: &str| name.starts_with("s3://") && matches!(lack, NoInventory::Missing);
+        let stands_alone = |name: &str| name != LATEST && (is_bucket(name) || Path::new(name).exists());
+        if backups.into_iter().all(|name| name.is_some_and(stands_alone)) {
+            Ok(Inventory::without_cluster()?)
+        } else {
+            self.load()
+        }
     }
 }
 

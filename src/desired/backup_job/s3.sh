@@ -3,7 +3,7 @@
 # signs the wrong body. Secrets only pass through variables, built-in commands and pipes.
 #
 # URL is the folder in the bucket, REGION its region, and PART the size of a part in bytes. If FOLLOW is set, the server may name
-# another region.
+# another region. If ROLE is set, the credentials are those of the instance.
 
 # The status of a request that may work the next time.
 AGAIN=75
@@ -48,9 +48,10 @@ metadata() {
     curl -q --config - --silent --fail --noproxy '*' --max-time 5 "$@" "${service%/}/latest/$what"
 }
 
-# Sets the credentials. Without a file, they are those of the instance's role, which change every few hours.
+# Sets the credentials. Those of a role change every few hours.
 log_in() {
-  if [ -e "$JOB/$NUMBER.s3" ]; then
+  if [ -z "$ROLE" ]; then
+    if [ ! -r "$JOB/$NUMBER.s3" ]; then why="its credentials are gone"; return 1; fi
     { read -r access_key; read -r secret_key; read -r token; } <"$JOB/$NUMBER.s3"
     return
   fi
@@ -85,24 +86,28 @@ x-amz-date:$time"
     sed 's/:/: /; s/.*/header = "&"/'
 }
 
-# send_once METHOD NAME QUERY BODY...: sets `answer`, and `why` if it fails.
+# send_once METHOD NAME QUERY BODY...: sets `answer`, and `why` if it fails. If `expected` is set, the body must have so many bytes.
 send_once() {
   log_in || return
   options=$(signed_headers "$@") method=$1 address=$URL$2${3:+?$3} result=0
   shift 3
   answer=$(printf '%s\n' "$options" | {
     "$@" | curl -q --config /dev/fd/5 --silent --show-error --include --globoff --connect-timeout 30 --speed-time 30 \
-      --request "$method" --data-binary @- --write-out '\n%{http_code}' "$address"
+      --request "$method" --data-binary @- --write-out '\n%{size_upload} %{http_code}' "$address"
   } 5<&0 2>&1) || result=$?
   if [ "$result" != 0 ]; then
     why=$(printf '%s\n' "$answer" | grep -a -o -m 1 'curl: .*\|curl.* not found') || why="curl ended with status $result"
-    # The connection broke.
-    case $result in 18|52|55|56) return "$AGAIN";; *) return 1;; esac
+    # The connection broke. Within an upload, a new connection and a time-out are also worth more than a new beginning.
+    case $result:$address in 16:*|18:*|5[256]:*|92:*|7:*uploadId=*|28:*uploadId=*|35:*uploadId=*) return "$AGAIN";; *) return 1;; esac
   fi
   status=${answer##*[!0-9]} code=$(element Code | tr -cd 'A-Za-z0-9' | head -c 60)
   why="it answered with HTTP status $status $code"
   case $status:$code in
-    2??:) return 0;;
+    2??:)
+      # A pipe hides the failure of the command that reads the file.
+      sent=${answer% *} why="the file could not be read to its end"
+      [ "${sent##*[!0-9]}" = "${expected:-${sent##*[!0-9]}}" ]
+      return;;
     # The end of an upload can fail after the server has sent status 200.
     2??:*|408:*|429:*|500:*|50[234]:*|*:RequestTimeout|*:IncompleteBody|*:BadDigest|*:OperationAborted) return "$AGAIN";;
   esac
@@ -131,17 +136,19 @@ part() { dd if="$1" bs="$PART" skip=$(($2 - 1)) count=1 iflag=fullblock 2>/dev/n
 put_parts() {
   count=0 parts=
   while [ $((count * PART)) -lt "$3" ]; do
-    count=$((count + 1))
+    expected=$(($3 - count * PART)) count=$((count + 1))
+    if [ "$expected" -gt "$PART" ]; then expected=$PART; fi
     request PUT "$1" "partNumber=$count&uploadId=$4" part "$2" "$count" || return
     parts="$parts<Part><PartNumber>$count</PartNumber><ETag>$(header etag)</ETag></Part>"
   done
+  expected=
   request POST "$1" "uploadId=$4" printf '<CompleteMultipartUpload>%s</CompleteMultipartUpload>' "$parts"
 }
 
 # put_s3 NAME PATH
 put_s3() {
-  size=$(stat -L -c %s "$2") || return
-  if [ "$size" -le "$PART" ]; then request PUT "$1" '' cat "$2"; return; fi
+  size=$(stat -L -c %s "$2") expected='' || return
+  if [ "$size" -le "$PART" ]; then expected=$size; request PUT "$1" '' cat "$2"; return; fi
   # An upload has 10,000 parts at most.
   if [ "$size" -gt $((PART * 10000)) ]; then PART=$((size / 10000 + 1)); fi
   request POST "$1" uploads= : || return
@@ -155,6 +162,7 @@ put_s3() {
 
 # Credentials that can only add leave this small object behind.
 try_s3() {
+  expected=
   request PUT "$CLUSTER-$MEMBER.trial" '' echo "etcd-ha tried whether this member can store backups here." || return
   send_once DELETE "$CLUSTER-$MEMBER.trial" '' : || :
 }

@@ -47,7 +47,7 @@ fn bucket(count: usize, keys: impl Fn(usize) -> u64) -> impl Fn(&Request) -> Ans
         let from: usize = token.map_or(0, |token| token.parse().unwrap());
         let mut xml = r#"<ListBucketResult xmlns="http://doc.s3.amazonaws.com/2006-03-01">"#.to_owned();
         for (time, name) in names.iter().skip(from).take(500) {
-            for (end, size) in [("db", SNAPSHOT.len()), ("json", 300)] {
+            for (end, size) in [("db", SNAPSHOT.len()), ("db.sha256", 64), ("json", 300)] {
                 xml += &format!(
                     "<Contents><Key>{name}.{end}</Key><Size>{size}</Size><LastModified>{time}</LastModified></Contents>"
                 );
@@ -120,6 +120,31 @@ fn a_failed_request_is_repeated_and_an_archived_manifest_hides_nothing() {
     assert_eq!(desk.run("backup get latest key2").stdout, "value 2");
     let archived = desk.run(&format!("backup get {}.db key2", backup(0).1));
     assert!(archived.stderr.contains("the file is archived") && !archived.stderr.contains("hunter2"), "{archived:?}");
+}
+
+#[test]
+fn odd_servers_are_understood_or_refused() {
+    let whole = bucket(1, |_| 5);
+    let without_regions_and_lengths = Server::start(move |request| match signer(request).1 {
+        "us-east-1" => whole(request).header("content-length", ""),
+        _ => error(400, "InvalidRegionName"),
+    });
+    let said =
+        desk(&without_regions_and_lengths, KEYS).run_with("backup get latest key2", &[("AWS_REGION", "eu-west-1")]);
+    assert_eq!(said.stdout, "value 2", "{said:?}");
+    for page in ["<html>Log in</html>", "<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>"] {
+        let server = Server::start(|_| Answer::whole(page.as_bytes()));
+        let said = desk(&server, KEYS).run("backup list");
+        assert!(said.status == 1 && said.stderr.contains("not one of S3"), "{said:?}");
+    }
+}
+
+#[test]
+fn a_member_does_not_count_a_file_that_it_could_not_read() {
+    let server = Server::start(uploads);
+    let desk = desk(&server, KEYS);
+    std::fs::create_dir_all(desk.path("file/which-is-a-folder")).unwrap();
+    assert!(upload_as_member(&desk, "sh", "").unwrap_err().contains("could not be read"));
 }
 
 #[test]

@@ -198,7 +198,8 @@ fn serve(stream: TcpStream, shared: &Shared) -> std::io::Result<()> {
     if !answer.headers.iter().any(|(name, _)| *name == "content-length") {
         head.push_str(&format!("content-length: {}\r\n", answer.body.len()));
     }
-    for (name, value) in &answer.headers {
+    // An empty one is left out.
+    for (name, value) in answer.headers.iter().filter(|(_, value)| !value.is_empty()) {
         head.push_str(&format!("{name}: {value}\r\n"));
     }
     head.push_str("\r\n");
