@@ -28,7 +28,7 @@ fn each_form_is_recognized_by_its_content() {
         ("gzip s.db; zip -q - s.db.gz | cat >a.zip", "a.zip", false),
         ("zip -qr a.zip data", "a.zip", true),
         ("tar -czf a.tgz -C data member", "a.tgz", true),
-        ("truncate -s 1M data/member/snap/db; tar -S --zstd -cf a data s.db", "a", true),
+        ("truncate -s 1M data/member/snap/db; tar -S --zstd -cf a data", "a", true),
     ] {
         let desk = desk_after(script);
         let said = desk.run(&format!("backup get {name} key2"));

@@ -5,10 +5,12 @@ use super::bolt;
 use super::contents::{CHECKSUM, SECTOR, add_checksum};
 use common::error::{ExitStatus, Explain};
 use common::words::quoted;
+use flate2::bufread::GzDecoder;
 use std::cell::Cell;
 use std::fs::{self, File};
-use std::io::{self, BufReader, Cursor, Read};
+use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::{Path, PathBuf};
+use zip::result::ZipError;
 
 /// How many archives and compressions may enclose the database.
 const MAX_DEPTH: usize = 4;
@@ -115,14 +117,14 @@ pub fn database_in(folder: &Path) -> Option<PathBuf> {
 /// See [`UnpackError`].
 pub fn unpack(from: &Path, to: &Path, limit: u64) -> Result<Unpacked, UnpackError> {
     let left = Cell::new(Some(limit));
-    let mut search = Search { to, left: &left, limit, found: Vec::new(), is_in_data: false };
-    let kind = search.file(from).map_err(|error| match (left.get(), error.raw_os_error()) {
+    let mut search = Search { to, left: &left, limit, found: Vec::new(), are_leftovers: true, unsupported: None };
+    search.file(from).map_err(|error| match (left.get(), error.raw_os_error()) {
         (None, _) => UnpackError::TooLarge(limit),
         (_, Some(_)) => UnpackError::Io(error),
         (_, None) => UnpackError::Damaged(error),
     })?;
-    match (search.found.len(), kind) {
-        (0, Kind::Unsupported(what)) => return Err(UnpackError::Unsupported(what)),
+    match (search.found.len(), search.unsupported) {
+        (0, Some(what)) => return Err(UnpackError::Unsupported(what)),
         (0, _) => return Err(UnpackError::NoDatabase),
         (1, _) => {}
         _ => return Err(UnpackError::Several(search.found)),
@@ -142,25 +144,32 @@ struct Search<'a> {
     limit: u64,
     /// The names of the best databases so far. The first one is written.
     found: Vec<String>,
-    /// Whether they are the current ones of data folders, which may also have older ones.
-    is_in_data: bool,
+    /// Whether they only lie in a data folder, beside its current database or without one.
+    are_leftovers: bool,
+    /// What could not be looked into.
+    unsupported: Option<&'static str>,
 }
 
 impl Search<'_> {
-    fn file(&mut self, path: &Path) -> io::Result<Kind> {
+    fn file(&mut self, path: &Path) -> io::Result<()> {
         let (kind, mut stream) = recognize(BufReader::new(File::open(path)?))?;
         if kind != Kind::Zip {
-            self.stream("", &mut stream, 0)?;
-            return Ok(kind);
+            return self.stream("", &mut stream, 0);
         }
         // Its list of files is at its end, so it cannot be read within another archive.
         let mut archive = zip::ZipArchive::new(BufReader::new(File::open(path)?))?;
         for index in 0..archive.len() {
-            let entry = archive.by_index(index)?;
+            let entry = match archive.by_index(index) {
+                Err(ZipError::UnsupportedArchive(_) | ZipError::CompressionMethodNotSupported(_)) => {
+                    self.unsupported = Some("a zip file with a password or another method than deflate");
+                    continue;
+                }
+                entry => entry?,
+            };
             let name = String::from_utf8_lossy(entry.name_raw()).replace('\\', "/");
             self.decoded(&name, entry, 0)?;
         }
-        Ok(kind)
+        Ok(())
     }
 
     fn stream(&mut self, name: &str, stream: &mut dyn Read, depth: usize) -> io::Result<()> {
@@ -168,16 +177,38 @@ impl Search<'_> {
         match kind {
             Kind::Database => self.database(name, &mut stream, depth),
             _ if depth == MAX_DEPTH => Ok(()),
-            Kind::Gzip => self.decoded(name, flate2::read::MultiGzDecoder::new(stream), depth),
-            Kind::Zstd => self.decoded(name, zstd::Decoder::new(stream)?, depth),
+            Kind::Gzip => self.decoded(name, Gzip(Some(GzDecoder::new(BufReader::new(stream)))), depth),
+            Kind::Zstd => {
+                let mut decoder = zstd::Decoder::new(stream)?;
+                // The most that `zstd --long` writes.
+                decoder.window_log_max(31)?;
+                self.decoded(name, decoder, depth)
+            }
             Kind::Tar => {
                 for entry in tar::Archive::new(stream).entries()? {
                     let mut entry = entry?;
-                    self.stream(&String::from_utf8_lossy(&entry.path_bytes()).into_owned(), &mut entry, depth + 1)?;
+                    let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
+                    self.entry(&name, &mut entry, depth + 1)?;
                 }
                 Ok(())
             }
-            Kind::Zip | Kind::Unsupported(_) | Kind::Unknown => Ok(()),
+            Kind::Unsupported(what) => {
+                self.unsupported = Some(what);
+                Ok(())
+            }
+            Kind::Zip | Kind::Unknown => Ok(()),
+        }
+    }
+
+    /// Looks into a file of a tar archive. Damage counts only if that file has a database; that of the archive shows in the next one.
+    fn entry(&mut self, name: &str, entry: &mut dyn Read, depth: usize) -> io::Result<()> {
+        if name.contains("GNUSparseFile") {
+            self.unsupported = Some("a tar file with holes in the POSIX format");
+        }
+        let before = self.found.clone();
+        match self.stream(name, entry, depth) {
+            Err(error) if self.found == before && self.left.get().is_some() && error.raw_os_error().is_none() => Ok(()),
+            result => result,
         }
     }
 
@@ -189,10 +220,11 @@ impl Search<'_> {
     }
 
     fn database(&mut self, name: &str, stream: &mut dyn Read, depth: usize) -> io::Result<()> {
-        let is_in_data = Path::new(name).ends_with(IN_DATA) || name.trim_start_matches("./") == "snap/db";
-        match (is_in_data, self.is_in_data) {
-            (false, true) => return Ok(()),
-            (true, false) => (self.found, self.is_in_data) = (Vec::new(), true),
+        let is_current = Path::new(name).ends_with(IN_DATA) || name.trim_start_matches("./") == "snap/db";
+        let is_leftover = !is_current && Path::new(name).parent().is_some_and(|folder| folder.ends_with("snap"));
+        match (is_leftover, self.are_leftovers) {
+            (true, false) => return Ok(()),
+            (false, true) => (self.found, self.are_leftovers) = (Vec::new(), false),
             _ => {}
         }
         self.found.push(name.to_owned());
@@ -206,6 +238,24 @@ impl Search<'_> {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
         Ok(())
+    }
+}
+
+/// Joined gzip files. Zeros may follow them, with which some tars fill their last block.
+struct Gzip<R>(Option<GzDecoder<R>>);
+
+impl<R: BufRead> Read for Gzip<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while let Some(decoder) = &mut self.0 {
+            match decoder.read(buffer)? {
+                0 if !buffer.is_empty() => {
+                    let goes_on = decoder.get_mut().fill_buf()?.first().is_some_and(|byte| *byte != 0);
+                    self.0 = self.0.take().filter(|_| goes_on).map(|ended| GzDecoder::new(ended.into_inner()));
+                }
+                length => return Ok(length),
+            }
+        }
+        Ok(0)
     }
 }
 
@@ -273,6 +323,8 @@ mod tests {
         for (what, bytes, want) in [
             ("a copy", database().to_vec(), false),
             ("a data folder", gzip(&data), false),
+            ("zeros after gzip", [gzip(SNAPSHOT), vec![0; 700]].concat(), true),
+            ("beside a truncated log", tar(&[("log.gz", &gzip(b"old")[..12]), ("s.db", SNAPSHOT)]), true),
             ("joined gzip files", [gzip(first), gzip(second)].concat(), true),
             ("joined zstd files", [first, second].map(|part| zstd::encode_all(part, 1).unwrap()).concat(), true),
             (
@@ -301,6 +353,8 @@ mod tests {
                 tar(&[("mon.db", SNAPSHOT), ("tue\x1b.db", SNAPSHOT)]),
                 "it has several databases: `mon.db`, `tue\\u{1b}.db`",
             ),
+            (tar(&[("member/snap/db", database()), ("s.db", SNAPSHOT)]), "it has several databases"),
+            (tar(&[("db.gz", &packed[..packed.len() - 1])]), "the archive is damaged or truncated"),
             (packed[..packed.len() - 1].to_vec(), "the archive is damaged or truncated"),
             (flipped, "the archive is damaged or truncated"),
             (gzip(&[database(), &zeros].concat()), "it unpacks to more than the limit"),
