@@ -62,7 +62,7 @@ fn parents(path: &str) -> Vec<&str> {
 }
 
 /// The name of the mount unit for a path (systemd.unit(5), "String Escaping for Inclusion in Unit Names").
-fn mount_unit(path: &str) -> String {
+pub(crate) fn mount_unit(path: &str) -> String {
     let mut name = String::new();
     for (at, c) in path.trim_start_matches('/').char_indices() {
         match c {

@@ -40,7 +40,7 @@ pub struct HostFacts {
     pub installer: Option<String>,
     /// Whether SELinux enforces its policy.
     pub selinux: bool,
-    /// The mount points in /etc/fstab and in mount units.
+    /// What a boot mounts: the mount points in /etc/fstab and of ZFS, and the names of mount units.
     pub boot_mounts: BTreeSet<String>,
     /// Whether etcd's system user exists.
     pub account: bool,

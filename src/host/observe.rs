@@ -165,7 +165,10 @@ impl HostFacts {
                 "without-database" => facts.without_database = true,
                 "not-owned" => facts.not_owned = Some(value.to_owned()),
                 "space-of" => layout.push(value.to_owned()),
-                "space" => spaces.extend(space(value)),
+                "space" => {
+                    spaces.extend(space(value));
+                    facts.boot_mounts.extend(value.split_once(" zfs ").map(|(_, mount)| mount.trim().to_owned()));
+                }
                 "input-logged" => facts.input_logged = true,
                 "never-started" => facts.never_started = Some(value.to_owned()),
                 "replaces" => facts.replaces = Some(value.to_owned()),

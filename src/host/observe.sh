@@ -16,9 +16,8 @@ if [ -r /sys/fs/selinux/enforce ]; then read -r line </sys/fs/selinux/enforce ||
 if [ -r /etc/fstab ]; then
   while read -r what where _ || [ -n "$what" ]; do case $what in ''|'#'*) ;; *) v boot-mount "$where";; esac; done </etc/fstab
 fi
-for f in /etc/systemd/system/*.mount; do
-  if [ ! -f "$f" ]; then continue; fi
-  while read -r line || [ -n "$line" ]; do case $line in Where=*) v boot-mount "${line#*=}";; esac; done <"$f"
+for f in /etc/systemd/system/*.mount /usr/lib/systemd/system/*.mount /run/systemd/generator*/*.mount; do
+  if [ -f "$f" ]; then v boot-mount "${f##*/}"; fi
 done
 if id -u "$ACCOUNT" >/dev/null 2>&1; then v account "$ACCOUNT"; fi
 if [ -d /run/systemd/system ]; then

@@ -42,6 +42,8 @@ pub async fn misresolved(fleet: &Fleet, hosts: &[&Host]) -> Vec<(usize, String)>
 }
 
 /// An answer is wrong if at least as many hosts have that address for another member, or if it is the asked host's loopback.
+///
+/// For its own name, a host may answer with all its addresses, also with that of a bridge that every host has. So it wins a tie.
 fn judge(hosts: &[&Host], answers: &BTreeSet<Answer>) -> Vec<(usize, String)> {
     let votes =
         |of: usize, address: IpAddr| (0..hosts.len()).filter(|asked| answers.contains(&(*asked, of, address))).count();
@@ -49,7 +51,7 @@ fn judge(hosts: &[&Host], answers: &BTreeSet<Answer>) -> Vec<(usize, String)> {
         let is_rival = |other: &usize| {
             *other != of
                 && hosts[*other].peer_port == hosts[of].peer_port
-                && votes(*other, address) >= votes(of, address)
+                && votes(*other, address) >= votes(of, address) + usize::from(asked == of)
         };
         let owner =
             if address.is_loopback() { Some(asked).filter(|_| asked != of) } else { (0..hosts.len()).find(is_rival) }?;
@@ -74,6 +76,8 @@ mod tests {
             ("123 123 123", &[][..]),
             ("023 103 120", &[]),
             ("123 456 123", &[]),
+            ("923 193 129", &[]),
+            ("223 123 123", &["host `a` resolves `a` to 10.0.0.2, which is `b`"]),
             ("133 123 123", &["host `a` resolves `b` to 10.0.0.3, which is `c`"]),
             ("123 003 123", &["host `b` resolves `a` to 127.0.1.1, which is `b`"]),
             (

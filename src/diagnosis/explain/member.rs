@@ -165,7 +165,7 @@ fn data_in_use(view: &ClusterView, host: &Host, found: &HostView, other: &OtherE
 
 fn last_message(found: &HostView) -> Option<String> {
     if found.close_up.journal.is_empty() {
-        return Some("the host has no journal of it: check `Storage=` in /etc/systemd/journald.conf".to_owned());
+        return Some("there is no journal of it since the boot; with `Storage=none`, journald keeps none".to_owned());
     }
     last_said(&found.close_up).map(|message| format!("its last message: {message}"))
 }

@@ -1,6 +1,7 @@
 //! What a host's programs, security modules and mounts mean for its member.
 
 use super::objection::{Objection, Subject};
+use crate::desired::unit::mount_unit;
 use crate::host::{HostFacts, Inabilities, install_hint};
 use crate::inventory::Host;
 use std::iter;
@@ -45,9 +46,9 @@ pub(super) fn notes(host: &Host, facts: &HostFacts) -> Vec<Objection> {
 
 /// Warnings about disks with the member's data that nothing is known to mount after a reboot.
 pub(crate) fn unlisted_mounts(host: &Host, facts: &HostFacts) -> Vec<Objection> {
+    let is_listed = |mount: &String| [mount, &mount_unit(mount)].iter().any(|name| facts.boot_mounts.contains(*name));
     let spaces = iter::once(&host.paths.data).chain(&host.paths.wal).filter_map(|path| facts.space.get(path));
-    let unlisted =
-        spaces.filter(|space| space.mount != "/" && !space.in_memory && !facts.boot_mounts.contains(&space.mount));
+    let unlisted = spaces.filter(|space| space.mount != "/" && !space.in_memory && !is_listed(&space.mount));
     let mut warnings: Vec<Objection> = unlisted
         .map(|space| {
             let message = format!(
