@@ -114,10 +114,10 @@ pub(super) fn canonical_address(address: &str) -> String {
 pub(super) fn user(user: &str) -> Verdict {
     let is_word = |word: &str| {
         word.starts_with(|c: char| c.is_alphanumeric() || c == '_')
-            && word.chars().all(|c| c.is_alphanumeric() || "._@+-".contains(c))
+            && word.chars().all(|c| c.is_alphanumeric() || "._@+-/%#".contains(c))
     };
     let valid = user.strip_suffix('$').unwrap_or(user).split([' ', '\\']).all(is_word) && user.len() <= 256;
-    let help = "words of letters, digits, `.`, `_`, `@`, `+` and `-`, with a backslash or a space between them";
+    let help = "letters, digits and `._@+-/%#`; a backslash or a space only between words";
     judge("", user, &[(!valid, "is not a user name", help)])
 }
 

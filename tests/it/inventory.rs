@@ -285,6 +285,16 @@ fn spellings_with_one_meaning_are_accepted() {
             "etcd: { version: 3.6.14, settings: { cors: [a, b], feature-gates: { InitialCorruptCheck: yes } } }",
             "etcd: { version: 3.6.14, settings: { cors: 'a,b', feature-gates: InitialCorruptCheck=true } }",
         ),
+        (
+            "etcd: { settings: [--logLevel=WARNING, ETCD_TLS_MIN_VERSION=1.2] }",
+            "etcd: { settings: { log-level: warn, tls-min-version: TLS1.2 } }",
+        ),
+        ("ssh: { jump: no, config: false, IdentityFile: a }", "ssh: { jump: none, config: none, identity: a }"),
+        ("pki: { key: P-256, subject: { C: DE, O: A } }", "pki: { subject: { country: DE, organization: A } }"),
+        (
+            "backup: { schedule: off, encrypt: no, targets: ['S3://b', 'file:///a', 'u@h:/srv'] }",
+            "backup: { targets: [{ to: 's3://b' }, { to: /a }, { to: 'ssh://u@h/srv' }] }",
+        ),
         ("etcd: { metrics: 9100 }", "etcd: { metrics: { port: 9100 } }"),
         ("etcd: { metrics: yes }", "etcd: { metrics: { scheme: HTTPS } }"),
         ("etcd: { metrics: false }", ""),
@@ -300,7 +310,7 @@ fn spellings_with_one_meaning_are_accepted() {
     ] {
         assert_eq!(three_hosts(other), three_hosts(usual), "{other}");
     }
-    for user in [r"CORP\ada", "ada@corp.example", "Ada King", "web01$", "zoë"] {
+    for user in [r"CORP\ada", "ada@corp.example", "Ada King", "web01$", "ada#root@psm", "zoë"] {
         assert_eq!(three_hosts(&format!("ssh: {{ user: '{user}' }}")).hosts[0].ssh.user.as_deref(), Some(user));
     }
 }
@@ -309,14 +319,25 @@ fn spellings_with_one_meaning_are_accepted() {
 fn hosts_have_short_forms() {
     for (written, want) in [
         ("[a, b.example., 10.0.0.1, '[fd00::1]']", "a=a b.example=b.example 10.0.0.1=10.0.0.1 fd00--1=fd00::1"),
+        ("[a: 10.0.0.1, b: { name: b, address: 10.0.0.2 }, c = 10.0.0.3]", "a=10.0.0.1 b=10.0.0.2 c=10.0.0.3"),
         ("a, b=10.0.0.2", "a=a b=10.0.0.2"),
-        ("[{ name: a }, { address: 10.0.0.2, ssh: { port: 2 } }]", "a=a 10.0.0.2=10.0.0.2"),
+        ("[{ address: 10.0.0.2, ssh: { port: 2 } }, { name: a }]", "10.0.0.2=10.0.0.2 a=a"),
         ("\n  a:\n  b: 10.0.0.2\n  c: { address: 10.0.0.3 }", "a=a b=10.0.0.2 c=10.0.0.3"),
         ("{ name: a, address: 10.0.0.1 }", "a=10.0.0.1"),
     ] {
         let hosts = parsed(&format!("cluster: c\nhosts: {written}")).hosts;
         let pairs: Vec<String> = hosts.iter().map(|host| format!("{}={}", host.name, host.address)).collect();
         assert_eq!(pairs.join(" "), want, "{written}");
+    }
+    for slip in [
+        "\n  a 10.0.0.1\n  b 10.0.0.2",
+        "\n  a: 10.0.0.1\n  service: etcd-events",
+        "\n  a: 10.0.0.1\n  hardening: minimal",
+        "\n  - name: a\n  - address: 10.0.0.1",
+        "\n  - adress: 10.0.0.1",
+        "\n  - host: 10.0.0.1",
+    ] {
+        assert!(parse(&format!("cluster: c\nhosts: {slip}")).is_err(), "{slip}");
     }
 }
 

@@ -6,7 +6,7 @@ const DAY: u64 = 86_400_000;
 
 /// Units of time in milliseconds, with their spellings. A month has no fixed length.
 const TIMES: [(u64, &[&str]); 7] = [
-    (365 * DAY, &["y", "year", "years"]),
+    (365 * DAY, &["y", "yr", "year", "years"]),
     (7 * DAY, &["w", "week", "weeks"]),
     (DAY, &["d", "day", "days"]),
     (3_600_000, &["h", "hr", "hrs", "hour", "hours"]),

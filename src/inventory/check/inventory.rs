@@ -92,7 +92,7 @@ impl Checker<'_> {
                     series.newest
                 )),
                 None => Finding::new(format!("{} is not a version", quoted(text)))
-                    .help(format!("write three numbers, for example `{default}`")),
+                    .help(format!("write three numbers, for example `{}`", version::for_starter())),
             },
         };
         self.add(Problem::from_finding(finding, written.span.clone()));
