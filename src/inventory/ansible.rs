@@ -8,12 +8,14 @@ mod yaml;
 use super::starter::NewHost;
 use crate::yaml::{DocumentError, Format, Problem};
 use common::words::{Finding, quoted};
-use groups::Groups;
+use groups::{Groups, Variables};
 use std::path::Path;
 
 const FORMAT: Format = Format { name: "Ansible inventory", starter: "name an INI or YAML file", respell: |_| {} };
 /// The group that the usual playbooks for etcd have.
 const USUAL_GROUP: &str = "etcd";
+/// The group and the host through which Kubespray reaches the others.
+const BASTION: &str = "bastion";
 
 /// What an inventory of Ansible says about a group.
 #[derive(Debug)]
@@ -29,6 +31,11 @@ pub struct Imported {
 /// # Errors
 /// The file cannot be read, has problems, or lacks the group.
 pub fn from_ansible(path: &Path, group: Option<&str>) -> Result<Imported, DocumentError> {
+    if path.is_dir() {
+        let finding =
+            Finding::new("it is a folder").help("name the file in it that has the hosts, such as `inventory.ini`");
+        return Err(FORMAT.unusable(path, finding));
+    }
     let text = FORMAT.load(path)?;
     let text = text.trim_start_matches('\u{feff}');
     // Its lines may have passwords, so only the number of one is shown.
@@ -41,13 +48,40 @@ pub fn from_ansible(path: &Path, group: Option<&str>) -> Result<Imported, Docume
     let mut notes = Vec::new();
     let folder = path.parent().unwrap_or(Path::new(""));
     groups.add_files(&group, |kind, name| yaml::variables_in(&folder.join(kind), name, &mut notes));
+    let defaults = defaults(folder);
+    let mut convert = |name: &str| {
+        let variables = defaults.clone().into_iter().chain(groups.variables_of(name)).collect();
+        let converted = hosts::convert(name, &variables, &mut notes);
+        converted.map_err(|finding| invalid(Problem::from_finding(finding, groups.place_of(name))))
+    };
     let members = groups.hosts_of(&group);
-    let convert = |name: &&str| hosts::convert(name, &groups.variables_of(name), &mut notes);
-    let hosts = members.iter().map(convert).collect::<Result<_, _>>();
-    let hosts = hosts.map_err(|(name, finding)| invalid(Problem::from_finding(finding, groups.place_of(&name))))?;
+    let mut hosts = members.iter().map(|name| convert(name)).collect::<Result<Vec<_>, _>>()?;
+    if groups.hosts_of(BASTION).contains(&BASTION) && !members.contains(&BASTION) {
+        let jump = hosts::as_jump(&convert(BASTION)?);
+        hosts.iter_mut().for_each(|host| _ = host.ssh.entry("jump").or_insert_with(|| jump.clone()));
+    }
     let mut seen = std::collections::HashSet::new();
     notes.retain(|note| seen.insert(note.clone()));
     Ok(Imported { group, hosts, notes })
+}
+
+/// The variables that hosts have without the inventory: its folder, and the SSH settings of the `ansible.cfg` here or beside it.
+fn defaults(folder: &Path) -> Variables {
+    let text = [Path::new(""), folder].iter().find_map(|at| common::files::text(&at.join("ansible.cfg"), 1 << 20).ok());
+    let variable = |line: &str| {
+        let (key, value) = line.split_once('=')?;
+        let name = match key.trim() {
+            "remote_user" => "ansible_user",
+            "remote_port" => "ansible_port",
+            "private_key_file" => "ansible_private_key_file",
+            "become_method" => "ansible_become_method",
+            "ssh_args" => "ansible_ssh_args",
+            _ => return None,
+        };
+        Some((name.to_owned(), value.trim().to_owned()))
+    };
+    let place = ("inventory_dir".to_owned(), Path::new(".").join(folder).display().to_string());
+    text.iter().flat_map(|text| text.lines()).filter_map(variable).chain([place]).collect()
 }
 
 /// What to say instead of all problems if a text that is no inventory of etcd-ha is one of Ansible.
@@ -84,10 +118,16 @@ fn parse(path: &Path, text: &str) -> Result<Groups, Problem> {
 fn choose(groups: &Groups, named: Option<&str>) -> Result<String, Problem> {
     let all = groups.hosts_of(groups::ALL);
     let filled: Vec<&str> = groups.names().filter(|name| !groups.hosts_of(name).is_empty()).collect();
+    let similar: Vec<&str> = filled.iter().copied().filter(|name| name.contains(USUAL_GROUP)).collect();
     let is_one = filled.iter().all(|name| groups.hosts_of(name).len() == all.len());
     let message = match named.unwrap_or(USUAL_GROUP) {
         name if filled.contains(&name) => return Ok(name.to_owned()),
         _ if all.is_empty() => return Err(Problem::new("it has no hosts", 0..0)),
+        _ if named.is_none()
+            && let [only] = similar[..] =>
+        {
+            return Ok(only.to_owned());
+        }
         _ if named.is_none() && is_one => return Ok(groups::ALL.to_owned()),
         name => format!("it has no group {} with hosts", quoted(name)),
     };

@@ -5,6 +5,7 @@ use crate::inventory::spellings::name_for;
 use crate::inventory::starter::NewHost;
 use common::units::boolean;
 use common::words::{Finding, quoted};
+use std::net::IpAddr;
 
 /// Keys of `ssh`, and Ansible's names for them, the strongest first.
 const SSH_KEYS: [(&str, &[&str]); 3] = [
@@ -36,21 +37,18 @@ fn value<'a>(host: &str, variables: &Variables, names: &[&'a str]) -> Result<Opt
     if needs_ansible { Err(name) } else { Ok(Some(text).filter(|text| !text.is_empty())) }
 }
 
-/// The error has the host's name.
-pub(super) fn convert(
-    host: &str,
-    variables: &Variables,
-    notes: &mut Vec<String>,
-) -> Result<NewHost, (String, Finding)> {
+pub(super) fn convert(host: &str, variables: &Variables, notes: &mut Vec<String>) -> Result<NewHost, Finding> {
     let required = |names: &[&str]| {
         value(host, variables, names).map_err(|name| {
             let finding = Finding::new(format!("only Ansible can compute `{name}` of this host"));
-            (host.to_owned(), finding.help("write its value, or name the hosts with `etcd-ha init --host`"))
+            finding.help("write its value, or name the hosts with `etcd-ha init --host`")
         })
     };
     let reached = required(&["ansible_ssh_host", "ansible_host"])?.unwrap_or_else(|| host.to_owned());
-    // Kubespray has these for the members' own network.
-    let address = required(&["etcd_access_address", "access_ip", "ip"])?.unwrap_or_else(|| reached.clone());
+    // Kubespray and Autobase have these for the members' own network. Autobase also names a host by its address there.
+    let is_address = |text: &String| text.parse::<IpAddr>().is_ok();
+    let own = required(&["etcd_access_address", "access_ip", "ip", "bind_address", "private_ip"])?.filter(is_address);
+    let address = own.or(Some(host.to_owned()).filter(is_address)).unwrap_or_else(|| reached.clone());
     let name = required(&["etcd_member_name"])?.unwrap_or_else(|| name_for(host));
     let mut new = NewHost { name, address, ssh: Default::default() };
     new.ssh.extend((reached != new.address).then_some(("address", reached)));
@@ -84,13 +82,25 @@ pub(super) fn convert(
         notes
             .extend(given.map(|name| format!("`{name}` was left out: an inventory has no passwords, so use `{flag}`")));
     }
-    // Ansible starts these at the working folder, and we at the inventory's.
-    for (_, path) in
-        new.ssh.iter_mut().filter(|(key, path)| ["identity", "config"].contains(key) && !path.starts_with('~'))
-    {
-        *path = std::path::absolute(&*path).map_or_else(|_| path.clone(), |path| path.display().to_string());
+    for (_, path) in new.ssh.iter_mut().filter(|(key, _)| ["identity", "config"].contains(key)) {
+        *path = local_path(path);
     }
     Ok(new)
+}
+
+/// Ansible starts a path at the working folder, and we at the inventory's.
+fn local_path(path: &str) -> String {
+    match ["~", "$HOME/", "${HOME}/", "%d/"].iter().find_map(|home| Some((*home, path.strip_prefix(home)?))) {
+        Some(("~", _)) => path.to_owned(),
+        Some((_, rest)) => format!("~/{rest}"),
+        None => std::path::absolute(path).map_or_else(|_| path.to_owned(), |path| path.display().to_string()),
+    }
+}
+
+/// A host as a jump host.
+pub(super) fn as_jump(host: &NewHost) -> String {
+    let (user, port) = (host.ssh.get("user").cloned(), host.ssh.get("port").and_then(|port| port.parse().ok()));
+    ssh::JumpHost { user, host: host.ssh.get("address").unwrap_or(&host.address).clone(), port }.to_string()
 }
 
 const HOST_KEYS: &str = "host keys are checked, although Ansible does not: `etcd-ha ssh trust` adds them";
@@ -104,6 +114,7 @@ fn take_options(words: &[String], host: &mut NewHost, notes: &mut Vec<String>) -
         let text = if takes_value && attached.is_empty() { words.next().unwrap_or_default() } else { attached };
         let (option, value) =
             if flag == "-o" { text.split_once(['=', ' ']).unwrap_or((text, "")) } else { (flag, text) };
+        let value = value.trim_start_matches(['=', ' ']);
         let (key, value) = match (&*option.to_ascii_lowercase(), option) {
             ("proxyjump", _) | (_, "-J") => ("jump", value),
             ("identityfile", _) | (_, "-i") => ("identity", value),

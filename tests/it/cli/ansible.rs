@@ -89,6 +89,24 @@ fn folders_of_variables_override_the_file() {
 }
 
 #[test]
+fn the_conventions_of_known_playbooks_are_followed() {
+    let desk = Desk::new();
+    desk.write(
+        "hosts",
+        "[etcd_cluster]\n10.0.0.1 ansible_host=192.0.2.1\nb bind_address=10.0.0.2\nc ip=dhcp\n\
+         [bastion]\nbastion ansible_host=192.0.2.9 ansible_user=jump\n",
+    );
+    desk.write("ansible.cfg", "[defaults]\nremote_user = ops\n#remote_port = 1\nprivate_key_file = $HOME/id\n");
+    assert_eq!(desk.run("init --from-ansible hosts --file a.yaml").status, 0);
+    assert_eq!(
+        hosts(&desk, "a.yaml"),
+        ["10.0.0.1 10.0.0.1 ops@192.0.2.1:22", "b 10.0.0.2 ops@b:22", "c c ops@:22"]
+            .map(|host| format!("{host} jump@192.0.2.9"))
+    );
+    assert!(desk.read("a.yaml").contains("identity: \"~/id\""));
+}
+
+#[test]
 fn a_problem_has_its_line_and_nothing_is_written() {
     for (text, flags, want) in [
         ("[a]\nx\n[b]\ny\n", "", "choose one with `--group`: `a`, `all`, `b`"),
