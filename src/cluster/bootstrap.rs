@@ -92,8 +92,8 @@ pub fn membership(found: &[Found], fresh: Founding) -> Result<Membership, Vec<Bo
         let founding = begun().find(|begun| begun.cluster_id() == head.cluster).cloned().unwrap_or(fresh);
         return if problems.is_empty() { Ok(Membership::Founding(founding)) } else { Err(problems) };
     }
-    // A member may get another name and other addresses, but its data stays where it is.
-    for host in found.iter().filter(|host| !host.first_start) {
+    // A member may get another name and other addresses, but its data stays where it is. A removed one has none.
+    for host in found.iter().filter(|host| !host.first_start && !host.retired) {
         problems.extend(moved(host).into_iter().find(|error| error.problem.moves_data()));
     }
     if problems.is_empty() { Ok(Membership::Standing(head.cluster)) } else { Err(problems) }
