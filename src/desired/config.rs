@@ -181,6 +181,12 @@ pub fn value_of<'a>(environment: &'a str, name: &str) -> Option<&'a str> {
     environment.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='))
 }
 
+/// The peer URL that an environment file of etcd-ha advertises.
+#[must_use]
+pub fn peer_url_in(environment: &str) -> Option<&str> {
+    value_of(environment, "ETCD_INITIAL_ADVERTISE_PEER_URLS")
+}
+
 /// The lines of an environment file that set options of etcd. Layout 1 also has those for the first start there, which do not count.
 #[must_use]
 pub fn effective(environment: &str) -> Vec<&str> {

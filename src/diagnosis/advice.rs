@@ -131,7 +131,12 @@ impl Finding {
 #[must_use]
 pub fn command(inventory: &Inventory, arguments: &str) -> String {
     let (name, rest) = arguments.split_once(' ').unwrap_or((arguments, ""));
-    format!("etcd-ha {name} -i {} {rest}", inventory.shell_path()).trim_end().to_owned()
+    command_line(inventory, name, rest)
+}
+
+/// The command `etcd-ha NAME -i FILE ARGUMENTS`. The name may have several words.
+pub(super) fn command_line(inventory: &Inventory, name: &str, arguments: &str) -> String {
+    format!("etcd-ha {name} -i {} {arguments}", inventory.shell_path()).trim_end().to_owned()
 }
 
 /// The lines after a refusal. The refusal's own hint weighs the choices for a single host.

@@ -3,7 +3,7 @@
 use crate::cluster::Cluster;
 use crate::cluster::bootstrap::{Damage, Found, STALE_INVENTORY};
 use crate::cluster::health::{ClusterHealth, quorum};
-use crate::desired::config::{peer_url, value_of};
+use crate::desired::config::{peer_url, peer_url_in};
 use crate::fleet::{TaskError, crash_cause};
 use crate::host::HostFacts;
 use crate::inventory::Host;
@@ -30,7 +30,7 @@ pub struct Survivor<'a> {
 #[must_use]
 pub fn survivors<'a>(cluster: &Cluster<'a>, wals: &BTreeMap<String, Wal>) -> Vec<Survivor<'a>> {
     let survivor = |(host, facts): (&'a Host, &HostFacts)| {
-        let url = facts.environment.as_deref().and_then(|text| value_of(text, "ETCD_INITIAL_ADVERTISE_PEER_URLS"));
+        let url = facts.environment.as_deref().and_then(peer_url_in);
         let found = Found::on(host, facts);
         let crash = crash_cause(facts).filter(|cause| cause.needs_new_member).map(|cause| cause.cause);
         Survivor {

@@ -135,7 +135,7 @@ impl Decision<'_> {
         new: &'r NamedHost,
         members: &ClusterHealth,
     ) -> Result<Replacement<'r>, Halt> {
-        let is_wrong = members.with_wrong_data().any(|member| member.probe.host == old);
+        let is_wrong = members.has_wrong_data(old);
         let host = self.request.inventory.host(old).filter(|_| !is_wrong);
         let serves = match host {
             Some(_) if members.member(old).is_some_and(MemberHealth::serves) => true,

@@ -118,6 +118,12 @@ impl ClusterHealth {
         self.members.iter().filter(|member| member.issue.as_ref().is_some_and(HealthIssue::is_wrong_data))
     }
 
+    /// Whether the majority contradicts the member on this host.
+    #[must_use]
+    pub fn has_wrong_data(&self, host: &str) -> bool {
+        self.with_wrong_data().any(|member| member.probe.host == host)
+    }
+
     /// Whether there is a quorum, and it is clear which members are right.
     #[must_use]
     pub fn has_undisputed_quorum(&self) -> bool {

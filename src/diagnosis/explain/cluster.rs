@@ -155,10 +155,7 @@ fn problem(view: &ClusterView, problem: &Problem) -> Option<Finding> {
             let is_ready = |host: &Host| view.host(host).is_some_and(|found| found.facts.unit.ready());
             let runs = view.inventory.hosts.iter().any(|other| other.name == *host && is_ready(other));
             // Otherwise the finding about its host is enough.
-            if !view.has_quorum()
-                || view.health.with_wrong_data().any(|member| member.probe.host == *host)
-                || (!runs && view.health.members.len() > 1)
-            {
+            if !view.has_quorum() || view.health.has_wrong_data(host) || (!runs && view.health.members.len() > 1) {
                 return None;
             }
             let cause = format!("{host} is in the inventory, but is not a member of the cluster");

@@ -110,8 +110,7 @@ impl ClusterView {
 
     /// The command `etcd-ha COMMAND -i FILE ARGUMENTS`.
     pub(super) fn run(&self, command: &str, arguments: &str) -> Step {
-        let file = self.inventory.shell_path();
-        Step::Command(format!("etcd-ha {command} -i {file} {arguments}").trim_end().to_owned())
+        Step::Command(advice::command_line(&self.inventory, command, arguments))
     }
 
     /// The command that runs `etcdctl` on a member.

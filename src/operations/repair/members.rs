@@ -6,7 +6,7 @@ use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 use crate::cluster::problem::Problem;
 use crate::cluster::strays::{forced_out, strays};
 use crate::cluster::{Cluster, Fact, HostNode, MemberState, Reason};
-use crate::desired::config::{peer_url, value_of};
+use crate::desired::config::{peer_url, peer_url_in};
 use crate::diagnosis::advice::{Finding, Fix};
 use crate::diagnosis::certificates::have_expired;
 use crate::diagnosis::starts_as_desired;
@@ -18,7 +18,6 @@ use common::error::Explain as _;
 use etcd::client::CallError;
 
 pub(super) const APPLIES_CHANGES: &str = "loses nothing, but applies the pending changes of the inventory";
-const PEER_URL: &str = "ETCD_INITIAL_ADVERTISE_PEER_URLS";
 const NETWORK: &str = "check the network between it and the other hosts: `etcd-ha check`, `etcd-ha explain`";
 
 /// Why the host needs a new member, if it does.
@@ -173,7 +172,7 @@ fn crashing(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts, logs: String)
 /// The finding if the inventory has another name, address, port or data folder for the member. It would look lost.
 pub(super) fn moves(host: &Host, facts: &HostFacts) -> Option<Finding> {
     let found = Found::on(host, facts);
-    let was = value_of(found.environment.as_deref().filter(|_| !found.first_start)?, PEER_URL);
+    let was = peer_url_in(found.environment.as_deref().filter(|_| !found.first_start)?);
     let peer = was.filter(|was| *was != peer_url(host));
     let peer = peer.map(|was| DataProblem::Moved { what: "peer URL", was: was.to_owned(), now: peer_url(host) });
     let problems: Vec<DataProblem> = moved(&found).into_iter().map(|error| error.problem).chain(peer).collect();
@@ -222,7 +221,7 @@ fn new_member(node: &HostNode<'_>, members: &ClusterHealth, finding: Finding) ->
         .list()
         .iter()
         .any(|member| member.learner && node.cluster.node(node.host).listed() != Fact::Known(Some(member.id)));
-    let is_wrong = members.with_wrong_data().any(|member| member.probe.host == *name);
+    let is_wrong = members.has_wrong_data(name);
     let can_join = others_serve && !other_learner;
     let is_known = |host: &Host| node.cluster.node(host).is_observed() || is_pending(node.cluster, host);
     let leaves_first =

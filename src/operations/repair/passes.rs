@@ -42,11 +42,7 @@ impl Decision<'_> {
     }
 
     fn has_wrong_data(&self, host: &str) -> bool {
-        self.cluster
-            .members
-            .iter()
-            .flat_map(|members| members.with_wrong_data())
-            .any(|member| member.probe.host == host)
+        self.cluster.members.iter().any(|members| members.has_wrong_data(host))
     }
 
     /// Whether only other hosts take scheduled backups. Otherwise the inventory's job is left to `deploy`.

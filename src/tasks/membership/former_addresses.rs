@@ -7,7 +7,7 @@
 use crate::cluster::bootstrap::has_member;
 use crate::cluster::health::ClusterHealth;
 use crate::cluster::{Change, HostNode};
-use crate::desired::config::value_of;
+use crate::desired::config::peer_url_in;
 use crate::fleet::TaskError;
 use crate::host::{FORMER_ROUTES, HostFacts, Script};
 use crate::inventory::Host;
@@ -44,7 +44,7 @@ struct Moving {
 
 impl Moving {
     fn of(host: &Host, facts: &HostFacts) -> Option<Self> {
-        let url = value_of(facts.environment.as_deref()?, "ETCD_INITIAL_ADVERTISE_PEER_URLS")?;
+        let url = peer_url_in(facts.environment.as_deref()?)?;
         let former = url.parse::<MemberUrl>().ok()?.host().parse().ok()?;
         let new = host.address.parse().ok()?;
         // Without a route to it, its own address is not known. Without `ip`, none is.
