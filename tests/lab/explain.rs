@@ -9,6 +9,8 @@ use std::time::Duration;
 enum Heal {
     /// The `etcd-ha` command that `explain` prints.
     Run(&'static str),
+    /// `repair`, which `explain` prints. The other command must heal the fault, too.
+    RepairOr(&'static str),
     /// A script on the host.
     Script(&'static str),
     /// A command of the lab.
@@ -75,7 +77,7 @@ pub fn explain_names_the_cause_of_each_fault_and_its_remedy() {
             "systemctl stop etcd",
             "node03: etcd was stopped, and does not start again by itself",
             REPAIR,
-            Heal::Run("repair"),
+            Heal::RepairOr("start --limit node03"),
         ),
         fault(
             thief,
@@ -93,7 +95,7 @@ pub fn explain_names_the_cause_of_each_fault_and_its_remedy() {
             certificate(&site, &format!("IP:{address}"), "-2 days", "-1 hour"),
             "node03: its certificate has expired or is not valid yet",
             REPAIR,
-            Heal::Run("repair"),
+            Heal::RepairOr("deploy"),
         ),
         fault(
             certificate(&site, "IP:10.99.9.9", "-1 hour", "1 day"),
@@ -105,7 +107,7 @@ pub fn explain_names_the_cause_of_each_fault_and_its_remedy() {
             format!("echo ETCD_ELECTION_TIMEOUT=150 >>/etc/etcd/active/etcd.conf; {AGAIN}"),
             "node03: the options do not fit together",
             REPAIR,
-            Heal::Run("repair"),
+            Heal::RepairOr("deploy"),
         ),
         fault(
             format!(
@@ -113,26 +115,26 @@ pub fn explain_names_the_cause_of_each_fault_and_its_remedy() {
             ),
             "node03: etcd's user, `etcd`, may not open /etc/etcd/active/ssl/peer-key.pem",
             REPAIR,
-            Heal::Run("repair"),
+            Heal::RepairOr("deploy"),
         ),
         // As after a restore by root.
         fault(
             format!("chown -R root: /var/lib/etcd; {AGAIN}"),
             "node03: etcd's user, `etcd`, may not open /var/lib/etcd",
             REPAIR,
-            Heal::Run("repair"),
+            Heal::RepairOr("deploy"),
         ),
         fault(
             format!("rm /etc/etcd/active/bin; {AGAIN}"),
             "node03: the binary is missing",
             REPAIR,
-            Heal::Run("repair"),
+            Heal::RepairOr("deploy"),
         ),
         fault(
             "systemctl stop etcd; rm -r /var/lib/etcd/member; systemctl start --no-block etcd",
             "node03: it has lost its data",
             REPAIR,
-            Heal::Run("repair"),
+            Heal::RepairOr("replace node03"),
         ),
         // The peers only see a closed port.
         fault(
@@ -140,14 +142,14 @@ pub fn explain_names_the_cause_of_each_fault_and_its_remedy() {
              truncate -s 8192 $db; truncate -s $size $db; systemctl start --no-block etcd",
             "node03: its database file is damaged",
             REPAIR,
-            Heal::Run("repair"),
+            Heal::RepairOr("replace node03"),
         ),
         fault(
-            "cp -rL /etc/etcd/active/bin /opt/broken; printf '#!/bin/sh\\necho panic: never heard of >&2; exit 2\\n' \
+            "rm -rf /opt/broken; cp -rL /etc/etcd/active/bin /opt/broken; printf '#!/bin/sh\\necho panic: never heard of >&2; exit 2\\n' \
              >/opt/broken/etcd; ln -sfn /opt/broken /etc/etcd/active/bin; systemctl restart --no-block etcd",
             "node03: etcd does not stay up, for an unknown reason",
             "its last message: panic: never heard of",
-            Heal::Run("repair"),
+            Heal::RepairOr("deploy"),
         ),
         fault(
             "systemctl mask --now etcd 2>/dev/null || { rm -f /root/unit; mv /etc/systemd/system/etcd.service /root/unit; \
@@ -164,6 +166,11 @@ pub fn explain_names_the_cause_of_each_fault_and_its_remedy() {
         let _ = site.lab.exec("node03", &fault.set);
         wait_for_cause(&site, fault.cause, fault.next);
         heal_and_wait(&site, &fault.heal);
+        if let Heal::RepairOr(other) = fault.heal {
+            let _ = site.lab.exec("node03", &fault.set);
+            wait_for_cause(&site, fault.cause, fault.next);
+            heal_and_wait(&site, &Heal::Run(other));
+        }
     }
 
     site.lab.run(&["kill", "node03"]);
@@ -254,6 +261,7 @@ fn wait_for_cause(site: &Site, cause: &str, next: &str) {
 fn heal_and_wait(site: &Site, heal: &Heal) {
     match heal {
         Heal::Run(words) => drop(site.run(words).exits(0)),
+        Heal::RepairOr(_) => drop(site.run("repair").exits(0)),
         Heal::Script(script) => drop(site.lab.read("node03", script)),
         Heal::Lab(verb) => site.lab.run(&[verb, "node03"]),
     }
