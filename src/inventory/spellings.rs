@@ -2,6 +2,7 @@
 //!
 //! Each new value keeps the place of the written one. What has more than one meaning stays as it is, and is refused later.
 
+mod cron;
 mod hosts;
 mod nodes;
 
@@ -143,8 +144,7 @@ fn backup(key: &str, value: &mut At<Node>) {
         "encrypt" if matches!(value.value, Node::List(_)) => {
             value.value = Node::Map(vec![(entry("recipients", "", &value.span).0, value.clone())]);
         }
-        // As cron has them.
-        "schedule" => change(value, |schedule| schedule.strip_prefix('@').unwrap_or(schedule).to_owned()),
+        "schedule" => change(value, cron::calendar),
         "memberfolder" => change(value, remote_path),
         "targets" => {
             if matches!(value.value, Node::Scalar(_) | Node::Map(_)) {
