@@ -221,7 +221,8 @@ fn not_startable(view: &ClusterView, host: &Host, found: &HostView) -> Option<Fi
 /// The finding for a member whose process fails again and again.
 fn crashed(view: &ClusterView, host: &Host, found: &HostView, why: Option<&Why>) -> Finding {
     let unit = format!("etcd does not stay up: {}", found.facts.unit.describe());
-    let Some(why) = why else {
+    // The closed port that its peers see follows from the crash.
+    let Some(why) = why.filter(|why| why.told.signature.name != "peer-refuses") else {
         return unknown(view, host, found, "etcd does not stay up, for an unknown reason", unit);
     };
     let drift = drift(&view.inventory, host, None, &found.facts);

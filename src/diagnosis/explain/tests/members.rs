@@ -119,3 +119,14 @@ fn an_unknown_message() {
 "
     );
 }
+
+#[test]
+fn a_closed_port_is_not_the_cause_of_a_crash() {
+    let refused = r#"{"level":"warn","msg":"failed to get version","remote-member-id":"a3","error":"connect: connection refused"}"#;
+    let mut host = crashing("");
+    host.close_up.journal.clear();
+    let peer = says(runs(), &[(1.0, refused)]);
+    let explanation = explain(&view(&[Leads, Follows, Down], vec![Ok(peer), Ok(runs()), Ok(host)]));
+    assert_eq!(kinds(&explanation), [("node03", "unknown")]);
+    assert!(text(&explanation).contains("there is no journal of it"), "{}", text(&explanation));
+}
