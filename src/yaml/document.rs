@@ -1,6 +1,6 @@
 //! Files: how they are loaded, and how their problems are shown.
 
-use super::problem::Problem;
+use super::problem::{MAX_SHOWN, Problem};
 use super::tree::{At, Node};
 use super::{invisible, reader, tree};
 use common::error::{ExitStatus, Explain};
@@ -113,9 +113,6 @@ impl Format {
         Err(DocumentError::Invalid { file: self.file(path), text: text.to_owned(), problems })
     }
 }
-
-/// The maximum number of problems that are shown.
-const MAX_SHOWN: usize = 50;
 
 impl Explain for DocumentError {
     fn hint(&self) -> Option<String> {

@@ -3,6 +3,9 @@
 use common::words::Finding;
 use std::ops::Range;
 
+/// The maximum number of problems that are shown.
+pub(super) const MAX_SHOWN: usize = 50;
+
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Problem {
     /// The problem: lower case, no full stop.

@@ -3,7 +3,7 @@
 //! The reader adds each problem to a list as soon as it finds it. A [`Field`](super::Field) whose value is wrong stays
 //! empty, and the reader goes on. So the user sees every problem at once.
 
-use super::problem::Problem;
+use super::problem::{MAX_SHOWN, Problem};
 use super::tree::{At, Entry, Node, folded};
 use common::units::{boolean, whole};
 use common::words::{nearest, quoted};
@@ -153,18 +153,21 @@ impl<'a> Reader<'a> {
 
     /// The entries by their names in `known`. An unknown key is a problem; it is read as the missing key that it resembles.
     fn known(self, entries: &'a [Entry], known: &'static [&'static str]) -> Vec<(Option<&'static str>, &'a Entry)> {
-        let find = |key: &str| known.iter().copied().find(|name| folded(name) == folded(key));
-        let mut missing: Vec<&str> =
-            known.iter().copied().filter(|name| !entries.iter().any(|(key, _)| key.value.is_key(name))).collect();
+        let names: HashMap<String, &'static str> = known.iter().rev().map(|name| (folded(name), *name)).collect();
+        let find = |key: &str| names.get(&folded(key)).copied();
+        let given: Vec<&str> = entries.iter().filter_map(|(key, _)| find(key.value.text())).collect();
+        let mut missing: Vec<&str> = known.iter().copied().filter(|name| !given.contains(name)).collect();
         let mut found = Vec::new();
-        for entry in self.unique(entries, |key| folded(key).into()) {
+        for (place, entry) in self.unique(entries, |key| folded(key).into()).into_iter().enumerate() {
             let (key, span) = (entry.0.value.text(), entry.0.span.clone());
             if let Some(name) = find(key) {
                 found.push((Some(name), entry));
                 continue;
             }
             let problem = Problem::new(format!("unknown key {}", quoted(key)), span);
-            if let Some(name) = nearest(key, missing.iter().copied()).and_then(find) {
+            // The search is slow, and later problems are only counted.
+            let is_shown = place < known.len() + MAX_SHOWN;
+            if is_shown && let Some(name) = nearest(key, missing.iter().copied()).and_then(find) {
                 self.add(problem.label(format!("did you mean `{name}`?")));
                 missing.retain(|other| *other != name);
                 found.push((Some(name), entry));
