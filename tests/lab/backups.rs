@@ -195,7 +195,7 @@ pub fn backups_reach_s3_and_ssh_targets_that_restart() {
         format!("for n in $(seq 15); do head -c 1300000 /dev/urandom | {} put large/$n; done", members.etcdctl_line(1));
     site.lab.read("node01", &fill);
     site.lab.run(&["rate", "node04", "4mbit"]);
-    let run = site.start("backup");
+    let mut run = site.start("backup");
     let has_part = || {
         fs::read_dir(site.path("s3"))
             .unwrap()
@@ -208,6 +208,8 @@ pub fn backups_reach_s3_and_ssh_targets_that_restart() {
         std::thread::sleep(Duration::from_millis(5));
     }
     s3.kill();
+    // Otherwise the server may be back before the next request.
+    run.read_until("cannot write to `s3://");
     s3.start();
     eventually("the upload has begun", LIMIT, || site.lab.read("node04", "ls -A /home/ops/etcd").contains(".incoming"));
     site.lab.run(&["kill", "node04"]);
