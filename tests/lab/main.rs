@@ -138,7 +138,6 @@ fn main() -> ExitCode {
         privilege::only_sudo_and_doas_get_the_password,
         privilege::a_wrong_password_is_tried_once_and_missing_rights_are_reported,
         privilege::an_interrupted_command_leaves_no_processes_or_files,
-        secrets::keys_and_passwords_are_only_in_their_own_files,
         clients::patroni_keeps_its_primary_while_authentication_is_enabled,
         clients::prometheus_has_data_for_the_dashboard,
         upgrades::a_used_cluster_reaches_the_newest_series,
@@ -235,6 +234,7 @@ fn main() -> ExitCode {
         quiet::no_write_fails_in_a_replacement_and_silent_hosts_cost_only_a_timeout,
         quiet::restarts_cause_no_malformed_answer_at_the_http_gateway,
         quiet::a_power_cut_loses_nothing_that_a_run_has_reported,
+        quiet::keys_and_passwords_are_only_in_their_own_files,
     ];
     let mut arguments = Arguments::from_args();
     arguments.test_threads.get_or_insert(LABS);

@@ -9,6 +9,9 @@ use crate::waiting::eventually;
 use std::process::Command;
 use std::time::Duration;
 
+// It reads all processes of the machine in turn, and would miss short ones beside other labs.
+pub use crate::secrets::keys_and_passwords_are_only_in_their_own_files;
+
 #[track_caller]
 fn without_failed_writes(ran: Ran) -> Ran {
     let ran = ran.exits(0).is_healthy(3);
