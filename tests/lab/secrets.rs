@@ -215,7 +215,7 @@ impl Watch {
             site.lab.read("node02", script);
             ["VARIABLE", "WORD"].iter().all(|name| self.has_seen(&format!("{name}={mark}")))
         });
-        for words in ["sudo\0-S\0-p", "/usr/local/bin/etcd", "deploy\0-o\0json\0--verbose"] {
+        for words in ["sudo\0-S\0-p", "/etc/etcd/active/bin/etcd\0", "deploy\0-o\0json\0--verbose"] {
             assert!(self.has_seen(words), "the watch did not see {words:?}");
         }
         self.stop.store(true, Ordering::Relaxed);
