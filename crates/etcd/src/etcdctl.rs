@@ -14,6 +14,7 @@ pub struct Setup {
     pub endpoints: Vec<String>,
     /// The client URL of the member on the host where etcdctl runs.
     pub own: String,
+    /// The paths of the files; empty if the members need none.
     pub ca: String,
     pub certificate: String,
     pub key: String,
@@ -34,14 +35,20 @@ pub fn variables(arguments: &[String], setup: &Setup) -> Vec<(&'static str, Stri
         let endpoints = if is_snapshot { setup.own.clone() } else { setup.endpoints.join(",") };
         variables.push(("ETCDCTL_ENDPOINTS", endpoints));
     }
-    if !has("--cacert") {
+    if !has("--cacert") && !setup.ca.is_empty() {
         variables.push(("ETCDCTL_CACERT", setup.ca.clone()));
     }
-    if !has("--cert") && !has("--key") {
+    if !has("--cert") && !has("--key") && !setup.key.is_empty() {
         variables.push(("ETCDCTL_CERT", setup.certificate.clone()));
         variables.push(("ETCDCTL_KEY", setup.key.clone()));
     }
     variables
+}
+
+/// Whether the arguments name a user of etcd.
+#[must_use]
+pub fn has_user(arguments: &[String]) -> bool {
+    parse(arguments).flags.contains("--user")
 }
 
 /// The device file that etcdctl would replace. `snapshot save` writes to a temporary file and renames it, so that

@@ -92,7 +92,7 @@ fn config(recorder: &Arc<Recorder>, access: Option<&Access>) -> Result<ClientCon
     let builder =
         ClientConfig::builder_with_provider(recorder.provider.clone()).with_safe_default_protocol_versions()?;
     let builder = builder.dangerous().with_custom_certificate_verifier(recorder.clone());
-    let Some(access) = access else {
+    let Some(access) = access.filter(|access| !access.certificate.is_empty()) else {
         return Ok(builder.with_no_client_auth());
     };
     let invalid = |error: pem::Error| Error::General(error.to_string());

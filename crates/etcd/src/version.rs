@@ -54,6 +54,18 @@ pub fn series(version: &Version) -> Option<&'static Series> {
     all_series().iter().find(|series| (series.newest.major, series.newest.minor) == (version.major, version.minor))
 }
 
+/// Whether this is one of 3.1 to 3.3. etcd-ha reads such clusters and moves them to later versions, but never installs one.
+#[must_use]
+pub fn is_old(version: &Version) -> bool {
+    version.major == 3 && (1..4).contains(&version.minor)
+}
+
+/// The newest known release of the oldest supported minor version.
+#[must_use]
+pub fn oldest() -> Version {
+    all_series().first().map_or_else(recommended, |series| series.newest.clone())
+}
+
 /// The month up to which the releases are known.
 #[must_use]
 pub fn known_until() -> &'static str {

@@ -19,7 +19,7 @@ impl fmt::Display for SecretSource {
         match self {
             Self::File(path) => write!(f, "`{}`", path.display()),
             // The command itself may contain a secret.
-            Self::Command(_) => f.write_str("the output of a `command` under `backup`"),
+            Self::Command(_) => f.write_str("the output of a `command` of the inventory"),
         }
     }
 }

@@ -3,7 +3,8 @@
 use super::error::{CallError, call_error, transport_error};
 use super::stream::NotifyOnDrop;
 use common::timing::round_trip;
-use etcd_client::Client;
+use etcd_client::{Client, ConnectOptions};
+use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
 use ssh::Session;
 use std::io;
@@ -15,7 +16,7 @@ use tokio::sync::watch;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity, Uri};
 use zeroize::Zeroizing;
 
-/// A loopback address at which no client looks for a member. The member's certificate for 127.0.0.1 counts there.
+/// A loopback address at which no client looks for a member.
 pub const FENCE_ADDRESS: &str = "127.0.0.238";
 
 /// The client port of a member.
@@ -23,15 +24,30 @@ pub const FENCE_ADDRESS: &str = "127.0.0.238";
 pub struct MemberAddress {
     /// The member's name, for messages.
     pub name: String,
-    /// An IP address or a DNS name. The member's certificate has to contain it.
+    /// An IP address or a DNS name.
     pub address: String,
     pub port: u16,
+    /// The name or address that the member's certificate has to contain. `None`: the port has no TLS.
+    pub server_name: Option<String>,
 }
 
 impl MemberAddress {
+    /// A port with TLS, whose certificate contains this address.
+    #[must_use]
+    pub fn new(name: &str, address: &str, port: u16) -> Self {
+        Self { name: name.to_owned(), address: address.to_owned(), port, server_name: Some(address.to_owned()) }
+    }
+
+    /// The same port without TLS.
+    #[must_use]
+    pub fn plain(self) -> Self {
+        Self { server_name: None, ..self }
+    }
+
     #[must_use]
     pub fn url(&self) -> String {
-        format!("https://{}:{}", url_host(&self.address), self.port)
+        let scheme = if self.server_name.is_some() { "https" } else { "http" };
+        format!("{scheme}://{}:{}", url_host(&self.address), self.port)
     }
 }
 
@@ -41,13 +57,29 @@ pub fn url_host(address: &str) -> String {
     if address.contains(':') { format!("[{address}]") } else { address.to_owned() }
 }
 
-/// The certificates of a client, in PEM format.
+/// The certificates of a client, in PEM format, and its password. Each text is empty if the members do not ask for it.
+#[derive(Default)]
 pub struct Access {
     /// The CA certificates that the client trusts.
     pub ca: String,
     pub certificate: String,
     pub key: Zeroizing<String>,
+    pub login: Option<Login>,
 }
+
+/// A user of etcd's authentication.
+#[derive(Clone)]
+pub struct Login {
+    pub user: String,
+    pub password: Zeroizing<String>,
+}
+
+pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
+/// Opens another connection to the same port.
+pub(super) type Opener = Arc<dyn Fn() -> BoxFuture<'static, io::Result<Box<dyn Stream>>> + Send + Sync>;
 
 #[derive(Clone)]
 pub struct MemberClient {
@@ -55,6 +87,8 @@ pub struct MemberClient {
     pub(super) client: Client,
     /// The connection of `client`, for requests that are not RPCs.
     pub(super) channel: Channel,
+    /// For such requests to a port without TLS. It takes every HTTP/2 request for an RPC.
+    pub(super) plain: Option<Opener>,
     /// The time limit of a call.
     pub(super) limit: Duration,
     closed: watch::Receiver<bool>,
@@ -101,13 +135,18 @@ impl MemberClient {
         member: &MemberAddress,
         access: &Access,
         limit: Duration,
-        open: impl Fn() -> F + Send + 'static,
+        open: impl Fn() -> F + Clone + Send + Sync + 'static,
     ) -> Result<Self, CallError>
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
         E: std::error::Error + Send + Sync + 'static,
         F: Future<Output = Result<S, E>> + Send + 'static,
     {
+        let again = open.clone();
+        let opener: Opener = Arc::new(move || {
+            let opening = again();
+            Box::pin(async move { Ok(Box::new(opening.await.map_err(io::Error::other)?) as Box<dyn Stream>) })
+        });
         let (sender, closed) = watch::channel(false);
         let connector = tower::service_fn(move |_: Uri| {
             let (opening, sender) = (open(), sender.clone());
@@ -118,9 +157,9 @@ impl MemberClient {
             endpoint.connect_with_connector(connector).await.map_err(|error| transport_error(&error))
         });
         let channel = round_trip(&member.name, "connect to its member").of(connecting).await?;
-        let client = Client::from_channel(etcd_client::Channel::Tonic(channel.clone()), None).await;
-        let client = client.map_err(|error| call_error("connect", &error))?;
-        Ok(Self { name: member.name.as_str().into(), client, channel, limit, closed })
+        let client = log_in(&channel, access.login.as_ref(), limit).await?;
+        let plain = member.server_name.is_none().then_some(opener);
+        Ok(Self { name: member.name.as_str().into(), client, channel, plain, limit, closed })
     }
 
     /// Waits until the connection is closed. The next call opens a new one first.
@@ -149,11 +188,29 @@ pub(super) async fn within<T>(
     tokio::time::timeout(limit, future).await.unwrap_or(Err(CallError::Timeout { call, limit }))
 }
 
+/// A client that is logged in, if that is possible now. A login needs a quorum, and a member without one still reports its status.
+async fn log_in(channel: &Channel, login: Option<&Login>, limit: Duration) -> Result<Client, CallError> {
+    const CALL: &str = "log in";
+    let client = async |options| {
+        let client = Client::from_channel(etcd_client::Channel::Tonic(channel.clone()), options).await;
+        client.map_err(|error| call_error(CALL, &error))
+    };
+    if let Some(Login { user, password }) = login {
+        match within(limit, CALL, client(Some(ConnectOptions::new().with_user(user, password.as_str())))).await {
+            Err(error) if !error.is_wrong_password() => {}
+            client => return client,
+        }
+    }
+    client(None).await
+}
+
 /// The endpoint has no time limits of its own, so that a timeout always names the call.
 fn endpoint(member: &MemberAddress, access: &Access) -> Result<Endpoint, tonic::transport::Error> {
-    let tls = ClientTlsConfig::new()
-        .ca_certificate(Certificate::from_pem(&access.ca))
-        .identity(Identity::from_pem(&access.certificate, access.key.as_bytes()))
-        .domain_name(if member.address == FENCE_ADDRESS { "127.0.0.1" } else { &member.address });
-    Endpoint::from_shared(member.url())?.tls_config(tls)
+    let endpoint = Endpoint::from_shared(member.url())?;
+    let Some(name) = &member.server_name else { return Ok(endpoint) };
+    let mut tls = ClientTlsConfig::new().ca_certificate(Certificate::from_pem(&access.ca)).domain_name(name);
+    if !access.certificate.is_empty() {
+        tls = tls.identity(Identity::from_pem(&access.certificate, access.key.as_bytes()));
+    }
+    endpoint.tls_config(tls)
 }

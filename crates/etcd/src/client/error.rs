@@ -66,6 +66,17 @@ impl CallError {
         texts.iter().any(|text| self.is_refused_with(text))
     }
 
+    #[must_use]
+    pub fn is_wrong_password(&self) -> bool {
+        self.is_refused_with("authentication failed")
+    }
+
+    /// Whether etcd's authentication keeps the client out.
+    #[must_use]
+    pub fn is_denied(&self) -> bool {
+        ["user name", "permission denied", "invalid auth token"].iter().any(|text| self.is_refused_with(text))
+    }
+
     /// Whether there is a member with the same peer URL.
     pub(super) fn is_existing_member(&self) -> bool {
         self.is_refused_with("Peer URLs already exists")

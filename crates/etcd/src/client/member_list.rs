@@ -1,6 +1,6 @@
 //! Calls that change the member list.
 
-use super::connection::MemberClient;
+use super::connection::{MemberAddress, MemberClient};
 use super::error::CallError;
 use crate::identity::MemberId;
 use etcd_client::{AlarmType, MemberAddOptions};
@@ -43,6 +43,18 @@ impl MemberUrl {
     pub fn host(&self) -> &str {
         let authority = self.0.split("://").nth(1).unwrap_or_default();
         authority.rsplit_once(':').map_or("", |(host, _)| host.trim_matches(['[', ']']))
+    }
+
+    #[must_use]
+    pub fn has_tls(&self) -> bool {
+        self.0.starts_with("https:")
+    }
+
+    /// The port of the member with this name.
+    #[must_use]
+    pub fn address_of(&self, name: &str) -> MemberAddress {
+        let address = MemberAddress::new(name, self.host(), self.port());
+        if self.has_tls() { address } else { address.plain() }
     }
 
     #[must_use]

@@ -13,7 +13,7 @@ mod version;
 
 pub use auth::Rights;
 pub use calls::{KeyHash, LeaseId};
-pub use connection::{Access, FENCE_ADDRESS, MemberAddress, MemberClient, url_host};
+pub use connection::{Access, FENCE_ADDRESS, Login, MemberAddress, MemberClient, url_host};
 pub use download::Download;
 pub use error::CallError;
 pub use member_list::{MemberUrl, NoMemberUrl};

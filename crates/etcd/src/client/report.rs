@@ -132,6 +132,8 @@ impl MemberClient {
 fn to_status(status: &StatusResponse) -> Status {
     let size = |bytes: i64| u64::try_from(bytes).unwrap_or_default();
     let downgrade = status.downgrade_info().filter(|info| info.enabled());
+    // etcd reports the applied index and the used size since 3.4.
+    let is_old = status.version().parse().is_ok_and(|version| crate::version::is_old(&version));
     Status {
         member: MemberId(status.header().map_or(0, ResponseHeader::member_id)),
         cluster: ClusterId(status.header().map_or(0, ResponseHeader::cluster_id)),
@@ -141,11 +143,11 @@ fn to_status(status: &StatusResponse) -> Status {
         leader: Some(status.leader()).filter(|leader| *leader != 0).map(MemberId),
         term: status.raft_term(),
         raft_index: status.raft_index(),
-        applied_index: status.raft_applied_index(),
+        applied_index: if is_old { status.raft_index() } else { status.raft_applied_index() },
         learner: status.is_learner(),
         db_size: size(status.db_size()),
         // etcd-client's name for `dbSizeInUse`.
-        db_in_use: size(status.raft_used_db_size()),
+        db_in_use: size(if is_old { status.db_size() } else { status.raft_used_db_size() }),
         db_quota: Some(size(status.db_size_quota())).filter(|quota| *quota > 0),
         errors: status.errors().iter().map(|error| printable(error)).collect(),
     }

@@ -1,10 +1,11 @@
 //! The cluster version, which no RPC returns.
 
-use super::connection::{MemberClient, within};
+use super::connection::{MemberClient, Opener, within};
 use super::error::{CallError, printable, transport_error};
 use common::timing::round_trip;
 use http_body_util::{BodyExt as _, Limited};
 use semver::Version;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Uri};
 use tower::ServiceExt as _;
@@ -26,6 +27,9 @@ impl MemberClient {
 
     /// etcd answers plain HTTP requests on the port of its RPCs.
     async fn get_version(&self) -> Result<Vec<u8>, CallError> {
+        if let Some(open) = &self.plain {
+            return get_plain(open).await.map_err(|error| CallError::Tcp(error.to_string()));
+        }
         let mut request = Request::new(Body::empty());
         *request.uri_mut() = Uri::from_static("/version");
         let response = self.channel.clone().oneshot(request).await.map_err(|error| transport_error(&error))?;
@@ -35,6 +39,15 @@ impl MemberClient {
         let body = Limited::new(response.into_body(), MAX_SIZE).collect().await;
         Ok(body.map_err(|error| refused(printable(&error.to_string())))?.to_bytes().to_vec())
     }
+}
+
+/// The body of the answer. With HTTP/1.0, it lasts until the connection ends.
+async fn get_plain(open: &Opener) -> std::io::Result<Vec<u8>> {
+    let (mut stream, mut answer) = (open().await?, Vec::new());
+    stream.write_all(b"GET /version HTTP/1.0\r\n\r\n").await?;
+    stream.flush().await?;
+    stream.take(MAX_SIZE as u64).read_to_end(&mut answer).await?;
+    Ok(String::from_utf8_lossy(&answer).split_once("\r\n\r\n").unwrap_or_default().1.into())
 }
 
 fn refused(message: String) -> CallError {

@@ -5,6 +5,7 @@
 
 mod checks;
 mod resolve;
+mod started;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -13,4 +14,5 @@ mod values;
 pub use checks::{ADVISED_QUOTA_BYTES, DEFAULT_ELECTION_MS, DEFAULT_HEARTBEAT_MS, DEFAULT_QUOTA_BYTES};
 pub use common::units::bytes as size;
 pub use resolve::{Conflict, Resolved, for_stopover, resolve};
+pub use started::{Options, Started, started};
 pub use table::{environment_name, option_name};

@@ -142,14 +142,14 @@ pub(super) const MANAGED: &[(&str, &str)] = &[
          discovery-keepalive-timeout discovery-key discovery-password discovery-proxy discovery-request-timeout \
          discovery-srv discovery-srv-name discovery-token discovery-user",
     ),
-    ("3.6 has no v2 API, and data written through it prevents the upgrade", "enable-v2 experimental-enable-v2v3"),
+    ("3.6 has no v2 API, and data written through it prevents the upgrade", "experimental-enable-v2v3"),
     ("it is for downgrades from 3.5, which etcd-ha does not support", "next-cluster-version-compatible"),
     (
         "all `hosts` are members; etcd-ha does not run proxies",
         "proxy proxy-dial-timeout proxy-failure-wait proxy-read-timeout proxy-refresh-interval proxy-write-timeout",
     ),
     (
-        "`pki` sets the certificates; TLS with client certificates is always on",
+        "`pki`, `tls` and the host's `certificates` set it",
         "auto-tls cert-file client-cert-auth client-cert-file client-key-file key-file peer-auto-tls peer-cert-file \
          peer-client-cert-auth peer-client-cert-file peer-client-key-file peer-key-file peer-trusted-ca-file \
          self-signed-cert-validity trusted-ca-file",
@@ -184,6 +184,7 @@ pub(super) const OPTIONS: &[EtcdOption] = &[
     option("max-request-bytes", ALL, Kind::Bytes(i32::MAX as u64)),
     option("max-concurrent-streams", Availability([Some(20), Some(5), Some(0), Some(0)]), NUMBER_32),
     option("enable-grpc-gateway", ALL, Kind::Bool),
+    option("enable-v2", Availability([Some(0), Some(0), None, None]), Kind::Bool),
     option("grpc-keepalive-min-time", ALL, Kind::Duration),
     option("grpc-keepalive-interval", ALL, Kind::Duration),
     option("grpc-keepalive-timeout", ALL, Kind::Duration),
