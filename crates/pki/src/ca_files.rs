@@ -26,6 +26,11 @@ impl Settings {
         passphrase: Option<&Passphrase>,
         now: OffsetDateTime,
     ) -> Result<Authority, PkiError> {
+        if self.is_without_ca_key() {
+            let text =
+                Folder::open(&self.dir)?.read(CA_CERTIFICATE)?.ok_or_else(|| PkiError::NoCaKey(self.dir.clone()))?;
+            return self.ca_files().checked(Authority::without_key(&text, None, now));
+        }
         match self.ca_files().load(&Folder::open(&self.dir)?, passphrase, now)? {
             CaState::Complete(authority) => Ok(authority),
             CaState::KeyOnly(_) | CaState::Missing => Err(PkiError::NoCertificates(self.dir.clone())),

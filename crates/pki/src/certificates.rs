@@ -12,6 +12,7 @@ use super::leaf::{Desired, Leaf, Reason, Renewal, outdated};
 use super::names;
 use super::passphrase::{Passphrase, PassphraseRequest};
 use super::settings::{CA_CERTIFICATE, CA_KEY, Member, Settings};
+use super::show::not_after;
 use super::validity::{end_of, format_time, in_seconds, signed};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -55,7 +56,8 @@ impl fmt::Display for Change {
 #[derive(Debug)]
 pub struct Pki {
     folder: Folder,
-    authority: Authority,
+    /// The certificates of the CAs that members trust.
+    trusted: String,
     pairs: BTreeMap<Kind, Pair>,
     changes: Vec<Change>,
     warnings: Vec<String>,
@@ -83,6 +85,9 @@ impl Pki {
         let now = in_seconds(now);
         let desired = desired(members)?;
         let folder = Folder::open(&settings.dir)?;
+        if settings.is_without_ca_key() {
+            return Self::without_ca_key(folder, now);
+        }
         let exposed = folder.exposed()?;
         let mut changes: Vec<_> = exposed.into_iter().map(|(path, mode)| Change::Restrict { path, mode }).collect();
         let LoadedCa { authority, new_files: new_ca, passphrase_request } =
@@ -103,29 +108,57 @@ impl Pki {
             ));
         }
         let (pairs, new_leaves) = (BTreeMap::new(), Vec::new());
-        let mut pki = Self { folder, authority, pairs, changes, warnings, new_ca, new_leaves, passphrase_request };
-        pki.load_or_issue_leaves(settings, desired, now)?;
+        let trusted = authority.trusted.clone();
+        let mut pki = Self { folder, trusted, pairs, changes, warnings, new_ca, new_leaves, passphrase_request };
+        pki.load_or_issue_leaves(settings, &authority, desired, now)?;
         Ok(pki)
+    }
+
+    /// The CA certificates and the admin's pair as they are, if there are any. Only the members judge them.
+    fn without_ca_key(folder: Folder, now: OffsetDateTime) -> Result<Self, PkiError> {
+        let read = |name: &str| Ok::<_, PkiError>(folder.read(name)?.unwrap_or_default());
+        let admin = Pair { certificate: read("admin.pem")?.to_string(), key: SecretPem::new(read("admin-key.pem")?) };
+        let ends = not_after(&admin.certificate).filter(|end| *end - now < time::Duration::days(30));
+        let warning = |end| {
+            let file = folder.file("admin.pem");
+            format!(
+                "`{}` is valid until {}: replace it and its key with a new client certificate",
+                file.display(),
+                format_time(end)
+            )
+        };
+        Ok(Self {
+            trusted: read(CA_CERTIFICATE)?.to_string(),
+            warnings: ends.map(warning).into_iter().collect(),
+            pairs: BTreeMap::from([(Kind::Admin, admin)]),
+            changes: Vec::new(),
+            new_ca: Vec::new(),
+            new_leaves: Vec::new(),
+            passphrase_request: None,
+            folder,
+        })
     }
 
     /// Reads the certificates of the members and the admin, and replaces those that are missing or outdated.
     fn load_or_issue_leaves(
         &mut self,
         settings: &Settings,
+        authority: &Authority,
         desired: Vec<Desired>,
         now: OffsetDateTime,
     ) -> Result<(), PkiError> {
-        let not_after = end_of(now, settings.leaf_lifetime).min(self.authority.not_after);
+        let not_after = end_of(now, settings.leaf_lifetime).min(authority.not_after);
         let renewal = Renewal { now, before: signed(settings.renew_before), not_after };
-        let existing = desired.iter().map(|desired| self.load_leaf(desired, renewal)).collect::<Result<Vec<_>, _>>()?;
+        let existing =
+            desired.iter().map(|desired| self.load_leaf(authority, desired, renewal)).collect::<Result<Vec<_>, _>>()?;
         let outdated = existing.iter().filter(|(_, reason)| reason.is_some()).count();
-        let mut keys = generate(settings.key, if self.authority.key.is_some() { outdated } else { 0 })?.into_iter();
+        let mut keys = generate(settings.key, if authority.key.is_some() { outdated } else { 0 })?.into_iter();
         for (desired, (mut pair, reason)) in desired.into_iter().zip(existing) {
             if let Some(reason) = reason {
                 let (stem, kind) = (desired.stem(), desired.kind.clone());
                 self.changes.push(Change::Issue { kind, file: self.folder.file(&format!("{stem}.pem")), reason });
                 if let Some(key) = keys.next() {
-                    let certificate = leaf_certificate(settings, &self.authority, &desired, &key, not_after, now)?;
+                    let certificate = leaf_certificate(settings, authority, &desired, &key, not_after, now)?;
                     pair = Pair { certificate, key: SecretPem::of(&key) };
                     self.new_leaves.extend(NewFile::pair(&stem, &pair));
                 } else {
@@ -142,7 +175,12 @@ impl Pki {
     }
 
     /// Reads a certificate with its key, and returns why it has to be replaced, if it does.
-    fn load_leaf(&self, desired: &Desired, renewal: Renewal) -> Result<(Pair, Option<Reason>), PkiError> {
+    fn load_leaf(
+        &self,
+        authority: &Authority,
+        desired: &Desired,
+        renewal: Renewal,
+    ) -> Result<(Pair, Option<Reason>), PkiError> {
         let unusable = |problem| Ok((Pair::default(), Some(Reason::Unusable(problem))));
         let (der, pair) = match self.folder.read_pair(&desired.stem()) {
             Ok(Some(existing)) => existing,
@@ -150,7 +188,7 @@ impl Pki {
             Err(PkiError::Unusable { problem, .. }) => return unusable(problem),
             Err(error) => return Err(error),
         };
-        match Leaf::read(&der, &[], desired.is_server(), &self.authority, renewal.now) {
+        match Leaf::read(&der, &[], desired.is_server(), authority, renewal.now) {
             Ok(leaf) => Ok((pair, outdated(&leaf, desired, renewal))),
             Err(problem) => unusable(problem),
         }
@@ -199,7 +237,7 @@ impl Pki {
     /// The certificates of the CAs that members trust.
     #[must_use]
     pub fn ca_pem(&self) -> &str {
-        &self.authority.trusted
+        &self.trusted
     }
 
     #[must_use]

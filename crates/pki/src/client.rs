@@ -98,6 +98,9 @@ pub fn issue_client(
 ) -> Result<IssuedClient, PkiError> {
     let now = in_seconds(now);
     let folder = Folder::open(&settings.dir)?;
+    if settings.is_without_ca_key() {
+        return Err(PkiError::NoCaKey(settings.dir.clone()));
+    }
     let authority = settings.authority(passphrase, now)?;
     let (clients, name) = (folder.clients(), request.name.to_string());
     let (file, key_file) = (format!("{name}.pem"), format!("{name}{KEY_SUFFIX}"));

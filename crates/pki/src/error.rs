@@ -43,6 +43,8 @@ pub enum PkiError {
     WrongPassphrase(PathBuf),
     #[error("there are no usable certificates in `{0}`")]
     NoCertificates(PathBuf),
+    #[error("`{0}` has no CA key: the cluster has its certificates from elsewhere, or uses none")]
+    NoCaKey(PathBuf),
     #[error("the admin certificate `{file}` expired on {}", format_time(*.end))]
     AdminExpired { file: PathBuf, end: OffsetDateTime },
     #[error("there is a client certificate `{name}` already: `{file}`")]
@@ -126,7 +128,12 @@ impl Explain for PkiError {
                  `--new-ca-pass-fd`"
             }
             Self::NoCertificates(_) => {
-                "`etcd-ha deploy` makes them; on another controller, copy the PKI folder from the one that deployed"
+                "`etcd-ha deploy` makes them; on another controller, copy the PKI folder from the one that deployed; \
+                 `etcd-ha adopt` reads a cluster that was set up otherwise"
+            }
+            Self::NoCaKey(_) => {
+                "`pki.ca_cert` and `pki.ca_key` in the inventory name a CA of yours; without TLS, `tls: { clients: both }` \
+                 and `etcd-ha deploy` create one"
             }
             Self::AdminExpired { .. } => "`etcd-ha repair` renews it, and those of the members",
             Self::ClientExists { .. } => {
@@ -147,7 +154,7 @@ impl Explain for PkiError {
             Self::NoCertificates(_) | Self::AdminExpired { .. } | Self::Unusable { .. } | Self::Pkcs12 { .. } => {
                 ExitStatus::Failed
             }
-            Self::CaLost { .. } | Self::Newer(_) => ExitStatus::Refused,
+            Self::CaLost { .. } | Self::NoCaKey(_) | Self::Newer(_) => ExitStatus::Refused,
             Self::Ca { files, .. } if !files.external => ExitStatus::Refused,
             Self::CaExists(_) => ExitStatus::Locked,
             _ => ExitStatus::Usage,

@@ -3,6 +3,7 @@
 //! [`Pki::load_or_issue`] reads the folder on the controller and issues in memory what is missing or outdated. It
 //! writes nothing, so that a plan can call it. [`Pki::persist`] writes the result.
 
+mod adopted;
 mod authority;
 mod ca_files;
 mod certificates;
@@ -25,6 +26,7 @@ mod show;
 mod validity;
 mod verify;
 
+pub use adopted::{Adopted, details, is_key_of, only_certificates, overlap};
 pub use ca_files::CaKey;
 pub use certificates::{Change, MemberCertificates, Pki};
 pub use client::{

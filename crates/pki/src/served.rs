@@ -102,6 +102,20 @@ pub struct Inspector {
 }
 
 impl Inspector {
+    /// Inspects a chain that others have issued. It has to be valid, and of the CA.
+    #[must_use]
+    pub fn inspect_foreign(&self, chain: &[Vec<u8>]) -> Inspection {
+        let read = chain.split_first().and_then(|(der, intermediates)| {
+            let leaf = Leaf::read(der, intermediates, false, &self.authority, self.now).ok()?;
+            Some((leaf, Details::new(&parse(der).ok()?, self.now).ok()?))
+        });
+        let Some((leaf, details)) = read else {
+            return Inspection { certificate: None, flaws: vec![ServedFlaw::Foreign("it cannot be read".to_owned())] };
+        };
+        let flaws = flaws(&leaf, &details.issuer, &[], None, self.renew_before, self.now);
+        Inspection { certificate: Some(details), flaws }
+    }
+
     /// Reads the CA.
     ///
     /// # Errors

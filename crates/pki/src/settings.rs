@@ -25,6 +25,8 @@ pub struct Settings {
     pub dir: PathBuf,
     /// The certificate and the key of the user's own CA. Without them, etcd-ha creates a CA in `dir`.
     pub external_ca: Option<(PathBuf, PathBuf)>,
+    /// Whether the cluster can do without a CA key: members have certificates from elsewhere, or none. No CA is created then.
+    pub key_is_optional: bool,
     /// Whether a passphrase encrypts the key of a new CA.
     pub encrypt_ca_key: bool,
     /// The algorithm of all new keys.
@@ -40,6 +42,12 @@ pub struct Settings {
 }
 
 impl Settings {
+    /// Whether nothing can be issued, and that is as it should be.
+    #[must_use]
+    pub fn is_without_ca_key(&self) -> bool {
+        self.key_is_optional && self.external_ca.is_none() && !self.dir.join(CA_KEY).exists()
+    }
+
     #[must_use]
     pub fn ca_files(&self) -> CaFiles {
         match self.external_ca.clone() {
