@@ -89,6 +89,13 @@ impl BackupJob {
         Ok(Self { files, senders, expiring })
     }
 
+    /// The same job for members that log in with a password.
+    #[must_use]
+    pub fn with_login(mut self, login: &etcd::client::Login) -> Self {
+        self.files.insert("login".to_owned(), format!("{}:{}\n", login.user, *login.password).into());
+        self
+    }
+
     /// All files of the job on a host.
     #[must_use]
     pub fn files(&self, inventory: &Inventory, host: &Host) -> JobFiles {
@@ -96,6 +103,9 @@ impl BackupJob {
         let (job, cluster, schedule) =
             (layout.backup_folder(), &inventory.cluster, settings.schedule.as_deref().unwrap_or_default());
         let client = if settings.client.is_some() { format!("{job}/client") } else { layout.certificate("server") };
+        // A path has no spaces.
+        let tls = format!("--cacert {} --cert {client}.pem --key {client}-key.pem", layout.certificate("ca.pem"));
+        let tls = if host.tls.serves_http() { String::new() } else { tls };
         let script = with_parameters(
             &[
                 ("JOB", &job),
@@ -103,8 +113,7 @@ impl BackupJob {
                 ("FENCE", &layout.fence_file()),
                 ("DATABASE", &format!("{}/member/snap/db", host.paths.data)),
                 ("ENDPOINT", &own_address(host).url()),
-                ("CERT", &format!("{client}.pem")),
-                ("KEY", &format!("{client}-key.pem")),
+                ("TLS", &tls),
                 ("CLUSTER", cluster),
                 ("MEMBER", &host.name),
                 ("SCHEDULE", &schedule),

@@ -63,7 +63,7 @@ take() {
   "file": "$file",
   "cluster": "$CLUSTER",
   "cluster_id": "$cluster_id",
-  "ca": "$(digest "$ACTIVE/ssl/ca.pem")",
+  "ca": "$(if [ -f "$ACTIVE/ssl/ca.pem" ]; then digest "$ACTIVE/ssl/ca.pem"; else sha256 </dev/null; fi)",
   "member": "$MEMBER",
   "taken": "$(date -u -d "@$now" +%Y-%m-%dT%H:%M:%SZ)",
   "revision": $revision,

@@ -1,7 +1,7 @@
 //! A member's environment file, and the digest that identifies it and the unit.
 
 use crate::host::{GENERATION, HostFacts, HostLayout, MARK};
-use crate::inventory::Host;
+use crate::inventory::{ClientCertificates, ClientSchemes, Host, PeerScheme};
 use etcd::client::{FENCE_ADDRESS, MemberAddress, url_host};
 use etcd::identity::ClusterId;
 use etcd::options::{environment_name, option_name};
@@ -22,6 +22,7 @@ pub const TOKEN: &str = "ETCD_INITIAL_CLUSTER_TOKEN";
 pub const PREFIX: &str = "ETCD_";
 /// The prefix of the variables for a member's first start. etcd ignores them once it has data.
 const FIRST_START: &str = "ETCD_INITIAL_CLUSTER";
+const LOOPBACK: &str = "127.0.0.1";
 /// The line of an environment file before the options that the user has set.
 const SETTINGS: &str = "# From the inventory's settings.\n";
 
@@ -36,31 +37,82 @@ pub fn endpoints(hosts: &[Host]) -> String {
     hosts.iter().map(client_url).collect::<Vec<_>>().join(",")
 }
 
+/// The client URL in the member list. As long as there are clients without TLS, they must not learn one with it.
+#[must_use]
+pub fn advertised_url(host: &Host) -> String {
+    simplest(host, client_address(host)).url()
+}
+
+/// The port without TLS, if it serves that, too.
+fn simplest(host: &Host, address: MemberAddress) -> MemberAddress {
+    if host.tls.serves_http() { address.plain() } else { address }
+}
+
+/// The port for clients at one of the host's addresses, with TLS if it serves that.
+fn port_at(host: &Host, address: &str) -> MemberAddress {
+    let port = MemberAddress::new(&host.name, address, host.client_port);
+    match &host.tls.files {
+        _ if !host.tls.serves_https() => port.plain(),
+        // Certificates from elsewhere may contain no other address.
+        Some(_) => MemberAddress { server_name: Some(host.address.clone()), ..port },
+        None => port,
+    }
+}
+
 /// The member's only address for clients while a restore keeps them out.
 #[must_use]
 pub fn fence_address(host: &Host) -> MemberAddress {
-    MemberAddress { address: FENCE_ADDRESS.to_owned(), ..client_address(host) }
+    MemberAddress { address: FENCE_ADDRESS.to_owned(), ..port_at(host, LOOPBACK) }
 }
 
-/// The member's address for clients on its own host. Behind NAT, the host may not reach its `address`.
+/// The member's address for scripts on its own host.
 #[must_use]
 pub fn own_address(host: &Host) -> MemberAddress {
-    let address = if host.local_plaintext {
-        host.listen.first().map_or_else(|| host.address.clone(), ToString::to_string)
-    } else {
-        Ipv4Addr::LOCALHOST.to_string()
-    };
-    MemberAddress { address, ..client_address(host) }
+    simplest(host, own_port(host))
+}
+
+/// Behind NAT, the host may not reach its `address`. A member that others have set up may listen nowhere else.
+fn own_port(host: &Host) -> MemberAddress {
+    match host.listen.first() {
+        _ if host.adopted.is_some() || host.tls.files.is_some() => client_address(host),
+        Some(first) if host.local_plaintext => port_at(host, &first.to_string()),
+        None if host.local_plaintext => client_address(host),
+        _ => port_at(host, LOOPBACK),
+    }
+}
+
+/// The ways to call the member, the best one first: from its own host, or `direct`ly from another one.
+#[must_use]
+pub fn ways_to(host: &Host, direct: bool) -> Vec<MemberAddress> {
+    let first = if direct { client_address(host) } else { own_port(host) };
+    let mut ways = vec![first.clone(), simplest(host, first)];
+    if !direct && (host.adopted.is_some() || host.tls.files.is_some()) {
+        let local = port_at(host, LOOPBACK);
+        ways.push(if host.local_plaintext { local.plain() } else { simplest(host, local) });
+    }
+    ways.dedup();
+    ways
 }
 
 #[must_use]
 pub fn client_address(host: &Host) -> MemberAddress {
-    MemberAddress { name: host.name.clone(), address: host.address.clone(), port: host.client_port }
+    port_at(host, &host.address)
 }
 
 #[must_use]
 pub fn peer_url(host: &Host) -> String {
-    format!("https://{}:{}", url_host(&host.address), host.peer_port)
+    format!("{}://{}:{}", peer_scheme(host), url_host(host.peer_address()), host.peer_port)
+}
+
+fn peer_scheme(host: &Host) -> &'static str {
+    if host.tls.peers == PeerScheme::Http { "http" } else { "https" }
+}
+
+/// The addresses on which a member listens for the other members.
+#[must_use]
+pub fn listening_for_peers(host: &Host, facts: &HostFacts) -> Vec<IpAddr> {
+    let Some(address) = host.peer_address.clone() else { return listening(host, facts) };
+    listening(&Host { address, listen: Vec::new(), extra_names: Vec::new(), ..host.clone() }, facts)
 }
 
 /// The addresses on which a member listens besides 127.0.0.1.
@@ -73,6 +125,8 @@ pub fn listening(host: &Host, facts: &HostFacts) -> Vec<IpAddr> {
     let mut extra = host.extra_addresses().peekable();
     match address {
         _ if !host.listen.is_empty() => host.listen.clone(),
+        // etcd's default, which no other host reaches.
+        None if host.adopted.is_some() && host.address == "localhost" => vec![Ipv4Addr::LOCALHOST.into()],
         Some(address) if facts.has_address(address) && extra.peek().is_none() => vec![address],
         // This includes all IPv4 addresses.
         address if address.into_iter().chain(extra).any(|address| address.is_ipv6()) => {
@@ -86,15 +140,24 @@ pub fn listening(host: &Host, facts: &HostFacts) -> Vec<IpAddr> {
 #[must_use]
 pub fn environment(host: &Host, facts: &HostFacts, version: &Version, cluster: &str, id: ClusterId) -> String {
     let listen = listening(host, facts);
-    let urls = |scheme: &str, port: u16| {
-        let urls = listen.iter().map(|address| format!("{scheme}://{}:{port}", url_host(&address.to_string())));
-        urls.collect::<Vec<_>>().join(",")
+    let urls = |listen: &[IpAddr], schemes: &[&str], port: u16| {
+        let at = |address: &IpAddr| {
+            let host = url_host(&address.to_string());
+            schemes.iter().map(move |scheme| format!("{scheme}://{host}:{port}"))
+        };
+        listen.iter().flat_map(at).collect::<Vec<_>>().join(",")
     };
-    // `local` is the scheme for clients on the host itself.
-    let with_local = |scheme: &str, local: &str, port: u16| {
-        let has_local = listen.iter().any(IpAddr::is_unspecified) && local == scheme;
-        let urls = urls(scheme, port);
-        if has_local { urls } else { format!("{urls},{local}://127.0.0.1:{port}") }
+    // `local` has the schemes for clients on the host itself.
+    let with_local = |schemes: &[&str], local: &[&str], port: u16| {
+        let loopback = [Ipv4Addr::LOCALHOST.into()];
+        let has_local = listen.iter().any(IpAddr::is_unspecified) || (host.adopted.is_some() && listen == loopback);
+        let all = urls(&listen, schemes, port);
+        if has_local && local == schemes { all } else { format!("{all},{}", urls(&loopback, local, port)) }
+    };
+    let schemes: &[&str] = match host.tls.clients {
+        ClientSchemes::Https => &["https"],
+        ClientSchemes::Both => &["https", "http"],
+        ClientSchemes::Http => &["http"],
     };
     let layout = HostLayout::of(host);
     let mut options = vec![
@@ -102,26 +165,19 @@ pub fn environment(host: &Host, facts: &HostFacts, version: &Version, cluster: &
         ("data-dir", host.paths.data.clone()),
         (
             "listen-client-urls",
-            with_local("https", if host.local_plaintext { "http" } else { "https" }, host.client_port),
+            with_local(schemes, if host.local_plaintext { &["http"] } else { schemes }, host.client_port),
         ),
-        ("advertise-client-urls", client_url(host)),
-        ("listen-peer-urls", urls("https", host.peer_port)),
+        ("advertise-client-urls", advertised_url(host)),
+        ("listen-peer-urls", urls(&listening_for_peers(host, facts), &[peer_scheme(host)], host.peer_port)),
         ("initial-advertise-peer-urls", peer_url(host)),
-        ("cert-file", layout.certificate("server.pem")),
-        ("key-file", layout.certificate("server-key.pem")),
-        ("trusted-ca-file", layout.certificate("ca.pem")),
-        ("client-cert-auth", "true".to_owned()),
-        ("peer-cert-file", layout.certificate("peer.pem")),
-        ("peer-key-file", layout.certificate("peer-key.pem")),
-        ("peer-trusted-ca-file", layout.certificate("ca.pem")),
-        ("peer-client-cert-auth", "true".to_owned()),
     ];
+    options.extend(tls_options(host, &layout));
     if host.paths.wal.is_some() {
         options.push(("wal-dir", layout.wal.clone()));
     }
     if let Some(metrics) = host.metrics {
         let scheme = if metrics.tls { "https" } else { "http" };
-        options.push(("listen-metrics-urls", with_local(scheme, scheme, metrics.port)));
+        options.push(("listen-metrics-urls", with_local(&[scheme], &[scheme], metrics.port)));
     }
     if version.minor < 5 && !host.settings.contains_key("logger") {
         // Log JSON lines, which is the default since 3.5.
@@ -138,6 +194,45 @@ pub fn environment(host: &Host, facts: &HostFacts, version: &Version, cluster: &
     }
     let _ = writeln!(text, "{CLUSTER}={}\n{CLUSTER_ID}={id}", quoted(cluster));
     text
+}
+
+fn tls_options(host: &Host, layout: &HostLayout) -> Vec<(&'static str, String)> {
+    let (tls, mut options) = (&host.tls, Vec::new());
+    if tls.serves_https() {
+        options.extend([
+            ("cert-file", layout.certificate("server.pem")),
+            ("key-file", layout.certificate("server-key.pem")),
+        ]);
+        // A CA alone makes etcd demand a certificate.
+        if tls.client_certificates != ClientCertificates::Ignore {
+            options.push(("trusted-ca-file", layout.certificate("ca.pem")));
+        }
+        if tls.client_certificates == ClientCertificates::Identify {
+            options.push(("client-cert-auth", "true".to_owned()));
+        }
+    }
+    if tls.has_peer_certificate() {
+        options.extend([
+            ("peer-cert-file", layout.certificate("peer.pem")),
+            ("peer-key-file", layout.certificate("peer-key.pem")),
+            ("peer-trusted-ca-file", layout.certificate(if tls.has_peer_ca() { "peer-ca.pem" } else { "ca.pem" })),
+            ("peer-client-cert-auth", "true".to_owned()),
+        ]);
+    } else if tls.peers == PeerScheme::Auto {
+        options.push(("peer-auto-tls", "true".to_owned()));
+    }
+    options
+}
+
+/// An environment file with the options of a member that others have started. No unit reads it.
+#[must_use]
+pub fn found_environment(host: &Host, variables: &BTreeSet<String>, cluster: &str) -> String {
+    let mut text = format!("{MARK}\n");
+    for (name, value) in variables.iter().filter_map(|line| line.split_once('=')) {
+        let _ = writeln!(text, "{name}={}", quoted(value));
+    }
+    let id = host.adopted.map(|adopted| adopted.cluster_id.to_string()).unwrap_or_default();
+    format!("{text}{CLUSTER}={}\n{CLUSTER_ID}={id}\n", quoted(cluster))
 }
 
 /// Quotes a value for systemd's environment files (systemd.exec(5), `EnvironmentFile=`).
@@ -210,7 +305,7 @@ pub struct OptionChange {
 }
 
 /// The options in the lines of an environment file, by the names of their flags.
-fn values(text: &str) -> BTreeMap<String, String> {
+pub(super) fn values(text: &str) -> BTreeMap<String, String> {
     let options = options_in(text);
     let pairs = options.iter().filter_map(|line| line.split_once('='));
     pairs.map(|(name, value)| (option_name(name), value.to_owned())).collect()

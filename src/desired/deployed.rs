@@ -1,9 +1,10 @@
 //! A host's entry in the inventory, as it was when the host got its files.
 
-use super::config::{listening, settings_in, value_of};
-use super::unit::unit;
+use super::config::{listening, settings_in, value_of, values};
+use super::served::served;
+use super::unit::{extra_lines, unit};
 use crate::host::{HostFacts, is_ours};
-use crate::inventory::{Hardening, Host, Metrics};
+use crate::inventory::{Hardening, Host, Metrics, Tls};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
@@ -17,13 +18,20 @@ pub fn as_deployed(host: &Host, facts: &HostFacts) -> Option<Host> {
             .collect()
     };
     let mut deployed = Host { settings: settings_in(environment), ..host.clone() };
-    deployed.local_plaintext = urls("ETCD_LISTEN_CLIENT_URLS").iter().any(|(scheme, _)| *scheme == "http");
+    deployed.tls = served(&values(environment), &host.tls).unwrap_or(deployed.tls);
+    deployed.unit = facts.unit_text.as_deref().map_or(deployed.unit, extra_lines);
+    let clients = urls("ETCD_LISTEN_CLIENT_URLS");
+    deployed.local_plaintext = if deployed.tls.serves_http() {
+        host.local_plaintext
+    } else {
+        clients.iter().any(|(scheme, _)| *scheme == "http")
+    };
     deployed.metrics = urls("ETCD_LISTEN_METRICS_URLS")
         .first()
         .filter(|_| !deployed.settings.contains_key("listen-metrics-urls"))
         .map(|(scheme, address)| Metrics { port: address.port(), tls: *scheme == "https" });
     let listen: Vec<_> = urls("ETCD_LISTEN_PEER_URLS").iter().map(|(_, address)| address.ip()).collect();
-    if listen != listening(host, facts) {
+    if host.peer_address.is_none() && listen != listening(host, facts) {
         deployed.listen = listen;
     }
     let has_unit =
@@ -47,6 +55,11 @@ pub fn like_others(host: &Host, others: &[(&Host, Host)]) -> Host {
         settings: names.into_iter().filter_map(setting).collect(),
         local_plaintext: shared(host, others, |host| host.local_plaintext),
         metrics: shared(host, others, |host| host.metrics),
+        unit: shared(host, others, |host| host.unit.clone()),
+        tls: Tls {
+            files: host.tls.files.clone(),
+            ..shared(host, others, |host| Tls { files: None, ..host.tls.clone() })
+        },
         hardening: shared(host, others, |host| host.hardening),
         ..host.clone()
     }

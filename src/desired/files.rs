@@ -31,7 +31,10 @@ pub struct Desired {
 /// A certificate or a key.
 pub struct CertificateFile {
     pub name: &'static str,
+    /// Empty if the host has the file.
     pub content: Zeroizing<String>,
+    /// The file on the host of which this is a copy.
+    pub source: Option<String>,
     /// The SHA-256 of the content, in lower-case hex.
     pub sha256: String,
     /// The permission bits.
@@ -39,7 +42,7 @@ pub struct CertificateFile {
 }
 
 impl Desired {
-    /// The files that `host` should have, or `None` if the PKI has no certificates for it.
+    /// The files that `host` should have, or `None` if there are no certificates for it.
     #[must_use]
     pub fn of(
         inventory: &Inventory,
@@ -49,12 +52,14 @@ impl Desired {
         pki: &Pki,
         archive: Archive,
     ) -> Option<Self> {
-        let mut certificates = vec![CertificateFile::of_ca(pki)];
-        certificates.extend(CertificateFile::of_member(pki.member(&host.name)?));
+        let certificates = CertificateFile::all(host, facts, pki)?;
+        let authorities = certificates.iter().filter(|file| file.is_ca());
+        let trust =
+            authorities.map(|file| if file.source.is_some() { file.sha256.as_str() } else { file.content.as_str() });
         let environment =
             config::environment(host, facts, &archive.version, &inventory.cluster, membership.cluster_id());
         let unit = unit(host);
-        let digest = config::digest(&archive.sha256, &environment, &unit, pki.ca_pem());
+        let digest = config::digest(&archive.sha256, &environment, &unit, &trust.collect::<String>());
         let environment = config::with_digest(&environment, &digest);
         let mut all = Sha256::new();
         for text in certificates.iter().map(|file| &file.sha256).chain([&environment]) {
@@ -139,14 +144,35 @@ impl Desired {
 
     #[must_use]
     pub fn has_ca(&self, generation: &Generation) -> bool {
-        self.certificates.iter().any(|file| file.name == "ca.pem" && file.is_in(generation))
+        self.certificates.iter().filter(|file| file.is_ca()).all(|file| file.is_in(generation))
     }
 }
 
 impl CertificateFile {
     fn new(name: &'static str, content: &str) -> Self {
         let mode = if name.ends_with("-key.pem") { 0o600 } else { 0o644 };
-        Self { name, content: Zeroizing::new(content.to_owned()), sha256: sha256(content), mode }
+        Self { name, content: Zeroizing::new(content.to_owned()), source: None, sha256: sha256(content), mode }
+    }
+
+    /// All files of the host's member. `None` if the PKI or the host lacks one.
+    #[must_use]
+    pub fn all(host: &Host, facts: &HostFacts, pki: &Pki) -> Option<Vec<Self>> {
+        // A file from elsewhere may have a key beside the certificate.
+        let copy = |(name, path): (&'static str, &str)| {
+            let sha256 = facts.sources_of_certificates.get(name)?.sha256.clone();
+            Some(Self { name, content: Zeroizing::default(), source: Some(path.to_owned()), sha256, mode: 0o600 })
+        };
+        match &host.tls.files {
+            _ if !host.tls.has_certificates() => Some(Vec::new()),
+            Some(files) => files.by_name().into_iter().map(copy).collect(),
+            None => Some([Self::of_ca(pki)].into_iter().chain(Self::of_member(pki.member(&host.name)?)).collect()),
+        }
+    }
+
+    /// Whether etcd reads it only when it starts.
+    #[must_use]
+    pub fn is_ca(&self) -> bool {
+        self.name.ends_with("ca.pem")
     }
 
     /// The file with the CA certificates that the member trusts.

@@ -6,6 +6,7 @@ pub mod deployed;
 mod files;
 pub mod kept_version;
 mod membership;
+pub mod served;
 pub mod stopovers;
 pub mod unit;
 pub mod upgrade;

@@ -49,7 +49,10 @@ fn check_limit(passes: &[Version], inventory: &Inventory, limit: &[String]) -> R
 }
 
 /// The inventory with another version, and warnings about settings that this version does not have.
-fn at_version(desired: &Arc<Inventory>, version: &Version) -> Result<Stopover, Finding> {
+///
+/// # Errors
+/// The settings conflict in that version.
+pub fn at_version(desired: &Arc<Inventory>, version: &Version) -> Result<Stopover, Finding> {
     if desired.version == *version {
         return Ok((desired.clone(), Vec::new()));
     }

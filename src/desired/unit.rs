@@ -6,6 +6,9 @@ use crate::inventory::{Hardening, Host};
 /// The limit of open files. Every client connection is one.
 pub const OPEN_FILES: u64 = 65_536;
 
+/// The line of a unit before those of the inventory.
+const EXTRA: &str = "# From the inventory's `unit`.\n";
+
 /// The unit file of a member.
 #[must_use]
 pub fn unit(host: &Host) -> String {
@@ -29,6 +32,11 @@ pub fn unit(host: &Host) -> String {
         client_port = host.client_port,
         no_wal = if paths.wal.is_none() { " ETCD_WAL_DIR" } else { "" },
         logs = logs_directory(host),
+        owner = host.adopted.map(|_| give_data(host, &format!("{USER}:{USER}"))).unwrap_or_default(),
+        extra = host
+            .unit
+            .iter()
+            .fold(if host.unit.is_empty() { "" } else { EXTRA }.to_owned(), |all, line| all + line + "\n"),
         data = data.join(" or "),
         hidden = hidden(host.hardening, &data.join(" ")),
         mounts = mounts.join(" "),
@@ -39,6 +47,32 @@ pub fn unit(host: &Host) -> String {
         text = text.replace("ProtectHome=yes\n", "# ProtectHome=: paths of this member are below a home folder.\n");
     }
     text
+}
+
+/// The inventory's lines in a unit file.
+pub(super) fn extra_lines(unit: &str) -> Vec<String> {
+    let lines = unit.split_once(EXTRA).unwrap_or_default().1.lines();
+    lines.take_while(|line| !line.is_empty()).map(str::to_owned).collect()
+}
+
+/// The lines of a unit that give the data to `user:group` before each start. Until it ends, a process of another user makes new files.
+#[must_use]
+pub fn give_data(host: &Host, owner: &str) -> String {
+    let command = give_data_command(host, owner).replace('$', "$$");
+    format!("# The data may belong to the user of another unit.\nExecStartPre=+/bin/sh -c '{command}'\n")
+}
+
+/// The shell command for that. It follows no link, since another user may control the folders.
+#[must_use]
+pub fn give_data_command(host: &Host, owner: &str) -> String {
+    let folders: Vec<&str> = [&host.paths.data].into_iter().chain(&host.paths.wal).map(String::as_str).collect();
+    let user = owner.split(':').next().unwrap_or_default();
+    format!(
+        r#"for folder in {}; do cd -P "$folder" && [ "$PWD" = "$folder" ] || continue; chown {owner} .; chmod 700 .; "#,
+        folders.join(" ")
+    ) + &format!(
+        r#"for own in member wal fixtures; do [ ! -d $own ] || find $own ! -type l ! -user {user} "(" -type d -o -links 1 ")" "#
+    ) + &format!("-execdir chown -h {owner} {{}} +; done; done")
 }
 
 /// The settings that hide the rest of the system from etcd. systemd needs a mount namespace for them.

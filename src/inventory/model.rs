@@ -1,6 +1,8 @@
 //! The checked inventory, with every default filled in.
 
 use super::backup::BackupSettings;
+use super::tls::Tls;
+use etcd::identity::ClusterId;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -21,6 +23,8 @@ pub struct Inventory {
     pub digests: BTreeMap<semver::Version, BTreeMap<release::Arch, String>>,
     pub pki: pki::Settings,
     pub backup: BackupSettings,
+    /// The user as which etcd-ha calls the members, and the source of its password.
+    pub auth: Option<(String, storage::SecretSource)>,
     /// The members' hosts, in the order of the file.
     pub hosts: Vec<Host>,
     /// Warnings, one sentence each.
@@ -77,6 +81,8 @@ pub struct Host {
     pub name: String,
     /// The address for peers and clients: an IP address (IPv6 without brackets) or a DNS name.
     pub address: String,
+    /// The address for peers, if it is another one.
+    pub peer_address: Option<String>,
     pub client_port: u16,
     pub peer_port: u16,
     /// The addresses on which the member listens. Empty: `address`, or all of them if that is a name or not on the host, or if
@@ -97,9 +103,36 @@ pub struct Host {
     /// The name of the systemd unit, without `.service`.
     pub service: String,
     pub hardening: Hardening,
+    /// Further lines of the unit's section `[Service]`.
+    pub unit: Vec<String>,
+    pub tls: Tls,
+    /// The cluster that others have set up, if the inventory is of such a one.
+    pub adopted: Option<Adopted>,
+}
+
+/// A cluster that etcd-ha did not set up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Adopted {
+    /// Only data with this ID counts as the inventory's.
+    pub cluster_id: ClusterId,
+    /// Whether something else keeps managing the members.
+    pub read_only: bool,
+}
+
+impl Inventory {
+    #[must_use]
+    pub fn adopted(&self) -> Option<Adopted> {
+        self.hosts.first()?.adopted
+    }
 }
 
 impl Host {
+    /// The address at which the other members reach this one.
+    #[must_use]
+    pub fn peer_address(&self) -> &str {
+        self.peer_address.as_deref().unwrap_or(&self.address)
+    }
+
     /// The addresses among its `extra_names` at which other hosts reach the member, besides `address`.
     pub(crate) fn extra_addresses(&self) -> impl Iterator<Item = IpAddr> {
         let others = self.extra_names.iter().filter(|name| **name != self.address);
@@ -150,6 +183,8 @@ pub struct Paths {
     pub data: String,
     /// The folder for the write-ahead log, if it is not in `data`.
     pub wal: Option<String>,
+    /// The name of the log's own folder in `wal`. It is another one than `wal` only in clusters that are adopted for reading.
+    pub wal_name: String,
     /// Links to the active binaries, `/usr/local/bin` by default.
     pub bin: String,
 }

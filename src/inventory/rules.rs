@@ -31,16 +31,37 @@ pub(super) fn name(noun: &str, name: &str) -> Verdict {
     judge("", name, &[(!valid, &format!("is not a {noun} name"), help)])
 }
 
-/// The name of a member's unit. It must not be that of a service of the system, or of the unit that rolls changes back.
-pub(super) fn service(name: &str) -> Verdict {
-    let mut words = name.split('-');
-    let valid = words.next() == Some("etcd")
-        && words.all(|word| {
-            !word.is_empty() && word != "rollback" && word.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit())
-        })
-        && name.len() <= 32;
-    let help = "`etcd`, or `etcd-` and a word of lower-case letters, for example `etcd-events`";
+/// The name of a member's unit. It must not be that of a service of the system, or of the unit that rolls changes back. An adopted
+/// member has its name already.
+pub(super) fn service(name: &str, is_adopted: bool) -> Verdict {
+    let valid = name.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && consists_of(name, "._@-")
+        && !name.ends_with(['-', '@'])
+        && name.len() <= 63
+        && name.split('-').all(|word| word != "rollback")
+        && (is_adopted || name.contains("etcd"));
+    let help = "a name of letters, digits and `._@-` with `etcd` in it, for example `etcd-events`";
     judge("", name, &[(!valid, "is not a name for the service", help)])
+}
+
+/// A line of a unit. It must not change how the member starts, or set options of etcd past the checks.
+pub(super) fn unit_line(line: &str) -> Verdict {
+    const OWN: [&str; 5] = ["EnvironmentFile", "Group", "Type", "UnsetEnvironment", "User"];
+    let (key, value) = line.split_once('=').unwrap_or_default();
+    let is_line = !key.is_empty() && consists_of(key, "") && !line.contains(char::is_control) && !line.ends_with('\\');
+    let sets_option = key == "Environment" && (value.contains("ETCD_") || value.contains("HA_"));
+    let faults = [
+        (!is_line, "is not a line of a unit", "write one setting of systemd, for example `Nice=-10`"),
+        (key.starts_with("Exec") || OWN.contains(&key), "changes how etcd starts", "etcd-ha sets that; leave it out"),
+        (sets_option, "sets an option of etcd", "write it into `etcd.settings`"),
+    ];
+    judge("", line, &faults)
+}
+
+/// Whether the inventory's `unit` may have this line.
+#[must_use]
+pub fn is_unit_line(line: &str) -> bool {
+    unit_line(line).is_ok()
 }
 
 /// The fingerprint of a host key, as `ssh-keygen -l` prints it.
@@ -147,8 +168,13 @@ pub(super) fn remote_path(path: &str) -> Verdict {
 ///
 /// The data folder belongs to the etcd user, so it contains no other folder. etcd-ha deletes unknown files in
 /// `<install>/releases` and `<config>/generations`, so these contain no other folder either.
-pub(super) fn folders(folders: &[(&'static str, &str)]) -> Vec<(&'static str, Option<&'static str>, Finding)> {
+pub(super) fn folders(
+    folders: &[(&'static str, &str)],
+    is_adopted: bool,
+) -> Vec<(&'static str, Option<&'static str>, Finding)> {
     let reserved = folders.iter().filter_map(|(key, path)| match *key {
+        // Others put the data and the log side by side.
+        "wal" if is_adopted => None,
         "data" | "wal" => {
             Some((*key, (*path).to_owned(), "only etcd uses this folder: choose another one for one of them"))
         }

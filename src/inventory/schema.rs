@@ -1,6 +1,7 @@
 //! The keys of an inventory with their types. The doc comments are the descriptions in the JSON Schema.
 
 use super::model::{Become, Hardening};
+use super::tls::{ClientCertificates, ClientSchemes, PeerScheme};
 use super::values::{HostKeyChecking, ReleaseDigest, Scheme, Settings, Time};
 use crate::yaml::{Entries, Field, Texts};
 use schemars::generate::SchemaSettings;
@@ -45,13 +46,21 @@ pub(super) struct Inventory {
     pub(super) release: Field<Release>,
     /// Certificate authority and certificates. All are on the controller.
     pub(super) pki: Field<Pki>,
+    /// Protocols of the ports. Default: TLS with client certificates on both.
+    pub(super) tls: Field<Tls>,
+    /// User and password for etcd's authentication, if the admin certificate does not suffice.
+    pub(super) auth: Field<Auth>,
+    /// The cluster was set up by others. `etcd-ha adopt` writes this.
+    pub(super) adopted: Field<Adopted>,
     /// SSH connections. Each host can override each key.
     pub(super) ssh: Field<Ssh>,
     /// Folders on the hosts. Each host can override each key.
     pub(super) paths: Field<Paths>,
     /// Name of the systemd unit. The folders on the hosts are named after it, too. For a second cluster on the same hosts: `etcd-events`, for example. Default: etcd.
-    #[schemars(regex(pattern = r"^etcd(-[a-z0-9]+)*$"))]
+    #[schemars(regex(pattern = r"^[A-Za-z0-9][A-Za-z0-9._@-]{0,62}$"))]
     pub(super) service: Field<String>,
+    /// Further lines for the section `[Service]` of the unit, such as `Nice=-10`.
+    pub(super) unit: Field<Texts>,
     /// `minimal` is for hosts on which systemd cannot hide files from a service, such as unprivileged containers. Default: full.
     pub(super) hardening: Field<Hardening>,
     /// When backups are taken, where they go, and how long they stay.
@@ -77,6 +86,59 @@ pub(super) struct Etcd {
     pub(super) local_plaintext: Field<bool>,
     /// Also serve metrics and health on a separate port. The port for clients always serves them.
     pub(super) metrics: Field<Metrics>,
+}
+
+/// Protocols of the ports.
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Tls {
+    /// What the port for clients serves. The way between `http` and `https` leads through `both`. Default: https.
+    pub(super) clients: Field<ClientSchemes>,
+    /// What the port for peers serves. `auto` is etcd's `peer-auto-tls`. Default: https.
+    pub(super) peers: Field<PeerScheme>,
+    /// `identify`: clients need a certificate, whose common name is their user. `require`: the name does not count. `ignore`: they need none. Default: identify.
+    pub(super) client_certificates: Field<ClientCertificates>,
+}
+
+/// A user of etcd's authentication.
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[schemars(extend("required" = ["password"]))]
+pub(super) struct Auth {
+    /// Name of the user, who needs the role root. Default: root.
+    pub(super) user: Field<String>,
+    /// Source of the password.
+    pub(super) password: Field<Secret>,
+}
+
+/// A cluster that others have set up.
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[schemars(extend("required" = ["cluster_id"]))]
+pub(super) struct Adopted {
+    /// ID of the cluster, in hexadecimal. Only members with this ID are taken over.
+    pub(super) cluster_id: Field<String>,
+    /// Something else keeps managing the members: only queries, backups and `maintain` work. Default: false.
+    pub(super) read_only: Field<bool>,
+}
+
+/// A member's certificates on its host.
+#[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[schemars(extend("required" = ["ca", "cert", "key"]))]
+pub(super) struct Certificates {
+    /// File with the CA certificates.
+    pub(super) ca: Field<String>,
+    /// File with the certificate for clients.
+    pub(super) cert: Field<String>,
+    /// File with its key.
+    pub(super) key: Field<String>,
+    /// File with the CA certificates of peers. Default: `ca`.
+    pub(super) peer_ca: Field<String>,
+    /// File with the certificate for peers. Default: `cert`.
+    pub(super) peer_cert: Field<String>,
+    /// File with its key. Default: `key`.
+    pub(super) peer_key: Field<String>,
 }
 
 /// The separate port for metrics.
@@ -199,6 +261,8 @@ pub(super) struct Paths {
     pub(super) data: Field<String>,
     /// Write-ahead log of etcd, for a disk of its own. Default: in `data`.
     pub(super) wal: Field<String>,
+    /// With `adopted.read_only`: etcd's `wal-dir` itself, instead of `wal`, which has the log in its subfolder `wal`.
+    pub(super) wal_dir: Field<String>,
     /// Links to the active binaries. Default: /usr/local/bin.
     pub(super) bin: Field<String>,
 }
@@ -318,6 +382,14 @@ pub(super) struct Host {
     pub(super) name: Field<String>,
     /// IP address (IPv6 without brackets) or DNS name for the other members and clients.
     pub(super) address: Field<String>,
+    /// Address for the other members, if it is not `address`. The member listens for them only there.
+    pub(super) peer_address: Field<String>,
+    /// The member's certificates on this host, if they are managed elsewhere. A deploy copies them again when they have changed. Default: etcd-ha issues them.
+    pub(super) certificates: Field<Certificates>,
+    /// Name of the systemd unit on this host, if it differs.
+    pub(super) service: Field<String>,
+    /// Further lines of the unit on this host, instead of those for all hosts.
+    pub(super) unit: Field<Texts>,
     /// Other names and addresses under which clients reach the member. They are added to its certificates.
     pub(super) extra_names: Field<Texts>,
     /// IP addresses on which the member listens, or 0.0.0.0 for all. Default: `address`, or all if that is a name or, behind NAT, not an address of the host, or if `extra_names` has more addresses.

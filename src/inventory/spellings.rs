@@ -15,7 +15,7 @@ use nodes::{change, change_if, each, entry, items, remove_if_off, rename, split,
 
 pub(super) fn respell(root: &mut At<Node>) {
     each(root, |key, value| match key {
-        "service" => change(value, |name| name.strip_suffix(".service").unwrap_or(name).to_owned()),
+        "tls" => tls(value),
         "release" => each(value, release),
         "pki" => each(value, pki),
         "backup" => {
@@ -27,6 +27,20 @@ pub(super) fn respell(root: &mut At<Node>) {
             items(value).iter_mut().for_each(|host| each(host, of_host));
         }
         _ => of_host(key, value),
+    });
+}
+
+/// `tls: false` stands for both ports, and `true` and `false` for the default and its opposite.
+fn tls(section: &mut At<Node>) {
+    if boolean(section.value.text()).is_some() {
+        let both = ["clients", "peers"].map(|key| entry(key, section.value.text(), &section.span));
+        section.value = Node::Map(both.into());
+    }
+    each(section, |key, value| {
+        let (on, off) = if key == "clientcertificates" { ("identify", "ignore") } else { ("https", "http") };
+        if let Some(is_on) = boolean(value.value.text()) {
+            change(value, |_| if is_on { on } else { off }.to_owned());
+        }
     });
 }
 
@@ -62,7 +76,9 @@ fn ssh(section: &mut At<Node>) {
 /// The keys of a host, of which the whole inventory has some, too.
 fn of_host(key: &str, value: &mut At<Node>) {
     match key {
-        "address" => change(value, address),
+        "address" | "peeraddress" => change(value, address),
+        "service" => change(value, |name| name.strip_suffix(".service").unwrap_or(name).to_owned()),
+        "certificates" => each(value, |_, path| change(path, remote_path)),
         "extranames" | "listen" => {
             split(value);
             items(value).iter_mut().for_each(|item| change(item, address));

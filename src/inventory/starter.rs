@@ -107,7 +107,8 @@ hosts:
 }
 
 /// A text as a YAML scalar, in double quotes if it needs them.
-fn scalar(text: &str) -> String {
+#[must_use]
+pub fn scalar(text: &str) -> String {
     const RESERVED: &[&str] = &["null", "true", "false", "yes", "no", "on", "off", "y", "n"];
     let plain = text.starts_with(|c: char| c.is_ascii_alphanumeric())
         && text.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c))

@@ -38,7 +38,7 @@ async fn measure_from(fleet: &Fleet, hosts: &[&Host], from: usize, others: Vec<u
     for _ in 0..SAMPLES {
         for to in std::iter::once(from).chain(others.iter().copied()) {
             let started = Instant::now();
-            let tunnel = connection.session().reach(&hosts[to].address, hosts[to].peer_port);
+            let tunnel = connection.session().reach(hosts[to].peer_address(), hosts[to].peer_port);
             if let Ok(Ok(_)) = tokio::time::timeout(LIMIT, tunnel).await {
                 samples[to].push(started.elapsed());
             }

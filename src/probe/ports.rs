@@ -5,7 +5,7 @@
 
 use super::latency::{self, Latency};
 use super::names::{MISRESOLVED_HINT, misresolved};
-use crate::desired::config::listening;
+use crate::desired::config::listening_for_peers;
 use crate::fleet::{Fleet, TaskError};
 use crate::host::{Connection, Held, HostError, HostFacts, LISTENS, Script, with_parameters};
 use crate::inventory::Host;
@@ -152,18 +152,21 @@ pub async fn probe_peers(fleet: &Fleet) -> Reach {
         let (from, to) = (hosts[probe.from], hosts[probe.to]);
         if probe.state == PortState::Narrow {
             reach.hint = Some(NARROW_HINT.to_owned());
-        } else if !resolves(fleet, from, &to.address).await {
+        } else if !resolves(fleet, from, to.peer_address()).await {
             reach.hint = Some(UNRESOLVED_HINT.to_owned());
-            reach.failures.push(format!("host `{}` cannot resolve the name `{}`", from.name, to.address));
+            reach.failures.push(format!("host `{}` cannot resolve the name `{}`", from.name, to.peer_address()));
             continue;
         }
-        let address = to.address.parse::<IpAddr>().ok();
+        let address = to.peer_address().parse::<IpAddr>().ok();
         let has_it = address.zip(fleet.facts(to).await.ok()).is_none_or(|(own, facts)| facts.has_address(own));
         let elsewhere =
             if has_it { String::new() } else { format!("; `{}` does not have that address itself", to.name) };
         reach.failures.push(format!(
             "host `{}` does not reach `{}` at {}:{}: {why}{elsewhere}",
-            from.name, to.name, to.address, to.peer_port
+            from.name,
+            to.name,
+            to.peer_address(),
+            to.peer_port
         ));
     }
     if !names.is_empty() {
@@ -299,7 +302,9 @@ async fn listen(fleet: &Fleet, host: &Host, port: u16) -> (PortState, Option<Hel
         }
         _ => {}
     }
-    match start_listener(&connection, listen_address(host, &facts), port).await {
+    let is_apart = port != host.peer_port && host.peer_address.is_some();
+    let address = if is_apart { None } else { listen_address(host, &facts) };
+    match start_listener(&connection, address, port).await {
         Ok((held, answer)) => match answer.split_once(' ') {
             Some(("listening", _)) => (PortState::Open, Some(held)),
             Some(("failed", why)) => {
@@ -319,15 +324,21 @@ async fn listen(fleet: &Fleet, host: &Host, port: u16) -> (PortState, Option<Hel
 
 /// The address of the host on which its peers reach the member after its next start. `None`: all of them.
 fn listen_address(host: &Host, facts: &HostFacts) -> Option<IpAddr> {
-    let own = host.address.parse().ok().filter(|address| facts.has_address(*address));
-    listening(host, facts).into_iter().next().filter(|address| !address.is_unspecified()).or(own)
+    let own = host.peer_address().parse().ok().filter(|address| facts.has_address(*address));
+    listening_for_peers(host, facts).into_iter().next().filter(|address| !address.is_unspecified()).or(own)
 }
 
 /// Whether the member does not listen there yet.
 fn listens_elsewhere(host: &Host, facts: &HostFacts) -> bool {
     let variables = facts.process.iter().flat_map(|process| &process.variables);
     let Some(urls) = variables.into_iter().find(|one| one.starts_with(PEER_URLS)) else { return false };
-    let listens = |address: IpAddr| urls.contains(&format!("//{}:{}", url_host(&address.to_string()), host.peer_port));
+    let listens = |address: IpAddr| {
+        urls.replace("//localhost:", "//127.0.0.1:").contains(&format!(
+            "//{}:{}",
+            url_host(&address.to_string()),
+            host.peer_port
+        ))
+    };
     let everywhere = [IpAddr::from([0; 4]), IpAddr::from([0_u16; 8])].into_iter().any(listens);
     !everywhere && listen_address(host, facts).is_some_and(|address| !listens(address))
 }
@@ -357,7 +368,8 @@ async fn connect(
     };
     let started = Instant::now();
     loop {
-        let attempt = connection.session().reach(&to.address, port.of(to));
+        let attempt =
+            connection.session().reach(if port == Port::Peer { to.peer_address() } else { &to.address }, port.of(to));
         let failure = match tokio::time::timeout(LIMIT, attempt).await {
             Ok(Ok(stream)) => return Ok(stream),
             Ok(Err(error)) if error.is_tunnel_prohibited() => {

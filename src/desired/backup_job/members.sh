@@ -1,9 +1,16 @@
 # shellcheck shell=sh disable=SC2154,SC2034,SC2153
 # Asks the members whether this one has the cluster's data.
 
+# with_login COMMAND...: etcdctl takes a password only in an argument, which all users can read, or in its environment.
+with_login() (
+  if [ -f "$JOB/login" ]; then IFS= read -r ETCDCTL_USER <"$JOB/login"; export ETCDCTL_USER; fi
+  NO_PROXY='*' exec "$@"
+)
+
 # ctl_at ENDPOINTS ARGUMENT...
 ctl_at() {
-  NO_PROXY='*' "$ACTIVE/bin/etcdctl" --cacert "$ACTIVE/ssl/ca.pem" --cert "$CERT" --key "$KEY" --dial-timeout 5s --endpoints "$@"
+  # shellcheck disable=SC2086
+  with_login "$ACTIVE/bin/etcdctl" $TLS --dial-timeout 5s --endpoints "$@"
 }
 
 ctl() { ctl_at "$ENDPOINT" --command-timeout 15s "$@"; }

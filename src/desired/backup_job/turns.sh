@@ -14,7 +14,8 @@ grant() { ctl_at "$ENDPOINT" lease grant "$1" 2>/dev/null | cut -d ' ' -f 2; }
 begin_turn() {
   begun=$(date +%s) lease=$(grant "$WORKING")
   if [ -z "$lease" ]; then return; fi
-  NO_PROXY='*' timeout 1200 "$ACTIVE/bin/etcdctl" --cacert "$ACTIVE/ssl/ca.pem" --cert "$CERT" --key "$KEY" --endpoints "$ENDPOINT" \
+  # shellcheck disable=SC2086
+  with_login timeout 1200 "$ACTIVE/bin/etcdctl" $TLS --endpoints "$ENDPOINT" \
     lease keep-alive "$lease" >/dev/null 2>&1 4<&- &
   renewing=$!
 }

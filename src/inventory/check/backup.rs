@@ -150,7 +150,12 @@ impl Checker<'_> {
         })
     }
 
-    fn secret(&mut self, file: &Field<String>, command: &Field<String>, span: &Range<usize>) -> Option<SecretSource> {
+    pub(super) fn secret(
+        &mut self,
+        file: &Field<String>,
+        command: &Field<String>,
+        span: &Range<usize>,
+    ) -> Option<SecretSource> {
         match (&file.at, &command.at) {
             (Some(file), None) => Some(SecretSource::File(self.local_path(file))),
             (None, Some(command)) => Some(SecretSource::Command(command.value.clone())),

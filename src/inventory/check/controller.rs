@@ -127,6 +127,7 @@ impl Checker<'_> {
         pki::Settings {
             dir: self.optional_path(&written.dir).unwrap_or_else(|| path.with_extension("pki")),
             external_ca: self.optional_path(cert).zip(self.optional_path(key)),
+            key_is_optional: false,
             encrypt_ca_key: written.encrypt_ca_key.clone().value().unwrap_or_default(),
             key: written.key.clone().value().unwrap_or_default(),
             subject: pki::Subject {

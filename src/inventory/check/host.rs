@@ -1,7 +1,7 @@
 //! One host, with the defaults of the inventory.
 
 use super::checker::{Checker, HOUR};
-use crate::inventory::model::{Hardening, Host, Metrics, Paths, ROOT, WHY_NOT_ROOT};
+use crate::inventory::model::{Adopted, Hardening, Host, Metrics, Paths, ROOT, WHY_NOT_ROOT};
 use crate::inventory::values::{Scheme, Settings};
 use crate::inventory::{rules, schema};
 use crate::yaml::{At, Field, Problem, Texts};
@@ -26,6 +26,9 @@ pub(super) struct Defaults {
     pub(super) hardening: Field<Hardening>,
     /// The name of the unit.
     pub(super) service: String,
+    pub(super) unit: Field<Texts>,
+    pub(super) tls: schema::Tls,
+    pub(super) adopted: Option<Adopted>,
 }
 
 impl Checker<'_> {
@@ -40,7 +43,7 @@ impl Checker<'_> {
         let name = host.name.required("name", &span, self.problems);
         self.check(&name, |text| rules::name("member", text));
         match name.value.as_str() {
-            "controller" => {
+            "controller" if defaults.adopted.is_none() => {
                 let reason = "playbooks use this name for the machine that runs `etcd-ha`";
                 self.refuse(&name.span, "a member cannot be named `controller`", reason);
             }
@@ -51,8 +54,11 @@ impl Checker<'_> {
         let address = host.address.required("address", &span, self.problems);
         self.check(&address, rules::address);
         let extra_names = host.extra_names.value().unwrap_or_default().0;
-        for extra in &extra_names {
+        for extra in extra_names.iter().chain(&host.peer_address.at) {
             self.check(extra, rules::address);
+        }
+        if let Some(service) = &host.service.at {
+            self.check(service, |name| rules::service(name, defaults.adopted.is_some()));
         }
         let own = host.etcd.value().unwrap_or_default();
         let client = own.client_port.or(&defaults.etcd.client_port);
@@ -69,6 +75,7 @@ impl Checker<'_> {
         if let Some(at) = local_plaintext
             && rules::address(&address.value).is_ok()
             && address.value.parse::<IpAddr>().is_err()
+            && (defaults.adopted.is_none() || host.listen.at.is_none())
         {
             let message = format!("`local_plaintext` needs an IP address, and host `{}` has a DNS name", name.value);
             let help = "a member with a DNS name listens on all addresses, so 127.0.0.1 is in use: \
@@ -87,8 +94,12 @@ impl Checker<'_> {
             settings: self.settings(&defaults.etcd.settings, &own.settings, known_version),
             r#become: ssh.r#become.or(&defaults.ssh.r#become).map(|at| at.value),
             ssh: self.ssh(&ssh, &defaults.ssh, &name.value, &address.value),
-            paths: self.paths(&host.paths.value().unwrap_or_default(), &defaults.paths, &defaults.service),
-            service: defaults.service.clone(),
+            paths: self.paths(&host.paths.value().unwrap_or_default(), defaults),
+            service: host.service.value().unwrap_or_else(|| defaults.service.clone()),
+            peer_address: host.peer_address.value().filter(|peer| *peer != address.value),
+            unit: self.unit_lines(host.unit.or(&defaults.unit)),
+            tls: self.tls(&defaults.tls, host.certificates),
+            adopted: defaults.adopted,
             hardening: host.hardening.or(&defaults.hardening).map_or_else(Hardening::default, |at| at.value),
             name: name.value,
             address: address.value,
@@ -235,7 +246,8 @@ impl Checker<'_> {
         jumps
     }
 
-    fn paths(&mut self, own: &schema::Paths, defaults: &schema::Paths, service: &str) -> Paths {
+    fn paths(&mut self, own: &schema::Paths, all: &Defaults) -> Paths {
+        let (defaults, service) = (&all.paths, &all.service);
         // Only one cluster can have its programs in the PATH.
         let bin = if service == SERVICE { "/usr/local/bin".to_owned() } else { format!("/opt/{service}/bin") };
         let wal = own.wal.or(&defaults.wal);
@@ -256,7 +268,7 @@ impl Checker<'_> {
         }
         if folders.iter().all(|(_, path)| rules::remote_path(path).is_ok()) {
             let find = |key| written.iter().find(|(other, ..)| *other == key)?.1;
-            for (key, other, finding) in rules::folders(&folders) {
+            for (key, other, finding) in rules::folders(&folders, all.adopted.is_some()) {
                 // One of the two can be a default, which has no place.
                 if let Some(at) = find(key).or_else(|| find(other?)) {
                     self.add(Problem::from_finding(finding, at.span.clone()));
@@ -265,6 +277,16 @@ impl Checker<'_> {
         }
         let path = |key| folders.iter().find(|(other, _)| *other == key).map(|(_, path)| (*path).to_owned());
         let of = |key| path(key).unwrap_or_default();
-        Paths { install: of("install"), config: of("config"), data: of("data"), bin: of("bin"), wal: path("wal") }
+        let (mut wal, mut wal_name) = (path("wal"), "wal".to_owned());
+        if let Some(exact) = own.wal_dir.or(&defaults.wal_dir) {
+            self.check(exact, rules::remote_path);
+            if wal.is_some() || !all.adopted.is_some_and(|adopted| adopted.read_only) {
+                let help = "set only `paths.wal`; the log is in its subfolder `wal`";
+                self.refuse(&exact.span, "`paths.wal_dir` is only for clusters that are adopted for reading", help);
+            }
+            let (folder, name) = exact.value.rsplit_once('/').unwrap_or_default();
+            (wal, wal_name) = (Some(folder.to_owned()), name.to_owned());
+        }
+        Paths { install: of("install"), config: of("config"), data: of("data"), bin: of("bin"), wal, wal_name }
     }
 }

@@ -24,14 +24,18 @@ pub(in crate::inventory) fn check(
     let mut checker = Checker { folder, problems, warnings: Vec::new() };
     let cluster = written.cluster.required("cluster", span, checker.problems);
     checker.check(&cluster, |text| rules::name("cluster", text));
+    let adopted = checker.adopted(written.adopted);
     if let Some(service) = &written.service.at {
-        checker.check(service, rules::service);
+        checker.check(service, |name| rules::service(name, adopted.is_some()));
     }
     let defaults = Defaults {
         etcd: written.etcd.value().unwrap_or_default(),
         ssh: written.ssh.value().unwrap_or_default(),
         paths: written.paths.value().unwrap_or_default(),
         hardening: written.hardening,
+        unit: written.unit,
+        tls: written.tls.value().unwrap_or_default(),
+        adopted,
         service: written.service.value().unwrap_or_else(|| SERVICE.to_owned()),
     };
     for (key, value) in [
@@ -43,9 +47,11 @@ pub(in crate::inventory) fn check(
             checker.refuse(span, format!("`ssh.{key}` cannot be the same for all hosts"), &help);
         }
     }
-    let (version, known_version) = checker.version(defaults.etcd.version.at.as_ref(), default_version);
+    let (version, known_version) =
+        checker.version(defaults.etcd.version.at.as_ref(), default_version, adopted.is_some());
+    let auth = checker.auth(written.auth);
     let (release, digests) = checker.release(&written.release.value().unwrap_or_default(), &version);
-    let pki = checker.pki(&written.pki.value().unwrap_or_default(), path);
+    let mut pki = checker.pki(&written.pki.value().unwrap_or_default(), path);
     let backup = written.backup.value().unwrap_or_default();
     if let Some(hosts) = written.hosts.at.as_ref().filter(|hosts| hosts.value.is_empty()) {
         checker.refuse(&hosts.span, "there are no hosts", "write each as `- { name: node01, address: 10.0.0.1 }`");
@@ -54,6 +60,7 @@ pub(in crate::inventory) fn check(
     let written: Vec<_> = hosts.into_iter().filter_map(|host| host.at).collect();
     let hosts: Vec<_> = written.iter().map(|host| checker.host(host, &defaults, known_version.as_ref())).collect();
     checker.members(&written, &hosts);
+    pki.key_is_optional = hosts.iter().any(|host| !host.tls.is_issued());
     checker.warnings.extend(member_count(hosts.len()));
     let backup = checker.backup(backup, &defaults, &hosts);
     let warnings = checker.warnings;
@@ -66,6 +73,7 @@ pub(in crate::inventory) fn check(
         digests,
         pki,
         backup,
+        auth,
         hosts,
         warnings,
     }
@@ -74,7 +82,12 @@ pub(in crate::inventory) fn check(
 impl Checker<'_> {
     /// Returns the desired version, and the version whose options are known, if any. etcd-ha knows the options of some
     /// versions that it refuses.
-    fn version(&mut self, written: Option<&At<String>>, default: &Version) -> (Version, Option<Version>) {
+    fn version(
+        &mut self,
+        written: Option<&At<String>>,
+        default: &Version,
+        is_adopted: bool,
+    ) -> (Version, Option<Version>) {
         let default = default.clone();
         let Some(written) = written else {
             return (default.clone(), Some(default));
@@ -82,6 +95,8 @@ impl Checker<'_> {
         let text = written.value.as_str();
         let parsed = Version::parse(text);
         let finding = match &parsed {
+            // The settings are for the takeover, which leads to a later version.
+            Ok(version) if is_adopted && version::is_old(version) => return (version.clone(), Some(version::oldest())),
             Ok(version) => match version::supported(version) {
                 Ok(()) => return (version.clone(), Some(version.clone())),
                 Err(finding) => finding,

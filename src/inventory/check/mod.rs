@@ -3,6 +3,7 @@
 mod backup;
 mod checker;
 mod controller;
+mod existing;
 mod host;
 mod inventory;
 mod members;

@@ -1,0 +1,64 @@
+//! The protocols that a member serves with its present options.
+
+use super::config::values;
+use crate::host::HostFacts;
+use crate::inventory::{ClientCertificates, ClientSchemes, PeerScheme, Tls};
+use etcd::client::MemberUrl;
+use etcd::options::{Options, option_name};
+use std::net::IpAddr;
+
+/// The options of the member's process or, without one, of its next start. `None` if it has neither.
+#[must_use]
+pub fn present_options(facts: &HostFacts) -> Option<Options> {
+    let Some(variables) = facts.process_variables() else { return facts.environment.as_deref().map(values) };
+    let pairs = variables.iter().filter_map(|line| line.split_once('='));
+    Some(pairs.map(|(name, value)| (option_name(name), value.to_owned())).collect())
+}
+
+/// The URLs in an option.
+#[must_use]
+pub fn urls(options: &Options, name: &str) -> Vec<MemberUrl> {
+    options.get(name).into_iter().flat_map(|urls| urls.split(',')).filter_map(|url| url.trim().parse().ok()).collect()
+}
+
+/// As Go's `strconv.ParseBool` reads it.
+#[must_use]
+pub fn is_on(options: &Options, name: &str) -> bool {
+    options.get(name).is_some_and(|value| ["1", "t", "true"].contains(&value.to_ascii_lowercase().as_str()))
+}
+
+#[must_use]
+pub fn is_local(url: &MemberUrl) -> bool {
+    url.host() == "localhost" || url.host().parse().is_ok_and(|address: IpAddr| address.is_loopback())
+}
+
+/// The TLS of a member with these options, and the `files` of `tls`. `None` if the options name no listeners.
+#[must_use]
+pub fn served(options: &Options, tls: &Tls) -> Option<Tls> {
+    let mut listeners = urls(options, "listen-client-urls");
+    // A port without TLS for the host itself is `local_plaintext`.
+    if !listeners.iter().all(is_local) {
+        listeners.retain(|url| !is_local(url));
+    }
+    let is_plain = |url: &MemberUrl| !url.has_tls();
+    let clients = match (listeners.iter().any(MemberUrl::has_tls), listeners.iter().any(is_plain)) {
+        (true, true) => ClientSchemes::Both,
+        (true, false) => ClientSchemes::Https,
+        (false, true) => ClientSchemes::Http,
+        (false, false) => return None,
+    };
+    let has_peer_certificate = options.contains_key("peer-cert-file");
+    let peers = match urls(options, "listen-peer-urls").first()?.has_tls() {
+        false => PeerScheme::Http,
+        true if is_on(options, "peer-auto-tls") && !has_peer_certificate => PeerScheme::Auto,
+        true => PeerScheme::Https,
+    };
+    let client_certificates = match options.contains_key("trusted-ca-file") {
+        _ if clients == ClientSchemes::Http => tls.client_certificates,
+        _ if is_on(options, "client-cert-auth") => ClientCertificates::Identify,
+        true => ClientCertificates::Require,
+        false => ClientCertificates::Ignore,
+    };
+    let prepares_peers = peers == PeerScheme::Http && has_peer_certificate;
+    Some(Tls { clients, peers, client_certificates, files: tls.files.clone(), prepares_peers })
+}
