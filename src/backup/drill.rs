@@ -43,7 +43,13 @@ impl Backups<'_> {
         self.temporary()?;
         // A CA of its own keeps all others out. Nothing writes its folder.
         let dir = self.scratch().join(format!("{:016x}.pki", rand::random::<u64>()));
-        let settings = Settings { dir, external_ca: None, encrypt_ca_key: false, ..self.fleet.inventory.pki.clone() };
+        let settings = Settings {
+            dir,
+            external_ca: None,
+            key_is_optional: false,
+            encrypt_ca_key: false,
+            ..self.fleet.inventory.pki.clone()
+        };
         let member = Member { name: "drill".to_owned(), names: Vec::new() };
         let pki = Pki::load_or_issue(&settings, "drill", &[member], None, OffsetDateTime::now_utc())?;
         let (mut etcd, port) = start(&self.scratch(), &pki, &archive.path, &opened.path).map_err(StorageError::Io)?;
@@ -101,7 +107,7 @@ fn start(parent: &Path, pki: &Pki, archive: &Path, snapshot: &Path) -> std::io::
 
 /// Waits until etcd serves. Returns its hash at once, before a lease can expire, and its number of keys at a revision.
 async fn ask(pki: &Pki, port: u16, revision: i64) -> Result<(u32, u64), TaskError> {
-    let address = MemberAddress { name: "drill".to_owned(), address: LOOPBACK.to_owned(), port };
+    let address = MemberAddress::new("drill", LOOPBACK, port);
     let access = admin_access(pki);
     let member = loop {
         match MemberClient::direct(&address, &access, CALL_LIMIT).await {

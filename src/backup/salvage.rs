@@ -64,6 +64,8 @@ fn script(files: &Files<'_>, call: &str) -> String {
             ("WAL", &files.wal),
             ("COPY", &copy_folder(host)),
             ("QUOTA", &quota_in_settings(&host.settings)),
+            // The program that a takeover has found may be older than this option.
+            ("LOGGER", &if files.etcd.ends_with("+found/etcd") { "" } else { "zap" }),
             ("LIMIT", &LIMIT.as_secs()),
         ],
         &[AS_USER, include_str!("salvage.sh"), call, "\n"].concat(),

@@ -26,7 +26,7 @@ replay() {
     sh "$COPY" "$1" "$2"
   if ! systemd-run --quiet --unit "$private" -p Type=notify -p User="$ACCOUNT" -p WorkingDirectory="$COPY" \
     -p TimeoutStartSec="$LIMIT" -p RuntimeMaxSec=60 "$(command -v env)" sh -c 'exec env -i NOTIFY_SOCKET="$$NOTIFY_SOCKET" "$$@"' sh \
-    "$ETCD" --data-dir "$COPY" --force-new-cluster --logger zap --quota-backend-bytes "$QUOTA" \
+    "$ETCD" --data-dir "$COPY" --force-new-cluster ${LOGGER:+--logger "$LOGGER"} --quota-backend-bytes "$QUOTA" \
     --listen-peer-urls unix://peer:0 --listen-client-urls unix://client:0 --advertise-client-urls unix://client:0 2>/dev/null; then
     echo "etcd does not start with a copy of the data; \`journalctl -u $private\` says why" >&2
     exit 1

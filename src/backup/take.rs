@@ -48,7 +48,7 @@ fn without_certificates(error: TaskError) -> TaskError {
     if !matches!(&error, TaskError::Pki(cause) if matches!(**cause, pki::PkiError::NoCertificates(_))) {
         return error;
     }
-    let hint = "put back the PKI folder; if it is lost for good, \
+    let hint = "put back the PKI folder, or let `etcd-ha adopt` read a cluster that was set up otherwise; if it is lost for good, \
                 `etcd-ha destroy --no-snapshot` and then `etcd-ha deploy` keep the data and make a new CA, with an outage";
     TaskError::problem(ExitStatus::Failed, line(&error), hint)
 }
@@ -98,8 +98,21 @@ impl Backups<'_> {
         if !proof.is_confirmed() {
             self.warn(format!("no member has confirmed the data of {}", host.name));
         }
+        self.warn_of_v2_keys(host).await;
         opened.manifest = Some(Manifest { taken, ..self.describe(&opened, host, cluster_id, proof).await? });
         Ok(opened)
+    }
+
+    /// Only a cluster that others have set up, or that serves the v2 API, can have such keys.
+    async fn warn_of_v2_keys(&self, host: &Host) {
+        if host.adopted.is_none() && !host.settings.contains_key("enable-v2") {
+            return;
+        }
+        match self.fleet.v2_keys(host).await {
+            Ok(None) => {}
+            Ok(Some(keys)) => self.warn(format!("the backup lacks {keys}: no snapshot of etcd has its v2 store")),
+            Err(error) => self.warn(format!("the backup may lack v2 keys: {}", line(&error))),
+        }
     }
 
     /// The manifest of a snapshot that was just taken.

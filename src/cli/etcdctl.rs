@@ -63,6 +63,7 @@ impl Etcdctl {
             ca,
             certificate: pair.certificate,
             key: Zeroizing::new(pair.key.expose().to_owned()),
+            login: None,
         });
         let mut output = Passthrough::new(&context);
         query.ask(&context, inventory, Patience::of(CONNECT), |hosts, stop| async move {

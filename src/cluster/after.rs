@@ -50,6 +50,7 @@ fn activate(facts: &mut HostFacts, node: &HostNode<'_>, desired: &Desired) {
         facts.files.insert(format!("{}/{binary}", paths.bin), link);
     }
     facts.unit.enabled = "enabled".into();
+    facts.found = false;
 }
 
 fn start(facts: &mut HostFacts, layout: &HostLayout) {

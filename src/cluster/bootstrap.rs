@@ -105,7 +105,7 @@ pub fn membership(found: &[Found], fresh: Founding) -> Result<Membership, Vec<Bo
 /// the data of the others makes no difference.
 #[must_use]
 pub fn membership_of_some(found: &[Found], fresh: Founding) -> Option<Result<Membership, Vec<BootstrapError>>> {
-    let stands = found.iter().any(|host| host.environment.is_some() && !host.first_start);
+    let stands = found.iter().any(|host| (host.environment.is_some() && !host.first_start) || host.adopted.is_some());
     (stands && found.iter().all(Found::has_data)).then(|| membership(found, fresh))
 }
 

@@ -1,5 +1,6 @@
 //! The cluster: the health of its members, the quorum gate, and the identity of its data.
 
+pub mod adopted;
 mod after;
 pub mod bootstrap;
 mod change;

@@ -2,7 +2,7 @@
 
 use crate::fleet::{Fleet, TaskError, certificate_names};
 use crate::host::HostFacts;
-use crate::inventory::Host;
+use crate::inventory::{ClientCertificates, Host, PeerScheme};
 use etcd::client::{Access, CallError};
 use etcd::handshake::{Admission, Handshake, probe};
 use futures::future::join_all;
@@ -31,6 +31,8 @@ pub struct Served {
     pub with_certificate: Admission,
     /// Whether the port accepts clients without a certificate. `Err` if that could not be tested.
     pub without_certificate: Result<Admission, CallError>,
+    /// Whether the inventory lets it accept them.
+    pub is_open: bool,
 }
 
 /// A problem with a port.
@@ -96,7 +98,7 @@ impl PortReport {
         problems.extend(match &served.without_certificate {
             // If the handshake fails even with a certificate, that problem is listed already.
             Ok(Admission::Refused(_) | Admission::Unknown(_)) => None,
-            Ok(Admission::Granted) => Some(PortProblem::AcceptsAnyone),
+            Ok(Admission::Granted) => (!served.is_open).then_some(PortProblem::AcceptsAnyone),
             Err(error) => Some(PortProblem::Untested(error.clone())),
         });
         problems
@@ -136,19 +138,31 @@ pub async fn served(fleet: &Fleet, now: OffsetDateTime) -> Result<Vec<PortReport
     let ports = fleet.inventory.hosts.iter().flat_map(|host| {
         [(Role::Client, host.client_port), (Role::Peer, host.peer_port)].map(|(role, port)| (host, role, port))
     });
-    let reports = ports.map(|(host, role, port)| async move {
+    let reports = ports.filter(|(host, role, _)| has_our_ca(host, *role)).map(|(host, role, port)| async move {
         let outcome = match handshakes(fleet, host, port, access).await {
             Ok((with, without)) => Ok(Served {
-                certificate: inspector.inspect(&certificate_names(host), role, &with.chain)?,
+                certificate: match host.tls.files {
+                    Some(_) => inspector.inspect_foreign(&with.chain),
+                    None => inspector.inspect(&certificate_names(host), role, &with.chain)?,
+                },
                 version: with.version,
                 with_certificate: with.admission,
                 without_certificate: without.map(|handshake| handshake.admission),
+                is_open: role == Role::Client && host.tls.client_certificates == ClientCertificates::Ignore,
             }),
             Err(error) => Err(error),
         };
         Ok::<_, TaskError>(PortReport { host: host.name.clone(), role, port, outcome })
     });
     join_all(reports).await.into_iter().collect()
+}
+
+/// Whether a port has TLS with the CA of the PKI folder.
+fn has_our_ca(host: &Host, role: Role) -> bool {
+    match role {
+        Role::Client => host.tls.serves_https(),
+        Role::Peer => host.tls.peers == PeerScheme::Https && !host.tls.has_peer_ca(),
+    }
 }
 
 /// Does one handshake with the admin's certificate, and one without.
@@ -171,8 +185,9 @@ trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
 
 async fn connect(fleet: &Fleet, host: &Host, port: u16, limit: Duration) -> Result<Box<dyn Stream>, CallError> {
+    let address = if port == host.peer_port { host.peer_address() } else { &host.address };
     let direct = async || -> Result<Box<dyn Stream>, CallError> {
-        let connecting = TcpStream::connect((host.address.as_str(), port));
+        let connecting = TcpStream::connect((address, port));
         match tokio::time::timeout(limit, connecting).await {
             Ok(Ok(stream)) => Ok(Box::new(stream) as Box<dyn Stream>),
             Ok(Err(error)) => Err(CallError::Tcp(error.to_string())),
@@ -183,7 +198,7 @@ async fn connect(fleet: &Fleet, host: &Host, port: u16, limit: Duration) -> Resu
         return direct().await;
     }
     let connection = fleet.connection(host).await.map_err(|error| CallError::Ssh(common::error::line(&error)))?;
-    match tokio::time::timeout(limit, connection.session().reach(&host.address, port)).await {
+    match tokio::time::timeout(limit, connection.session().reach(address, port)).await {
         Ok(Ok(tunnel)) => Ok(Box::new(tunnel)),
         Ok(Err(error)) if error.is_tunnel_prohibited() => direct().await,
         Ok(Err(error)) => Err((&error).into()),

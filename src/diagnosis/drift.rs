@@ -39,6 +39,13 @@ pub fn starts_as_desired(inventory: &Inventory, host: &Host, facts: &HostFacts) 
 #[must_use]
 pub fn drift(inventory: &Inventory, host: &Host, pki: Option<&Pki>, facts: &HostFacts) -> Vec<Drift> {
     let layout = HostLayout::of(host);
+    if facts.found {
+        let drift = Drift {
+            kind: "not_taken_over",
+            message: "the unit that others set up; `deploy --take-over` replaces it".to_owned(),
+        };
+        return host.adopted.filter(|adopted| !adopted.read_only).map(|_| drift).into_iter().collect();
+    }
     if !facts.files.contains_key(&layout.unit_file()) && facts.active.is_none() && facts.releases.is_empty() {
         return vec![Drift { kind: "not_deployed", message: "nothing is deployed here yet".to_owned() }];
     }
@@ -69,8 +76,11 @@ pub fn drift(inventory: &Inventory, host: &Host, pki: Option<&Pki>, facts: &Host
     add_if(!unit.drop_ins.is_empty(), "drop_ins", &format!("drop-ins of the unit ({})", unit.drop_ins));
     if let Some(pki) = pki {
         let has = |file: &CertificateFile| facts.generation().is_some_and(|active| file.is_in(active));
-        let is_current = pki.member(&host.name).is_some_and(|own| CertificateFile::of_member(own).iter().all(has));
-        add_if(!has(&CertificateFile::of_ca(pki)), "ca", "the CA");
+        let files = CertificateFile::all(host, facts, pki);
+        let is_current = files.as_ref().is_some_and(|files| files.iter().filter(|file| !file.is_ca()).all(has));
+        let authorities =
+            files.unwrap_or_else(|| host.tls.is_issued().then(|| CertificateFile::of_ca(pki)).into_iter().collect());
+        add_if(!authorities.iter().filter(|file| file.is_ca()).all(has), "ca", "the CA");
         add_if(!is_current, "certificates", "the certificates, or their owners and modes");
     }
     let is_disabled = !matches!(unit.enabled.as_str(), "enabled" | "");

@@ -146,7 +146,24 @@ pub async fn gather(fleet: &Fleet, limit: Duration) -> ClusterStatus {
     let cluster = cluster.map_err(|error| line(&error));
     let mut status = ClusterStatus::of(&fleet.inventory, pki.as_deref(), &facts, &cluster, OffsetDateTime::now_utc());
     status.problems.extend(fleet.controller.client_certificate_warnings().await);
+    if fleet.inventory.pki.is_without_ca_key() {
+        status.problems.extend(pki.iter().flat_map(|pki| pki.warnings()).cloned());
+    }
+    status.problems.extend(fleet.inventory.hosts.iter().zip(&facts).find_map(|(host, facts)| {
+        is_foreign(facts.as_deref().ok()?)
+            .then(|| format!("{} has an etcd that etcd-ha did not set up; {ADOPT}", host.name))
+    }));
     status
+}
+
+/// What to do about an etcd that others have set up.
+pub(super) const ADOPT: &str = "`etcd-ha adopt` writes an inventory for it";
+
+/// Whether an etcd runs in the member's place that is neither ours nor adopted.
+pub(super) fn is_foreign(facts: &HostFacts) -> bool {
+    let has_unit = facts.unit.ready() && facts.running_generation().is_none();
+    let has_ports = facts.other_etcd.is_some() && !facts.listening.is_empty();
+    !facts.found && facts.environment.is_none() && (has_unit || has_ports)
 }
 
 /// The facts about the hosts, and the verdict that follows from them and from the members' answers.
@@ -354,7 +371,9 @@ fn state(host: &Host, facts: &Facts, health: Option<&ClusterHealth>) -> (MemberS
     let (unit, name) = (&facts.unit, HostLayout::of(host).unit);
     let is_unlisted = |problem: &Problem| matches!(problem, Problem::NoMember { host: name } if *name == host.name);
     let found = Found::on(host, facts);
-    let (state, cause) = if unit.load == "not-found" || unit.load.is_empty() {
+    let (state, cause) = if facts.found && unit.load != "loaded" {
+        (MemberState::Stopped, format!("no process uses {}", host.paths.data))
+    } else if unit.load == "not-found" || unit.load.is_empty() {
         (MemberState::NotDeployed, format!("there is no unit {name} on the host"))
     } else if found.retired {
         (MemberState::Removed, "its member was removed from the cluster".to_owned())

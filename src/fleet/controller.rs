@@ -5,6 +5,7 @@ use super::options::FleetOptions;
 use crate::desired::BackupJob;
 use crate::inventory::{Host, Inventory};
 use crate::report::{Event, Reporter};
+use etcd::client::Login;
 use pki::{self, ExpiringClient, Passphrase, Pki, PkiError};
 use release::{self, Arch, Archive};
 use std::collections::BTreeMap;
@@ -21,21 +22,39 @@ pub struct Controller {
     pki: Mutex<Option<Arc<Pki>>>,
     archives: Mutex<BTreeMap<Arch, Archive>>,
     backup_job: OnceCell<BackupJob>,
+    login: OnceCell<Option<Login>>,
     /// The snapshot that this run has taken.
     pub(crate) snapshot: OnceLock<PathBuf>,
 }
 
 impl Controller {
     pub(super) fn new(inventory: Arc<Inventory>, reporter: Reporter, options: FleetOptions) -> Self {
-        let (pki, archives, backup_job, snapshot) = Default::default();
-        Self { inventory, reporter, options, pki, archives, backup_job, snapshot }
+        let (pki, archives, backup_job, login, snapshot) = Default::default();
+        Self { inventory, reporter, options, pki, archives, backup_job, login, snapshot }
     }
 
     /// The members' backup job, with its credentials.
     pub(super) async fn backup_job(&self) -> Result<&BackupJob, TaskError> {
         let inventory = self.inventory.clone();
-        let load = async || Ok(blocking(move || BackupJob::load(&inventory.backup)).await??);
+        let load = async || {
+            let job = blocking(move || BackupJob::load(&inventory.backup)).await??;
+            let login = self.login().await?.filter(|_| self.inventory.backup.client.is_none());
+            Ok(login.into_iter().fold(job, BackupJob::with_login))
+        };
         self.backup_job.get_or_try_init(load).await
+    }
+
+    /// The inventory's user of etcd. The password is the first line of its source.
+    ///
+    /// # Errors
+    /// The source cannot be read.
+    pub async fn login(&self) -> Result<Option<&Login>, TaskError> {
+        let read = async || {
+            let Some((user, source)) = self.inventory.auth.clone() else { return Ok::<_, TaskError>(None) };
+            let text = blocking(move || source.read()).await??;
+            Ok(Some(Login { user, password: text.lines().next().unwrap_or_default().to_owned().into() }))
+        };
+        Ok(self.login.get_or_try_init(read).await?.as_ref())
     }
 
     /// The certificates in the PKI folder, and those that have to be issued.
@@ -76,7 +95,8 @@ impl Controller {
     async fn load_pki(&self, passphrase: Option<Passphrase>) -> Result<Pki, TaskError> {
         let inventory = self.inventory.clone();
         let load = move || {
-            let members: Vec<_> = inventory.hosts.iter().map(certificate_names).collect();
+            let members: Vec<_> =
+                inventory.hosts.iter().filter(|host| host.tls.is_issued()).map(certificate_names).collect();
             let (settings, cluster, now) = (&inventory.pki, &inventory.cluster, OffsetDateTime::now_utc());
             Pki::load_or_issue(settings, cluster, &members, passphrase.as_ref(), now)
         };
@@ -158,6 +178,7 @@ impl Controller {
 #[must_use]
 pub fn certificate_names(host: &Host) -> pki::Member {
     let mut names = vec![host.address.clone(), host.name.clone()];
+    names.extend(host.peer_address.clone());
     names.extend(host.extra_names.iter().cloned());
     names.extend(host.listen.iter().filter(|address| !address.is_unspecified()).map(ToString::to_string));
     pki::Member { name: host.name.clone(), names }

@@ -7,6 +7,7 @@ use super::connections::{Connections, Link};
 use super::controller::Controller;
 use super::error::TaskError;
 use super::options::FleetOptions;
+use crate::cluster::adopted::recognized;
 use crate::cluster::bootstrap::BootstrapError;
 use crate::cluster::health::{ClusterHealth, Findings};
 use crate::desired::{Desired, Founding, Membership};
@@ -184,7 +185,9 @@ impl Fleet {
             return Ok(facts.clone());
         }
         let _permit = self.connections.permit().await;
-        let members = self.inventory.hosts.iter().filter_map(|host| host.address.parse().ok());
+        let members =
+            self.inventory.hosts.iter().flat_map(|host| [&host.address].into_iter().chain(&host.peer_address));
+        let members = members.filter_map(|address| address.parse().ok());
         let addresses: Vec<IpAddr> =
             members.chain(host.listen.iter().copied().filter(|address| !address.is_unspecified())).collect();
         let attempt = async || {
@@ -202,7 +205,7 @@ impl Fleet {
             facts => facts?,
         };
         let examined = state.examined.lock().await.filter(|(member, _)| member_in(&facts) == Some(*member));
-        let facts = Arc::new(HostFacts { damaged: examined.and_then(|(_, file)| file), ..facts });
+        let facts = Arc::new(recognized(host, HostFacts { damaged: examined.and_then(|(_, file)| file), ..facts }));
         *slot = Some(facts.clone());
         self.epoch.fetch_add(1, Ordering::SeqCst);
         *state.last.lock().await = Some(facts.clone());
@@ -276,7 +279,7 @@ impl Fleet {
         let membership = self.membership().await??;
         let pki = self.controller.pki().await?;
         let desired = Desired::of(&self.inventory, host, &facts, &membership, &pki, archive);
-        let desired = desired.ok_or_else(|| TaskError::unobserved(host))?;
+        let desired = desired.ok_or_else(|| without_certificates(host, &facts))?;
         if facts.has_wal() || matches!(membership, Membership::Founding(_)) {
             return Ok(desired);
         }
@@ -288,6 +291,22 @@ impl Fleet {
     pub async fn close(&self) {
         self.connections.close().await;
     }
+}
+
+/// The error for a member whose certificates are neither on its host nor in the PKI folder.
+fn without_certificates(host: &Host, facts: &HostFacts) -> TaskError {
+    let mut files = host.tls.files.iter().flat_map(|files| files.by_name());
+    let (problem, hint) = match files.find(|(name, _)| !facts.sources_of_certificates.contains_key(*name)) {
+        Some((_, path)) => (
+            format!("`{path}` of its `certificates` is missing"),
+            "put the file on the host; with the CA key, etcd-ha issues the certificates of a host that has no `certificates`",
+        ),
+        None => (
+            "it has no `certificates` in the inventory, and there is no CA key to issue them".to_owned(),
+            "put certificates on the host and name them in its `certificates`, or set `pki.ca_cert` and `pki.ca_key`",
+        ),
+    };
+    TaskError::problem(common::error::ExitStatus::Refused, problem, hint)
 }
 
 /// The ports of the host's member.

@@ -29,7 +29,9 @@ impl Fleet {
     pub async fn answering(&self, hosts: &[OtherHost]) -> Vec<(OtherHost, Report)> {
         let Ok(access) = self.standing_access().await else { return Vec::new() };
         let reports = hosts.iter().map(async |host| {
-            let member = MemberAddress { name: host.name.clone(), address: host.address.clone(), port: host.port };
+            let member = MemberAddress::new(&host.name, &host.address, host.port);
+            let is_plain = self.inventory.hosts.iter().any(|own| own.tls.serves_http());
+            let member = if is_plain { member.plain() } else { member };
             // A member that is cut off from the others still answers its own host.
             let mut others = self.inventory.hosts.iter().filter(|other| OtherHost::of(other) != *host).peekable();
             others.peek()?;

@@ -5,7 +5,7 @@ use super::{Depth, Fleet, TaskError};
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberProbe};
 use crate::cluster::restore::Restore;
 use crate::cluster::strays::set_apart;
-use crate::desired::config::{client_address, fence_address, own_address};
+use crate::desired::config::{fence_address, ways_to};
 use crate::host::Connection;
 use crate::inventory::Host;
 use etcd::client::{Access, CallError, Listed, MemberAddress, MemberClient, MemberUrl, Report};
@@ -69,7 +69,8 @@ impl Fleet {
     /// # Errors
     /// One of them is missing or has expired.
     pub async fn standing_access(&self) -> Result<Access, TaskError> {
-        match self.controller.pki().await?.changes().iter().find(|change| is_needed(change)) {
+        let has_plain_port = self.inventory.hosts.iter().any(|host| host.tls.serves_http());
+        match self.controller.pki().await?.changes().iter().find(|change| is_needed(change) && !has_plain_port) {
             Some(pki::Change::Issue { file, reason: pki::Reason::Expired(end), .. }) => {
                 Err(PkiError::AdminExpired { file: file.clone(), end: *end }.into())
             }
@@ -144,7 +145,10 @@ impl Fleet {
 
     async fn probe_member(&self, host: &Host, access: &Access) -> MemberProbe {
         let report = async { self.client(host, access).await?.report().await }.await;
-        if report.is_err() {
+        // A login needs a quorum, and ends with time.
+        let is_denied =
+            |report: &Report| access.login.is_some() && report.read.as_ref().is_err_and(CallError::is_denied);
+        if report.as_ref().map_or(true, is_denied) {
             self.forget_client(host).await;
         }
         MemberProbe::new(host, report)
@@ -181,7 +185,7 @@ impl Fleet {
         let Some(url) = member.client_urls.first().and_then(|url| url.parse::<MemberUrl>().ok()) else {
             return Some("it has not started yet".to_owned());
         };
-        let address = MemberAddress { name: member.name.clone(), address: url.host().to_owned(), port: url.port() };
+        let address = url.address_of(&member.name);
         match self.report_to(self.inventory.hosts.iter(), &address, access).await {
             // `localhost` is another member there.
             Ok(report) if report.status.member != member.id => Some("another member answers at its address".to_owned()),
@@ -245,9 +249,9 @@ impl Fleet {
         connect(Some(&self.connections.existing(host)?), host, &access, limit).await.ok()
     }
 
-    /// The admin certificate and the CA.
+    /// The admin certificate, the CA and the login.
     pub(super) async fn access(&self) -> Result<Access, TaskError> {
-        Ok(admin_access(&*self.controller.pki().await?))
+        Ok(Access { login: self.controller.login().await?.cloned(), ..admin_access(&*self.controller.pki().await?) })
     }
 }
 
@@ -257,6 +261,7 @@ pub(crate) fn admin_access(pki: &Pki) -> Access {
         ca: pki.ca_pem().to_owned(),
         certificate: pki.admin().certificate.clone(),
         key: Zeroizing::new(pki.admin().key.expose().to_owned()),
+        login: None,
     }
 }
 
@@ -267,15 +272,44 @@ async fn connect(
     access: &Access,
     limit: Duration,
 ) -> Result<MemberClient, CallError> {
-    let direct = async || MemberClient::direct(&client_address(host), access, limit).await;
+    let (here, there) = (ways_to(host, true), ways_to(host, false));
+    let direct = || first_that_answers(&here, |way| MemberClient::direct(way, access, limit));
     let Some(connection) = connection else { return direct().await };
-    match MemberClient::through(connection.session(), &own_address(host), access, limit).await {
+    match first_that_answers(&there, |way| MemberClient::through(connection.session(), way, access, limit)).await {
         Err(CallError::Forbidden(why)) => match direct().await {
             Err(CallError::Tcp(_) | CallError::Timeout { .. }) => Err(CallError::Forbidden(why)),
             connected => connected,
         },
         connected => connected,
     }
+}
+
+/// Tries one way to a member after the other, and fails with the error of the first. Only a call shows whether the member accepts
+/// a client, or speaks the same protocol.
+pub(crate) async fn first_that_answers<'a, F: Future<Output = Result<MemberClient, CallError>>>(
+    ways: &'a [MemberAddress],
+    open: impl Fn(&'a MemberAddress) -> F,
+) -> Result<MemberClient, CallError> {
+    if let [only] = ways {
+        return open(only).await;
+    }
+    let mut first = None;
+    for way in ways {
+        let attempt = async {
+            let client = open(way).await?;
+            match client.revision().await {
+                Ok(_) | Err(CallError::Refused { .. }) => Ok(client),
+                Err(error) => Err(error),
+            }
+        };
+        match attempt.await {
+            Err(error @ (CallError::Tcp(_) | CallError::Tls(_) | CallError::Broken { .. })) => {
+                _ = first.get_or_insert(error)
+            }
+            answer => return answer,
+        }
+    }
+    Err(first.unwrap_or_else(|| CallError::Tcp("the member has no port for clients".to_owned())))
 }
 
 #[cfg(test)]

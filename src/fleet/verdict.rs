@@ -6,7 +6,7 @@ use crate::cluster::compare::{Answer, Comparison, shared_revision};
 use crate::cluster::health::ClusterHealth;
 use crate::cluster::space::known_quota;
 use crate::inventory::Host;
-use etcd::client::{CallError, MemberClient};
+use etcd::client::{CallError, MemberClient, Report};
 use futures::future::join_all;
 use futures::{StreamExt as _, stream};
 use std::ops::RangeInclusive;
@@ -98,6 +98,10 @@ impl Fleet {
     async fn compare(&self, health: &ClusterHealth, by_hash: bool) -> Comparison {
         let names = readable(health);
         let hosts: Vec<&Host> = self.inventory.hosts.iter().filter(|host| names.contains(&host.name)).collect();
+        // etcd has the call for a hash since 3.3.
+        let lacks_hash =
+            |report: &Report| report.status.version.starts_with("3.1.") || report.status.version.starts_with("3.2.");
+        let by_hash = by_hash && !health.reports().any(|(_, report)| lacks_hash(report));
         let at_once = if is_small(health) { hosts.len().max(1) } else { 1 };
         let (started, mut contradicted) = (Instant::now(), false);
         loop {

@@ -164,8 +164,15 @@ mod tests {
             data: "/x".into(),
             bin: "/x".into(),
             wal: None,
+            wal_name: "wal".to_owned(),
         };
-        let layout = HostLayout { unit: "x.service".into(), paths, wal: "/x".into() };
+        let layout = HostLayout {
+            unit: "x.service".into(),
+            paths,
+            wal: "/x".into(),
+            certificate_sources: Vec::new(),
+            is_adopted: false,
+        };
         for shell in shells(&common::testing::SHELLS) {
             let script = format!("set -eu\n{}", script(&layout, &[port]));
             let output = common::testing::command(shell).args(["-c", &script]).output().unwrap();

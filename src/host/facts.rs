@@ -1,9 +1,10 @@
 //! The facts about a host that one observation collects.
 
 use super::backup_timer::BackupTimer;
-use super::layout::LAYOUT1_MARK;
+use super::layout::{FOUND, LAYOUT1_MARK};
 use super::other_host::OtherHost;
 use super::restore::{HostRestore, UnreadRestore};
+use super::started::{CertificateSource, Started};
 use super::unit::UnitState;
 use semver::Version;
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,6 +55,14 @@ pub struct HostFacts {
     pub process: Option<Process>,
     /// Another etcd, if the unit has no process. While its process is starting: another etcd that uses its data.
     pub other_etcd: Option<OtherEtcd>,
+    /// Whether the next start of an adopted member is not by our unit.
+    pub found: bool,
+    /// How the process of an adopted member was started, unless our unit did that.
+    pub started: Option<Started>,
+    /// The certificates and keys that are managed elsewhere, by their names in a generation. Missing files are left out.
+    pub sources_of_certificates: BTreeMap<String, CertificateSource>,
+    /// Whether the generation before the last change serves peers without TLS.
+    pub previous_has_plain_peers: bool,
     /// A drop-in that replaces the program of etcd's unit.
     pub replaces: Option<String>,
     /// Whether systemd fails to start services from which it should hide files. Only tested before the first deploy.
@@ -276,6 +285,12 @@ impl HostFacts {
         self.process.as_ref()?.generation.as_deref()
     }
 
+    /// Whether the process is that of an adopted member, and our unit did not start it.
+    #[must_use]
+    pub fn runs_as_found(&self) -> bool {
+        self.running_generation() == Some(digest_of(FOUND))
+    }
+
     /// Whether the next start uses files that were written for layout 1.
     #[must_use]
     pub fn has_layout1(&self) -> bool {
@@ -310,7 +325,7 @@ impl HostFacts {
     #[must_use]
     pub fn has_leftovers(&self) -> bool {
         let links = [&self.active, &self.fallback, &self.newer, &self.previous];
-        self.generations.keys().any(|name| links.iter().all(|link| link.as_ref() != Some(name)))
+        self.generations.keys().any(|name| name != FOUND && links.iter().all(|link| link.as_ref() != Some(name)))
     }
 
     /// The version of a generation's release. A build suffix does not matter for compatibility, and is left out.

@@ -72,7 +72,7 @@ impl InstalledFiles {
 
     /// The script that prints one line per file.
     pub(crate) fn script(layout: &HostLayout) -> String {
-        let Paths { install, config, data, bin, wal } = &layout.paths;
+        let Paths { install, config, data, bin, wal, .. } = &layout.paths;
         with_parameters(
             &[
                 ("INSTALL", &install),
@@ -109,7 +109,7 @@ impl InstalledFiles {
 
 /// Whether an installed file of this kind can have this path.
 fn may_be(layout: &HostLayout, kind: InstalledKind, path: &str) -> bool {
-    let Paths { install, config, data, bin, wal } = &layout.paths;
+    let Paths { install, config, data, bin, wal, .. } = &layout.paths;
     // The names below a folder.
     let below = |folder: &str| -> Vec<String> {
         let names = path.strip_prefix(folder).and_then(|rest| rest.strip_prefix('/')).unwrap_or_default();

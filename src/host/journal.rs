@@ -2,7 +2,10 @@
 
 use super::connection::Connection;
 use super::error::HostError;
+use super::layout::HostLayout;
+use super::script::with_parameters;
 use super::stream::Stream;
+use crate::inventory::Host;
 use serde_json::{Map, Value};
 use ssh::{Said, quote};
 use std::collections::VecDeque;
@@ -80,6 +83,26 @@ fn script(unit: &str, part: &Part) -> String {
     }
     let options: Vec<String> = options.iter().map(|option| quote(option)).collect();
     format!("set -- {}\n{}", options.join(" "), include_str!("journal.sh"))
+}
+
+/// The script that prints the same of a static pod's log instead, if there is no such unit.
+fn pod_script(unit: &str, part: &Part) -> String {
+    let time = |time: &OffsetDateTime| time.unix_timestamp() * 1_000_000;
+    let since = match &part.begin {
+        Begin::Oldest | Begin::Boot => 0,
+        Begin::Since(since) => time(since),
+        Begin::After(cursor) => cursor.parse::<i64>().unwrap_or_default().saturating_add(1),
+    };
+    with_parameters(
+        &[
+            ("UNIT", &unit),
+            ("SINCE", &since),
+            ("UNTIL", &part.until.as_ref().map_or(i64::MAX, time)),
+            ("LAST", &part.last.map_or("+1".to_owned(), |last| last.to_string())),
+            ("FOLLOW", &if part.follow { "-F" } else { "" }),
+        ],
+        include_str!("pod_log.sh"),
+    )
 }
 
 impl Entry {
@@ -161,13 +184,16 @@ pub struct Journal {
 }
 
 impl Connection {
-    /// Reads a part of the journal of `unit`, the oldest entry first. Unless the journal is followed, waits at most
+    /// Reads a part of the journal of the host's member, the oldest entry first. Unless the journal is followed, waits at most
     /// `patience` for each entry.
     ///
     /// # Errors
     /// The host cannot be reached, or scripts cannot become root.
-    pub async fn journal(&self, unit: &str, part: &Part, patience: Duration) -> Result<Journal, HostError> {
-        let stream = self.stream(WHAT, &script(unit, part)).await?;
+    pub async fn journal(&self, host: &Host, part: &Part, patience: Duration) -> Result<Journal, HostError> {
+        let unit = HostLayout::of(host).unit;
+        let may_be_pod = host.adopted.is_some_and(|adopted| adopted.read_only);
+        let pod = if may_be_pod { pod_script(&unit, part) } else { String::new() };
+        let stream = self.stream(WHAT, &(pod + &script(&unit, part))).await?;
         let (lines, read) = Default::default();
         Ok(Journal {
             stream,

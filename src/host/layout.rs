@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! /etc/etcd/generations/ID/{etcd.conf,etcd.service,ssl/,bin}   everything that a member runs with; `bin` links to its release
+//! /etc/etcd/generations/found-0/{etcd.conf,unit,drop-ins/,bin}    what a takeover has replaced
 //! /etc/etcd/active     links to the generation that the next start uses
 //! /etc/etcd/fallback   the last change is not confirmed: links to the generation before it
 //! /etc/etcd/newer      the same after `etcd-ha rollback`, whose other generation is not kept
@@ -14,7 +15,7 @@
 //! This is layout 2. An observation shows a host with layout 1 as if it had generations (`layout1.sh`), and the first script that
 //! changes its member creates them.
 
-use crate::inventory::{Host, Paths};
+use crate::inventory::{CertificateFiles, Host, Paths};
 use common::error::StoredFormat;
 
 /// The first line of every text file that etcd-ha writes on a host. Files without it are foreign.
@@ -30,6 +31,8 @@ pub const USER: &str = "etcd";
 /// The variable with the digest of everything that a process depends on. It does not begin with `ETCD_`, since etcd
 /// warns about unknown variables with that prefix.
 pub const GENERATION: &str = "HA_GENERATION";
+/// The generation with the unit that a takeover has found. It is never deleted.
+pub const FOUND: &str = "found-0";
 /// The programs of a release.
 pub const BINARIES: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
 
@@ -48,6 +51,10 @@ pub struct HostLayout {
     pub paths: Paths,
     /// The folder with the write-ahead log.
     pub wal: String,
+    /// Whether the member may be one that others have set up.
+    pub is_adopted: bool,
+    /// The certificates that are managed elsewhere: their names in a generation, and their paths.
+    pub certificate_sources: Vec<(&'static str, String)>,
 }
 
 impl HostLayout {
@@ -56,10 +63,17 @@ impl HostLayout {
     pub fn of(host: &Host) -> Self {
         // etcd replaces this folder when it creates the log, which fails for a mount point.
         let wal = match &host.paths.wal {
-            Some(folder) => format!("{folder}/wal"),
+            Some(folder) => format!("{folder}/{}", host.paths.wal_name),
             None => format!("{}/member/wal", host.paths.data),
         };
-        Self { unit: format!("{}.service", host.service), paths: host.paths.clone(), wal }
+        let sources = host.tls.files.iter().flat_map(CertificateFiles::by_name);
+        Self {
+            unit: format!("{}.service", host.service),
+            paths: host.paths.clone(),
+            wal,
+            is_adopted: host.adopted.is_some(),
+            certificate_sources: sources.map(|(name, path)| (name, path.to_owned())).collect(),
+        }
     }
 
     /// The unit file.

@@ -13,20 +13,28 @@ digest() { set -- "$(readlink "$1" 2>/dev/null)"; set -- "${1##*/}"; echo "${1%%
 # version LINK: the release of a generation.
 version() { set -- "$(readlink "$1/bin" 2>/dev/null)"; echo "${1##*/}"; }
 
-# running: the digest with which the member's process was started.
+# running: the digest with which the member's process was started, or `found` if another unit started it.
 running() {
   pid=$(systemctl show "$UNIT" -p MainPID --value)
-  [ "$pid" -gt 0 ] && tr '\0' '\n' <"/proc/$pid/environ" 2>/dev/null | while IFS= read -r line; do
-    case $line in HA_GENERATION=*) echo "${line#*=}"; break;; esac
-  done
+  [ "$pid" -gt 0 ] && read -r name 2>/dev/null <"/proc/$pid/comm" && tr '\0' '\n' <"/proc/$pid/environ" 2>/dev/null | {
+    started=
+    while IFS= read -r line; do
+      # Between fork and exec, the process has the name and the environment of systemd.
+      case $name in systemd*|'('*) ;; *) started=found;; esac
+      case $line in HA_GENERATION=*) started=${line#*=}; break;; esac
+    done
+    echo "$started"
+  }
 }
 
 # healthy SECONDS: whether the member serves a linearizable read. A full database is no failure: a change that gives it a
 # higher quota must stay.
 healthy() {
-  case $(timeout "$1" active/bin/etcdctl --endpoints "$ENDPOINT" --cacert active/ssl/ca.pem --cert active/ssl/server.pem \
-    --key active/ssl/server-key.pem endpoint health 2>&1) in
-    *CORRUPT*) false;; *'is healthy'*|*'Active Alarm(s): NOSPACE'*) :;; *) false;;
+  set -- "$1" active/bin/etcdctl --endpoints "$ENDPOINT"
+  case $ENDPOINT in https:*) set -- "$@" --cacert active/ssl/ca.pem --cert active/ssl/server.pem --key active/ssl/server-key.pem;; esac
+  # etcd asks for the user only after a quorum has confirmed the read.
+  case $(timeout "$@" endpoint health 2>&1) in
+    *CORRUPT*) false;; *'is healthy'*|*'Active Alarm(s): NOSPACE'*|*'etcdserver: user name is empty'*) :;; *) false;;
   esac
 }
 
@@ -56,13 +64,47 @@ stop_member() { hasten_stop & systemctl stop "$UNIT"; }
 
 # install_unit ENABLED: copies the active generation's unit to systemd if it differs, and enables it if ENABLED is empty.
 install_unit() {
+  if [ -d active/drop-ins ]; then install_found_unit; return; fi
   copied=
+  # The drop-ins of a unit that is taken over would apply to ours. The mark goes once they are gone.
+  if [ -d generations/found-0 ] && [ "$(head -n 1 "$UNIT_FILE" 2>/dev/null)" != "$(head -n 1 active/etcd.service)" ]; then
+    : >generations/found-0/.replaced
+  fi
   if [ "$(sha256sum <active/etcd.service)" != "$(sha256sum 2>/dev/null <"$UNIT_FILE")" ]; then
     cp active/etcd.service "$UNIT_FILE.new" && sync "$UNIT_FILE.new" && mv -T "$UNIT_FILE.new" "$UNIT_FILE" && sync "${UNIT_FILE%/*}"
     copied=yes
   fi
+  if [ -e generations/found-0/.replaced ]; then
+    for file in generations/found-0/drop-ins/*; do if [ -f "$file" ]; then rm -f "$UNIT_FILE.d/${file##*/}"; fi; done
+    # The links may lead to a package's file.
+    systemctl reenable --quiet "$UNIT"
+    sync "${UNIT_FILE%/*}"
+    rm -f generations/found-0/.replaced
+  fi
   # `enable` reloads systemd, too, which takes up to half a second.
   if [ -z "$1" ]; then systemctl enable --quiet "$UNIT"; elif [ -n "$copied" ]; then systemctl daemon-reload; fi
+}
+
+# install_found_unit: brings back the unit that a takeover has found. Without a file of its own, it is that of a package.
+install_found_unit() {
+  for file in active/drop-ins/*; do
+    if [ -f "$file" ]; then mkdir -p "$UNIT_FILE.d"; cp -a "$file" "$UNIT_FILE.d"; sync "$UNIT_FILE.d/${file##*/}"; fi
+  done
+  if [ -e active/unit ]; then
+    cp -a active/unit "$UNIT_FILE.new" && sync "$UNIT_FILE.new" && mv -T "$UNIT_FILE.new" "$UNIT_FILE"
+  else
+    rm -f "$UNIT_FILE"
+  fi
+  sync "${UNIT_FILE%/*}"
+  systemctl reenable --quiet --no-reload "$UNIT" 2>/dev/null || :
+  # A process of ours still gets the stop of our unit, which closes the connections of clients first.
+  case $(running) in ''|found) systemctl daemon-reload;; esac
+  if [ -s active/held ]; then xargs apt-mark unhold <active/held >/dev/null 2>&1 || :; fi
+}
+
+# reload: has systemd read the unit if it has changed. It does not notice a found one, whose file is older than ours.
+reload() {
+  if [ -d active/drop-ins ] || [ "$(systemctl show "$UNIT" -p NeedDaemonReload --value)" = yes ]; then systemctl daemon-reload; fi
 }
 
 # prune: deletes generations that no link leads to.
@@ -70,7 +112,7 @@ prune() {
   # The `readlink` of uutils stops at the first missing link.
   used=$(for link in active fallback newer previous; do readlink "$link" || :; done)
   for generation in generations/* generations/.incoming.*; do
-    for link in $used; do if [ "$link" = "$generation" ]; then continue 2; fi; done
+    for link in $used generations/found-0; do if [ "$link" = "$generation" ]; then continue 2; fi; done
     rm -rf "$generation"
   done
 }

@@ -8,7 +8,8 @@ use super::layout::{HostLayout, LAYOUT, LAYOUT1_MARK, MARK, USER};
 use super::other_host::OtherHost;
 use super::restore::{HostRestore, RESTORE_DATA};
 use super::run::Script;
-use super::script::{LAYOUT1, OF_DISK, WORK, with_parameters};
+use super::script::{LAYOUT1, OF_DISK, STARTED, WORK, with_parameters};
+use super::started::{CertificateSource, decode};
 use super::unit::UnitState;
 use crate::inventory::Paths;
 use common::error::Explain as _;
@@ -58,11 +59,14 @@ pub async fn observe(
 }
 
 fn script(layout: &HostLayout, account: &str, ports: &[u16], addresses: &[IpAddr]) -> String {
-    let Paths { install, config, data, bin, wal: _ } = &layout.paths;
+    let Paths { install, config, data, bin, .. } = &layout.paths;
     let ports: Vec<String> = ports.iter().map(|port| format!("{port:04X}")).collect();
     let routes: Vec<String> = addresses.iter().map(|address| format!("route get {address}")).collect();
+    let sources = layout.certificate_sources.iter().map(|(name, path)| format!("{name}:{path} "));
     with_parameters(
         &[
+            ("ADOPTED", &if layout.is_adopted { "yes" } else { "" }),
+            ("SOURCES", &sources.collect::<String>()),
             ("MARK", &MARK),
             ("LAYOUT1_MARK", &LAYOUT1_MARK),
             ("UNIT", &layout.unit),
@@ -87,6 +91,7 @@ fn script(layout: &HostLayout, account: &str, ports: &[u16], addresses: &[IpAddr
         &[
             WORK,
             OF_DISK,
+            STARTED,
             include_str!("packages.sh"),
             include_str!("input_logged.sh"),
             include_str!("never_started.sh"),
@@ -192,6 +197,13 @@ impl HostFacts {
                     let certificate = value.split_once(' ').map(|(name, text)| (name.to_owned(), decode(text)));
                     facts.certificates.extend(certificate);
                 }
+                "source" => {
+                    if let [name, sha256, text] = value.splitn(3, ' ').collect::<Vec<_>>()[..] {
+                        let source = CertificateSource { sha256: sha256.to_owned(), certificates: decode(text) };
+                        facts.sources_of_certificates.insert(name.to_owned(), source);
+                    }
+                }
+                "previous-plain-peers" => facts.previous_has_plain_peers = true,
                 "join" => facts.join = Some(decode(value)),
                 // etcd chooses the names in there, so they are not printed.
                 "data" => _ = facts.data.get_or_insert_with(DataDir::default),
@@ -218,7 +230,11 @@ impl HostFacts {
                     facts.routed.extend(routed(value));
                 }
                 "former-route" => facts.former_routes.extend(former_route(value)),
-                _ => {}
+                _ => {
+                    if let Some(key) = key.strip_prefix("started-") {
+                        facts.started.get_or_insert_default().read(key, value);
+                    }
+                }
             }
         }
         for (digest, path) in digests {
@@ -270,11 +286,6 @@ fn release(version: String, lines: &[String], stamps: &BTreeMap<String, String>)
     let whole = !binaries.is_empty()
         && binaries.iter().all(|line| line.split_once(' ').is_some_and(|(name, stamp)| stamp_of(name) == Some(stamp)));
     Some((version, Release { archive_sha256: archive_sha256.clone(), whole }))
-}
-
-fn decode(base64: &str) -> String {
-    let bytes = data_encoding::BASE64.decode(base64.as_bytes()).unwrap_or_default();
-    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 /// Parses a line of `df --output=avail,iavail,fstype,target -k`. The header has no numbers, and is left out.

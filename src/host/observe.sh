@@ -1,6 +1,8 @@
 # shellcheck shell=sh disable=SC2164,SC2034,SC2317,SC3013
 # Prints the facts about a host, one `key value` per line.
 v() { printf '%s %s\n' "$1" "$2"; }
+# public FILE: its certificates, without a key that it may have, too.
+public() { sed -n '/-BEGIN CERTIFICATE-/,/-END CERTIFICATE-/p' "$1" | base64 -w 0; }
 v uname "$(uname -sm)"
 v uid "$(id -u)"
 if input_logged; then v input-logged yes; fi
@@ -23,7 +25,7 @@ if id -u "$ACCOUNT" >/dev/null 2>&1; then v account "$ACCOUNT"; fi
 if [ -d /run/systemd/system ]; then
   v booted systemd
   # A host that has our unit was checked before. Every program that is started here takes time.
-  if [ -f "$UNIT_FILE" ]; then
+  if [ -f "$UNIT_FILE" ] && { [ -z "$ADOPTED" ] || grep -qxF "$MARK" "$UNIT_FILE"; }; then
     if ! grep -qF "EnvironmentFile=$CONFIG/active/etcd.conf" "$UNIT_FILE"; then never_started; fi
     # A package may have been installed since then.
     if [ -e "/usr/lib/systemd/system/$UNIT" ] || [ -e "/lib/systemd/system/$UNIT" ]; then packages; fi
@@ -38,7 +40,7 @@ if [ -d /run/systemd/system ]; then
     fi
   fi
   # The members of other clusters that etcd-ha set up.
-  for other in /etc/systemd/system/etcd*.service; do
+  for other in /etc/systemd/system/*etcd*.service; do
     if [ "$other" = "$UNIT_FILE" ] || [ ! -f "$other" ] || ! read -r line <"$other"; then continue; fi
     case $line in "$MARK"|"$LAYOUT1_MARK") ;; *) continue;; esac
     other=${other##*/}
@@ -80,6 +82,22 @@ END
   printf '%s\n' "$environ" | while IFS= read -r line; do
     case $line in HA_GENERATION=*) v generation "${line#*=}";; ETCD_*) v variable "$line";; esac
   done
+  case $ADOPTED$environ in
+    yes*HA_GENERATION=*) ;;
+    yes*)
+      # The main process may be a script, or belong to no unit. etcd has its database open.
+      for file in /proc/[0-9]*/comm; do
+        { read -r line <"$file"; } 2>/dev/null || continue
+        case $line in *etcd*) ;; *) continue;; esac
+        process=${file%/comm}
+        for file in "$process"/fd/*; do
+          if [ "$file" -ef "$DATA/member/snap/db" ] && ! grep -qa HA_GENERATION= "$process/environ"; then
+            (started "${process#/proc/}") 2>/dev/null || :
+            break 2
+          fi
+        done
+      done;;
+  esac
   # A member that is starting waits for the lock on its database, without a word.
   if [ "$pid" = 0 ] || [ "$active" = activating ]; then
     # Whatever the name of its program, etcd locks its database.
@@ -126,8 +144,14 @@ if is_layout1; then files=$CONFIG; each_found report_found; fi
 if [ -f "$CONFIG/rolled-back" ]; then read -r line <"$CONFIG/rolled-back" || :; v rolled-back "$line"; fi
 if [ -f "$UNIT_FILE" ]; then v unit-text "$(base64 -w 0 <"$UNIT_FILE")"; elif [ -e "$UNIT_FILE" ]; then v odd "$UNIT_FILE"; fi
 for name in ca server peer; do
-  if [ -f "$files/ssl/$name.pem" ]; then v certificate "$name $(base64 -w 0 <"$files/ssl/$name.pem")"; fi
+  if [ ! -f "$files/ssl/$name.pem" ]; then continue; fi
+  if [ -z "$SOURCES" ]; then line=$(base64 -w 0 <"$files/ssl/$name.pem"); else line=$(public "$files/ssl/$name.pem"); fi
+  v certificate "$name $line"
 done
+for source in $SOURCES; do
+  if [ -f "${source#*:}" ]; then v source "${source%%:*} $(sha256sum <"${source#*:}" | head -c 64) $(public "${source#*:}")"; fi
+done
+if grep -qs '^ETCD_LISTEN_PEER_URLS=http:' "$CONFIG/previous/etcd.conf"; then v previous-plain-peers yes; fi
 if [ -f "$files/etcd.conf" ]; then v environment "$(base64 -w 0 <"$files/etcd.conf")"; fi
 # Before the data: the unit deletes the file once there is some.
 length=1024
@@ -199,7 +223,7 @@ grep -h ' 0A ' /proc/net/tcp /proc/net/tcp6 2>/dev/null | while read -r _ local 
 done || :
 if [ -n "$ROUTES" ] && command -v ip >/dev/null 2>&1; then
   # The others know the member at this address. The inventory may have another one by now.
-  own=$(sed -n 's|^ETCD_INITIAL_ADVERTISE_PEER_URLS=https://\[\{0,1\}\([0-9a-f.:]*[0-9a-f]\)\]\{0,1\}:[0-9]*$|route get \1|p' "$files/etcd.conf" 2>/dev/null) || :
+  own=$(sed -n 's|^ETCD_INITIAL_ADVERTISE_PEER_URLS=https\{0,1\}://\[\{0,1\}\([0-9a-f.:]*[0-9a-f]\)\]\{0,1\}:[0-9]*$|route get \1|p' "$files/etcd.conf" 2>/dev/null) || :
   printf '%s\n' "$ROUTES" "$own" | ip -o -force -batch - 2>/dev/null | while IFS= read -r line; do v route "$line"; done || :
   ip -o route show table all proto "$FORMER_ROUTES" 2>/dev/null | while IFS= read -r line; do v former-route "$line"; done || :
 fi

@@ -89,7 +89,7 @@ impl Resources {
 }
 
 fn script(paths: &Paths, open_files: u64) -> String {
-    let Paths { install, config, data, bin, wal } = paths;
+    let Paths { install, config, data, bin, wal, .. } = paths;
     let paths = [install, config, data, bin].into_iter().chain(wal).map(String::as_str).collect::<Vec<_>>().join("\n");
     let text = format!("{}(\n{}) || v abilities $?\n", include_str!("resources.sh"), Inabilities::script());
     with_parameters(&[("OPEN_FILES", &open_files), ("PATHS", &paths)], &text)
@@ -142,8 +142,14 @@ mount /var/lib/etcd /var/lib/etcd rw - nfs4 server:/export rw,vers=4.2
     #[test]
     fn all_shells_find_the_mount_points() {
         let path = |name: &str| format!("/no-such-folder/{name}");
-        let paths =
-            Paths { install: path("opt"), config: path("etc"), data: path("data"), bin: path("bin"), wal: None };
+        let paths = Paths {
+            install: path("opt"),
+            config: path("etc"),
+            data: path("data"),
+            bin: path("bin"),
+            wal: None,
+            wal_name: "wal".to_owned(),
+        };
         for shell in common::testing::shells(&common::testing::SHELLS) {
             let output = common::testing::command(shell).args(["-euc", &script(&paths, 1024)]).output().unwrap();
             let resources = Resources::of(&output.stdout);

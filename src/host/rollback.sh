@@ -24,6 +24,7 @@ start() {
   if [ -n "$idle" ]; then return; fi
   hasten_stop &
   timeout 20 systemctl stop "$UNIT" || { systemctl kill -s KILL "$UNIT"; timeout 20 systemctl stop "$UNIT"; }
+  if [ -d active/drop-ins ]; then reload; fi
   systemctl reset-failed "$UNIT" 2>/dev/null
   systemctl start --no-block "$UNIT"
 }

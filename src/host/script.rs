@@ -15,6 +15,8 @@ pub const ORIGIN: &str = include_str!("origin.sh");
 pub const LISTENS: &str = include_str!("listens.sh");
 /// Stores its input as a file in a folder of backups.
 pub const RECEIVE: &str = include_str!("receive.sh");
+/// `started PID`: prints how a process of etcd was started.
+pub const STARTED: &str = include_str!("started.sh");
 /// `of_disk NAME`: whether a file belongs to the disk that is mounted at its folder.
 pub(super) const OF_DISK: &str = include_str!("of_disk.sh");
 /// `work`: how much process `$pid` has worked.

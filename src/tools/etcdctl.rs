@@ -1,15 +1,15 @@
 //! Runs the cluster's own etcdctl on a host.
 
 use super::hosts::Hosts;
-use crate::desired::config::{client_url, own_address};
+use crate::desired::config::{advertised_url, own_address};
 use crate::fleet::{Fleet, TaskError};
-use crate::host::{Generation, HostFacts, Stream};
+use crate::host::{Generation, HostFacts, Stream, with_parameters};
 use crate::inventory::Host;
 use crate::report::one_line;
 use common::error::{Error, ExitStatus, Explain};
 use common::words::quoted;
 use etcd::client::Access;
-use etcd::etcdctl::{Setup, variables};
+use etcd::etcdctl::{Setup, has_user, variables};
 use futures::stream::{FuturesOrdered, StreamExt as _};
 use ssh::{Said, quote};
 use std::fmt::Write as _;
@@ -37,19 +37,23 @@ impl Hosts {
         mut write: impl AsyncFnMut(Said) -> Result<bool, Error>,
     ) -> Result<ExitStatus, Error> {
         let fleet = &self.fleet;
-        let access = match access {
+        let mut access = match access {
             Some(access) => access,
             None => fleet.standing_access().await?,
         };
         let (host, etcdctl) = choose(fleet, on).await?;
+        access.login.take_if(|_| has_user(arguments));
+        let path =
+            |text: &str, number: u8| if text.is_empty() { String::new() } else { format!("/proc/self/fd/{number}") };
         let setup = Setup {
-            endpoints: fleet.inventory.hosts.iter().map(client_url).collect(),
+            endpoints: fleet.inventory.hosts.iter().map(advertised_url).collect(),
             own: own_address(host).url(),
-            ca: "/proc/self/fd/3".to_owned(),
-            certificate: "/proc/self/fd/4".to_owned(),
-            key: "/proc/self/fd/5".to_owned(),
+            ca: path(&access.ca, 3),
+            certificate: path(&access.certificate, 4),
+            key: path(&access.key, 5),
         };
-        let script = script(&etcdctl, arguments, &variables(arguments, &setup), &access);
+        let is_foreign = !etcdctl.starts_with(&format!("{}/releases/", host.paths.install));
+        let script = script(&etcdctl, is_foreign, arguments, &variables(arguments, &setup), &access);
         let connection = fleet.connection(host).await?;
         // The administrator's key must not go to a host with an unverified host key.
         connection.check_trust().map_err(TaskError::from)?;
@@ -105,6 +109,8 @@ async fn choose<'a>(fleet: &'a Fleet, on: Option<&str>) -> Result<(&'a Host, Str
 enum Unsuitable {
     #[error("no release of etcd is active there")]
     NoRelease,
+    #[error("its member is not taken over, and no etcdctl was found beside it")]
+    NoEtcdctl,
     #[error("its member does not run: {0}")]
     Down(String),
 }
@@ -113,6 +119,7 @@ impl Unsuitable {
     fn hint(&self) -> &'static str {
         match self {
             Self::NoRelease => "`etcd-ha deploy` brings one",
+            Self::NoEtcdctl => "install one on the host, or run your own with `etcd-ha connect tunnel`",
             Self::Down(_) => {
                 "`etcd-ha start` starts members; `--on HOST` runs etcdctl on a host whose member does not run"
             }
@@ -122,8 +129,9 @@ impl Unsuitable {
 
 /// The etcdctl of the active release. `allow_down` accepts a host whose member does not run.
 fn active_etcdctl(facts: &HostFacts, allow_down: bool) -> Result<String, Unsuitable> {
-    let release = facts.generation().and_then(Generation::release_folder).ok_or(Unsuitable::NoRelease)?;
-    let etcdctl = format!("{release}/etcdctl");
+    let ours = facts.generation().and_then(Generation::release_folder).map(|release| format!("{release}/etcdctl"));
+    let found = facts.started.as_ref().and_then(|process| process.etcdctl.clone());
+    let etcdctl = found.or(ours).ok_or(if facts.found { Unsuitable::NoEtcdctl } else { Unsuitable::NoRelease })?;
     if !allow_down && !facts.unit.runs() {
         return Err(Unsuitable::Down(one_line(&facts.unit.describe())));
     }
@@ -134,7 +142,13 @@ fn active_etcdctl(facts: &HostFacts, allow_down: bool) -> Result<String, Unsuita
 ///
 /// It reads the certificates from the beginning of stdin and stores them in deleted files on tmpfs, so that nothing is
 /// left however it ends. Pipes are not possible, because etcdctl opens the files for every handshake.
-fn script(etcdctl: &str, arguments: &[String], variables: &[(&str, String)], access: &Access) -> String {
+fn script(
+    etcdctl: &str,
+    is_foreign: bool,
+    arguments: &[String],
+    variables: &[(&str, String)],
+    access: &Access,
+) -> String {
     let mut text = format!(
         "umask 077
 folder=
@@ -161,18 +175,28 @@ export NO_PROXY='*'
         access.key.len(),
         etcdctl = quote(etcdctl),
     );
+    if access.login.is_some() {
+        // etcdctl takes a password only in an argument, which all users can read, or in its environment.
+        text += "IFS= read -r ETCDCTL_USER\nexport ETCDCTL_USER\n";
+    }
+    if is_foreign {
+        text += &with_parameters(&[("ETCDCTL", &etcdctl)], include_str!("foreign_etcdctl.sh"));
+    }
     for (name, value) in variables {
         let _ = writeln!(text, "export {name}={}", quote(value));
     }
     let words: Vec<String> = std::iter::once(etcdctl).chain(arguments.iter().map(String::as_str)).map(quote).collect();
     // Some shells set close-on-exec for descriptors that `exec` opened, so each is passed on explicitly.
-    let _ = write!(text, "echo {READY}\nexec {} 3<&3 4<&4 5<&5", words.join(" "));
+    let _ =
+        write!(text, "echo {READY}\nexec {}{} 3<&3 4<&4 5<&5", if is_foreign { "$as " } else { "" }, words.join(" "));
     text
 }
 
 /// Sends the certificates, and then everything from stdin.
 async fn send_input(mut input: impl AsyncWrite + Unpin, access: Access, mut stdin: impl AsyncRead + Unpin) {
-    let head = Zeroizing::new([access.ca.as_bytes(), access.certificate.as_bytes(), access.key.as_bytes()].concat());
+    let login = access.login.iter().flat_map(|login| [login.user.as_str(), ":", &login.password, "\n"]);
+    let parts = [access.ca.as_str(), &access.certificate, &access.key].into_iter().chain(login);
+    let head = Zeroizing::new(parts.collect::<Vec<_>>().concat().into_bytes());
     // If this fails, the output or the exit code of the script says why.
     if input.write_all(&head).await.is_ok() && input.flush().await.is_ok() {
         let _ = tokio::io::copy(&mut stdin, &mut input).await;
@@ -286,10 +310,16 @@ mod tests {
             ca: "CA\n".to_owned(),
             certificate: "CERT\n".to_owned(),
             key: Zeroizing::new("SECRETKEY\n".to_owned()),
+            login: None,
         };
         let arguments = ["put", "a b", "$(reboot)'", "--x"].map(str::to_owned);
-        let text =
-            script("/opt/etcd/releases/3.5.16/etcdctl", &arguments, &[("ETCDCTL_CACERT", "/ca".into())], &access);
+        let text = script(
+            "/opt/etcd/releases/3.5.16/etcdctl",
+            false,
+            &arguments,
+            &[("ETCDCTL_CACERT", "/ca".into())],
+            &access,
+        );
         assert!(!text.contains("SECRETKEY") && !text.contains("CERT\n"), "{text}");
         for words in ["head -c 3 >&3\nhead -c 5 >&4\nhead -c 10 >&5\n", "export ETCDCTL_CACERT=/ca\n"] {
             assert!(text.contains(words), "{words:?} in {text}");

@@ -145,7 +145,8 @@ impl Explain for BootstrapError {
                  cluster. If all hosts are this cluster's, `etcd-ha recover --from HOST` gives them the data of that one"
             ),
             DataProblem::Foreign(_) => format!(
-                "a deploy never deletes data: if it is no longer needed, move `{data_dir}` on `{host}` aside and run again"
+                "to keep that cluster, `etcd-ha adopt` writes an inventory for it; a deploy never deletes data: if it is no longer \
+                 needed, move `{data_dir}` on `{host}` aside and run again"
             ),
             DataProblem::Unrecorded { other_host, .. } => format!(
                 "leave `{data_dir}` on `{host}` as it is, and restore `active/etcd.conf` in its config folder; without a \

@@ -2,7 +2,7 @@
 
 use super::error::{BootstrapError, DATA_DIR, Damage, DataProblem, WAL_DIR};
 use crate::desired::Founding;
-use crate::desired::config::{CLUSTER, CLUSTER_ID, TOKEN, client_url, value_of};
+use crate::desired::config::{CLUSTER, CLUSTER_ID, TOKEN, advertised_url, value_of};
 use crate::host::{HostFacts, HostLayout, is_ours};
 use crate::inventory::Host;
 use etcd::identity::{ClusterId, WalHead, read_wal_head};
@@ -44,6 +44,8 @@ pub struct Found {
     pub ca: Option<String>,
     /// Whether the member was removed from its cluster.
     pub retired: bool,
+    /// The cluster that the inventory has adopted, if this is one of its members and is not taken over yet.
+    pub adopted: Option<ClusterId>,
 }
 
 impl Found {
@@ -62,7 +64,8 @@ impl Found {
         Self {
             host: host.name.clone(),
             data_dir: host.paths.data.clone(),
-            client_url: client_url(host),
+            client_url: advertised_url(host),
+            adopted: host.adopted.filter(|_| facts.found).map(|adopted| adopted.cluster_id),
             wal_dir: HostLayout::of(host).wal,
             data: facts.data.is_some(),
             runs: facts.unit.runs(),
@@ -139,7 +142,7 @@ impl Found {
 
     /// The cluster's ID in the environment file. Layout 1 has it only after the first deploy, but also what it follows from.
     pub(crate) fn recorded(&self) -> Option<ClusterId> {
-        let environment = self.environment.as_deref()?;
+        let Some(environment) = self.environment.as_deref() else { return self.adopted };
         match value_of(environment, CLUSTER_ID) {
             Some(id) => id.parse().ok(),
             None => Founding::read(environment).map(|founding| founding.cluster_id()),
@@ -149,7 +152,7 @@ impl Found {
 
 /// The settings that have changed in the inventory since the member on `found` was set up.
 pub(crate) fn moved(found: &Found) -> Vec<BootstrapError> {
-    let Some(environment) = found.environment.as_deref() else { return Vec::new() };
+    let Some(environment) = found.environment.as_deref().filter(|_| found.adopted.is_none()) else { return Vec::new() };
     let pairs = [
         ("name", "ETCD_NAME", &found.host),
         (DATA_DIR, "ETCD_DATA_DIR", &found.data_dir),

@@ -91,6 +91,9 @@ fn concerns_healthy(why: &Why, host: &Host) -> bool {
 /// A fault that the host shows, regardless of the member's answer.
 fn host_fault(view: &ClusterView, host: &Host, found: &HostView, why: Option<&Why>) -> Option<Finding> {
     let (facts, unit) = (&*found.facts, &found.facts.unit);
+    if facts.found && unit.is_down() && disk::full(view, host, found).is_none() {
+        return Some(not_taken_over(view, host, found));
+    }
     if let Some(finding) = not_startable(view, host, found).or_else(|| disk::full(view, host, found)) {
         return Some(finding);
     }
@@ -109,6 +112,21 @@ fn host_fault(view: &ClusterView, host: &Host, found: &HostView, why: Option<&Wh
         return Some(crashed(view, host, found, why));
     }
     unit.is_down().then(|| known("removed").map_or_else(|| stopped(view, host, found), explained))
+}
+
+/// The finding for an adopted member that is down, and that something else starts.
+fn not_taken_over(view: &ClusterView, host: &Host, found: &HostView) -> Finding {
+    let finding = Finding::fault("not-running", "etcd does not run, and etcd-ha does not manage this member").on(host);
+    if found.facts.unit.load != "loaded" {
+        let next =
+            "start it with what set it up; for a pod, `crictl ps -a` and the journal of the kubelet say why it is down";
+        return finding.because([format!("no process uses {}", host.paths.data)]).next([Step::text(next)]);
+    }
+    let start = view.exec(host, &format!("systemctl restart {}", HostLayout::of(host).unit));
+    finding
+        .because([found.unit_state()])
+        .because(last_message(found))
+        .next([Step::text("remove the cause, then start it:"), start])
 }
 
 /// The most relevant message about the member in all journals, unless its cause is gone.

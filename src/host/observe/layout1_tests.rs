@@ -42,7 +42,7 @@ impl OldHost {
         let inventory = Inventory::parse(Path::new("a.yaml"), "cluster: a\nhosts: [{ name: a, address: 10.19.0.55 }]");
         let mut host = inventory.unwrap().hosts.remove(0);
         let [install, config, data, bin] = ["opt", "etc", "data", "bin"].map(|name| format!("{top}/{name}"));
-        host.paths = Paths { install, config, data, bin, wal: None };
+        host.paths = Paths { install, config, data, bin, wal: None, wal_name: "wal".to_owned() };
         Self { folder, host }
     }
 

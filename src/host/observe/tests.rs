@@ -9,8 +9,17 @@ fn script_below(root: &str) -> String {
     let path = |name: &str| format!("{root}/{name}");
     let layout = HostLayout {
         unit: "no-such-unit-of-etcd-ha.service".into(),
-        paths: Paths { install: path("opt"), config: path("conf"), data: path("data"), bin: path("bin"), wal: None },
+        paths: Paths {
+            install: path("opt"),
+            config: path("conf"),
+            data: path("data"),
+            bin: path("bin"),
+            wal: None,
+            wal_name: "wal".to_owned(),
+        },
         wal: path("data/member/wal"),
+        certificate_sources: Vec::new(),
+        is_adopted: false,
     };
     script(&layout, "root", &[2379], &[LOOPBACK])
 }

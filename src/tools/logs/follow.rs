@@ -3,7 +3,7 @@
 use super::read::{LogPrinter, Position};
 use crate::diagnosis::logs::{LogEntry, Window};
 use crate::fleet::{Fleet, TaskError};
-use crate::host::{Begin, Connection, Entry, HostError, HostLayout, PATIENCE, Part};
+use crate::host::{Begin, Connection, Entry, HostError, PATIENCE, Part};
 use crate::inventory::Host;
 use crate::tools::hosts::Hosts;
 use common::error::{self, Error};
@@ -119,7 +119,7 @@ impl Follower<'_> {
     /// Sends entries until the journal or the connection ends.
     async fn read(&mut self, connection: &Connection) -> Result<(), HostError> {
         let part = Part { begin: self.begin.clone(), until: None, last: None, follow: true };
-        let mut journal = connection.journal(&HostLayout::of(self.host).unit, &part, PATIENCE).await?;
+        let mut journal = connection.journal(self.host, &part, PATIENCE).await?;
         if std::mem::take(&mut self.lost) {
             (self.tell)(&format!("host `{}` is there again\n", self.host.name));
         }

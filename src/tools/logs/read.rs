@@ -2,7 +2,7 @@
 
 use crate::diagnosis::logs::LogEntry;
 use crate::fleet::{Fleet, TaskError};
-use crate::host::{Entry, HostLayout, PATIENCE, Part};
+use crate::host::{Entry, PATIENCE, Part};
 use crate::inventory::Host;
 use crate::tools::hosts::Hosts;
 use common::error::Error;
@@ -54,8 +54,7 @@ impl Hosts {
 async fn read(fleet: &Fleet, host: &Host, part: &Part, sender: mpsc::Sender<Entry>) -> Position {
     let mut position = Position::default();
     let reading = async {
-        let unit = HostLayout::of(host).unit;
-        let mut journal = fleet.connection(host).await?.journal(&unit, part, PATIENCE).await?;
+        let mut journal = fleet.connection(host).await?.journal(host, part, PATIENCE).await?;
         while let Some(entry) = journal.next().await? {
             position.cursor = Some(entry.cursor.clone());
             if sender.send(entry).await.is_err() {

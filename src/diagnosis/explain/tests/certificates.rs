@@ -69,6 +69,7 @@ fn ports(host: &str, client: &[ServedFlaw], peer: &[ServedFlaw]) -> Vec<PortRepo
             version: Some("1.3"),
             with_certificate: Admission::Granted,
             without_certificate: Ok(Admission::Refused("certificate required".to_owned())),
+            is_open: false,
         }),
     };
     vec![port(Role::Client, 2379, client), port(Role::Peer, 2380, peer)]
