@@ -9,7 +9,7 @@ use crate::cli::operation::run_options::{Confirmation, RunOptions, playbook};
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::inventory::Inventory;
-use etcd_ha::operations::Intent;
+use etcd_ha::operations::{Intent, TakeOver};
 use std::path::PathBuf;
 
 /// Create the cluster, or apply changes to it (`--dry-run` to preview).
@@ -32,6 +32,12 @@ pub(super) struct Deploy {
     /// Also remove the members that the inventory lacks. Their data stays on their hosts.
     #[arg(long, conflicts_with = "limit")]
     prune: bool,
+    /// Replace the units of an adopted cluster with ours, with one restart per member.
+    #[arg(long)]
+    take_over: bool,
+    /// Allow all members to stop, which the upgrade of an adopted cluster from etcd 3.1 or 3.2 needs.
+    #[arg(long, conflicts_with = "limit", help_heading = "Version changes", hide_short_help = true)]
+    allow_outage: bool,
     /// Do not ask before members restart or leave. Without a terminal, this is the default.
     #[arg(long)]
     yes: bool,
@@ -52,6 +58,9 @@ pub(super) struct Plan {
     /// Also remove the members that the inventory lacks.
     #[arg(long, conflicts_with = "limit")]
     prune: bool,
+    /// Plan the takeover of an adopted cluster.
+    #[arg(long, hide_short_help = true)]
+    take_over: bool,
     /// Run this playbook instead of the built-in one.
     #[arg(long, value_name = "FILE")]
     playbook: Option<PathBuf>,
@@ -67,12 +76,22 @@ impl Deploy {
     ) -> Result<(Operation, RunOptions<'static>), Error> {
         let command = if self.rolling.dry_run { "plan" } else { command };
         let playbook = playbook("deploy", self.playbook.as_deref())?;
-        let intent = Intent::Deploy { playbook, upgrade: self.upgrade.choice(inventory)?, prune: self.prune };
+        let take_over = match (self.allow_outage, self.take_over) {
+            (true, _) => TakeOver::WithOutage,
+            (false, true) => TakeOver::Rolling,
+            (false, false) => TakeOver::No,
+        };
+        let intent =
+            Intent::Deploy { playbook, upgrade: self.upgrade.choice(inventory)?, prune: self.prune, take_over };
         let options = RunOptions {
             rolling: self.rolling,
             detailed_exitcode: self.detailed_exitcode,
             provisioning: Some(self.provisioning),
-            confirmation: if context.may_ask(self.yes) { Confirmation::Restarts } else { Confirmation::Never },
+            confirmation: if context.may_ask(self.yes || self.allow_outage) {
+                Confirmation::Restarts
+            } else {
+                Confirmation::Never
+            },
             ..RunOptions::of(command, intent)
         };
         Ok((self.operation, options))
@@ -87,8 +106,20 @@ impl Deploy {
 
 impl Plan {
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
-        let Self { operation, provisioning, upgrade, detailed_exitcode, prune, playbook } = self;
+        let Self { operation, provisioning, upgrade, detailed_exitcode, prune, take_over, playbook } = self;
         let rolling = RollingArgs { dry_run: true, ..RollingArgs::default() };
-        Deploy { operation, provisioning, upgrade, rolling, detailed_exitcode, prune, playbook, yes: true }.run(context)
+        Deploy {
+            operation,
+            provisioning,
+            upgrade,
+            rolling,
+            detailed_exitcode,
+            prune,
+            playbook,
+            take_over,
+            allow_outage: false,
+            yes: true,
+        }
+        .run(context)
     }
 }

@@ -15,8 +15,19 @@ use std::cell::RefCell;
 use std::path::PathBuf;
 
 /// Flags that would be ignored without a version, for example if a script passes an empty one.
-const OF_A_RUN: [&str; 9] =
-    ["allow_downgrade", "detailed_exitcode", "dry_run", "limit", "one_pass", "playbook", "prune", "via", "yes"];
+const OF_A_RUN: [&str; 11] = [
+    "allow_downgrade",
+    "allow_outage",
+    "take_over",
+    "detailed_exitcode",
+    "dry_run",
+    "limit",
+    "one_pass",
+    "playbook",
+    "prune",
+    "via",
+    "yes",
+];
 
 /// Upgrade etcd, or list where this cluster can go.
 #[derive(Debug, Args)]

@@ -33,6 +33,7 @@ impl Decision<'_> {
         };
         let mut passes = leaving(first)?;
         if !is_deployed {
+            passes.extend(self.transitions(playbook)?);
             passes.extend(self.versions(playbook, upgrade, prune).map_err(TaskError::from)?);
         }
         passes.extend(leaving(last)?);

@@ -2,7 +2,7 @@
 
 use super::pass::Step;
 use crate::cluster::Needs;
-use crate::fleet::TaskError;
+use crate::fleet::{TaskError, V2Keys};
 use crate::host::{HostFacts, OtherHost, RestoreRecord};
 use crate::inventory::Host;
 use common::error::{Explain, line};
@@ -39,6 +39,7 @@ pub enum Need {
     Proof,
     /// After a bump to this revision, if there is one.
     Hash(Option<i64>),
+    V2Keys,
     /// Whether there is any backup of the cluster.
     Backup,
     /// A backup with later writes than this host's member has, or than the revision if that is known.
@@ -99,6 +100,8 @@ pub struct Evidence {
     pub proven: bool,
     /// The hash of a member with the snapshot's data, by the revision after the bump.
     pub hashes: BTreeMap<Option<i64>, u32>,
+    /// The keys in etcd's v2 store, if there are any.
+    pub v2_keys: Option<Option<V2Keys>>,
     /// True also if a place for backups could not be searched.
     pub has_backup: Option<bool>,
     /// A sentence on a backup that is newer than the survivor, by the survivor's revision.
@@ -160,6 +163,10 @@ impl Evidence {
 
     pub(super) fn hash(&self, bumped: Option<i64>) -> Result<u32, Halt> {
         or_ask(self.hashes.get(&bumped).copied(), || Need::Hash(bumped))
+    }
+
+    pub(super) fn v2_keys(&self) -> Result<Option<&V2Keys>, Halt> {
+        or_ask(self.v2_keys.as_ref().map(Option::as_ref), || Need::V2Keys)
     }
 
     pub(super) fn has_backup(&self) -> Result<bool, Halt> {

@@ -18,8 +18,10 @@ mod request;
 mod restore;
 mod run;
 mod site;
+mod take_over;
 #[cfg(test)]
 mod tests;
+mod transitions;
 
 pub use evidence::{Evidence, Halt, Need, Origin, Snapshot};
 pub use next_pass::{Next, NextPassFn, Remark, next_pass};
@@ -28,6 +30,6 @@ pub use pass::{Edit, Pass, Scope, Step};
 pub use remote::Finished;
 pub(crate) use remote::Remote;
 pub(crate) use repair::advise;
-pub use request::{Data, Intent, NamedHost, Request};
+pub use request::{Data, Intent, NamedHost, Request, TakeOver};
 pub use run::{Settings, run};
 pub use site::{Site, User};

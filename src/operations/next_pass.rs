@@ -43,6 +43,7 @@ pub fn next_pass(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) 
 impl Decision<'_> {
     fn passes(&mut self) -> Result<Vec<Pass>, Halt> {
         let Request { inventory, limit, intent, .. } = self.request;
+        self.require_managed()?;
         let play = |playbook| Pass::new(Step::Play, playbook, inventory).within(limit);
         Ok(match intent {
             Intent::Playbook(playbook) => vec![play(playbook.clone())],
@@ -51,7 +52,10 @@ impl Decision<'_> {
             Intent::Destroy { data } => {
                 vec![Pass { outage: true, ..play(Playbook::built_in(if *data { "destroy-data" } else { "destroy" })?) }]
             }
-            Intent::Deploy { playbook, upgrade, prune } => self.deploy(playbook, upgrade, *prune)?,
+            Intent::Deploy { playbook, upgrade, prune, take_over } => match self.move_old(*take_over)? {
+                Some(passes) => passes,
+                None => self.deploy(playbook, upgrade, *prune)?,
+            },
             Intent::Remove { host, forget } => vec![self.remove(host, *forget)?],
             Intent::Replace { host, with } => self.replace(host, with.as_ref())?,
             Intent::Repair => vec![self.repair()?],

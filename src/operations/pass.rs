@@ -33,6 +33,12 @@ pub enum Step {
     Play,
     /// All members run a version on the way to the inventory's.
     Stopover(Version),
+    /// All members have our unit, with the version and the protocols that they had.
+    TakeOver,
+    /// All members have a peer certificate, so that each can call one that serves TLS.
+    PeerCertificates,
+    /// All members of a cluster that is too old for a takeover are stopped.
+    StopOld,
     /// The hosts are as the inventory says.
     Deploy,
     /// This host is checked, and has the files for a member.
@@ -102,6 +108,7 @@ impl Pass {
 
     /// The version, if the pass deploys one.
     pub(super) fn version(&self) -> Option<&Version> {
-        matches!(self.step, Step::Stopover(_) | Step::Deploy).then_some(&self.scope.inventory.version)
+        matches!(self.step, Step::Stopover(_) | Step::TakeOver | Step::PeerCertificates | Step::Deploy)
+            .then_some(&self.scope.inventory.version)
     }
 }

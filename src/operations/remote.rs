@@ -271,6 +271,10 @@ impl Site for Remote<'_> {
                 evidence.proven = true;
             }
             Need::Hash(bumped) => _ = evidence.hashes.insert(bumped, opened()?.restored_hash(bumped).await?),
+            Need::V2Keys => {
+                let keys = join_all(fleet.inventory.hosts.iter().map(|host| fleet.v2_keys(host))).await;
+                evidence.v2_keys = Some(keys.into_iter().collect::<Result<Vec<_>, _>>()?.into_iter().flatten().next());
+            }
             Need::Backup => evidence.has_backup = Some(existing::may_have_backup(fleet).await),
             Need::NewerBackup(host, revision) => {
                 let backups = self.backups(fleet)?;

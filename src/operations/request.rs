@@ -28,6 +28,7 @@ pub enum Intent {
         playbook: Playbook,
         upgrade: Choice,
         prune: bool,
+        take_over: TakeOver,
     },
     /// Free space in the database, and apply nothing else of the inventory.
     Maintain,
@@ -53,6 +54,17 @@ pub enum Intent {
         data: Data,
         without: Vec<Host>,
     },
+}
+
+/// What the user allows for members that others have set up.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum TakeOver {
+    #[default]
+    No,
+    /// One restart of each.
+    Rolling,
+    /// Also an outage, if their version needs it.
+    WithOutage,
 }
 
 /// The data that a restore puts in place.

@@ -32,6 +32,7 @@ fn decide(scene: &Scene, intent: Intent, others: Option<&Arc<HostFacts>>) -> (Re
                 evidence.hosts.extend(hosts.iter().map(|host| (OtherHost::of(host), others.cloned())))
             }
             Need::Answers(hosts) => evidence.answers.extend(hosts.into_iter().map(|host| (host, None))),
+            Need::V2Keys => evidence.v2_keys = Some(None),
             Need::Logs => evidence.logs = Some(scene.wals.clone()),
             Need::Revision => evidence.revision = Some(40),
             Need::Snapshot(origin) => evidence.set_snapshot(origin.clone(), snapshot(&origin)),
@@ -60,6 +61,9 @@ fn said(scene: &Scene, intent: Intent) -> String {
     let words = |pass: &Pass| match &pass.step {
         Step::Play => pass.playbook.name.clone() + if pass.outage { " (outage)" } else { "" },
         Step::Stopover(version) => format!("stopover {version}"),
+        Step::TakeOver => format!("take over at {}", pass.scope.inventory.version),
+        Step::PeerCertificates => "peer certificates".to_owned(),
+        Step::StopOld => "stop old".to_owned(),
         Step::Deploy => "deploy".to_owned(),
         Step::Prepare(host) => format!("prepare {host}"),
         Step::Join(host) => format!("join {host}"),
@@ -87,7 +91,7 @@ fn scene(states: &[State], hosts: usize) -> Scene {
 
 fn deploy(prune: bool) -> Intent {
     let playbook = Playbook::parse("deploy.yaml", embedded("deploy").unwrap()).unwrap();
-    Intent::Deploy { playbook, upgrade: Choice::default(), prune }
+    Intent::Deploy { playbook, upgrade: Choice::default(), prune, take_over: TakeOver::No }
 }
 
 fn replace(host: &str, with: &str) -> Intent {

@@ -28,6 +28,7 @@ const EMBEDDED: &[(&str, &str)] = &[
     ("rollback", include_str!("../../playbooks/rollback.yaml")),
     ("start", include_str!("../../playbooks/start.yaml")),
     ("stop", include_str!("../../playbooks/stop.yaml")),
+    ("stop-old", include_str!("../../playbooks/stop-old.yaml")),
     ("stop-some", include_str!("../../playbooks/stop-some.yaml")),
 ];
 

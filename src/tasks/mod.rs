@@ -41,7 +41,7 @@ use task::{ControllerTask, HostTask, none};
 tasks! {
     /// A task that runs on hosts, with its parameters.
     HostTaskKind: HostTask on &HostNode<'_>, with &TaskContext<'_> {
-        /// Check that the host can run a member, and has no foreign data.
+        /// Check that the host can run a member, and has no foreign data. With `any_version`, whatever version its member runs.
         check::preflight::Preflight,
         /// Create the system user and the folders.
         install::prepare_host::PrepareHost,
@@ -77,6 +77,10 @@ tasks! {
         service::defragment::Defragment,
         /// Stop the member.
         service::stop::Stop,
+        /// Keep the unit and the program of an adopted member, for a rollback.
+        install::keep_found::KeepFound,
+        /// Stop an adopted member that is not taken over, also for reboots.
+        service::stop_found::StopFound,
         /// Stop the member for good, and delete its files. With `data`, delete its data, too.
         install::remove_member_files::RemoveMemberFiles,
         /// Check that the host has the programs for scheduled backups.

@@ -6,7 +6,7 @@ use crate::site::Site;
 use etcd_ha::desired::upgrade::Choice;
 use etcd_ha::host::Stage;
 use etcd_ha::inventory::{Inventory, with_host, without_host};
-use etcd_ha::operations::{Data, Intent, NamedHost, Request};
+use etcd_ha::operations::{Data, Intent, NamedHost, Request, TakeOver};
 use etcd_ha::playbook::Playbook;
 use std::sync::Arc;
 
@@ -55,9 +55,12 @@ impl Command {
             _ => Vec::new(),
         };
         let intent = match self.clone() {
-            Self::Deploy { prune } => {
-                Intent::Deploy { playbook: playbook("deploy"), upgrade: Choice::default(), prune }
-            }
+            Self::Deploy { prune } => Intent::Deploy {
+                playbook: playbook("deploy"),
+                upgrade: Choice::default(),
+                prune,
+                take_over: TakeOver::No,
+            },
             Self::Playbook(name) => Intent::Playbook(playbook(name)),
             Self::Repair => Intent::Repair,
             Self::Stop(_) => Intent::Stop,

@@ -67,6 +67,7 @@ impl operations::Site for Sim<'_> {
             // Simulated data is never damaged.
             Need::Proof => evidence.proven = true,
             Need::Hash(bumped) => _ = evidence.hashes.insert(bumped, 0),
+            Need::V2Keys => evidence.v2_keys = Some(None),
             Need::Backup => evidence.has_backup = Some(!self.site.borrow().backups.is_empty()),
             Need::NewerBackup(host, revision) => {
                 let (site, own) = (self.site.borrow(), self.content(place(&host.address)));

@@ -219,6 +219,7 @@ pub fn pki(variant: Variant) -> &'static Pki {
                 ca_lifetime: Duration::from_secs(87_600 * 3600),
                 leaf_lifetime: Duration::from_secs(87_600 * 3600),
                 renew_before: Duration::from_secs(30 * 86_400),
+                key_is_optional: false,
             };
             let names = |place: usize| vec![format!("10.19.0.{}", 54 + place), format!("node{place:02}{extra}")];
             let members: Vec<Member> =

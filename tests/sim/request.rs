@@ -5,7 +5,7 @@ use crate::scenario::{Order, PlaybookKind};
 use common::error::Error;
 use etcd_ha::desired::upgrade::Choice;
 use etcd_ha::inventory::Inventory;
-use etcd_ha::operations::{Intent, NamedHost, NotStarted, Outcome, Pass, Remark, Request, User};
+use etcd_ha::operations::{Intent, NamedHost, NotStarted, Outcome, Pass, Remark, Request, TakeOver, User};
 use etcd_ha::playbook::Playbook;
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ impl Order {
         let playbook = || playbooks(self.playbook).clone();
         // A user who takes back a bad patch release allows that.
         let upgrade = Choice { downgrade: true, ..Choice::default() };
-        let deploy = |prune| Intent::Deploy { playbook: playbook(), upgrade, prune };
+        let deploy = |prune| Intent::Deploy { playbook: playbook(), upgrade, prune, take_over: TakeOver::No };
         let intent = match self.playbook {
             PlaybookKind::Deploy | PlaybookKind::DeployWithout(_) => deploy(false),
             PlaybookKind::Prune => deploy(true),

@@ -10,6 +10,7 @@ use crate::engine::World as _;
 use crate::operations::evidence::{Evidence, Halt};
 use crate::operations::pass::Step;
 use crate::operations::site::Site;
+use crate::operations::take_over;
 use common::error::Explain as _;
 use std::time::Duration;
 
@@ -22,7 +23,13 @@ pub(crate) async fn advise(site: &mut impl Site) -> Vec<Finding> {
     evidence.needs.hashes = true;
     let search = async {
         loop {
-            let found = findings(&site.world().observe(None, evidence.needs, None).await.ok()?, &evidence);
+            let cluster = site.world().observe(None, evidence.needs, None).await.ok()?;
+            // No remedy applies to members that something else manages.
+            if !take_over::found(&cluster).is_empty() {
+                return None;
+            }
+            let found = findings(&cluster, &evidence);
+            drop(cluster);
             match found {
                 Err(Halt::Needs(need)) => site.find_out(need, &mut evidence).await.ok()?,
                 found => return found.ok(),

@@ -53,7 +53,8 @@ impl ControllerTask for CompareMembers {
         warnings
     }
 
-    async fn apply(&self, _cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
+    async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
+        require_no_v2_keys(cluster, fleet).await?;
         for MemberHealth { probe, .. } in &fleet.starting_members().await?.members {
             if let Err(error) = probe.report.as_ref().and_then(|report| report.read.as_ref()) {
                 fleet.warn("controller", format!("member `{}` could not be compared: {error}", probe.host));
@@ -61,6 +62,25 @@ impl ControllerTask for CompareMembers {
         }
         require_sound(&*compared(fleet, Depth::Hashes).await?)
     }
+}
+
+/// Fails if members are to leave 3.5 with v2 keys, unless the inventory gives those up.
+async fn require_no_v2_keys(cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
+    let mut behind =
+        cluster.before_next_minor().filter(|(host, runs)| runs.version.minor == 5 && cluster.node(host).is_observed());
+    let Some((host, _)) = behind.next() else { return Ok(()) };
+    let Some(keys) = fleet.v2_keys(host).await? else { return Ok(()) };
+    if host.settings.get("v2-deprecation").is_some_and(|value| value.starts_with("write-only-") || value == "gone") {
+        fleet.warn("controller", format!("etcd 3.6 deletes {keys}, and no backup has them"));
+        return Ok(());
+    }
+    let hint = "move their clients to the v3 API, and delete the keys while `enable-v2: true` is in `etcd.settings`; or give them up \
+                with `v2-deprecation: write-only-skip-check` there";
+    Err(TaskError::problem(
+        ExitStatus::Refused,
+        format!("the cluster has {keys}, with which etcd 3.6 does not start"),
+        hint,
+    ))
 }
 
 /// The verdict on the cluster. Warns about members that could not be compared.

@@ -1,7 +1,7 @@
 //! What is on a host that etcd-ha did not set up: another etcd, packages, units, files, links and listeners.
 
 use super::objection::{Objection, Subject};
-use crate::host::{BINARIES, FileKind, HostFacts, HostLayout, USER, is_ours};
+use crate::host::{BINARIES, FOUND, FileKind, HostFacts, HostLayout, USER, is_ours};
 use crate::inventory::Host;
 
 /// What uses the host already: another etcd, or a package that manages one. Everything else that is foreign there belongs to it.
@@ -26,7 +26,7 @@ fn other_etcd(host: &Host, facts: &HostFacts) -> Option<Objection> {
         Some(unit) => format!("another etcd runs there (`{unit}`)"),
         None => format!("another etcd runs there (process {})", other.process),
     };
-    let hint = "do not stop it or move its data if anything needs it. For a second cluster on the same hosts, set \
+    let hint = "do not stop it or move its data if anything needs it: `etcd-ha adopt` writes an inventory for it. For a second cluster on the same hosts, set \
                 `service: etcd-NAME` and other ports in `etcd` in the inventory";
     let message = format!("{whose}, and uses {}", used.join(", "));
     Some(Objection::failed(Subject::Foreign, message).hint(hint.to_owned()))
@@ -39,6 +39,15 @@ fn has_our_unit(facts: &HostFacts) -> bool {
 /// A package that was installed beside the member. That is no reason to refuse a deploy, which changes nothing about it.
 pub(super) fn later_package(facts: &HostFacts) -> Option<String> {
     let package = facts.packages.first().filter(|_| has_our_unit(facts))?;
+    if facts.generations.contains_key(FOUND) {
+        return Some(format!(
+            "its package `{}` is still installed: a removal of it would stop the member and delete its data. Once no rollback to it is \
+             needed, remove it without its scripts: `{}{}`",
+            package.name,
+            if package.is_deb { format!("apt-mark unhold {} && ", package.name) } else { String::new() },
+            package.quiet_removal()
+        ));
+    }
     Some(format!(
         "its package `{}` was installed beside the member: a removal of it would stop the member and delete its data. Remove it \
          without its scripts: `{}`",
@@ -49,14 +58,17 @@ pub(super) fn later_package(facts: &HostFacts) -> Option<String> {
 
 /// A package of the distribution that would change the member.
 fn package(host: &Host, facts: &HostFacts) -> Option<Objection> {
-    let package = facts.packages.first().filter(|_| !has_our_unit(facts))?;
+    let package = facts.packages.first().filter(|_| !has_our_unit(facts) && !facts.found)?;
     let message = format!(
         "its package `{}` also manages etcd: an upgrade of it could restart the member, and its removal delete `{}` or the \
          user `{USER}`",
         package.name, host.paths.data
     );
-    let hint =
-        format!("if nothing needs that etcd and its data, run `{}` on the host, then deploy again", package.removal());
+    let hint = format!(
+        "to keep that etcd, `etcd-ha adopt` writes an inventory for it; if nothing needs it and its data, run `{}` on the host, then \
+         deploy again",
+        package.removal()
+    );
     Some(Objection::failed(Subject::Foreign, message).hint(hint))
 }
 
@@ -66,12 +78,12 @@ pub(crate) fn foreign(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     let mut foreign = Vec::new();
     let mut found = |subject, message| {
         let hint = "etcd-ha touches nothing that it did not set up: stop and move aside what is there, \
-                    or choose other `paths` and ports";
+                    or choose other `paths` and ports; `etcd-ha adopt` writes an inventory for an etcd that is to stay";
         foreign.push(Objection::failed(subject, message).hint(hint.to_owned()));
     };
     let unit_file = layout.unit_file();
     match facts.unit.fragment.as_str() {
-        _ if !facts.unit.runs() => {}
+        _ if !facts.unit.runs() || facts.found => {}
         // Our unit file was deleted after the start. A deploy writes it again.
         "" if facts.running_generation().is_some() => {}
         "" => found(Subject::Foreign, "another etcd runs there, whose unit file is gone".to_owned()),
@@ -79,7 +91,7 @@ pub(crate) fn foreign(host: &Host, facts: &HostFacts) -> Vec<Objection> {
         fragment => found(Subject::Foreign, format!("another etcd runs there, from `{fragment}`")),
     }
     let texts = [(&unit_file, &facts.unit_text), (&layout.environment_file(), &facts.environment)];
-    for (path, text) in texts {
+    for (path, text) in texts.into_iter().skip(usize::from(facts.found)) {
         if text.as_ref().is_some_and(|text| !is_ours(text)) {
             found(Subject::Foreign, format!("`{path}` is there and was not written by etcd-ha"));
         }

@@ -23,6 +23,9 @@ pub struct Preflight {
     /// Whether the host gets a new member if its data is gone or damaged.
     #[serde(default)]
     pub replaces: bool,
+    /// Whether the member's version does not matter, since its data is moved by a snapshot.
+    #[serde(default)]
+    pub any_version: bool,
 }
 
 impl HostTask for Preflight {
@@ -55,12 +58,14 @@ impl HostTask for Preflight {
         if !own.is_empty() {
             return Err(own.into());
         }
-        let change =
-            version_objection(node).or_else(|| quota_below_database(node)).or_else(|| marked_removed::objection(node));
+        let change = version_objection(node)
+            .filter(|_| !self.any_version)
+            .or_else(|| quota_below_database(node))
+            .or_else(|| marked_removed::objection(node));
         refuse(change.into_iter().collect(), ExitStatus::Refused)?;
         refuse(unfit(node).into_iter().chain(tried(node, Weight::Failed)).collect(), ExitStatus::Failed)?;
         refuse(foreign(node.host, node.facts), ExitStatus::Refused)?;
-        Ok(match behind(node.cluster) {
+        Ok(match behind(node.cluster).filter(|_| !self.any_version) {
             Some(reason) => {
                 Decision::Wait(Waiting { reason, observed_in: ObservedIn::Cluster, exit: ExitStatus::Refused })
             }

@@ -3,6 +3,7 @@
 //! On a host with a member, this happens only in the member's turn in a rolling play, even if the member is down: a
 //! restart by systemd or a reboot would use the new files.
 
+use super::keep_found;
 use super::rollback::{GRACE, parameters, script};
 use crate::cluster::bootstrap::has_member;
 use crate::cluster::health::HealthIssue;
@@ -56,6 +57,9 @@ fn changes(node: &HostNode<'_>, desired: &Desired) -> Vec<Summary> {
     let (facts, layout) = (node.facts, node.layout());
     let active = facts.generation();
     let mut changes = Vec::new();
+    if facts.found {
+        changes.push(Summary::new(keep_found::SUMMARY));
+    }
     if facts.has_layout1() {
         changes.push(Summary::new(format!(
             "move to host layout {}, and keep the old files for a rollback",
@@ -66,7 +70,7 @@ fn changes(node: &HostNode<'_>, desired: &Desired) -> Vec<Summary> {
     if active.and_then(Generation::release_folder) != Some(&release) {
         changes.push(Summary::new(format!("use the release in {release}")));
     }
-    if !active.is_some_and(|active| desired.certificates.iter().all(|file| file.is_in(active))) {
+    if !desired.certificates.iter().all(|file| active.is_some_and(|active| file.is_in(active))) {
         let ca = !active.is_some_and(|active| desired.has_ca(active));
         changes.push(Summary::new(if ca { "activate CA and certificates" } else { "activate certificates" }));
     }
@@ -79,7 +83,11 @@ fn changes(node: &HostNode<'_>, desired: &Desired) -> Vec<Summary> {
             changes.push(Summary { text: format!("write {path}"), diff: Some(diff) });
         }
     };
-    text(layout.environment_file(), &facts.environment, &desired.environment);
+    text(
+        layout.environment_file(),
+        &keep_found::environment(node).or_else(|| facts.environment.clone()),
+        &desired.environment,
+    );
     text(layout.unit_file(), &facts.unit_text, &desired.unit);
     let linked = |name: &str| {
         facts.link(&format!("{}/{name}", node.host.paths.bin)) == Some(&format!("{}/bin/{name}", layout.active()))
@@ -105,7 +113,7 @@ impl HostTask for Activate {
             return Ok(Decision::Nothing);
         }
         // With the same generation there is nothing to roll back.
-        let same = facts.active.as_ref() == Some(&desired.generation_on(node.host, facts));
+        let same = !facts.found && facts.active.as_ref() == Some(&desired.generation_on(node.host, facts));
         Ok(Decision::all(if same { Change::Harmless } else { Change::Activate }, changes(node, desired)))
     }
 
@@ -113,7 +121,8 @@ impl HostTask for Activate {
         let desired = node.desired()?;
         let generation = desired.generation_on(node.host, node.facts);
         let join = Some(desired.join.as_str()).filter(|_| node.starts_first());
-        let text = activation(node, &generation, "fallback", join);
+        let found = if node.facts.found { keep_found::script(node)? } else { String::new() };
+        let text = after(&found, node, &generation, "fallback", join);
         context.run(Script::new("activate the staged files", &text).extend_limit(super::rollback::LIMIT)).await
     }
 }
@@ -121,7 +130,12 @@ impl HostTask for Activate {
 /// The script that activates a generation. In a member's turn, if another generation is active, it first starts the rollback timer
 /// and links the active generation as `fallback`.
 pub(crate) fn activation(node: &HostNode<'_>, generation: &str, fallback: &str, join: Option<&str>) -> String {
-    let other = node.facts.active.as_deref().is_some_and(|active| active != generation);
+    after("", node, generation, fallback, join)
+}
+
+/// The same after another script, which may activate a generation, too.
+fn after(first: &str, node: &HostNode<'_>, generation: &str, fallback: &str, join: Option<&str>) -> String {
+    let other = !first.is_empty() || node.facts.active.as_deref().is_some_and(|active| active != generation);
     let rollback = node.turn.filter(|_| other);
     let timeout = rollback.map(|turn| (turn.patience + GRACE).as_secs().to_string()).unwrap_or_default();
     let yes = |is: bool| if is { "yes" } else { "" };
@@ -137,5 +151,5 @@ pub(crate) fn activation(node: &HostNode<'_>, generation: &str, fallback: &str, 
         ("LAYOUT", &LAYOUT.version),
         ("BINARIES", &BINARIES.join(" ")),
     ];
-    parameters(node.host, &own, include_str!("activate.sh"))
+    parameters(node.host, &own, &[first, include_str!("activate.sh")].concat())
 }

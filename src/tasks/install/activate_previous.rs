@@ -28,6 +28,12 @@ impl HostTask for ActivatePrevious {
                 ("its files from before the last change are gone", "take the change back in the inventory, and deploy");
             return Err(TaskError::problem(ExitStatus::Failed, problem, hint));
         }
+        if facts.previous_has_plain_peers && has_tls_for_peers(node) {
+            let problem =
+                "before the last change it served peers without TLS, and the other members call it with TLS now";
+            let hint = "take other changes back in the inventory, and deploy; `tls.peers` cannot return to `http`";
+            return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+        }
         let Some(then) = facts.version_of(previous) else { return Ok(Decision::Nothing) };
         let release = facts.generations.get(previous).and_then(|generation| generation.release());
         if !release.and_then(|name| facts.releases.get(name)).is_some_and(|release| release.whole) {
@@ -64,6 +70,13 @@ impl HostTask for ActivatePrevious {
         let script = Script::new("activate the files from before the last change", &text).extend_limit(LIMIT);
         context.run(script).await
     }
+}
+
+fn has_tls_for_peers(node: &HostNode<'_>) -> bool {
+    let list = node.cluster.members.iter().flat_map(|members| members.list());
+    list.filter(|member| member.name == node.host.name)
+        .flat_map(|member| &member.peer_urls)
+        .any(|url| url.starts_with("https:"))
 }
 
 /// The generation to return to.

@@ -23,6 +23,17 @@ impl ControllerTask for Certificates {
 
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
         let pki = cluster.local.pki.as_ref().required()?;
+        let hosts = &cluster.inventory.hosts;
+        if let Some(host) = hosts.iter().find(|host| host.tls.is_issued())
+            && hosts.iter().any(|other| other.tls.has_peer_ca())
+        {
+            let problem = format!("the peers have a CA of their own, and `{}` has no `certificates` of it", host.name);
+            return Err(TaskError::problem(
+                ExitStatus::Refused,
+                problem,
+                "put them on the host, and name them in the inventory",
+            ));
+        }
         for host in &cluster.inventory.hosts {
             match cluster.node(host).facts() {
                 Fact::Known(facts) => same_ca(host, facts, &pki.ca, &pki.other_cas)?,
@@ -58,6 +69,24 @@ pub(crate) fn same_ca(
     ca_pem: &str,
     others: &BTreeMap<String, PathBuf>,
 ) -> Result<(), TaskError> {
+    if !host.tls.has_certificates() {
+        return Ok(());
+    }
+    // A file from elsewhere may have the same CA in another form, or with its successor.
+    let source = facts.sources_of_certificates.get("ca.pem");
+    let active = facts.certificates.get("ca").filter(|_| host.adopted.is_some() || source.is_some());
+    if active.is_some_and(|active| pki::overlap(active, source.map_or(ca_pem, |source| &source.certificates))) {
+        return Ok(());
+    }
+    if let Some(files) = &host.tls.files {
+        if active.is_none() || source.is_none() || facts.data.is_none() {
+            return Ok(());
+        }
+        let problem = format!("`{}` on `{}` has none of the CAs that its member trusts", files.ca, host.name);
+        let hint =
+            "put the old and the new CA into that file and deploy; then the new certificates; then the new CA alone";
+        return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+    }
     let Some(trusted) = facts.trusted_ca().filter(|trusted| *trusted != sha256(ca_pem)) else { return Ok(()) };
     let problem = format!("the member on `{}` trusts another CA than the one in the PKI folder", host.name);
     if let Some(folder) = others.get(trusted) {

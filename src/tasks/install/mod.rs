@@ -5,6 +5,7 @@ pub(super) mod activate_previous;
 pub(super) mod certificates;
 pub(super) mod confirm;
 pub(super) mod fetch_release;
+pub(super) mod keep_found;
 pub(super) mod prepare_host;
 pub(super) mod record_cluster;
 pub(super) mod remove_member_files;

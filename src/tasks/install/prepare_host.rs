@@ -21,7 +21,12 @@ struct Folder {
     exact: bool,
 }
 
-fn folders(host: &Host) -> Vec<Folder> {
+/// Whether the unit gives the data to our user. An adopted member's process may need it until then.
+fn leaves_data(node: &HostNode<'_>) -> bool {
+    node.host.adopted.is_some() && node.facts.has_wal()
+}
+
+fn folders(host: &Host, with_data: bool) -> Vec<Folder> {
     let shared = |path: String| Folder { path, owner: "root:root", mode: 0o755, exact: false };
     // etcd refuses a data directory that other users can read.
     let own = |path: &String| Folder { path: path.clone(), owner: "etcd:etcd", mode: 0o700, exact: true };
@@ -33,6 +38,7 @@ fn folders(host: &Host) -> Vec<Folder> {
         own(&host.paths.data),
     ];
     folders.extend(host.paths.wal.as_ref().map(own));
+    folders.retain(|folder| with_data || !folder.exact);
     folders
 }
 
@@ -46,7 +52,7 @@ impl HostTask for PrepareHost {
         if !node.facts.account {
             changes.push(Summary::new(format!("create the system user `{USER}`")));
         }
-        for folder in folders(node.host) {
+        for folder in folders(node.host, !leaves_data(node)) {
             match node.facts.files.get(&folder.path) {
                 None => changes.push(Summary::new(format!("create {}", folder.path))),
                 Some(state) if folder.exact && state.kind == FileKind::Folder => {
@@ -64,20 +70,20 @@ impl HostTask for PrepareHost {
                 Some(_) => {}
             }
         }
-        if let Some(path) = &node.facts.not_owned {
+        if let Some(path) = node.facts.not_owned.as_ref().filter(|_| !leaves_data(node)) {
             changes.push(Summary::new(format!("give `{USER}` its data, of which {path} belongs to another user")));
         }
         Ok(Decision::all(Change::Stage, changes))
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        context.run(Script::new("create the user and the folders", &script(node.host))).await
+        context.run(Script::new("create the user and the folders", &script(node.host, !leaves_data(node)))).await
     }
 }
 
-pub(crate) fn script(host: &Host) -> String {
+pub(crate) fn script(host: &Host, with_data: bool) -> String {
     let mut list = String::new();
-    for Folder { path, owner, mode, exact } in folders(host) {
+    for Folder { path, owner, mode, exact } in folders(host, with_data) {
         list += &if exact { format!("{owner} {mode:o} {path}\n") } else { format!("root go-w {path}\n") };
     }
     with_parameters(

@@ -50,6 +50,7 @@ pub(crate) fn script(node: &HostNode<'_>, desired: &Desired) -> (String, Bytes) 
     let certificates = desired
         .certificates
         .iter()
+        .filter(|file| file.source.is_none())
         .map(|file| (format!("ssl/{}", file.name), file.content.as_str(), file.mode, format!("{USER}:{USER}")));
     let files: Vec<_> = texts.into_iter().chain(certificates).collect();
     // It has its final size from the start, since growing would leave copies of the keys in memory.
@@ -59,12 +60,16 @@ pub(crate) fn script(node: &HostNode<'_>, desired: &Desired) -> (String, Bytes) 
         list += &format!("{} {mode:o} {owner} {name}\n", content.len());
         data.extend_from_slice(content.as_bytes());
     }
+    let copies = desired.certificates.iter().filter_map(|file| {
+        Some(format!("{} {:o} {USER}:{USER} ssl/{} {}\n", file.sha256, file.mode, file.name, file.source.as_ref()?))
+    });
     let text = with_parameters(
         &[
             ("CONFIG", &node.host.paths.config),
             ("GENERATION", &desired.generation_on(node.host, node.facts)),
             ("RELEASE", &desired.release_folder(node.host, node.facts)),
             ("FILES", &list),
+            ("COPIES", &copies.collect::<String>()),
         ],
         include_str!("stage_config.sh"),
     );

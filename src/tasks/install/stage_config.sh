@@ -16,8 +16,25 @@ while read -r size mode owner name <&3; do
 done 3<<END
 $FILES
 END
+# Certificates that are managed elsewhere. A user who controls their folder must not get another file through a link.
+while read -r sum mode owner name source <&3; do
+  if [ -z "$name" ]; then continue; fi
+  part=$source
+  while [ -n "$part" ]; do
+    if [ -L "$part" ] && [ "$(stat -c %u "$part")" != 0 ]; then echo "$part is a link that does not belong to root" >&2; exit 1; fi
+    part=${part%/*}
+  done
+  cat "$source" >"$new/$name"
+  if [ "$(sha256sum <"$new/$name")" != "$sum  -" ]; then echo "$source was changed during the run" >&2; exit 1; fi
+  chown "$owner" "$new/$name"
+  chmod "$mode" "$new/$name"
+done 3<<END
+$COPIES
+END
 ln -s "$RELEASE" "$new/bin"
 chmod 755 "$new" "$new/ssl"
-sync "$new"/etcd.* "$new"/ssl/* "$new"
+set -- "$new"/ssl/*
+if [ ! -e "$1" ]; then set --; fi
+sync "$new"/etcd.* "$@" "$new"
 mv -T "$new" "$GENERATION"
 sync .

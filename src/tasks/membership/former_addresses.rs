@@ -46,7 +46,7 @@ impl Moving {
     fn of(host: &Host, facts: &HostFacts) -> Option<Self> {
         let url = peer_url_in(facts.environment.as_deref()?)?;
         let former = url.parse::<MemberUrl>().ok()?.host().parse().ok()?;
-        let new = host.address.parse().ok()?;
+        let new = host.peer_address().parse().ok()?;
         // Without a route to it, its own address is not known. Without `ip`, none is.
         let lost = !facts.sources.is_empty() && facts.sources.get(&former) != Some(&former);
         (former != new).then_some(Self { former, new, lost })
@@ -88,7 +88,7 @@ fn needed(node: &HostNode<'_>) -> Vec<Route> {
     let others = moving.iter().filter(|(name, _)| **name != node.host.name);
     let former = others.map(|(_, other)| Route { to: other.former, from, by: Some(other.new) });
     let new = hosts().filter(|host| host.name != node.host.name && from.is_some());
-    let new = new.filter_map(|host| host.address.parse().ok()).map(|to| Route { to, from, by: Some(to) });
+    let new = new.filter_map(|host| host.peer_address().parse().ok()).map(|to| Route { to, from, by: Some(to) });
     itself.into_iter().chain(former).chain(new).collect()
 }
 
@@ -121,7 +121,7 @@ fn script(node: &HostNode<'_>, routes: &[Route]) -> String {
 /// Why routes cannot help, if so.
 fn obstacle(node: &HostNode<'_>, routes: &[Route]) -> Option<String> {
     let hosts = || node.cluster.inventory.hosts.iter();
-    let has = |host: &Host, address: IpAddr| host.address.parse().is_ok_and(|own: IpAddr| own == address);
+    let has = |host: &Host, address: IpAddr| host.peer_address().parse().is_ok_and(|own: IpAddr| own == address);
     let addresses = routes.iter().filter(|route| route.by != Some(route.to)).map(|route| route.to);
     for address in addresses {
         if let Some(other) = hosts().find(|host| has(host, address)) {
@@ -165,7 +165,7 @@ impl HostTask for FormerAddresses {
             return Err(TaskError::problem(ExitStatus::Refused, problem, BACK));
         }
         let text = match own {
-            Some(own) => format!("use {own}, too, until the others know {}", node.host.address),
+            Some(own) => format!("use {own}, too, until the others know {}", node.host.peer_address()),
             None => "connect to members at their former addresses until all know the new ones".to_owned(),
         };
         Ok(Decision::one(Change::Harmless, text))

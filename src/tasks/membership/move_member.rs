@@ -24,8 +24,9 @@ fn moved<'a>(node: &HostNode<'a>) -> Option<&'a Listed> {
 /// The address from which the host connects to other members, if its certificate does not name it. They would refuse it.
 fn unnamed_source(node: &HostNode<'_>) -> Option<String> {
     let names = certificate_names(node.host).names;
-    let address = node.host.address.parse().ok()?;
-    let others = node.cluster.inventory.hosts.iter().filter_map(|host| host.address.parse().ok());
+    // Only certificates that etcd-ha issues are known.
+    let address = node.host.peer_address().parse().ok().filter(|_| node.host.tls.is_issued())?;
+    let others = node.cluster.inventory.hosts.iter().filter_map(|host| host.peer_address().parse().ok());
     let others = others.filter(|other| *other != address && node.facts.has_address(address));
     let sources = others.filter_map(|other| node.facts.sources.get(&other));
     sources.map(ToString::to_string).find(|source| !names.contains(source))

@@ -113,7 +113,7 @@ swap_back() {
   else
     rm -f active
   fi
-  if [ -e active/etcd.service ]; then
+  if [ -e active/etcd.service ] || [ -d active/drop-ins ]; then
     install_unit ''
     systemctl start --no-block "$UNIT"
   else

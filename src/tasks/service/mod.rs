@@ -12,4 +12,5 @@ pub(super) mod restart;
 pub(super) mod revive;
 pub(super) mod start;
 pub(super) mod stop;
+pub(super) mod stop_found;
 pub(super) mod wait_healthy;

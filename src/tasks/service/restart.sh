@@ -1,7 +1,8 @@
 # shellcheck shell=sh disable=SC2164,SC2154
 # Restarts the member, and waits a moment until it is ready, as most members are. `timeout` ends the wait, but not the start.
 if [ -n "$RENEW" ]; then renew_timer "$RENEW"; fi
-if [ "$(systemctl show "$UNIT" -p NeedDaemonReload --value)" = yes ]; then systemctl daemon-reload; fi
+if [ -d active/drop-ins ]; then stop_member; fi
+reload
 systemctl reset-failed "$UNIT" 2>/dev/null || :
 hasten_stop &
 code=0

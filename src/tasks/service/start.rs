@@ -46,7 +46,9 @@ impl HostTask for Start {
             fit(node)?;
         }
         let mut changes = Vec::new();
-        if unit.enabled != "enabled" && node.facts.unit_text.is_some() {
+        let has_unit =
+            if node.facts.found { node.facts.active.is_some() && !self.new } else { node.facts.unit_text.is_some() };
+        if unit.enabled != "enabled" && has_unit {
             changes.push(Summary::new(format!("enable {}, so that a reboot starts it", node.layout().unit)));
         }
         if later {
@@ -104,7 +106,11 @@ pub(crate) fn fit(node: &HostNode<'_>) -> Result<(), TaskError> {
     {
         return Err(vec![problem].into());
     }
-    if node.facts.unit_text.is_none() || node.facts.environment.is_none() {
+    if node.facts.found && node.facts.active.is_none() && node.facts.unit.is_down() {
+        let hint = format!("`etcd-ha exec {} -- systemctl start {}` starts it", node.host.name, node.layout().unit);
+        return Err(TaskError::problem(ExitStatus::Refused, "its member is down, and is not taken over", hint));
+    }
+    if !node.facts.found && (node.facts.unit_text.is_none() || node.facts.environment.is_none()) {
         return Err(TaskError::problem(ExitStatus::Failed, "no member is set up on it", "`etcd-ha deploy` sets it up"));
     }
     Ok(())

@@ -3,8 +3,8 @@
 if [ -n "$RENEW" ]; then renew_timer "$RENEW"; fi
 if [ "$(systemctl is-enabled "$UNIT" 2>/dev/null)" != enabled ]; then
   systemctl enable --quiet "$UNIT"
-elif [ "$(systemctl show "$UNIT" -p NeedDaemonReload --value)" = yes ]; then
-  systemctl daemon-reload
+else
+  reload
 fi
 if [ "$(systemctl is-active "$UNIT")" != active ]; then
   # A member that serves by now stays, even if systemd has not noticed yet.

@@ -448,7 +448,8 @@ fn warnings() {
         ("a note that somebody cut", Scene::deployed().facts(|facts| facts.rolled_back = Some(String::new())), vec![]),
     ] {
         let cluster = scene.cluster();
-        let said = crate::tasks::check::preflight::Preflight { replaces: false }.warnings(&scene.node(&cluster));
+        let said = crate::tasks::check::preflight::Preflight { replaces: false, any_version: false }
+            .warnings(&scene.node(&cluster));
         assert_eq!(said, want, "{what}");
     }
 }
@@ -478,7 +479,8 @@ fn protections_that_are_not_available_cause_warnings() {
         (with_selinux(Scene::fresh()), None),
     ] {
         let cluster = scene.cluster();
-        let warnings = crate::tasks::check::preflight::Preflight { replaces: false }.warnings(&scene.node(&cluster));
+        let warnings = crate::tasks::check::preflight::Preflight { replaces: false, any_version: false }
+            .warnings(&scene.node(&cluster));
         assert_eq!(warnings.len(), usize::from(want.is_some()), "{warnings:?}");
         assert!(want.is_none_or(|want| warnings[0].contains(want)), "{warnings:?}");
     }

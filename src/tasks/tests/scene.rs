@@ -201,7 +201,7 @@ impl Scene {
 
     /// The same with `install`, `config`, `data` and `bin` of `node01` elsewhere.
     pub fn below(mut self, [install, config, data, bin]: [String; 4]) -> Self {
-        self.inventory.hosts[0].paths = Paths { install, config, data, bin, wal: None };
+        self.inventory.hosts[0].paths = Paths { install, config, data, bin, wal: None, wal_name: "wal".to_owned() };
         let deployed = self.facts["node01"].account;
         self = self.desiring("3.5.16", pki());
         if deployed {
@@ -331,6 +331,7 @@ pub(crate) fn other_pki() -> Pki {
         ca_lifetime: Duration::from_secs(87_600 * 3600),
         leaf_lifetime: Duration::from_secs(87_600 * 3600),
         renew_before: Duration::from_secs(30 * 86_400),
+        key_is_optional: false,
     };
     let members: Vec<Member> =
         (1..=3).map(|n| Member { name: format!("node0{n}"), names: vec![format!("10.19.0.{}", 54 + n)] }).collect();

@@ -338,7 +338,7 @@ fn the_folders_are_created() {
         std::fs::remove_dir_all(root.at("etc")).unwrap();
         root.program("id", "exit 0");
         let scene = root.host_of(Scene::fresh());
-        let ran = root.run(&prepare_host::script(&scene.inventory.hosts[0]), b"");
+        let ran = root.run(&prepare_host::script(&scene.inventory.hosts[0], true), b"");
         assert_eq!((ran.status, ran.stderr.as_str()), (0, ""));
         let mode = |name: &str| std::fs::metadata(root.at(name)).unwrap().permissions().mode() & 0o7777;
         assert_eq!((mode("etc/generations"), mode("data"), mode("bin")), (0o755, 0o700, 0o755));

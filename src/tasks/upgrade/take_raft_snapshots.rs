@@ -52,7 +52,8 @@ impl ControllerTask for TakeRaftSnapshots {
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
         let Some(members) = cluster.members.as_deref() else { return Ok(Decision::Nothing) };
         let mut needed = 0;
-        for (host, runs) in cluster.before_next_minor() {
+        // 3.4 understands all entries of 3.3.
+        for (host, runs) in cluster.before_next_minor().filter(|(_, runs)| !etcd::version::is_old(&runs.version)) {
             if !runs.answers {
                 let reason = format!("member `{}` has to run etcd {} before it gets the next", host.name, runs.version);
                 return Ok(Decision::unhealthy(reason, ObservedIn::Cluster));

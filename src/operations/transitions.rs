@@ -1,0 +1,105 @@
+//! The passes before the versions of a deploy: the takeover of adopted members, and the first step from HTTP to TLS.
+//!
+//! Each is decided by what the members run, so an interrupted run goes on where it was.
+
+use super::evidence::Halt;
+use super::next_pass::Decision;
+use super::pass::{Pass, Step};
+use super::restore::refused;
+use crate::desired::served::{present_options, served};
+use crate::desired::stopovers::at_version;
+use crate::fleet::TaskError;
+use crate::inventory::{Host, Inventory, PeerScheme, Tls};
+use crate::playbook::Playbook;
+use etcd::version;
+use semver::Version;
+use std::sync::Arc;
+
+/// Why a member must not get the TLS `desired` instead of `now`.
+fn obstacle(now: &Tls, desired: &Tls) -> Option<(&'static str, &'static str)> {
+    let keeps_clients = (now.serves_http() && desired.serves_http()) || (now.serves_https() && desired.serves_https());
+    if !keeps_clients {
+        let hint =
+            "deploy `tls: { clients: both }` first, and turn the old protocol off once all clients use the new one";
+        let problem =
+            if now.serves_http() { "serves clients only without TLS" } else { "serves clients only with TLS" };
+        return Some((problem, hint));
+    }
+    match (now.peers, desired.peers) {
+        (now, desired) if now == desired => None,
+        (PeerScheme::Http, PeerScheme::Https) => None,
+        _ => {
+            Some(("has another protocol for peers", "`tls.peers` can only change from `http` to `https`: set it back"))
+        }
+    }
+}
+
+impl Decision<'_> {
+    /// What the host's member serves. `None` if it has none.
+    fn serves(&self, host: &Host) -> Option<Tls> {
+        let facts = self.cluster.node(host).facts().required().ok().filter(|facts| facts.has_wal() && !facts.fenced)?;
+        served(&present_options(facts).filter(|_| facts.environment.is_some() || facts.found)?, &host.tls)
+    }
+
+    /// The version of the members or, if etcd-ha does not install that, the nearest one that it does.
+    fn present_version(&self) -> Version {
+        let desired = &self.request.inventory.version;
+        let Some(runs) = self.cluster.versions().into_iter().map(|runs| runs.version).max() else {
+            return desired.clone();
+        };
+        let next = version::series(&runs).map_or_else(version::oldest, |series| series.newest.clone());
+        match version::supported(&runs) {
+            Ok(()) if runs < *desired => runs,
+            Err(_) if next.minor < desired.minor => next,
+            _ => desired.clone(),
+        }
+    }
+
+    pub(super) fn transitions(&self, playbook: &Playbook) -> Result<Vec<Pass>, Halt> {
+        let desired = &self.request.inventory;
+        let present: Vec<Option<Tls>> = desired.hosts.iter().map(|host| self.serves(host)).collect();
+        let members = || desired.hosts.iter().zip(&present).filter_map(|(host, now)| Some((host, now.as_ref()?)));
+        if let Some((host, (problem, hint))) = members().find_map(|(host, now)| Some((host, obstacle(now, &host.tls)?)))
+        {
+            return Err(refused(
+                format!("the member on `{}` {problem}, so the inventory's `tls` would cut it off", host.name),
+                hint,
+            ));
+        }
+        let with_tls = |tls: &dyn Fn(&Host, &Tls) -> Tls| -> Result<_, Halt> {
+            let (inventory, warnings) = at_version(desired, &self.present_version()).map_err(TaskError::from)?;
+            let mut inventory = Inventory::clone(&inventory);
+            for (host, now) in inventory.hosts.iter_mut().zip(&present) {
+                // A new member has to speak like the others.
+                if let Some(now) = now.as_ref().or(present.iter().flatten().next()) {
+                    host.tls = tls(host, now);
+                }
+            }
+            Ok((Arc::new(inventory), warnings))
+        };
+        let mut passes = Vec::new();
+        if self.cluster.observed().any(|(_, facts)| facts.found || facts.runs_as_found()) {
+            let as_found = |host: &Host, now: &Tls| Tls { clients: now.clients, peers: now.peers, ..host.tls.clone() };
+            passes.push((Step::TakeOver, with_tls(&as_found)?, "not all members are taken over yet"));
+        }
+        // A member that is silent may lack its peer certificate.
+        let is_unknown = |host: &Host| !self.cluster.node(host).is_observed();
+        let moves = members().any(|(host, now)| now.peers != host.tls.peers);
+        if moves && (members().any(|(_, now)| !now.has_peer_certificate()) || desired.hosts.iter().any(is_unknown)) {
+            let prepared = |host: &Host, now: &Tls| Tls { peers: now.peers, prepares_peers: true, ..host.tls.clone() };
+            passes.push((Step::PeerCertificates, with_tls(&prepared)?, "not all members have a peer certificate yet"));
+        }
+        passes.retain(|(_, (inventory, _), _)| inventory != desired);
+        let pass = |(step, (inventory, warnings), problem): (Step, (Arc<Inventory>, Vec<String>), &str)| {
+            if self.evidence.done.contains(&step) {
+                return Err(refused(problem, "the rest of the inventory needs that: run it again without `--limit`"));
+            }
+            Ok(Pass {
+                decides_again: true,
+                warnings,
+                ..Pass::new(step, playbook.clone(), &inventory).within(&self.request.limit)
+            })
+        };
+        passes.into_iter().map(pass).collect()
+    }
+}

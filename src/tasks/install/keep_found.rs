@@ -1,0 +1,72 @@
+//! `keep_found`: keeps the unit and the program of an adopted member as its first generation, so that a rollback can return to them.
+//!
+//! `activate` does the same in the member's turn.
+
+use super::rollback::parameters;
+use crate::cluster::{Change, HostNode, Needs, member_version};
+use crate::desired::config::found_environment;
+use crate::desired::unit::give_data;
+use crate::fleet::TaskError;
+use crate::host::{FOUND, MARK, Script, USER, with_parameters};
+use crate::tasks::{Decision, HostTask, TaskContext};
+use serde::Deserialize;
+
+/// Keep the unit and the program of an adopted member.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct KeepFound {}
+
+pub(super) const SUMMARY: &str = "take the member over, and keep its unit and program for a rollback";
+
+/// The options of a member that runs as it was found, as an environment file.
+pub(super) fn environment(node: &HostNode<'_>) -> Option<String> {
+    let variables = node.facts.process_variables().filter(|_| node.facts.found && node.facts.runs_as_found())?;
+    Some(found_environment(node.host, variables, &node.cluster.inventory.cluster))
+}
+
+/// The script, which needs the functions of `member.sh`, and the desired files on the host.
+pub(super) fn script(node: &HostNode<'_>) -> Result<String, TaskError> {
+    let (host, facts, desired) = (node.host, node.facts, node.desired()?);
+    let runs = member_version(&host.name, node.cluster.members.as_deref(), Some(facts));
+    let process = facts.started.as_ref().filter(|_| runs.is_some());
+    // Root reads any data, and so does the user who has it now.
+    let has_own_user =
+        facts.files.get(&host.paths.data).is_none_or(|data| !data.owner.starts_with(&format!("{USER}:")));
+    let owner = process.map(|process| process.owner).filter(|(user, _)| *user != 0 && has_own_user);
+    let owner =
+        owner.map(|(user, group)| format!("{MARK}\n[Service]\n{}", give_data(host, &format!("{user}:{group}"))));
+    let packages = facts.packages.iter().filter(|package| package.is_deb).map(|package| format!("{} ", package.name));
+    Ok(with_parameters(
+        &[
+            ("PID", &process.map(|process| process.pid.to_string()).unwrap_or_default()),
+            ("VERSION", &runs.map(|runs| runs.version.to_string()).unwrap_or_default()),
+            ("RELEASES", &format!("{}/releases", host.paths.install)),
+            ("OURS", &desired.release_folder(host, facts)),
+            ("STAGED", &desired.generation_on(host, facts)),
+            ("ENVIRONMENT", &environment(node).unwrap_or_default()),
+            ("OWNER", &owner.unwrap_or_default()),
+            ("PACKAGES", &packages.collect::<String>()),
+        ],
+        include_str!("keep_found.sh"),
+    ))
+}
+
+impl HostTask for KeepFound {
+    fn needs(&self) -> Needs {
+        Needs { desired: true, ..Needs::default() }
+    }
+
+    /// The old unit may have changed since an earlier run.
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        let is_due = node.facts.found && (node.facts.runs_as_found() || node.facts.active.as_deref() != Some(FOUND));
+        Ok(if is_due { Decision::one(Change::Stage, SUMMARY) } else { Decision::Nothing })
+    }
+
+    fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        if node.facts.active.as_deref() == Some(FOUND) { Ok(Decision::Nothing) } else { self.check(node) }
+    }
+
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        context.run(Script::new("keep the unit that was found", &parameters(node.host, &[], &script(node)?))).await
+    }
+}

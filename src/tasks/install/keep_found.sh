@@ -1,0 +1,43 @@
+# shellcheck shell=sh disable=SC2164,SC2154
+# Keeps the unit, the drop-ins and the program of a member that others have set up, as the active generation. The member and its own
+# files are not touched.
+stop_timer
+umask 022
+if [ -n "$PID" ]; then
+  new=generations/.incoming.found release=$RELEASES/$VERSION+found
+  rm -rf "$new" "$RELEASES/.incoming.found"
+  mkdir "$new" "$new/drop-ins" "$RELEASES/.incoming.found"
+  (
+    cd "$RELEASES/.incoming.found"
+    # A package upgrade may have replaced the file.
+    cat "/proc/$PID/exe" >etcd
+    chmod 755 etcd
+    # Root runs this one, so it is none that another user could have replaced.
+    ln -s "$OURS/etcdctl" etcdctl
+    { echo found; stat -c '%n %s %Y %a' etcd; } >.archive
+    sync etcd .archive
+  )
+  rm -rf "$release"
+  mv -T "$RELEASES/.incoming.found" "$release"
+  ln -s "$release" "$new/bin"
+  printf '%s' "$ENVIRONMENT" >"$new/etcd.conf"
+  cp -a "generations/$STAGED/ssl" "$new"
+  if [ -e "$UNIT_FILE" ]; then cp -a "$UNIT_FILE" "$new/unit"; fi
+  for file in "$UNIT_FILE".d/*.conf; do if [ -f "$file" ]; then cp -L "$file" "$new/drop-ins"; fi; done
+  if [ -n "$OWNER" ]; then printf '%s' "$OWNER" >"$new/drop-ins/etcd-ha-owner.conf"; fi
+  if [ -s generations/found-0/held ]; then cp generations/found-0/held "$new"; fi
+  for package in $PACKAGES; do
+    if ! apt-mark showhold | grep -qxF "$package" && ! grep -qsxF "$package" "$new/held"; then echo "$package" >>"$new/held"; fi
+  done
+  find "$new" ! -type l -exec sync {} +
+  rm -rf generations/found-0
+  mv -T "$new" generations/found-0
+  sync "$RELEASES" generations
+elif [ ! -d generations/found-0 ]; then
+  echo "the member does not run, so its options are unknown" >&2
+  exit 1
+fi
+link active generations/found-0
+sync .
+# An upgrade of the package would restart the member, and its removal delete the data.
+for package in $PACKAGES; do apt-mark hold "$package" >/dev/null; done

@@ -1,0 +1,34 @@
+//! `stop_found`: stops and disables an adopted member whose data is about to be moved, and gives that data to our user.
+
+use super::stop::LIMIT;
+use crate::cluster::{Change, HostNode};
+use crate::desired::unit::give_data_command;
+use crate::fleet::TaskError;
+use crate::host::{Script, USER};
+use crate::tasks::install::rollback::parameters;
+use crate::tasks::{Decision, HostTask, TaskContext};
+use serde::Deserialize;
+
+/// Stop an adopted member, also for reboots.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct StopFound {}
+
+impl HostTask for StopFound {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        let (facts, unit) = (node.facts, &node.facts.unit);
+        let is_due = facts.found && (!unit.stopped() || unit.enabled == "enabled" || facts.not_owned.is_some());
+        Ok(if is_due {
+            Decision::one(Change::Stop, "stop etcd: clients cannot read or write from here on")
+        } else {
+            Decision::Nothing
+        })
+    }
+
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        let stop = "systemctl disable --quiet \"$UNIT\"\nsync \"${UNIT_FILE%/*}\"\nstop_member\n\
+                    systemctl reset-failed \"$UNIT\" 2>/dev/null || :\n";
+        let text = [stop, &give_data_command(node.host, &format!("{USER}:{USER}")), "\n"].concat();
+        context.run(Script::new("stop etcd", &parameters(node.host, &[], &text)).extend_limit(LIMIT)).await
+    }
+}
