@@ -39,6 +39,7 @@ macro_rules! commands {
 
 commands! {
     init::Init,
+    adopt::Adopt,
     check::Check,
     deploy::Deploy,
     deploy::Plan,

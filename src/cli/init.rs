@@ -30,10 +30,10 @@ pub(super) struct Init {
 
 #[derive(Debug, thiserror::Error)]
 #[error("cannot write `{}`", path.display())]
-struct CannotWrite {
-    path: PathBuf,
+pub(super) struct CannotWrite {
+    pub path: PathBuf,
     #[source]
-    source: std::io::Error,
+    pub source: std::io::Error,
 }
 
 impl Explain for CannotWrite {
@@ -100,7 +100,7 @@ impl Init {
     }
 }
 
-fn write_new(path: &Path, text: &str) -> Result<(), CannotWrite> {
+pub(super) fn write_new(path: &Path, text: &str) -> Result<(), CannotWrite> {
     let failed = |source| CannotWrite { path: path.to_owned(), source };
     let mut file = std::fs::OpenOptions::new().write(true).create_new(true).open(path).map_err(failed)?;
     file.write_all(text.as_bytes()).map_err(failed)

@@ -1,5 +1,6 @@
 //! The command line. Each subcommand is one file with its flags and its `run`, and one line in `commands.rs`.
 
+mod adopt;
 mod backup;
 mod backups;
 mod certs;

@@ -1,5 +1,6 @@
 //! What the command line does with hosts: [`Hosts`] is its only handle on them, and hands out no connection.
 
+pub mod adopt;
 mod backups;
 mod etcdctl;
 mod exec;

@@ -144,6 +144,7 @@ fn defaults() {
             ca_lifetime: Duration::from_secs(87_600 * 3600),
             leaf_lifetime: Duration::from_secs(87_600 * 3600),
             renew_before: Duration::from_secs(30 * 86_400),
+            key_is_optional: false
         }
     );
     assert!(inventory.warnings.is_empty());
@@ -167,9 +168,14 @@ fn defaults() {
                 data: "/var/lib/etcd".to_owned(),
                 bin: "/usr/local/bin".to_owned(),
                 wal: None,
+                wal_name: "wal".to_owned()
             },
             service: "etcd".to_owned(),
             hardening: Hardening::Full,
+            adopted: None,
+            peer_address: None,
+            tls: Default::default(),
+            unit: Vec::new()
         }
     );
 }

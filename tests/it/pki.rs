@@ -43,6 +43,7 @@ impl Controller {
             ca_lifetime: StdDuration::from_secs(87600 * HOUR),
             leaf_lifetime: StdDuration::from_secs(87600 * HOUR),
             renew_before: StdDuration::from_secs(30 * DAY),
+            key_is_optional: false,
         };
         let members = (1..=3)
             .map(|n| Member {

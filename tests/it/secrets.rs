@@ -36,6 +36,7 @@ impl Fixture {
             ca_lifetime: Duration::from_secs(87_600 * 3600),
             leaf_lifetime: Duration::from_secs(87_600 * 3600),
             renew_before: Duration::from_secs(30 * 86_400),
+            key_is_optional: false,
         };
         Self { folder, settings }
     }
@@ -201,8 +202,12 @@ async fn errors_of_calls_with_damaged_keys_contain_no_key() {
     let text = "cluster: prod\nhosts:\n  - { name: node01, address: 127.0.0.1, etcd: { client_port: 1 } }\n";
     let inventory = Inventory::parse(Path::new("prod.yaml"), text).unwrap();
     for damaged in [key.to_owned(), key[..key.len() / 2].to_owned(), key.replace("PRIVATE", "PUBLIC"), String::new()] {
-        let access =
-            Access { ca: pki.ca_pem().to_owned(), certificate: pki.admin().certificate.clone(), key: damaged.into() };
+        let access = Access {
+            ca: pki.ca_pem().to_owned(),
+            certificate: pki.admin().certificate.clone(),
+            key: damaged.into(),
+            login: None,
+        };
         let Err(error) =
             MemberClient::direct(&client_address(&inventory.hosts[0]), &access, Duration::from_secs(5)).await
         else {

@@ -44,6 +44,7 @@ impl Cluster {
             ca_lifetime: 10 * year,
             leaf_lifetime: year,
             renew_before: Duration::from_secs(30 * 86_400),
+            key_is_optional: false,
         };
         let pki = Pki::load_or_issue(&settings, "prod", &members(), None, OffsetDateTime::now_utc()).unwrap();
         pki.persist().unwrap();
@@ -55,6 +56,7 @@ impl Cluster {
             ca: self.pki.ca_pem().to_owned(),
             certificate: self.pki.admin().certificate.clone(),
             key: Zeroizing::new(self.pki.admin().key.expose().to_owned()),
+            login: None,
         }
     }
 

@@ -202,6 +202,7 @@ mod tests {
             version: Some("1.3"),
             with_certificate: Admission::Granted,
             without_certificate: Ok(Admission::Refused("it says `CertificateRequired`".to_owned())),
+            is_open: false,
         }
     }
 

@@ -27,7 +27,9 @@ impl Explain for NoInventory {
     fn hint(&self) -> Option<String> {
         Some(match self {
             Self::Missing => {
-                "name one with `-i FILE`; `etcd-ha init --cluster NAME --host ADDRESS …` creates one".into()
+                "name one with `-i FILE`; `etcd-ha init --cluster NAME --host ADDRESS …` creates one, and `etcd-ha adopt` \
+                 one for a cluster that already runs"
+                    .into()
             }
             Self::Several(_) => "name one with `-i FILE` or in `ETCD_HA_INVENTORY`".into(),
         })

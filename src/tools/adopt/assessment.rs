@@ -1,0 +1,163 @@
+//! What is unsafe about a cluster that was found, and what a takeover would change.
+
+use super::member::{FILE_OPTIONS, Member};
+use crate::desired::config::{environment, found_environment, option_changes};
+use crate::desired::served::is_on;
+use crate::fleet::V2Keys;
+use crate::host::HostFacts;
+use crate::inventory::{ClientCertificates, Inventory, PeerScheme};
+use common::words::quoted;
+use etcd::identity::ClusterId;
+use etcd::version;
+use semver::Version;
+use time::OffsetDateTime;
+
+/// The number of days before its end from which a certificate counts as unsafe.
+const EXPIRES_WITHIN: i64 = 90;
+
+/// The options that a takeover only writes in another way.
+const RESPELLED: [&str; 6] = ["name", "data-dir", "wal-dir", "client-cert-auth", "peer-client-cert-auth", "logger"];
+
+/// Groups values under their keys, in the order of their first appearance and without repetitions.
+fn grouped(pairs: impl Iterator<Item = (String, String)>) -> Vec<(String, Vec<String>)> {
+    let mut groups: Vec<(String, Vec<String>)> = Vec::new();
+    for (key, value) in pairs {
+        match groups.iter_mut().find(|(other, _)| *other == key) {
+            Some((_, values)) if values.contains(&value) => {}
+            Some((_, values)) => values.push(value),
+            None => groups.push((key, vec![value])),
+        }
+    }
+    groups
+}
+
+/// One phrase for each risk, with the members that have it unless all do.
+pub fn risks(
+    members: &[Member],
+    runs: &Version,
+    v2_keys: Option<&V2Keys>,
+    has_users: bool,
+    now: OffsetDateTime,
+) -> Vec<String> {
+    let each = members
+        .iter()
+        .flat_map(|member| risks_of(member, has_users, now).into_iter().map(|risk| (risk, member.name().to_owned())));
+    let phrase = |(risk, names): (String, Vec<String>)| {
+        if names.len() == members.len() { risk } else { format!("{}: {risk}", names.join(", ")) }
+    };
+    let mut risks: Vec<String> = grouped(each).into_iter().map(phrase).collect();
+    risks.extend(v2_keys.map(|keys| format!("{keys}: no backup has them, and etcd 3.6 drops them")));
+    let defects: Vec<&str> = version::defects(runs).map(|defect| defect.effect).collect();
+    match (version::series(runs), version::supported(runs)) {
+        (None, _) => risks.push(format!("etcd {runs} has had no fixes for years")),
+        (Some(_), Err(finding)) => risks.push(format!("{}: {}", finding.message, finding.help.unwrap_or_default())),
+        (Some(series), Ok(())) => {
+            risks.extend(series.end_of_life.as_ref().map(|month| format!("etcd {runs} gets no fixes since {month}")));
+            let more = if defects.len() > 1 {
+                format!(", and {} more that `etcd-ha upgrade` lists", defects.len() - 1)
+            } else {
+                String::new()
+            };
+            risks.extend(defects.first().map(|first| format!("etcd {runs} has a known defect: {first}{more}")));
+        }
+    }
+    risks
+}
+
+fn risks_of(member: &Member, has_users: bool, now: OffsetDateTime) -> Vec<String> {
+    let (tls, options) = (member.tls(None), &member.options);
+    let is_open = tls.serves_https() && tls.client_certificates == ClientCertificates::Ignore;
+    let risks = [
+        (tls.serves_http() && !has_users, "clients need no TLS: whoever reaches the port can read and write all keys"),
+        (tls.serves_http() && has_users, "clients need no TLS, so passwords and data can be read on the network"),
+        (is_open && !has_users, "clients need no certificate: whoever reaches the port can read and write all keys"),
+        (
+            member.has_local_plaintext() && !has_users,
+            "every user of a host can read and write all keys at http://127.0.0.1",
+        ),
+        (tls.peers == PeerScheme::Http, "peers use no TLS: whoever reaches their port can change the data"),
+        (tls.peers == PeerScheme::Auto, "peers do not verify each other (`peer-auto-tls`)"),
+        (is_on(options, "force-new-cluster"), "`force-new-cluster` is set: its next start removes all other members"),
+        (is_on(options, "unsafe-no-fsync"), "`unsafe-no-fsync` is set: a power cut loses acknowledged writes"),
+        (member.listed.as_ref().is_some_and(|listed| listed.learner), "it is a learner; a deploy gives it a vote"),
+        (
+            member.process.program.ends_with(" (deleted)"),
+            "its program was replaced: its next start may run another version",
+        ),
+    ];
+    let mut risks: Vec<String> =
+        risks.into_iter().filter(|(applies, _)| *applies).map(|(_, risk)| risk.to_owned()).collect();
+    for file in member.process.files.values() {
+        let Some(details) = pki::details(&file.certificates, now).filter(|details| details.days_left < EXPIRES_WITHIN)
+        else {
+            continue;
+        };
+        let expires = if details.not_after <= now { "expired" } else { "expires" };
+        let effect = if details.not_after <= now { ": a member that restarts stays outside" } else { "" };
+        risks.push(format!("{} {expires} on {}{effect}", quoted(&file.path), details.not_after.date()));
+    }
+    risks
+}
+
+/// One phrase for each change of a takeover. `facts` has those of each member's host.
+pub fn changes(members: &[Member], inventory: &Inventory, facts: &[&HostFacts], runs: &Version) -> Vec<String> {
+    let mut changes = vec![match runs.minor {
+        ..3 => "stop all members, and move the data into a later version by a snapshot".to_owned(),
+        _ if *runs != inventory.version => {
+            format!("restart each member once, with etcd {} instead of {runs}", inventory.version)
+        }
+        _ => "restart each member once, with the same version, data and addresses".to_owned(),
+    }];
+    changes.push(
+        "run it as the user `etcd` in a sandbox; the old unit and its drop-ins are kept for a rollback".to_owned(),
+    );
+    if inventory.hosts.iter().any(|host| host.tls.files.is_some()) {
+        changes.push(
+            "use copies of the certificates: after you have renewed them in their place, deploy again".to_owned(),
+        );
+    }
+    let packages = facts.iter().flat_map(|facts| &facts.packages).filter(|package| package.is_deb);
+    changes.extend(
+        packages
+            .take(1)
+            .map(|package| format!("hold the package `{}`, so that apt leaves the member alone", package.name)),
+    );
+    let mut differences = Vec::new();
+    for ((member, host), facts) in members.iter().zip(&inventory.hosts).zip(facts) {
+        let old = found_environment(host, &facts.process_variables().cloned().unwrap_or_default(), "");
+        let new = environment(host, facts, &inventory.version.clone().max(version::oldest()), "", ClusterId(0));
+        let settings = member.settings(&inventory.version);
+        for change in option_changes(&old, &new) {
+            let name = change.name.as_str();
+            let is_told =
+                settings.kept.contains_key(name) || settings.dropped.iter().any(|(dropped, _)| dropped == name);
+            let urls = |value: &Option<String>| {
+                let value = value.as_deref().unwrap_or("its default").replace("//localhost:", "//127.0.0.1:");
+                value.split(',').map(str::to_owned).collect::<std::collections::BTreeSet<_>>()
+            };
+            if !is_told
+                && !RESPELLED.contains(&name)
+                && !FILE_OPTIONS.contains(&name)
+                && urls(&change.old) != urls(&change.new)
+            {
+                let [old, new] =
+                    [change.old, change.new].map(|value| value.unwrap_or_else(|| "its default".to_owned()));
+                differences.push((change.name, format!("{new} instead of {old} on {}", host.name)));
+            }
+        }
+    }
+    for (name, values) in grouped(differences.into_iter()) {
+        let others = if values.len() > 1 { format!(", and {} more", values.len() - 1) } else { String::new() };
+        changes.extend(values.first().map(|first| format!("set `{name}`: {first}{others}")));
+    }
+    let dropped = members.iter().flat_map(|member| {
+        let overridden = member.overridden.iter().map(|name| (name.clone(), "another value is in force".to_owned()));
+        member.settings(&inventory.version).dropped.into_iter().chain(member.unit_lines().dropped).chain(overridden)
+    });
+    let by_reason = grouped(dropped.map(|(name, reason)| (reason, format!("`{name}`"))));
+    changes.extend(by_reason.into_iter().map(|(reason, names)| format!("drop {}: {reason}", names.join(", "))));
+    let is_etcds = |path: &&String| ["/member", "/lost+found", "/fixtures"].iter().any(|end| path.ends_with(end));
+    let other = members.iter().flat_map(|member| &member.process.in_data).find(|path| !is_etcds(path));
+    changes.extend(other.map(|path| format!("let only `etcd` enter the data folder, which also has {}", quoted(path))));
+    changes
+}

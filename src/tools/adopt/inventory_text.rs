@@ -1,0 +1,144 @@
+//! The inventory of a cluster that was found. What all hosts share is written once.
+
+use super::member::Member;
+use crate::inventory::{ClientCertificates, ClientSchemes, PeerScheme, Tls, scalar};
+use etcd::identity::ClusterId;
+use semver::Version;
+use std::collections::BTreeMap;
+
+/// Values as YAML, by the paths of their keys.
+pub type Keys = BTreeMap<Vec<String>, String>;
+
+/// The keys of an inventory, and those of a host, in the order in which they are written.
+const ORDER: &str =
+    "cluster adopted name address peer_address listen service etcd version tls auth certificates paths unit ssh";
+
+/// What the members do not tell.
+pub struct Given<'a> {
+    /// The name of the cluster, and the user's keys for SSH and for the password.
+    pub keys: &'a Keys,
+    pub cluster_id: ClusterId,
+    pub version: &'a Version,
+    /// The path of a CA, for members whose options name none.
+    pub ca: Option<&'a str>,
+    /// Whether the v2 API has to stay on, although no option says so.
+    pub enables_v2: bool,
+}
+
+/// A key such as `etcd.version` with its value.
+pub fn key(path: &str, value: impl ToString) -> (Vec<String>, String) {
+    (path.split('.').map(str::to_owned).collect(), value.to_string())
+}
+
+/// A text as YAML. Paths and numbers need no quotes.
+pub fn text(value: &str) -> String {
+    let is_path = value.starts_with('/') && value.chars().all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c));
+    if is_path || ["true", "false"].contains(&value) { value.to_owned() } else { scalar(value) }
+}
+
+fn list(values: &[String]) -> String {
+    format!("[{}]", values.iter().map(|value| text(value)).collect::<Vec<_>>().join(", "))
+}
+
+/// The text of the file.
+pub fn inventory_text(members: &[Member], given: &Given<'_>) -> String {
+    let is_read_only = members.iter().any(|member| member.why_read_only().is_some());
+    let mut hosts: Vec<Keys> = members.iter().map(|member| host_keys(member, given, is_read_only)).collect();
+    let mut all = hosts.first().cloned().unwrap_or_default();
+    all.retain(|path, value| {
+        ["etcd", "paths", "service", "unit"].contains(&path[0].as_str())
+            && hosts.iter().all(|host| host.get(path) == Some(value))
+    });
+    hosts.iter_mut().for_each(|host| host.retain(|path, _| !all.contains_key(path)));
+    all.extend(given.keys.clone());
+    all.extend([
+        key("adopted.cluster_id", format_args!("\"{}\"", given.cluster_id)),
+        key("etcd.version", given.version),
+    ]);
+    all.extend(members.first().map(|member| tls_keys(&member.tls(given.ca))).unwrap_or_default());
+    if is_read_only {
+        all.extend([key("adopted.read_only", true)]);
+    } else {
+        // The old unit keeps all its files.
+        let service = members.first().and_then(|member| member.process.service()).unwrap_or("etcd");
+        let own = [("config", "/etc", ""), ("install", "/opt", ""), ("bin", "/opt", "/bin")];
+        all.extend(
+            own.map(|(name, top, end)| key(&format!("paths.{name}"), text(&format!("{top}/{service}-ha{end}")))),
+        );
+    }
+    let hosts = hosts.iter().map(|host| lines(host, "    ").replacen("    ", "  - ", 1));
+    let head = "# Written by `etcd-ha adopt` from the running members. `etcd-ha help inventory` explains every key.\n";
+    format!("{head}{}hosts:\n{}", lines(&all, ""), hosts.collect::<String>())
+}
+
+/// The text of an inventory that only leads to a host.
+pub fn for_ssh(name: &str, address: &str, keys: &Keys) -> String {
+    format!("{}hosts: [{{ name: {}, address: {} }}]\n", lines(keys, ""), scalar(name), scalar(address))
+}
+
+fn tls_keys(tls: &Tls) -> Keys {
+    let word = |value: &dyn std::fmt::Debug| format!("{value:?}").to_lowercase();
+    let asks_less = tls.serves_https() && tls.client_certificates != ClientCertificates::Identify;
+    let keys = [
+        (tls.clients != ClientSchemes::Https).then(|| key("tls.clients", word(&tls.clients))),
+        (tls.peers != PeerScheme::Https).then(|| key("tls.peers", word(&tls.peers))),
+        asks_less.then(|| key("tls.client_certificates", word(&tls.client_certificates))),
+    ];
+    keys.into_iter().flatten().collect()
+}
+
+fn host_keys(member: &Member, given: &Given<'_>, is_read_only: bool) -> Keys {
+    let ((address, port), peer) = (member.client(), member.peer());
+    let (listen, unit) = (member.listen(), member.unit_lines().kept);
+    let keys = [
+        Some(key("name", scalar(member.name()))),
+        Some(key("address", text(&address))),
+        Some(key("paths.data", text(&member.process.data))),
+        (member.ssh != address).then(|| key("ssh.address", text(&member.ssh))),
+        peer.as_ref().filter(|peer| peer.host() != address).map(|peer| key("peer_address", text(peer.host()))),
+        (!listen.is_empty()).then(|| key("listen", list(&listen))),
+        (port != 2379).then(|| key("etcd.client_port", port)),
+        peer.as_ref().filter(|peer| peer.port() != 2380).map(|peer| key("etcd.peer_port", peer.port())),
+        member.has_local_plaintext().then(|| key("etcd.local_plaintext", true)),
+        member.process.service().filter(|name| *name != "etcd").map(|name| key("service", text(name))),
+        (!unit.is_empty() && !is_read_only).then(|| key("unit", list(&unit))),
+        member.wal().map(|wal| {
+            wal.map_or_else(|exact| key("paths.wal_dir", text(exact)), |folder| key("paths.wal", text(folder)))
+        }),
+        given.enables_v2.then(|| key("etcd.settings.enable-v2", true)),
+    ];
+    let mut keys: Keys = keys.into_iter().flatten().collect();
+    let settings = member.settings(given.version).kept;
+    keys.extend(settings.iter().map(|(name, value)| key(&format!("etcd.settings.{name}"), text(value))));
+    if let Some(files) = member.tls(given.ca).files {
+        let has_peer_pair = (&files.peer_cert, &files.peer_key) != (&files.cert, &files.key);
+        let paths = [
+            ("ca", &files.ca, true),
+            ("cert", &files.cert, true),
+            ("key", &files.key, true),
+            ("peer_ca", &files.peer_ca, files.peer_ca != files.ca),
+            ("peer_cert", &files.peer_cert, has_peer_pair),
+            ("peer_key", &files.peer_key, has_peer_pair),
+        ];
+        let paths = paths.into_iter().filter(|(.., is_needed)| *is_needed);
+        keys.extend(paths.map(|(name, path, _)| key(&format!("certificates.{name}"), text(path))));
+    }
+    keys
+}
+
+/// The keys in block style, each line after `indent`.
+fn lines(keys: &Keys, indent: &str) -> String {
+    let place = |name: &String| (ORDER.split(' ').position(|known| known == name).unwrap_or(usize::MAX), name.clone());
+    let mut keys: Vec<_> = keys.iter().collect();
+    keys.sort_by_key(|(path, _)| path.iter().map(place).collect::<Vec<_>>());
+    let (mut text, mut last): (String, &[String]) = (String::new(), &[]);
+    for (path, value) in keys {
+        let shared = path.iter().zip(last).take_while(|(one, other)| one == other).count();
+        for (depth, name) in path.iter().enumerate().skip(shared) {
+            let value = if depth + 1 == path.len() { format!(" {value}") } else { String::new() };
+            text += &format!("{indent}{}{name}:{value}\n", "  ".repeat(depth));
+        }
+        last = path;
+    }
+    text
+}

@@ -1,0 +1,250 @@
+//! A member that was found, in the terms of an inventory.
+
+use super::process::Process;
+use crate::cluster::adopted::options_of;
+use crate::desired::served::{is_local, served, urls};
+use crate::inventory::{CertificateFiles, PeerScheme, Tls, is_unit_line};
+use etcd::client::{Listed, MemberAddress, MemberUrl};
+use etcd::options::{Options, resolve};
+use semver::Version;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+/// The options that name certificates and keys.
+pub const FILE_OPTIONS: [&str; 6] =
+    ["trusted-ca-file", "cert-file", "key-file", "peer-trusted-ca-file", "peer-cert-file", "peer-key-file"];
+
+/// The other options for which the inventory has keys of its own.
+const DESCRIBED: &str = "name data-dir wal-dir listen-client-urls advertise-client-urls listen-peer-urls initial-advertise-peer-urls \
+                         client-cert-auth peer-client-cert-auth";
+
+/// The beginnings of the settings of a unit that tune a process, and so apply to ours, too.
+const TUNING: &str = "Nice CPU IOScheduling IOWeight IOAccounting Memory OOMScoreAdjust Slice TasksMax NUMA Limit";
+
+/// The beginnings of the settings for which our unit has its own.
+const REPLACED: &str = "Type User Group Restart Timeout ExecStart= Environment WorkingDirectory NotifyAccess Kill PermissionsStartOnly \
+                        Protect Private NoNew Restrict SystemCall Capability MemoryDeny ReadWrite UMask StartLimit";
+
+#[derive(Debug, Clone)]
+pub struct Member {
+    /// The destination of SSH.
+    pub ssh: String,
+    pub process: Process,
+    pub options: Options,
+    /// The flags and variables that something else overrides.
+    pub overridden: Vec<String>,
+    /// Its entry in the member list, once that is known.
+    pub listed: Option<Listed>,
+}
+
+/// Options or lines that the inventory has, and those that it lacks with the reason.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Sorted<T> {
+    pub kept: T,
+    pub dropped: Vec<(String, String)>,
+}
+
+fn is_unspecified(url: &MemberUrl) -> bool {
+    url.host().parse().is_ok_and(|address: IpAddr| address.is_unspecified())
+}
+
+/// The first of these URLs at which other hosts can reach a member.
+pub fn public_url(urls: &[String]) -> Option<MemberUrl> {
+    urls.iter().filter_map(|url| url.parse().ok()).find(|url| !is_local(url) && !is_unspecified(url))
+}
+
+impl Member {
+    /// # Errors
+    /// The options of the process cannot be read.
+    pub fn new(ssh: &str, process: Process) -> Result<Self, String> {
+        let (options, overridden) = options_of(&process.started)?;
+        Ok(Self { ssh: ssh.to_owned(), process, options, overridden, listed: None })
+    }
+
+    pub fn name(&self) -> &str {
+        self.listed.as_ref().map(|listed| &listed.name).or(self.options.get("name")).map_or("", String::as_str)
+    }
+
+    pub fn listeners(&self) -> Vec<MemberUrl> {
+        urls(&self.options, "listen-client-urls")
+    }
+
+    /// The address and the port for clients.
+    pub fn client(&self) -> (String, u16) {
+        let advertised: Vec<String> =
+            urls(&self.options, "advertise-client-urls").iter().map(ToString::to_string).collect();
+        let listeners = self.listeners();
+        let open = listeners.iter().find(|url| !is_local(url));
+        match (public_url(&advertised), open) {
+            (Some(url), _) => (url.host().to_owned(), url.port()),
+            (None, Some(url)) if is_unspecified(url) => (self.ssh.clone(), url.port()),
+            (None, _) => {
+                open.or(listeners.first()).map_or((self.ssh.clone(), 2379), |url| (url.host().to_owned(), url.port()))
+            }
+        }
+    }
+
+    /// The URL under which the other members know it.
+    pub fn peer(&self) -> Option<MemberUrl> {
+        let listed = &self.listed.as_ref()?.peer_urls;
+        public_url(listed).or_else(|| listed.first()?.parse().ok())
+    }
+
+    /// The ways to call it from its host, those with TLS first.
+    pub fn ways(&self) -> Vec<MemberAddress> {
+        let (address, port) = self.client();
+        let own = MemberAddress::new(self.name(), &address, port);
+        let mut ways = Vec::new();
+        for url in self.listeners() {
+            let at = if is_unspecified(&url) { "127.0.0.1" } else { url.host() };
+            let listener = MemberAddress { address: at.to_owned(), port: url.port(), ..own.clone() };
+            ways.extend([own.clone(), listener].map(|way| if url.has_tls() { way } else { way.plain() }));
+        }
+        ways.sort_by_key(|way| way.server_name.is_none());
+        ways.dedup();
+        ways
+    }
+
+    /// The addresses for the host's `listen`: none if the member listens only at its address.
+    pub fn listen(&self) -> Vec<String> {
+        let open = self.listeners().into_iter().filter(|url| !is_local(url));
+        let mut addresses: Vec<String> = open.map(|url| url.host().to_owned()).collect();
+        addresses.dedup();
+        if addresses == [self.client().0] { Vec::new() } else { addresses }
+    }
+
+    /// Whether only the host itself is served without TLS.
+    pub fn has_local_plaintext(&self) -> bool {
+        let is_plain = |url: &MemberUrl| is_local(url) && !url.has_tls();
+        let listeners = self.listeners();
+        !self.tls(None).serves_http() && listeners.iter().any(is_plain) && !listeners.iter().any(is_unspecified)
+    }
+
+    /// Its TLS. `ca` is the path of a CA for a member whose options name none.
+    pub fn tls(&self, ca: Option<&str>) -> Tls {
+        let tls = Tls { prepares_peers: false, ..served(&self.options, &Tls::default()).unwrap_or_default() };
+        let path = |option: &str| self.process.files.get(option).map(|file| file.path.clone());
+        let either = |option: &str, is_peer: bool| {
+            let (client, peer) = (path(option).filter(|_| tls.serves_https()), path(&format!("peer-{option}")));
+            let peer = peer.filter(|_| tls.peers == PeerScheme::Https);
+            if is_peer { peer.or(client) } else { client.or(peer) }
+        };
+        let files = || {
+            let client_ca = path("trusted-ca-file").filter(|_| tls.serves_https()).or(ca.map(str::to_owned));
+            let ca = client_ca.or_else(|| either("trusted-ca-file", true))?;
+            let same = |peer: &String| {
+                self.certificates_in(peer).is_some() && self.certificates_in(peer) == self.certificates_in(&ca)
+            };
+            Some(CertificateFiles {
+                cert: either("cert-file", false)?,
+                key: either("key-file", false)?,
+                peer_ca: either("trusted-ca-file", true).filter(|peer| !same(peer)).unwrap_or_else(|| ca.clone()),
+                peer_cert: either("cert-file", true)?,
+                peer_key: either("key-file", true)?,
+                ca,
+            })
+        };
+        Tls { files: files(), ..tls.clone() }
+    }
+
+    fn certificates_in(&self, path: &str) -> Option<&str> {
+        self.process.files.values().find(|file| file.path == path).map(|file| file.certificates.as_str())
+    }
+
+    /// The folder for `paths.wal`, or as an error the log's own folder if that key cannot describe it. `None`: it is in the data.
+    pub fn wal(&self) -> Option<Result<&str, &str>> {
+        let Process { data, wal, beside_wal, .. } = &self.process;
+        if *wal == format!("{data}/member/wal") {
+            return None;
+        }
+        let is_own = |path: &String| path == wal || path == data || path.ends_with("/lost+found");
+        let parent = wal.strip_suffix("/wal").filter(|parent| parent != data && beside_wal.iter().all(is_own));
+        Some(parent.ok_or(wal.as_str()))
+    }
+
+    /// What keeps etcd-ha from taking the member over, as the end of a sentence about it.
+    pub fn why_read_only(&self) -> Option<&'static str> {
+        let tls = self.tls(None);
+        let lacks_ca = tls.peers == PeerScheme::Https && !self.process.files.contains_key("peer-trusted-ca-file");
+        match self.process.why_read_only() {
+            None if matches!(self.wal(), Some(Err(_))) => {
+                Some("has a `wal-dir` that is not `wal` in a folder of its own")
+            }
+            None if lacks_ca => Some("has no `peer-trusted-ca-file`"),
+            None if self.options.contains_key("listen-client-http-urls") => {
+                Some("serves its HTTP API on a port of its own")
+            }
+            why => why,
+        }
+    }
+
+    /// Its options as the settings for a version.
+    pub fn settings(&self, version: &Version) -> Sorted<BTreeMap<String, String>> {
+        let mut sorted = Sorted::<BTreeMap<String, String>>::default();
+        // The settings of an old version are for the one that takes it over.
+        let version = &version.clone().max(Version::new(3, 4, 0));
+        let is_auto = self.tls(None).peers == PeerScheme::Auto;
+        for (name, value) in &self.options {
+            if DESCRIBED.split_whitespace().chain(FILE_OPTIONS).any(|own| own == name)
+                || (is_auto && name == "peer-auto-tls")
+            {
+                continue;
+            }
+            let is_outside = |output: &str| {
+                let is_below = output.strip_prefix("/var/log/").is_some_and(|rest| rest.contains('/'));
+                !is_below && !["default", "stderr", "stdout", "systemd/journal"].contains(&output)
+            };
+            let has_file_outside =
+                self.options.get("log-outputs").is_some_and(|outputs| outputs.split(',').any(is_outside));
+            let is_of_log = ["log-outputs", "enable-log-rotation", "log-rotation-config-json"].contains(&name.as_str());
+            let refused = resolve(version, &BTreeMap::from([(name.clone(), value.clone())])).refused.pop();
+            let reason = match refused {
+                _ if name.starts_with("initial-cluster") || name.starts_with("discovery") => {
+                    "only a first start needs that".to_owned()
+                }
+                _ if is_of_log && has_file_outside => {
+                    "etcd logs to the journal, or into a folder of its own in /var/log".to_owned()
+                }
+                Some(_) if name.ends_with("auto-tls") || ["false", "off"].contains(&value.as_str()) => {
+                    "no effect".to_owned()
+                }
+                Some((_, finding)) if finding.message.ends_with("cannot be set here") => {
+                    finding.help.unwrap_or_default()
+                }
+                Some((_, finding)) => finding.message,
+                None => {
+                    sorted.kept.insert(name.clone(), value.clone());
+                    continue;
+                }
+            };
+            sorted.dropped.push((name.clone(), reason));
+        }
+        sorted
+    }
+
+    /// The lines of its unit that ours does not have.
+    pub fn unit_lines(&self) -> Sorted<Vec<String>> {
+        let mut sorted = Sorted::<Vec<String>>::default();
+        let (text, mut is_service) = (self.process.unit_text.replace("\\\n", " "), false);
+        for line in text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with(['#', ';'])) {
+            if line.starts_with('[') {
+                is_service = line == "[Service]";
+            }
+            let begins = |list: &str| list.split_whitespace().any(|start| line.starts_with(start));
+            let is_lower = line
+                .strip_prefix("LimitNOFILE=")
+                .and_then(|limit| limit.parse().ok())
+                .is_some_and(|limit: u64| limit <= 65_536);
+            match line.split_once('=').filter(|_| is_service && !begins(REPLACED) && !is_lower) {
+                Some(_) if begins(TUNING) && is_unit_line(line) => sorted.kept.push(line.to_owned()),
+                // A value may have a secret.
+                Some((key, _)) => sorted.dropped.push((format!("{key}="), "our unit lacks that".to_owned())),
+                None => {}
+            }
+        }
+        let of_go = self.process.started.variables.iter().filter(|variable| !variable.starts_with("ETCD_"));
+        let is_plain = |variable: &&String| variable.chars().all(|c| c.is_ascii_alphanumeric() || "=,._-".contains(c));
+        sorted.kept.extend(of_go.filter(is_plain).map(|variable| format!("Environment={variable}")));
+        sorted
+    }
+}

@@ -1,0 +1,138 @@
+//! Layouts that others use, from their processes to the inventory.
+
+use super::assessment::risks;
+use super::inventory_text::{Given, inventory_text, key};
+use super::member::{FILE_OPTIONS, Member};
+use super::process::{File, Survey};
+use super::version_for;
+use crate::desired::config::{environment, found_environment, option_changes, peer_url};
+use crate::host::HostFacts;
+use crate::inventory::{ClientCertificates, Host, Inventory, PeerScheme};
+use etcd::client::Listed;
+use etcd::identity::{ClusterId, MemberId};
+use semver::Version;
+use std::path::Path;
+
+/// A member on 192.0.2.1 with these flags and these further lines of the survey.
+fn member(flags: &str, lines: &str) -> Member {
+    let arguments = data_encoding::BASE64.encode(format!("etcd {flags} ").replace(' ', "\0").as_bytes());
+    let usual =
+        "started-pid 7\ngroup /system.slice/etcd.service\nunit MainPID=7\ndata /data/etcd\nwal /data/etcd/member/wal";
+    let process =
+        Survey::read(&format!("member \nstarted-arguments {arguments}\n{usual}\n{lines}")).processes.remove(0);
+    let mut member = Member::new("192.0.2.1", process).unwrap();
+    for option in FILE_OPTIONS {
+        let file = member.options.get(option).map(|path| File { path: path.clone(), certificates: path.clone() });
+        member.process.files.extend(file.map(|file| (option.to_owned(), file)));
+    }
+    let peer = member.options.get("initial-advertise-peer-urls").map_or("http://localhost:2380", String::as_str);
+    let (name, peer_urls) = (member.name().to_owned(), vec![peer.to_owned()]);
+    Member {
+        listed: Some(Listed { id: MemberId(1), name, peer_urls, client_urls: Vec::new(), learner: false }),
+        ..member
+    }
+}
+
+fn host(member: &Member) -> Host {
+    let (keys, version) = ([key("cluster", "prod")].into(), Version::new(3, 5, 16));
+    let given = Given {
+        keys: &keys,
+        cluster_id: ClusterId(0x1e5),
+        version: &version,
+        ca: Some("/ssl/found.pem"),
+        enables_v2: false,
+    };
+    let text = inventory_text(std::slice::from_ref(member), &given);
+    Inventory::parse(Path::new("prod.yaml"), &text).unwrap_or_else(|error| panic!("{error:?}\n{text}")).hosts.remove(0)
+}
+
+/// The value of an option after the takeover.
+fn after(host: &Host, option: &str) -> Option<String> {
+    let new = environment(host, &HostFacts::default(), &Version::new(3, 5, 16), "prod", ClusterId(1));
+    option_changes(&found_environment(host, &[].into(), ""), &new).into_iter().find(|change| change.name == option)?.new
+}
+
+#[test]
+fn a_member_without_options_stays_on_its_own_host() {
+    let host = host(&member("--name=a", ""));
+    assert_eq!((host.address.as_str(), host.ssh.ssh_address.as_deref()), ("localhost", Some("192.0.2.1")));
+    assert_eq!(host.adopted.unwrap().cluster_id, ClusterId(0x1e5));
+    assert_eq!(after(&host, "listen-client-urls").unwrap(), "http://127.0.0.1:2379");
+    assert_eq!(after(&host, "listen-peer-urls").unwrap(), "http://127.0.0.1:2380");
+    assert_eq!(peer_url(&host), "http://localhost:2380");
+}
+
+#[test]
+fn a_peer_port_is_not_opened_with_the_client_port() {
+    let host =
+        host(&member("--listen-client-urls http://0.0.0.0:4001 --advertise-client-urls http://0.0.0.0:4001", ""));
+    assert_eq!(after(&host, "listen-client-urls").unwrap(), "http://0.0.0.0:4001");
+    assert_eq!(after(&host, "advertise-client-urls").unwrap(), "http://192.0.2.1:4001");
+    assert_eq!(after(&host, "listen-peer-urls").unwrap(), "http://127.0.0.1:2380");
+}
+
+#[test]
+fn tls_for_clients_without_their_certificates_and_peers_on_another_network() {
+    let flags = "--listen-client-urls https://192.0.2.1:2379 --advertise-client-urls https://db.example:2379 --cert-file /ssl/c \
+                 --key-file /ssl/k --peer-auto-tls --listen-peer-urls https://10.0.0.1:7001 --initial-advertise-peer-urls https://10.0.0.1:7001";
+    let host = host(&member(flags, ""));
+    assert_eq!((host.tls.peers, host.tls.client_certificates), (PeerScheme::Auto, ClientCertificates::Ignore));
+    assert_eq!(host.tls.files.as_ref().unwrap().ca, "/ssl/found.pem");
+    assert_eq!((after(&host, "trusted-ca-file"), after(&host, "peer-auto-tls")), (None, Some("true".into())));
+    assert_eq!(after(&host, "listen-client-urls").unwrap(), "https://192.0.2.1:2379,https://127.0.0.1:2379");
+    assert_eq!(after(&host, "listen-peer-urls").unwrap(), "https://10.0.0.1:7001");
+}
+
+#[test]
+fn a_log_folder_is_only_taken_over_if_nothing_else_is_beside_it() {
+    let own = host(&member("", "wal /k8s/wal\nbeside-wal /k8s/wal\nbeside-wal /k8s/lost+found"));
+    assert_eq!((own.paths.wal.as_deref(), own.adopted.unwrap().read_only), (Some("/k8s"), false));
+    let side_by_side = host(&member("", "data /k8s/data\nwal /k8s/wal\nbeside-wal /k8s/wal\nbeside-wal /k8s/data"));
+    assert_eq!((side_by_side.paths.wal.as_deref(), side_by_side.adopted.unwrap().read_only), (Some("/k8s"), false));
+    for (lines, wal) in [("wal /k8s/wal\nbeside-wal /k8s/postgres", "/k8s/wal"), ("wal /ssd/log", "/ssd/log")] {
+        let shared = host(&member("", lines));
+        assert_eq!((crate::host::HostLayout::of(&shared).wal.as_str(), shared.adopted.unwrap().read_only), (wal, true));
+    }
+}
+
+#[test]
+fn every_option_is_kept_or_dropped_with_a_reason() {
+    let flags = "--max-wals 9 --proxy off --initial-cluster-state new --log-outputs /var/log/etcd.log --fancy 1 --force-new-cluster \
+                 --cors http://a#b:c";
+    let member = member(flags, "");
+    let dropped = member.settings(&Version::new(3, 5, 16)).dropped;
+    let names: Vec<&str> = dropped.iter().map(|(name, _)| name.as_str()).collect();
+    assert_eq!(names, ["fancy", "force-new-cluster", "initial-cluster-state", "log-outputs", "proxy"]);
+    assert!(dropped.iter().all(|(_, reason)| !reason.is_empty()), "{dropped:?}");
+    assert_eq!(
+        host(&member).settings,
+        [("cors".into(), "http://a#b:c".into()), ("max-wals".into(), "9".into())].into()
+    );
+    let risks = risks(&[member], &Version::new(3, 5, 1), None, false, time::OffsetDateTime::now_utc()).join("\n");
+    for words in ["clients need no TLS", "peers use no TLS", "`force-new-cluster` is set", "etcd 3.5.1 must not be run"]
+    {
+        assert!(risks.contains(words), "{words}: {risks}");
+    }
+}
+
+#[test]
+fn the_tuning_of_a_unit_is_kept_and_its_hooks_are_named() {
+    let unit = "[Unit]\nAfter=x\n[Service]\nExecStart=/bin/etcd \\\n  --name=a\nExecStartPost=/bin/hook secret\nNice=-10\n\
+                LimitNOFILE=40000\nMemoryDenyWriteExecute=no\n# CPUQuota=1%\n[Install]\nAlias=b\n";
+    let encode = |text: &str| data_encoding::BASE64.encode(text.as_bytes());
+    let member = member("", &format!("unit-text {}\nstarted-variables {}", encode(unit), encode("GOMAXPROCS=4\n")));
+    assert_eq!(host(&member).unit, ["Nice=-10", "Environment=GOMAXPROCS=4"]);
+    assert_eq!(member.unit_lines().dropped, [("ExecStartPost=".into(), "our unit lacks that".into())]);
+}
+
+#[test]
+fn the_inventory_names_no_version_that_a_takeover_cannot_install() {
+    let version =
+        |runs: &str, read_only| version_for(&runs.parse().unwrap(), read_only).ok().map(|version| version.to_string());
+    assert_eq!(version("3.4.13", false).unwrap(), "3.4.13");
+    assert_eq!(version("3.3.11", false).unwrap(), etcd::version::oldest().to_string());
+    assert_eq!(version("3.3.11", true).unwrap(), "3.3.11");
+    assert_eq!(version("3.1.18", false).unwrap(), "3.1.18");
+    assert!(version("3.5.1", false).unwrap().starts_with("3.5.3"));
+    assert_eq!(version("3.0.17", false), None);
+}
