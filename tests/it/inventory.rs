@@ -510,7 +510,11 @@ fn the_schema_describes_every_key() {
     assert_eq!(schema["required"], serde_json::json!(["cluster", "hosts"]));
     assert_eq!(schema["$defs"]["Host"]["required"], serde_json::json!(["name", "address"]));
     for (definition, want) in [
-        (None, "backup cluster etcd hardening hosts paths pki release service ssh"),
+        (None, "adopted auth backup cluster etcd hardening hosts paths pki release service ssh tls unit"),
+        (Some("Tls"), "client_certificates clients peers"),
+        (Some("Auth"), "password user"),
+        (Some("Adopted"), "cluster_id read_only"),
+        (Some("Certificates"), "ca cert key peer_ca peer_cert peer_key"),
         (Some("Etcd"), "client_port local_plaintext metrics peer_port settings version"),
         (Some("Metrics"), "port scheme"),
         (Some("HostEtcd"), "client_port local_plaintext peer_port settings"),
@@ -521,8 +525,11 @@ fn the_schema_describes_every_key() {
             Some("Ssh"),
             "address become config connect_timeout host_key host_key_checking identity jump keepalive known_hosts port user",
         ),
-        (Some("Paths"), "bin config data install wal"),
-        (Some("Host"), "address etcd extra_names hardening listen name paths ssh"),
+        (Some("Paths"), "bin config data install wal wal_dir"),
+        (
+            Some("Host"),
+            "address certificates etcd extra_names hardening listen name paths peer_address service ssh unit",
+        ),
     ] {
         let keys = keys(&schema, definition);
         assert_eq!(keys.keys().copied().collect::<Vec<_>>().join(" "), want, "{definition:?}");

@@ -230,7 +230,7 @@ fn how_a_run_ends_and_what_to_do_next() {
         let cluster = case.scene.cluster();
         let (exit, hint) = refusal(case, &cluster);
         let stop_and_move = "etcd-ha touches nothing that it did not set up: stop and move aside what is there, \
-                             or choose other `paths` and ports";
+                             or choose other `paths` and ports; `etcd-ha adopt` writes an inventory for an etcd that is to stay";
         let want = match case.what {
             "no privilege" | "nobody knows who it is" => {
                 (ExitStatus::Failed, Some("log in as root, or set `become: sudo` or `become: doas`"))
@@ -256,14 +256,16 @@ fn how_a_run_ends_and_what_to_do_next() {
             | "the etcd of kubeadm" => (
                 ExitStatus::Refused,
                 Some(
-                    "do not stop it or move its data if anything needs it. For a second cluster on the same hosts, set \
+                    "do not stop it or move its data if anything needs it: `etcd-ha adopt` writes an inventory for it. \
+                     For a second cluster on the same hosts, set \
                      `service: etcd-NAME` and other ports in `etcd` in the inventory",
                 ),
             ),
             "the distribution's package, whose etcd is stopped" => (
                 ExitStatus::Refused,
                 Some(
-                    "if nothing needs that etcd and its data, run `apt-get purge etcd-server` on the host, then deploy again",
+                    "to keep that etcd, `etcd-ha adopt` writes an inventory for it; \
+                     if nothing needs it and its data, run `apt-get purge etcd-server` on the host, then deploy again",
                 ),
             ),
             "no service can be kept from files" => (
@@ -307,7 +309,8 @@ fn how_a_run_ends_and_what_to_do_next() {
             "data of a foreign member" => (
                 ExitStatus::Refused,
                 Some(
-                    "a deploy never deletes data: if it is no longer needed, move `/var/lib/etcd` on `node01` aside \
+                    "to keep that cluster, `etcd-ha adopt` writes an inventory for it; \
+                     a deploy never deletes data: if it is no longer needed, move `/var/lib/etcd` on `node01` aside \
                      and run again",
                 ),
             ),

@@ -6,7 +6,8 @@ use std::path::Path;
 use std::process::Command;
 
 const NO_PKI: &str = "error: there are no usable certificates in `prod.pki`\n\n\
-     hint: `etcd-ha deploy` makes them; on another controller, copy the PKI folder from the one that deployed\n";
+     hint: `etcd-ha deploy` makes them; on another controller, copy the PKI folder from the one that deployed; \
+                 `etcd-ha adopt` reads a cluster that was set up otherwise\n";
 
 fn mode(path: &Path) -> u32 {
     std::fs::metadata(path).unwrap().permissions().mode() & 0o7777

@@ -7,7 +7,8 @@ use std::net::TcpListener;
 fn ctl_errors() {
     let desk = Desk::with_inventory();
     let certificates = "error: there are no usable certificates in `prod.pki`\n\n\
-         hint: `etcd-ha deploy` makes them; on another controller, copy the PKI folder from the one that deployed\n";
+         hint: `etcd-ha deploy` makes them; on another controller, copy the PKI folder from the one that deployed; \
+                 `etcd-ha adopt` reads a cluster that was set up otherwise\n";
     assert_eq!(desk.run("etcdctl -i prod.yaml get x"), said(1, "", certificates));
     desk.make_certificates();
     let refused = |n: u8| format!("host `node0{n}`: `127.0.0.1:{n}` refused the connection");

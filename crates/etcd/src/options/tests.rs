@@ -185,9 +185,10 @@ fn unknown_and_unavailable_options() {
         ),
         (
             "3.5.16",
-            "enable-v2",
-            "option `enable-v2` cannot be set here; 3.6 has no v2 API, and data written through it prevents the upgrade",
+            "experimental-enable-v2v3",
+            "option `experimental-enable-v2v3` cannot be set here; 3.6 has no v2 API, and data written through it prevents the upgrade",
         ),
+        ("3.6.5", "enable-v2", "etcd 3.6.5 has no option `enable-v2`; it exists until 3.5"),
         ("3.5.16", "data-dir", "option `data-dir` cannot be set here; `paths.data` is the data folder"),
     ] {
         assert_eq!(resolved(at, option, "true"), expected, "{at} {option}");
