@@ -142,7 +142,7 @@ pub async fn served(fleet: &Fleet, now: OffsetDateTime) -> Result<Vec<PortReport
         let outcome = match handshakes(fleet, host, port, access).await {
             Ok((with, without)) => Ok(Served {
                 certificate: match host.tls.files {
-                    Some(_) => inspector.inspect_foreign(&with.chain),
+                    Some(_) => inspector.inspect_foreign(role, &with.chain),
                     None => inspector.inspect(&certificate_names(host), role, &with.chain)?,
                 },
                 version: with.version,
@@ -204,6 +204,18 @@ async fn connect(fleet: &Fleet, host: &Host, port: u16, limit: Duration) -> Resu
         Ok(Err(error)) => Err((&error).into()),
         Err(_) => Err(CallError::Timeout { call: "connect", limit }),
     }
+}
+
+/// The path of a certificate that is managed elsewhere, if it has expired. A file may have an old CA beside the new one.
+#[must_use]
+pub fn expired_source<'h>(host: &'h Host, facts: &HostFacts, now: OffsetDateTime) -> Option<&'h str> {
+    let has_expired = |name: &str| {
+        let text = facts.sources_of_certificates.get(name).map_or("", |source| &source.certificates);
+        let mut ends = text.split_inclusive("-----END CERTIFICATE-----").filter_map(pki::not_after);
+        let end = if name.ends_with("ca.pem") { ends.max() } else { ends.next() };
+        end.is_some_and(|end| end < now)
+    };
+    host.tls.files.iter().flat_map(|files| files.by_name()).find(|(name, _)| has_expired(name)).map(|(_, path)| path)
 }
 
 /// Whether one of the member's own certificates on the host has expired.

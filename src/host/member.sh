@@ -30,8 +30,15 @@ running() {
 # healthy SECONDS: whether the member serves a linearizable read. A full database is no failure: a change that gives it a
 # higher quota must stay.
 healthy() {
+  # A server certificate that is managed elsewhere may not be valid for clients.
+  serves "$1" server || { [ -d generations/found-0 ] && [ -f active/ssl/peer.pem ] && serves "$1" peer; }
+}
+
+# serves SECONDS CERTIFICATE
+serves() {
+  pair=active/ssl/$2
   set -- "$1" active/bin/etcdctl --endpoints "$ENDPOINT"
-  case $ENDPOINT in https:*) set -- "$@" --cacert active/ssl/ca.pem --cert active/ssl/server.pem --key active/ssl/server-key.pem;; esac
+  case $ENDPOINT in https:*) set -- "$@" --cacert active/ssl/ca.pem --cert "$pair.pem" --key "$pair-key.pem";; esac
   # etcd asks for the user only after a quorum has confirmed the read.
   case $(timeout "$@" endpoint health 2>&1) in
     *CORRUPT*) false;; *'is healthy'*|*'Active Alarm(s): NOSPACE'*|*'etcdserver: user name is empty'*) :;; *) false;;

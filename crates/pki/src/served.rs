@@ -102,11 +102,15 @@ pub struct Inspector {
 }
 
 impl Inspector {
-    /// Inspects a chain that others have issued. It has to be valid, and of the CA.
+    /// Inspects a chain that others have issued. It has to be valid, and of the CA. Only a peer also calls others with it.
     #[must_use]
-    pub fn inspect_foreign(&self, chain: &[Vec<u8>]) -> Inspection {
+    pub fn inspect_foreign(&self, role: Role, chain: &[Vec<u8>]) -> Inspection {
         let read = chain.split_first().and_then(|(der, intermediates)| {
-            let leaf = Leaf::read(der, intermediates, false, &self.authority, self.now).ok()?;
+            let mut leaf = Leaf::read(der, intermediates, false, &self.authority, self.now).ok()?;
+            if role == Role::Client {
+                let verified = self.authority.verifier.verify_server(der, intermediates, self.now);
+                (leaf.client_auth, leaf.rejected) = (true, verified.err().map(|error| error.to_string()));
+            }
             Some((leaf, Details::new(&parse(der).ok()?, self.now).ok()?))
         });
         let Some((leaf, details)) = read else {

@@ -45,8 +45,7 @@ impl Verifier {
     ) -> Result<(), rustls::Error> {
         let leaf = CertificateDer::from_slice(leaf);
         let intermediates: Vec<_> = intermediates.iter().map(|der| CertificateDer::from_slice(der)).collect();
-        let now = u64::try_from(now.unix_timestamp()).map_err(|_| rustls::Error::FailedToGetCurrentTime)?;
-        let now = UnixTime::since_unix_epoch(Duration::from_secs(now));
+        let now = unix_time(now)?;
         self.clients.verify_client_cert(&leaf, &intermediates, now)?;
         if is_server {
             let name = ServerName::try_from("localhost").map_err(|error| rustls::Error::General(error.to_string()))?;
@@ -54,4 +53,32 @@ impl Verifier {
         }
         Ok(())
     }
+
+    /// Verifies a certificate only as that of a server, whatever its names.
+    pub(super) fn verify_server(
+        &self,
+        leaf: &[u8],
+        intermediates: &[Vec<u8>],
+        now: OffsetDateTime,
+    ) -> Result<(), rustls::Error> {
+        use rustls::CertificateError::{NotValidForName, NotValidForNameContext};
+        let intermediates: Vec<_> = intermediates.iter().map(|der| CertificateDer::from_slice(der)).collect();
+        let name = ServerName::from(std::net::IpAddr::from(std::net::Ipv4Addr::LOCALHOST));
+        match self.servers.verify_server_cert(
+            &CertificateDer::from_slice(leaf),
+            &intermediates,
+            &name,
+            &[],
+            unix_time(now)?,
+        ) {
+            // The names are checked last.
+            Ok(_) | Err(rustls::Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. })) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+fn unix_time(time: OffsetDateTime) -> Result<UnixTime, rustls::Error> {
+    let seconds = u64::try_from(time.unix_timestamp()).map_err(|_| rustls::Error::FailedToGetCurrentTime)?;
+    Ok(UnixTime::since_unix_epoch(Duration::from_secs(seconds)))
 }
