@@ -84,10 +84,11 @@ impl Forward {
 
     async fn open(&self) -> Result<ssh::Tunnel, SshError> {
         let host = &self.host;
-        match self.session().await?.reach(&host.address, host.client_port).await {
+        let address = if host.is_private() { "127.0.0.1" } else { &host.address };
+        match self.session().await?.reach(address, host.client_port).await {
             // The connection can break without notice. A second attempt makes a new one.
             Err(SshError { kind: ErrorKind::ConnectionLost(_), .. }) => {
-                self.session().await?.reach(&host.address, host.client_port).await
+                self.session().await?.reach(address, host.client_port).await
             }
             opened => opened,
         }

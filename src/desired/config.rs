@@ -40,7 +40,7 @@ pub fn endpoints(hosts: &[Host]) -> String {
 /// The client URL in the member list. As long as there are clients without TLS, they must not learn one with it.
 #[must_use]
 pub fn advertised_url(host: &Host) -> String {
-    simplest(host, client_address(host)).url()
+    simplest(host, if host.is_private() { port_at(host, "localhost") } else { client_address(host) }).url()
 }
 
 /// The port without TLS, if it serves that, too.
@@ -74,6 +74,7 @@ pub fn own_address(host: &Host) -> MemberAddress {
 /// Behind NAT, the host may not reach its `address`. A member that others have set up may listen nowhere else.
 fn own_port(host: &Host) -> MemberAddress {
     match host.listen.first() {
+        _ if host.is_private() => port_at(host, LOOPBACK),
         _ if host.adopted.is_some() || host.tls.files.is_some() => client_address(host),
         Some(first) if host.local_plaintext => port_at(host, &first.to_string()),
         None if host.local_plaintext => client_address(host),

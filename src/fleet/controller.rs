@@ -178,7 +178,7 @@ impl Controller {
 #[must_use]
 pub fn certificate_names(host: &Host) -> pki::Member {
     let mut names = vec![host.address.clone(), host.name.clone()];
-    names.extend(host.peer_address.clone());
+    names.extend(host.peer_address.clone().filter(|peer| *peer != host.address));
     names.extend(host.extra_names.iter().cloned());
     names.extend(host.listen.iter().filter(|address| !address.is_unspecified()).map(ToString::to_string));
     pki::Member { name: host.name.clone(), names }

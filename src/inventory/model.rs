@@ -120,6 +120,20 @@ pub struct Adopted {
 }
 
 impl Inventory {
+    /// The CA certificate, if that is all that a client gets: the members ask for no certificate, and none can be issued.
+    #[must_use]
+    pub fn only_ca(&self) -> Option<PathBuf> {
+        let asks_none = |host: &Host| host.tls.client_certificates == super::ClientCertificates::Ignore;
+        let applies = self.serves_https() && self.hosts.iter().all(asks_none) && self.pki.is_without_ca_key();
+        applies.then(|| self.pki.dir.join("ca.pem"))
+    }
+
+    /// Whether clients can use TLS.
+    #[must_use]
+    pub fn serves_https(&self) -> bool {
+        self.hosts.iter().all(|host| host.tls.serves_https())
+    }
+
     #[must_use]
     pub fn adopted(&self) -> Option<Adopted> {
         self.hosts.first()?.adopted
@@ -131,6 +145,12 @@ impl Host {
     #[must_use]
     pub fn peer_address(&self) -> &str {
         self.peer_address.as_deref().unwrap_or(&self.address)
+    }
+
+    /// Whether the member serves only the clients on its own host, as etcd does by default.
+    #[must_use]
+    pub fn is_private(&self) -> bool {
+        matches!(self.listen[..], [only] if only.is_loopback())
     }
 
     /// The addresses among its `extra_names` at which other hosts reach the member, besides `address`.

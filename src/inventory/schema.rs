@@ -382,7 +382,7 @@ pub(super) struct Host {
     pub(super) name: Field<String>,
     /// IP address (IPv6 without brackets) or DNS name for the other members and clients.
     pub(super) address: Field<String>,
-    /// Address for the other members, if it is not `address`. The member listens for them only there.
+    /// Address for the other members. The member listens for them only there, whatever `listen` says.
     pub(super) peer_address: Field<String>,
     /// The member's certificates on this host, if they are managed elsewhere. A deploy copies them again when they have changed. Default: etcd-ha issues them.
     pub(super) certificates: Field<Certificates>,

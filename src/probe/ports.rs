@@ -199,7 +199,7 @@ fn closed_client_ports(hosts: &[&Host], probes: &[PortProbe]) -> Vec<String> {
             firewall_commands(host.client_port)
         ))
     };
-    hosts.iter().enumerate().filter_map(warning).collect()
+    hosts.iter().enumerate().filter(|(_, host)| !host.is_private()).filter_map(warning).collect()
 }
 
 /// Whether the host can resolve a name. An address needs no resolving.

@@ -189,11 +189,12 @@ impl Hosts {
         }
         found.sort_by(|(one, _), (other, _)| one.name().cmp(other.name()));
         let key_on_host = take_ca_key(search, &found, &mut called).await?;
-        let members: Vec<Member> = found.into_iter().map(|(member, _)| member).collect();
+        let first_runs = release_of(&called.report.status.version)?;
+        let members: Vec<Member> = found.into_iter().map(|(member, _)| member.running(&first_runs)).collect();
         require_same_tls(&members)?;
         let read_only =
             members.iter().find_map(|member| Some(format!("`{}` {}", member.name(), member.why_read_only()?)));
-        let version = version_for(&release_of(&called.report.status.version)?, read_only.is_some())?;
+        let version = version_for(&first_runs, read_only.is_some())?;
         let (cluster_id, ca) = (called.report.status.cluster, called.ca.as_deref());
         let draft = Given { keys: &search.keys, cluster_id, version: &version, ca, enables_v2: false };
 

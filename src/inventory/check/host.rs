@@ -9,7 +9,7 @@ use common::words::quoted;
 use etcd::options;
 use semver::Version;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 /// The name of the unit, unless the inventory has another one.
@@ -82,7 +82,12 @@ impl Checker<'_> {
                         set an IP address, and add the name to `extra_names`";
             self.refuse(&at.span, message, help);
         }
-        let listen = self.listen(&host.listen.value().unwrap_or_default(), local_plaintext);
+        let mut listen = self.listen(&host.listen.value().unwrap_or_default(), local_plaintext);
+        // The member listens on 127.0.0.1 in any case. One that others have set up may listen only there.
+        if defaults.adopted.is_none() || listen != [IpAddr::from(Ipv4Addr::LOCALHOST)] {
+            listen.retain(|address| !address.is_loopback());
+        }
+        let peer_address = host.peer_address.value().filter(|peer| *peer != address.value || !listen.is_empty());
         let ssh = host.ssh.value().unwrap_or_default();
         Host {
             client_port,
@@ -96,7 +101,7 @@ impl Checker<'_> {
             ssh: self.ssh(&ssh, &defaults.ssh, &name.value, &address.value),
             paths: self.paths(&host.paths.value().unwrap_or_default(), defaults),
             service: host.service.value().unwrap_or_else(|| defaults.service.clone()),
-            peer_address: host.peer_address.value().filter(|peer| *peer != address.value),
+            peer_address,
             unit: self.unit_lines(host.unit.or(&defaults.unit)),
             tls: self.tls(&defaults.tls, host.certificates),
             adopted: defaults.adopted,
@@ -129,8 +134,6 @@ impl Checker<'_> {
                 );
             }
         }
-        // The member listens on 127.0.0.1 in any case.
-        addresses.retain(|address| !address.is_loopback());
         addresses
     }
 

@@ -39,9 +39,9 @@ pub fn risks(
     has_users: bool,
     now: OffsetDateTime,
 ) -> Vec<String> {
-    let each = members
-        .iter()
-        .flat_map(|member| risks_of(member, has_users, now).into_iter().map(|risk| (risk, member.name().to_owned())));
+    let each = members.iter().flat_map(|member| {
+        risks_of(member, runs, has_users, now).into_iter().map(|risk| (risk, member.name().to_owned()))
+    });
     let phrase = |(risk, names): (String, Vec<String>)| {
         if names.len() == members.len() { risk } else { format!("{}: {risk}", names.join(", ")) }
     };
@@ -64,18 +64,32 @@ pub fn risks(
     risks
 }
 
-fn risks_of(member: &Member, has_users: bool, now: OffsetDateTime) -> Vec<String> {
+fn risks_of(member: &Member, runs: &Version, has_users: bool, now: OffsetDateTime) -> Vec<String> {
     let (tls, options) = (member.tls(None), &member.options);
     let is_open = tls.serves_https() && tls.client_certificates == ClientCertificates::Ignore;
+    let is_private = member.is_private("listen-client-urls");
     let risks = [
-        (tls.serves_http() && !has_users, "clients need no TLS: whoever reaches the port can read and write all keys"),
-        (tls.serves_http() && has_users, "clients need no TLS, so passwords and data can be read on the network"),
+        (
+            tls.serves_http() && !has_users && !is_private,
+            "clients need no TLS: whoever reaches the port can read and write all keys",
+        ),
+        (
+            tls.serves_http() && has_users && !is_private,
+            "clients need no TLS, so passwords and data can be read on the network",
+        ),
         (is_open && !has_users, "clients need no certificate: whoever reaches the port can read and write all keys"),
         (
-            member.has_local_plaintext() && !has_users,
+            (member.has_local_plaintext() || (is_private && tls.serves_http())) && !has_users,
             "every user of a host can read and write all keys at http://127.0.0.1",
         ),
-        (tls.peers == PeerScheme::Http, "peers use no TLS: whoever reaches their port can change the data"),
+        (
+            tls.peers == PeerScheme::Http && !member.is_private("listen-peer-urls"),
+            "peers use no TLS: whoever reaches their port can change the data",
+        ),
+        (
+            tls.peers == PeerScheme::Https && version::is_old(runs) && !is_on(options, "peer-client-cert-auth"),
+            "peers need no certificate: whoever reaches their port can change the data",
+        ),
         (tls.peers == PeerScheme::Auto, "peers do not verify each other (`peer-auto-tls`)"),
         (is_on(options, "force-new-cluster"), "`force-new-cluster` is set: its next start removes all other members"),
         (is_on(options, "unsafe-no-fsync"), "`unsafe-no-fsync` is set: a power cut loses acknowledged writes"),

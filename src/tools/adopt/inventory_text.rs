@@ -95,7 +95,7 @@ fn host_keys(member: &Member, given: &Given<'_>, is_read_only: bool) -> Keys {
         Some(key("address", text(&address))),
         Some(key("paths.data", text(&member.process.data))),
         (member.ssh != address).then(|| key("ssh.address", text(&member.ssh))),
-        peer.as_ref().filter(|peer| peer.host() != address).map(|peer| key("peer_address", text(peer.host()))),
+        member.peer_address().map(|peer| key("peer_address", text(&peer))),
         (!listen.is_empty()).then(|| key("listen", list(&listen))),
         (port != 2379).then(|| key("etcd.client_port", port)),
         peer.as_ref().filter(|peer| peer.port() != 2380).map(|peer| key("etcd.peer_port", peer.port())),

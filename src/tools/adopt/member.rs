@@ -2,13 +2,16 @@
 
 use super::process::Process;
 use crate::cluster::adopted::options_of;
-use crate::desired::served::{is_local, served, urls};
+use crate::desired::served::{is_local, is_on, served, urls};
 use crate::inventory::{CertificateFiles, PeerScheme, Tls, is_unit_line};
+use crate::report::one_line;
 use etcd::client::{Listed, MemberAddress, MemberUrl};
 use etcd::options::{Options, resolve};
 use semver::Version;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+
+const LOOPBACK: &str = "127.0.0.1";
 
 /// The options that name certificates and keys.
 pub const FILE_OPTIONS: [&str; 6] =
@@ -24,6 +27,9 @@ const TUNING: &str = "Nice CPU IOScheduling IOWeight IOAccounting Memory OOMScor
 /// The beginnings of the settings for which our unit has its own.
 const REPLACED: &str = "Type User Group Restart Timeout ExecStart= Environment WorkingDirectory NotifyAccess Kill PermissionsStartOnly \
                         Protect Private NoNew Restrict SystemCall Capability MemoryDeny ReadWrite UMask StartLimit";
+
+/// The beginnings of the settings of the other sections that have no effect on when and whether the member starts.
+const DESCRIPTIVE: &str = "Description Documentation StartLimit WantedBy=multi-user.target";
 
 #[derive(Debug, Clone)]
 pub struct Member {
@@ -61,6 +67,16 @@ impl Member {
         Ok(Self { ssh: ssh.to_owned(), process, options, overridden, listed: None })
     }
 
+    /// The same, with its options read as the version that runs reads them.
+    #[must_use]
+    pub fn running(mut self, version: &Version) -> Self {
+        // Before 3.4, a CA alone does not make etcd ask for a certificate.
+        if etcd::version::is_old(version) && !is_on(&self.options, "client-cert-auth") {
+            self.options.remove("trusted-ca-file");
+        }
+        self
+    }
+
     pub fn name(&self) -> &str {
         self.listed.as_ref().map(|listed| &listed.name).or(self.options.get("name")).map_or("", String::as_str)
     }
@@ -78,8 +94,14 @@ impl Member {
         match (public_url(&advertised), open) {
             (Some(url), _) => (url.host().to_owned(), url.port()),
             (None, Some(url)) if is_unspecified(url) => (self.ssh.clone(), url.port()),
-            (None, _) => {
-                open.or(listeners.first()).map_or((self.ssh.clone(), 2379), |url| (url.host().to_owned(), url.port()))
+            (None, Some(url)) => (url.host().to_owned(), url.port()),
+            (None, None) => {
+                // The address also tells the hosts apart.
+                let named = self.peer().filter(|peer| !is_local(peer)).or(listeners.first().cloned());
+                (
+                    named.map_or(self.ssh.clone(), |url| url.host().to_owned()),
+                    listeners.first().map_or(2379, MemberUrl::port),
+                )
             }
         }
     }
@@ -96,7 +118,7 @@ impl Member {
         let own = MemberAddress::new(self.name(), &address, port);
         let mut ways = Vec::new();
         for url in self.listeners() {
-            let at = if is_unspecified(&url) { "127.0.0.1" } else { url.host() };
+            let at = if is_unspecified(&url) { LOOPBACK } else { url.host() };
             let listener = MemberAddress { address: at.to_owned(), port: url.port(), ..own.clone() };
             ways.extend([own.clone(), listener].map(|way| if url.has_tls() { way } else { way.plain() }));
         }
@@ -110,7 +132,26 @@ impl Member {
         let open = self.listeners().into_iter().filter(|url| !is_local(url));
         let mut addresses: Vec<String> = open.map(|url| url.host().to_owned()).collect();
         addresses.dedup();
-        if addresses == [self.client().0] { Vec::new() } else { addresses }
+        let address = self.client().0;
+        match &addresses[..] {
+            [] if address != "localhost" && address != LOOPBACK => vec![LOOPBACK.to_owned()],
+            [only] if *only == address => Vec::new(),
+            _ => addresses,
+        }
+    }
+
+    /// The host's `peer_address`: none if the member listens for peers where it does for clients, under the same name.
+    pub fn peer_address(&self) -> Option<String> {
+        let host = |url: &MemberUrl| if is_local(url) { LOOPBACK } else { url.host() }.to_owned();
+        let mut hosts: Vec<String> = urls(&self.options, "listen-peer-urls").iter().map(host).collect();
+        hosts.dedup();
+        let (peer, listen) = (self.peer()?.host().to_owned(), self.listen());
+        (peer != self.client().0 || (!listen.is_empty() && hosts != listen)).then_some(peer)
+    }
+
+    /// Whether only its own host can reach the port of this option.
+    pub fn is_private(&self, option: &str) -> bool {
+        urls(&self.options, option).iter().all(is_local)
     }
 
     /// Whether only the host itself is served without TLS.
@@ -224,6 +265,7 @@ impl Member {
 
     /// The lines of its unit that ours does not have.
     pub fn unit_lines(&self) -> Sorted<Vec<String>> {
+        const LACKS: &str = "our unit lacks that";
         let mut sorted = Sorted::<Vec<String>>::default();
         let (text, mut is_service) = (self.process.unit_text.replace("\\\n", " "), false);
         for line in text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with(['#', ';'])) {
@@ -235,10 +277,17 @@ impl Member {
                 .strip_prefix("LimitNOFILE=")
                 .and_then(|limit| limit.parse().ok())
                 .is_some_and(|limit: u64| limit <= 65_536);
+            if !is_service && let Some((_, units)) = line.split_once('=').filter(|_| !begins(DESCRIPTIVE)) {
+                // Our unit waits for the network, too.
+                if !units.split_whitespace().all(|unit| unit.starts_with("network")) {
+                    sorted.dropped.push((one_line(line), LACKS.to_owned()));
+                }
+                continue;
+            }
             match line.split_once('=').filter(|_| is_service && !begins(REPLACED) && !is_lower) {
                 Some(_) if begins(TUNING) && is_unit_line(line) => sorted.kept.push(line.to_owned()),
                 // A value may have a secret.
-                Some((key, _)) => sorted.dropped.push((format!("{key}="), "our unit lacks that".to_owned())),
+                Some((key, _)) => sorted.dropped.push((format!("{key}="), LACKS.to_owned())),
                 None => {}
             }
         }

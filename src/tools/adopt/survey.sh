@@ -44,9 +44,8 @@ member() {
 }
 
 survey() {
-  for file in /proc/[0-9]*/comm; do
-    { read -r name <"$file"; } 2>/dev/null || continue
-    process=${file%/comm}
+  for process in /proc/[0-9]*; do
+    { read -r name <"$process/comm"; } 2>/dev/null || continue
     case $name in k3s*|pd-server) v sign "$name"; continue;; *etcd*) ;; *) continue;; esac
     database='' log=''
     for file in "$process"/fd/*; do

@@ -34,6 +34,10 @@ fn member(flags: &str, lines: &str) -> Member {
 }
 
 fn host(member: &Member) -> Host {
+    hosts(std::slice::from_ref(member)).remove(0)
+}
+
+fn hosts(members: &[Member]) -> Vec<Host> {
     let (keys, version) = ([key("cluster", "prod")].into(), Version::new(3, 5, 16));
     let given = Given {
         keys: &keys,
@@ -42,8 +46,8 @@ fn host(member: &Member) -> Host {
         ca: Some("/ssl/found.pem"),
         enables_v2: false,
     };
-    let text = inventory_text(std::slice::from_ref(member), &given);
-    Inventory::parse(Path::new("prod.yaml"), &text).unwrap_or_else(|error| panic!("{error:?}\n{text}")).hosts.remove(0)
+    let text = inventory_text(members, &given);
+    Inventory::parse(Path::new("prod.yaml"), &text).unwrap_or_else(|error| panic!("{error:?}\n{text}")).hosts
 }
 
 /// The value of an option after the takeover.
@@ -98,7 +102,7 @@ fn a_log_folder_is_only_taken_over_if_nothing_else_is_beside_it() {
 #[test]
 fn every_option_is_kept_or_dropped_with_a_reason() {
     let flags = "--max-wals 9 --proxy off --initial-cluster-state new --log-outputs /var/log/etcd.log --fancy 1 --force-new-cluster \
-                 --cors http://a#b:c";
+                 --listen-client-urls http://192.0.2.1:2379 --listen-peer-urls http://192.0.2.1:2380 --cors http://a#b:c";
     let member = member(flags, "");
     let dropped = member.settings(&Version::new(3, 5, 16)).dropped;
     let names: Vec<&str> = dropped.iter().map(|(name, _)| name.as_str()).collect();
@@ -117,8 +121,8 @@ fn every_option_is_kept_or_dropped_with_a_reason() {
 
 #[test]
 fn the_tuning_of_a_unit_is_kept_and_its_hooks_are_named() {
-    let unit = "[Unit]\nAfter=x\n[Service]\nExecStart=/bin/etcd \\\n  --name=a\nExecStartPost=/bin/hook secret\nNice=-10\n\
-                LimitNOFILE=40000\nMemoryDenyWriteExecute=no\n# CPUQuota=1%\n[Install]\nAlias=b\n";
+    let unit = "[Unit]\nAfter=network.target\n[Service]\nExecStart=/bin/etcd \\\n  --name=a\nExecStartPost=/bin/hook secret\nNice=-10\n\
+                LimitNOFILE=40000\nMemoryDenyWriteExecute=no\n# CPUQuota=1%\n";
     let encode = |text: &str| data_encoding::BASE64.encode(text.as_bytes());
     let member = member("", &format!("unit-text {}\nstarted-variables {}", encode(unit), encode("GOMAXPROCS=4\n")));
     assert_eq!(host(&member).unit, ["Nice=-10", "Environment=GOMAXPROCS=4"]);
@@ -135,4 +139,61 @@ fn the_inventory_names_no_version_that_a_takeover_cannot_install() {
     assert_eq!(version("3.1.18", false).unwrap(), "3.1.18");
     assert!(version("3.5.1", false).unwrap().starts_with("3.5.3"));
     assert_eq!(version("3.0.17", false), None);
+}
+
+#[test]
+fn before_3_4_a_ca_alone_asks_for_no_certificate() {
+    let flags = "--listen-client-urls https://192.0.2.1:2379 --cert-file /c --key-file /k --trusted-ca-file /ca";
+    for (more, minor, want) in [
+        ("", 3, ClientCertificates::Ignore),
+        ("", 4, ClientCertificates::Require),
+        (" --client-cert-auth", 3, ClientCertificates::Identify),
+    ] {
+        let tls = member(&format!("{flags}{more}"), "").running(&Version::new(3, minor, 0)).tls(None);
+        assert_eq!((tls.client_certificates, tls.files.unwrap().ca.as_str()), (want, "/ca"), "3.{minor}{more}");
+    }
+}
+
+#[test]
+fn no_port_is_opened_wider_than_it_was() {
+    for (clients, peers) in
+        [("0.0.0.0", "192.0.2.1"), ("127.0.0.1", "192.0.2.1"), ("127.0.0.1", "127.0.0.1"), ("0.0.0.0", "0.0.0.0")]
+    {
+        let (clients, peers) = (format!("http://{clients}:2379"), format!("http://{peers}:2380"));
+        let advertised =
+            "--advertise-client-urls http://192.0.2.1:2379 --initial-advertise-peer-urls http://192.0.2.1:2380";
+        let host =
+            host(&member(&format!("--listen-client-urls {clients} --listen-peer-urls {peers} {advertised}"), ""));
+        assert_eq!(
+            ["listen-client-urls", "listen-peer-urls"].map(|option| after(&host, option).unwrap()),
+            [clients, peers]
+        );
+    }
+}
+
+#[test]
+fn members_may_serve_only_the_clients_on_their_own_hosts() {
+    let members = ["192.0.2.1", "192.0.2.2", "192.0.2.3"].map(|address| {
+        let flags = format!("--name m{address} --listen-peer-urls http://{address}:2380 --initial-advertise-peer-urls http://{address}:2380");
+        Member { ssh: address.to_owned(), ..member(&flags, "") }
+    });
+    let host = hosts(&members).remove(0);
+    assert_eq!(after(&host, "listen-client-urls").unwrap(), "http://127.0.0.1:2379");
+    assert_eq!(after(&host, "advertise-client-urls").unwrap(), "http://localhost:2379");
+    assert_eq!(after(&host, "listen-peer-urls").unwrap(), "http://192.0.2.1:2380");
+}
+
+#[test]
+fn the_order_and_the_conditions_of_a_unit_are_named() {
+    let unit = "[Unit]\nDescription=etcd\nAfter=network.target\nBefore=patroni.service\nRequiresMountsFor=/data\n[Install]\nWantedBy=multi-user.target\n";
+    let member = member("--name=a", &format!("unit-text {}", data_encoding::BASE64.encode(unit.as_bytes())));
+    let dropped: Vec<String> = member.unit_lines().dropped.into_iter().map(|(line, _)| line).collect();
+    assert_eq!(dropped, ["Before=patroni.service", "RequiresMountsFor=/data"]);
+}
+
+#[test]
+fn peers_still_reach_a_member_that_has_only_local_clients() {
+    let host =
+        host(&member("--listen-peer-urls http://0.0.0.0:2380 --initial-advertise-peer-urls http://192.0.2.1:2380", ""));
+    assert_eq!(after(&host, "listen-peer-urls").unwrap(), "http://192.0.2.1:2380");
 }
