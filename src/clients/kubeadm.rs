@@ -11,12 +11,16 @@ const CERTIFICATE: &str = "/etc/kubernetes/pki/apiserver-etcd-client.crt";
 const KEY: &str = "/etc/kubernetes/pki/apiserver-etcd-client.key";
 
 pub fn configuration(inventory: &Inventory, name: &ClientName) -> String {
-    let copies = copies(inventory, name, "every control-plane node, readable by root", [CA, CERTIFICATE, KEY]);
+    let (mut comment, mut files) = (String::new(), String::new());
+    if inventory.serves_https() {
+        comment = copies(inventory, name, "every control-plane node, readable by root", [CA, CERTIFICATE, KEY]);
+        files = format!("    caFile: {CA}\n    certFile: {CERTIFICATE}\n    keyFile: {KEY}\n");
+    }
     let endpoints: String = inventory.hosts.iter().map(|host| format!("      - {}\n", client_url(host))).collect();
     format!(
-        "{copies}apiVersion: kubeadm.k8s.io/v1beta4 # v1beta3 before Kubernetes 1.31\n\
+        "{comment}apiVersion: kubeadm.k8s.io/v1beta4 # v1beta3 before Kubernetes 1.31\n\
          kind: ClusterConfiguration\n\
-         etcd:\n  external:\n    endpoints:\n{endpoints}    caFile: {CA}\n    certFile: {CERTIFICATE}\n    keyFile: {KEY}\n"
+         etcd:\n  external:\n    endpoints:\n{endpoints}{files}"
     )
 }
 

@@ -48,6 +48,13 @@ pub fn configuration(inventory: &Inventory, name: &ClientName) -> String {
     let copies = copies(inventory, name, "every Patroni node, readable by Patroni's user", [CA, CERTIFICATE, KEY]);
     let host = |host: &Host| format!("    - \"{}:{}\"\n", url_host(&host.address), host.client_port);
     let hosts: String = inventory.hosts.iter().map(host).collect();
+    if !inventory.serves_https() {
+        return format!("etcd3:\n  protocol: http\n  hosts:\n{hosts}");
+    }
+    if let Some(ca) = inventory.only_ca() {
+        let copy = format!("# Copy {} to {CA} on every Patroni node.", ca.display());
+        return format!("{copy}\netcd3:\n  protocol: https\n  hosts:\n{hosts}  cacert: {CA}\n");
+    }
     format!("{copies}etcd3:\n  protocol: https\n  hosts:\n{hosts}  cacert: {CA}\n  cert: {CERTIFICATE}\n  key: {KEY}\n")
 }
 

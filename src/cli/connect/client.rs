@@ -17,6 +17,12 @@ pub(super) fn client(
     common_name: Option<&str>,
     passphrase: &CaPassphrase,
 ) -> Result<String, Error> {
+    if !inventory.serves_https() {
+        context
+            .output
+            .warn("the cluster serves clients without TLS; `tls: { clients: both }` in the inventory adds it");
+        return Ok(String::new());
+    }
     let common_name = match client_certificate(context, inventory, name) {
         Ok(client) => client.common_name,
         Err(PkiError::NoClient { .. }) => {

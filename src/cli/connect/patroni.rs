@@ -44,7 +44,10 @@ impl Patroni {
         if self.role {
             check_user(&inventory, &self.name.to_string())?;
         }
-        let common_name = client(&context, &inventory, &self.name, Some(""), &self.passphrase)?;
+        let common_name = match inventory.only_ca() {
+            Some(_) => String::new(),
+            None => client(&context, &inventory, &self.name, Some(""), &self.passphrase)?,
+        };
         if !self.role {
             context.output.out(&configuration(&inventory, &self.name))?;
             return Ok(ExitStatus::Done);

@@ -47,7 +47,8 @@ impl Prometheus {
         }
         let inventory = self.target.load()?;
         // All hosts have the same setting for metrics.
-        let tls = inventory.hosts.iter().all(|host| host.metrics.is_none_or(|metrics| metrics.tls));
+        let tls =
+            inventory.hosts.iter().all(|host| host.metrics.map_or(host.tls.serves_https(), |metrics| metrics.tls));
         if context.old_name {
             let (comment, files) = old_prometheus::comment_and_files(&inventory, tls);
             let files = files.as_ref().map(|files| files.each_ref().map(String::as_str));

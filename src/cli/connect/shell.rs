@@ -76,11 +76,14 @@ impl Shell {
     fn set(self, context: &Context) -> Result<ExitStatus, Error> {
         let inventory = self.target.load()?;
         let state = state_folder(|name| std::env::var_os(name)).ok_or(NoFolder)?;
-        let client = client_certificate(context, &inventory, &self.name)?;
+        let only_ca = inventory.only_ca().map(|ca| std::path::absolute(&ca).unwrap_or(ca));
+        let client = inventory.serves_https() && only_ca.is_none();
+        let client = client.then(|| client_certificate(context, &inventory, &self.name)).transpose()?;
         let folder = cluster_folder(&state, &inventory.cluster).join("client");
-        let files = pki::write_client_files(&client, &folder)?;
+        let files = client.map(|client| pki::write_client_files(&client, &folder)).transpose()?;
+        let files = files.or(only_ca.map(|ca| ClientFiles { ca, certificate: PathBuf::new(), key: PathBuf::new() }));
         let api = context.old_name.then(|| (API.0, API.1.to_owned()));
-        let values: Vec<_> = api.into_iter().chain(values(&inventory, &files)).collect();
+        let values: Vec<_> = api.into_iter().chain(values(&inventory, files.as_ref())).collect();
         let text = match context.global.output {
             OutputFormat::Json => {
                 let values: Map<_, _> =
@@ -101,10 +104,11 @@ impl Shell {
     }
 }
 
-fn values(inventory: &Inventory, files: &ClientFiles) -> [(&'static str, String); 4] {
+/// Without files, their variables are empty, so that those of another cluster do not stay.
+fn values(inventory: &Inventory, files: Option<&ClientFiles>) -> [(&'static str, String); 4] {
     let path = |path: &PathBuf| path.to_string_lossy().into_owned();
-    let values = [endpoints(&inventory.hosts), path(&files.ca), path(&files.certificate), path(&files.key)];
-    let mut values = values.into_iter();
+    let paths = files.into_iter().flat_map(|files| [&files.ca, &files.certificate, &files.key]).map(path);
+    let mut values = std::iter::once(endpoints(&inventory.hosts)).chain(paths);
     VARIABLES.map(|name| (name, values.next().unwrap_or_default()))
 }
 

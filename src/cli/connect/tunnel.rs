@@ -101,11 +101,14 @@ fn ports(first: u16, members: usize) -> Result<Vec<u16>, TunnelError> {
 
 /// A table, and the settings for etcdctl on this machine.
 fn as_text(inventory: &Inventory, addresses: &[SocketAddr]) -> String {
-    let urls: Vec<String> = addresses.iter().map(url).collect();
+    let urls: Vec<String> = addresses.iter().map(|address| url(inventory, address)).collect();
     let head = ["MEMBER", "HERE", "THERE"].map(str::to_owned).to_vec();
     let rows = inventory.hosts.iter().zip(&urls);
     let rows = rows.map(|(host, url)| vec![host.name.clone(), url.clone(), client_url(host)]);
     let table = table(&std::iter::once(head).chain(rows).collect::<Vec<_>>());
+    if !inventory.serves_https() {
+        return format!("{table}\nfor an etcdctl on this machine:\n  export ETCDCTL_ENDPOINTS={}\n", urls.join(","));
+    }
     let dir = std::path::absolute(&inventory.pki.dir).unwrap_or_else(|_| inventory.pki.dir.clone());
     let ca = inventory.pki.ca_files().certificate;
     let path = |path: std::path::PathBuf| ssh::quote(&path.display().to_string());
@@ -122,7 +125,7 @@ fn as_text(inventory: &Inventory, addresses: &[SocketAddr]) -> String {
 fn as_json(inventory: &Inventory, addresses: &[SocketAddr], problems: &[Option<String>]) -> String {
     let line = |((host, address), problem): ((&Host, &SocketAddr), &Option<String>)| {
         json(&json!({
-            "v": 1, "member": host.name, "local": url(address), "address": address.ip(), "port": address.port(),
+            "v": 1, "member": host.name, "local": url(inventory, address), "address": address.ip(), "port": address.port(),
             "remote": client_url(host), "reachable": problem.is_none(), "problem": problem,
         }))
     };
@@ -130,13 +133,13 @@ fn as_json(inventory: &Inventory, addresses: &[SocketAddr], problems: &[Option<S
 }
 
 /// The URL of a port. For one on all addresses, that is the loopback address, which the members' certificates have.
-fn url(address: &SocketAddr) -> String {
+fn url(inventory: &Inventory, address: &SocketAddr) -> String {
     let ip = match address.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.into(),
         IpAddr::V6(ip) if ip.is_unspecified() => Ipv6Addr::LOCALHOST.into(),
         ip => ip,
     };
-    format!("https://{}", SocketAddr::new(ip, address.port()))
+    format!("{}://{}", if inventory.serves_https() { "https" } else { "http" }, SocketAddr::new(ip, address.port()))
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -103,11 +103,12 @@ pub(crate) fn notes_on_new_cluster(inventory: &Inventory) -> Vec<String> {
     } else {
         "without its CA key, no certificate can be renewed"
     };
-    vec![
-        format!("endpoints  {}", endpoints(&inventory.hosts)),
-        format!("back up    {} ({key})", inventory.pki.dir.display()),
-        format!("next       `etcd-ha status -i {file}`, `etcd-ha connect --help`"),
-    ]
+    let notes = [
+        Some(format!("endpoints  {}", endpoints(&inventory.hosts))),
+        (!inventory.pki.is_without_ca_key()).then(|| format!("back up    {} ({key})", inventory.pki.dir.display())),
+        Some(format!("next       `etcd-ha status -i {file}`, `etcd-ha connect --help`")),
+    ];
+    notes.into_iter().flatten().collect()
 }
 
 #[cfg(test)]
