@@ -1,6 +1,6 @@
 //! Members that others have set up, and that an inventory has adopted.
 
-use crate::host::{FOUND, HostFacts, Process, Started, UnitState, digest_of, is_ours};
+use crate::host::{FOUND, HostFacts, HostLayout, Process, Started, UnitState, digest_of, is_ours};
 use crate::inventory::Host;
 use etcd::identity::read_wal_head;
 use etcd::options::{Options, environment_name, started};
@@ -38,7 +38,9 @@ pub fn recognized(host: &Host, mut facts: HostFacts) -> HostFacts {
         return HostFacts { started: None, ..facts };
     };
     let has_unit = facts.unit.load == "loaded" && !facts.unit_text.as_deref().is_some_and(is_ours);
-    facts.found = adopted.read_only || has_unit;
+    // After `destroy`, a package's unit is there again, and nothing is left to return to.
+    let is_destroyed = facts.active.is_some() && !facts.generations.contains_key(FOUND) && facts.started.is_none();
+    facts.found = adopted.read_only || (has_unit && !is_destroyed);
     for name in ["ca", "server", "peer"] {
         if let Some(source) = facts.sources_of_certificates.get(&format!("{name}.pem")).filter(|_| facts.found) {
             facts.certificates.insert(name.to_owned(), source.certificates.clone());
@@ -54,7 +56,7 @@ pub fn recognized(host: &Host, mut facts: HostFacts) -> HostFacts {
         let mut options = options_of(process).unwrap_or_default().0;
         // The process may have other paths for the same folders.
         options.insert("data-dir".to_owned(), host.paths.data.clone());
-        options.entry("wal-dir".to_owned()).and_modify(|path| *path = crate::host::HostLayout::of(host).wal);
+        options.entry("wal-dir".to_owned()).and_modify(|path| *path = HostLayout::of(host).wal);
         let variables = options.iter().map(|(name, value)| format!("{}={value}", environment_name(name))).collect();
         facts.process = Some(Process { generation: Some(digest_of(FOUND).to_owned()), variables });
     }

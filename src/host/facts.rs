@@ -88,6 +88,8 @@ pub struct HostFacts {
     pub damaged: Option<DataFile>,
     /// A file of the member's data that does not belong to its user, which etcd therefore may not be able to use.
     pub not_owned: Option<String>,
+    /// A folder above the data of an adopted member that the user of our unit may not enter.
+    pub closed_parent: Option<String>,
     /// The free space, by path of the inventory.
     pub space: BTreeMap<String, Space>,
     /// Paths of the inventory that are not writable.

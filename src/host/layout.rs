@@ -85,7 +85,12 @@ impl HostLayout {
     /// The name of the transient units that roll a change back, `.timer` and `.service`.
     #[must_use]
     pub fn timer(&self) -> String {
-        format!("{}-rollback", self.unit.trim_end_matches(".service"))
+        format!("{}-rollback", self.stem())
+    }
+
+    /// The beginning of the names of the other units. With an `@`, they would be instances of the member's template.
+    fn stem(&self) -> String {
+        self.unit.trim_end_matches(".service").replace('@', "-at-")
     }
 
     /// The link to the active generation.
@@ -128,7 +133,7 @@ impl HostLayout {
     /// The name of the units that take backups, `.timer` and `.service`. Many hosts have an `etcd-backup` of their own.
     #[must_use]
     pub fn backup_unit(&self) -> String {
-        format!("{}-ha-backup", self.unit.trim_end_matches(".service"))
+        format!("{}-ha-backup", self.stem())
     }
 
     /// The file that allows a member's first start.

@@ -168,6 +168,7 @@ impl HostFacts {
                 "backup" => facts.backup_timer.get_or_insert_default().read(value),
                 "without-wal" => facts.without_wal = true,
                 "without-database" => facts.without_database = true,
+                "closed" => facts.closed_parent = Some(value.to_owned()),
                 "not-owned" => facts.not_owned = Some(value.to_owned()),
                 "space-of" => layout.push(value.to_owned()),
                 "space" => {

@@ -86,10 +86,9 @@ END
     yes*HA_GENERATION=*) ;;
     yes*)
       # The main process may be a script, or belong to no unit. etcd has its database open.
-      for file in /proc/[0-9]*/comm; do
-        { read -r line <"$file"; } 2>/dev/null || continue
+      for process in /proc/[0-9]*; do
+        { read -r line <"$process/comm"; } 2>/dev/null || continue
         case $line in *etcd*) ;; *) continue;; esac
-        process=${file%/comm}
         for file in "$process"/fd/*; do
           if [ "$file" -ef "$DATA/member/snap/db" ] && ! grep -qa HA_GENERATION= "$process/environ"; then
             (started "${process#/proc/}") 2>/dev/null || :
@@ -202,6 +201,16 @@ find "$@" ! -type l ! -user "$ACCOUNT" \( -type d -o -links 1 \) -print -quit 2>
   # Only the first line: etcd could put more of them into a name.
   if IFS= read -r line; then v not-owned "$line"; fi
 }
+# A folder above the data of an adopted member that our user could not pass.
+for folder in ${ADOPTED:+"$DATA" "${WAL%/*}"}; do
+  while folder=${folder%/*} && [ -n "$folder" ]; do
+    case $folder/ in "$DATA"/*) continue;; esac
+    case $(stat -L -c '%A %U %G' "$folder" 2>/dev/null) in
+      ''|?????????[xt]*|*" $ACCOUNT "*|??????[xs]*" $ACCOUNT") ;;
+      *) v closed "$folder";;
+    esac
+  done
+done
 wal=
 for entry in "$WAL"/*.wal; do if [ -f "$entry" ]; then wal=$entry; fi; done
 if [ -z "$wal" ] && [ -e "$DATA/member" ]; then v without-wal yes; fi

@@ -7,12 +7,15 @@ use super::request::{Data, Intent, TakeOver};
 use super::restore::{pass_for, refused};
 use crate::cluster::restore::{Action, Restore};
 use crate::cluster::{Cluster, member_version};
+use crate::diagnosis::certificates::expired_source;
 use crate::diagnosis::survivors::survivors;
-use crate::host::{HostFacts, HostLayout};
+use crate::host::{HostFacts, HostLayout, USER};
 use crate::inventory::Host;
 use crate::playbook::Playbook;
+use common::words::quoted;
 use etcd::version;
 use semver::Version;
+use time::OffsetDateTime;
 
 const OUTAGE: &str = "This stops all members until their data is moved.";
 
@@ -50,7 +53,15 @@ impl Decision<'_> {
                     self.remarks
                         .push(Remark::Note(format!("This is the plan of `etcd-ha deploy -i {file} --take-over`.\n")));
                 }
-                found.into_iter().try_for_each(|(host, facts)| require_replaceable(host, facts))
+                let is_rolling = *take_over != TakeOver::WithOutage
+                    || !found.iter().any(|(host, facts)| self.is_too_old(host, facts));
+                if is_rolling && self.cluster.members.as_ref().is_some_and(|members| members.voters() == 2) {
+                    let hint = "add a third member with what set them up, or remove one, and adopt the cluster again";
+                    return Err(refused("a takeover restarts the members, and two members cannot spare one", hint));
+                }
+                found
+                    .into_iter()
+                    .try_for_each(|(host, facts)| require_replaceable(host, facts, self.cluster.local.begun))
             }
             _ => Err(refused(
                 format!("etcd-ha has not taken over the members on {}", names.join(", ")),
@@ -59,6 +70,11 @@ impl Decision<'_> {
                 ),
             )),
         }
+    }
+
+    fn is_too_old(&self, host: &Host, facts: &HostFacts) -> bool {
+        member_version(&host.name, self.cluster.members.as_deref(), Some(facts))
+            .is_some_and(|runs| needs_outage(&runs.version))
     }
 
     /// The passes that move the data of 3.1 or 3.2 into new members: all stop, and the newest log is restored. `None` for other versions.
@@ -146,7 +162,7 @@ impl Decision<'_> {
 }
 
 /// Fails unless our unit can take the place of the member's, and the host can bring that back.
-fn require_replaceable(host: &Host, facts: &HostFacts) -> Result<(), Halt> {
+fn require_replaceable(host: &Host, facts: &HostFacts, now: OffsetDateTime) -> Result<(), Halt> {
     let (layout, name) = (HostLayout::of(host), &host.name);
     if !facts.runs_as_found() && facts.active.is_none() {
         let hint = format!(
@@ -155,8 +171,26 @@ fn require_replaceable(host: &Host, facts: &HostFacts) -> Result<(), Halt> {
         );
         return Err(refused(format!("the member on `{name}` does not run"), hint));
     }
-    let (own, of_unit) = (format!("{}.d/", layout.unit_file()), format!("/{}.d/", layout.unit));
-    match facts.unit.drop_ins.split(' ').find(|path| path.contains(&of_unit) && !path.starts_with(&own)) {
+    if let Some(path) = expired_source(host, facts, now) {
+        let hint = "the members live on their open connections, so restart none. Take a backup, and renew it first; a CA that is \
+                    signed again with its key keeps all other certificates valid";
+        return Err(refused(format!("`{path}` on `{name}` has expired, so its member could not join again"), hint));
+    }
+    if let Some(folder) = &facts.closed_parent {
+        return Err(refused(
+            format!(
+                "the user `{USER}` could not reach the data on `{name}`, since it may not enter {}",
+                quoted(folder)
+            ),
+            format!("`etcd-ha exec {name} -- chmod o+x {}` lets others pass, but not list it", ssh::quote(folder)),
+        ));
+    }
+    let own = format!("{}.d/", layout.unit_file());
+    let template = host.service.split_once('@').map(|(stem, _)| format!("/{stem}@.service.d/"));
+    let is_of_unit = |path: &str| {
+        path.contains(&format!("/{}.d/", layout.unit)) || template.as_ref().is_some_and(|folder| path.contains(folder))
+    };
+    match facts.unit.drop_ins.split(' ').find(|path| is_of_unit(path) && !path.starts_with(&own)) {
         Some(path) => Err(refused(
             format!("the drop-in `{path}` on `{name}` would change our unit, too"),
             format!(

@@ -1,5 +1,6 @@
 //! The decisions of all tasks, as tables of scenes with the exact messages.
 
+pub(crate) mod adopted;
 mod attacker;
 mod controller;
 mod general;
@@ -88,6 +89,7 @@ fn said(decision: Result<Decision, TaskError>) -> Want {
 
 fn all() -> Vec<Case> {
     [
+        adopted::cases(),
         preflight::cases(),
         occupied::cases(),
         staging::cases(),

@@ -58,7 +58,8 @@ pub(super) fn later_package(facts: &HostFacts) -> Option<String> {
 
 /// A package of the distribution that would change the member.
 fn package(host: &Host, facts: &HostFacts) -> Option<Objection> {
-    let package = facts.packages.first().filter(|_| !has_our_unit(facts) && !facts.found)?;
+    let was_taken_over = host.adopted.is_some() && facts.active.is_some();
+    let package = facts.packages.first().filter(|_| !has_our_unit(facts) && !facts.found && !was_taken_over)?;
     let message = format!(
         "its package `{}` also manages etcd: an upgrade of it could restart the member, and its removal delete `{}` or the \
          user `{USER}`",

@@ -1,0 +1,71 @@
+//! The decisions of tasks about members that others have set up.
+
+use super::scene::{CLUSTER, Scene, stop};
+use super::{Case, case, changes, fails, nothing};
+use crate::cluster::adopted::recognized;
+use crate::host::{FOUND, HostFacts, Started};
+use crate::inventory::Adopted;
+use std::sync::Arc;
+
+/// Three members of an adopted cluster, whose own units have started them with these flags.
+pub(crate) fn found(flags: &str) -> Scene {
+    let mut scene = Scene::deployed();
+    for host in &mut scene.inventory.hosts {
+        host.adopted = Some(Adopted { cluster_id: CLUSTER, read_only: false });
+        let started = Started { arguments: flags.split(' ').map(str::to_owned).collect(), ..Started::default() };
+        let facts = HostFacts {
+            unit_text: Some("[Service]\n".to_owned()),
+            started: Some(started),
+            not_owned: Some("/var/lib/etcd/member".to_owned()),
+            environment: None,
+            active: None,
+            ..HostFacts::clone(&scene.facts[&host.name])
+        };
+        scene.facts.insert(host.name.clone(), Arc::new(recognized(host, facts)));
+    }
+    scene
+}
+
+pub(super) fn cases() -> Vec<Case> {
+    let running = || found("--name=a");
+    let kept = || running().facts(|facts| facts.active = Some(FOUND.to_owned()));
+    let ready_to_move =
+        kept().facts(stop).facts(|facts| (facts.unit.enabled, facts.not_owned) = ("disabled".into(), None));
+    let keep = || changes(["take the member over, and keep its unit and program for a rollback"]);
+    let halt = || changes(["stop etcd: clients cannot read or write from here on"]);
+    let plain_before = Scene::deployed().facts(|facts| {
+        facts.previous_has_plain_peers = true;
+        facts.previous = Some("0-0".to_owned());
+        facts.generations.insert("0-0".to_owned(), facts.generation().unwrap().clone());
+    });
+    vec![
+        case("keep_found", "it runs as found", running(), keep()),
+        case("keep_found", "its unit may have changed since", kept(), keep()),
+        case("keep_found", "it was kept and stopped", kept().facts(stop), nothing()),
+        case("keep_found", "it is ours", Scene::deployed(), nothing()),
+        case("stop_found", "it runs", running(), halt()),
+        case("stop_found", "a reboot would start it", kept().facts(stop), halt()),
+        case("stop_found", "it is stopped for good", ready_to_move, nothing()),
+        case("stop_found", "it is ours", Scene::deployed(), nothing()),
+        case("prepare_host", "the old process needs its data", running(), nothing()),
+        case("restart", "it runs as found", running().rolling(), nothing()),
+        case("activate", "it is not its turn", running(), nothing()),
+        case("start", "it is down", running().facts(stop), fails("its member is down, and is not taken over")),
+        case(
+            "activate_previous",
+            "its peers have moved to TLS",
+            plain_before,
+            fails("before the last change it served peers without TLS, and the other members call it with TLS now"),
+        ),
+    ]
+}
+
+#[test]
+fn only_data_of_the_adopted_cluster_is_recognized() {
+    let mut scene = found("--name=a");
+    let (host, facts) = (&mut scene.inventory.hosts[0], &scene.facts["node01"]);
+    assert!(facts.found && facts.runs_as_found());
+    host.adopted = Some(Adopted { cluster_id: etcd::identity::ClusterId(1), read_only: false });
+    let other = recognized(host, HostFacts { found: false, process: None, ..HostFacts::clone(facts) });
+    assert!(!other.found && !other.runs_as_found() && other.started.is_none());
+}
