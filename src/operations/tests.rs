@@ -1,5 +1,6 @@
 //! The passes of each intent, as tables.
 
+mod adopted;
 mod repairs;
 mod restores;
 

@@ -9,7 +9,7 @@ use super::restore::refused;
 use crate::desired::served::{present_options, served};
 use crate::desired::stopovers::at_version;
 use crate::fleet::TaskError;
-use crate::inventory::{Host, Inventory, PeerScheme, Tls};
+use crate::inventory::{ClientSchemes, Host, Inventory, PeerScheme, Tls};
 use crate::playbook::Playbook;
 use etcd::version;
 use semver::Version;
@@ -32,6 +32,13 @@ fn obstacle(now: &Tls, desired: &Tls) -> Option<(&'static str, &'static str)> {
             Some(("has another protocol for peers", "`tls.peers` can only change from `http` to `https`: set it back"))
         }
     }
+}
+
+/// The first release that serves both protocols on one port reliably, if `version` is before it.
+/// Earlier ones may, in a race at their start, hand the gRPC connections without TLS to the server with TLS.
+fn first_with_both(version: &Version) -> Option<Version> {
+    let fixed = [Version::new(3, 4, 25), Version::new(3, 5, 8)];
+    fixed.into_iter().find(|fixed| fixed.minor == version.minor && version < fixed)
 }
 
 impl Decision<'_> {
@@ -66,8 +73,18 @@ impl Decision<'_> {
                 hint,
             ));
         }
+        let version = self.present_version();
+        if desired.hosts.iter().any(|host| host.tls.clients == ClientSchemes::Both)
+            && !members().any(|(_, now)| now.clients == ClientSchemes::Both)
+            && let Some(fixed) = first_with_both(&version)
+        {
+            return Err(refused(
+                format!("with `clients: both`, etcd {version} may stop answering clients without TLS"),
+                format!("leave `tls` as it was, and upgrade to etcd {fixed} or later first"),
+            ));
+        }
         let with_tls = |tls: &dyn Fn(&Host, &Tls) -> Tls| -> Result<_, Halt> {
-            let (inventory, warnings) = at_version(desired, &self.present_version()).map_err(TaskError::from)?;
+            let (inventory, warnings) = at_version(desired, &version).map_err(TaskError::from)?;
             let mut inventory = Inventory::clone(&inventory);
             for (host, now) in inventory.hosts.iter_mut().zip(&present) {
                 // A new member has to speak like the others.
