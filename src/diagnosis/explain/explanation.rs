@@ -1,5 +1,6 @@
 //! Combines the findings about hosts with those about the cluster.
 
+use super::adopted::without_refused;
 use super::finding::{Explanation, Finding};
 use super::member::{Diagnosis, diagnose, unexplained};
 use super::view::ClusterView;
@@ -52,6 +53,7 @@ pub fn explain(view: &ClusterView) -> Explanation {
     findings.extend(clients::findings(view));
     let notices = notices::findings(view, &findings);
     findings.extend(notices);
+    let mut findings: Vec<Finding> = findings.into_iter().map(|finding| without_refused(view, finding)).collect();
     findings.sort_by_key(|finding| finding.severity);
     let summary = cluster::summary(view, findings.is_empty());
     if !findings.is_empty() {
@@ -64,7 +66,7 @@ impl Explanation {
     /// The same with one more finding, if there is one.
     #[must_use]
     pub fn with(mut self, finding: Option<Finding>, view: &ClusterView) -> Self {
-        self.findings.extend(finding);
+        self.findings.extend(finding.map(|finding| without_refused(view, finding)));
         Self { summary: cluster::summary(view, self.findings.is_empty()), ..self }
     }
 }

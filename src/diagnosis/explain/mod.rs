@@ -4,6 +4,7 @@
 //! consequences of other faults, and adds the findings about the whole cluster. Commands that repair a member are those of
 //! `repair`.
 
+mod adopted;
 mod certificates;
 mod clients;
 mod cluster;

@@ -54,7 +54,7 @@ fn little_space(view: &ClusterView, host: &Host, found: &HostView) -> Option<Fin
 fn not_enabled(view: &ClusterView, found: &HostView) -> Option<Finding> {
     let unit = &found.facts.unit;
     let notice = Finding::notice("not-enabled", "etcd runs, but a reboot would not start it");
-    (unit.ready() && unit.enabled != "enabled")
+    (unit.ready() && !matches!(unit.enabled.as_str(), "enabled" | ""))
         .then(|| notice.because([format!("the unit is {}", unit.enabled)]).next([view.repair()]))
 }
 

@@ -130,3 +130,16 @@ fn a_closed_port_is_not_the_cause_of_a_crash() {
     assert_eq!(kinds(&explanation), [("node03", "unknown")]);
     assert!(text(&explanation).contains("there is no journal of it"), "{}", text(&explanation));
 }
+
+#[test]
+fn no_advice_is_a_command_that_adopted_members_refuse() {
+    for (is_found, command) in
+        [(false, "etcd-ha repair -i prod.yaml"), (true, "etcd-ha deploy -i prod.yaml --take-over")]
+    {
+        let mut disabled = runs();
+        let facts = Arc::make_mut(&mut disabled.facts);
+        (facts.found, facts.unit.enabled) = (is_found, "disabled".to_owned());
+        let said = text(&explain(&view(&[Leads, Follows, Follows], vec![Ok(runs()), Ok(runs()), Ok(disabled)])));
+        assert!(said.contains(command) && said.matches("etcd-ha ").count() == 1, "{said}");
+    }
+}
