@@ -41,6 +41,10 @@ impl Inventory {
     pub fn parse(path: &Path, text: &str) -> Result<Self, DocumentError> {
         // Without a version, the settings may be those of a cluster that runs another minor version than the default.
         Self::parse_for(path, text, &version::recommended()).or_else(|error| {
+            // The error shows the lines around each problem.
+            let error = hide_passwords(text)
+                .and_then(|text| Self::parse_for(path, &text, &version::recommended()).err())
+                .unwrap_or(error);
             let mut others = version::all_series().iter().rev().map(|series| &series.newest);
             others.find_map(|version| Self::parse_for(path, text, version).ok()).ok_or_else(|| {
                 mistaken(path, text.trim_start_matches('\u{feff}'))
@@ -66,4 +70,16 @@ impl Inventory {
             Self { source, ..check(path, written, default, &span, problems) }
         })
     }
+}
+
+/// The text without the values of `password`, which has to name a source instead. `None` if it has no such value.
+fn hide_passwords(text: &str) -> Option<String> {
+    let hide = |line: &str| {
+        let (before, value) = line.split_once("password: ").filter(|(before, _)| !before.contains('#'))?;
+        let closing = "}".repeat(before.matches('{').count().saturating_sub(before.matches('}').count()));
+        let is_plain = !value.trim().is_empty() && !value.trim_start().starts_with(['{', '#']);
+        is_plain.then(|| format!("{before}password: HIDDEN{closing}"))
+    };
+    let lines = text.lines().map(|line| hide(line).unwrap_or_else(|| line.to_owned()) + "\n");
+    text.lines().any(|line| hide(line).is_some()).then(|| lines.collect())
 }
