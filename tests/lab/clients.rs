@@ -26,7 +26,7 @@ pub fn write(site: &Site, host: usize, path: &str, text: &str, owner: &str) {
 }
 
 /// Patroni's whole configuration, with this section for etcd.
-fn patroni(site: &Site, host: usize, section: &str) -> String {
+pub fn patroni(site: &Site, host: usize, section: &str) -> String {
     let address = site.lab.address(host);
     format!(
         "scope: main
@@ -49,6 +49,23 @@ postgresql:
     )
 }
 
+/// Starts Patroni with this section for etcd, and waits for PostgreSQL.
+pub fn start_patroni(site: &Site, host: usize, section: &str) {
+    write(site, host, "/etc/patroni/config.yml", &patroni(site, host, section), "postgres");
+    site.lab.read(&node(host), "systemctl start patroni");
+    let up = || site.lab.exec(&node(host), "psql -U postgres -h /tmp -c 'select 1'").status.success();
+    eventually("PostgreSQL runs", Duration::from_secs(90), up);
+}
+
+/// Has a client on node01, the primary, insert rows all the time.
+pub fn start_inserts(site: &Site) {
+    eventually("it is the primary", Duration::from_secs(30), || sql(site, "select pg_is_in_recovery()") == "f");
+    sql(site, "create table rows (at timestamptz)");
+    let insert = "PGCONNECT_TIMEOUT=2 psql -U postgres -h /tmp -qc 'insert into rows values (now())'";
+    write(site, 1, "/srv/insert", &format!("while :; do {insert} 2>>/tmp/failed; sleep 0.3; done"), "root");
+    site.lab.read("node01", ": >/tmp/failed; systemd-run --quiet --unit=insert sh /srv/insert");
+}
+
 /// Runs a statement on the primary.
 fn sql(site: &Site, statement: &str) -> String {
     site.lab.read("node01", &format!("psql -U postgres -h /tmp -qAtc \"{statement}\""))
@@ -56,7 +73,7 @@ fn sql(site: &Site, statement: &str) -> String {
 
 /// Checks that PostgreSQL on node01 accepted every insert and was never demoted.
 #[track_caller]
-fn assert_undisturbed(site: &Site) {
+pub fn assert_undisturbed(site: &Site) {
     let before = sql(site, "select count(*) from rows");
     eventually("rows are written", Duration::from_secs(10), || sql(site, "select count(*) from rows") != before);
     let failed = site.lab.read("node01", "cat /tmp/failed");
@@ -75,16 +92,10 @@ pub fn patroni_keeps_its_primary_while_authentication_is_enabled() {
     let section = site.run("connect patroni").exits(0).stdout;
     for host in [1, 2] {
         copy_files(&site, host, &section, "postgres");
-        write(&site, host, "/etc/patroni/config.yml", &patroni(&site, host, &section), "postgres");
-        site.lab.read(&node(host), "systemctl start patroni");
-        let up = || site.lab.exec(&node(host), "psql -U postgres -h /tmp -c 'select 1'").status.success();
-        eventually("PostgreSQL runs", Duration::from_secs(90), up);
+        start_patroni(&site, host, &section);
     }
-    eventually("it is the primary", Duration::from_secs(30), || sql(&site, "select pg_is_in_recovery()") == "f");
-    sql(&site, "create table rows (at timestamptz)");
-    let insert = "PGCONNECT_TIMEOUT=2 psql -U postgres -h /tmp -qc 'insert into rows values (now())'";
-    write(&site, 1, "/srv/insert", &format!("while :; do {insert} 2>>/tmp/failed; sleep 0.3; done"), "root");
-    site.lab.read("node01", ": >/tmp/failed; systemd-run --quiet --unit=insert sh /srv/insert");
+    start_inserts(&site);
+
     for _ in 0..3 {
         site.run("restart").exits(0);
     }

@@ -10,6 +10,7 @@
     reason = "a failed test panics, and tests print details to stderr"
 )]
 
+mod adoption;
 mod authentication;
 mod backups;
 mod broken;
@@ -104,6 +105,13 @@ fn main() -> ExitCode {
         soak::a_killed_restore_undo_or_recovery_loses_only_what_it_must,
         repair::what_repair_says_leads_to_a_healthy_cluster,
         repair::repair_leaves_the_pending_changes_of_the_inventory_to_deploy,
+        adoption::a_hand_made_cluster_is_taken_over,
+        adoption::a_kubespray_cluster_is_taken_over_with_its_ca_and_grows,
+        adoption::a_configuration_file_with_a_password_is_taken_over,
+        adoption::etcd_3_1_moves_to_the_newest_version_and_back,
+        adoption::etcd_3_3_is_taken_over_into_3_4_with_its_v2_keys,
+        adoption::private_instances_of_a_template_are_taken_over,
+        adoption::a_static_pod_of_kubeadm_is_adopted_for_reading,
         unlike::a_cluster_of_unlike_hosts_goes_through_its_whole_life,
         backups::a_backup_is_proven_and_a_bad_one_is_refused,
         retention::the_last_good_backup_outlives_damage_wipes_and_wrong_keys,
@@ -233,6 +241,7 @@ fn main() -> ExitCode {
         quiet::no_write_fails_in_a_rolling_change_or_an_upgrade,
         quiet::no_write_fails_in_a_replacement_and_silent_hosts_cost_only_a_timeout,
         quiet::restarts_cause_no_malformed_answer_at_the_http_gateway,
+        quiet::patroni_keeps_its_primary_through_a_takeover_and_the_move_to_tls,
         quiet::a_power_cut_loses_nothing_that_a_run_has_reported,
         quiet::keys_and_passwords_are_only_in_their_own_files,
     ];

@@ -183,3 +183,8 @@ pub fn restarts_cause_no_malformed_answer_at_the_http_gateway() {
     let version = written.lines().find_map(|line| line.strip_prefix("\"Version\" : ")).unwrap();
     assert!(version.parse::<u32>().unwrap() > 100, "{written}");
 }
+
+/// Patroni demotes its primary if a member that stops waits long for a CPU.
+pub fn patroni_keeps_its_primary_through_a_takeover_and_the_move_to_tls() {
+    crate::adoption::debian_s_package_is_taken_over_and_moves_to_tls_under_patroni();
+}

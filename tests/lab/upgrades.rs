@@ -60,6 +60,10 @@ fn repack(site: &Site, version: &str) -> String {
     site.path("repacked").display().to_string()
 }
 
+pub fn newest_at_hand() -> String {
+    newest_releases(&Version::new(3, 0, 0)).pop().unwrap().to_string()
+}
+
 /// The newest release of each minor version that this machine has, if it is later than `old`.
 fn newest_releases(old: &Version) -> Vec<Version> {
     let folders = fs::read_dir(releases()).unwrap().filter_map(|entry| entry.ok()?.file_name().into_string().ok());
