@@ -35,7 +35,7 @@ pub(super) struct Deploy {
     /// Replace the units of an adopted cluster with ours, with one restart per member.
     #[arg(long)]
     take_over: bool,
-    /// Allow all members to stop, which the upgrade of an adopted cluster from etcd 3.1 or 3.2 needs.
+    /// Allow all members to stop, which the upgrade of an adopted cluster from etcd 3.1 or 3.2 needs. Includes `--take-over`.
     #[arg(long, conflicts_with = "limit", help_heading = "Version changes", hide_short_help = true)]
     allow_outage: bool,
     /// Do not ask before members restart or leave. Without a terminal, this is the default.

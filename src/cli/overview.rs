@@ -5,16 +5,14 @@ use etcd_ha::report::{Style, pad};
 use std::fmt::Write as _;
 
 /// The subcommands that are described, in groups.
-const LEADING: [(&str, &[&str]); 2] = [
-    ("Get started", &["init", "adopt", "check", "deploy"]),
-    ("Every day", &["status", "explain", "upgrade", "connect"]),
-];
+const LEADING: [(&str, &[&str]); 2] =
+    [("Get started", &["init", "adopt", "deploy"]), ("Every day", &["status", "explain", "upgrade", "connect"])];
 
 /// The subcommands that are only named, in groups.
 const MORE: [(&str, &[&str]); 4] = [
     ("data", &["backup", "restore", "recover", "maintain"]),
     ("members", &["repair", "replace", "remove", "restart", "reboot", "stop", "start", "rollback", "drill", "destroy"]),
-    ("look", &["plan", "health", "usage", "logs", "history", "certs"]),
+    ("look", &["check", "plan", "health", "usage", "logs", "history", "certs"]),
     ("tools", &["etcdctl", "exec", "playbook", "ssh", "help"]),
 ];
 
