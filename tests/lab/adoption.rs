@@ -139,7 +139,9 @@ fn assert_readable(site: &Site) {
 #[track_caller]
 fn assert_usable(site: &Site) {
     site.run("status").exits(0).says(&["healthy"]);
-    site.run("logs -n 3").exits(0).says(&[" node01 "]);
+    let text = inventory(site);
+    let first = text.lines().find_map(|line| line.strip_prefix("  - name: ")).unwrap();
+    site.run("logs -n 3").exits(0).says(&[&format!(" {first} ")]);
     site.run_with("etcdctl -i lab.yaml put adopted yes").exits(0);
     assert_eq!(site.lab.read("node01", "/root/ctl get adopted --print-value-only"), "yes");
     site.run("backup").exits(0);
