@@ -291,6 +291,7 @@ async fn listen(fleet: &Fleet, host: &Host, port: u16) -> (PortState, Option<Hel
         // The member does not use the new address yet.
         _ if moves => {}
         unit if unit.ready() => return (PortState::Open, None),
+        unit if unit.is_stopping() => return (PortState::Restarting, None),
         // It waits for the others.
         unit if unit.runs() && !unit.keeps_crashing() && facts.listening.contains(&port) => {
             return (PortState::Open, None);

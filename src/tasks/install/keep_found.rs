@@ -59,7 +59,9 @@ impl HostTask for KeepFound {
     /// The old unit may have changed since an earlier run.
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         node.desired()?;
-        let is_due = node.facts.found && (node.facts.runs_as_found() || node.facts.active.as_deref() != Some(FOUND));
+        // A process that is ending cannot be read.
+        let lasts = node.facts.runs_as_found() && !node.facts.unit.is_stopping();
+        let is_due = node.facts.found && (lasts || node.facts.active.as_deref() != Some(FOUND));
         Ok(if is_due { Decision::one(Change::Stage, SUMMARY) } else { Decision::Nothing })
     }
 

@@ -42,6 +42,12 @@ pub(super) fn cases() -> Vec<Case> {
         case("keep_found", "it runs as found", running(), keep()),
         case("keep_found", "its unit may have changed since", kept(), keep()),
         case("keep_found", "it was kept and stopped", kept().facts(stop), nothing()),
+        case(
+            "keep_found",
+            "it was kept and stops",
+            kept().facts(|facts| facts.unit.active = "deactivating".into()),
+            nothing(),
+        ),
         case("keep_found", "it is ours", Scene::deployed(), nothing()),
         case("stop_found", "it runs", running(), halt()),
         case("stop_found", "a reboot would start it", kept().facts(stop), halt()),
