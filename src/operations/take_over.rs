@@ -53,8 +53,7 @@ impl Decision<'_> {
                     self.remarks
                         .push(Remark::Note(format!("This is the plan of `etcd-ha deploy -i {file} --take-over`.\n")));
                 }
-                let is_rolling = *take_over != TakeOver::WithOutage
-                    || !found.iter().any(|(host, facts)| self.is_too_old(host, facts));
+                let is_rolling = *take_over != TakeOver::WithOutage || self.too_old().is_none();
                 if is_rolling && self.cluster.members.as_ref().is_some_and(|members| members.voters() == 2) {
                     let hint = "add a third member with what set them up, or remove one, and adopt the cluster again";
                     return Err(refused("a takeover restarts the members, and two members cannot spare one", hint));
@@ -72,9 +71,12 @@ impl Decision<'_> {
         }
     }
 
-    fn is_too_old(&self, host: &Host, facts: &HostFacts) -> bool {
-        member_version(&host.name, self.cluster.members.as_deref(), Some(facts))
-            .is_some_and(|runs| needs_outage(&runs.version))
+    /// The version of a member that cannot be taken over without an outage, if there is one.
+    fn too_old(&self) -> Option<Version> {
+        let runs = |(host, facts): (&Host, &HostFacts)| {
+            member_version(&host.name, self.cluster.members.as_deref(), Some(facts))
+        };
+        found(self.cluster).into_iter().filter_map(runs).map(|runs| runs.version).find(needs_outage)
     }
 
     /// The passes that move the data of 3.1 or 3.2 into new members: all stop, and the newest log is restored. `None` for other versions.
@@ -92,11 +94,7 @@ impl Decision<'_> {
         {
             return then_deploy(Restore::of(Action::Restore, last.record.clone()));
         }
-        let found = found(cluster);
-        let versions = found
-            .iter()
-            .filter_map(|(host, facts)| member_version(&host.name, cluster.members.as_deref(), Some(facts)));
-        let Some(old) = versions.map(|runs| runs.version).find(needs_outage) else {
+        let Some(old) = self.too_old() else {
             if version::is_old(&inventory.version) {
                 let hint = format!("set `etcd.version` to {} or later", version::oldest());
                 return Err(refused(format!("etcd-ha does not install etcd {}", inventory.version), hint));
@@ -104,6 +102,7 @@ impl Decision<'_> {
             return Ok(None);
         };
         self.require_outage(&old, allowed)?;
+        let found = found(cluster);
         let is_stopped = |(_, facts): &(&Host, &HostFacts)| facts.unit.stopped() && facts.not_owned.is_none();
         if !done.contains(&Step::StopOld) && !found.iter().all(is_stopped) {
             let pass = Pass::new(Step::StopOld, Playbook::built_in("stop-old")?, inventory);
