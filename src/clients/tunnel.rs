@@ -1,5 +1,6 @@
 //! Forwards local connections to the members through SSH.
 
+use crate::desired::config::LOOPBACK;
 use crate::inventory::Host;
 use crate::tools::Hosts;
 use common::error;
@@ -84,7 +85,7 @@ impl Forward {
 
     async fn open(&self) -> Result<ssh::Tunnel, SshError> {
         let host = &self.host;
-        let address = if host.is_private() { "127.0.0.1" } else { &host.address };
+        let address = if host.is_private() { LOOPBACK } else { &host.address };
         match self.session().await?.reach(address, host.client_port).await {
             // The connection can break without notice. A second attempt makes a new one.
             Err(SshError { kind: ErrorKind::ConnectionLost(_), .. }) => {

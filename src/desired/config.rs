@@ -22,7 +22,8 @@ pub const TOKEN: &str = "ETCD_INITIAL_CLUSTER_TOKEN";
 pub const PREFIX: &str = "ETCD_";
 /// The prefix of the variables for a member's first start. etcd ignores them once it has data.
 const FIRST_START: &str = "ETCD_INITIAL_CLUSTER";
-const LOOPBACK: &str = "127.0.0.1";
+/// The address at which a host reaches itself.
+pub const LOOPBACK: &str = "127.0.0.1";
 /// The line of an environment file before the options that the user has set.
 const SETTINGS: &str = "# From the inventory's settings.\n";
 

@@ -2,6 +2,7 @@
 
 use super::process::Process;
 use crate::cluster::adopted::options_of;
+use crate::desired::config::LOOPBACK;
 use crate::desired::served::{is_local, is_on, served, urls};
 use crate::inventory::{CertificateFiles, PeerScheme, Tls, is_unit_line};
 use crate::report::one_line;
@@ -10,8 +11,6 @@ use etcd::options::{Options, resolve};
 use semver::Version;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-
-const LOOPBACK: &str = "127.0.0.1";
 
 /// The options that name certificates and keys.
 pub const FILE_OPTIONS: [&str; 6] =
