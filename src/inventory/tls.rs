@@ -34,7 +34,7 @@ pub enum ClientSchemes {
 pub enum PeerScheme {
     #[default]
     Https,
-    /// TLS with certificates that etcd makes itself, and that nobody verifies.
+    /// TLS with certificates that etcd makes itself, which are not verified.
     Auto,
     Http,
 }

@@ -240,7 +240,7 @@ pub fn etcd_3_1_moves_to_the_newest_version_and_back() {
         v2(&site, words);
     }
     let keys = "2 v2 keys (/old/a, /old/bcd)";
-    adopt(&site, "").says(&[keys, "another value is in force", "peers need no certificate", "--allow-outage"]);
+    adopt(&site, "").says(&[keys, "another value takes precedence", "peers need no certificate", "--allow-outage"]);
     site.run("explain").exits(3).says(&["accepts clients without a certificate", "--take-over"]);
     assert_usable(&site);
     site.run("backup").exits(0).says(&[&format!("the backup lacks {keys}")]);

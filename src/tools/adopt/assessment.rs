@@ -71,24 +71,27 @@ fn risks_of(member: &Member, runs: &Version, has_users: bool, now: OffsetDateTim
     let risks = [
         (
             tls.serves_http() && !has_users && !is_private,
-            "clients need no TLS: whoever reaches the port can read and write all keys",
+            "clients need no TLS: anyone who can reach the port can read and write all keys",
         ),
         (
             tls.serves_http() && has_users && !is_private,
             "clients need no TLS, so passwords and data can be read on the network",
         ),
-        (is_open && !has_users, "clients need no certificate: whoever reaches the port can read and write all keys"),
+        (
+            is_open && !has_users,
+            "clients need no certificate: anyone who can reach the port can read and write all keys",
+        ),
         (
             (member.has_local_plaintext() || (is_private && tls.serves_http())) && !has_users,
             "every user of a host can read and write all keys at http://127.0.0.1",
         ),
         (
             tls.peers == PeerScheme::Http && !member.is_private("listen-peer-urls"),
-            "peers use no TLS: whoever reaches their port can change the data",
+            "peers use no TLS: anyone who can reach their port can change the data",
         ),
         (
             tls.peers == PeerScheme::Https && version::is_old(runs) && !is_on(options, "peer-client-cert-auth"),
-            "peers need no certificate: whoever reaches their port can change the data",
+            "peers need no certificate: anyone who can reach their port can change the data",
         ),
         (tls.peers == PeerScheme::Auto, "peers do not verify each other (`peer-auto-tls`)"),
         (is_on(options, "force-new-cluster"), "`force-new-cluster` is set: its next start removes all other members"),
@@ -165,7 +168,8 @@ pub fn changes(members: &[Member], inventory: &Inventory, facts: &[&HostFacts], 
         changes.extend(values.first().map(|first| format!("set `{name}`: {first}{others}")));
     }
     let dropped = members.iter().flat_map(|member| {
-        let overridden = member.overridden.iter().map(|name| (name.clone(), "another value is in force".to_owned()));
+        let overridden =
+            member.overridden.iter().map(|name| (name.clone(), "another value takes precedence".to_owned()));
         member.settings(&inventory.version).dropped.into_iter().chain(member.unit_lines().dropped).chain(overridden)
     });
     let by_reason = grouped(dropped.map(|(name, reason)| (reason, format!("`{name}`"))));
