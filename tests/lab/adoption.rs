@@ -431,7 +431,8 @@ pub fn a_configuration_file_with_a_password_is_taken_over() {
         .never_says(&[password.trim()]);
     assert!(!inventory(&site).contains(password.trim()));
     assert_readable(&site);
-    site.lab.read("node02", "chmod 700 /data");
+    // The old member's user must keep its access: etcd ends if it cannot list its files, which it does every 30 s.
+    site.lab.read("node02", "chgrp dcs /data; chmod 710 /data");
     site.run("deploy --take-over").exits(4).says(&["may not enter `/data`", "node02 -- chmod o+x /data"]);
     site.lab.read("node02", "chmod o+x /data");
     start_writer(&site);
