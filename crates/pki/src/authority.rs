@@ -133,12 +133,12 @@ pub(super) fn belongs_to(key: &KeyPair, certificate: &X509Certificate<'_>) -> bo
 }
 
 /// Whether the certificate is that of a root: it names itself as its issuer.
-fn names_itself(certificate: &X509Certificate<'_>) -> bool {
+pub(super) fn names_itself(certificate: &X509Certificate<'_>) -> bool {
     certificate.subject().as_raw() == certificate.issuer().as_raw()
 }
 
 /// Whether `certificate` names `issuer` and has its signature. Verifiers compare the names byte by byte.
-fn is_signed_by(certificate: &X509Certificate<'_>, issuer: &X509Certificate<'_>) -> bool {
+pub(super) fn is_signed_by(certificate: &X509Certificate<'_>, issuer: &X509Certificate<'_>) -> bool {
     certificate.issuer().as_raw() == issuer.subject().as_raw()
         && certificate.verify_signature(Some(issuer.public_key())).is_ok()
 }

@@ -7,6 +7,7 @@ use super::key::{Key, SecretPem};
 use super::key_file::{self, encode};
 use super::passphrase::{Passphrase, PassphraseRequest};
 use super::pem;
+use super::rotation::Stage;
 use super::settings::{CA_CERTIFICATE, CA_KEY, CaFiles, Settings};
 use std::path::Path;
 use time::OffsetDateTime;
@@ -135,6 +136,9 @@ impl CaKey {
     pub fn read(settings: &Settings) -> Result<Self, PkiError> {
         let folder = Folder::open(&settings.dir)?;
         let files = settings.ca_files();
+        if Stage::read(settings)?.is_some() {
+            return Err(PkiError::Rotating);
+        }
         if files.external {
             return Err(PkiError::ExternalCaKey(files.key));
         }

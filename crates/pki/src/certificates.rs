@@ -11,8 +11,11 @@ use super::kind::Kind;
 use super::leaf::{Desired, Leaf, Reason, Renewal, outdated};
 use super::names;
 use super::passphrase::{Passphrase, PassphraseRequest};
+use super::revocation::{Revocations, note_replaced};
+use super::rotation::Rotation;
 use super::settings::{CA_CERTIFICATE, CA_KEY, Member, Settings};
 use super::show::not_after;
+use super::trust::accepted_admin;
 use super::validity::{end_of, format_time, in_seconds, signed};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -64,6 +67,9 @@ pub struct Pki {
     new_ca: Vec<NewFile>,
     new_leaves: Vec<NewFile>,
     passphrase_request: Option<PassphraseRequest>,
+    revocations: Revocations,
+    rotation: Option<Rotation>,
+    members_keep_theirs: bool,
 }
 
 impl Pki {
@@ -82,12 +88,78 @@ impl Pki {
         passphrase: Option<&Passphrase>,
         now: OffsetDateTime,
     ) -> Result<Self, PkiError> {
-        let now = in_seconds(now);
-        let desired = desired(members)?;
+        Self::load(settings, cluster, desired(members, false)?, passphrase, in_seconds(now))
+    }
+
+    /// The same with new certificates for all members.
+    ///
+    /// # Errors
+    /// As [`Pki::load_or_issue`].
+    pub fn renewed(
+        settings: &Settings,
+        cluster: &str,
+        members: &[Member],
+        passphrase: Option<&Passphrase>,
+        now: OffsetDateTime,
+    ) -> Result<Self, PkiError> {
+        Self::load(settings, cluster, desired(members, true)?, passphrase, in_seconds(now))
+    }
+
+    fn load(
+        settings: &Settings,
+        cluster: &str,
+        mut desired: Vec<Desired>,
+        passphrase: Option<&Passphrase>,
+        now: OffsetDateTime,
+    ) -> Result<Self, PkiError> {
         let folder = Folder::open(&settings.dir)?;
-        if settings.is_without_ca_key() {
-            return Self::without_ca_key(folder, now);
+        let rotation = Rotation::read(settings)?;
+        let (issuer, members_keep_theirs) = match &rotation {
+            None => ((!settings.is_without_ca_key()).then(|| settings.clone()), false),
+            Some(rotation) => rotation.issuer_of_members(settings, now)?,
+        };
+        // Until the members switch, the admin certificate is of another CA than theirs.
+        let before_switch = rotation.as_ref().filter(|rotation| !rotation.stage.is_finishing());
+        desired.retain(|desired| before_switch.is_none() || desired.kind != Kind::Admin);
+        let mut pki = match issuer {
+            Some(issuer) => Self::with_ca_key(&issuer, cluster, folder.clone(), desired, passphrase, now)?,
+            None => Self::without_ca_key(folder.clone(), now)?,
+        };
+        if let Some(rotation) = &rotation {
+            (pki.trusted, pki.warnings) = (rotation.trusted(), Vec::new());
         }
+        if before_switch.is_some() {
+            let places = [folder.clone(), Rotation::old_files(&folder)];
+            let admin = places.iter().find_map(|place| accepted_admin(place, &pki.trusted, now));
+            pki.pairs.insert(Kind::Admin, admin.unwrap_or_default());
+        }
+        Ok(Self { revocations: Revocations::read(&folder)?, rotation, members_keep_theirs, ..pki })
+    }
+
+    fn empty(folder: Folder) -> Self {
+        Self {
+            folder,
+            trusted: String::new(),
+            pairs: BTreeMap::new(),
+            changes: Vec::new(),
+            warnings: Vec::new(),
+            new_ca: Vec::new(),
+            new_leaves: Vec::new(),
+            passphrase_request: None,
+            revocations: Revocations::default(),
+            rotation: None,
+            members_keep_theirs: false,
+        }
+    }
+
+    fn with_ca_key(
+        settings: &Settings,
+        cluster: &str,
+        folder: Folder,
+        desired: Vec<Desired>,
+        passphrase: Option<&Passphrase>,
+        now: OffsetDateTime,
+    ) -> Result<Self, PkiError> {
         let exposed = folder.exposed()?;
         let mut changes: Vec<_> = exposed.into_iter().map(|(path, mode)| Change::Restrict { path, mode }).collect();
         let LoadedCa { authority, new_files: new_ca, passphrase_request } =
@@ -100,16 +172,17 @@ impl Pki {
             changes.push(Change::Issue { kind: Kind::Authority, file: folder.file(CA_CERTIFICATE), reason });
         } else if authority.not_after - now < signed(settings.renew_before) {
             let end = format_time(authority.not_after);
-            warnings.push(format!("the CA expires on {end}, and all certificates with it"));
+            warnings.push(format!(
+                "the CA expires on {end}, and all certificates with it; `etcd-ha certs renew --ca` extends it"
+            ));
         }
         for other in &authority.also_trusted {
             warnings.push(format!(
                 "`pki.ca_cert` also has `{other}`: members accept every client with a certificate of it"
             ));
         }
-        let (pairs, new_leaves) = (BTreeMap::new(), Vec::new());
         let trusted = authority.trusted.clone();
-        let mut pki = Self { folder, trusted, pairs, changes, warnings, new_ca, new_leaves, passphrase_request };
+        let mut pki = Self { trusted, changes, warnings, new_ca, passphrase_request, ..Self::empty(folder) };
         pki.load_or_issue_leaves(settings, &authority, desired, now)?;
         Ok(pki)
     }
@@ -131,11 +204,7 @@ impl Pki {
             trusted: read(CA_CERTIFICATE)?.to_string(),
             warnings: ends.map(warning).into_iter().collect(),
             pairs: BTreeMap::from([(Kind::Admin, admin)]),
-            changes: Vec::new(),
-            new_ca: Vec::new(),
-            new_leaves: Vec::new(),
-            passphrase_request: None,
-            folder,
+            ..Self::empty(folder)
         })
     }
 
@@ -189,6 +258,7 @@ impl Pki {
             Err(error) => return Err(error),
         };
         match Leaf::read(&der, &[], desired.is_server(), authority, renewal.now) {
+            Ok(_) if desired.is_renewed => unusable("it is renewed on request".to_owned()),
             Ok(leaf) => Ok((pair, outdated(&leaf, desired, renewal))),
             Err(problem) => unusable(problem),
         }
@@ -231,7 +301,28 @@ impl Pki {
         if self.changes.is_empty() {
             return Ok(());
         }
+        if self.changes.iter().any(|change| matches!(change, Change::Issue { kind: Kind::Admin, .. })) {
+            note_replaced(&self.folder, &self.folder, "admin")?;
+        }
         self.folder.write(&self.new_ca, &self.new_leaves)
+    }
+
+    /// The client certificates that members refuse.
+    #[must_use]
+    pub fn revocations(&self) -> &Revocations {
+        &self.revocations
+    }
+
+    /// The rotation of the CA that is under way.
+    #[must_use]
+    pub fn rotation(&self) -> Option<&Rotation> {
+        self.rotation.as_ref()
+    }
+
+    /// Whether members keep the certificates that they have, since the key of their CA is not here.
+    #[must_use]
+    pub fn members_keep_theirs(&self) -> bool {
+        self.members_keep_theirs
     }
 
     /// The certificates of the CAs that members trust.
@@ -253,12 +344,12 @@ impl Pki {
 }
 
 /// The admin certificate, then the server and peer certificate of each member.
-fn desired(members: &[Member]) -> Result<Vec<Desired>, PkiError> {
+fn desired(members: &[Member], is_renewed: bool) -> Result<Vec<Desired>, PkiError> {
     let mut desired = vec![Desired::new(Kind::Admin, Vec::new())];
     for member in members {
         let names = names::of_member(member)?;
-        desired.push(Desired::new(Kind::Server { member: member.name.clone() }, names.clone()));
-        desired.push(Desired::new(Kind::Peer { member: member.name.clone() }, names));
+        let kinds = [Kind::Server { member: member.name.clone() }, Kind::Peer { member: member.name.clone() }];
+        desired.extend(kinds.map(|kind| Desired { is_renewed, ..Desired::new(kind, names.clone()) }));
     }
     Ok(desired)
 }

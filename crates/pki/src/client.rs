@@ -1,6 +1,6 @@
 //! Client certificates of applications, in the subfolder `clients` of the PKI folder.
 
-use super::authority::parse;
+use super::authority::{Authority, parse};
 use super::error::PkiError;
 use super::folder::{self, Folder, KEY_SUFFIX, NewFile};
 use super::issue::leaf_certificate;
@@ -10,7 +10,9 @@ use super::leaf::{self, Desired};
 use super::names::MAX_COMMON_NAME;
 use super::passphrase::{Passphrase, PassphraseRequest};
 use super::pem;
-use super::settings::Settings;
+use super::revocation::note_replaced;
+use super::rotation::Stage;
+use super::settings::{CA_CERTIFICATE, Settings};
 use super::show::not_after;
 use super::validity::{end_of, expires_soon, format_time, in_seconds, period, signed};
 use std::fmt;
@@ -96,13 +98,22 @@ pub fn issue_client(
     passphrase: Option<&Passphrase>,
     now: OffsetDateTime,
 ) -> Result<IssuedClient, PkiError> {
-    let now = in_seconds(now);
-    let folder = Folder::open(&settings.dir)?;
+    Folder::open(&settings.dir)?;
+    let (now, settings) = (in_seconds(now), &settings.issuing()?);
     if settings.is_without_ca_key() {
         return Err(PkiError::NoCaKey(settings.dir.clone()));
     }
-    let authority = settings.authority(passphrase, now)?;
-    let (clients, name) = (folder.clients(), request.name.to_string());
+    issue_with(settings, &settings.authority(passphrase, now)?, request, now)
+}
+
+pub(super) fn issue_with(
+    settings: &Settings,
+    authority: &Authority,
+    request: &ClientRequest,
+    now: OffsetDateTime,
+) -> Result<IssuedClient, PkiError> {
+    let folder = Folder::open(&settings.dir)?;
+    let (clients, name) = (folder.holding(&request.name), request.name.to_string());
     let (file, key_file) = (format!("{name}.pem"), format!("{name}{KEY_SUFFIX}"));
     let existing = clients.read(&file)?;
     if !request.replace && (existing.is_some() || clients.read(&key_file)?.is_some()) {
@@ -112,6 +123,7 @@ pub fn issue_client(
     let old = old.as_deref().and_then(|der| parse(der).ok());
     let old_common_name = old.as_ref().map(leaf::common_name);
     let common_name = match request.common_name.clone().or(old_common_name) {
+        _ if request.name.is_admin() => Desired::new(Kind::Admin, Vec::new()).common_name,
         Some(common_name) => common_name,
         None if name == "root" => return Err(PkiError::RootNotConfirmed),
         None => name.clone(),
@@ -125,9 +137,10 @@ pub fn issue_client(
     let key = generate_one(settings.key)?;
     let desired =
         Desired { common_name: common_name.clone(), ..Desired::new(Kind::Client { client: name.clone() }, Vec::new()) };
-    let certificate = leaf_certificate(settings, &authority, &desired, &key, not_after, now)?;
+    let certificate = leaf_certificate(settings, authority, &desired, &key, not_after, now)?;
     // Writes the `.gitignore` of the outer folder, if it is missing.
     folder.write(&[], &[])?;
+    note_replaced(&folder, &clients, &name)?;
     clients.write(&[], &NewFile::pair(&name, &Pair { certificate, key: SecretPem::of(&key) }))?;
     Ok(IssuedClient {
         certificate: clients.file(&file),
@@ -169,10 +182,9 @@ pub fn client_certificate(
     name: &ClientName,
     now: OffsetDateTime,
 ) -> Result<ClientCertificate, PkiError> {
-    let authority = settings.authority(None, now)?;
+    let authority = settings.issuing()?.authority(None, now)?;
     let folder = Folder::open(&settings.dir)?;
-    let folder = if name.is_admin() { folder } else { folder.clients() };
-    let Some((der, pair)) = folder.read_pair(&name.0)? else {
+    let Some((der, pair)) = folder.holding(name).read_pair(&name.0)? else {
         return Err(if name.is_admin() {
             PkiError::NoCertificates(settings.dir.clone())
         } else {
@@ -188,16 +200,22 @@ pub fn client_certificate(
         warnings.push(format!("the certificate of `{name}` expired on {}", format_time(end)));
     }
     let common_name = certificate.as_ref().map(leaf::common_name).unwrap_or_default();
-    Ok(ClientCertificate { name: name.clone(), ca: authority.pem, pair, common_name, warnings })
+    let both = if has_both_cas(settings) { folder.read(CA_CERTIFICATE)? } else { None };
+    let ca = both.map_or(authority.pem, |both| both.to_string());
+    Ok(ClientCertificate { name: name.clone(), ca, pair, common_name, warnings })
+}
+
+/// Whether clients need the old and the new CA of a rotation, which the folder's `ca.pem` has then.
+fn has_both_cas(settings: &Settings) -> bool {
+    Stage::read(settings).ok().flatten().is_some_and(Stage::has_new_clients)
 }
 
 /// The files of a client certificate in the PKI folder. They need not exist.
 #[must_use]
 pub fn client_files(settings: &Settings, name: &ClientName) -> ClientFiles {
-    let folder = Folder::new(&settings.dir);
-    let folder = if name.is_admin() { folder } else { folder.clients() };
+    let folder = Folder::new(&settings.dir).holding(name);
     ClientFiles {
-        ca: settings.ca_files().certificate,
+        ca: if has_both_cas(settings) { settings.dir.join(CA_CERTIFICATE) } else { settings.ca_files().certificate },
         certificate: folder.file(&format!("{name}.pem")),
         key: folder.file(&format!("{name}{KEY_SUFFIX}")),
     }

@@ -49,7 +49,7 @@ pub(super) fn serial(certificate: &X509Certificate<'_>) -> String {
 }
 
 /// A number in DER has a zero before a first byte that would otherwise make it negative. OpenSSL does not print it.
-fn hexadecimal(der: &[u8]) -> String {
+pub(super) fn hexadecimal(der: &[u8]) -> String {
     data_encoding::HEXUPPER.encode(der.strip_prefix(&[0]).filter(|rest| !rest.is_empty()).unwrap_or(der))
 }
 

@@ -10,6 +10,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use time::OffsetDateTime;
 
+/// What to do about an expired CA.
+pub const EXPIRED_CA: &str = "members with an expired CA reject each other, so restart none of them; \
+    `etcd-ha certs renew --ca --allow-outage` extends the CA, and `etcd-ha certs rotate-ca --allow-outage` replaces it";
+
 /// Why certificates cannot be read, issued or written.
 #[derive(Debug, thiserror::Error)]
 pub enum PkiError {
@@ -57,6 +61,20 @@ pub enum PkiError {
     Unusable { file: PathBuf, problem: String },
     #[error("cannot encode `{name}` as PKCS#12: {reason}")]
     Pkcs12 { name: String, reason: String },
+    #[error("the members trust another CA than `{0}`")]
+    NotTrusted(PathBuf),
+    #[error("the members trust `{0}` already")]
+    AlreadyTrusted(PathBuf),
+    #[error("etcd-ha cannot extend `{0}`, which was issued elsewhere")]
+    IssuedElsewhere(PathBuf),
+    #[error("the inventory no longer names the CA to which the rotation leads, `{0}`")]
+    OtherNewCa(PathBuf),
+    #[error("a rotation of the CA is under way")]
+    Rotating,
+    #[error("`{0}` is not a revocation list")]
+    DamagedList(PathBuf),
+    #[error("no client certificate `{name}` is known")]
+    NothingToRevoke { name: String, known: Vec<String> },
     #[error(transparent)]
     Newer(#[from] NewerFormat),
 }
@@ -102,6 +120,11 @@ impl PkiError {
     pub fn is_wrong_passphrase(&self) -> bool {
         matches!(self, Self::WrongPassphrase(_))
     }
+
+    #[must_use]
+    pub fn is_expired_ca(&self) -> bool {
+        matches!(self, Self::Ca { problem: CaProblem::Certificate(Flaw::Expired { .. }), .. })
+    }
 }
 
 impl Explain for PkiError {
@@ -119,6 +142,26 @@ impl Explain for PkiError {
                 let known: Vec<_> = known.iter().map(|name| format!("`{name}`")).collect();
                 return Some(format!("there is {}; `etcd-ha certs issue --name {name}` issues one", known.join(", ")));
             }
+            Self::NothingToRevoke { known, .. } => {
+                let known: Vec<_> = known.iter().map(|name| format!("`{name}`")).collect();
+                return Some(format!(
+                    "there is {}; `etcd-ha certs rotate-ca` also locks out certificates that were issued elsewhere",
+                    known.join(", ")
+                ));
+            }
+            Self::NotTrusted(_) => {
+                "put back the cluster's PKI folder; if it is lost, move this one away, and run `etcd-ha certs rotate-ca`"
+            }
+            Self::AlreadyTrusted(_) => {
+                "name the new CA in `pki.ca_cert` and `pki.ca_key`, or remove both to get a CA from etcd-ha"
+            }
+            Self::IssuedElsewhere(_) => {
+                "have it signed again with the same key and subject, replace the file, and run this command again; \
+                 `etcd-ha certs rotate-ca` changes to another CA"
+            }
+            Self::OtherNewCa(_) => "name it in `pki.ca_cert` and `pki.ca_key` again, until the rotation has ended",
+            Self::Rotating => "end it first: `etcd-ha certs rotate-ca --finish`, or `--abort`",
+            Self::DamagedList(_) => "every member has a copy, `crl.der` beside its certificates",
             Self::CaExists(_) => "run the same command again",
             Self::NoPassphrase(_) => {
                 "etcd-ha asks for it on a terminal; otherwise use `--ca-pass-command` or `--ca-pass-fd`"
@@ -133,7 +176,7 @@ impl Explain for PkiError {
             }
             Self::NoCaKey(_) => {
                 "`pki.ca_cert` and `pki.ca_key` in the inventory name a CA of yours; without TLS, `tls: { clients: both }` \
-                 and `etcd-ha deploy` create one"
+                 and `etcd-ha deploy` create one; with TLS, `etcd-ha certs rotate-ca` does"
             }
             Self::AdminExpired { .. } => "`etcd-ha repair` renews it, and those of the members",
             Self::ClientExists { .. } => {
@@ -154,7 +197,9 @@ impl Explain for PkiError {
             Self::NoCertificates(_) | Self::AdminExpired { .. } | Self::Unusable { .. } | Self::Pkcs12 { .. } => {
                 ExitStatus::Failed
             }
-            Self::CaLost { .. } | Self::NoCaKey(_) | Self::Newer(_) => ExitStatus::Refused,
+            Self::CaLost { .. } | Self::NoCaKey(_) | Self::Newer(_) | Self::DamagedList(_) => ExitStatus::Refused,
+            Self::NotTrusted(_) | Self::AlreadyTrusted(_) | Self::IssuedElsewhere(_) => ExitStatus::Refused,
+            Self::OtherNewCa(_) | Self::Rotating => ExitStatus::Refused,
             Self::Ca { files, .. } if !files.external => ExitStatus::Refused,
             Self::CaExists(_) => ExitStatus::Locked,
             _ => ExitStatus::Usage,
@@ -179,9 +224,7 @@ impl CaProblem {
         let (certificate, key) = (files.certificate.display(), files.key.display());
         Some(match self {
             Self::Certificate(Flaw::NotYetValid { .. }) => "check this machine's clock".to_owned(),
-            Self::Certificate(Flaw::Expired { .. }) if !files.external => {
-                "members with an expired CA reject each other: all of them need a new CA at the same time".to_owned()
-            }
+            Self::Certificate(Flaw::Expired { .. }) if !files.external => EXPIRED_CA.to_owned(),
             Self::Key(Flaw::Unsupported(label)) if label != ENCRYPTED_KEY => format!(
                 "RSA of 2048 to 4096 bits, ECDSA P-256 and P-384 and Ed25519 work; \
                  `openssl pkcs8 -topk8 -nocrypt -in {key} -out PLAIN` converts the key to the most common format"
@@ -214,8 +257,8 @@ fn lost_hint(missing: &Path, remaining: &Path) -> String {
         format!("every member has a copy, `ca.pem` beside its certificates: copy it to `{}`", missing.display())
     } else {
         format!(
-            "restore it from a backup; if no cluster uses these certificates yet, delete the folder `{}` \
-             to start over",
+            "restore it from a backup, or replace the CA with `etcd-ha certs rotate-ca`; if no cluster uses these \
+             certificates yet, delete the folder `{}` to start over",
             remaining.parent().unwrap_or(remaining).display()
         )
     }

@@ -1,11 +1,13 @@
 //! The PKI folder. If a run is killed while it writes, the next run repairs the folder.
 
 use super::authority::{belongs_to, parse};
+use super::client::ClientName;
 use super::error::PkiError;
 use super::key::{Key, Pair, SecretPem};
 use super::{key_file, pem};
 use common::error::StoredFormat;
 use common::files;
+use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
@@ -53,6 +55,12 @@ impl NewFile {
         Self { name: name.into(), text, mode: 0o600 }
     }
 
+    /// A file that is private if its name is that of a key.
+    pub(super) fn like(name: &str, text: Zeroizing<String>) -> Self {
+        let mode = if name.ends_with(KEY_SUFFIX) { 0o600 } else { 0o644 };
+        Self { name: name.to_owned(), text: SecretPem::new(text), mode }
+    }
+
     /// The files `<stem>-key.pem` and `<stem>.pem`.
     pub(super) fn pair(stem: &str, pair: &Pair) -> [Self; 2] {
         let key = Self::private(format!("{stem}{KEY_SUFFIX}"), pair.key.clone());
@@ -82,7 +90,16 @@ impl Folder {
 
     /// The subfolder with the certificates of applications.
     pub(super) fn clients(&self) -> Self {
-        Self::new(&self.path.join("clients"))
+        self.sub("clients")
+    }
+
+    pub(super) fn sub(&self, name: &str) -> Self {
+        Self::new(&self.path.join(name))
+    }
+
+    /// The folder with the certificate of this client.
+    pub(super) fn holding(&self, name: &ClientName) -> Self {
+        if name.is_admin() { self.clone() } else { self.clients() }
     }
 
     pub(super) fn file(&self, name: &str) -> PathBuf {
@@ -91,11 +108,60 @@ impl Folder {
 
     /// Reads the file `name`, or returns `None` if it does not exist.
     pub(super) fn read(&self, name: &str) -> Result<Option<Zeroizing<String>>, PkiError> {
+        self.read_with(name, read)
+    }
+
+    /// The same for a binary file without secrets.
+    pub(super) fn read_bytes(&self, name: &str) -> Result<Option<Vec<u8>>, PkiError> {
+        self.read_with(name, |path| files::read(path, MAX_SIZE))
+    }
+
+    fn read_with<T>(&self, name: &str, read: impl Fn(&Path) -> io::Result<T>) -> Result<Option<T>, PkiError> {
         let path = self.file(name);
         match read(&path) {
-            Ok(text) => Ok(Some(text)),
+            Ok(content) => Ok(Some(content)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(source) => Err(PkiError::Read { path, source }),
+        }
+    }
+
+    /// The lines of a file, which need not exist.
+    pub(super) fn lines(&self, name: &str) -> Result<BTreeSet<String>, PkiError> {
+        Ok(self.read(name)?.unwrap_or_default().lines().map(str::to_owned).collect())
+    }
+
+    /// Adds those lines to a file that it lacks.
+    pub(super) fn add_lines(&self, name: &str, lines: impl IntoIterator<Item = String>) -> Result<(), PkiError> {
+        let mut all = self.lines(name)?;
+        let known = all.len();
+        all.extend(lines);
+        if all.len() == known {
+            return Ok(());
+        }
+        self.write(&[], &[NewFile::public(name, all.into_iter().map(|line| line + "\n").collect())])
+    }
+
+    /// Deletes a file, if it exists.
+    pub(super) fn remove(&self, name: &str) -> Result<(), PkiError> {
+        self.remove_with(name, |path| fs::remove_file(path))
+    }
+
+    /// Deletes a certificate and its key.
+    pub(super) fn remove_pair(&self, stem: &str) -> Result<(), PkiError> {
+        self.remove(&format!("{stem}{KEY_SUFFIX}"))?;
+        self.remove(&format!("{stem}.pem"))
+    }
+
+    /// Deletes a subfolder with all its files, if it exists.
+    pub(super) fn remove_folder(&self, name: &str) -> Result<(), PkiError> {
+        self.remove_with(name, |path| fs::remove_dir_all(path))
+    }
+
+    fn remove_with(&self, name: &str, remove: impl Fn(&Path) -> io::Result<()>) -> Result<(), PkiError> {
+        let path = self.file(name);
+        match remove(&path).and_then(|()| File::open(&self.path)?.sync_all()) {
+            Err(source) if source.kind() != io::ErrorKind::NotFound => Err(PkiError::Write { path, source }),
+            _ => Ok(()),
         }
     }
 

@@ -11,9 +11,11 @@ use super::validity::end_of;
 use pkcs8::der::asn1::{AnyRef, BitStringRef};
 use pkcs8::der::{Decode as _, Encode as _};
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, DnValue, ExtendedKeyUsagePurpose, IsCa, Issuer,
-    KeyIdMethod, KeyPair, KeyUsagePurpose, PublicKeyData, SanType, SignatureAlgorithm, SigningKey,
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, DistinguishedName, DnType, DnValue,
+    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, PublicKeyData, RevokedCertParams,
+    SanType, SerialNumber, SignatureAlgorithm, SigningKey,
 };
+use std::collections::BTreeSet;
 use std::error::Error;
 use time::{Duration, OffsetDateTime};
 use x509_parser::certificate::X509Certificate;
@@ -145,11 +147,64 @@ impl SigningKey for NoSignature<'_> {
 fn sign(params: &CertificateParams, key: &KeyPair, authority: &Authority) -> Result<Vec<u8>, String> {
     let ca = parse(&authority.certificate)?;
     let ca_key = authority.key.as_deref().ok_or("the CA key is encrypted")?;
+    let draft = params.signed_by(key, &unnamed_issuer(&ca, ca_key)).map_err(|error| error.to_string())?;
+    replace_issuer_and_sign(draft.der(), ISSUER, ca.subject().as_raw(), ca_key).map_err(|error| error.to_string())
+}
+
+fn unnamed_issuer<'a>(ca: &X509Certificate<'_>, key: &'a KeyPair) -> Issuer<'a, NoSignature<'a>> {
     let mut issuer = CertificateParams::default();
     issuer.distinguished_name = DistinguishedName::new();
-    issuer.key_identifier_method = key_identifier(&ca);
-    let draft = params.signed_by(key, &Issuer::new(issuer, NoSignature(ca_key))).map_err(|error| error.to_string())?;
-    replace_issuer_and_sign(draft.der(), ca.subject().as_raw(), ca_key).map_err(|error| error.to_string())
+    issuer.key_identifier_method = key_identifier(ca);
+    Issuer::new(issuer, NoSignature(key))
+}
+
+/// Creates and signs a list of revoked certificates, which is valid for as long as the CA. The serial numbers are hexadecimal.
+pub(super) fn revocation_list(
+    authority: &Authority,
+    serials: &BTreeSet<String>,
+    now: OffsetDateTime,
+) -> Result<Vec<u8>, String> {
+    let ca = parse(&authority.certificate)?;
+    let key = authority.key.as_deref().ok_or("the CA key is encrypted")?;
+    let entry = |serial: &String| {
+        let bytes =
+            data_encoding::HEXUPPER.decode(serial.as_bytes()).map_err(|_| format!("`{serial}` is no serial number"))?;
+        let serial_number = SerialNumber::from_slice(&bytes);
+        Ok(RevokedCertParams { serial_number, revocation_time: now, reason_code: None, invalidity_date: None })
+    };
+    let params = CertificateRevocationListParams {
+        this_update: now - CLOCK_SKEW,
+        next_update: authority.not_after,
+        // A list only grows.
+        crl_number: SerialNumber::from(serials.len() as u64),
+        issuing_distribution_point: None,
+        revoked_certs: serials.iter().map(entry).collect::<Result<_, String>>()?,
+        key_identifier_method: key_identifier(&ca),
+    };
+    let draft = params.signed_by(&unnamed_issuer(&ca, key)).map_err(|error| error.to_string())?;
+    replace_issuer_and_sign(draft.der(), ISSUER_OF_LIST, ca.subject().as_raw(), key).map_err(|error| error.to_string())
+}
+
+/// A root certificate with another validity. Its subject, serial number and extensions stay the same, since the certificates below
+/// it may refer to each of them.
+pub(super) fn extended(
+    root: &[u8],
+    key: &KeyPair,
+    not_before: OffsetDateTime,
+    not_after: OffsetDateTime,
+) -> Result<Vec<u8>, String> {
+    let mut params = CertificateParams::default();
+    (params.not_before, params.not_after) = (not_before, not_after);
+    let extend = || -> Result<Vec<u8>, Box<dyn Error>> {
+        let draft = params.self_signed(key)?;
+        let (new, algorithm) = body_of(draft.der())?;
+        let (mut fields, _) = body_of(root)?;
+        for place in [ALGORITHM, VALIDITY] {
+            *fields.get_mut(place).ok_or("it lacks a field")? = *new.get(place).ok_or("the draft lacks a field")?;
+        }
+        signed(fields, algorithm, key)
+    };
+    extend().map_err(|error| error.to_string())
 }
 
 /// The authority key identifier of certificates that `ca` issues, which is its own subject key identifier.
@@ -162,17 +217,38 @@ fn key_identifier(ca: &X509Certificate<'_>) -> KeyIdMethod {
         .unwrap_or(KeyIdMethod::Sha256)
 }
 
-/// Replaces the issuer of `draft`, and signs it with `key` (RFC 5280, section 4.1):
+/// Places in the signed part of a certificate and of a revocation list (RFC 5280, sections 4.1 and 5.1):
 ///
 /// ```text
 /// Certificate    ::= SEQUENCE { TBSCertificate, AlgorithmIdentifier, BIT STRING }
-/// TBSCertificate ::= SEQUENCE { version, serialNumber, signature, issuer, … }
+/// TBSCertificate ::= SEQUENCE { version, serialNumber, signature, issuer, validity, … }
+/// TBSCertList    ::= SEQUENCE { version, signature, issuer, … }
 /// ```
-fn replace_issuer_and_sign(draft: &[u8], issuer: &[u8], key: &KeyPair) -> Result<Vec<u8>, Box<dyn Error>> {
-    let parts = Vec::<AnyRef<'_>>::from_der(draft)?;
-    let &[body, algorithm, _] = parts.as_slice() else { return Err("the draft is not a certificate".into()) };
-    let mut fields: Vec<AnyRef<'_>> = body.decode_as()?;
-    *fields.get_mut(3).ok_or("the draft has no issuer")? = AnyRef::from_der(issuer)?;
+const ALGORITHM: usize = 2;
+const ISSUER: usize = 3;
+const VALIDITY: usize = 4;
+const ISSUER_OF_LIST: usize = 2;
+
+/// Replaces the issuer of `draft`, which is at `place`, and signs it with `key`.
+fn replace_issuer_and_sign(
+    draft: &[u8],
+    place: usize,
+    issuer: &[u8],
+    key: &KeyPair,
+) -> Result<Vec<u8>, Box<dyn Error>> {
+    let (mut fields, algorithm) = body_of(draft)?;
+    *fields.get_mut(place).ok_or("the draft has no issuer")? = AnyRef::from_der(issuer)?;
+    signed(fields, algorithm, key)
+}
+
+/// The fields of the signed part, and the algorithm of the signature.
+fn body_of(der: &[u8]) -> Result<(Vec<AnyRef<'_>>, AnyRef<'_>), Box<dyn Error>> {
+    let parts = Vec::<AnyRef<'_>>::from_der(der)?;
+    let &[body, algorithm, _] = parts.as_slice() else { return Err("it has no signed part".into()) };
+    Ok((body.decode_as()?, algorithm))
+}
+
+fn signed(fields: Vec<AnyRef<'_>>, algorithm: AnyRef<'_>, key: &KeyPair) -> Result<Vec<u8>, Box<dyn Error>> {
     let body = fields.to_der()?;
     let signature = BitStringRef::from_bytes(&key.sign(&body)?)?.to_der()?;
     Ok(vec![AnyRef::from_der(&body)?, algorithm, AnyRef::from_der(&signature)?].to_der()?)

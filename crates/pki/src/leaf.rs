@@ -17,6 +17,8 @@ pub(super) struct Desired {
     pub(super) kind: Kind,
     pub(super) common_name: String,
     pub(super) names: Vec<Name>,
+    /// Whether the user wants a new one in any case.
+    pub(super) is_renewed: bool,
 }
 
 impl Desired {
@@ -26,7 +28,7 @@ impl Desired {
             Kind::Server { member: name } | Kind::Peer { member: name } | Kind::Client { client: name } => name.clone(),
             Kind::Admin | Kind::Authority => "root".to_owned(),
         };
-        Self { kind, common_name, names }
+        Self { kind, common_name, names, is_renewed: false }
     }
 
     /// The files are `<stem>.pem` and `<stem>-key.pem`.

@@ -8,6 +8,7 @@ use super::kind::Kind;
 use super::leaf::{Desired, Leaf};
 use super::names::{self, Name};
 use super::pem;
+use super::rotation::Rotation;
 use super::settings::{Member, Settings};
 use super::validity::{expires_soon, format_time, in_seconds, signed};
 use serde::Serialize;
@@ -99,6 +100,8 @@ pub struct Inspector {
     authority: Authority,
     renew_before: Duration,
     now: OffsetDateTime,
+    /// During a rotation, a member may have a certificate of either CA.
+    rotation: Option<Rotation>,
 }
 
 impl Inspector {
@@ -106,9 +109,12 @@ impl Inspector {
     #[must_use]
     pub fn inspect_foreign(&self, role: Role, chain: &[Vec<u8>]) -> Inspection {
         let read = chain.split_first().and_then(|(der, intermediates)| {
-            let mut leaf = Leaf::read(der, intermediates, false, &self.authority, self.now).ok()?;
+            let cas = self.rotation.as_ref().map(Rotation::trusted);
+            let issuer = cas.and_then(|cas| Authority::without_key(&cas, Some(der), self.now).ok()?);
+            let authority = issuer.as_ref().unwrap_or(&self.authority);
+            let mut leaf = Leaf::read(der, intermediates, false, authority, self.now).ok()?;
             if role == Role::Client {
-                let verified = self.authority.verifier.verify_server(der, intermediates, self.now);
+                let verified = authority.verifier.verify_server(der, intermediates, self.now);
                 (leaf.client_auth, leaf.rejected) = (true, verified.err().map(|error| error.to_string()));
             }
             Some((leaf, Details::new(&parse(der).ok()?, self.now).ok()?))
@@ -127,7 +133,12 @@ impl Inspector {
     pub fn new(settings: &Settings, now: OffsetDateTime) -> Result<Self, PkiError> {
         let now = in_seconds(now);
         let folder = Folder::open(&settings.dir)?;
-        Ok(Self { folder, authority: settings.authority(None, now)?, renew_before: signed(settings.renew_before), now })
+        let rotation = Rotation::read(settings)?;
+        let authority = match &rotation {
+            Some(rotation) => settings.ca_files().checked(Authority::without_key(&rotation.trusted(), None, now))?,
+            None => settings.authority(None, now)?,
+        };
+        Ok(Self { folder, authority, renew_before: signed(settings.renew_before), now, rotation })
     }
 
     /// Inspects the chain that `member` presents on a port, its own certificate first.
@@ -135,6 +146,9 @@ impl Inspector {
     /// # Errors
     /// If the PKI folder cannot be read, or the names of the member cannot be in a certificate.
     pub fn inspect(&self, member: &Member, role: Role, chain: &[Vec<u8>]) -> Result<Inspection, PkiError> {
+        if self.rotation.is_some() {
+            return Ok(self.inspect_foreign(role, chain));
+        }
         let kind = match role {
             Role::Client => Kind::Server { member: member.name.clone() },
             Role::Peer => Kind::Peer { member: member.name.clone() },

@@ -6,6 +6,7 @@ use super::error::PkiError;
 use super::folder::{self, Folder};
 use super::kind::Kind;
 use super::pem;
+use super::rotation::Rotation;
 use super::settings::Settings;
 use super::validity::{self, in_seconds};
 use common::error::Error;
@@ -13,6 +14,9 @@ use serde::Serialize;
 use std::io;
 use std::path::{Path, PathBuf};
 use time::OffsetDateTime;
+
+const UNUSED: &str = "not in use: the inventory names another CA";
+const OTHER_CA: &str = "another CA issued it";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct CertificateInfo {
@@ -34,6 +38,7 @@ pub struct CertificateInfo {
 pub fn show(settings: &Settings, now: OffsetDateTime) -> Result<Vec<CertificateInfo>, PkiError> {
     let now = in_seconds(now);
     let folder = Folder::open(&settings.dir)?;
+    let (rotation, settings) = (Rotation::read(settings)?, &settings.issuing()?);
     let files = settings.ca_files();
     let (authority, ca_problem) = match settings.authority(None, now) {
         Ok(authority) => (Some(authority), None),
@@ -60,6 +65,12 @@ pub fn show(settings: &Settings, now: OffsetDateTime) -> Result<Vec<CertificateI
         let kind = Some(Kind::Client { client: stem.clone() });
         shown.append(&mut of_file(&clients, &stem, kind, authority.as_ref(), now));
     }
+    if rotation.is_some() {
+        // Both CAs are in use.
+        shown
+            .iter_mut()
+            .for_each(|info| info.problems.retain(|problem| ![UNUSED, OTHER_CA].contains(&problem.as_str())));
+    }
     Ok(shown)
 }
 
@@ -81,12 +92,12 @@ fn of_file(
     let mut infos = of_text(&file, kind, &text, now);
     let Some(first) = infos.first_mut() else { return infos };
     if is_authority {
-        first.problems.push("not in use: the inventory names another CA".to_owned());
+        first.problems.push(UNUSED.to_owned());
     } else if let Some(der) = pem::first_certificate(&text)
         && let Ok(certificate) = parse(&der)
     {
         if authority.is_some_and(|authority| !authority.issued(&certificate)) {
-            first.problems.push("another CA issued it".to_owned());
+            first.problems.push(OTHER_CA.to_owned());
         }
         first.problems.extend(folder.read_key(stem, &certificate).err().map(|error| match error {
             PkiError::Unusable { problem, .. } => problem,

@@ -1,0 +1,113 @@
+//! Revoked client certificates.
+//!
+//! `crl.der` is the list that members get. `replaced` has the name and the serial number of each certificate that is no longer in
+//! the folder, since it stays valid until it is revoked.
+
+use super::authority::parse;
+use super::client::{ClientName, ClientRequest, client_names, issue_client};
+use super::details::{hexadecimal, serial};
+use super::error::PkiError;
+use super::folder::{self, Folder};
+use super::issue::revocation_list;
+use super::passphrase::{Passphrase, PassphraseRequest};
+use super::pem;
+use super::rotation::Rotation;
+use super::settings::Settings;
+use super::validity::in_seconds;
+use std::collections::BTreeSet;
+use time::OffsetDateTime;
+use x509_parser::prelude::FromDer as _;
+use x509_parser::revocation_list::CertificateRevocationList;
+
+const LIST: &str = "crl.der";
+const REPLACED: &str = "replaced";
+
+/// A certificate revocation list.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Revocations {
+    /// The signed list. etcd 3.6 and later read no PEM.
+    pub der: Vec<u8>,
+    /// Its serial numbers, in hexadecimal.
+    pub serials: BTreeSet<String>,
+}
+
+/// The serial numbers in a list. `None` if it is damaged.
+#[must_use]
+pub fn revoked_serials(der: &[u8]) -> Option<BTreeSet<String>> {
+    let (_, list) = CertificateRevocationList::from_der(der).ok()?;
+    Some(list.iter_revoked_certificates().map(|revoked| hexadecimal(revoked.raw_serial())).collect())
+}
+
+impl Revocations {
+    /// The list of the PKI folder, which is empty if nothing was revoked.
+    pub(super) fn read(folder: &Folder) -> Result<Self, PkiError> {
+        let Some(der) = folder.read_bytes(LIST)? else { return Ok(Self::default()) };
+        let damaged = || PkiError::DamagedList(folder.file(LIST));
+        Ok(Self { serials: revoked_serials(&der).ok_or_else(damaged)?, der })
+    }
+}
+
+/// Adds serial numbers to the list in `folder`, and signs it with the CA of `issuer`.
+pub(super) fn add(
+    folder: &Folder,
+    issuer: &Settings,
+    serials: &BTreeSet<String>,
+    passphrase: Option<&Passphrase>,
+    now: OffsetDateTime,
+) -> Result<(), PkiError> {
+    let known = Revocations::read(folder)?.serials;
+    if serials.is_subset(&known) {
+        return Ok(());
+    }
+    let authority = issuer.authority(passphrase, now)?;
+    if authority.key.is_none() {
+        return Err(PkiError::NoPassphrase(PassphraseRequest { key: issuer.ca_files().key, new: false }));
+    }
+    let der = revocation_list(&authority, &(&known | serials), now)
+        .map_err(|reason| PkiError::Failed { action: "sign the revocation list".to_owned(), reason })?;
+    folder::write(&folder.file(LIST), &der, 0o644, true)?;
+    folder.write(&[], &[])
+}
+
+/// Notes the certificate `<name>.pem` in `place`, before it is replaced or deleted.
+pub(super) fn note_replaced(folder: &Folder, place: &Folder, name: &str) -> Result<(), PkiError> {
+    let der = place.read(&format!("{name}.pem"))?.and_then(|text| pem::first_certificate(&text));
+    let line = der.and_then(|der| Some(format!("{name} {}", serial(&parse(&der).ok()?))));
+    folder.add_lines(REPLACED, line)
+}
+
+/// Revokes all certificates that were issued under a name, and deletes their files. With `reissue`, the name gets a new one.
+///
+/// # Errors
+/// If the name is unknown, the CA key is not available, or a file cannot be written.
+pub fn revoke(
+    settings: &Settings,
+    name: &ClientName,
+    reissue: bool,
+    passphrase: Option<&Passphrase>,
+    now: OffsetDateTime,
+) -> Result<(), PkiError> {
+    let (now, folder, stem) = (in_seconds(now), Folder::open(&settings.dir)?, name.to_string());
+    let issuer = settings.issuing()?;
+    if issuer.is_without_ca_key() {
+        return Err(PkiError::NoCaKey(settings.dir.clone()));
+    }
+    let mut places = vec![Rotation::old_files(&folder).holding(name)];
+    if reissue {
+        let request = ClientRequest { name: name.clone(), common_name: None, lifetime: None, replace: true };
+        issue_client(settings, &request, passphrase, now)?;
+    } else {
+        places.push(folder.holding(name));
+    }
+    for place in &places {
+        note_replaced(&folder, place, &stem)?;
+    }
+    let replaced = folder.lines(REPLACED)?;
+    let own = replaced.iter().filter_map(|line| line.strip_prefix(&stem)?.strip_prefix(' '));
+    let serials: BTreeSet<String> = own.map(str::to_owned).collect();
+    if serials.is_empty() {
+        return Err(PkiError::NothingToRevoke { name: stem, known: client_names(settings)? });
+    }
+    add(&folder, &issuer, &serials, passphrase, now)?;
+    places.iter().try_for_each(|place| place.remove_pair(&stem))
+}
