@@ -121,6 +121,12 @@ impl PkiError {
         matches!(self, Self::WrongPassphrase(_))
     }
 
+    /// Whether the PKI folder lacks the CA or the admin certificate, or has damaged ones.
+    #[must_use]
+    pub fn is_of_lost_files(&self) -> bool {
+        matches!(self, Self::NoCertificates(_) | Self::CaLost { .. } | Self::Ca { .. }) && !self.is_expired_ca()
+    }
+
     #[must_use]
     pub fn is_expired_ca(&self) -> bool {
         matches!(self, Self::Ca { problem: CaProblem::Certificate(Flaw::Expired { .. }), .. })
