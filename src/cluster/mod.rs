@@ -19,6 +19,7 @@ mod restore_progress;
 pub mod space;
 mod state;
 pub mod strays;
+mod trust;
 mod versions;
 
 pub use after::after;
@@ -27,6 +28,7 @@ pub use fact::{Fact, Facts, Reason};
 pub use member_state::{MemberState, member_state};
 pub use node::Node;
 pub use state::{Cluster, Disruption, HostNode, Local, LocalPki, Needs, SnapshotPlace, Turn};
+pub use trust::ExpiredCa;
 pub use versions::member_version;
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use etcd::snapshot::Manifest;
 use etcd::wal::Wal;
 use release::Arch;
 use semver::Version;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -79,6 +79,8 @@ pub struct Local<'a> {
     pub restore: Option<&'a Restore>,
     /// The members' backup job, if the inventory has a schedule.
     pub backup_job: Fact<Option<&'a BackupJob>>,
+    /// The stage of the CA rotation that is under way.
+    pub rotation: Option<pki::Stage>,
     /// When the run began.
     pub begun: OffsetDateTime,
 }
@@ -95,6 +97,11 @@ pub struct LocalPki {
     pub other_cas: BTreeMap<String, PathBuf>,
     /// Whether the CA would be created.
     pub new_ca: bool,
+    /// The SHA-256 of each CA file that the members have had before, or get during a rotation.
+    pub former_cas: BTreeSet<String>,
+    pub is_rotating: bool,
+    /// The serial numbers of revoked certificates.
+    pub revoked: BTreeSet<String>,
 }
 
 /// Where to store snapshots.

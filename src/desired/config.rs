@@ -1,5 +1,6 @@
 //! A member's environment file, and the digest that identifies it and the unit.
 
+use super::certificates::REVOCATIONS;
 use crate::host::{GENERATION, HostFacts, HostLayout, MARK};
 use crate::inventory::{ClientCertificates, ClientSchemes, Host, PeerScheme};
 use etcd::client::{FENCE_ADDRESS, MemberAddress, url_host};
@@ -224,6 +225,22 @@ fn tls_options(host: &Host, layout: &HostLayout) -> Vec<(&'static str, String)> 
         options.push(("peer-auto-tls", "true".to_owned()));
     }
     options
+}
+
+/// The options with which a member refuses revoked certificates. The port for peers would accept a client's, too.
+pub const REVOCATION_OPTIONS: [&str; 2] = ["client-crl-file", "peer-crl-file"];
+
+/// An environment file with those options, if anything `is_revoked`.
+#[must_use]
+pub fn with_revocations(environment: String, host: &Host, is_revoked: bool) -> String {
+    if !is_revoked {
+        return environment;
+    }
+    let file = quoted(&HostLayout::of(host).certificate(REVOCATIONS));
+    let ports = REVOCATION_OPTIONS.into_iter().zip([host.tls.serves_https(), host.tls.has_peer_certificate()]);
+    let lines =
+        ports.filter(|(_, has_tls)| *has_tls).map(|(option, _)| format!("\n{}={file}", environment_name(option)));
+    environment.replacen(MARK, &[MARK.to_owned()].into_iter().chain(lines).collect::<String>(), 1)
 }
 
 /// An environment file with the options of a member that others have started. No unit reads it.

@@ -1,15 +1,15 @@
 //! The files that a host should have: a pure function of the inventory, the PKI, the release and the cluster's ID.
 
+use super::certificates::{CertificateFile, REVOCATIONS};
 use super::config;
 use super::membership::{Membership, join_file};
 use super::unit::unit;
-use crate::host::{FileKind, FileState, Generation, HostFacts, USER};
+use crate::host::{FileKind, FileState, Generation, HostFacts};
 use crate::inventory::{Host, Inventory};
 use etcd::client::Listed;
-use pki::{MemberCertificates, Pki};
+use pki::Pki;
 use release::Archive;
 use sha2::{Digest, Sha256};
-use zeroize::Zeroizing;
 
 /// The files that a host should have.
 pub struct Desired {
@@ -28,19 +28,6 @@ pub struct Desired {
     pub join: String,
 }
 
-/// A certificate or a key.
-pub struct CertificateFile {
-    pub name: &'static str,
-    /// Empty if the host has the file.
-    pub content: Zeroizing<String>,
-    /// The file on the host of which this is a copy.
-    pub source: Option<String>,
-    /// The SHA-256 of the content, in lower-case hex.
-    pub sha256: String,
-    /// The permission bits.
-    pub mode: u32,
-}
-
 impl Desired {
     /// The files that `host` should have, or `None` if there are no certificates for it.
     #[must_use]
@@ -53,11 +40,14 @@ impl Desired {
         archive: Archive,
     ) -> Option<Self> {
         let certificates = CertificateFile::all(host, facts, pki)?;
-        let authorities = certificates.iter().filter(|file| file.is_ca());
-        let trust =
-            authorities.map(|file| if file.source.is_some() { file.sha256.as_str() } else { file.content.as_str() });
+        // etcd reads a new revocation list at once, but only a restart closes the connections of a revoked client.
+        let trust = certificates.iter().filter_map(|file| match &file.source {
+            None if file.is_ca() => str::from_utf8(&file.content).ok(),
+            _ => (file.is_ca() || file.name == REVOCATIONS).then_some(file.sha256.as_str()),
+        });
         let environment =
             config::environment(host, facts, &archive.version, &inventory.cluster, membership.cluster_id());
+        let environment = config::with_revocations(environment, host, !pki.revocations().der.is_empty());
         let unit = unit(host);
         let digest = config::digest(&archive.sha256, &environment, &unit, &trust.collect::<String>());
         let environment = config::with_digest(&environment, &digest);
@@ -148,66 +138,8 @@ impl Desired {
     }
 }
 
-impl CertificateFile {
-    fn new(name: &'static str, content: &str) -> Self {
-        let mode = if name.ends_with("-key.pem") { 0o600 } else { 0o644 };
-        Self { name, content: Zeroizing::new(content.to_owned()), source: None, sha256: sha256(content), mode }
-    }
-
-    /// All files of the host's member. `None` if the PKI or the host lacks one.
-    #[must_use]
-    pub fn all(host: &Host, facts: &HostFacts, pki: &Pki) -> Option<Vec<Self>> {
-        // A file from elsewhere may have a key beside the certificate.
-        let copy = |(name, path): (&'static str, &str)| {
-            let sha256 = facts.sources_of_certificates.get(name)?.sha256.clone();
-            Some(Self { name, content: Zeroizing::default(), source: Some(path.to_owned()), sha256, mode: 0o600 })
-        };
-        match &host.tls.files {
-            _ if !host.tls.has_certificates() => Some(Vec::new()),
-            Some(files) => files.by_name().into_iter().map(copy).collect(),
-            None => Some([Self::of_ca(pki)].into_iter().chain(Self::of_member(pki.member(&host.name)?)).collect()),
-        }
-    }
-
-    /// Whether etcd reads it only when it starts.
-    #[must_use]
-    pub fn is_ca(&self) -> bool {
-        self.name.ends_with("ca.pem")
-    }
-
-    /// The file with the CA certificates that the member trusts.
-    #[must_use]
-    pub fn of_ca(pki: &Pki) -> Self {
-        Self::new("ca.pem", pki.ca_pem())
-    }
-
-    /// The member's own certificates and keys.
-    #[must_use]
-    pub fn of_member(own: MemberCertificates<'_>) -> [Self; 4] {
-        [
-            Self::new("server.pem", &own.server.certificate),
-            Self::new("server-key.pem", own.server.key.expose()),
-            Self::new("peer.pem", &own.peer.certificate),
-            Self::new("peer-key.pem", own.peer.key.expose()),
-        ]
-    }
-
-    /// The path in a generation, and the state on a host.
-    fn as_observed(&self) -> (String, FileState) {
-        let kind = FileKind::File { sha256: self.sha256.clone() };
-        (format!("ssl/{}", self.name), FileState { kind, mode: self.mode, owner: format!("{USER}:{USER}") })
-    }
-
-    /// Whether the generation has this file, with the right owner and mode.
-    #[must_use]
-    pub fn is_in(&self, generation: &Generation) -> bool {
-        let (path, state) = self.as_observed();
-        generation.files.get(&path) == Some(&state)
-    }
-}
-
-/// The SHA-256 of a text, in lower-case hex.
+/// The SHA-256 of a file's content, in lower-case hex.
 #[must_use]
-pub fn sha256(text: &str) -> String {
-    data_encoding::HEXLOWER.encode(&Sha256::digest(text))
+pub fn sha256(content: impl AsRef<[u8]>) -> String {
+    data_encoding::HEXLOWER.encode(&Sha256::digest(content))
 }

@@ -1,6 +1,7 @@
 //! What the hosts should have: their files, and the versions on the upgrade path.
 
 mod backup_job;
+mod certificates;
 pub mod config;
 pub mod deployed;
 mod files;
@@ -12,5 +13,6 @@ pub mod unit;
 pub mod upgrade;
 
 pub use backup_job::{BackupJob, JobFiles};
-pub use files::{CertificateFile, Desired, sha256};
+pub use certificates::{CertificateFile, have_expired};
+pub use files::{Desired, sha256};
 pub use membership::{Founding, Membership};

@@ -217,10 +217,3 @@ pub fn expired_source<'h>(host: &'h Host, facts: &HostFacts, now: OffsetDateTime
     };
     host.tls.files.iter().flat_map(|files| files.by_name()).find(|(name, _)| has_expired(name)).map(|(_, path)| path)
 }
-
-/// Whether one of the member's own certificates on the host has expired.
-#[must_use]
-pub fn have_expired(facts: &HostFacts, now: OffsetDateTime) -> bool {
-    let ends = ["server", "peer"].into_iter().filter_map(|name| pki::not_after(facts.certificates.get(name)?));
-    ends.min().is_some_and(|end| end < now)
-}

@@ -64,6 +64,8 @@ pub fn drift(inventory: &Inventory, host: &Host, pki: Option<&Pki>, facts: &Host
     add_if(is_foreign, "foreign_environment", "an environment file that etcd-ha did not write");
     // The cluster ID in the file is not an option of etcd, so its value does not matter.
     let environment = config::environment(host, facts, desired, &inventory.cluster, ClusterId(0));
+    let is_revoked = !pki.map_or(&facts.revoked, |pki| &pki.revocations().serials).is_empty();
+    let environment = config::with_revocations(environment, host, is_revoked);
     let is_old = facts.has_layout1();
     add_if(is_old, "layout", "the files of an older etcd-ha (host layout 1)");
     // The other paths and the other unit belong to that layout.
@@ -81,6 +83,8 @@ pub fn drift(inventory: &Inventory, host: &Host, pki: Option<&Pki>, facts: &Host
         let authorities =
             files.unwrap_or_else(|| host.tls.is_issued().then(|| CertificateFile::of_ca(pki)).into_iter().collect());
         add_if(!authorities.iter().filter(|file| file.is_ca()).all(has), "ca", "the CA");
+        let accepts_revoked = host.tls.has_certificates() && !pki.revocations().serials.is_subset(&facts.revoked);
+        add_if(accepts_revoked, "revocations", "it accepts a revoked certificate");
         add_if(!is_current, "certificates", "the certificates, or their owners and modes");
     }
     let is_disabled = !matches!(unit.enabled.as_str(), "enabled" | "");

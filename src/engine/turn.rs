@@ -15,7 +15,7 @@ use crate::fleet::TaskError;
 use crate::inventory::Host;
 use crate::playbook::{Hooks, NamedTask};
 use crate::tasks::{HostTaskKind, ObservedIn, Waiting};
-use common::error::ExitStatus;
+use common::error::{ExitStatus, Explain as _};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -342,6 +342,11 @@ impl<W: World> Steps<'_, W> {
             let needs = Needs { members: true, hashes: true, ..Needs::default() };
             let cluster = world.observe(None, needs, Some(Instant::now())).await?;
             let members = cluster.members.clone().ok_or_else(|| TaskError::unobserved(host))?;
+            if (change.takes_down() || change.activates())
+                && let Err(expired) = cluster.require_valid_ca()
+            {
+                return Err(TaskError::Gate { change, reason: expired.to_string(), fix: expired.hint() });
+            }
             let (processes, quota) = (self.processes(&cluster), quota(&cluster, host, change));
             match (self.engine.gate)(&GateInput { change, health: &members, processes: &processes, quota }, &host.name)
             {

@@ -92,6 +92,9 @@ impl Fleet {
             pki.warnings = loaded.warnings().to_vec();
             pki.ca = loaded.ca_pem().to_owned();
             pki.new_ca = loaded.creates_ca();
+            pki.former_cas = pki::former_cas(&self.inventory.pki)?;
+            pki.is_rotating = loaded.rotation().is_some();
+            pki.revoked.clone_from(&loaded.revocations().serials);
             let ours = sha256(&pki.ca);
             if self.current_facts().values().any(|facts| facts.trusted_ca().is_some_and(|trusted| trusted != ours)) {
                 pki.other_cas = other_cas(&self.inventory);
@@ -131,6 +134,7 @@ impl Fleet {
             leaving: self.options.leaving.as_deref(),
             restore: self.options.restore.as_ref(),
             backup_job: Fact::requested(needs.backup_job, "backup_job", backup_job),
+            rotation: pki::Stage::read(&self.inventory.pki)?,
             begun: self.started,
         })
     }

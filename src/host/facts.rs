@@ -118,8 +118,10 @@ pub struct HostFacts {
     pub unit_text: Option<String>,
     /// The active environment file's content.
     pub environment: Option<String>,
-    /// The active certificates as PEM, by name: `ca`, `server`, `peer`.
+    /// The active certificates as PEM, by name: `ca`, `peer-ca`, `server`, `peer`.
     pub certificates: BTreeMap<String, String>,
+    /// The serial numbers in the active revocation list.
+    pub revoked: BTreeSet<String>,
     /// The content of the file that allows a first start without data.
     pub join: Option<String>,
     /// The data directory, unless it is empty or missing.
@@ -368,6 +370,14 @@ impl Generation {
     #[must_use]
     pub fn release(&self) -> Option<&str> {
         self.release_folder()?.rsplit('/').next()
+    }
+
+    /// Whether a member accepts the same certificates with both. One without any certificates has no say in that.
+    #[must_use]
+    pub fn trusts_like(&self, other: &Self) -> bool {
+        let is_same = |name: &&str| self.sha256(name) == other.sha256(name);
+        [self, other].iter().any(|generation| generation.sha256("ssl/ca.pem").is_none())
+            || ["ssl/ca.pem", "ssl/peer-ca.pem", "ssl/crl.der"].iter().all(is_same)
     }
 
     /// The digest of one of its files.

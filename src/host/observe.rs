@@ -198,6 +198,10 @@ impl HostFacts {
                     let certificate = value.split_once(' ').map(|(name, text)| (name.to_owned(), decode(text)));
                     facts.certificates.extend(certificate);
                 }
+                "revoked" => {
+                    let list = data_encoding::BASE64.decode(value.as_bytes()).ok();
+                    facts.revoked = list.and_then(|list| pki::revoked_serials(&list)).unwrap_or_default();
+                }
                 "source" => {
                     if let [name, sha256, text] = value.splitn(3, ' ').collect::<Vec<_>>()[..] {
                         let source = CertificateSource { sha256: sha256.to_owned(), certificates: decode(text) };

@@ -142,11 +142,12 @@ files=$CONFIG/active
 if is_layout1; then files=$CONFIG; each_found report_found; fi
 if [ -f "$CONFIG/rolled-back" ]; then read -r line <"$CONFIG/rolled-back" || :; v rolled-back "$line"; fi
 if [ -f "$UNIT_FILE" ]; then v unit-text "$(base64 -w 0 <"$UNIT_FILE")"; elif [ -e "$UNIT_FILE" ]; then v odd "$UNIT_FILE"; fi
-for name in ca server peer; do
+for name in ca peer-ca server peer; do
   if [ ! -f "$files/ssl/$name.pem" ]; then continue; fi
   if [ -z "$SOURCES" ]; then line=$(base64 -w 0 <"$files/ssl/$name.pem"); else line=$(public "$files/ssl/$name.pem"); fi
   v certificate "$name $line"
 done
+if [ -f "$files/ssl/crl.der" ]; then v revoked "$(base64 -w 0 <"$files/ssl/crl.der")"; fi
 for source in $SOURCES; do
   if [ -f "${source#*:}" ]; then v source "${source%%:*} $(sha256sum <"${source#*:}" | head -c 64) $(public "${source#*:}")"; fi
 done

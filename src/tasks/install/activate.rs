@@ -26,11 +26,13 @@ pub struct Activate {}
 fn heals(node: &HostNode<'_>, desired: &Desired, active: Option<&Generation>) -> bool {
     let unreachable =
         matches!(node.member().and_then(|member| member.issue.as_ref()), Some(HealthIssue::Unreachable(_)));
-    let same = |active: &Generation| {
-        let folder = desired.release_folder(node.host, node.facts);
-        desired.has_ca(active) && active.release_folder() == Some(&folder) && has_texts(node, desired, active)
-    };
-    unreachable && active.is_some_and(same)
+    unreachable && active.is_some_and(|active| differs_only_in_leaves(node, desired, active))
+}
+
+/// Whether the generation has all that a process depends on. Only the member's own certificates may be others.
+pub(super) fn differs_only_in_leaves(node: &HostNode<'_>, desired: &Desired, active: &Generation) -> bool {
+    let folder = desired.release_folder(node.host, node.facts);
+    desired.has_ca(active) && active.release_folder() == Some(&folder) && has_texts(node, desired, active)
 }
 
 /// Whether the active environment file and the unit are the desired ones.

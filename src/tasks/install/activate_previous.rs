@@ -4,9 +4,10 @@
 
 use super::activate::activation;
 use super::rollback::{LIMIT, roll_back};
+use crate::cluster::health::MemberHealth;
 use crate::cluster::{Change, HostNode};
 use crate::fleet::{TaskError, below_cluster_version};
-use crate::host::Script;
+use crate::host::{FOUND, Script};
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
 use serde::Deserialize;
@@ -19,7 +20,11 @@ pub struct ActivatePrevious {}
 impl HostTask for ActivatePrevious {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let facts = node.facts;
-        if facts.fallback.is_some() && facts.unconfirmed().is_some() {
+        if let Some(fallback) = facts.unconfirmed().filter(|_| facts.fallback.is_some()) {
+            // For a member that does not serve, it is the repair.
+            if node.member().is_some_and(MemberHealth::serves) {
+                keeps_trust(node, fallback)?;
+            }
             return Ok(Decision::one(Change::RollBack, "roll back the last change, which is not confirmed yet"));
         }
         let Some(previous) = previous(node) else { return Ok(Decision::Nothing) };
@@ -28,6 +33,7 @@ impl HostTask for ActivatePrevious {
                 ("its files from before the last change are gone", "take the change back in the inventory, and deploy");
             return Err(TaskError::problem(ExitStatus::Failed, problem, hint));
         }
+        keeps_trust(node, previous)?;
         if facts.previous_has_plain_peers && has_tls_for_peers(node) {
             let problem =
                 "before the last change it served peers without TLS, and the other members call it with TLS now";
@@ -70,6 +76,19 @@ impl HostTask for ActivatePrevious {
         let script = Script::new("activate the files from before the last change", &text).extend_limit(LIMIT);
         context.run(script).await
     }
+}
+
+/// Refuses a generation with other CAs or revocations, or with certificates of a CA that is being dropped.
+fn keeps_trust(node: &HostNode<'_>, target: &str) -> Result<(), TaskError> {
+    let both = node.facts.generation().zip(node.facts.generations.get(target)).filter(|_| target != FOUND);
+    let is_finishing = node.cluster.local.rotation.is_some_and(pki::Stage::is_finishing);
+    if !is_finishing && both.is_none_or(|(active, target)| active.trusts_like(target)) {
+        return Ok(());
+    }
+    let problem = "its last change was to the CA or the revoked certificates, which a rollback does not undo";
+    let hint = "take other changes back in the inventory, and deploy; `etcd-ha certs rotate-ca --abort` ends a rotation, and \
+                `etcd-ha certs issue` gives a revoked client a new certificate";
+    Err(TaskError::problem(ExitStatus::Refused, problem, hint))
 }
 
 fn has_tls_for_peers(node: &HostNode<'_>) -> bool {

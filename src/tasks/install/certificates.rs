@@ -1,15 +1,14 @@
 //! `certificates`: issues the CA and the certificates on the controller.
 
-use crate::cluster::{Change, Cluster, Fact, Needs};
+use crate::cluster::{Change, Cluster, Fact, LocalPki, Needs};
+use crate::desired::config::REVOCATION_OPTIONS;
 use crate::desired::sha256;
 use crate::fleet::{Fleet, TaskError, blocking};
-use crate::host::HostFacts;
+use crate::host::{HostFacts, HostLayout};
 use crate::inventory::Host;
 use crate::tasks::{ControllerTask, Decision, Summary};
 use common::error::ExitStatus;
 use serde::Deserialize;
-use std::collections::BTreeMap;
-use std::path::PathBuf;
 
 /// Issue the certificates.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -36,7 +35,7 @@ impl ControllerTask for Certificates {
         }
         for host in &cluster.inventory.hosts {
             match cluster.node(host).facts() {
-                Fact::Known(facts) => same_ca(host, facts, &pki.ca, &pki.other_cas)?,
+                Fact::Known(facts) => same_trust(host, facts, &pki.ca, pki)?,
                 // Its member may trust another CA.
                 Fact::Unknown(reason) if pki.new_ca => return Err(reason.into()),
                 Fact::Unknown(_) => {}
@@ -52,24 +51,49 @@ impl ControllerTask for Certificates {
     async fn apply(&self, _cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
         let pki = fleet.controller.issued_pki().await?;
         blocking(move || pki.persist()).await??;
-        // From now on, the new files are used, also for calls to the members.
-        fleet.controller.forget_pki().await;
-        fleet.forget_answers().await;
+        fleet.forget_certificates().await;
         Ok(())
     }
+}
+
+/// Refuses files with which the member on the host would accept other certificates than the user has chosen.
+pub(crate) fn same_trust(host: &Host, facts: &HostFacts, ca_pem: &str, pki: &LocalPki) -> Result<(), TaskError> {
+    if !host.tls.has_certificates() {
+        return Ok(());
+    }
+    same_ca(host, facts, ca_pem, pki)?;
+    if facts.data.is_some() && !facts.revoked.is_subset(&pki.revoked) {
+        let problem = format!("the member on `{}` refuses certificates that the PKI folder has not revoked", host.name);
+        let hint = format!(
+            "use the PKI folder in which they were revoked, or copy `{}` from the host into this one",
+            HostLayout::of(host).certificate("crl.der")
+        );
+        return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+    }
+    if pki.revoked.is_empty() { Ok(()) } else { no_other_list(host) }
+}
+
+/// Refuses a setting that would take the place of our revocation list.
+pub(crate) fn no_other_list(host: &Host) -> Result<(), TaskError> {
+    let Some(option) = REVOCATION_OPTIONS.into_iter().find(|option| host.settings.contains_key(*option)) else {
+        return Ok(());
+    };
+    let problem = format!("the setting `{option}` of `{}` takes the place of etcd-ha's revocation list", host.name);
+    Err(TaskError::problem(
+        ExitStatus::Refused,
+        problem,
+        "etcd reads one list: remove the setting, or revoke in your own list",
+    ))
 }
 
 /// Refuses a CA that the member on the host does not trust.
 ///
 /// Members that trust different CAs refuse each other. Activated one member at a time, another CA would cost the
 /// cluster its quorum, and no health check would notice.
-pub(crate) fn same_ca(
-    host: &Host,
-    facts: &HostFacts,
-    ca_pem: &str,
-    others: &BTreeMap<String, PathBuf>,
-) -> Result<(), TaskError> {
-    if !host.tls.has_certificates() {
+fn same_ca(host: &Host, facts: &HostFacts, ca_pem: &str, pki: &LocalPki) -> Result<(), TaskError> {
+    // A renewal or a rotation leads from such a file to the present one.
+    let is_former = facts.trusted_ca().is_some_and(|trusted| pki.former_cas.contains(trusted));
+    if is_former && (host.tls.files.is_none() || pki.is_rotating) {
         return Ok(());
     }
     // A file from elsewhere may have the same CA in another form, or with its successor.
@@ -83,19 +107,18 @@ pub(crate) fn same_ca(
             return Ok(());
         }
         let problem = format!("`{}` on `{}` has none of the CAs that its member trusts", files.ca, host.name);
-        let hint =
-            "put the old and the new CA into that file and deploy; then the new certificates; then the new CA alone";
+        let hint = "put the old and the new CA into that file and deploy; then the new certificates; then the new CA alone. \
+             After `etcd-ha certs rotate-ca`, remove `certificates` from the inventory";
         return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
     }
     let Some(trusted) = facts.trusted_ca().filter(|trusted| *trusted != sha256(ca_pem)) else { return Ok(()) };
     let problem = format!("the member on `{}` trusts another CA than the one in the PKI folder", host.name);
-    if let Some(folder) = others.get(trusted) {
+    if let Some(folder) = pki.other_cas.get(trusted) {
         let folder = folder.display();
         let hint = format!("`{folder}` has that CA: write `pki: {{ dir: {folder} }}` into the inventory");
         return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
     }
-    let hint = "put back the PKI folder with which the cluster was created (`pki.dir`, `pki.ca_cert`); a deploy cannot replace the CA of a \
-                running cluster. If the folder is lost, `etcd-ha destroy --no-snapshot` and then `etcd-ha deploy` make a new CA and keep \
-                the data, with an outage";
+    let hint = "put back the PKI folder with which the cluster was created (`pki.dir`, `pki.ca_cert`); to change to another CA, or if \
+                the folder is lost, run `etcd-ha certs rotate-ca`";
     Err(TaskError::problem(ExitStatus::Refused, problem, hint))
 }

@@ -1,6 +1,6 @@
 //! `stage_config`: uploads configuration, certificates and unit as a new generation, beside the active one.
 
-use super::certificates::same_ca;
+use super::certificates::same_trust;
 use crate::cluster::{Change, HostNode, Needs};
 use crate::desired::Desired;
 use crate::fleet::TaskError;
@@ -24,7 +24,8 @@ impl HostTask for StageConfig {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let desired = node.desired()?;
         if let Some(ca) = desired.certificates.iter().find(|file| file.name == "ca.pem") {
-            same_ca(node.host, node.facts, &ca.content, &node.cluster.local.pki.as_ref().required()?.other_cas)?;
+            let ca = String::from_utf8_lossy(&ca.content);
+            same_trust(node.host, node.facts, &ca, node.cluster.local.pki.as_ref().required()?)?;
         }
         if node.facts.generations.contains_key(&desired.generation_on(node.host, node.facts)) {
             return Ok(Decision::Nothing);
@@ -46,19 +47,19 @@ impl HostTask for StageConfig {
 /// The script, and its input: the contents of all files. The script itself never contains keys.
 pub(crate) fn script(node: &HostNode<'_>, desired: &Desired) -> (String, Bytes) {
     let texts = [("etcd.conf", &desired.environment), ("etcd.service", &desired.unit)];
-    let texts = texts.map(|(name, text)| (name.to_owned(), text.as_str(), 0o644, "root:root".to_owned()));
+    let texts = texts.map(|(name, text)| (name.to_owned(), text.as_bytes(), 0o644, "root:root".to_owned()));
     let certificates = desired
         .certificates
         .iter()
         .filter(|file| file.source.is_none())
-        .map(|file| (format!("ssl/{}", file.name), file.content.as_str(), file.mode, format!("{USER}:{USER}")));
+        .map(|file| (format!("ssl/{}", file.name), file.content.as_slice(), file.mode, format!("{USER}:{USER}")));
     let files: Vec<_> = texts.into_iter().chain(certificates).collect();
     // It has its final size from the start, since growing would leave copies of the keys in memory.
     let mut data = Zeroizing::new(Vec::with_capacity(files.iter().map(|(_, content, ..)| content.len()).sum()));
     let mut list = String::new();
     for (name, content, mode, owner) in &files {
         list += &format!("{} {mode:o} {owner} {name}\n", content.len());
-        data.extend_from_slice(content.as_bytes());
+        data.extend_from_slice(content);
     }
     let copies = desired.certificates.iter().filter_map(|file| {
         Some(format!("{} {:o} {USER}:{USER} ssl/{} {}\n", file.sha256, file.mode, file.name, file.source.as_ref()?))

@@ -96,6 +96,25 @@ unstage() { write restore/stage staging; on_data 'rm -rf "$2"'; write restore/st
 # The same if no member was stopped on any host. Nothing is left of the restore.
 cancel() { write restore/stage staging; on_data 'rm -rf "$2"'; drop_record restore; reinstate; }
 
+# trust FOLDER: the digests of the files that say which certificates a member accepts.
+trust() { (cd "$1/ssl" && sha256sum ca.pem peer-ca.pem crl.der) 2>/dev/null || :; }
+
+# with_present_trust FOLDER: makes that generation active, but with the active certificates. Its own may be of a CA that was
+# dropped since, or lack a revocation.
+with_present_trust() {
+  new=generations/.incoming.undo lines='^ETCD_(CLIENT_CRL|PEER_CRL|PEER_TRUSTED_CA)_FILE='
+  rm -rf "$new"
+  cp -a "$1" "$new"
+  rm -rf "$new/ssl"
+  cp -a active/ssl "$new/ssl"
+  { grep -Ev "$lines|^HA_GENERATION=" "$1/etcd.conf"; grep -E "$lines" active/etcd.conf || :; } >"$new/etcd.conf"
+  name=$({ cat "$new"/etcd.*; trust "$new"; readlink "$new/bin"; } | sha256sum | head -c 16)
+  echo "HA_GENERATION=$name" >>"$new/etcd.conf"
+  find "$new" ! -type l -exec sync {} +
+  if [ ! -d "generations/$name-undo" ]; then mv -T "$new" "generations/$name-undo"; fi
+  link active "generations/$name-undo"
+}
+
 # Returns to the data and the generation from before, and starts the member if there was one.
 swap_back() {
   require_stopped
@@ -103,7 +122,9 @@ swap_back() {
   drop_history
   rm -f fence
   set -- restore/generation/*
-  if [ -d "$1" ]; then
+  if [ -f "$1/ssl/ca.pem" ] && [ -f active/ssl/ca.pem ] && [ ! -d "$1/drop-ins" ] && [ "$(trust "$1")" != "$(trust active)" ]; then
+    with_present_trust "$1"
+  elif [ -d "$1" ]; then
     if [ ! -d "generations/${1##*/}" ]; then
       rm -rf generations/.incoming.undo
       cp -al "$1" generations/.incoming.undo

@@ -234,6 +234,7 @@ impl Scene {
             ca: self.ca.clone(),
             other_cas: self.other_cas.clone(),
             new_ca: false,
+            ..LocalPki::default()
         };
         let host = self.inventory.hosts[0].name.as_str();
         Cluster {
@@ -255,6 +256,7 @@ impl Scene {
             members: self.members.clone(),
             agreed_version: self.version.clone(),
             local: Local {
+                rotation: None,
                 restore: self.restore.as_ref(),
                 backup_job: Fact::requested(needs.backup_job, "backup_job", self.backup_job.as_ref()),
                 pki: Fact::requested(needs.pki, "pki", pki),

@@ -127,7 +127,7 @@ fn a_generation_is_staged_as_a_whole() {
         let at = |name: &str| format!("etc/generations/{}/{name}", desired.generation);
         for file in &desired.certificates {
             let staged = at(&format!("ssl/{}", file.name));
-            assert_eq!(root.read(&staged), *file.content);
+            assert_eq!(root.read(&staged).into_bytes(), *file.content);
             assert_eq!(std::fs::metadata(root.at(&staged)).unwrap().permissions().mode() & 0o7777, file.mode);
         }
         assert_eq!(root.read(&at("etcd.conf")), desired.environment);

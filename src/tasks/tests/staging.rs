@@ -322,7 +322,12 @@ fn the_desired_files() {
     let public = [("ca.pem", 0o644), ("server.pem", 0o644), ("server-key.pem", 0o600)];
     assert_eq!(names, [&public[..], &[("peer.pem", 0o644), ("peer-key.pem", 0o600)]].concat());
     for file in &desired.certificates {
-        assert_eq!(file.content.contains("PRIVATE KEY"), file.name.ends_with("-key.pem"), "{}", file.name);
+        assert_eq!(
+            String::from_utf8_lossy(&file.content).contains("PRIVATE KEY"),
+            file.name.ends_with("-key.pem"),
+            "{}",
+            file.name
+        );
     }
     assert!(!desired.environment.contains("PRIVATE") && !desired.unit.contains("PRIVATE"));
     assert_eq!(value_of(&desired.environment, GENERATION), Some(desired.digest.as_str()));

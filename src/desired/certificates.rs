@@ -1,0 +1,128 @@
+//! The certificates, keys and revocation list that a member should have.
+
+use super::files::sha256;
+use crate::host::{FileKind, FileState, Generation, HostFacts, USER};
+use crate::inventory::Host;
+use pki::{MemberCertificates, Pki, Rotation};
+use time::OffsetDateTime;
+use zeroize::Zeroizing;
+
+/// The name of the revocation list in a generation.
+pub const REVOCATIONS: &str = "crl.der";
+/// The member's own files.
+const LEAVES: [&str; 4] = ["server.pem", "server-key.pem", "peer.pem", "peer-key.pem"];
+
+/// A certificate, a key or a revocation list.
+pub struct CertificateFile {
+    pub name: &'static str,
+    /// Empty if the host has the file.
+    pub content: Zeroizing<Vec<u8>>,
+    /// The file on the host of which this is a copy.
+    pub source: Option<String>,
+    /// The SHA-256 of the content, in lower-case hex.
+    pub sha256: String,
+    /// The permission bits.
+    pub mode: u32,
+}
+
+impl CertificateFile {
+    fn new(name: &'static str, content: impl AsRef<[u8]>) -> Self {
+        let (content, mode) = (content.as_ref(), if name.ends_with("-key.pem") { 0o600 } else { 0o644 });
+        Self { name, content: Zeroizing::new(content.to_vec()), source: None, sha256: sha256(content), mode }
+    }
+
+    /// A file from elsewhere may have a key beside the certificate, so only its owner can read a copy.
+    fn copy(name: &'static str, source: String, sha256: &str) -> Self {
+        Self { name, content: Zeroizing::default(), source: Some(source), sha256: sha256.to_owned(), mode: 0o600 }
+    }
+
+    /// All files of the host's member. `None` if the PKI or the host lacks one.
+    #[must_use]
+    pub fn all(host: &Host, facts: &HostFacts, pki: &Pki) -> Option<Vec<Self>> {
+        if !host.tls.has_certificates() {
+            return Some(Vec::new());
+        }
+        let from_elsewhere = || {
+            let copy = |(name, path): (&'static str, &str)| {
+                Some(Self::copy(name, path.to_owned(), &facts.sources_of_certificates.get(name)?.sha256))
+            };
+            host.tls.files.as_ref()?.by_name().into_iter().map(copy).collect::<Option<Vec<_>>>()
+        };
+        let issued = || Some(Self::of_member(pki.member(&host.name)?).into());
+        let is_external = host.tls.files.is_some();
+        let mut files = match pki.rotation() {
+            None if is_external => from_elsewhere()?,
+            Some(rotation) if is_external && rotation.stage == pki::Stage::Abort => from_elsewhere()?,
+            None => [Self::of_ca(pki)].into_iter().chain::<Vec<_>>(issued()?).collect(),
+            Some(rotation) => {
+                let leaves = if is_external && !rotation.stage.is_finishing() {
+                    from_elsewhere()?.into_iter().filter(|file| !file.is_ca()).collect()
+                } else {
+                    pki.members_keep_theirs().then(|| Self::present(host, facts, rotation)).flatten().or_else(issued)?
+                };
+                let of_peers = host.tls.has_peer_ca().then(|| Self::new("peer-ca.pem", rotation.trusted_by_peers()));
+                [Self::of_ca(pki)].into_iter().chain(of_peers).chain(leaves).collect()
+            }
+        };
+        let list = &pki.revocations().der;
+        files.extend((!list.is_empty()).then(|| Self::new(REVOCATIONS, list)));
+        Some(files)
+    }
+
+    /// Copies of the certificates that the member has, unless they have expired and the new CA can replace them.
+    fn present(host: &Host, facts: &HostFacts, rotation: &Rotation) -> Option<Vec<Self>> {
+        let (active, generation) = (facts.active.as_ref()?, facts.generation()?);
+        if rotation.stage.has_new_clients() && have_expired(facts, OffsetDateTime::now_utc()) {
+            return None;
+        }
+        let copy = |name: &'static str| {
+            let source = format!("{}/generations/{active}/ssl/{name}", host.paths.config);
+            let file = Self::copy(name, source, generation.sha256(&format!("ssl/{name}"))?);
+            Some(Self { mode: generation.files.get(&format!("ssl/{name}"))?.mode & 0o644, ..file })
+        };
+        LEAVES.into_iter().map(copy).collect()
+    }
+
+    /// Whether etcd reads it only when it starts.
+    #[must_use]
+    pub fn is_ca(&self) -> bool {
+        self.name.ends_with("ca.pem")
+    }
+
+    /// The file with the CA certificates that the member trusts.
+    #[must_use]
+    pub fn of_ca(pki: &Pki) -> Self {
+        Self::new("ca.pem", pki.ca_pem())
+    }
+
+    /// The member's own certificates and keys.
+    #[must_use]
+    pub fn of_member(own: MemberCertificates<'_>) -> [Self; 4] {
+        [
+            Self::new("server.pem", &own.server.certificate),
+            Self::new("server-key.pem", own.server.key.expose()),
+            Self::new("peer.pem", &own.peer.certificate),
+            Self::new("peer-key.pem", own.peer.key.expose()),
+        ]
+    }
+
+    /// The path in a generation, and the state on a host.
+    pub(super) fn as_observed(&self) -> (String, FileState) {
+        let kind = FileKind::File { sha256: self.sha256.clone() };
+        (format!("ssl/{}", self.name), FileState { kind, mode: self.mode, owner: format!("{USER}:{USER}") })
+    }
+
+    /// Whether the generation has this file, with the right owner and mode.
+    #[must_use]
+    pub fn is_in(&self, generation: &Generation) -> bool {
+        let (path, state) = self.as_observed();
+        generation.files.get(&path) == Some(&state)
+    }
+}
+
+/// Whether one of the member's own certificates on the host has expired.
+#[must_use]
+pub fn have_expired(facts: &HostFacts, now: OffsetDateTime) -> bool {
+    let ends = ["server", "peer"].into_iter().filter_map(|name| pki::not_after(facts.certificates.get(name)?));
+    ends.min().is_some_and(|end| end < now)
+}
