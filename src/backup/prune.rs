@@ -6,7 +6,6 @@ use super::manifest::{Proof, manifest_name};
 use super::retention::next;
 use super::session::{Backups, during};
 use super::store::Store;
-use crate::desired::sha256;
 use crate::fleet::TaskError;
 use crate::inventory::Place;
 use crate::report::count;
@@ -25,8 +24,10 @@ impl Backups<'_> {
         // Which backups may go depends on all of them.
         backups.iter().try_for_each(Stored::require_known_format)?;
         // Another cluster may have the same name.
-        let ca = Some(sha256(self.fleet.controller.pki().await?.ca_pem()));
-        backups.retain(|backup| backup.manifest.as_ref().is_some_and(|manifest| manifest.ca == ca));
+        let cas = self.fleet.ca_digests().await?;
+        backups.retain(|backup| {
+            backup.manifest.as_ref().and_then(|manifest| manifest.ca.as_ref()).is_some_and(|ca| cas.contains(ca))
+        });
         let rules = self.fleet.inventory.backup.keep.filter(|_| !matches!(place, Place::Member { .. }));
         let live = if rules.is_some() && has_several_clusters(&backups) { self.live().await } else { None };
         let mut entries: Vec<Entry> = backups.iter().map(Stored::entry).collect();

@@ -3,11 +3,11 @@
 use super::manifest::{Manifest, Proof};
 use super::session::{Backups, Opened};
 use crate::desired::config::peer_url;
-use crate::desired::sha256;
 use crate::fleet::TaskError;
 use crate::inventory::Inventory;
 use common::error::ExitStatus;
 use semver::Version;
+use std::collections::BTreeSet;
 
 /// Refuses data that a newer minor version than the desired one has written.
 pub(crate) fn check_version(name: &str, written: Option<&Version>, desired: &Version) -> Result<(), TaskError> {
@@ -17,16 +17,16 @@ pub(crate) fn check_version(name: &str, written: Option<&Version>, desired: &Ver
     Err(TaskError::problem(ExitStatus::Refused, problem, format!("set `etcd.version` to a release of {series}")))
 }
 
-/// Why a backup with this manifest and these members is not one of the inventory's cluster, whose CA has this digest.
+/// Why a backup with this manifest and these members is not one of the inventory's cluster, whose CA files have had these digests.
 pub(super) fn foreign(
     manifest: Option<&Manifest>,
     peer_urls: &[String],
     inventory: &Inventory,
-    ca: &str,
+    cas: &BTreeSet<String>,
 ) -> Option<String> {
     match manifest {
         Some(manifest) if manifest.cluster != inventory.cluster => Some(format!("its name is `{}`", manifest.cluster)),
-        Some(manifest) if manifest.ca.as_deref() == Some(ca) => None,
+        Some(manifest) if manifest.ca.as_ref().is_some_and(|ca| cas.contains(ca)) => None,
         _ if inventory.hosts.iter().any(|host| peer_urls.contains(&peer_url(host))) => None,
         _ => Some(format!("its members are {}", peer_urls.join(", "))),
     }
@@ -35,8 +35,8 @@ pub(super) fn foreign(
 impl Backups<'_> {
     /// Why a backup is not one of this cluster.
     pub(crate) async fn why_foreign(&self, opened: &Opened) -> Result<Option<String>, TaskError> {
-        let ca = sha256(self.fleet.controller.pki().await?.ca_pem());
-        Ok(foreign(opened.manifest.as_ref(), &opened.keys.peer_urls, &self.fleet.inventory, &ca))
+        let cas = self.fleet.ca_digests().await?;
+        Ok(foreign(opened.manifest.as_ref(), &opened.keys.peer_urls, &self.fleet.inventory, &cas))
     }
 
     /// Refuses a backup that members contradict, or have contradicted.
@@ -78,7 +78,7 @@ mod tests {
         ] {
             let urls = [format!("https://10.0.0.{host}:2380")];
             assert_eq!(
-                foreign(described.map(manifest).as_ref(), &urls, &inventory, "ours").is_some(),
+                foreign(described.map(manifest).as_ref(), &urls, &inventory, &["ours".to_owned()].into()).is_some(),
                 is_foreign,
                 "{what}"
             );

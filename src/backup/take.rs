@@ -48,8 +48,8 @@ fn without_certificates(error: TaskError) -> TaskError {
     if !matches!(&error, TaskError::Pki(cause) if matches!(**cause, pki::PkiError::NoCertificates(_))) {
         return error;
     }
-    let hint = "put back the PKI folder, or let `etcd-ha adopt` read a cluster that was set up otherwise; if it is lost for good, \
-                `etcd-ha destroy --no-snapshot` and then `etcd-ha deploy` keep the data and make a new CA, with an outage";
+    let hint = "no host has given its member's certificates either: put back the PKI folder, or let `etcd-ha adopt` read a cluster \
+                that was set up otherwise";
     TaskError::problem(ExitStatus::Failed, line(&error), hint)
 }
 
@@ -68,6 +68,7 @@ impl Backups<'_> {
     /// The member is not up to date, or has other data than the others.
     pub async fn take(&self, from: Option<&str>) -> Result<Opened, TaskError> {
         let mut members = self.fleet.standing_cluster(None).await.map_err(without_certificates)?;
+        self.fleet.lost_pki_warning().await.into_iter().for_each(|warning| self.warn(warning));
         if from.is_none() && members.undecided().is_some() {
             // The hosts know if a restore has replaced the cluster of the majority.
             members = self.fleet.observe(None, Needs::default(), None).await?.members.unwrap_or(members);
@@ -127,7 +128,7 @@ impl Backups<'_> {
         // A timer's backup of the same second has its member's name, too.
         let file = format!("{cluster}-{}.db", timestamp(taken));
         Ok(Manifest {
-            ca: Some(sha256(self.fleet.controller.pki().await?.ca_pem())),
+            ca: Some(self.fleet.ca_digest().await?),
             taken,
             proof,
             revision: Some(opened.contents.newest),

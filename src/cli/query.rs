@@ -101,6 +101,7 @@ impl Query {
         let (credentials, asker) = credentials(context, self.login.read(context)?, &reporter);
         let options = Options {
             direct: patience.direct,
+            may_borrow: true,
             call_limit: patience.call,
             health_timeout: patience.call,
             run: self.command.map(|command| RunName { id: run_id(), by: who(), command: command.to_owned() }),
@@ -122,6 +123,7 @@ pub(super) fn host_options(credentials: Credentials, become_password: Option<Arc
     let call_limit = Patience::default().call;
     Options {
         direct: false,
+        may_borrow: false,
         call_limit,
         health_timeout: call_limit,
         snapshots: SnapshotPlace::Unwanted,

@@ -2,6 +2,7 @@
 
 use super::backups::BackupStatus;
 use super::drift::{Drift, drift};
+use crate::cluster::ExpiredCa;
 use crate::cluster::bootstrap::Found;
 use crate::cluster::health::{ClusterHealth, HealthIssue, Verdict, quorum};
 use crate::cluster::left_out::left_out;
@@ -11,6 +12,7 @@ use crate::cluster::space::quota_in_use;
 use crate::fleet::{Depth, Fleet, TaskError};
 use crate::host::{HostFacts, HostLayout};
 use crate::inventory::{Host, Inventory};
+use common::error::Explain as _;
 use common::error::line;
 use etcd::client::Report;
 use etcd::identity::MemberId;
@@ -135,6 +137,8 @@ pub struct ClusterStatus {
     pub problems: Vec<String>,
     /// The members' backups, if the inventory has a schedule.
     pub backups: Option<BackupStatus>,
+    /// The stage of the CA rotation that is under way.
+    pub rotation: Option<pki::Stage>,
     /// The time of the observation.
     pub at: OffsetDateTime,
 }
@@ -142,10 +146,17 @@ pub struct ClusterStatus {
 /// Observes all hosts and asks all members at once. `limit` is the time limit for a host's facts after the login.
 pub async fn gather(fleet: &Fleet, limit: Duration) -> ClusterStatus {
     let (facts, cluster) = assess(fleet, limit).await;
-    let pki = fleet.controller.pki().await.ok();
+    let lost = fleet.lost_pki_warning().await;
+    let pki = fleet.controller.pki().await.ok().filter(|pki| lost.is_none() || pki.rotation().is_some());
     let cluster = cluster.map_err(|error| line(&error));
     let mut status = ClusterStatus::of(&fleet.inventory, pki.as_deref(), &facts, &cluster, OffsetDateTime::now_utc());
     status.problems.extend(fleet.controller.client_certificate_warnings().await);
+    status.rotation = pki::Stage::read(&fleet.inventory.pki).ok().flatten();
+    status.problems.extend(status.rotation.map(|stage| rotation_notice(stage, &fleet.inventory)).or(lost));
+    status.problems.extend(fleet.inventory.hosts.iter().zip(&facts).find_map(|(host, facts)| {
+        let expired = ExpiredCa::on(host, facts.as_deref().ok()?, status.at)?;
+        Some(format!("{expired}; {}", expired.hint()?))
+    }));
     if fleet.inventory.pki.is_without_ca_key() {
         status.problems.extend(pki.iter().flat_map(|pki| pki.warnings()).cloned());
     }
@@ -154,6 +165,18 @@ pub async fn gather(fleet: &Fleet, limit: Duration) -> ClusterStatus {
             .then(|| format!("{} has an etcd that etcd-ha did not set up; {ADOPT}", host.name))
     }));
     status
+}
+
+/// The state of a CA rotation, and the command that goes on with it.
+fn rotation_notice(stage: pki::Stage, inventory: &Inventory) -> String {
+    let (state, flag) = match stage {
+        pki::Stage::Trust => ("not all members may trust the new CA yet", ""),
+        pki::Stage::Clients => ("members trust the old and the new CA, and clients need their new files", " --finish"),
+        pki::Stage::Switch | pki::Stage::Drop => ("members may still trust the old CA", " --finish"),
+        pki::Stage::Abort => ("members may still trust the new CA", " --abort"),
+    };
+    let file = inventory.shell_path();
+    format!("a rotation of the CA is under way: {state}; next is `etcd-ha certs rotate-ca -i {file}{flag}`")
 }
 
 /// What to do about an etcd that others have set up.
@@ -252,6 +275,7 @@ impl ClusterStatus {
             backups,
             members,
             problems,
+            rotation: None,
             at,
         }
     }

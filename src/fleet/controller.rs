@@ -66,7 +66,8 @@ impl Controller {
         if let Some(pki) = &*slot {
             return Ok(pki.clone());
         }
-        let pki = Arc::new(self.load_pki(None).await?);
+        let inventory = self.inventory.clone();
+        let pki = Arc::new(blocking(move || load_pki(&inventory, None)).await??);
         *slot = Some(pki.clone());
         Ok(pki)
     }
@@ -77,30 +78,41 @@ impl Controller {
     /// As [`Controller::pki`], or the right passphrase is not available.
     pub async fn issued_pki(&self) -> Result<Arc<Pki>, TaskError> {
         let pki = self.pki().await?;
-        let Some(request) = pki.passphrase_request() else { return Ok(pki) };
-        let provider = self.options.passphrase_provider.as_ref();
-        let provider = provider.ok_or_else(|| PkiError::NoPassphrase(request.clone()))?;
-        let mut attempts = 0;
-        loop {
-            let passphrase = provider.passphrase(request, attempts > 0).await;
-            let passphrase = passphrase.map_err(|error| TaskError::Passphrase(Arc::new(error)))?;
-            attempts += 1;
-            match self.load_pki(Some(passphrase)).await {
-                Err(TaskError::Pki(error)) if error.is_wrong_passphrase() && attempts < provider.max_attempts() => {}
-                loaded => return Ok(Arc::new(loaded?)),
-            }
-        }
+        let Some(request) = pki.passphrase_request().cloned() else { return Ok(pki) };
+        let inventory = self.inventory.clone();
+        let issue = move |passphrase: Option<&Passphrase>| match passphrase {
+            None => Err(PkiError::NoPassphrase(request.clone())),
+            passphrase => load_pki(&inventory, passphrase),
+        };
+        Ok(Arc::new(self.with_passphrase(issue).await?))
     }
 
-    async fn load_pki(&self, passphrase: Option<Passphrase>) -> Result<Pki, TaskError> {
-        let inventory = self.inventory.clone();
-        let load = move || {
-            let members: Vec<_> =
-                inventory.hosts.iter().filter(|host| host.tls.is_issued()).map(certificate_names).collect();
-            let (settings, cluster, now) = (&inventory.pki, &inventory.cluster, OffsetDateTime::now_utc());
-            Pki::load_or_issue(settings, cluster, &members, passphrase.as_ref(), now)
+    /// Does work on the PKI folder, and does it again with the CA key's passphrase if it asks for that.
+    ///
+    /// # Errors
+    /// The work fails, or the right passphrase is not available.
+    pub(crate) async fn with_passphrase<T: Send + 'static>(
+        &self,
+        work: impl Fn(Option<&Passphrase>) -> Result<T, PkiError> + Clone + Send + 'static,
+    ) -> Result<T, TaskError> {
+        let attempt = |passphrase: Option<Passphrase>| {
+            let work = work.clone();
+            blocking(move || work(passphrase.as_ref()))
         };
-        Ok(blocking(load).await??)
+        let (request, provider) = match (attempt(None).await?, &self.options.passphrase_provider) {
+            (Err(PkiError::NoPassphrase(request)), Some(provider)) => (request, provider),
+            (done, _) => return Ok(done?),
+        };
+        let mut attempts = 0;
+        loop {
+            let passphrase = provider.passphrase(&request, attempts > 0).await;
+            let passphrase = passphrase.map_err(|error| TaskError::Passphrase(Arc::new(error)))?;
+            attempts += 1;
+            match attempt(Some(passphrase)).await? {
+                Err(error) if error.is_wrong_passphrase() && attempts < provider.max_attempts() => {}
+                done => return Ok(done?),
+            }
+        }
     }
 
     /// The client certificates in the PKI folder that have expired or expire soon.
@@ -172,6 +184,18 @@ impl Controller {
         }
         Ok(archives.contains_key(&arch))
     }
+}
+
+fn load_pki(inventory: &Inventory, passphrase: Option<&Passphrase>) -> Result<Pki, PkiError> {
+    let members = members_to_certify(inventory)?;
+    Pki::load_or_issue(&inventory.pki, &inventory.cluster, &members, passphrase, OffsetDateTime::now_utc())
+}
+
+/// The members whose certificates etcd-ha issues. The end of a rotation also replaces those from elsewhere.
+pub(crate) fn members_to_certify(inventory: &Inventory) -> Result<Vec<pki::Member>, PkiError> {
+    let replaces_all = pki::Stage::read(&inventory.pki)?.is_some_and(pki::Stage::is_finishing);
+    let is_ours = |host: &&Host| if replaces_all { host.tls.has_certificates() } else { host.tls.is_issued() };
+    Ok(inventory.hosts.iter().filter(is_ours).map(certificate_names).collect())
 }
 
 /// A member's names and addresses, for its certificates.

@@ -60,6 +60,8 @@ pub struct Fleet {
     /// The token for a new cluster, the same for the whole run.
     pub(super) fresh: Founding,
     pub(super) cluster: Mutex<Option<(Instant, Arc<ClusterHealth>)>>,
+    /// What the hosts have given in place of the admin certificate, once they were asked.
+    pub(super) borrowed: Mutex<Option<Arc<Option<etcd::client::Access>>>>,
     pub(super) findings: Mutex<Findings>,
     pub(super) compared: Mutex<Compared>,
     /// Held while a release is uploaded to a host with a running member.
@@ -113,6 +115,7 @@ impl Fleet {
             reporter,
             options,
             cluster: Mutex::default(),
+            borrowed: Mutex::default(),
             findings: Mutex::default(),
             compared: Mutex::default(),
             staging: Mutex::default(),
@@ -261,6 +264,9 @@ impl Fleet {
     pub async fn refresh(&self) {
         *self.compared.lock().await = Compared::default();
         self.connections.forget_failures().await;
+        // Another run may have changed the PKI folder.
+        self.controller.forget_pki().await;
+        *self.borrowed.lock().await = None;
         for state in self.hosts.values() {
             *state.facts.lock().await = None;
         }

@@ -10,23 +10,14 @@ use crate::host::Connection;
 use crate::inventory::Host;
 use etcd::client::{Access, CallError, Listed, MemberAddress, MemberClient, MemberUrl, Report};
 use futures::future::{join_all, select_ok};
-use pki::{Pki, PkiError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
-use zeroize::Zeroizing;
 
 /// How long a comparison waits for members that are starting.
 const START_LIMIT: Duration = Duration::from_secs(10);
-
-/// Whether members cannot be called until this certificate is issued. One that expires soon is still valid.
-fn is_needed(change: &pki::Change) -> bool {
-    use pki::{Change, Kind, Reason};
-    matches!(change, Change::Issue { kind: Kind::Authority | Kind::Admin, reason, .. }
-        if !matches!(reason, Reason::ExpiresSoon(_)))
-}
 
 impl Fleet {
     /// The health of all members. Uses the cached answers if they are not older than `since`.
@@ -62,21 +53,6 @@ impl Fleet {
     pub async fn standing_cluster(&self, since: Option<Instant>) -> Result<Arc<ClusterHealth>, TaskError> {
         self.standing_access().await?;
         self.cluster(since).await
-    }
-
-    /// The admin certificate and the CA, if the PKI folder has them.
-    ///
-    /// # Errors
-    /// One of them is missing or has expired.
-    pub async fn standing_access(&self) -> Result<Access, TaskError> {
-        let has_plain_port = self.inventory.hosts.iter().any(|host| host.tls.serves_http());
-        match self.controller.pki().await?.changes().iter().find(|change| is_needed(change) && !has_plain_port) {
-            Some(pki::Change::Issue { file, reason: pki::Reason::Expired(end), .. }) => {
-                Err(PkiError::AdminExpired { file: file.clone(), end: *end }.into())
-            }
-            Some(_) => Err(PkiError::NoCertificates(self.inventory.pki.dir.clone()).into()),
-            None => self.access().await,
-        }
     }
 
     /// Whether this run has changed a host.
@@ -248,21 +224,6 @@ impl Fleet {
         }
         connect(Some(&self.connections.existing(host)?), host, &access, limit).await.ok()
     }
-
-    /// The admin certificate, the CA and the login.
-    pub(super) async fn access(&self) -> Result<Access, TaskError> {
-        Ok(Access { login: self.controller.login().await?.cloned(), ..admin_access(&*self.controller.pki().await?) })
-    }
-}
-
-/// The admin certificate and the CA of a PKI.
-pub(crate) fn admin_access(pki: &Pki) -> Access {
-    Access {
-        ca: pki.ca_pem().to_owned(),
-        certificate: pki.admin().certificate.clone(),
-        key: Zeroizing::new(pki.admin().key.expose().to_owned()),
-        login: None,
-    }
 }
 
 /// Connects to the host's member, through SSH if there is a connection.
@@ -310,24 +271,4 @@ pub(crate) async fn first_that_answers<'a, F: Future<Output = Result<MemberClien
         }
     }
     Err(first.unwrap_or_else(|| CallError::Tcp("the member has no port for clients".to_owned())))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use pki::{Kind, Reason};
-
-    #[test]
-    fn a_certificate_that_expires_soon_is_not_needed() {
-        let unusable = || Reason::Unusable("it does not exist".to_owned());
-        for (kind, reason, needed) in [
-            (Kind::Admin, unusable(), true),
-            (Kind::Authority, unusable(), true),
-            (Kind::Admin, Reason::ExpiresSoon(time::OffsetDateTime::UNIX_EPOCH), false),
-            (Kind::Server { member: "node01".to_owned() }, unusable(), false),
-        ] {
-            let change = pki::Change::Issue { kind, file: "admin.pem".into(), reason };
-            assert_eq!(is_needed(&change), needed, "{change}");
-        }
-    }
 }

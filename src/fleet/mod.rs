@@ -1,5 +1,6 @@
 //! The hosts of a run, their members, and the files on the controller.
 
+mod access;
 mod boot;
 mod connections;
 mod controller;
@@ -23,14 +24,16 @@ mod verdict;
 mod wals;
 mod why;
 
+pub(crate) use access::admin_access;
 pub use connections::Connections;
+pub(crate) use controller::members_to_certify;
 pub use controller::{Controller, certificate_names};
 pub(crate) use error::below_cluster_version;
 pub use error::{LONGEST, TaskError, Why, blocking};
 pub(crate) use examine::crash_cause;
 pub use host_log::{Note, file as host_log_file};
 pub use hosts::{Fleet, ports};
-pub(crate) use members::{admin_access, first_that_answers};
+pub(crate) use members::first_that_answers;
 pub use options::FleetOptions;
 pub(crate) use snapshot::{Taken, main_cluster, on_disk};
 pub use v2_keys::V2Keys;

@@ -39,7 +39,8 @@ impl Hosts {
         let fleet = &self.fleet;
         let mut access = match access {
             Some(access) => access,
-            None => fleet.standing_access().await?,
+            // A member's key must not go to another host.
+            None => fleet.own_access().await?,
         };
         let (host, etcdctl) = choose(fleet, on).await?;
         access.login.take_if(|_| has_user(arguments));

@@ -17,6 +17,7 @@ pub struct Options {
     pub credentials: Credentials,
     pub become_password: Option<Arc<Password>>,
     pub direct: bool,
+    pub may_borrow: bool,
     pub call_limit: Duration,
     pub health_timeout: Duration,
     pub snapshots: SnapshotPlace,
@@ -40,6 +41,7 @@ impl Hosts {
         let options = FleetOptions {
             cache: release::default_cache_dir().unwrap_or_else(|| std::env::temp_dir().join("etcd-ha-cache")),
             direct: options.direct,
+            may_borrow: options.may_borrow,
             call_limit: options.call_limit,
             health_timeout: options.health_timeout,
             snapshots: options.snapshots,

@@ -39,7 +39,7 @@ impl Hosts {
     /// The same with the verdict, for which the hosts are asked, too.
     pub async fn health(&self, limit: Duration) -> Result<Arc<ClusterHealth>, TaskError> {
         let fleet = &self.fleet;
-        // Without certificates, no host has to be asked. `--direct` needs no SSH.
+        // `--direct` needs no SSH, unless the PKI folder is lost.
         fleet.standing_access().await?;
         if fleet.options.direct { fleet.verdict(Depth::Quick).await } else { assess(fleet, limit).await.1 }
     }

@@ -24,6 +24,7 @@ pub(super) fn of(status: &ClusterStatus) -> Value {
         "leader": status.leader,
         "raft_term": status.term,
         "problems": status.problems,
+        "ca_rotation": status.rotation.map(pki::Stage::name),
         "backup": status.backups.as_ref().map(|backups| json!({ "age_seconds": backups.age, "overdue": backups.overdue })),
         "members": status.members.iter().map(|one| member(one, status.at)).collect::<Vec<_>>(),
     })

@@ -320,6 +320,7 @@ mod tests {
     fn healthy() -> ClusterStatus {
         ClusterStatus {
             backups: None,
+            rotation: None,
             cluster: "prod".into(),
             verdict: Some(Verdict::Healthy),
             serving: 3,

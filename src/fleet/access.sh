@@ -1,0 +1,13 @@
+# shellcheck shell=sh disable=SC2154
+# Prints the member's CA, a certificate that it accepts from a client, and its key, each as one line of base64.
+ssl=$CONFIG/active/ssl
+if [ ! -d "$ssl" ]; then ssl=$CONFIG/ssl; fi
+# The backup job's is a user of etcd. Unlike a server certificate, that of a peer is always valid for a client.
+own=$ssl/peer
+if [ -f "$ssl/peer-ca.pem" ]; then own=$ssl/server; fi
+if [ -f "$JOB/client.pem" ]; then own=$JOB/client; fi
+for file in "$ssl/ca.pem" "$own.pem" "$own-key.pem"; do
+  if [ -L "$file" ]; then echo "$file is a link" >&2; exit 1; fi
+  base64 -w 0 <"$file"
+  echo
+done
