@@ -64,6 +64,26 @@ pub fn with_address(text: &str, name: &str, address: &str) -> Option<String> {
     checked(new, hosts.iter().map(|host| if host.name == name { (name, address) } else { host.pair() }))
 }
 
+/// Removes the key `certificates` from all hosts. `None` if it is written in a way that this does not know.
+#[must_use]
+pub fn without_certificates(text: &str) -> Option<String> {
+    let (hosts, mut new) = (hosts(text)?, text.to_owned());
+    for host in hosts.iter().rev() {
+        let Node::Map(entries) = &host.value.value else { continue };
+        let Some((key, value)) = entries.iter().find(|(key, _)| key.value.is_key("certificates")) else { continue };
+        let has_braces = text.get(value.span.start..)?.starts_with('{');
+        let end = if has_braces { end_of_braces(text, value)? } else { last_byte(value) };
+        let before = text.get(..key.span.start)?.trim_end_matches(' ');
+        let range = match before.chars().next_back()? {
+            '\n' => before.len()..text.get(end..)?.find('\n').map_or(text.len(), |newline| end + newline + 1),
+            ',' => before.len() - 1..end,
+            _ => return None,
+        };
+        new.replace_range(range, "");
+    }
+    checked(new, hosts.iter().map(Written::pair))
+}
+
 fn scalar(address: &str) -> String {
     if address.contains(':') { format!("\"{address}\"") } else { address.to_owned() }
 }

@@ -32,6 +32,14 @@ pub struct Inventory {
 }
 
 impl Inventory {
+    /// Whether etcd-ha itself or its backup job uses this client certificate of the PKI folder.
+    #[must_use]
+    pub fn uses_client(&self, name: &pki::ClientName) -> bool {
+        let own = pki::client_files(&self.pki, name).certificate.canonicalize().ok();
+        let of_job = self.backup.client.as_ref().and_then(|(certificate, _)| certificate.canonicalize().ok());
+        name.is_admin() || (own.is_some() && own == of_job)
+    }
+
     /// The path as a word for a shell, for commands that users copy.
     #[must_use]
     pub fn shell_path(&self) -> String {

@@ -130,6 +130,11 @@ impl Evidence {
         or_ask((needs == self.needs).then_some(()), || Need::Observation(needs))
     }
 
+    /// Requires that observations include the PKI folder.
+    pub(super) fn require_pki(&self) -> Result<(), Halt> {
+        or_ask(self.needs.pki.then_some(()), || Need::Observation(Needs { pki: true, ..self.needs }))
+    }
+
     /// Those of the hosts that can be reached.
     pub(super) fn reached<'h>(&self, hosts: &'h [Host]) -> Result<Vec<(&'h Host, &HostFacts)>, Halt> {
         let facts = |host: &'h Host| Some(self.hosts.get(&OtherHost::of(host))?.as_deref().map(|facts| (host, facts)));

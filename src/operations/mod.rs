@@ -1,6 +1,7 @@
 //! Every change of a cluster: a [`Request`] says what the user wants, [`next_pass`] decides how to get there, and [`run`] holds the
 //! locks and has the engine run each pass.
 
+mod certificates;
 mod deploy;
 mod evidence;
 pub(crate) mod existing;
@@ -30,6 +31,6 @@ pub use pass::{Edit, Pass, Scope, Step};
 pub use remote::Finished;
 pub(crate) use remote::Remote;
 pub(crate) use repair::advise;
-pub use request::{Data, Intent, NamedHost, Request, TakeOver};
+pub use request::{CertificateAction, Data, Intent, NamedHost, Request, TakeOver};
 pub use run::{Settings, run};
 pub use site::{Site, User};

@@ -44,6 +44,9 @@ impl Decision<'_> {
     fn passes(&mut self) -> Result<Vec<Pass>, Halt> {
         let Request { inventory, limit, intent, .. } = self.request;
         self.require_managed()?;
+        if matches!(intent, Intent::Deploy { .. } | Intent::Replace { .. } | Intent::Repair | Intent::Restore { .. }) {
+            self.cluster.require_valid_ca()?;
+        }
         let play = |playbook| Pass::new(Step::Play, playbook, inventory).within(limit);
         Ok(match intent {
             Intent::Playbook(playbook) => vec![play(playbook.clone())],
@@ -59,6 +62,7 @@ impl Decision<'_> {
             Intent::Remove { host, forget } => vec![self.remove(host, *forget)?],
             Intent::Replace { host, with } => self.replace(host, with.as_ref())?,
             Intent::Repair => vec![self.repair()?],
+            Intent::Certificates { action, allow_outage } => self.certificates(action, *allow_outage)?,
             Intent::Restore { data, without } => vec![self.restore(data, without)?],
         })
     }

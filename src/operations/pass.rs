@@ -4,6 +4,7 @@ use crate::cluster::restore::{Action, Restore};
 use crate::diagnosis::advice::Fix;
 use crate::inventory::Inventory;
 use crate::playbook::Playbook;
+use crate::tasks::ChangePki;
 use semver::Version;
 use std::sync::Arc;
 
@@ -49,6 +50,10 @@ pub enum Step {
     Leave(String),
     /// This remedy was tried for these hosts. If it has failed, another one may still help.
     Repair(Fix, Vec<String>),
+    /// The PKI folder has this change.
+    ChangePki(ChangePki),
+    /// All members have what the PKI folder has for them.
+    Certificates,
     /// The restore with this number and this snapshot is done, undone or cancelled.
     Restore { action: Action, number: u64, sha256: String },
 }

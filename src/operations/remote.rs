@@ -117,7 +117,12 @@ impl<'a> Remote<'a> {
     async fn findings(&mut self, request: &Request) -> Vec<Finding> {
         let fleet = self.fleet.clone();
         let is_users = fleet.options.leaving.is_none() && fleet.inventory.hosts == request.inventory.hosts;
-        if !is_users || matches!(request.intent, Intent::Repair | Intent::Restore { .. } | Intent::Destroy { .. }) {
+        if !is_users
+            || matches!(
+                request.intent,
+                Intent::Certificates { .. } | Intent::Repair | Intent::Restore { .. } | Intent::Destroy { .. }
+            )
+        {
             return Vec::new();
         }
         match fleet.standing_cluster(None).await {

@@ -49,11 +49,31 @@ pub enum Intent {
     },
     /// Do all that loses nothing, until the cluster is healthy.
     Repair,
+    /// Change which certificates the members have or accept, and apply nothing else of the inventory.
+    Certificates {
+        action: CertificateAction,
+        /// Whether all members may restart at once if they cannot do so one after the other.
+        allow_outage: bool,
+    },
     /// Replace the data on the inventory's hosts. Those in `without` are gone, and not among them.
     Restore {
         data: Data,
         without: Vec<Host>,
     },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CertificateAction {
+    /// New certificates for the members. With `ca`, the CA is extended first.
+    Renew {
+        ca: bool,
+    },
+    Revoke(pki::ClientName),
+    /// The members trust the old and a new CA, and the clients' new files are written.
+    Rotate,
+    /// The members change to the new CA, and drop the old one.
+    Finish,
+    Abort,
 }
 
 /// What the user allows for members that others have set up.

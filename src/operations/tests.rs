@@ -66,6 +66,8 @@ fn said(scene: &Scene, intent: Intent) -> String {
         Step::PeerCertificates => "peer certificates".to_owned(),
         Step::StopOld => "stop old".to_owned(),
         Step::Deploy => "deploy".to_owned(),
+        Step::ChangePki(change) => format!("{change:?}"),
+        Step::Certificates => pass.playbook.name.clone(),
         Step::Prepare(host) => format!("prepare {host}"),
         Step::Join(host) => format!("join {host}"),
         Step::Leave(host) => format!("leave {host}"),

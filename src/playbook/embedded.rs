@@ -1,6 +1,8 @@
 //! The playbooks in the binary.
 
 const EMBEDDED: &[(&str, &str)] = &[
+    ("certs", include_str!("../../playbooks/certs.yaml")),
+    ("certs-outage", include_str!("../../playbooks/certs-outage.yaml")),
     ("deploy", include_str!("../../playbooks/deploy.yaml")),
     ("destroy", include_str!("../../playbooks/destroy.yaml")),
     ("destroy-data", include_str!("../../playbooks/destroy-data.yaml")),

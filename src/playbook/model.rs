@@ -10,6 +10,13 @@ pub struct Playbook {
 }
 
 impl Playbook {
+    /// A playbook with one task on the controller.
+    #[must_use]
+    pub fn of_task(name: &str, task: ControllerTaskKind) -> Self {
+        let tasks = Tasks::Controller(vec![NamedTask { title: None, task }]);
+        Self { name: name.to_owned(), plays: vec![Play { name: name.to_owned(), tasks }] }
+    }
+
     /// The playbook without the plays that check the cluster's health, for a step that others follow.
     #[must_use]
     pub fn without_health(mut self) -> Self {

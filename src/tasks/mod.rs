@@ -25,6 +25,8 @@ pub use check::fitness;
 pub use decision::{Decision, ObservedIn, Summary, TextDiff, Waiting};
 pub use entry::{Entry, TaskKind};
 pub use general::template::VARIABLES;
+pub(crate) use install::certificates::{no_other_list, same_trust};
+pub use install::change_pki::ChangePki;
 pub use install::rollback::{BUSY, GRACE, roll_back, rolled_back};
 pub(crate) use membership::remove_member::unusable;
 pub(crate) use restore::discard_old_data::DiscardOldData;
@@ -61,6 +63,8 @@ tasks! {
         membership::former_addresses::FormerAddresses,
         /// Activate the staged files.
         install::activate::Activate,
+        /// Activate the staged files at once if only the member's own certificates are new.
+        install::activate_certificates::ActivateCertificates,
         /// Activate the files from before the last change.
         install::activate_previous::ActivatePrevious,
         /// Start the member. With `new`, only if its cluster is new, or before its next minor version.
@@ -166,5 +170,8 @@ tasks! {
         /// Check that all members are healthy.
         check::health::Health,
     }
-    of the engine {}
+    of the engine {
+        /// Renew, revoke or rotate in the PKI folder.
+        install::change_pki::ChangePki,
+    }
 }

@@ -15,7 +15,7 @@ pub(in crate::operations) fn is_pending(cluster: &Cluster<'_>, host: &Host) -> b
 }
 
 /// The inventory without pending hosts, with the hosts as they were deployed, and with the version of the host `of` or else the newest.
-pub(super) fn deployed(cluster: &Cluster<'_>, of: Option<&str>) -> Inventory {
+pub(in crate::operations) fn deployed(cluster: &Cluster<'_>, of: Option<&str>) -> Inventory {
     let with_data = |facts: &&HostFacts| facts.has_data();
     let own = of.and_then(|host| cluster.facts.of(host).required().ok()).map(AsRef::as_ref).filter(with_data);
     let newest = || cluster.versions().into_iter().map(|member| member.version).max();

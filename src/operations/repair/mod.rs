@@ -6,7 +6,7 @@ mod members;
 mod passes;
 mod quorum;
 
-pub(super) use deployed::is_pending;
+pub(super) use deployed::{deployed, is_pending};
 pub(crate) use findings::advise;
 #[cfg(test)]
 pub(super) use findings::findings;

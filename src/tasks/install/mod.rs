@@ -1,8 +1,10 @@
 //! A member's files: staging, activation, rollback and deletion.
 
 pub(super) mod activate;
+pub(super) mod activate_certificates;
 pub(super) mod activate_previous;
 pub(super) mod certificates;
+pub(super) mod change_pki;
 pub(super) mod confirm;
 pub(super) mod fetch_release;
 pub(super) mod keep_found;

@@ -1,0 +1,272 @@
+//! The passes of `certs renew`, `revoke` and `rotate-ca`. One changes the PKI folder, and the next brings that to the members.
+//!
+//! A stage of a rotation begins only after a pass of the same run has brought all members to the one before. So every member's
+//! certificates are always of a CA that all others trust, wherever a run was interrupted.
+
+use super::evidence::Halt;
+use super::next_pass::{Decision, Remark};
+use super::pass::{Edit, Pass, Step};
+use super::repair::deployed;
+use super::request::CertificateAction;
+use super::restore::refused;
+use crate::cluster::{Fact, LocalPki};
+use crate::desired::config::{peer_url, peer_url_in};
+use crate::desired::sha256;
+use crate::fleet::TaskError;
+use crate::host::HostFacts;
+use crate::inventory::{ClientCertificates, Inventory, without_certificates};
+use crate::playbook::Playbook;
+use crate::tasks::{ChangePki, ControllerTaskKind, no_other_list, same_trust};
+use pki::{PkiError, Stage};
+use semver::Version;
+use std::sync::Arc;
+
+const ROTATE: &str = "etcd-ha certs rotate-ca";
+
+/// The members as they were deployed, and what the user allows for them.
+struct Members {
+    inventory: Arc<Inventory>,
+    allow_outage: bool,
+}
+
+fn change_folder(members: &Members, change: ChangePki) -> Pass {
+    let playbook = Playbook::of_task("Change the PKI folder", ControllerTaskKind::ChangePki(change.clone()));
+    let decides_again = change != ChangePki::EndRotation;
+    Pass { decides_again, ..Pass::new(Step::ChangePki(change), playbook, &members.inventory) }
+}
+
+impl Decision<'_> {
+    pub(super) fn certificates(&mut self, action: &CertificateAction, allow_outage: bool) -> Result<Vec<Pass>, Halt> {
+        use CertificateAction::{Abort, Finish, Renew, Revoke, Rotate};
+        let members = Members { inventory: self.all_members()?, allow_outage };
+        match (action, self.cluster.local.rotation) {
+            (Renew { .. }, Some(_)) => Err(PkiError::Rotating.into()),
+            (Revoke(name), Some(_)) if self.request.inventory.uses_client(name) => Err(PkiError::Rotating.into()),
+            (Renew { ca: true }, None) => self.change_and_apply(&members, ChangePki::RenewCa),
+            (Renew { ca: false }, None) => self.renew_members(&members),
+            (Revoke(name), _) => {
+                self.require_revocable(&members.inventory)?;
+                self.require_own_folder()?;
+                self.change_and_apply(&members, ChangePki::Revoke(name.clone()))
+            }
+            (Rotate, None) => self.change_and_apply(&members, ChangePki::Enter(Stage::Trust)),
+            (Finish | Abort, None) => {
+                self.remarks.push(Remark::Note("No rotation of the CA is under way.\n".to_owned()));
+                Ok(Vec::new())
+            }
+            (Rotate | Finish, Some(Stage::Abort)) => {
+                Err(refused("the rotation is being aborted", format!("`{ROTATE} --abort` completes that")))
+            }
+            (Finish, Some(Stage::Trust)) => {
+                Err(refused("the clients' new files are not written yet", format!("run `{ROTATE}` first")))
+            }
+            (Abort, Some(Stage::Switch | Stage::Drop)) => Err(refused(
+                "the members are changing to the new CA already",
+                format!("go on with `{ROTATE} --finish`"),
+            )),
+            (Abort, Some(_)) if !self.has_changed(&ChangePki::Enter(Stage::Abort)) => {
+                self.change_and_apply(&members, ChangePki::Enter(Stage::Abort))
+            }
+            (_, Some(stage)) => self.rotate(members, stage, *action == Finish),
+        }
+    }
+
+    fn has_changed(&self, change: &ChangePki) -> bool {
+        self.evidence.done.contains(&Step::ChangePki(change.clone()))
+    }
+
+    /// Checks that the members can get a change, makes it in the folder, and then brings it to them.
+    fn change_and_apply(&self, members: &Members, change: ChangePki) -> Result<Vec<Pass>, Halt> {
+        if self.has_changed(&change) {
+            return Ok(vec![self.apply(members)?]);
+        }
+        if change != ChangePki::RenewMembers {
+            self.require_every_member(members)?;
+            self.needs_outage(members)?;
+        }
+        Ok(vec![change_folder(members, change)])
+    }
+
+    fn renew_members(&self, members: &Members) -> Result<Vec<Pass>, Halt> {
+        if let Some(expired) = self.cluster.expired_ca() {
+            return Err(expired.into());
+        }
+        if !members.inventory.hosts.iter().any(|host| host.tls.is_issued()) {
+            let hint = format!("renew the files of `certificates`, and deploy; after `{ROTATE}`, etcd-ha issues them");
+            return Err(refused("the members' certificates are managed elsewhere", hint));
+        }
+        self.require_own_folder()?;
+        self.change_and_apply(members, ChangePki::RenewMembers)
+    }
+
+    fn pki(&self) -> Result<&LocalPki, Halt> {
+        self.evidence.require_pki()?;
+        Ok(self.cluster.local.pki.as_ref().required().map_err(TaskError::from)?)
+    }
+
+    /// Requires that the PKI folder is that of the members, before anything is written into it.
+    fn require_own_folder(&self) -> Result<(), Halt> {
+        let pki = self.pki()?;
+        self.cluster
+            .observed()
+            .try_for_each(|(host, facts)| same_trust(host, facts, &pki.ca, pki))
+            .map_err(Halt::Refused)
+    }
+
+    /// The passes that complete a stage, and the beginning of the next one.
+    fn rotate(&self, members: Members, stage: Stage, finishes: bool) -> Result<Vec<Pass>, Halt> {
+        self.require_every_member(&members)?;
+        // No client works with an expired CA, so there is nothing to wait for in between.
+        let has_expired = self.cluster.expired_ca().is_some();
+        let next = match stage {
+            Stage::Trust => ChangePki::Enter(Stage::Clients),
+            Stage::Clients if finishes || has_expired => ChangePki::Enter(Stage::Switch),
+            Stage::Clients => return Ok(vec![self.apply(&members)?]),
+            Stage::Switch => ChangePki::Enter(Stage::Drop),
+            Stage::Drop | Stage::Abort => ChangePki::EndRotation,
+        };
+        // Members that cannot be asked become healthy only for the new admin certificate.
+        let is_early = (has_expired && next != ChangePki::EndRotation) || (stage == Stage::Trust && self.are_mute());
+        if is_early {
+            self.needs_outage(&members)?;
+            return Ok(vec![change_folder(&members, next)]);
+        }
+        let (members, edit) = if stage == Stage::Drop { self.with_issued(members)? } else { (members, None) };
+        Ok(vec![Pass { edit, ..self.apply(&members)? }, change_folder(&members, next)])
+    }
+
+    /// The members without certificates from elsewhere, and the same change of the inventory's file.
+    fn with_issued(&self, members: Members) -> Result<(Members, Option<Edit>), Halt> {
+        let written = &self.request.inventory;
+        let has_none = |inventory: &Inventory| inventory.hosts.iter().all(|host| host.tls.files.is_none());
+        if has_none(written) {
+            return Ok((members, None));
+        }
+        let by_hand = "remove `certificates` from all its hosts by hand, and run the same command again".to_owned();
+        let new =
+            without_certificates(written.written()).filter(|new| written.edited(new).is_ok_and(|new| has_none(&new)));
+        let Some(new) = new else {
+            return Err(refused(
+                "the members have certificates of etcd-ha now, but the inventory names others",
+                by_hand,
+            ));
+        };
+        let mut inventory = Inventory::clone(&members.inventory);
+        inventory.hosts.iter_mut().for_each(|host| host.tls.files = None);
+        let notes = vec![format!("removed `certificates` from {}: etcd-ha issues them now", written.path.display())];
+        let edit = Edit { old: written.written().to_owned(), new, by_hand, notes };
+        Ok((Members { inventory: Arc::new(inventory), ..members }, Some(edit)))
+    }
+
+    /// The pass that gives the members what the PKI folder has for them.
+    fn apply(&self, members: &Members) -> Result<Pass, Halt> {
+        let pki = self.pki()?;
+        let must_restart = self.with_data().any(|facts| {
+            let has_ca = facts.trusted_ca() == Some(&sha256(&pki.ca));
+            let is_external = !pki.is_rotating && !facts.sources_of_certificates.is_empty();
+            !(has_ca || is_external) || facts.revoked != pki.revoked || (facts.unit.runs() && !facts.runs_active())
+        });
+        let name = if must_restart && self.needs_outage(members)? { "certs-outage" } else { "certs" };
+        let has_job =
+            members.inventory.backup.client.is_some() && self.with_data().any(|facts| facts.backup_timer.is_some());
+        let playbook = if has_job { Playbook::built_in(name)? } else { Playbook::built_in(name)?.without_backup_job() };
+        Ok(Pass::new(Step::Certificates, playbook, &members.inventory).within(&[]))
+    }
+
+    fn with_data(&self) -> impl Iterator<Item = &HostFacts> {
+        self.cluster.observed().map(|(_, facts)| facts).filter(|facts| facts.has_wal())
+    }
+
+    /// Whether all members run, but no quorum of them answers this controller.
+    fn are_mute(&self) -> bool {
+        let answers = self.cluster.members.as_ref().is_some_and(|members| members.has_quorum());
+        !answers && self.with_data().all(|facts| facts.unit.ready())
+    }
+
+    /// Whether the members can only restart all at once. Refuses that unless the user allows it.
+    fn needs_outage(&self, members: &Members) -> Result<bool, Halt> {
+        let why = match self.cluster.require_valid_ca() {
+            Err(expired) => expired.to_string(),
+            Ok(()) if self.are_mute() => "the members run, but no quorum of them answers".to_owned(),
+            Ok(()) if self.with_data().map(|facts| facts.unit.ready()).eq([true, true]) => {
+                "two members cannot spare one".to_owned()
+            }
+            Ok(()) => return Ok(false),
+        };
+        if members.allow_outage {
+            return Ok(true);
+        }
+        let hint = "`--allow-outage` restarts all members at once, and no client is served for some seconds; \
+                    `etcd-ha status` shows the members' state";
+        Err(refused(format!("the members cannot restart one at a time: {why}"), hint))
+    }
+
+    /// The inventory of the members as they are, if nothing else has to be completed first.
+    fn all_members(&self) -> Result<Arc<Inventory>, Halt> {
+        let (cluster, deploy) = (self.cluster, "complete that with `etcd-ha deploy` first");
+        if let Some(unfinished) = cluster.unfinished_restore() {
+            return Err(unfinished.into());
+        }
+        if self.with_data().next().is_none() {
+            cluster.nodes().try_for_each(|node| node.facts().required().map(drop)).map_err(TaskError::from)?;
+            return Err(refused("no host has a member", "`etcd-ha deploy` creates the cluster, with its certificates"));
+        }
+        let versions = cluster.versions();
+        if versions.iter().any(|member| member.version != versions[0].version) {
+            return Err(refused("the members run different versions", deploy));
+        }
+        let inventory = deployed(cluster, None);
+        for host in &inventory.hosts {
+            let Fact::Known(facts) = cluster.node(host).facts() else { continue };
+            if facts.has_layout1() {
+                return Err(refused(format!("`{}` has to move to the present host layout", host.name), deploy));
+            }
+            if facts.environment.as_deref().and_then(peer_url_in).is_some_and(|url| url != peer_url(host)) {
+                return Err(refused(format!("the inventory has another address for `{}`", host.name), deploy));
+            }
+        }
+        if !inventory.hosts.iter().any(|host| host.tls.has_certificates()) {
+            return Err(refused(
+                "the members use no certificates",
+                "`tls: { clients: both }` and `etcd-ha deploy` add them",
+            ));
+        }
+        Ok(Arc::new(inventory))
+    }
+
+    /// Requires that a change of trust reaches every member, and that no undo can lead to files from before.
+    fn require_every_member(&self, members: &Members) -> Result<(), Halt> {
+        for host in &members.inventory.hosts {
+            self.cluster.node(host).facts().required().map_err(TaskError::from)?;
+        }
+        if let Some(other) = self.cluster.members.iter().flat_map(|members| members.unknown_members()).next() {
+            let problem = format!("the inventory lacks the member `{}`, which would not get the change", other.name);
+            return Err(refused(problem, "add its host to the inventory, or remove it with `etcd-ha deploy --prune`"));
+        }
+        let returns_to_old_unit = |facts: &HostFacts| {
+            let restore = facts.restore.as_ref().filter(|restore| restore.has_old);
+            let old = restore.and_then(|restore| restore.old_release.parse::<Version>().ok());
+            old.is_some_and(|old| old.minor < etcd::version::oldest().minor)
+        };
+        if self.with_data().any(returns_to_old_unit) {
+            let problem =
+                "`etcd-ha restore --undo` would return to the old units, with the certificates that they accept";
+            return Err(refused(problem, "give that up first: `etcd-ha restore --discard-old`"));
+        }
+        Ok(())
+    }
+
+    fn require_revocable(&mut self, inventory: &Inventory) -> Result<(), Halt> {
+        for host in &inventory.hosts {
+            no_other_list(host).map_err(Halt::Refused)?;
+            if !host.tls.serves_https() || host.tls.client_certificates == ClientCertificates::Ignore {
+                let problem = format!("the member on `{}` asks clients for no certificate", host.name);
+                return Err(refused(problem, "delete the client's user instead: `etcd-ha etcdctl user delete NAME`"));
+            }
+        }
+        if inventory.hosts.iter().any(|host| host.tls.serves_http()) {
+            self.remarks.push(Remark::Warning("the members also serve every client without TLS".to_owned()));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,37 @@
+//! `activate_certificates`: activates the staged files if they differ only in the member's own certificates.
+//!
+//! etcd reads those at each handshake. The member keeps running, so this needs no turn, and no quorum.
+
+use super::activate::{Activate, differs_only_in_leaves};
+use crate::cluster::{Change, HostNode, Needs};
+use crate::fleet::TaskError;
+use crate::tasks::{Decision, HostTask, TaskContext};
+use serde::Deserialize;
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ActivateCertificates {}
+
+impl HostTask for ActivateCertificates {
+    fn needs(&self) -> Needs {
+        Activate {}.needs()
+    }
+
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        let (facts, desired) = (node.facts, node.desired()?);
+        // A change that is not confirmed keeps its rollback timer until the member's turn.
+        let is_settled = facts.has_wal() && facts.kept().is_none() && !facts.found;
+        let is_due = facts.generation().is_some_and(|active| {
+            differs_only_in_leaves(node, desired, active) && !desired.certificates.iter().all(|file| file.is_in(active))
+        });
+        Ok(if is_settled && is_due {
+            Decision::one(Change::Activate, "activate certificates")
+        } else {
+            Decision::Nothing
+        })
+    }
+
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        Activate {}.apply(node, context).await
+    }
+}

@@ -1,0 +1,94 @@
+//! `change_pki`: makes the change of the PKI folder that a command of `certs` asks for. Later tasks bring it to the hosts.
+
+use crate::cluster::{Change, Cluster};
+use crate::fleet::{Fleet, TaskError, members_to_certify};
+use crate::inventory::Inventory;
+use crate::tasks::{ControllerTask, Decision};
+use common::error::ExitStatus;
+use pki::{ClientName, Passphrase, Pki, PkiError, Rotation, Stage, Trusted};
+use time::OffsetDateTime;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ChangePki {
+    RenewMembers,
+    /// The same after the CA was extended.
+    RenewCa,
+    Revoke(ClientName),
+    /// Begin a rotation with [`Stage::Trust`], or go on with it.
+    Enter(Stage),
+    EndRotation,
+}
+
+impl ChangePki {
+    /// What it does, and what that leads to.
+    fn summary(&self) -> String {
+        match self {
+            Self::RenewMembers => "issue new certificates for all members, which load them without a restart",
+            Self::RenewCa => "extend the CA, and issue new certificates for all members; each member restarts once",
+            Self::Revoke(name) => return format!("revoke all certificates of `{name}`; each member restarts once"),
+            Self::Enter(Stage::Trust) => "prepare the new CA; each member restarts once to trust it",
+            Self::Enter(Stage::Clients) => "write new files for all clients",
+            Self::Enter(Stage::Switch) => "change the members to certificates of the new CA",
+            Self::Enter(Stage::Drop) => "drop the old CA; each member restarts once",
+            Self::Enter(Stage::Abort) => "return to the old CA, which cuts off clients that use their new files",
+            Self::EndRotation => "end the rotation",
+        }
+        .to_owned()
+    }
+
+    fn make(&self, inventory: &Inventory, members: &Trusted, passphrase: Option<&Passphrase>) -> Result<(), PkiError> {
+        let (settings, cluster, now) = (&inventory.pki, &inventory.cluster, OffsetDateTime::now_utc());
+        let renew = || Pki::renewed(settings, cluster, &members_to_certify(inventory)?, passphrase, now)?.persist();
+        match self {
+            Self::RenewMembers => renew(),
+            Self::RenewCa => pki::renew_ca(settings, members, passphrase, now).and_then(|()| renew()),
+            Self::Revoke(name) => pki::revoke(settings, name, inventory.uses_client(name), passphrase, now),
+            Self::Enter(Stage::Trust) => pki::begin_rotation(settings, cluster, members, passphrase, now),
+            Self::Enter(stage) => pki::enter_stage(settings, *stage, passphrase, now),
+            Self::EndRotation => pki::end_rotation(settings),
+        }
+    }
+}
+
+/// Refuses a stage that would cut off a member or the backup job.
+fn require_trusted(stage: Stage, rotation: &Rotation, cluster: &Cluster<'_>) -> Result<(), TaskError> {
+    let is_new = |certificate: &str| pki::is_issued_by(certificate, &rotation.new);
+    let refuse = |problem: String, hint: &str| Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+    if stage == Stage::Abort
+        && let Some((host, _)) =
+            cluster.observed().find(|(_, facts)| facts.certificates.get("peer").is_some_and(|own| is_new(own)))
+    {
+        let problem = format!("the member on `{}` has a certificate of the new CA already", host.name);
+        return refuse(problem, "go on with `etcd-ha certs rotate-ca --finish`");
+    }
+    let backup = &cluster.inventory.backup;
+    if stage == Stage::Switch
+        && let Some((file, _)) = backup.client.as_ref().filter(|_| backup.schedule.is_some())
+        && !std::fs::read_to_string(file).is_ok_and(|text| is_new(&text))
+    {
+        let problem =
+            format!("`backup.client`, `{}`, is no certificate of the new CA, so backups would stop", file.display());
+        return refuse(problem, "issue one with the same common name (`etcd-ha certs issue`), and name it there");
+    }
+    Ok(())
+}
+
+impl ControllerTask for ChangePki {
+    fn check(&self, _cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        Ok(Decision::one(Change::Harmless, self.summary()))
+    }
+
+    fn verify(&self, _cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        Ok(Decision::Nothing)
+    }
+
+    async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
+        if let (Self::Enter(stage), Some(rotation)) = (self, Rotation::read(&fleet.inventory.pki)?) {
+            require_trusted(*stage, &rotation, cluster)?;
+        }
+        let (change, inventory, members) = (self.clone(), fleet.inventory.clone(), cluster.trusted());
+        fleet.controller.with_passphrase(move |passphrase| change.make(&inventory, &members, passphrase)).await?;
+        fleet.forget_certificates().await;
+        Ok(())
+    }
+}
