@@ -1,10 +1,14 @@
-//! `etcd-ha certs`: shows, issues, exports and verifies certificates.
+//! `etcd-ha certs`: shows, issues, renews, revokes and verifies certificates, and replaces the CA.
 
 mod ca_key;
+mod change;
 pub(super) mod export;
 mod export_password;
 pub(super) mod issue;
 mod refused;
+mod renew;
+mod revoke;
+mod rotate_ca;
 mod show;
 mod verify;
 
@@ -12,7 +16,7 @@ use crate::cli::context::Context;
 use clap::{Args, Subcommand};
 use common::error::{Error, ExitStatus};
 
-/// Show, issue and export certificates, and check those that the members serve.
+/// Show, issue, renew and revoke certificates, and replace the CA.
 #[derive(Debug, Args)]
 pub(super) struct Certs {
     #[command(subcommand)]
@@ -27,6 +31,16 @@ enum CertsCommand {
     Issue(issue::Issue),
     /// Write a client's certificate, key and CA into one file, as PEM or PKCS#12.
     Export(export::Export),
+    /// Give the members new certificates without a restart, also after they have expired.
+    Renew(renew::Renew),
+    /// Lock a client out, and close its connections, with one restart per member.
+    Revoke(revoke::Revoke),
+    /// Replace the CA without an outage, also if the PKI folder is lost.
+    ///
+    /// The first run has the members trust the old and a new CA, and writes new files for all clients. Once the clients use those,
+    /// `--finish` drops the old CA. Each of the two restarts every member once. To change to a CA of your own, name it in
+    /// `pki.ca_cert` and `pki.ca_key` first.
+    RotateCa(rotate_ca::RotateCa),
     /// Encrypt the CA key with a passphrase, or change the passphrase.
     EncryptCa(ca_key::EncryptCa),
     /// Decrypt the CA key, so that everyone who can read its file can use it.
@@ -41,6 +55,9 @@ impl Certs {
             CertsCommand::Show(show) => show.run(&context),
             CertsCommand::Issue(issue) => issue.run(&context),
             CertsCommand::Export(export) => export.run(&context),
+            CertsCommand::Renew(renew) => renew.run(&context),
+            CertsCommand::Revoke(revoke) => revoke.run(&context),
+            CertsCommand::RotateCa(rotate) => rotate.run(&context),
             CertsCommand::EncryptCa(encrypt) => encrypt.run(&context),
             CertsCommand::DecryptCa(decrypt) => decrypt.run(&context),
             CertsCommand::Verify(verify) => verify.run(&context),

@@ -129,6 +129,7 @@ impl Operation {
         let (health_timeout, forks) = (Duration::from_secs(self.health_timeout), self.forks.into());
         let host_options = Options {
             direct: self.direct,
+            may_borrow: matches!(options.intent, Intent::Certificates { .. }),
             health_timeout,
             snapshots,
             downgrade: upgrade.is_some_and(|upgrade| upgrade.downgrade),

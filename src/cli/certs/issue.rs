@@ -128,7 +128,7 @@ fn warnings(issued: &IssuedClient) -> Vec<String> {
     }
     if let Some(end) = issued.replaced {
         warnings.push(format!(
-            "the replaced certificate is accepted until {}: etcd checks no revocation list",
+            "the replaced certificate is accepted until {}; `etcd-ha certs revoke` locks out both",
             format_time(end)
         ));
     }

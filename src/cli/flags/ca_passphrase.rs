@@ -12,6 +12,7 @@ use ssh::{Prompt as _, Question};
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
+use tokio::sync::Mutex;
 use zeroize::Zeroizing;
 
 /// How many times the user can type a passphrase.
@@ -102,7 +103,7 @@ impl CaPassphrase {
 
     /// Provides the passphrase during a run.
     pub fn provider(self, asker: Option<Arc<Asker>>, reporter: Reporter) -> Arc<dyn PassphraseProvider> {
-        Arc::new(CliProvider { flags: self, asker, reporter })
+        Arc::new(CliProvider { flags: self, asker, reporter, known: Mutex::default() })
     }
 }
 
@@ -140,6 +141,8 @@ struct CliProvider {
     flags: CaPassphrase,
     asker: Option<Arc<Asker>>,
     reporter: Reporter,
+    /// The last passphrase. A rotation needs it several times, and a descriptor can be read only once.
+    known: Mutex<Option<Passphrase>>,
 }
 
 impl fmt::Debug for CliProvider {
@@ -186,12 +189,13 @@ impl PassphraseProvider for CliProvider {
         retry: bool,
     ) -> BoxFuture<'a, Result<Passphrase, Error>> {
         Box::pin(async move {
-            let passphrase = if self.flags.has_flags() {
-                self.read_from_flags().await?
-            } else {
-                self.ask_user(request, retry).await
-            };
-            passphrase.ok_or_else(|| PkiError::NoPassphrase(request.clone()).into())
+            let mut known = self.known.lock().await;
+            if known.is_none() && self.flags.has_flags() {
+                *known = self.read_from_flags().await?;
+            } else if !self.flags.has_flags() && (known.is_none() || retry || request.new) {
+                *known = self.ask_user(request, retry).await;
+            }
+            known.clone().ok_or_else(|| PkiError::NoPassphrase(request.clone()).into())
         })
     }
 

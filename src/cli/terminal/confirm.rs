@@ -65,6 +65,18 @@ pub(crate) fn confirm_stop(context: &Context, members: usize, cluster: &str) -> 
     Ok(read_line().trim() == cluster)
 }
 
+/// Asks a question with the answers yes and no before a run begins; `instead` says what to do without a terminal.
+pub(crate) fn confirm_first(
+    context: &Context,
+    what: &'static str,
+    instead: &str,
+    question: &str,
+) -> Result<bool, NoTerminal> {
+    require_terminal(context, what, instead)?;
+    context.output.err(question);
+    Ok(is_yes(&read_line()))
+}
+
 /// The question whose right answer is the cluster's name.
 pub(crate) fn name_question(effect: &str, cluster: &str) -> String {
     format!("{effect}\nType the cluster's name, `{cluster}`, to continue: ")

@@ -1,0 +1,53 @@
+//! What the subcommands share that change the members' certificates.
+
+use crate::cli::context::Context;
+use crate::cli::flags::common::RollingArgs;
+use crate::cli::flags::provisioning::Provisioning;
+use crate::cli::operation::Operation;
+use crate::cli::operation::run_options::{Confirmation, RunOptions};
+use clap::Args;
+use common::error::{Error, ExitStatus};
+use etcd_ha::inventory::Inventory;
+use etcd_ha::operations::{CertificateAction, Intent};
+
+#[derive(Debug, Args)]
+#[command(
+    mut_arg("limit", |limit| limit.hide(true).value_parser(|_: &str| Err::<String, _>("all members have to get the change"))),
+    mut_arg("no_snapshot", |flag| flag.hide(true))
+)]
+pub(super) struct Change {
+    #[command(flatten)]
+    pub operation: Operation,
+    #[command(flatten)]
+    provisioning: Provisioning,
+    #[command(flatten)]
+    pub rolling: RollingArgs,
+    /// Restart all members at once if they cannot restart one at a time, as with an expired CA.
+    #[arg(long)]
+    allow_outage: bool,
+    /// Do not ask before anything changes.
+    #[arg(long)]
+    pub yes: bool,
+}
+
+impl Change {
+    /// `notes` says what the user has to do after a successful run.
+    pub fn run(
+        self,
+        context: &Context,
+        inventory: Inventory,
+        command: &'static str,
+        action: CertificateAction,
+        notes: impl Fn(&Inventory) -> Result<Vec<String>, Error>,
+    ) -> Result<ExitStatus, Error> {
+        let written = inventory.clone();
+        let options = RunOptions {
+            rolling: self.rolling,
+            provisioning: Some(self.provisioning),
+            confirmation: if context.may_ask(self.yes) { Confirmation::Changes } else { Confirmation::Never },
+            on_success: Box::new(|_| notes(&written)),
+            ..RunOptions::of(command, Intent::Certificates { action, allow_outage: self.allow_outage })
+        };
+        self.operation.run_on(inventory, context, options)
+    }
+}

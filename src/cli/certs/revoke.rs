@@ -1,0 +1,32 @@
+//! `etcd-ha certs revoke`
+
+use super::change::Change;
+use crate::cli::context::Context;
+use clap::Args;
+use common::error::{Error, ExitStatus};
+use etcd_ha::inventory::Inventory;
+use etcd_ha::operations::CertificateAction;
+use pki::ClientName;
+
+#[derive(Debug, Args)]
+pub(super) struct Revoke {
+    /// The client's name in `certs issue` or `connect`, or `admin`. All certificates that it has had are revoked.
+    name: ClientName,
+    #[command(flatten)]
+    change: Change,
+}
+
+impl Revoke {
+    pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
+        let (inventory, name) = (self.change.operation.target.load()?, self.name);
+        let notes = |inventory: &Inventory| {
+            let next = if inventory.uses_client(&name) {
+                "etcd-ha has a new certificate under that name".to_owned()
+            } else {
+                format!("`etcd-ha certs issue -i {} --name {name}` issues a new certificate", inventory.shell_path())
+            };
+            Ok(vec![format!("`{name}` is revoked; {next}")])
+        };
+        self.change.run(context, inventory, "revoke", CertificateAction::Revoke(name.clone()), notes)
+    }
+}

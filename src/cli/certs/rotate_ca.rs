@@ -1,0 +1,98 @@
+//! `etcd-ha certs rotate-ca`
+
+use super::change::Change;
+use crate::cli::context::Context;
+use crate::cli::terminal::confirm::confirm_first;
+use clap::Args;
+use common::error::{Error, ExitStatus};
+use etcd_ha::inventory::Inventory;
+use etcd_ha::operations::CertificateAction;
+use pki::{ClientName, Stage};
+
+#[derive(Debug, Args)]
+pub(super) struct RotateCa {
+    /// Change the members to certificates of the new CA, and drop the old one. Clients without their new files are cut off.
+    #[arg(long)]
+    finish: bool,
+    /// Return to the old CA instead of finishing. Clients with their new files are cut off.
+    #[arg(long, conflicts_with = "finish")]
+    abort: bool,
+    #[command(flatten)]
+    change: Change,
+}
+
+impl RotateCa {
+    pub fn run(mut self, context: &Context) -> Result<ExitStatus, Error> {
+        let inventory = self.change.operation.target.load()?;
+        let before = Stage::read(&inventory.pki)?;
+        if self.finish && before == Some(Stage::Clients) && !self.change.yes && !self.change.rolling.dry_run {
+            let question = format!(
+                "{}\nEvery client with its old files is cut off for good. Do all clients use their new files? [y/N] ",
+                client_files(&inventory)?.join("\n")
+            );
+            let instead = "without a terminal, confirm with `--yes` that all clients use their new files";
+            if !confirm_first(context, "certs rotate-ca --finish", instead, &question)? {
+                context.output.err("Nothing was changed.\n");
+                return Ok(ExitStatus::Interrupted);
+            }
+            self.change.yes = true;
+        }
+        let action = match (self.finish, self.abort) {
+            (true, _) => CertificateAction::Finish,
+            (_, true) => CertificateAction::Abort,
+            _ => CertificateAction::Rotate,
+        };
+        self.change.run(context, inventory, "rotate-ca", action.clone(), |inventory| notes(inventory, &action, before))
+    }
+}
+
+/// A line for each client, with its files.
+fn client_files(inventory: &Inventory) -> Result<Vec<String>, Error> {
+    let names = pki::client_names(&inventory.pki)?;
+    let width = names.iter().map(String::len).max().unwrap_or_default();
+    let line = |name: &String| {
+        let files = pki::client_files(&inventory.pki, &name.parse::<ClientName>().ok()?);
+        let (ca, certificate, key) = (files.ca.display(), files.certificate.display(), files.key.display());
+        files.certificate.exists().then(|| format!("  {name:width$}  {ca}  {certificate}  {key}"))
+    };
+    Ok(names.iter().filter_map(line).collect())
+}
+
+/// What the user has to do after a run that began at the stage `before`.
+fn notes(inventory: &Inventory, action: &CertificateAction, before: Option<Stage>) -> Result<Vec<String>, Error> {
+    let (file, ca) = (inventory.shell_path(), inventory.pki.ca_files().certificate);
+    let hand_out = |which: &str| -> Result<Vec<String>, Error> {
+        let first =
+            format!("give {which} its CA file, certificate and key in place of those that it has, and restart it:");
+        Ok([first].into_iter().chain(client_files(inventory)?).collect())
+    };
+    let others = format!("a client that is not listed needs `etcd-ha certs issue -i {file} --name NAME`");
+    let back_up = format!("back up {} again", inventory.pki.dir.display());
+    Ok(match (action, before, Stage::read(&inventory.pki)?) {
+        (_, _, Some(_)) => {
+            let finish = format!("the members trust both CAs until `etcd-ha certs rotate-ca -i {file} --finish`");
+            [hand_out("each client")?, vec![others, finish]].concat()
+        }
+        (CertificateAction::Finish | CertificateAction::Abort, None, None) => Vec::new(),
+        (CertificateAction::Abort, ..) => {
+            let named = inventory
+                .pki
+                .external_ca
+                .as_ref()
+                .map(|_| "set `pki.ca_cert` and `pki.ca_key` back as they were".to_owned());
+            let files = if named.is_none() { hand_out("each client with new files")? } else { Vec::new() };
+            ["the members trust only the old CA again; the PKI folder has the clients' old files".to_owned()]
+                .into_iter()
+                .chain(files)
+                .chain(named)
+                .collect()
+        }
+        (CertificateAction::Finish, ..) => {
+            let narrow =
+                format!("clients still trust the old CA: give them {}, which has only the new one", ca.display());
+            vec!["the members trust only the new CA".to_owned(), narrow, back_up]
+        }
+        _ => [vec!["the members trust only the new CA".to_owned()], hand_out("each client")?, vec![others, back_up]]
+            .concat(),
+    })
+}
