@@ -77,6 +77,7 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: Option<Rc<Hos
             let join = node.desired().ok().map(|desired| desired.join.clone()).filter(|_| node.starts_first());
             activate(node, generation(), false, join)
         }
+        HostTaskKind::ActivateCertificates(_) => activate(node, generation(), false, None),
         HostTaskKind::Start(_) => start(node),
         HostTaskKind::Restart(_) if node.turn.is_some_and(|turn| turn.without_quorum) => start(node),
         HostTaskKind::Restart(_) => [renew(node), vec![Step::Reload, Step::Restart]].concat(),

@@ -6,6 +6,7 @@ use crate::site::Site;
 use etcd_ha::desired::upgrade::Choice;
 use etcd_ha::host::Stage;
 use etcd_ha::inventory::{Inventory, with_host, without_host};
+use etcd_ha::operations::CertificateAction;
 use etcd_ha::operations::{Data, Intent, NamedHost, Request, TakeOver};
 use etcd_ha::playbook::Playbook;
 use std::sync::Arc;
@@ -22,6 +23,7 @@ pub enum Command {
     },
     Playbook(&'static str),
     Repair,
+    Certificates(CertificateAction),
     /// All members, or this one.
     Stop(Option<usize>),
     Destroy {
@@ -63,6 +65,7 @@ impl Command {
             },
             Self::Playbook(name) => Intent::Playbook(playbook(name)),
             Self::Repair => Intent::Repair,
+            Self::Certificates(action) => Intent::Certificates { action, allow_outage: false },
             Self::Stop(_) => Intent::Stop,
             Self::Destroy { data } => Intent::Destroy { data },
             Self::Remove { host, forget } => Intent::Remove { host: named(host), forget },

@@ -7,6 +7,7 @@ use crate::runner::Runner;
 use crate::site::Site;
 use etcd::identity::ClusterId;
 use etcd_ha::host::Stage;
+use etcd_ha::operations::CertificateAction;
 use etcd_ha::operations::Data;
 
 /// A site before and after a command, and the hosts of its inventory afterwards.
@@ -62,6 +63,13 @@ impl Runner {
                     !members.is_empty() && members.iter().all(|member| after.is_healthy(*member)),
                     "a member does not serve",
                 )
+            }
+            Command::Certificates(action) => {
+                // There was no rotation to end.
+                let is_idle = *action != CertificateAction::Rotate && before.folder.stage().is_none();
+                change.all("has other certificates", |host| {
+                    is_idle || !change.members().contains(&host) || after.has_trust_for(action, host)
+                })
             }
             Command::Stop(one) => {
                 change.all("runs", |host| one.is_some_and(|one| one != host) || is(host).process.is_none())

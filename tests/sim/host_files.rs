@@ -1,12 +1,13 @@
 //! The desired states of the cluster and their files, from real inventories, a real PKI and real [`Desired`]s.
 
+use crate::folder::Folder;
+use crate::trust::Trust;
 use etcd::client::Listed;
 use etcd::identity::{ClusterId, MemberId};
 use etcd_ha::desired::config::{options_in, value_of};
 use etcd_ha::desired::{Desired, Membership};
 use etcd_ha::host::{GENERATION, Generation, HostFacts};
 use etcd_ha::inventory::{Host, Inventory};
-use pki::{KeyAlgorithm, Member, Pki, Settings, Subject};
 use release::{Arch, Archive, Binary};
 use semver::Version;
 use sha2::{Digest, Sha256};
@@ -14,8 +15,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 use std::rc::Rc;
-use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::sync::Arc;
 
 /// The maximum number of hosts.
 pub const MAX_HOSTS: usize = 7;
@@ -60,6 +60,7 @@ pub struct HostFiles {
     pub release: Arc<Release>,
     /// The same files as facts about the host.
     pub generation: Generation,
+    pub trust: Trust,
 }
 
 /// An unpacked release.
@@ -89,6 +90,7 @@ struct Key {
     version: Version,
     settings: BTreeMap<String, String>,
     other_leaves: bool,
+    folder: Folder,
     cluster: ClusterId,
     founds: bool,
     members: Vec<(MemberId, Vec<String>)>,
@@ -128,7 +130,7 @@ impl Cache {
         &self,
         inventory: &Inventory,
         host: &Host,
-        variant: Variant,
+        (variant, folder): (Variant, Folder),
         membership: &Membership,
         members: &[Listed],
     ) -> Arc<Desired> {
@@ -138,6 +140,7 @@ impl Cache {
             version: inventory.version.clone(),
             settings: host.settings.clone(),
             other_leaves: variant == Variant::Leaves,
+            folder,
             cluster: membership.cluster_id(),
             founds: matches!(membership, Membership::Founding(_)),
             members: members.iter().map(|member| (member.id, member.peer_urls.clone())).collect(),
@@ -145,7 +148,7 @@ impl Cache {
         let mut cache = self.desired.borrow_mut();
         let made = cache.entry(key).or_insert_with(|| {
             let archive = archive(&inventory.version.to_string());
-            let desired = Desired::of(inventory, host, &HostFacts::default(), membership, pki(variant), archive);
+            let desired = Desired::of(inventory, host, &HostFacts::default(), membership, folder.pki(variant), archive);
             Arc::new(desired.expect("the PKI has certificates for every host").joining(host, members))
         });
         made.clone()
@@ -160,6 +163,7 @@ impl Cache {
                 environment: Text::new(&desired.environment),
                 unit: Text::new(&desired.unit),
                 generation: desired.as_generation(&format!("/opt/etcd/releases/{version}")),
+                trust: Trust::of_files(desired),
                 release: Arc::new(Release {
                     version,
                     minor: desired.archive.version.minor,
@@ -202,37 +206,6 @@ pub fn inventory_text(hosts: usize, variant: Variant) -> String {
         text += &format!("  - {{ name: {}, address: {}{own} }}\n", name(place), address(place));
     }
     text
-}
-
-/// The PKI of a variant. Both PKIs have the same CA, but different leaf certificates.
-pub fn pki(variant: Variant) -> &'static Pki {
-    static PKIS: OnceLock<[Pki; 2]> = OnceLock::new();
-    let pkis = PKIS.get_or_init(|| {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        let load = |extra: &str| {
-            let settings = Settings {
-                dir: folder.path().join("prod.pki"),
-                external_ca: None,
-                encrypt_ca_key: false,
-                key: KeyAlgorithm::EcdsaP256,
-                subject: Subject::default(),
-                ca_lifetime: Duration::from_secs(87_600 * 3600),
-                leaf_lifetime: Duration::from_secs(87_600 * 3600),
-                renew_before: Duration::from_secs(30 * 86_400),
-                key_is_optional: false,
-            };
-            let names = |place: usize| vec![format!("10.19.0.{}", 54 + place), format!("node{place:02}{extra}")];
-            let members: Vec<Member> =
-                (1..=7).map(|place| Member { name: format!("node{place:02}"), names: names(place) }).collect();
-            Pki::load_or_issue(&settings, "prod", &members, None, time::OffsetDateTime::now_utc()).expect("a PKI")
-        };
-        let first = load("");
-        first.persist().expect("it is written");
-        let second = load(".example.net");
-        assert_eq!(first.ca_pem(), second.ca_pem());
-        [first, second]
-    });
-    &pkis[usize::from(variant == Variant::Leaves)]
 }
 
 fn archive(version: &str) -> Archive {

@@ -13,6 +13,7 @@
 //! 11. The revision never falls for a client, unless the user was warned.
 //! 12. A refusal has changed no member that served, and deleted no data.
 //! 13. The advice of `repair` leads to a healthy cluster, and no command that it prints is refused.
+//! 14. All members trust each other's certificates, also while the CA is replaced.
 
 use crate::machine::Time;
 use crate::site::Site;

@@ -2,6 +2,7 @@
 
 use crate::host_files::{HostFiles, Release, Text};
 use crate::restoring::Restores;
+use crate::trust::Cas;
 use etcd::identity::{ClusterId, MemberId};
 use etcd_ha::host::{HostFacts, OtherHost, digest_of};
 use std::collections::BTreeMap;
@@ -118,6 +119,8 @@ pub struct Process {
     pub pid: u32,
     pub environment: Arc<Text>,
     pub release: Arc<Release>,
+    /// The CAs that it has read.
+    pub cas: Cas,
     /// The file that allows a first start, if it existed.
     pub join: Option<String>,
     pub stage: Stage,

@@ -12,6 +12,7 @@ mod controller;
 mod evidence;
 mod facts;
 mod fault;
+mod folder;
 mod fulfilled;
 mod history;
 mod host_files;
@@ -30,6 +31,7 @@ mod scenario;
 mod sequence;
 mod shared;
 mod site;
+mod trust;
 mod user;
 mod world;
 
@@ -113,6 +115,11 @@ fn no_history_of_several_commands_breaks_an_invariant() {
 #[test]
 fn no_history_of_faults_is_beyond_the_advice_of_repair() {
     check("no_history_of_faults", Runner::run_repair, |histories| histories.div_ceil(5));
+}
+
+#[test]
+fn no_history_of_a_rotation_splits_the_members() {
+    check("no_history_of_a_rotation", Runner::run_rotation, |histories| histories.div_ceil(20));
 }
 
 // The 20,000 histories of `make test` include all pairs.

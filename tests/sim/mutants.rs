@@ -140,6 +140,36 @@ fn every_mutant_is_detected_by_a_sequence_of_commands() {
     detect(Runner::run_sequence, MUTANTS_OF_SEQUENCES);
 }
 
+#[test]
+fn every_mutant_of_a_rotation_is_detected() {
+    let mutant = |what, apply| Mutant { what, from: 1, apply, invariants: &[14] };
+    let mutants = [
+        mutant("a stage that begins before the members have reached the last one", |runner| runner.next_pass = rash),
+        mutant("a new CA that the members get without a restart", |runner| runner.next_pass = without_restarts),
+    ];
+    detect(Runner::run_rotation, mutants);
+}
+
+/// Skips the members between two stages of a rotation.
+fn rash(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+    let mut next = next_pass(request, cluster, evidence);
+    if let Ok(passes) = &mut next.passes
+        && cluster.local.rotation == Some(pki::Stage::Switch)
+    {
+        passes.retain(|pass| pass.step != Step::Certificates);
+    }
+    next
+}
+
+/// Activates the members' files of a rotation, but leaves their processes alone.
+fn without_restarts(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+    with_passes(next_pass(request, cluster, evidence), |pass| {
+        if pass.step == Step::Certificates {
+            delete_task("restart", &mut pass.playbook);
+        }
+    })
+}
+
 fn detect(play: Play, mutants: impl IntoIterator<Item = Mutant>) {
     for Mutant { what, from, apply, invariants } in mutants {
         let violation = search(play, from, MAX_HISTORIES, || {

@@ -2,7 +2,7 @@
 
 use crate::controller::Sim;
 use crate::facts::{installed, observed_facts};
-use crate::host_files::{pki, place};
+use crate::host_files::place;
 use crate::machine::{Phase, Stage};
 use crate::shared::Decided;
 use etcd::client::{CallError, Listed, MemberUrl, Report};
@@ -74,7 +74,8 @@ impl Sim<'_> {
         let joins = matches!(membership, Membership::Standing(_)) && !self.facts(host).await?.has_wal();
         let members = if joins { Some(self.members(None).await) } else { None };
         let members = members.as_deref().map(ClusterHealth::list).unwrap_or_default();
-        Ok(self.cache.desired(&self.scope.inventory, host, self.variant, membership, members))
+        let folder = self.site.borrow().folder;
+        Ok(self.cache.desired(&self.scope.inventory, host, (self.variant, folder), membership, members))
     }
 
     /// The answer of the member at this place, if the controller asks through its host.
@@ -137,13 +138,19 @@ impl Sim<'_> {
 
     fn local(&self, needs: Needs) -> Local<'_> {
         let fetched = self.site.borrow().fetched.contains(&self.scope.inventory.version.to_string());
+        let folder = self.site.borrow().folder;
         Local {
             restore: self.scope.restore.as_ref(),
             backup_job: Fact::requested(needs.backup_job, "backup_job", None),
             pki: Fact::requested(
                 needs.pki,
                 "pki",
-                LocalPki { ca: pki(self.variant).ca_pem().to_owned(), ..LocalPki::default() },
+                LocalPki {
+                    ca: folder.pki(self.variant).ca_pem().to_owned(),
+                    former_cas: folder.former_cas(),
+                    is_rotating: folder.stage().is_some(),
+                    ..LocalPki::default()
+                },
             ),
             missing_releases: Fact::requested(
                 needs.releases,
@@ -156,6 +163,7 @@ impl Sim<'_> {
             wals: Fact::requested(needs.snapshots, "snapshots", BTreeMap::new()),
             downgrade: false,
             leaving: self.scope.leaving.as_deref(),
+            rotation: folder.stage(),
             begun: self.begun,
         }
     }

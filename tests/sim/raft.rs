@@ -27,7 +27,7 @@ impl Site {
     }
 
     /// The cluster to whose member the data at this position belongs.
-    fn cluster_of_data(&self, place: usize) -> Option<usize> {
+    pub fn cluster_of_data(&self, place: usize) -> Option<usize> {
         let data = self.machines[place].disk.data.as_ref().filter(|data| !data.foreign)?;
         self.clusters.iter().position(|cluster| {
             cluster.id == data.cluster && cluster.at(place).is_some_and(|own| own.id == data.member)
@@ -36,7 +36,8 @@ impl Site {
 
     /// Whether `from` can reach `to`.
     pub fn reaches(&self, from: usize, to: usize) -> bool {
-        from == to || (self.peers[from][to] && self.machines[from].up && self.machines[to].up)
+        let is_linked = || self.peers[from][to] && self.machines[from].up && self.machines[to].up;
+        from == to || (is_linked() && self.trust_each_other(from, to))
     }
 
     /// The number of voters that can reach this member, including itself.
@@ -145,6 +146,7 @@ impl Site {
 
     /// Applies the immediate consequences of a change.
     pub fn settle(&mut self) {
+        self.check_trust();
         let all = self.machines.len();
         for cluster in 0..self.clusters.len() {
             if let Some(leader) = self.clusters[cluster].leader
@@ -371,6 +373,9 @@ impl Site {
         let (Some(cluster), Some(data), Some(process)) = (cluster, &machine.disk.data, &machine.process) else {
             return Err(CallError::Tcp(format!("`{}:2379` refused the connection", address(place))));
         };
+        if !self.accepts_controller(place) {
+            return Err(CallError::Tls("unknown certificate authority".to_owned()));
+        }
         let id = |place: usize| cluster.at(place).map(|member| member.id);
         let leader = self.leader_of(place).and_then(id);
         let alarms = (0..self.machines.len()).filter(|other| self.machines[*other].alarm).filter_map(id);

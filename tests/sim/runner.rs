@@ -150,7 +150,7 @@ impl Runner {
         let machine = &site.machines[place];
         let environment = machine.disk.files().map(|files| files.environment.text.clone()).unwrap_or_default();
         let recorded = value_of(&environment, CLUSTER_ID).and_then(|id| id.parse().ok()).unwrap_or(ClusterId(0));
-        let desired = self.cache.desired(inventory, host, variant, &Membership::Standing(recorded), &[]);
+        let desired = self.cache.desired(inventory, host, (variant, site.folder), &Membership::Standing(recorded), &[]);
         Some(if machine.stage() != Some(Stage::Ready) || !site.is_healthy(place) {
             "is not healthy"
         } else if environment != desired.environment || machine.runs() != Some(&desired.digest) {

@@ -104,7 +104,7 @@ impl<'a> Sequence<'a> {
     }
 
     /// Runs a command, perhaps with faults. After a kill, the user mostly runs it again.
-    async fn command(&self, command: &Command, hosts: &[usize], random: &mut Random) {
+    pub async fn command(&self, command: &Command, hosts: &[usize], random: &mut Random) {
         let (calls, steps) = (random.below(40 * hosts.len()), random.below(25 * hosts.len()));
         let trigger =
             random.pick(&[Trigger::Call(calls), Trigger::Step(steps), Trigger::Step(steps), Trigger::PassDone]);

@@ -2,6 +2,7 @@
 
 use crate::clients::Clients;
 use crate::fault::{Fault, Trigger};
+use crate::folder::Folder;
 use crate::host_files::Variant;
 use crate::invariants::Invariants;
 use crate::machine::{Bad, Machine, Phase, Process, Stage, Time};
@@ -66,6 +67,7 @@ pub struct Site {
     pub inventory: String,
     /// The backups, the oldest first.
     pub backups: Vec<Snapshot>,
+    pub folder: Folder,
     /// The releases on the controller.
     pub fetched: BTreeSet<String>,
     /// The progress of the current run.
@@ -121,6 +123,7 @@ impl Site {
             clients: Clients::default(),
             inventory: String::new(),
             backups: Vec::new(),
+            folder: Folder::First,
             fetched: BTreeSet::new(),
             controller: Controller::default(),
             writes: 1,
@@ -275,6 +278,7 @@ impl Site {
             pid,
             environment: environment.clone(),
             release: Arc::clone(release),
+            cas: files.trust.cas,
             join: machine.disk.join.clone(),
             stage: Stage::Born,
             frozen: false,

@@ -152,6 +152,12 @@ impl World for Sim<'_> {
             ControllerTaskKind::FetchRelease(_) => {
                 self.site.borrow_mut().fetched.insert(self.scope.inventory.version.to_string());
             }
+            ControllerTaskKind::ChangePki(change) => {
+                let mut site = self.site.borrow_mut();
+                site.folder = site.folder.after(change);
+                site.record(|| format!("the PKI folder: {change:?}"));
+                *self.cluster.borrow_mut() = None;
+            }
             ControllerTaskKind::CheckPeers(_) => {
                 self.reach().await.check()?;
             }

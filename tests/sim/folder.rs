@@ -1,0 +1,100 @@
+//! The PKI folder on the controller. Each of its states comes from a real folder.
+
+use crate::host_files::{MAX_HOSTS, Variant, address, name};
+use etcd_ha::desired::sha256;
+use etcd_ha::tasks::ChangePki;
+use pki::{KeyAlgorithm, Member, Pki, Settings, Stage, Subject, Trusted};
+use std::collections::{BTreeSet, HashMap};
+use std::path::Path;
+use std::process::Command;
+use std::sync::OnceLock;
+use std::time::Duration;
+use time::OffsetDateTime;
+
+/// The state of the PKI folder.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub enum Folder {
+    /// No rotation has begun.
+    #[default]
+    First,
+    Rotating(Stage),
+    Aborted,
+    Rotated,
+}
+
+struct Folders {
+    pkis: HashMap<Folder, Pki>,
+    /// The first CA with other certificates for the members.
+    other_leaves: Pki,
+    former_cas: BTreeSet<String>,
+}
+
+fn settings(dir: &Path) -> Settings {
+    Settings {
+        dir: dir.to_owned(),
+        external_ca: None,
+        encrypt_ca_key: false,
+        key: KeyAlgorithm::EcdsaP256,
+        subject: Subject::default(),
+        ca_lifetime: Duration::from_secs(87_600 * 3600),
+        leaf_lifetime: Duration::from_secs(87_600 * 3600),
+        renew_before: Duration::from_secs(30 * 86_400),
+        key_is_optional: false,
+    }
+}
+
+/// Takes a folder through a rotation, and a copy of it through an abort.
+fn folders() -> &'static Folders {
+    static FOLDERS: OnceLock<Folders> = OnceLock::new();
+    FOLDERS.get_or_init(|| {
+        let (place, now) = (tempfile::tempdir().unwrap(), OffsetDateTime::now_utc());
+        let [rotated, aborted] = ["rotated", "aborted"].map(|name| settings(&place.path().join(name)));
+        let load = |settings: &Settings, domain: &str| {
+            let member = |place| Member { name: name(place), names: vec![address(place), name(place) + domain] };
+            let members: Vec<Member> = (0..MAX_HOSTS).map(member).collect();
+            Pki::load_or_issue(settings, "prod", &members, None, now).unwrap()
+        };
+        let write = |settings: &Settings| Some(load(settings, "")).filter(|pki| pki.persist().is_ok()).unwrap();
+        let (first, other_leaves) = (write(&rotated), load(&rotated, ".example.net"));
+        assert_eq!(first.ca_pem(), other_leaves.ca_pem());
+        let ca = first.ca_pem();
+        let trusted = Trusted { files: [sha256(ca)].into(), clients: ca.to_owned(), ..Trusted::default() };
+        pki::begin_rotation(&rotated, "prod", &trusted, None, now).unwrap();
+        assert!(Command::new("cp").arg("-a").args([&rotated.dir, &aborted.dir]).status().unwrap().success());
+        let mut pkis = HashMap::from([(Folder::First, first)]);
+        let onwards = [Stage::Trust, Stage::Clients, Stage::Switch, Stage::Drop];
+        let ways = [(&rotated, &onwards[..], Folder::Rotated), (&aborted, &[Stage::Abort], Folder::Aborted)];
+        for (settings, stages, end) in ways {
+            for stage in stages {
+                pki::enter_stage(settings, *stage, None, now).unwrap();
+                pkis.insert(Folder::Rotating(*stage), write(settings));
+            }
+            pki::end_rotation(settings).unwrap();
+            pkis.insert(end, write(settings));
+        }
+        Folders { pkis, other_leaves, former_cas: pki::former_cas(&rotated).unwrap() }
+    })
+}
+
+impl Folder {
+    pub fn pki(self, variant: Variant) -> &'static Pki {
+        if variant == Variant::Leaves { &folders().other_leaves } else { &folders().pkis[&self] }
+    }
+
+    pub fn former_cas(self) -> BTreeSet<String> {
+        if self == Self::First { BTreeSet::new() } else { folders().former_cas.clone() }
+    }
+
+    pub fn stage(self) -> Option<Stage> {
+        if let Self::Rotating(stage) = self { Some(stage) } else { None }
+    }
+
+    pub fn after(self, change: &ChangePki) -> Self {
+        match (change, self) {
+            (ChangePki::Enter(stage), _) => Self::Rotating(*stage),
+            (ChangePki::EndRotation, Self::Rotating(Stage::Abort)) => Self::Aborted,
+            (ChangePki::EndRotation, _) => Self::Rotated,
+            _ => panic!("the simulation does not know what {change:?} does"),
+        }
+    }
+}
