@@ -3,6 +3,7 @@
 use crate::clients::{assert_undisturbed, copy_files, patroni, start_inserts, start_patroni, write};
 use crate::fixture::{release_url, releases};
 use crate::members::node;
+use crate::rotation::Client;
 use crate::site::{Ran, Site, assert_same_files};
 use crate::upgrades::newest_at_hand;
 use crate::waiting::eventually;
@@ -447,6 +448,31 @@ pub fn a_configuration_file_with_a_password_is_taken_over() {
     site.lab.run(&["reboot", "node01"]);
     site.wait_until_healthy();
     assert_has(&site, &stop_writer(&site));
+}
+
+/// The peers have a CA of their own, and clients log in with a password.
+pub fn a_cluster_without_its_ca_key_gets_a_ca_of_etcd_ha() {
+    let site = existing(Site::up(3), "yaml", None);
+    adopt(&site, "--etcd-password-file given/password");
+    site.run("certs rotate-ca").exits(4).says(&["--take-over"]);
+    site.run("deploy --take-over").exits(0);
+    site.run("certs renew").exits(4).says(&["managed elsewhere"]);
+    let (old, written) = (Client::with_files_of(&site, "admin", "old"), inventory(&site));
+    start_writer(&site);
+    site.run("certs rotate-ca").exits(0).is_healthy(3);
+    site.run("certs rotate-ca --abort").exits(0).is_healthy(3);
+    site.run("deploy").exits(0).is_unchanged(3);
+    site.run("certs rotate-ca").exits(0).is_healthy(3);
+    assert_has(&site, &stop_writer(&site));
+
+    site.run("certs rotate-ca --finish --yes").exits(0).is_healthy(3).says(&["removed `certificates` from lab.yaml"]);
+    old.assert_is_refused();
+    site.run("certs verify").exits(0).says(&["6 of 6"]);
+    site.run("certs renew").exits(0).is_healthy(3);
+    site.run("deploy").exits(0).is_unchanged(3);
+    // The old inventory names the files of the dropped CA.
+    site.write_file("lab.yaml", &written);
+    site.run("deploy").exits(4).says(&["remove `certificates` from the inventory"]);
 }
 
 pub fn a_static_pod_of_kubeadm_is_adopted_for_reading() {

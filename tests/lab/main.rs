@@ -58,6 +58,7 @@ mod repair;
 mod restore;
 mod retention;
 mod rollback;
+mod rotation;
 mod s3;
 mod schedule;
 mod secrets;
@@ -112,6 +113,12 @@ fn main() -> ExitCode {
         adoption::etcd_3_3_is_taken_over_into_3_4_with_its_v2_keys,
         adoption::private_instances_of_a_template_are_taken_over,
         adoption::a_static_pod_of_kubeadm_is_adopted_for_reading,
+        adoption::a_cluster_without_its_ca_key_gets_a_ca_of_etcd_ha,
+        rotation::certificates_and_the_ca_are_renewed_also_after_they_expired,
+        rotation::a_rotation_converges_after_a_kill_at_each_step,
+        rotation::a_revoked_client_stays_out,
+        rotation::a_lost_folder_is_replaced_and_the_backups_stay,
+        rotation::a_rotation_leads_to_the_user_s_ca_and_keeps_the_backup_job,
         unlike::a_cluster_of_unlike_hosts_goes_through_its_whole_life,
         backups::a_backup_is_proven_and_a_bad_one_is_refused,
         retention::the_last_good_backup_outlives_damage_wipes_and_wrong_keys,
@@ -240,6 +247,7 @@ fn main() -> ExitCode {
         fixture::a_host_starts,
         quiet::no_write_fails_in_a_rolling_change_or_an_upgrade,
         quiet::no_write_fails_in_a_replacement_and_silent_hosts_cost_only_a_timeout,
+        quiet::no_write_fails_in_a_rotation_of_the_ca,
         quiet::restarts_cause_no_malformed_answer_at_the_http_gateway,
         quiet::patroni_keeps_its_primary_through_a_takeover_and_the_move_to_tls,
         quiet::a_power_cut_loses_nothing_that_a_run_has_reported,

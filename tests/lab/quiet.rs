@@ -79,6 +79,10 @@ pub fn no_write_fails_in_a_rolling_change_or_an_upgrade() {
     assert_eq!(members.etcdctl(2, "get before --print-value-only"), "kept");
 }
 
+pub fn no_write_fails_in_a_rotation_of_the_ca() {
+    crate::rotation::rotate_under_load(&Site::deployed(), without_failed_writes);
+}
+
 pub fn no_write_fails_in_a_replacement_and_silent_hosts_cost_only_a_timeout() {
     let site = Site::deployed();
     let members = Members::of(&site, 3);

@@ -35,7 +35,7 @@ rows:
         heal: [here: "lab=$(dirname $(sed -n 's/.*identity: //p' lab.yaml)); cat $lab/node01/m/etc/etcd/active/ssl/ca.pem >$lab/node02/m/etc/etcd/active/ssl/ca.pem"]
   - id: T04
     fault: the controller is killed while it changes the CA
-    not_covered: there is no command that changes the CA
+    tested_by: ["rotation::a_rotation_converges_after_a_kill_at_each_step"]
   - id: T05
     fault: the certificate of a client has expired, but its connections are still open
     tested_by: ["mishaps::expired_certificates_are_renewed_without_a_restart"]
