@@ -268,7 +268,8 @@ pub fn a_rotation_leads_to_the_user_s_ca_and_keeps_the_backup_job() {
     let trial = || HOSTS.map(|host| assert_eq!(site.lab.read(&node(host), "sh /etc/etcd/backup-job/run.sh trial"), ""));
     shell(
         &site.path(""),
-        "openssl req -x509 -newkey rsa:2048 -passout pass:word -keyout corp-key.pem -out corp.pem -subj /CN=corp -days 900 2>&1",
+        "openssl genpkey -algorithm RSA -aes256 -pass pass:word -out corp-key.pem 2>&1
+        openssl req -x509 -key corp-key.pem -passin pass:word -out corp.pem -subj /CN=corp -days 900",
     );
     write_sections(&site, &format!("{job}pki: {{ ca_cert: corp.pem, ca_key: corp-key.pem }}\n"));
     site.run("deploy").exits(4).says(&["certs rotate-ca"]);

@@ -141,31 +141,20 @@ fn every_mutant_is_detected_by_a_sequence_of_commands() {
 }
 
 #[test]
-fn every_mutant_of_a_rotation_is_detected() {
-    let mutant = |what, apply| Mutant { what, from: 1, apply, invariants: &[14] };
-    let mutants = [
-        mutant("a stage that begins before the members have reached the last one", |runner| runner.next_pass = rash),
-        mutant("a new CA that the members get without a restart", |runner| runner.next_pass = without_restarts),
-    ];
-    detect(Runner::run_rotation, mutants);
+fn a_rotation_that_leaves_a_member_out_is_detected() {
+    let what = "a rotation that leaves a member out";
+    detect(
+        Runner::run_rotation,
+        [Mutant { what, from: 1, apply: |runner| runner.next_pass = partial, invariants: &[14] }],
+    );
 }
 
-/// Skips the members between two stages of a rotation.
-fn rash(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
-    let mut next = next_pass(request, cluster, evidence);
-    if let Ok(passes) = &mut next.passes
-        && cluster.local.rotation == Some(pki::Stage::Switch)
-    {
-        passes.retain(|pass| pass.step != Step::Certificates);
-    }
-    next
-}
-
-/// Activates the members' files of a rotation, but leaves their processes alone.
-fn without_restarts(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+/// Goes on to the next stage of a rotation without the first host.
+fn partial(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
     with_passes(next_pass(request, cluster, evidence), |pass| {
         if pass.step == Step::Certificates {
-            delete_task("restart", &mut pass.playbook);
+            pass.limit = pass.scope.inventory.hosts.iter().skip(1).map(|host| host.name.clone()).collect();
+            pass.playbook = pass.playbook.clone().without_health();
         }
     })
 }
