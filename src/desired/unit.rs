@@ -12,6 +12,9 @@ const EXTRA: &str = "# From the inventory's `unit`.\n";
 /// The unit file of a member.
 #[must_use]
 pub fn unit(host: &Host) -> String {
+    if let Some(kept) = &host.kept_unit {
+        return kept.clone();
+    }
     let (layout, paths) = (HostLayout::of(host), &host.paths);
     let data: Vec<&str> = [&paths.data].into_iter().chain(&paths.wal).map(String::as_str).collect();
     let mut mount_points: Vec<&str> = data.iter().flat_map(|path| parents(path)).collect();

@@ -113,6 +113,8 @@ pub struct Host {
     pub hardening: Hardening,
     /// Further lines of the unit's section `[Service]`.
     pub unit: Vec<String>,
+    /// The unit file that the host keeps in a pass, instead of the one that this program would write.
+    pub kept_unit: Option<String>,
     pub tls: Tls,
     /// The cluster that others have set up, if the inventory is of such a one.
     pub adopted: Option<Adopted>,

@@ -215,9 +215,12 @@ impl Decision<'_> {
         if versions.iter().any(|member| member.version != versions[0].version) {
             return Err(refused("the members run different versions", deploy));
         }
-        let inventory = deployed(cluster, None);
-        for host in &inventory.hosts {
-            let Fact::Known(facts) = cluster.node(host).facts() else { continue };
+        let mut inventory = deployed(cluster, None);
+        for host in &mut inventory.hosts {
+            let Fact::Known(facts) = cluster.facts.of(&host.name) else { continue };
+            // A newer etcd-ha may have another unit, which would need a restart.
+            let staged = facts.generation().and_then(|active| active.sha256("etcd.service"));
+            host.kept_unit = facts.unit_text.clone().filter(|text| staged == Some(&sha256(text)));
             if facts.has_layout1() {
                 return Err(refused(format!("`{}` has to move to the present host layout", host.name), deploy));
             }

@@ -172,6 +172,7 @@ fn defaults() {
             },
             service: "etcd".to_owned(),
             hardening: Hardening::Full,
+            kept_unit: None,
             adopted: None,
             peer_address: None,
             tls: Default::default(),

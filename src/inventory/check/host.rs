@@ -105,6 +105,7 @@ impl Checker<'_> {
             unit: self.unit_lines(host.unit.or(&defaults.unit)),
             tls: self.tls(&defaults.tls, host.certificates),
             adopted: defaults.adopted,
+            kept_unit: None,
             hardening: host.hardening.or(&defaults.hardening).map_or_else(Hardening::default, |at| at.value),
             name: name.value,
             address: address.value,
