@@ -6,6 +6,7 @@
 mod encrypted_key;
 mod external;
 mod folder;
+mod life;
 
 use common::error::{ExitStatus, Explain as _};
 use pki::{

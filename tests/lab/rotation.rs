@@ -294,7 +294,9 @@ pub fn a_rotation_leads_to_the_user_s_ca_and_keeps_the_backup_job() {
 
     // Without the folder and without the job's certificate, no member accepts the controller.
     write_sections(&site, "");
-    HOSTS.map(|host| site.lab.read(&node(host), "rm /etc/etcd/backup-job/client.pem"));
+    for host in HOSTS {
+        site.lab.read(&node(host), "rm /etc/etcd/backup-job/client.pem");
+    }
     fs::remove_dir_all(site.path("lab.pki")).unwrap();
     site.run("certs rotate-ca").exits(4).says(&["--allow-outage"]);
     site.run("certs rotate-ca --allow-outage").exits(0).is_healthy(3);
