@@ -56,7 +56,7 @@ impl MemberClient {
         self.patient().call("defragment", self.client.maintenance_client().defragment()).await.map(drop)
     }
 
-    fn patient(&self) -> Self {
+    pub(super) fn patient(&self) -> Self {
         let mut client = self.clone();
         client.limit = self.limit.max(LIMIT);
         client

@@ -1,0 +1,28 @@
+//! Writes that leave a key alone if another client has written it first.
+
+use super::connection::MemberClient;
+use super::error::CallError;
+use etcd_client::{Compare, CompareOp, Txn, TxnOp, TxnOpResponse};
+
+pub struct GuardedPut {
+    pub key: Vec<u8>,
+    pub value: Vec<u8>,
+    /// The revision of the key's last change, or 0 if it has to be absent.
+    pub expected: i64,
+}
+
+impl MemberClient {
+    /// Writes keys at one revision, and returns for each whether it was as expected. They have to be fewer than `max-txn-ops`.
+    ///
+    /// # Errors
+    /// The call failed. The keys may have been written nevertheless.
+    pub async fn put_guarded(&self, puts: Vec<GuardedPut>) -> Result<Vec<bool>, CallError> {
+        let guarded = |GuardedPut { key, value, expected }| {
+            let guard = Compare::mod_revision(key.clone(), CompareOp::Equal, expected);
+            TxnOp::txn(Txn::new().when([guard]).and_then([TxnOp::put(key, value, None)]))
+        };
+        let all = Txn::new().and_then(puts.into_iter().map(guarded).collect::<Vec<_>>());
+        let answer = self.patient().call("transaction", self.client.kv_client().txn(all)).await?;
+        Ok(answer.op_responses().iter().map(|one| matches!(one, TxnOpResponse::Txn(one) if one.succeeded())).collect())
+    }
+}
