@@ -14,6 +14,7 @@ pub mod engine;
 pub mod fleet;
 pub mod host;
 pub mod inventory;
+pub mod kubernetes;
 pub mod operations;
 pub mod playbook;
 pub mod probe;

@@ -1,7 +1,8 @@
 //! What to do about the contents of a database.
 
 use crate::cluster::space::{Database, RETENTION, enables_auto_compaction, has_room, setting_for};
-use etcd::snapshot::Usage;
+use crate::kubernetes::Group;
+use etcd::snapshot::{Amount, Usage};
 use std::collections::BTreeMap;
 
 /// A database, and the circumstances of its cluster.
@@ -11,6 +12,8 @@ pub struct Space {
     pub source: String,
     pub revision: i64,
     pub usage: Usage,
+    /// The objects of Kubernetes among its keys.
+    pub objects: BTreeMap<Group, Amount>,
     /// In bytes.
     pub quota: u64,
     /// The size of the largest database among the members in bytes. They differ in their free pages. Zero for a backup.
@@ -91,7 +94,7 @@ impl Space {
 mod tests {
     use super::Advice::*;
     use super::*;
-    use etcd::snapshot::{Amount, Prefix};
+    use etcd::snapshot::Prefix;
 
     /// The sizes are in MiB, and the quota is 2,000 MiB.
     fn space(live: u64, history: u64, free: u64) -> Space {

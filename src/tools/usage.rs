@@ -6,10 +6,10 @@ use crate::cluster::health::{ClusterHealth, MemberHealth};
 use crate::cluster::space::{KEPT, known_quota, quota_in_settings};
 use crate::diagnosis::usage::{Space, has_auto_compaction};
 use crate::fleet::{TaskError, main_cluster};
+use crate::kubernetes::Registry;
 use common::error::{Error, ExitStatus};
 use etcd::client::Report;
 use etcd::options::DEFAULT_QUOTA_BYTES;
-use etcd::snapshot::Keyspace;
 use std::cmp::Reverse;
 use tokio::sync::watch;
 
@@ -32,10 +32,13 @@ impl Hosts {
     async fn space_in(&self, opened: &Opened) -> Result<Space, TaskError> {
         let settings = || self.inventory().hosts.iter().map(|host| &host.settings);
         let auto_compaction = settings().next().is_some() && settings().all(has_auto_compaction);
+        let registry = Registry::default();
+        let (usage, objects) = opened.read(move |keys| keys.usage_by(|key| registry.group(key))).await?;
         Ok(Space {
             source: opened.name.clone(),
             revision: opened.contents.newest,
-            usage: opened.read(Keyspace::usage).await?,
+            usage,
+            objects,
             quota: settings().map(quota_in_settings).min().unwrap_or(DEFAULT_QUOTA_BYTES),
             largest: 0,
             alarm: false,

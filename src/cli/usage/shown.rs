@@ -3,13 +3,18 @@
 use crate::cli::backup::escapes::escape;
 use etcd::snapshot::{Amount, Prefix};
 use etcd_ha::diagnosis::usage::{Advice, Space};
+use etcd_ha::kubernetes::Group;
 use etcd_ha::report::{Style, Symbols, cut, human_bytes, one_line, table, wrap};
 use serde_json::{Value, json};
+use std::cmp::Reverse;
 
 /// The width of a bar in columns.
 const BAR: u64 = 20;
 /// The maximum width of a prefix in columns. A key can be as long as a request.
 const NAME: usize = 60;
+/// How many namespaces of Kubernetes are listed, and how many kinds in each.
+const NAMESPACES: usize = 6;
+const KINDS: usize = 3;
 
 pub(super) fn text(space: &Space, file: &str, style: Style, symbols: Symbols, columns: usize) -> String {
     let usage = &space.usage;
@@ -55,8 +60,36 @@ pub(super) fn text(space: &Space, file: &str, style: Style, symbols: Symbols, co
     }
     let paragraph = |text: &str| wrap(text, columns).join("\n") + "\n";
     let prefixes = (rows.len() > 1).then(|| table(&rows));
-    let blocks = [Some(paragraph(&head)), Some(table(&parts)), prefixes, Some(paragraph(&advice.join("\n")))];
+    let mut by_namespace = vec![["NAMESPACE, KIND", "KEYS", "LIVE", "HISTORY"].map(|title| style.dim(title)).to_vec()];
+    for (namespace, amount, kinds) in namespaces(space).into_iter().take(NAMESPACES) {
+        by_namespace
+            .push(row(namespace.map_or_else(|| "(whole cluster)".to_owned(), |text| name(text.as_bytes())), amount));
+        let kinds = kinds.into_iter().take(KINDS);
+        by_namespace.extend(kinds.map(|(kind, amount)| row(format!("  {}", name(kind.as_bytes())), amount)));
+    }
+    let objects = (by_namespace.len() > 1).then(|| table(&by_namespace));
+    let blocks = [Some(paragraph(&head)), Some(table(&parts)), prefixes, objects, Some(paragraph(&advice.join("\n")))];
     blocks.into_iter().flatten().collect::<Vec<_>>().join("\n")
+}
+
+/// A namespace, its size, and that of each kind in it.
+type Namespace<'a> = (Option<&'a str>, Amount, Vec<(&'a str, Amount)>);
+
+/// The largest namespaces and kinds first.
+fn namespaces(space: &Space) -> Vec<Namespace<'_>> {
+    let groups: Vec<_> = space.objects.iter().collect();
+    let mut namespaces = Vec::new();
+    for same in groups.chunk_by(|(one, _), (other, _)| one.namespace == other.namespace) {
+        let mut kinds: Vec<_> = same.iter().map(|(group, amount)| (group.kind.as_str(), **amount)).collect();
+        kinds.sort_by_key(|(_, amount)| Reverse(amount.bytes()));
+        namespaces.push((
+            same[0].0.namespace.as_deref(),
+            kinds.iter().map(|(_, amount)| *amount).sum::<Amount>(),
+            kinds,
+        ));
+    }
+    namespaces.sort_by_key(|(_, amount, _)| Reverse(amount.bytes()));
+    namespaces
 }
 
 pub(super) fn data(space: &Space, file: &str) -> Value {
@@ -78,8 +111,13 @@ pub(super) fn data(space: &Space, file: &str) -> Value {
         "free": usage.free,
         "overhead": usage.overhead(),
         "prefixes": usage.prefixes.iter().map(prefix_data).collect::<Vec<_>>(),
+        "kubernetes": space.objects.iter().map(group_data).collect::<Vec<_>>(),
         "advice": space.advice().iter().map(advice).collect::<Vec<_>>(),
     })
+}
+
+fn group_data((group, Amount { keys, live, history }): (&Group, &Amount)) -> Value {
+    json!({ "namespace": group.namespace, "kind": group.kind, "keys": keys, "live": live, "history": history })
 }
 
 fn prefix_data(prefix: &Prefix) -> Value {

@@ -2,12 +2,13 @@
 
 use super::bolt::{self, Extent, Item};
 use super::contents::{SnapshotError, revision};
+use super::prefixes::Amount;
 use super::usage::{Tally, Usage};
 use crc32c::{crc32c, crc32c_append};
 use prost::Message;
 use semver::Version;
 use serde::Deserialize;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fs::File;
 use std::io::{self, BufReader};
 use std::path::Path;
@@ -17,11 +18,17 @@ type EntryName = [u8; 17];
 
 /// Fields of `mvccpb.KeyValue`.
 #[derive(Message)]
-struct KeyValue {
+pub struct KeyValue {
     #[prost(bytes = "vec", tag = "1")]
-    key: Vec<u8>,
+    pub key: Vec<u8>,
+    /// The revision of its last change.
+    #[prost(int64, tag = "3")]
+    pub mod_revision: i64,
     #[prost(bytes = "vec", tag = "5")]
-    value: Vec<u8>,
+    pub value: Vec<u8>,
+    /// The ID of its lease, or 0.
+    #[prost(int64, tag = "6")]
+    pub lease: i64,
 }
 
 /// The same without a copy of the value.
@@ -84,15 +91,27 @@ impl Keyspace {
 
     /// Visits each key with its value, the last written one last.
     pub fn values(&self, mut visit: impl FnMut(&[u8], &[u8])) -> Result<(), SnapshotError> {
-        self.current_entries(|_, entry| {
-            let KeyValue { key, value } = decode(entry)?;
+        self.key_values(|KeyValue { key, value, .. }| {
             visit(&key, &value);
             Ok(())
         })
     }
 
+    /// The same with all that is known of each key. An error of `visit` ends it.
+    pub fn key_values(&self, mut visit: impl FnMut(KeyValue) -> io::Result<()>) -> Result<(), SnapshotError> {
+        self.current_entries(|_, entry| visit(decode(entry)?))
+    }
+
     /// What fills the database.
     pub fn usage(&self) -> Result<Usage, SnapshotError> {
+        Ok(self.usage_by(|_| None::<()>)?.0)
+    }
+
+    /// The same with the size of each group in which `group` puts keys.
+    pub fn usage_by<G: Ord>(
+        &self,
+        group: impl Fn(&[u8]) -> Option<G>,
+    ) -> Result<(Usage, BTreeMap<G, Amount>), SnapshotError> {
         let mut tally = Tally::default();
         let extent = entries(&self.file, |bucket, name, entry| {
             if bucket == b"key" {
@@ -101,7 +120,8 @@ impl Keyspace {
             }
             Ok(())
         })?;
-        Ok(tally.finish(extent))
+        let groups = tally.by(group);
+        Ok((tally.finish(extent), groups))
     }
 
     /// The hash at the snapshot's newest revision, for a member that is compacted up to this revision (etcd,

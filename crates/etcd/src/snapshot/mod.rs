@@ -14,7 +14,7 @@ mod unpack;
 mod usage;
 
 pub use contents::{Contents, SnapshotError, add_checksum, measure, read};
-pub use keyspace::Keyspace;
+pub use keyspace::{KeyValue, Keyspace};
 pub use manifest::{ENCRYPTED, Manifest};
 pub use prefixes::{Amount, Prefix};
 pub use status::reports_damage;

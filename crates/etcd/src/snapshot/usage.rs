@@ -51,6 +51,15 @@ impl Tally {
         }
     }
 
+    pub fn by<G: Ord>(&self, group: impl Fn(&[u8]) -> Option<G>) -> BTreeMap<G, Amount> {
+        let mut groups: BTreeMap<G, Amount> = BTreeMap::new();
+        for (name, amount) in self.0.iter().filter_map(|(key, amount)| Some((group(key)?, amount))) {
+            let sum = groups.entry(name).or_default();
+            *sum = [*sum, *amount].into_iter().sum();
+        }
+        groups
+    }
+
     pub fn finish(self, extent: Extent) -> Usage {
         let Amount { keys, live, history } = self.0.values().copied().sum();
         let prefixes = largest(&self.0.into_iter().collect::<Vec<_>>());

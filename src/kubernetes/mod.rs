@@ -1,0 +1,7 @@
+//! How Kubernetes stores its objects in etcd.
+
+mod key;
+mod object;
+
+pub use key::{Group, Key, Registry};
+pub use object::Object;

@@ -1,0 +1,159 @@
+//! The few fields of an object that a put-back needs. Built-in kinds are protobuf, custom resources are JSON.
+
+use prost::Message;
+use serde::Deserialize;
+
+/// The beginning of a value in protobuf, before the envelope.
+const MAGIC: &[u8] = b"k8s\0";
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Object {
+    pub uid: String,
+    /// The IDs of the objects with which it is deleted.
+    pub owners: Vec<String>,
+    /// The ID of the one that has made it, and makes it again.
+    pub controller: Option<String>,
+    /// Whether its deletion has begun.
+    pub is_deleted: bool,
+    /// The ports of a service on all nodes.
+    pub node_ports: Vec<i32>,
+    /// The volume of a claim.
+    pub volume: Option<String>,
+    /// Whether it is a job that has not ended.
+    pub is_running_job: bool,
+}
+
+#[derive(Message)]
+struct Envelope {
+    #[prost(bytes = "vec", tag = "2")]
+    raw: Vec<u8>,
+}
+
+/// What all built-in kinds begin with. Other fields mean something else for each kind.
+#[derive(Message, Deserialize)]
+struct Head {
+    #[prost(message, optional, tag = "1")]
+    metadata: Option<Metadata>,
+}
+
+#[derive(Message, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Metadata {
+    #[prost(string, tag = "5")]
+    uid: String,
+    #[prost(message, optional, tag = "9")]
+    #[serde(deserialize_with = "present")]
+    deletion_timestamp: Option<()>,
+    #[prost(message, repeated, tag = "13")]
+    owner_references: Vec<Owner>,
+}
+
+fn present<'de, D: serde::Deserializer<'de>>(value: D) -> Result<Option<()>, D::Error> {
+    Ok(Option::<String>::deserialize(value)?.map(drop))
+}
+
+#[derive(Message, Deserialize)]
+#[serde(default)]
+struct Owner {
+    #[prost(string, tag = "4")]
+    uid: String,
+    #[prost(bool, tag = "6")]
+    controller: bool,
+}
+
+/// The parts of a service, a claim and a job.
+#[derive(Message)]
+struct Body {
+    #[prost(bytes = "vec", tag = "2")]
+    spec: Vec<u8>,
+    #[prost(bytes = "vec", tag = "3")]
+    status: Vec<u8>,
+}
+
+#[derive(Message)]
+struct ServiceSpec {
+    #[prost(message, repeated, tag = "1")]
+    ports: Vec<ServicePort>,
+}
+
+#[derive(Message)]
+struct ServicePort {
+    #[prost(int32, tag = "5")]
+    node_port: i32,
+}
+
+#[derive(Message)]
+struct ClaimSpec {
+    #[prost(string, tag = "3")]
+    volume_name: String,
+}
+
+#[derive(Message)]
+struct JobStatus {
+    #[prost(message, repeated, tag = "1")]
+    conditions: Vec<Condition>,
+}
+
+#[derive(Message)]
+struct Condition {
+    #[prost(string, tag = "1")]
+    kind: String,
+}
+
+impl Object {
+    /// Reads a value of the kind in its key. `None` if it is encrypted, or no object.
+    #[must_use]
+    pub fn read(kind: &str, value: &[u8]) -> Option<Self> {
+        let Some(envelope) = value.strip_prefix(MAGIC) else {
+            return Some(Self::of(serde_json::from_slice::<Head>(value).ok()?.metadata?));
+        };
+        let raw = Envelope::decode(envelope).ok()?.raw;
+        let mut object = Self::of(Head::decode(&*raw).ok()?.metadata?);
+        let body = || Body::decode(&*raw).unwrap_or_default();
+        match kind {
+            "services/specs" => {
+                let ports = ServiceSpec::decode(&*body().spec).unwrap_or_default().ports;
+                object.node_ports = ports.iter().map(|port| port.node_port).filter(|port| *port != 0).collect();
+            }
+            "persistentvolumeclaims" => {
+                let volume = ClaimSpec::decode(&*body().spec).unwrap_or_default().volume_name;
+                object.volume = Some(volume).filter(|volume| !volume.is_empty());
+            }
+            "jobs" => {
+                let conditions = JobStatus::decode(&*body().status).unwrap_or_default().conditions;
+                object.is_running_job = !conditions.iter().any(|one| ["Complete", "Failed"].contains(&&*one.kind));
+            }
+            _ => {}
+        }
+        Some(object)
+    }
+
+    fn of(metadata: Metadata) -> Self {
+        let owners = metadata.owner_references;
+        Self {
+            uid: metadata.uid,
+            controller: owners.iter().find(|owner| owner.controller).map(|owner| owner.uid.clone()),
+            owners: owners.into_iter().map(|owner| owner.uid).collect(),
+            is_deleted: metadata.deletion_timestamp.is_some(),
+            ..Self::default()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_custom_resource_is_json_and_an_encrypted_value_is_unknown() {
+        let text = br#"{"metadata":{"uid":"a","deletionTimestamp":"2026-01-01T00:00:00Z",
+            "ownerReferences":[{"uid":"b"},{"uid":"c","controller":true}]},"spec":1}"#;
+        let owners = vec!["b".to_owned(), "c".to_owned()];
+        let want =
+            Object { uid: "a".into(), owners, controller: Some("c".into()), is_deleted: true, ..Object::default() };
+        assert_eq!(Object::read("x.io/things", text), Some(want));
+        for value in [&b"k8s:enc:aesgcm:v1:key:\xff"[..], b"k8s\0\xff", b"", b"{}"] {
+            assert_eq!(Object::read("secrets", value), None);
+        }
+    }
+}
