@@ -7,6 +7,7 @@ mod keys;
 mod latest;
 mod proof;
 mod prune;
+mod put_back;
 mod restore;
 mod retention;
 mod salvage;
@@ -22,7 +23,8 @@ mod verify;
 use etcd::snapshot::manifest;
 
 pub use catalog::{LATEST, Listing, Stored};
-pub use keys::{Difference, differences};
+pub use keys::{Difference, Selection, differences};
 pub use manifest::{Manifest, Proof};
+pub use put_back::{Fate, Plan, PutBack};
 pub(crate) use restore::check_version;
 pub use session::{Backups, Notice, Opened};

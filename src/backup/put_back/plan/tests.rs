@@ -1,0 +1,128 @@
+use super::*;
+
+/// Objects as `KEY UID OWNER`, below `/registry/`.
+const SHOP: [&str; 8] = [
+    "configmaps/shop/a",
+    "cronjobs/shop/nightly cron",
+    "deployments/shop/web deployment",
+    "jobs/shop/nightly-1 job cron",
+    "namespaces/shop",
+    "pods/shop/by-hand",
+    "pods/shop/web-1-a pod set",
+    "replicasets/shop/web-1 set deployment",
+];
+
+fn entry(line: &str) -> (Vec<u8>, Entry) {
+    let mut words = line.split(' ').map(str::to_owned);
+    let (key, uid, owner) = (words.next().unwrap(), words.next().unwrap_or_default(), words.next());
+    let object = Object { uid, owners: owner.iter().cloned().collect(), controller: owner, ..Object::default() };
+    (format!("/registry/{key}").into_bytes(), Entry { size: 100, object: Some(object.into()), ..Entry::default() })
+}
+
+fn plan(
+    backup: &[(Vec<u8>, Entry)],
+    now: &[(Vec<u8>, Entry)],
+    overwrite: bool,
+    keys: usize,
+) -> Result<Plan, Terminating> {
+    let (now, limits) = (&now.iter().cloned().collect(), Limits { keys, bytes: 10_000 });
+    Scene { backup, now, registry: &Registry::default(), overwrite, limits }.plan()
+}
+
+/// The kinds and names that are written, with `|` between two transactions.
+fn written(plan: &Plan) -> String {
+    let name = |place: &usize| String::from_utf8_lossy(&plan.keys[*place].0[10..]).replace("/shop/", "/");
+    plan.transactions
+        .iter()
+        .map(|one| one.iter().map(name).collect::<Vec<_>>().join(" "))
+        .collect::<Vec<_>>()
+        .join(" | ")
+}
+
+fn changed(line: &str) -> (Vec<u8>, Entry) {
+    let (key, entry) = entry(line);
+    (key, Entry { digest: [1; 32], ..entry })
+}
+
+#[test]
+fn what_controllers_make_returns_only_together_with_its_owner() {
+    let shop = SHOP.map(entry);
+    let all_but = |absent: &[usize]| -> Vec<_> {
+        shop.iter().enumerate().filter(|(place, _)| !absent.contains(place)).map(|(_, one)| one.clone()).collect()
+    };
+    for (what, now, keys, want) in [
+        (
+            "one transaction",
+            vec![],
+            127,
+            "namespaces/shop configmaps/a cronjobs/nightly deployments/web pods/by-hand jobs/nightly-1 replicasets/web-1 pods/web-1-a",
+        ),
+        (
+            "too large",
+            vec![],
+            3,
+            "namespaces/shop configmaps/a cronjobs/nightly | deployments/web pods/by-hand jobs/nightly-1",
+        ),
+        ("interrupted after the deployment", all_but(&[3, 6, 7]), 3, "jobs/nightly-1"),
+        ("only the deployment was deleted", all_but(&[2, 6, 7]), 3, "deployments/web replicasets/web-1 pods/web-1-a"),
+        ("a pod was replaced", all_but(&[6]), 127, ""),
+        ("nothing was deleted", all_but(&[]), 127, ""),
+    ] {
+        assert_eq!(written(&plan(&shop, &now, false, keys).unwrap()), want, "{what}");
+    }
+    let newer = [entry(SHOP[4]), changed(SHOP[2]), changed(SHOP[7])];
+    let overwritten = written(&plan(&shop, &newer, true, 127).unwrap());
+    assert!(overwritten.contains("deployments/web") && !overwritten.contains("web-1"), "{overwritten}");
+}
+
+#[test]
+fn only_absent_keys_without_a_lease_are_written() {
+    let plain = |digest: u8, has_lease: bool| Entry { digest: [digest; 32], has_lease, ..Entry::default() };
+    for (then, now, want, with_overwrite) in [
+        (plain(0, false), None, Fate::PutBack, Fate::PutBack),
+        (plain(0, false), Some(plain(0, false)), Fate::Same, Fate::Same),
+        (plain(0, false), Some(plain(1, false)), Fate::Changed, Fate::Overwrite),
+        (plain(0, true), None, Fate::Leased, Fate::Leased),
+        (plain(0, false), Some(plain(1, true)), Fate::Leased, Fate::Leased),
+    ] {
+        let (backup, now) = ([(b"a".to_vec(), then)], Vec::from_iter(now.map(|now| (b"a".to_vec(), now))));
+        let fates = [false, true].map(|overwrite| plan(&backup, &now, overwrite, 127).unwrap().keys[0].1);
+        assert_eq!(fates, [want, with_overwrite]);
+    }
+}
+
+#[test]
+fn a_transaction_stays_below_the_size_of_a_request() {
+    let of_size = |(number, size): (u8, usize)| (vec![number], Entry { size, ..Entry::default() });
+    let backup: Vec<_> = (0..).zip([4000, 4000, 4000, 20_000, 1]).map(of_size).collect();
+    assert_eq!(plan(&backup, &[], false, 127).unwrap().transactions, [vec![0, 1], vec![2], vec![3], vec![4]]);
+}
+
+#[test]
+fn a_namespace_that_is_being_deleted_is_refused_and_losses_are_named() {
+    let with = |line: &str, change: fn(&mut Object)| {
+        let (key, mut entry) = entry(line);
+        change(entry.object.as_mut().unwrap());
+        (key, Entry { digest: [2; 32], ..entry })
+    };
+    let terminating = with(SHOP[4], |namespace| namespace.is_deleted = true);
+    let (shop, now) = ([entry(SHOP[0]), entry(SHOP[4])], [terminating.clone()]);
+    assert_eq!(plan(&shop, &now, true, 127), Err(Terminating::Now("shop".into())));
+    assert_eq!(plan(&[entry(SHOP[0]), terminating], &[], false, 127), Err(Terminating::InBackup("shop".into())));
+
+    let backup = [
+        with("jobs/shop/a", |job| job.is_running_job = true),
+        with("persistentvolumeclaims/shop/gone", |claim| claim.volume = Some("one".into())),
+        with("persistentvolumeclaims/shop/kept", |claim| claim.volume = Some("two".into())),
+        with("services/specs/shop/web", |service| service.node_ports = vec![30080]),
+    ];
+    assert_eq!(
+        plan(&backup, &[entry("persistentvolumes/two")], false, 127).unwrap().warnings,
+        [
+            "the job `shop/a` had not ended, and runs again",
+            "the service `shop/web` has the node port 30080, which another one may have or get in the next minutes",
+            "the volume `one` of the claim `shop/gone` was deleted",
+            "there is no namespace `shop`; `--namespace` puts it back",
+        ]
+    );
+}
