@@ -2,6 +2,7 @@
 
 use super::session::Opened;
 use crate::fleet::TaskError;
+use crate::kubernetes::Registry;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 
@@ -11,6 +12,23 @@ pub enum Difference {
     Deleted,
     Changed,
     Added,
+}
+
+/// The keys that a command is about.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Selection {
+    pub prefix: Vec<u8>,
+    /// Only the objects of Kubernetes in this namespace.
+    pub namespace: Option<String>,
+    pub registry: Registry,
+}
+
+impl Selection {
+    #[must_use]
+    pub fn has(&self, key: &[u8]) -> bool {
+        let is_in = |namespace: &String| self.registry.read(key).is_some_and(|key| key.namespace == Some(namespace));
+        key.starts_with(&self.prefix) && self.namespace.as_ref().is_none_or(is_in)
+    }
 }
 
 impl Opened {
@@ -31,22 +49,25 @@ impl Opened {
     }
 }
 
-/// The keys with this prefix whose values differ.
+/// The selected keys whose values differ. `None` if neither snapshot has any selected key.
 ///
 /// # Errors
 /// A file cannot be read any more.
 pub async fn differences(
     old: &Opened,
     new: &Opened,
-    prefix: Vec<u8>,
-) -> Result<BTreeMap<Vec<u8>, Difference>, TaskError> {
-    let digest = move |key: &[u8], value: &[u8]| key.starts_with(&prefix).then(|| Sha256::digest(value));
+    selection: Selection,
+) -> Result<Option<BTreeMap<Vec<u8>, Difference>>, TaskError> {
+    let digest = move |key: &[u8], value: &[u8]| selection.has(key).then(|| Sha256::digest(value));
     let (old, mut new) = tokio::try_join!(old.select(digest.clone()), new.select(digest))?;
+    if old.is_empty() && new.is_empty() {
+        return Ok(None);
+    }
     let compare = |(key, before)| match new.remove(&key) {
         None => Some((key, Difference::Deleted)),
         Some(now) => (now != before).then_some((key, Difference::Changed)),
     };
     let mut differences: BTreeMap<_, _> = old.into_iter().filter_map(compare).collect();
     differences.extend(new.into_keys().map(|key| (key, Difference::Added)));
-    Ok(differences)
+    Ok(Some(differences))
 }

@@ -2,6 +2,8 @@
 
 pub(super) mod escapes;
 mod keys;
+mod put_back;
+mod selection;
 mod stored;
 
 use crate::cli::backups::{change_backups, place};
@@ -45,6 +47,10 @@ enum BackupCommand {
     Get(keys::Get),
     /// List the keys that were deleted, changed or added since a backup.
     Diff(keys::Diff),
+    /// Write deleted keys or a namespace of Kubernetes back into the cluster, without a restore.
+    ///
+    /// It writes only keys that are absent, skips those with a lease, and leaves all other keys alone. If it is interrupted, run it again.
+    PutBack(put_back::PutBack),
 }
 
 impl Backup {
@@ -57,6 +63,7 @@ impl Backup {
             Some(BackupCommand::Delete(delete)) => delete.run(&context),
             Some(BackupCommand::Get(get)) => get.run(&context),
             Some(BackupCommand::Diff(diff)) => diff.run(&context),
+            Some(BackupCommand::PutBack(put_back)) => put_back.run(&context),
         }
     }
 

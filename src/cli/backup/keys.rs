@@ -1,6 +1,7 @@
 //! `etcd-ha backup get` and `diff`.
 
-use super::escapes::{escape, unescape};
+use super::escapes::escape;
+use super::selection::{Keys, Spelling, by_group, described};
 use crate::cli::backups::{Identity, with_backups};
 use crate::cli::context::Context;
 use crate::cli::query::Query;
@@ -10,12 +11,10 @@ use common::error::{Error, ExitStatus};
 use common::words::quoted;
 use data_encoding::BASE64;
 use etcd_ha::backup::{Difference, differences};
-use etcd_ha::fleet::TaskError;
 use etcd_ha::report::json;
 use serde_json::json;
 use ssh::Said;
 use std::ffi::OsString;
-use std::os::unix::ffi::OsStringExt as _;
 
 #[derive(Debug, Args)]
 pub(super) struct Get {
@@ -41,35 +40,12 @@ pub(super) struct Diff {
     file: String,
     /// A later backup to compare with, instead of the cluster.
     later: Option<String>,
-    /// Compare only the keys that begin with this.
-    #[arg(long)]
-    prefix: Option<OsString>,
     #[command(flatten)]
-    spelling: Spelling,
+    keys: Keys,
     #[command(flatten)]
     identity: Identity,
     #[command(flatten)]
     query: Query,
-}
-
-#[derive(Debug, Args)]
-struct Spelling {
-    /// The key or prefix is written as `backup diff` prints it: `\xNN` is a byte, and `\\` a backslash.
-    #[arg(long)]
-    escaped: bool,
-}
-
-impl Spelling {
-    fn bytes(&self, key: Option<OsString>) -> Result<Vec<u8>, TaskError> {
-        let key = key.unwrap_or_default().into_vec();
-        if !self.escaped {
-            return Ok(key);
-        }
-        unescape(&key).ok_or_else(|| {
-            let problem = format!("{} has an invalid escape", quoted(&String::from_utf8_lossy(&key)));
-            TaskError::problem(ExitStatus::Usage, problem, r"write `\xNN` for a byte, and `\\` for a backslash")
-        })
-    }
 }
 
 impl Get {
@@ -123,24 +99,40 @@ impl Diff {
     pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
         let inventory =
             self.identity.applied_to(self.query.target.load_for([Some(&*self.file), self.later.as_deref()])?);
-        let prefix = self.spelling.bytes(self.prefix)?;
+        let selection = self.keys.selection()?;
         let found = with_backups(self.query, context, inventory, async |backups| {
             let old = backups.open_to_read(&self.file).await?;
             let new = match &self.later {
                 Some(file) => backups.open_to_read(file).await?,
                 None => backups.take(None).await?,
             };
-            Ok(differences(&old, &new, prefix).await?)
+            Ok(differences(&old, &new, selection.clone()).await?)
         })?;
+        if found.is_none() && (!selection.prefix.is_empty() || selection.namespace.is_some()) {
+            context.output.warn(&format!("neither side has a key{}", described(&selection)));
+        }
+        let (mut found, registry) = (Vec::from_iter(found.unwrap_or_default()), &selection.registry);
+        found.sort_by_cached_key(|(key, _)| registry.group(key));
         let mut counts = Vec::new();
         for (kind, word) in KINDS {
-            let line = |(key, _): (&Vec<u8>, _)| match context.is_json() {
-                true => json(&json!({ "v": 1, "change": word, "key": BASE64.encode(key) })),
+            let line = |(key, _): &(Vec<u8>, _)| match context.is_json() {
+                true => {
+                    let mut line = json!({ "v": 1, "change": word, "key": BASE64.encode(key) });
+                    if let Some(object) = registry.read(key) {
+                        (line["namespace"], line["kind"]) = (object.namespace.into(), object.kind.into());
+                    }
+                    json(&line)
+                }
                 false => format!("{word:7}  {}\n", escape(key)),
             };
-            let lines: Vec<String> = found.iter().filter(|(_, other)| **other == kind).map(line).collect();
+            let lines: Vec<String> = found.iter().filter(|(_, other)| *other == kind).map(line).collect();
             context.output.out(&lines.concat())?;
             counts.push(format!("{} {word}", lines.len()));
+        }
+        if !context.is_json() {
+            let column = |difference: &Difference| KINDS.iter().position(|(kind, _)| kind == difference);
+            let keys = found.iter().filter_map(|(key, difference)| Some((key.as_slice(), column(difference)?)));
+            context.output.err(&by_group(registry, &KINDS.map(|(_, word)| word), keys));
         }
         context.output.err(&format!("since the backup: {}\n", counts.join(", ")));
         Ok(ExitStatus::Done)

@@ -1,0 +1,87 @@
+//! The flags that select keys, and the table of keys by namespace and kind.
+
+use super::escapes::{escape, unescape};
+use clap::Args;
+use common::error::ExitStatus;
+use common::words::quoted;
+use etcd_ha::backup::Selection;
+use etcd_ha::fleet::TaskError;
+use etcd_ha::kubernetes::{Group, Registry};
+use etcd_ha::report::{one_line, table};
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt as _;
+
+#[derive(Debug, Args)]
+pub(super) struct Spelling {
+    /// The key or prefix is written as `backup diff` prints it: `\xNN` is a byte, and `\\` a backslash.
+    #[arg(long)]
+    pub escaped: bool,
+}
+
+impl Spelling {
+    pub fn bytes(&self, key: Option<OsString>) -> Result<Vec<u8>, TaskError> {
+        let key = key.unwrap_or_default().into_vec();
+        if !self.escaped {
+            return Ok(key);
+        }
+        unescape(&key).ok_or_else(|| {
+            let problem = format!("{} has an invalid escape", quoted(&String::from_utf8_lossy(&key)));
+            TaskError::problem(ExitStatus::Usage, problem, r"write `\xNN` for a byte, and `\\` for a backslash")
+        })
+    }
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Keys {
+    /// Only the keys that begin with this.
+    #[arg(long)]
+    prefix: Option<OsString>,
+    /// Only this namespace of Kubernetes, with all its objects.
+    #[arg(long, value_name = "NAME")]
+    namespace: Option<String>,
+    /// The `--etcd-prefix` of the API servers.
+    #[arg(long, value_name = "KEY", default_value = "/registry", hide_short_help = true)]
+    etcd_prefix: String,
+    #[command(flatten)]
+    spelling: Spelling,
+}
+
+impl Keys {
+    pub fn selection(self) -> Result<Selection, TaskError> {
+        let registry = Registry::new(&self.etcd_prefix);
+        Ok(Selection { prefix: self.spelling.bytes(self.prefix)?, namespace: self.namespace, registry })
+    }
+}
+
+/// Which keys are selected, to follow "no key".
+pub(super) fn described(selection: &Selection) -> String {
+    let prefix = escape(&selection.prefix);
+    let begins = (!prefix.is_empty()).then(|| format!(" that begins with {}", quoted(&prefix)));
+    let within = selection.namespace.as_ref().map(|name| format!(" in the namespace {}", quoted(name)));
+    let hint =
+        prefix.contains('*').then(|| "; a prefix has no wildcards, but `--namespace` selects a namespace".to_owned());
+    [begins, within, hint].into_iter().flatten().collect()
+}
+
+/// The number of Kubernetes' keys in each column, by namespace and kind. Empty if there are none.
+pub(super) fn by_group<'k>(
+    registry: &Registry,
+    titles: &[&str],
+    keys: impl Iterator<Item = (&'k [u8], usize)>,
+) -> String {
+    let mut groups: BTreeMap<Group, Vec<usize>> = BTreeMap::new();
+    for (group, column) in keys.filter_map(|(key, column)| Some((registry.group(key)?, column))) {
+        groups.entry(group).or_insert_with(|| vec![0; titles.len()])[column] += 1;
+    }
+    let used: Vec<usize> =
+        (0..titles.len()).filter(|column| groups.values().any(|counts| counts[*column] > 0)).collect();
+    let head =
+        ["NAMESPACE", "KIND"].into_iter().chain(used.iter().map(|column| titles[*column])).map(str::to_uppercase);
+    let row = |(Group { namespace, kind }, counts): (&Group, &Vec<usize>)| {
+        let names = [namespace.as_deref().unwrap_or("-"), kind].map(one_line);
+        names.into_iter().chain(used.iter().map(|column| counts[*column].to_string())).collect()
+    };
+    let rows: Vec<Vec<String>> = [head.collect()].into_iter().chain(groups.iter().map(row)).collect();
+    if groups.is_empty() { String::new() } else { table(&rows) }
+}
