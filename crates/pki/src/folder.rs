@@ -195,6 +195,11 @@ impl Folder {
 
     /// The names of all PEM files, sorted.
     pub(super) fn pem_files(&self) -> Result<Vec<String>, PkiError> {
+        Ok(self.files()?.into_iter().filter(|name| name.ends_with(".pem")).collect())
+    }
+
+    /// The names of all files that are not hidden, sorted.
+    pub(super) fn files(&self) -> Result<Vec<String>, PkiError> {
         let failed = |source| PkiError::Read { path: self.path.clone(), source };
         let entries = match fs::read_dir(&self.path) {
             Ok(entries) => entries,
@@ -204,7 +209,6 @@ impl Folder {
         let mut names = Vec::new();
         for entry in entries {
             if let Ok(name) = entry.map_err(failed)?.file_name().into_string()
-                && name.ends_with(".pem")
                 && !name.starts_with('.')
             {
                 names.push(name);

@@ -8,6 +8,7 @@ mod authority;
 mod ca_files;
 mod certificates;
 mod client;
+mod connected;
 mod details;
 mod error;
 mod folder;
@@ -39,6 +40,7 @@ pub use client::{
     ClientCertificate, ClientFiles, ClientName, ClientRequest, ExpiringClient, IssuedClient, client_certificate,
     client_files, client_names, expiring_clients, issue_client, pem_bundle, write_client_files, write_private_file,
 };
+pub use connected::Connected;
 pub use details::Details;
 pub use error::{CaProblem, EXPIRED_CA, Flaw, PkiError};
 pub use former::former_cas;

@@ -5,6 +5,7 @@
 
 use super::authority::parse;
 use super::client::{ClientName, ClientRequest, client_names, issue_client};
+use super::connected::Connected;
 use super::details::{hexadecimal, serial};
 use super::error::PkiError;
 use super::folder::{self, Folder};
@@ -109,5 +110,8 @@ pub fn revoke(
         return Err(PkiError::NothingToRevoke { name: stem, known: client_names(settings)? });
     }
     add(&folder, &issuer, &serials, passphrase, now)?;
+    if !reissue {
+        Connected::forget(settings, name)?;
+    }
     places.iter().try_for_each(|place| place.remove_pair(&stem))
 }

@@ -5,7 +5,10 @@ use crate::cli::certs::issue::issue;
 use crate::cli::context::Context;
 use crate::cli::flags::ca_passphrase::CaPassphrase;
 use common::error::Error;
+use common::error::line;
+use etcd_ha::desired::config::client_url;
 use etcd_ha::inventory::Inventory;
+use pki::Connected;
 use pki::{ClientName, ClientRequest, PkiError};
 
 /// Issues the client certificate `name` if there is none, and returns its common name, which may be empty. `common_name` is that of
@@ -38,4 +41,12 @@ pub(super) fn client(
         .output
         .warn("unless authentication is enabled in etcd, every client certificate can read and write all keys");
     Ok(common_name)
+}
+
+/// Notes which endpoints a client is given, so that later changes of the members can spare it.
+pub(super) fn record(context: &Context, inventory: &Inventory, name: &ClientName, kind: &str) {
+    let endpoints = inventory.hosts.iter().map(client_url).collect();
+    if let Err(error) = (Connected { name: name.clone(), kind: kind.to_owned(), endpoints }).write(&inventory.pki) {
+        context.output.warn(&format!("the client's endpoints are not recorded: {}", line(&error)));
+    }
 }

@@ -1,6 +1,6 @@
 //! `etcd-ha connect patroni`
 
-use crate::cli::connect::client::client;
+use crate::cli::connect::client::{client, record};
 use crate::cli::connect::role;
 use crate::cli::context::Context;
 use crate::cli::flags::ca_passphrase::CaPassphrase;
@@ -50,6 +50,7 @@ impl Patroni {
         };
         if !self.role {
             context.output.out(&configuration(&inventory, &self.name))?;
+            record(&context, &inventory, &self.name, "patroni");
             return Ok(ExitStatus::Done);
         }
         if !common_name.is_empty() {
@@ -57,6 +58,7 @@ impl Patroni {
         }
         let user = user(&inventory, &self.name, keys(&self.namespace, self.scope.as_deref()))?;
         role::create(&context, &inventory, self.query, user)?;
+        record(&context, &inventory, &self.name, "patroni");
         Ok(ExitStatus::Done)
     }
 }

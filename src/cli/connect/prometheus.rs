@@ -1,6 +1,6 @@
 //! `etcd-ha connect prometheus`
 
-use crate::cli::connect::client::client;
+use crate::cli::connect::client::{client, record};
 use crate::cli::context::Context;
 use crate::cli::flags::ca_passphrase::CaPassphrase;
 use crate::cli::flags::target::Target;
@@ -59,6 +59,7 @@ impl Prometheus {
             client(&context, &inventory, &self.name, None, &self.passphrase)?;
         }
         context.output.out(&scrape_config(&inventory, tls.then_some(&self.name)))?;
+        record(&context, &inventory, &self.name, "prometheus");
         Ok(ExitStatus::Done)
     }
 }
