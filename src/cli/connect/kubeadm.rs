@@ -1,6 +1,6 @@
 //! `etcd-ha connect kubeadm`
 
-use crate::cli::connect::client::client;
+use crate::cli::connect::client::{client, record};
 use crate::cli::connect::role;
 use crate::cli::context::Context;
 use crate::cli::flags::ca_passphrase::CaPassphrase;
@@ -8,15 +8,15 @@ use crate::cli::query::Query;
 use crate::cli::user_name::check_user;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd::client::Rights;
-use etcd_ha::clients::kubeadm::configuration;
+use etcd::client::{MemberUrl, Rights};
+use etcd_ha::clients::kubeadm::{configuration, warnings};
 use etcd_ha::clients::users::User;
 use pki::ClientName;
 
 /// Print the configuration with which kubeadm uses the cluster for Kubernetes.
 #[derive(Debug, Args)]
 #[command(after_help = "Use:
-  etcd-ha connect kubeadm >cluster.yaml
+  etcd-ha connect kubeadm --control-plane-endpoint k8s.example.com:6443 >cluster.yaml
   kubeadm init --config cluster.yaml --upload-certs
 
 kubeadm does not renew this certificate: `etcd-ha status` warns before it expires.")]
@@ -26,11 +26,25 @@ pub(super) struct Kubeadm {
     /// The client certificate of the API servers. It is issued if there is none.
     #[arg(long, default_value = "apiserver-etcd-client")]
     name: ClientName,
+    /// The address of the load balancer or DNS name in front of the API servers. Without one, no other control-plane node can join.
+    #[arg(long, value_name = "HOST[:PORT]", value_parser = host_and_port)]
+    control_plane_endpoint: Option<String>,
     /// Also create a user for it, so that authentication can be enabled in etcd. API servers need all rights.
     #[arg(long)]
     role: bool,
     #[command(flatten)]
     passphrase: CaPassphrase,
+}
+
+fn host_and_port(text: &str) -> Result<String, &'static str> {
+    let has_port = text.rsplit_once(':').is_some_and(|(_, port)| !port.ends_with(']'));
+    let url = format!("https://{text}{}", if has_port { "" } else { ":6443" });
+    let is_plain = text.chars().all(|c| c.is_ascii_alphanumeric() || "-.:[]".contains(c));
+    if is_plain && url.parse::<MemberUrl>().is_ok() {
+        Ok(text.to_owned())
+    } else {
+        Err("expected a name or an address, with or without a port")
+    }
 }
 
 impl Kubeadm {
@@ -42,7 +56,12 @@ impl Kubeadm {
             let user = User { name: common_name, login: None, rights: Rights::All };
             role::create(&context, &inventory, self.query, user)?;
         }
-        context.output.out(&configuration(&inventory, &self.name))?;
+        context.output.out(&configuration(&inventory, &self.name, self.control_plane_endpoint.as_deref()))?;
+        record(&context, &inventory, &self.name, "kubeadm");
+        if self.control_plane_endpoint.is_none() {
+            context.output.warn("for more than one control-plane node, add `--control-plane-endpoint HOST:PORT`");
+        }
+        warnings(&inventory).iter().for_each(|warning| context.output.warn(warning));
         Ok(ExitStatus::Done)
     }
 }
