@@ -6,6 +6,7 @@ pub mod bootstrap;
 mod change;
 pub mod compare;
 pub mod downgrade;
+pub mod endpoints;
 mod fact;
 pub mod gate;
 pub mod health;

@@ -2,13 +2,13 @@
 
 use super::backups::BackupStatus;
 use super::drift::{Drift, drift};
-use crate::cluster::ExpiredCa;
 use crate::cluster::bootstrap::Found;
 use crate::cluster::health::{ClusterHealth, HealthIssue, Verdict, quorum};
 use crate::cluster::left_out::left_out;
 use crate::cluster::problem::Problem;
 use crate::cluster::restore::LastRestore;
 use crate::cluster::space::quota_in_use;
+use crate::cluster::{ExpiredCa, endpoints};
 use crate::fleet::{Depth, Fleet, TaskError};
 use crate::host::{HostFacts, HostLayout};
 use crate::inventory::{Host, Inventory};
@@ -151,6 +151,8 @@ pub async fn gather(fleet: &Fleet, limit: Duration) -> ClusterStatus {
     let cluster = cluster.map_err(|error| line(&error));
     let mut status = ClusterStatus::of(&fleet.inventory, pki.as_deref(), &facts, &cluster, OffsetDateTime::now_utc());
     status.problems.extend(fleet.controller.client_certificate_warnings().await);
+    let clients = pki::Connected::all(&fleet.inventory.pki).unwrap_or_default();
+    status.problems.extend(endpoints::warnings(&clients, &fleet.inventory));
     status.rotation = pki::Stage::read(&fleet.inventory.pki).ok().flatten();
     status.problems.extend(status.rotation.map(|stage| rotation_notice(stage, &fleet.inventory)).or(lost));
     status.problems.extend(fleet.inventory.hosts.iter().zip(&facts).find_map(|(host, facts)| {

@@ -17,6 +17,8 @@ pub(super) struct Record<'a> {
     pub plan: RefCell<Plan>,
     /// The number of changes that were made.
     pub changes: Cell<usize>,
+    /// Whether a member has joined or moved, or would.
+    pub changes_endpoints: Cell<bool>,
     /// The members that a rolling play is changing: when their turn began, and what was changed.
     turns: RefCell<BTreeMap<String, (Instant, Vec<Change>)>>,
     warned: RefCell<Vec<(String, String)>>,
@@ -29,6 +31,7 @@ impl<'a> Record<'a> {
             dry,
             plan: RefCell::default(),
             changes: Cell::default(),
+            changes_endpoints: Cell::default(),
             turns: RefCell::default(),
             warned: RefCell::default(),
         }
@@ -68,9 +71,15 @@ impl<'a> Record<'a> {
 
     /// Notes a change in a member's turn.
     pub fn changed(&self, host: &str, change: Change) {
+        self.note_endpoints(change);
         if let (Some((_, changes)), Some(_)) = (self.turns.borrow_mut().get_mut(host), change.done()) {
             changes.push(change);
         }
+    }
+
+    fn note_endpoints(&self, change: Change) {
+        let does = matches!(change, Change::AddMember | Change::Promote | Change::MoveMember);
+        self.changes_endpoints.update(|before| before || does);
     }
 
     /// Reports a turn after which the member is as it should be, unless nothing was changed.
@@ -113,6 +122,7 @@ impl<'a> Record<'a> {
 
     /// Adds changes to the plan. A change that a later play finds again counts once.
     pub fn pending(&self, host: &str, task: &str, change: Change, parts: &[Summary]) {
+        self.note_endpoints(change);
         let mut plan = self.plan.borrow_mut();
         for summary in parts {
             let same = |old: &Pending| old.host == host && old.task == task && old.summary.text == summary.text;

@@ -35,6 +35,8 @@ pub struct Run {
     pub touched: bool,
     /// Whether the run set up a new cluster.
     pub founded: bool,
+    /// Whether a member has joined or moved, or would.
+    pub changes_endpoints: bool,
     /// The number of passes with a version that began.
     pub passes: usize,
     /// The versions of all passes, also of those that did not begin.
@@ -44,11 +46,12 @@ pub struct Run {
 impl Run {
     /// Adds the result of the next pass.
     pub fn add(&mut self, next: Self) {
+        let changes_endpoints = self.changes_endpoints || next.changes_endpoints;
         let Self { changes, touched, founded, passes, versions, mut plan, .. } = std::mem::take(self);
         plan.pending.extend(next.plan.pending);
         plan.rolling.extend(next.plan.rolling);
         let (changes, touched, founded) = (changes + next.changes, touched || next.touched, founded || next.founded);
-        *self = Self { changes, touched, founded, passes, versions, plan, ..next };
+        *self = Self { changes, touched, founded, changes_endpoints, passes, versions, plan, ..next };
     }
 
     /// The exit status of the most serious failure.
@@ -135,6 +138,7 @@ impl<W: World> Engine<'_, W> {
         let place = |failure: &Failure| self.inventory.hosts.iter().position(|host| host.name == failure.host);
         run.failures.sort_by_key(place);
         run.changes = steps.record.changes.get();
+        run.changes_endpoints = steps.record.changes_endpoints.get();
         run.touched = steps.touched.get();
         run.plan = steps.record.plan.into_inner();
         Ok(run)

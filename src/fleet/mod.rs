@@ -2,6 +2,7 @@
 
 mod access;
 mod boot;
+mod client_addresses;
 mod connections;
 mod controller;
 mod error;
