@@ -32,6 +32,9 @@ pub(super) struct Deploy {
     /// Also remove the members that the inventory lacks. Their data stays on their hosts.
     #[arg(long, conflicts_with = "limit")]
     prune: bool,
+    /// Go on although a client that `connect` has set up would have no endpoint left.
+    #[arg(long, requires = "prune", hide_short_help = true)]
+    cut_off_clients: bool,
     /// Replace the units of an adopted cluster with ours, with one restart per member.
     #[arg(long)]
     take_over: bool,
@@ -85,6 +88,7 @@ impl Deploy {
             Intent::Deploy { playbook, upgrade: self.upgrade.choice(inventory)?, prune: self.prune, take_over };
         let options = RunOptions {
             rolling: self.rolling,
+            cuts_off_clients: self.cut_off_clients,
             detailed_exitcode: self.detailed_exitcode,
             provisioning: Some(self.provisioning),
             confirmation: if context.may_ask(self.yes || self.allow_outage) {
@@ -117,6 +121,7 @@ impl Plan {
             prune,
             playbook,
             take_over,
+            cut_off_clients: false,
             allow_outage: false,
             yes: true,
         }

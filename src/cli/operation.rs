@@ -140,8 +140,14 @@ impl Operation {
             ..host_options(credentials, become_password)
         };
         let (intent, dry_run) = (options.intent.clone(), options.rolling.dry_run);
-        let request =
-            Request { inventory: inventory.clone(), limit: self.limit, intent, dry_run, nonce: rand::random() };
+        let request = Request {
+            inventory: inventory.clone(),
+            limit: self.limit,
+            intent,
+            cuts_off_clients: options.cuts_off_clients,
+            dry_run,
+            nonce: rand::random(),
+        };
         let execution =
             Execution { context, options: &options, reporter: &reporter, request: &request, edits: RefCell::default() };
         let notify = |notice| {

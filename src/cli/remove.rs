@@ -26,12 +26,16 @@ pub(super) struct Remove {
     /// For a host that a restore left out and that is gone for good: only stop looking for it.
     #[arg(long)]
     forget: bool,
+    /// Go on although a client that `connect` has set up would have no endpoint left.
+    #[arg(long, hide_short_help = true)]
+    cut_off_clients: bool,
 }
 
 impl Remove {
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let options = RunOptions {
             rolling: RollingArgs { dry_run: self.dry_run, ..RollingArgs::default() },
+            cuts_off_clients: self.cut_off_clients,
             confirmation: if context.may_ask(self.yes) { Confirmation::Changes } else { Confirmation::Never },
             ..RunOptions::of("remove", Intent::Remove { host: self.host, forget: self.forget })
         };

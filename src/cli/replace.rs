@@ -18,6 +18,9 @@ pub(super) struct Replace {
     /// Put the new member on another host, which takes the old one's place in the inventory. It may have the same name.
     #[arg(long, value_name = "NAME=ADDRESS")]
     with: Option<NamedHost>,
+    /// Go on although a client that `connect` has set up would have no endpoint left.
+    #[arg(long, requires = "with", hide_short_help = true)]
+    cut_off_clients: bool,
     #[command(flatten)]
     operation: Operation,
     #[command(flatten)]
@@ -33,6 +36,7 @@ impl Replace {
         }
         let options = RunOptions {
             rolling: self.rolling,
+            cuts_off_clients: self.cut_off_clients,
             provisioning: Some(self.provisioning),
             ..RunOptions::of("replace", Intent::Replace { host: self.host, with: self.with })
         };

@@ -8,8 +8,10 @@ use crate::inventory::Host;
 use common::error::{Explain, line};
 use etcd::client::Report;
 use etcd::wal::Wal;
+use pki::Connected;
 use semver::Version;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -40,6 +42,9 @@ pub enum Need {
     /// After a bump to this revision, if there is one.
     Hash(Option<i64>),
     V2Keys,
+    Clients,
+    /// Of the inventory's hosts, and of these.
+    Connections(Vec<Host>),
     /// Whether there is any backup of the cluster.
     Backup,
     /// A backup with later writes than this host's member has, or than the revision if that is known.
@@ -102,6 +107,10 @@ pub struct Evidence {
     pub hashes: BTreeMap<Option<i64>, u32>,
     /// The keys in etcd's v2 store, if there are any.
     pub v2_keys: Option<Option<V2Keys>>,
+    /// The clients that `connect` has given endpoints.
+    pub clients: Option<Vec<Connected>>,
+    /// The addresses of other machines that are connected to each member, by host.
+    pub connections: Option<BTreeMap<String, BTreeSet<IpAddr>>>,
     /// True also if a place for backups could not be searched.
     pub has_backup: Option<bool>,
     /// A sentence on a backup that is newer than the survivor, by the survivor's revision.
@@ -172,6 +181,14 @@ impl Evidence {
 
     pub(super) fn v2_keys(&self) -> Result<Option<&V2Keys>, Halt> {
         or_ask(self.v2_keys.as_ref().map(Option::as_ref), || Need::V2Keys)
+    }
+
+    pub(super) fn clients(&self) -> Result<&[Connected], Halt> {
+        or_ask(self.clients.as_deref(), || Need::Clients)
+    }
+
+    pub(super) fn connections(&self, leaving: &[Host]) -> Result<&BTreeMap<String, BTreeSet<IpAddr>>, Halt> {
+        or_ask(self.connections.as_ref(), || Need::Connections(leaving.to_vec()))
     }
 
     pub(super) fn has_backup(&self) -> Result<bool, Halt> {

@@ -2,6 +2,7 @@
 //! locks and has the engine run each pass.
 
 mod certificates;
+mod clients;
 mod deploy;
 mod evidence;
 pub(crate) mod existing;

@@ -48,7 +48,7 @@ impl Decision<'_> {
             self.cluster.require_valid_ca()?;
         }
         let play = |playbook| Pass::new(Step::Play, playbook, inventory).within(limit);
-        Ok(match intent {
+        let passes = match intent {
             Intent::Playbook(playbook) => vec![play(playbook.clone())],
             Intent::Maintain => vec![maintain(self.request, self.cluster)?],
             Intent::Stop => vec![play(Playbook::built_in(if limit.is_empty() { "stop" } else { "stop-some" })?)],
@@ -64,6 +64,10 @@ impl Decision<'_> {
             Intent::Repair => vec![self.repair()?],
             Intent::Certificates { action, allow_outage } => self.certificates(action, *allow_outage)?,
             Intent::Restore { data, without } => vec![self.restore(data, without)?],
-        })
+        };
+        if matches!(intent, Intent::Deploy { .. } | Intent::Remove { .. } | Intent::Replace { .. }) {
+            self.spare_clients(&passes)?;
+        }
+        Ok(passes)
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::cluster::restore::{Action, Restore};
 use crate::diagnosis::advice::Fix;
-use crate::inventory::Inventory;
+use crate::inventory::{Host, Inventory};
 use crate::playbook::Playbook;
 use crate::tasks::ChangePki;
 use semver::Version;
@@ -91,6 +91,12 @@ impl Scope {
     pub fn of(inventory: &Arc<Inventory>) -> Self {
         Self { inventory: inventory.clone(), leaving: None, restore: None }
     }
+
+    /// Its hosts without the one that leaves.
+    #[must_use]
+    pub fn staying(&self) -> Vec<Host> {
+        self.inventory.hosts.iter().filter(|host| Some(&host.name) != self.leaving.as_ref()).cloned().collect()
+    }
 }
 
 impl Pass {
@@ -109,6 +115,12 @@ impl Pass {
     pub(super) fn within(self, limit: &[String]) -> Self {
         let hosts: Vec<&str> = self.scope.inventory.hosts.iter().map(|host| host.name.as_str()).collect();
         Self { outage: limit.is_empty() && self.playbook.stops_all(&hosts), limit: limit.to_vec(), ..self }
+    }
+
+    /// Whether it restores the cluster on other hosts than before.
+    #[must_use]
+    pub fn leaves_hosts_out(&self) -> bool {
+        self.scope.restore.as_ref().is_some_and(|restore| !restore.left_out.is_empty())
     }
 
     /// The version, if the pass deploys one.

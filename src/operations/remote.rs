@@ -280,6 +280,17 @@ impl Site for Remote<'_> {
                 let keys = join_all(fleet.inventory.hosts.iter().map(|host| fleet.v2_keys(host))).await;
                 evidence.v2_keys = Some(keys.into_iter().collect::<Result<Vec<_>, _>>()?.into_iter().flatten().next());
             }
+            Need::Clients => evidence.clients = Some(pki::Connected::all(&fleet.inventory.pki)?),
+            Need::Connections(mut leaving) => {
+                leaving.retain(|host| !fleet.inventory.hosts.contains(host));
+                let mut connections = fleet.client_addresses().await;
+                if !leaving.is_empty() {
+                    let others = self.apart(leaving);
+                    connections.extend(others.client_addresses().await);
+                    others.close().await;
+                }
+                evidence.connections = Some(connections);
+            }
             Need::Backup => evidence.has_backup = Some(existing::may_have_backup(fleet).await),
             Need::NewerBackup(host, revision) => {
                 let backups = self.backups(fleet)?;

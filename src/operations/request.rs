@@ -13,6 +13,8 @@ pub struct Request {
     /// The hosts that may be changed; empty means all.
     pub limit: Vec<String>,
     pub intent: Intent,
+    /// Whether a member may leave although a client knows no other.
+    pub cuts_off_clients: bool,
     /// Whether to plan only.
     pub dry_run: bool,
     /// Random for each run. A restored cluster's ID follows from it.

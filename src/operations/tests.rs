@@ -16,8 +16,14 @@ use std::sync::Arc;
 
 /// The passes for a scene, and what the decision has asked for. Other hosts have these facts, or cannot be reached.
 fn decide(scene: &Scene, intent: Intent, others: Option<&Arc<HostFacts>>) -> (Result<Vec<Pass>, String>, Vec<Need>) {
-    let request =
-        Request { inventory: Arc::new(scene.inventory.clone()), limit: Vec::new(), intent, dry_run: false, nonce: 7 };
+    let request = Request {
+        inventory: Arc::new(scene.inventory.clone()),
+        limit: Vec::new(),
+        intent,
+        cuts_off_clients: false,
+        dry_run: false,
+        nonce: 7,
+    };
     let (mut evidence, mut asked) = (Evidence::default(), Vec::new());
     loop {
         let need = match next_pass(&request, &scene.cluster(), &evidence).passes {
@@ -33,6 +39,8 @@ fn decide(scene: &Scene, intent: Intent, others: Option<&Arc<HostFacts>>) -> (Re
                 evidence.hosts.extend(hosts.iter().map(|host| (OtherHost::of(host), others.cloned())))
             }
             Need::Answers(hosts) => evidence.answers.extend(hosts.into_iter().map(|host| (host, None))),
+            Need::Clients => evidence.clients = Some(Vec::new()),
+            Need::Connections(_) => evidence.connections = Some([].into()),
             Need::V2Keys => evidence.v2_keys = Some(None),
             Need::Logs => evidence.logs = Some(scene.wals.clone()),
             Need::Revision => evidence.revision = Some(40),
@@ -194,7 +202,14 @@ fn a_restore_refuses_a_host_that_was_not_observed() {
     let mut cluster = scene.cluster();
     cluster.facts.errors.insert("node03", "no route".to_owned());
     let inventory = Arc::new(scene.inventory.clone());
-    let request = Request { inventory, limit: Vec::new(), intent: backup("a.db"), dry_run: false, nonce: 7 };
+    let request = Request {
+        inventory,
+        limit: Vec::new(),
+        intent: backup("a.db"),
+        cuts_off_clients: false,
+        dry_run: false,
+        nonce: 7,
+    };
     let passes = next_pass(&request, &cluster, &Evidence::default()).passes;
     assert!(matches!(passes, Err(Halt::Refused(error)) if line(&error) == "no route"));
 }

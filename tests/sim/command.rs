@@ -76,7 +76,7 @@ impl Command {
                 Intent::Restore { data, without }
             }
         };
-        Request { inventory, limit, intent, dry_run: false, nonce }
+        Request { inventory, limit, intent, cuts_off_clients: false, dry_run: false, nonce }
     }
 
     /// Reads the arguments of a command that the program has printed.

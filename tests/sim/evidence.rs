@@ -35,8 +35,13 @@ impl operations::Site for Sim<'_> {
     }
 
     async fn find_out(&mut self, need: Need, evidence: &mut Evidence) -> Result<(), TaskError> {
-        self.call(20).await;
+        // No simulated client has endpoints of its own, so these take no time.
+        if !matches!(need, Need::Clients | Need::Connections(_)) {
+            self.call(20).await;
+        }
         match need {
+            Need::Clients => evidence.clients = Some(Vec::new()),
+            Need::Connections(_) => evidence.connections = Some([].into()),
             Need::Observation(needs) => evidence.needs = needs,
             Need::Hosts(hosts) => {
                 for host in &hosts {

@@ -7,8 +7,10 @@ use crate::cli::operation::result::{message, notes_on_new_cluster};
 use crate::cli::operation::run_options::{RunOptions, RunSummary};
 use crate::cli::terminal::confirm::name_question;
 use common::error::{self, Error, ExitStatus, Explain};
+use etcd_ha::cluster::endpoints;
 use etcd_ha::cluster::health::Verdict;
 use etcd_ha::diagnosis::advice;
+use etcd_ha::operations::Planned;
 use etcd_ha::operations::{Edit, Finished, NotStarted, Outcome, Pass, Remark, Request, Step, User};
 use etcd_ha::report::{Detail, Event, Reporter, visible};
 use std::cell::RefCell;
@@ -126,9 +128,25 @@ impl Execution<'_> {
                 notes.extend(error.hint().map(|hint| format!("hint: {hint}")));
             }
         }
+        if run.exit() == ExitStatus::Done && !run.founded {
+            notes.extend(self.notes_on_endpoints(outcome));
+        }
         notes.extend(advice::lines(&finished.findings, inventory));
         notes.extend(finished.snapshot.as_ref().map(|path| format!("snapshot from before: {}", path.display())));
         Conclusion { exit, message, notes }
+    }
+
+    /// The endpoints after a change of the members, and where they go.
+    fn notes_on_endpoints(&self, outcome: &Outcome) -> Vec<String> {
+        let inventory = &self.request.inventory;
+        let removes =
+            |planned: &Planned| matches!(planned.pass.step, Step::Leave(_)) || planned.pass.leaves_hosts_out();
+        let is_due = outcome.run.changes_endpoints || outcome.passes.iter().any(removes);
+        let Some(last) = outcome.passes.last().filter(|_| is_due) else { return Vec::new() };
+        let clients = pki::Connected::all(&inventory.pki).unwrap_or_default();
+        let mut notes = endpoints::notes(&clients, inventory, &last.pass.scope.staying());
+        notes.splice(..0, outcome.dry.then(|| "afterwards:".to_owned()));
+        notes
     }
 
     fn summary(&self, outcome: &Outcome, finished: &Finished) -> RunSummary {

@@ -25,6 +25,7 @@ pub(crate) struct RunOptions<'a> {
     pub command: &'static str,
     pub intent: Intent,
     pub rolling: RollingArgs,
+    pub cuts_off_clients: bool,
     /// Exit with 10 if a dry run finds changes.
     pub detailed_exitcode: bool,
     /// For playbooks that copy files to the hosts.
@@ -66,6 +67,7 @@ impl RunOptions<'_> {
             command,
             intent,
             rolling: RollingArgs::default(),
+            cuts_off_clients: false,
             detailed_exitcode: false,
             provisioning: None,
             confirmation: Confirmation::Never,

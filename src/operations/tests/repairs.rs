@@ -25,7 +25,14 @@ fn on(mut scene: Scene, host: &str, change: fn(&mut HostFacts)) -> Scene {
 /// The first pass after these, or the advice.
 fn next(scene: &Scene, done: &[(Fix, &str)]) -> String {
     let inventory = Arc::new(scene.inventory.clone());
-    let request = Request { inventory, limit: Vec::new(), intent: Intent::Repair, dry_run: false, nonce: 7 };
+    let request = Request {
+        inventory,
+        limit: Vec::new(),
+        intent: Intent::Repair,
+        cuts_off_clients: false,
+        dry_run: false,
+        nonce: 7,
+    };
     let done = done.iter().map(|(fix, host)| Step::Repair(*fix, vec![(*host).to_owned()])).collect();
     let mut evidence = Evidence { done, logs: Some(scene.wals.clone()), has_backup: Some(true), ..Evidence::default() };
     evidence.needs.hashes = true;

@@ -1,0 +1,80 @@
+//! Keeps a removal from cutting clients off.
+
+use super::evidence::Halt;
+use super::next_pass::{Decision, Remark};
+use super::pass::{Pass, Step};
+use super::restore::refused;
+use crate::cluster::endpoints::{leads_to, remedy, stale};
+use crate::inventory::Host;
+use pki::Connected;
+
+impl Decision<'_> {
+    /// Checks all passes before the first: a replacement must not be refused once the new member has joined.
+    pub(super) fn spare_clients(&mut self, passes: &[Pass]) -> Result<(), Halt> {
+        let (Some(members), Some(last)) = (self.cluster.members.as_deref(), passes.last()) else { return Ok(()) };
+        let is_listed = |host: &&Host| {
+            let urls = members.list().iter().flat_map(|member| &member.client_urls);
+            members.list().iter().any(|member| member.name == host.name)
+                || urls.into_iter().any(|url| leads_to(url, host))
+        };
+        let leaving = passes.iter().filter_map(|pass| match &pass.step {
+            Step::Leave(name) => pass.scope.inventory.host(name),
+            _ => None,
+        });
+        let leaving: Vec<Host> = leaving.filter(is_listed).cloned().collect();
+        if leaving.is_empty() {
+            return Ok(());
+        }
+        let staying = last.scope.staying();
+        let is_cut_off = |client: &&Connected| {
+            stale(client, &staying).len() == client.endpoints.len()
+                && stale(client, &leaving).len() < client.endpoints.len()
+        };
+        for client in self.evidence.clients()?.iter().filter(is_cut_off) {
+            let problem =
+                format!("`{}` would have no endpoint left: it was given {}", client.name, client.endpoints.join(", "));
+            if self.request.cuts_off_clients {
+                self.remarks.push(Remark::Warning(problem));
+                continue;
+            }
+            let inventory = &self.request.inventory;
+            let hint = format!(
+                "once a member that stays has joined, {}; if the client is gone, delete `{}`; `--cut-off-clients` goes on \
+                 nevertheless",
+                remedy(client, inventory),
+                client.file(&inventory.pki).display()
+            );
+            return Err(refused(problem, hint));
+        }
+        // Only a member that serves has clients.
+        let unknown = members.unknown_hosts();
+        let serves = |host: &Host| {
+            members.member(&host.name).is_some_and(|member| member.serves())
+                || unknown.iter().any(|other| other.name == host.name && other.serves)
+        };
+        let serving: Vec<Host> = leaving.into_iter().filter(serves).collect();
+        if !serving.is_empty() {
+            self.warn_of_lone_clients(&serving)?;
+        }
+        Ok(())
+    }
+
+    /// Such a client may know other members: Patroni always uses one at a time.
+    fn warn_of_lone_clients(&mut self, leaving: &[Host]) -> Result<(), Halt> {
+        let connections = self.evidence.connections(leaving)?;
+        let stays = |name: &str| leaving.iter().all(|host| host.name != name);
+        let has_other =
+            |address| connections.iter().any(|(name, addresses)| stays(name) && addresses.contains(address));
+        for host in leaving {
+            let lone = connections.get(&host.name).into_iter().flatten().filter(|address| !has_other(*address));
+            let lone: Vec<String> = lone.map(ToString::to_string).collect();
+            if !lone.is_empty() {
+                let (name, lone) = (&host.name, lone.join(", "));
+                self.remarks.push(Remark::Warning(format!(
+                    "clients on {lone} are connected only to `{name}`; check that they know another endpoint"
+                )));
+            }
+        }
+        Ok(())
+    }
+}
