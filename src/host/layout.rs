@@ -88,6 +88,12 @@ impl HostLayout {
         format!("{}-rollback", self.stem())
     }
 
+    /// The name of the transient unit that keeps clients from a learner.
+    #[must_use]
+    pub fn learner_unit(&self) -> String {
+        format!("{}-learner", self.stem())
+    }
+
     /// The beginning of the names of the other units. With an `@`, they would be instances of the member's template.
     fn stem(&self) -> String {
         self.unit.trim_end_matches(".service").replace('@', "-at-")

@@ -2,6 +2,7 @@
 
 pub(super) mod add_member;
 pub(super) mod former_addresses;
+pub(super) mod hold_clients;
 pub(super) mod leave_cluster;
 pub(super) mod move_member;
 pub(super) mod promote_member;

@@ -2,8 +2,10 @@
 //!
 //! etcd would also promote a learner that has just died.
 
+use super::hold_clients;
 use crate::cluster::{Change, HostNode, MemberState};
 use crate::fleet::TaskError;
+use crate::host::Script;
 use crate::tasks::service::wait_healthy::readiness;
 use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
 use serde::Deserialize;
@@ -38,6 +40,7 @@ impl HostTask for PromoteMember {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let MemberState::Learner(id) = node.member_state() else { return Ok(()) };
-        context.change_list(async |leader| leader.promote(id).await).await
+        context.change_list(async |leader| leader.promote(id).await).await?;
+        context.run(Script::new("let clients in", &hold_clients::release(node))).await
     }
 }
