@@ -66,6 +66,33 @@ hasten_stop() {
   done
 }
 
+# drain: lets the gRPC requests in flight finish before the member stops. After SIGTERM, etcd sends its clients to other members, and
+# answers what they have asked. The unit closes their connections first, and an API server of Kubernetes repeats no write.
+drain() {
+  pid=$(systemctl show "$UNIT" -p MainPID --value) port=${ENDPOINT##*:}
+  if [ "$pid" = 0 ] || ! command -v ss >/dev/null; then return; fi
+  # Only clients on other machines count. The ends of a connection within the host have the same address.
+  ss -Htn state established "( sport = :$port )" | {
+    while read -r _ _ own other _; do if [ "${own%:*}" != "${other%:*}" ]; then exit 0; fi; done
+    exit 1
+  } || return 0
+  # The HTTP gateway would answer with errors, after which Patroni demotes its primary. It calls the member over a connection of its
+  # own, which is idle unless it has sent more than its handshake, and something within the last minute.
+  ss -HtinpO state established "( dport = :$port )" | {
+    while read -r line; do
+      case $line in *"pid=$pid,"*) ;; *) continue;; esac
+      sent=${line##*data_segs_out:} idle=0
+      case $line in *lastsnd:*) idle=${line##*lastsnd:};; esac
+      [ "${sent%% *}" -le 8 ] 2>/dev/null || [ "${idle%% *}" -gt 60000 ] || exit 1
+    done
+  } || return 0
+  # etcd ends one listener after the other, and would wait for the clients of that for the host itself.
+  ss -K state established "( sport = :$port and dst 127.0.0.0/8 )" >/dev/null 2>&1 || :
+  kill "$pid" 2>/dev/null || :
+  # Watches never finish.
+  for _ in 1 2 3 4 5 6 7 8 9 10; do if [ -d "/proc/$pid" ] && listens "$PEER_PORT"; then sleep 0.05; fi; done
+}
+
 # stop_member: stops the member, without the waits that `hasten_stop` describes.
 stop_member() { hasten_stop & systemctl stop "$UNIT"; }
 

@@ -7,6 +7,7 @@ use crate::desired::config::{additional, options_in, runs_with_others};
 use crate::fleet::TaskError;
 use crate::host::Script;
 use crate::tasks::install::rollback::{parameters, renewed};
+use crate::tasks::membership::hold_clients;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
 use serde::Deserialize;
@@ -92,10 +93,12 @@ impl HostTask for Restart {
             return start(node, context).await.map(drop);
         }
         let limit = context.fleet.options.health_timeout;
+        // With `--direct`, the controller is a client on another machine, too.
+        let hold = if context.fleet.options.direct { String::new() } else { hold_clients::before_start(node) };
         let text = parameters(
             node.host,
             &[("LIMIT", &READY_WITHIN.min(limit).as_secs()), ("RENEW", &renewed(node))],
-            include_str!("restart.sh"),
+            &(hold + include_str!("restart.sh")),
         );
         context.progress("restarting");
         context.run(Script::new("restart etcd", &text).extend_limit(limit)).await

@@ -4,6 +4,7 @@ if [ -n "$RENEW" ]; then renew_timer "$RENEW"; fi
 if [ -d active/drop-ins ]; then stop_member; fi
 reload
 systemctl reset-failed "$UNIT" 2>/dev/null || :
+drain
 hasten_stop &
 code=0
 timeout "$LIMIT" systemctl restart "$UNIT" 2>/dev/null || code=$?
