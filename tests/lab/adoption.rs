@@ -1,7 +1,7 @@
 //! Clusters that `tests/lab/existing` sets up as other tools do. They are adopted, taken over, changed and rolled back.
 
 use crate::clients::{assert_undisturbed, copy_files, patroni, start_inserts, start_patroni, write};
-use crate::fixture::{release_url, releases};
+use crate::fixture::{lacks_micromamba, release_url, releases};
 use crate::members::node;
 use crate::rotation::Client;
 use crate::site::{Ran, Site, assert_same_files};
@@ -17,14 +17,6 @@ const HOSTS: [usize; 3] = [1, 2, 3];
 /// Writes through the host's own member, and notes each key that the cluster has acknowledged.
 const WRITER: &str = "n=0; while [ ! -e /run/enough ]; do n=$((n + 1)); \
                       if /root/ctl --command-timeout 2s put w/$n $n; then echo w/$n >>/run/acknowledged; fi; sleep 0.4; done";
-
-fn lacks_micromamba() -> bool {
-    let is_missing = Command::new("micromamba").arg("--version").output().is_err();
-    if is_missing {
-        eprintln!("skipped: there is no micromamba");
-    }
-    is_missing
-}
 
 /// A site without an inventory, whose hosts run a cluster with this layout.
 fn existing(site: Site, layout: &str, version: Option<&str>) -> Site {

@@ -47,6 +47,15 @@ pub fn programs(name: &str) -> PathBuf {
     PathBuf::from(String::from_utf8_lossy(&output.stdout).trim_end())
 }
 
+/// Whether a test with programs from conda-forge has to be skipped, which it then says.
+pub fn lacks_micromamba() -> bool {
+    let is_missing = Command::new("micromamba").arg("--version").output().is_err();
+    if is_missing {
+        eprintln!("skipped: there is no micromamba");
+    }
+    is_missing
+}
+
 /// The URL template of a release in a folder like [`releases`].
 pub fn release_url(folder: &Path) -> String {
     format!("file://{}/v{{version}}/etcd-v{{version}}-linux-{{arch}}.tar.gz", folder.display())

@@ -20,6 +20,7 @@ mod change;
 mod check;
 mod clients;
 mod connecting;
+mod control_plane;
 mod ctl;
 mod deploy;
 mod destroy;
@@ -114,6 +115,10 @@ fn main() -> ExitCode {
         adoption::private_instances_of_a_template_are_taken_over,
         adoption::a_static_pod_of_kubeadm_is_adopted_for_reading,
         adoption::a_cluster_without_its_ca_key_gets_a_ca_of_etcd_ha,
+        control_plane::an_api_server_lives_through_all_changes_of_its_etcd,
+        control_plane::a_deleted_namespace_is_put_back,
+        control_plane::keys_are_put_back_beside_other_writes,
+        control_plane::no_change_of_members_cuts_a_client_off,
         rotation::certificates_and_the_ca_are_renewed_also_after_they_expired,
         rotation::a_rotation_converges_after_a_kill_at_each_step,
         rotation::a_revoked_client_stays_out,
@@ -248,6 +253,7 @@ fn main() -> ExitCode {
         quiet::no_write_fails_in_a_rolling_change_or_an_upgrade,
         quiet::no_write_fails_in_a_replacement_and_silent_hosts_cost_only_a_timeout,
         quiet::no_write_fails_in_a_rotation_of_the_ca,
+        quiet::no_write_of_an_api_server_fails_when_a_follower_restarts,
         quiet::restarts_cause_no_malformed_answer_at_the_http_gateway,
         quiet::patroni_keeps_its_primary_through_a_takeover_and_the_move_to_tls,
         quiet::a_power_cut_loses_nothing_that_a_run_has_reported,
