@@ -11,7 +11,8 @@ use super::kind::Kind;
 use super::leaf::{Desired, Leaf, Reason, Renewal, outdated};
 use super::names;
 use super::passphrase::{Passphrase, PassphraseRequest};
-use super::revocation::{Revocations, note_replaced};
+use super::replaced::note_replaced;
+use super::revocation::Revocations;
 use super::rotation::Rotation;
 use super::settings::{CA_CERTIFICATE, CA_KEY, Member, Settings};
 use super::show::not_after;
@@ -21,6 +22,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 use time::OffsetDateTime;
+use zeroize::Zeroizing;
 
 /// Why a certificate is issued that does not exist.
 const NONE_YET: &str = "there is none yet";
@@ -301,7 +303,9 @@ impl Pki {
         if self.changes.is_empty() {
             return Ok(());
         }
-        if self.changes.iter().any(|change| matches!(change, Change::Issue { kind: Kind::Admin, .. })) {
+        let issues_admin = self.changes.iter().any(|change| matches!(change, Change::Issue { kind: Kind::Admin, .. }));
+        let is_other = |old: Zeroizing<String>| *old != self.admin().certificate;
+        if issues_admin && !self.creates_ca() && self.folder.read("admin.pem")?.is_some_and(is_other) {
             note_replaced(&self.folder, &self.folder, "admin")?;
         }
         self.folder.write(&self.new_ca, &self.new_leaves)
@@ -387,7 +391,7 @@ fn load_or_create_ca(
             }
         }
     };
-    let certificate = ca_certificate(settings, cluster, &key, now)?;
+    let certificate = ca_certificate(settings, cluster, "", &key, now)?;
     let authority = files.checked(Authority::new(&certificate, key, now))?;
     new_files.push(NewFile::public(CA_CERTIFICATE, certificate));
     Ok(LoadedCa { authority, new_files, passphrase_request })

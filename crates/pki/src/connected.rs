@@ -1,6 +1,6 @@
 //! The endpoints that `connect` has given to each client: one file `connected/NAME.KIND` with one URL per line.
 
-use super::client::ClientName;
+use super::client_name::ClientName;
 use super::error::PkiError;
 use super::folder::{Folder, NewFile};
 use super::settings::Settings;

@@ -1,7 +1,7 @@
 //! The PKI folder. If a run is killed while it writes, the next run repairs the folder.
 
 use super::authority::{belongs_to, parse};
-use super::client::ClientName;
+use super::client_name::ClientName;
 use super::error::PkiError;
 use super::key::{Key, Pair, SecretPem};
 use super::{key_file, pem};

@@ -24,16 +24,17 @@ use x509_parser::extensions::ParsedExtension;
 /// Certificates are valid from this long before they are issued, for hosts whose clocks are slow.
 const CLOCK_SKEW: Duration = Duration::HOUR;
 
-/// Issues a self-signed CA certificate for `key`, in PEM form.
+/// Issues a self-signed CA certificate for `key`, in PEM form. Its name ends with `mark`.
 pub(super) fn ca_certificate(
     settings: &Settings,
     cluster: &str,
+    mark: &str,
     key: &KeyPair,
     now: OffsetDateTime,
 ) -> Result<String, PkiError> {
-    const SUFFIX: &str = " etcd CA";
-    let cluster: String = cluster.chars().take(MAX_COMMON_NAME - SUFFIX.len()).collect();
-    let mut params = params(&settings.subject, &format!("{cluster}{SUFFIX}"))?;
+    let suffix = format!(" etcd CA{mark}");
+    let cluster: String = cluster.chars().take(MAX_COMMON_NAME - suffix.len()).collect();
+    let mut params = params(&settings.subject, &format!("{cluster}{suffix}"))?;
     params.not_before = now - CLOCK_SKEW;
     params.not_after = end_of(now, settings.ca_lifetime);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));

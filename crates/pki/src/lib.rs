@@ -8,6 +8,7 @@ mod authority;
 mod ca_files;
 mod certificates;
 mod client;
+mod client_name;
 mod connected;
 mod details;
 mod error;
@@ -23,6 +24,7 @@ mod passphrase;
 mod pem;
 mod pkcs12;
 mod renewal;
+mod replaced;
 mod revocation;
 mod rotating;
 mod rotation;
@@ -37,9 +39,10 @@ pub use adopted::{Adopted, details, is_key_of, only_certificates, overlap};
 pub use ca_files::CaKey;
 pub use certificates::{Change, MemberCertificates, Pki};
 pub use client::{
-    ClientCertificate, ClientFiles, ClientName, ClientRequest, ExpiringClient, IssuedClient, client_certificate,
-    client_files, client_names, expiring_clients, issue_client, pem_bundle, write_client_files, write_private_file,
+    ClientCertificate, ClientFiles, ClientRequest, ExpiringClient, IssuedClient, client_certificate, client_files,
+    client_names, expiring_clients, issue_client, pem_bundle, write_client_files, write_private_file,
 };
+pub use client_name::ClientName;
 pub use connected::Connected;
 pub use details::Details;
 pub use error::{CaProblem, EXPIRED_CA, Flaw, PkiError};
@@ -50,7 +53,7 @@ pub use leaf::Reason;
 pub use passphrase::{Passphrase, PassphraseProvider, PassphraseRequest};
 pub use pkcs12::pkcs12;
 pub use renewal::renew_ca;
-pub use revocation::{Revocations, revoke, revoked_serials};
+pub use revocation::{Revocations, require_known, revoke, revoked_serials};
 pub use rotating::{Trusted, begin_rotation, end_rotation, enter_stage};
 pub use rotation::{Rotation, Stage};
 pub use served::{Inspection, Inspector, Role, ServedFlaw};

@@ -37,6 +37,8 @@ pub fn renew_ca(
         };
     }
     let (Some(text), Some(key)) = (folder.read(CA_CERTIFICATE)?, folder.read(CA_KEY)?) else {
+        // This names the file that is lost.
+        settings.authority(None, now)?;
         return Err(PkiError::NoCaKey(settings.dir.clone()));
     };
     let no_passphrase = || PkiError::NoPassphrase(PassphraseRequest { key: files.key.clone(), new: false });

@@ -1,17 +1,14 @@
 //! Revoked client certificates.
-//!
-//! `crl.der` is the list that members get. `replaced` has the name and the serial number of each certificate that is no longer in
-//! the folder, since it stays valid until it is revoked.
 
-use super::authority::parse;
-use super::client::{ClientName, ClientRequest, client_names, issue_client};
+use super::client::{ClientRequest, client_names, issue_client};
+use super::client_name::ClientName;
 use super::connected::Connected;
-use super::details::{hexadecimal, serial};
+use super::details::hexadecimal;
 use super::error::PkiError;
 use super::folder::{self, Folder};
 use super::issue::revocation_list;
 use super::passphrase::{Passphrase, PassphraseRequest};
-use super::pem;
+use super::replaced::{note_replaced, serials_of};
 use super::rotation::Rotation;
 use super::settings::Settings;
 use super::validity::in_seconds;
@@ -21,7 +18,6 @@ use x509_parser::prelude::FromDer as _;
 use x509_parser::revocation_list::CertificateRevocationList;
 
 const LIST: &str = "crl.der";
-const REPLACED: &str = "replaced";
 
 /// A certificate revocation list.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -70,11 +66,16 @@ pub(super) fn add(
     folder.write(&[], &[])
 }
 
-/// Notes the certificate `<name>.pem` in `place`, before it is replaced or deleted.
-pub(super) fn note_replaced(folder: &Folder, place: &Folder, name: &str) -> Result<(), PkiError> {
-    let der = place.read(&format!("{name}.pem"))?.and_then(|text| pem::first_certificate(&text));
-    let line = der.and_then(|der| Some(format!("{name} {}", serial(&parse(&der).ok()?))));
-    folder.add_lines(REPLACED, line)
+/// Checks that the folder has or had a certificate with this name.
+///
+/// # Errors
+/// If it does not.
+pub fn require_known(settings: &Settings, name: &ClientName) -> Result<(), PkiError> {
+    let (known, name) = (client_names(settings)?, name.to_string());
+    if known.contains(&name) || !serials_of(&Folder::open(&settings.dir)?, &name)?.is_empty() {
+        return Ok(());
+    }
+    Err(PkiError::NothingToRevoke { name, known })
 }
 
 /// Revokes all certificates that were issued under a name, and deletes their files. With `reissue`, the name gets a new one.
@@ -93,6 +94,7 @@ pub fn revoke(
     if issuer.is_without_ca_key() {
         return Err(PkiError::NoCaKey(settings.dir.clone()));
     }
+    require_known(settings, name)?;
     let mut places = vec![Rotation::old_files(&folder).holding(name)];
     if reissue {
         let request = ClientRequest { name: name.clone(), common_name: None, lifetime: None, replace: true };
@@ -103,12 +105,7 @@ pub fn revoke(
     for place in &places {
         note_replaced(&folder, place, &stem)?;
     }
-    let replaced = folder.lines(REPLACED)?;
-    let own = replaced.iter().filter_map(|line| line.strip_prefix(&stem)?.strip_prefix(' '));
-    let serials: BTreeSet<String> = own.map(str::to_owned).collect();
-    if serials.is_empty() {
-        return Err(PkiError::NothingToRevoke { name: stem, known: client_names(settings)? });
-    }
+    let serials = serials_of(&folder, &stem)?;
     add(&folder, &issuer, &serials, passphrase, now)?;
     if !reissue {
         Connected::forget(settings, name)?;

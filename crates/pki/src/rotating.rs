@@ -1,7 +1,8 @@
 //! The steps of a CA rotation in the PKI folder. Each can be interrupted and repeated.
 
 use super::authority::{Authority, parse};
-use super::client::{ClientName, ClientRequest, client_names, issue_with};
+use super::client::{ClientRequest, client_names, issue_with};
+use super::client_name::ClientName;
 use super::error::PkiError;
 use super::folder::{Folder, NewFile};
 use super::issue::ca_certificate;
@@ -11,7 +12,7 @@ use super::passphrase::{Passphrase, PassphraseRequest};
 use super::rotation::{FOLDER, NEW_TRUST, OLD_PEER_TRUST, OLD_TRUST, Rotation, STAGE, Stage};
 use super::settings::{CA_CERTIFICATE, CA_KEY, Settings};
 use super::trust::{ends_with_a_ca, has_key_of, is_issued_by, union};
-use super::validity::{in_seconds, period};
+use super::validity::{format_time, in_seconds, period};
 use super::{former, pem, revocation};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -100,7 +101,8 @@ fn new_ca(
     }
     let key = generate_one(settings.key)?;
     let key_file = NewFile::private(CA_KEY, encode(&key, passphrase.filter(|_| encrypts))?);
-    let certificate = ca_certificate(settings, cluster, &key, now)?;
+    // The date tells the two CAs apart.
+    let certificate = ca_certificate(settings, cluster, &format!(" {}", format_time(now)), &key, now)?;
     let authority = settings.ca_files().checked(Authority::new(&certificate, key, now))?;
     Ok((authority, vec![key_file, NewFile::public(CA_CERTIFICATE, certificate)]))
 }

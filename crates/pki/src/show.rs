@@ -66,7 +66,9 @@ pub fn show(settings: &Settings, now: OffsetDateTime) -> Result<Vec<CertificateI
         shown.append(&mut of_file(&clients, &stem, kind, authority.as_ref(), now));
     }
     if rotation.is_some() {
-        // Both CAs are in use.
+        // Both CAs are in use, and the folder's `ca.pem` may have the new one, too.
+        let mut seen = std::collections::BTreeSet::new();
+        shown.retain(|info| info.details.as_ref().is_none_or(|details| seen.insert(details.serial.clone())));
         shown
             .iter_mut()
             .for_each(|info| info.problems.retain(|problem| ![UNUSED, OTHER_CA].contains(&problem.as_str())));
