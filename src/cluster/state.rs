@@ -100,6 +100,8 @@ pub struct LocalPki {
     /// The SHA-256 of each CA file that the members have had before, or get during a rotation.
     pub former_cas: BTreeSet<String>,
     pub is_rotating: bool,
+    /// The SHA-256 of the CA file at the end of a rotation that has not come that far in this folder.
+    pub later_ca: Option<String>,
     /// The serial numbers of revoked certificates.
     pub revoked: BTreeSet<String>,
 }

@@ -66,18 +66,30 @@ impl Fleet {
 
     /// A member's CA with a certificate that it accepts, if the PKI folder is lost or has another CA.
     pub(crate) async fn borrowed_access(&self) -> Option<Access> {
-        let Err(TaskError::Pki(error)) = self.own_access().await else { return None };
+        let is_lost = matches!(self.own_access().await, Err(TaskError::Pki(error)) if error.is_of_lost_files());
         let is_rotating = || pki::Stage::read(&self.inventory.pki).is_ok_and(|stage| stage.is_some());
-        if !error.is_of_lost_files() || !(self.options.may_borrow || is_rotating()) {
-            return None;
-        }
         let mut slot = self.borrowed.lock().await;
-        if slot.is_none() {
-            let attempts = self.inventory.hosts.iter().map(|host| Box::pin(self.access_of(host)));
-            *slot = Some(Arc::new(select_ok(attempts).await.ok().map(|(access, _)| access)));
+        if slot.is_none() && is_lost && (self.options.may_borrow || is_rotating()) {
+            *slot = Some(Arc::new(self.access_of_any().await));
         }
         let Access { ca, certificate, key, .. } = slot.as_deref()?.as_ref()?;
         Some(Access { ca: ca.clone(), certificate: certificate.clone(), key: key.clone(), login: None })
+    }
+
+    /// Turns to a member's certificates if the folder's are of a CA that the member does not have, as in a copy from before a
+    /// rotation. Returns whether it did.
+    pub(super) async fn borrow_instead_of(&self, own: &Access) -> bool {
+        let mut slot = self.borrowed.lock().await;
+        if !self.options.may_borrow || slot.is_some() || own.certificate.is_empty() {
+            return false;
+        }
+        let theirs = self.access_of_any().await.filter(|theirs| pki::shared_cas(&[&theirs.ca, &own.ca]).is_empty());
+        slot.insert(Arc::new(theirs)).is_some()
+    }
+
+    async fn access_of_any(&self) -> Option<Access> {
+        let attempts = self.inventory.hosts.iter().map(|host| Box::pin(self.access_of(host)));
+        select_ok(attempts).await.ok().map(|(access, _)| access)
     }
 
     async fn access_of(&self, host: &Host) -> Result<Access, TaskError> {

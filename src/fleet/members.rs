@@ -32,9 +32,18 @@ impl Fleet {
             return Ok(health.clone());
         }
         let asked = Instant::now();
-        let access = self.access().await?;
-        let probes = self.inventory.hosts.iter().map(|host| self.probe_member(host, &access));
-        let mut health = ClusterHealth::assess(set_apart(join_all(probes).await, &self.strays().await));
+        let ask = async |access: &Access| {
+            join_all(self.inventory.hosts.iter().map(|host| self.probe_member(host, access))).await
+        };
+        let mut access = self.access().await?;
+        let mut probes = ask(&access).await;
+        let is_distrusted = probes.iter().all(|probe| probe.report.is_err())
+            && probes.iter().any(|probe| matches!(probe.report, Err(CallError::Tls(_))));
+        if is_distrusted && self.borrow_instead_of(&access).await {
+            access = self.access().await?;
+            probes = ask(&access).await;
+        }
+        let mut health = ClusterHealth::assess(set_apart(probes, &self.strays().await));
         if let Some(host) = &self.options.leaving {
             health = health.after_leaving(host);
         }

@@ -94,6 +94,8 @@ impl Fleet {
             pki.new_ca = loaded.creates_ca();
             pki.former_cas = pki::former_cas(&self.inventory.pki)?;
             pki.is_rotating = loaded.rotation().is_some();
+            let before_end = loaded.rotation().filter(|rotation| rotation.stage != pki::Stage::Drop);
+            pki.later_ca = before_end.map(|rotation| sha256(&rotation.new));
             pki.revoked.clone_from(&loaded.revocations().serials);
             let ours = sha256(&pki.ca);
             if self.current_facts().values().any(|facts| facts.trusted_ca().is_some_and(|trusted| trusted != ours)) {

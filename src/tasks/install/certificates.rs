@@ -91,9 +91,16 @@ pub(crate) fn no_other_list(host: &Host) -> Result<(), TaskError> {
 /// Members that trust different CAs refuse each other. Activated one member at a time, another CA would cost the
 /// cluster its quorum, and no health check would notice.
 fn same_ca(host: &Host, facts: &HostFacts, ca_pem: &str, pki: &LocalPki) -> Result<(), TaskError> {
+    if pki.later_ca.is_some() && facts.trusted_ca() == pki.later_ca.as_deref() {
+        let problem =
+            format!("the member on `{}` has finished the rotation that is under way in the PKI folder", host.name);
+        let hint = "this folder is an older copy: use the one that finished it or, if that is lost, move this one away, and run \
+                    `etcd-ha certs rotate-ca`";
+        return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+    }
     // A renewal or a rotation leads from such a file to the present one.
     let is_former = facts.trusted_ca().is_some_and(|trusted| pki.former_cas.contains(trusted));
-    if is_former && (host.tls.files.is_none() || pki.is_rotating) {
+    if is_former && !pki.new_ca && (host.tls.files.is_none() || pki.is_rotating) {
         return Ok(());
     }
     // A file from elsewhere may have the same CA in another form, or with its successor.

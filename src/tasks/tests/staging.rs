@@ -245,6 +245,15 @@ pub(super) fn cases() -> Vec<Case> {
             Scene::deployed().desiring("3.5.30", pki()).rolling(),
             changes(["use the release in /opt/etcd/releases/3.5.30", "write /etc/etcd/active/etcd.conf"]),
         ),
+        case("activate_certificates", "nothing new", Scene::deployed(), nothing()),
+        case("activate_certificates", "another leaf", wanting_another_leaf(), changes(["activate certificates"])),
+        case("activate_certificates", "another CA", wanting_another_ca(), nothing()),
+        case(
+            "activate_certificates",
+            "a leaf and a setting",
+            wanting_another_leaf().wanting_another_setting(),
+            nothing(),
+        ),
         case(
             "activate",
             "another unit in its turn",
