@@ -184,6 +184,26 @@ mod tests {
     use super::*;
 
     #[test]
+    fn certificates_are_removed_in_each_style() {
+        let block = "hosts:\n  - name: a\n    address: 10.0.0.1\n";
+        let files = "    certificates:\n      ca: /a\n      cert: /b # theirs\n";
+        for (old, new) in [
+            (format!("{block}{files}    paths: {{ data: /d }}\n"), Some(format!("{block}    paths: {{ data: /d }}\n"))),
+            (
+                format!("{block}    certificates: {{ ca: /a,\n      cert: /b }}\nssh: {{}}"),
+                Some(format!("{block}ssh: {{}}")),
+            ),
+            (
+                "hosts: [{ name: a, certificates: { ca: /a }, address: b }]".into(),
+                Some("hosts: [{ name: a, address: b }]".into()),
+            ),
+            ("hosts: [{ certificates: { ca: /a }, name: a, address: b }]".into(), None),
+        ] {
+            assert_eq!(without_certificates(&old), new, "{old}");
+        }
+    }
+
+    #[test]
     fn hosts_are_added_and_removed() {
         for (old, added, removed) in [
             (

@@ -42,8 +42,7 @@ impl Decision<'_> {
         match (action, self.cluster.local.rotation) {
             (Renew { .. }, Some(_)) => Err(PkiError::Rotating.into()),
             (Revoke(name), Some(_)) if self.request.inventory.uses_client(name) => Err(PkiError::Rotating.into()),
-            (Renew { ca: true }, None) => self.change_and_apply(&members, ChangePki::RenewCa),
-            (Renew { ca: false }, None) => self.renew_members(&members),
+            (Renew { ca }, None) => self.renew(&members, *ca),
             (Revoke(name), _) => {
                 self.require_revocable(&members.inventory)?;
                 self.require_own_folder()?;
@@ -87,13 +86,18 @@ impl Decision<'_> {
         Ok(vec![change_folder(members, change)])
     }
 
-    fn renew_members(&self, members: &Members) -> Result<Vec<Pass>, Halt> {
-        if let Some(expired) = self.cluster.expired_ca() {
-            return Err(expired.into());
-        }
-        if !members.inventory.hosts.iter().any(|host| host.tls.is_issued()) {
+    fn renew(&self, members: &Members, with_ca: bool) -> Result<Vec<Pass>, Halt> {
+        let external = members.inventory.hosts.iter().filter(|host| host.tls.files.is_some()).count();
+        // A CA from elsewhere would stay as it is on those hosts.
+        if external == members.inventory.hosts.len() || (with_ca && external > 0) {
             let hint = format!("renew the files of `certificates`, and deploy; after `{ROTATE}`, etcd-ha issues them");
             return Err(refused("the members' certificates are managed elsewhere", hint));
+        }
+        if with_ca {
+            return self.change_and_apply(members, ChangePki::RenewCa);
+        }
+        if let Some(expired) = self.cluster.expired_ca() {
+            return Err(expired.into());
         }
         self.require_own_folder()?;
         self.change_and_apply(members, ChangePki::RenewMembers)

@@ -154,6 +154,10 @@ const ITEMS: &[(&str, &str, &[&str])] = &[
     // The processor of a host.
     ("diagnosis", "release", &["Arch"]),
     ("backup", "release", &["Arch"]),
+    // Values, and pure functions that read certificates.
+    ("host", "pki", &["revoked_serials"]),
+    ("cluster", "pki", &["Connected", "EXPIRED_CA", "Stage", "Trusted", "end_of_trust", "format_time", "shared_cas"]),
+    ("operations", "pki", &["ClientName", "Connected", "PkiError", "Stage"]),
     ("cli", "storage", &["SecretSource"]),
     // The command line reaches no host and no member: it gets errors, options and data, and nothing that connects.
     ("cli", "fleet", &["Note", "TaskError", "host_log_file"]),

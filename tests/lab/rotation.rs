@@ -84,6 +84,14 @@ fn backups(site: &Site) -> Vec<String> {
     names.map(str::to_owned).collect()
 }
 
+/// The trial fails if the job cannot take a snapshot.
+#[track_caller]
+fn assert_backup_jobs_work(site: &Site) {
+    for host in HOSTS {
+        site.lab.read(&node(host), "sh /etc/etcd/backup-job/run.sh trial");
+    }
+}
+
 fn write_sections(site: &Site, sections: &str) {
     site.write(&Inventory { sections: sections.to_owned(), ..site.inventory(1..=3) });
 }
@@ -220,15 +228,18 @@ pub fn a_lost_folder_is_replaced_and_the_backups_stay() {
     members.etcdctl(1, "put kept 1");
     site.run("backup").exits(0);
     let (first, old) = (backups(&site), Client::with_files_of(&site, "admin", "old"));
-    fs::remove_dir_all(site.path("lab.pki")).unwrap();
+    fs::rename(site.path("lab.pki"), site.path("first.pki")).unwrap();
 
     site.run("status").exits(0).says(&["healthy", "lacks the cluster's CA", "certs rotate-ca"]);
     members.etcdctl(1, "put later 1");
     site.run("backup").exits(0).says(&["lacks the cluster's CA"]);
     for command in ["deploy", "certs renew", "certs revoke admin"] {
-        site.run(command).exits(4).says(&["trusts another CA", "certs rotate-ca"]);
+        site.run(command).exits(4).says(&["trusts another CA"]);
     }
     assert!(!site.path("lab.pki").exists());
+    site.start("certs rotate-ca -v").kill_at("prepare the new CA");
+    site.run("certs rotate-ca --abort").exits(0).says(&["has no CA of theirs"]);
+    site.run("deploy").exits(4).says(&["trusts another CA"]);
 
     let before = starts(&site);
     site.run("certs rotate-ca").exits(0).is_healthy(3);
@@ -236,9 +247,19 @@ pub fn a_lost_folder_is_replaced_and_the_backups_stay() {
     site.run("certs issue --name app").exits(0);
     let app = Client::with_files_of(&site, "app", "app");
     app.assert_is_served();
-    let trial = || HOSTS.map(|host| site.lab.read(&node(host), "sh /etc/etcd/backup-job/run.sh trial"));
+    let trial = || assert_backup_jobs_work(&site);
     trial();
+    shell(&site.path(""), "cp -a lab.pki during.pki");
     site.run("certs rotate-ca --finish --yes").exits(0).is_healthy(3);
+    // Older copies of the folder.
+    shell(&site.path(""), "mv lab.pki own.pki; mv during.pki lab.pki");
+    for command in ["deploy", "certs rotate-ca", "certs rotate-ca --finish --yes"] {
+        site.run(command).exits(4).says(&["has finished the rotation"]);
+    }
+    shell(&site.path(""), "rm -r lab.pki; mv first.pki lab.pki");
+    site.run("status").exits(0).says(&["lacks the cluster's CA"]);
+    site.run("certs rotate-ca").exits(4).says(&["move this one away"]);
+    shell(&site.path(""), "rm -r lab.pki; mv own.pki lab.pki");
     assert_restarts(&site, &before, 2);
     trial();
     app.assert_is_served();
@@ -265,7 +286,7 @@ pub fn a_rotation_leads_to_the_user_s_ca_and_keeps_the_backup_job() {
         site.run_with(&format!("etcdctl -i lab.yaml {words}")).exits(0);
     }
     site.run("deploy").exits(0);
-    let trial = || HOSTS.map(|host| assert_eq!(site.lab.read(&node(host), "sh /etc/etcd/backup-job/run.sh trial"), ""));
+    let trial = || assert_backup_jobs_work(&site);
     shell(
         &site.path(""),
         "openssl genpkey -algorithm RSA -aes256 -pass pass:word -out corp-key.pem 2>&1

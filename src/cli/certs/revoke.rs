@@ -19,6 +19,7 @@ pub(super) struct Revoke {
 impl Revoke {
     pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
         let (inventory, name) = (self.change.operation.target.load()?, self.name);
+        pki::require_known(&inventory.pki, &name)?;
         let notes = |inventory: &Inventory| {
             let next = if inventory.uses_client(&name) {
                 "etcd-ha has a new certificate under that name".to_owned()

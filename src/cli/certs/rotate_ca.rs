@@ -24,7 +24,7 @@ pub(super) struct RotateCa {
 impl RotateCa {
     pub fn run(mut self, context: &Context) -> Result<ExitStatus, Error> {
         let inventory = self.change.operation.target.load()?;
-        let before = Stage::read(&inventory.pki)?;
+        let (before, clients) = (Stage::read(&inventory.pki)?, pki::client_names(&inventory.pki)?);
         if self.finish && before == Some(Stage::Clients) && !self.change.yes && !self.change.rolling.dry_run {
             let question = format!(
                 "{}\nEvery client with its old files is cut off for good. Do all clients use their new files? [y/N] ",
@@ -42,7 +42,9 @@ impl RotateCa {
             (_, true) => CertificateAction::Abort,
             _ => CertificateAction::Rotate,
         };
-        self.change.run(context, inventory, "rotate-ca", action.clone(), |inventory| notes(inventory, &action, before))
+        self.change.run(context, inventory, "rotate-ca", action.clone(), |inventory| {
+            notes(inventory, &action, before, &clients)
+        })
     }
 }
 
@@ -58,8 +60,13 @@ fn client_files(inventory: &Inventory) -> Result<Vec<String>, Error> {
     Ok(names.iter().filter_map(line).collect())
 }
 
-/// What the user has to do after a run that began at the stage `before`.
-fn notes(inventory: &Inventory, action: &CertificateAction, before: Option<Stage>) -> Result<Vec<String>, Error> {
+/// What the user has to do after a run that began at the stage `before`, with these clients.
+fn notes(
+    inventory: &Inventory,
+    action: &CertificateAction,
+    before: Option<Stage>,
+    clients: &[String],
+) -> Result<Vec<String>, Error> {
     let (file, ca) = (inventory.shell_path(), inventory.pki.ca_files().certificate);
     let hand_out = |which: &str| -> Result<Vec<String>, Error> {
         let first =
@@ -75,17 +82,24 @@ fn notes(inventory: &Inventory, action: &CertificateAction, before: Option<Stage
         }
         (CertificateAction::Finish | CertificateAction::Abort, None, None) => Vec::new(),
         (CertificateAction::Abort, ..) => {
-            let named = inventory
-                .pki
-                .external_ca
-                .as_ref()
-                .map(|_| "set `pki.ca_cert` and `pki.ca_key` back as they were".to_owned());
-            let files = if named.is_none() { hand_out("each client with new files")? } else { Vec::new() };
-            ["the members trust only the old CA again; the PKI folder has the clients' old files".to_owned()]
-                .into_iter()
-                .chain(files)
-                .chain(named)
-                .collect()
+            let (mut notes, names) =
+                (vec!["the members trust only the old CA again".to_owned()], pki::client_names(&inventory.pki)?);
+            if client_files(inventory)?.is_empty() {
+                notes.push(format!(
+                    "the PKI folder has no CA of theirs; `etcd-ha certs rotate-ca -i {file}` makes a new one"
+                ));
+            } else if inventory.pki.external_ca.is_some() {
+                notes.push(
+                    "set `pki.ca_cert` and `pki.ca_key` back as they were, and give clients their old files".to_owned(),
+                );
+            } else {
+                notes.extend(hand_out("each client with new files")?);
+            }
+            let lost = clients.iter().filter(|name| !names.contains(name));
+            notes.extend(
+                lost.map(|name| format!("`{name}` has only had a certificate of the new CA, and needs another one")),
+            );
+            notes
         }
         (CertificateAction::Finish, ..) => {
             let narrow =

@@ -26,9 +26,13 @@ impl ChangePki {
             Self::RenewMembers => "issue new certificates for all members, which load them without a restart",
             Self::RenewCa => "extend the CA, and issue new certificates for all members; each member restarts once",
             Self::Revoke(name) => return format!("revoke all certificates of `{name}`; each member restarts once"),
-            Self::Enter(Stage::Trust) => "prepare the new CA; each member restarts once to trust it",
+            Self::Enter(Stage::Trust) => {
+                "prepare the new CA; each member restarts once to trust it, and clients get files"
+            }
             Self::Enter(Stage::Clients) => "write new files for all clients",
-            Self::Enter(Stage::Switch) => "change the members to certificates of the new CA",
+            Self::Enter(Stage::Switch) => {
+                "change the members to the new CA, with a restart each, which cuts off old clients"
+            }
             Self::Enter(Stage::Drop) => "drop the old CA; each member restarts once",
             Self::Enter(Stage::Abort) => "return to the old CA, which cuts off clients that use their new files",
             Self::EndRotation => "end the rotation",

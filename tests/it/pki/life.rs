@@ -2,7 +2,9 @@
 
 use super::Controller;
 use super::external::chain;
-use pki::{ClientRequest, PkiError, Stage, Trusted, begin_rotation, end_rotation, enter_stage, issue_client, renew_ca, revoke};
+use pki::{
+    ClientRequest, PkiError, Stage, Trusted, begin_rotation, end_rotation, enter_stage, issue_client, renew_ca, revoke,
+};
 use std::fs;
 use std::time::Duration as StdDuration;
 use time::Duration;
@@ -15,7 +17,12 @@ impl Controller {
 
     fn client(&self, name: &str, common_name: &str, days: Option<u64>) {
         let lifetime = days.map(|days| StdDuration::from_secs(days * 86_400));
-        let request = ClientRequest { name: name.parse().unwrap(), common_name: Some(common_name.into()), lifetime, replace: true };
+        let request = ClientRequest {
+            name: name.parse().unwrap(),
+            common_name: Some(common_name.into()),
+            lifetime,
+            replace: true,
+        };
         issue_client(&self.settings, &request, None, self.now).unwrap();
     }
 
@@ -48,19 +55,25 @@ fn a_renewed_ca_keeps_its_certificates_also_if_others_have_made_it() {
         controller.now += Duration::days(20);
         assert!(controller.refusal().is_expired_ca());
         renew_ca(&controller.settings, &members, None, controller.now).unwrap();
-        controller.sh(&format!("openssl verify -check_ss_sig -attime {} -CAfile prod.pki/ca.pem prod.pki/leaf.crt", controller.now.unix_timestamp()));
+        controller.sh(&format!(
+            "openssl verify -check_ss_sig -attime {} -CAfile prod.pki/ca.pem prod.pki/leaf.crt",
+            controller.now.unix_timestamp()
+        ));
         assert_eq!(pki::former_cas(&controller.settings).unwrap(), members.files);
     }
 }
 
 #[test]
 fn a_ca_is_only_renewed_if_it_is_ours_and_the_members() {
-    let (own, other) = (Controller::new(), Controller::with_external_ca(&chain("", "")));
+    let (own, other) = (Controller::new(), Controller::with_external_ca(&chain("CA:TRUE", "CA:TRUE")));
     own.run();
     other.run();
     let before = own.files();
     assert!(matches!(renew_ca(&own.settings, &other.trusted(), None, own.now), Err(PkiError::NotTrusted(_))));
-    assert!(matches!(begin_rotation(&own.settings, "prod", &other.trusted(), None, own.now), Err(PkiError::NotTrusted(_))));
+    assert!(matches!(
+        begin_rotation(&own.settings, "prod", &other.trusted(), None, own.now),
+        Err(PkiError::NotTrusted(_))
+    ));
     assert!(matches!(renew_ca(&other.settings, &other.trusted(), None, other.now), Err(PkiError::IssuedElsewhere(_))));
     assert_eq!(own.files(), before);
 }
@@ -71,18 +84,26 @@ fn a_rotation_keeps_what_the_clients_are_and_when_they_end() {
     controller.run();
     controller.client("nameless", "", None);
     controller.client("guest", "someone", Some(2));
-    let about = || controller.sh("for one in prod.pki/clients/*[^y].pem; do openssl x509 -noout -subject -enddate -in $one; done");
+    let about = || {
+        controller.sh("for one in prod.pki/clients/guest.pem prod.pki/clients/nameless.pem; do openssl x509 -noout -subject -enddate -in $one; done")
+    };
     let before = about();
     controller.sh("cp prod.pki/ca.pem old.pem");
     begin_rotation(&controller.settings, "prod", &controller.trusted(), None, controller.now).unwrap();
     controller.enter(&[Stage::Clients]);
     assert!(controller.verifies("old.pem", "node01-peer.pem") && !controller.verifies("old.pem", "clients/guest.pem"));
-    assert!(["node01-peer.pem", "clients/guest.pem", "admin.pem"].iter().all(|file| controller.verifies("prod.pki/ca.pem", file)));
+    assert!(
+        ["node01-peer.pem", "clients/guest.pem", "admin.pem"]
+            .iter()
+            .all(|file| controller.verifies("prod.pki/ca.pem", file))
+    );
     controller.enter(&[Stage::Switch, Stage::Drop]);
     (0..2).for_each(|_| end_rotation(&controller.settings).unwrap());
 
     assert_eq!((about(), controller.run()), (before, Vec::new()));
-    assert!(controller.verifies("prod.pki/ca.pem", "node01-peer.pem") && !controller.verifies("old.pem", "node01-peer.pem"));
+    assert!(
+        controller.verifies("prod.pki/ca.pem", "node01-peer.pem") && !controller.verifies("old.pem", "node01-peer.pem")
+    );
     assert_eq!(controller.sh("grep -c BEGIN prod.pki/ca.pem; cmp old.pem prod.pki/retired/*/ca.pem"), "1\n");
 }
 
@@ -93,8 +114,13 @@ fn an_abort_brings_the_old_files_back_but_no_revoked_client() {
     for name in ["kept", "thief"] {
         controller.client(name, name, None);
     }
-    let read = || ["ca.pem", "admin.pem", "clients/kept.pem", "clients/kept-key.pem"].map(|file| fs::read(controller.path(file)).unwrap());
-    let serial = || controller.sh("openssl x509 -noout -serial -in prod.pki/clients/thief.pem | cut -d = -f 2").trim().to_owned();
+    let read = || {
+        ["ca.pem", "admin.pem", "clients/kept.pem", "clients/kept-key.pem"]
+            .map(|file| fs::read(controller.path(file)).unwrap())
+    };
+    let serial = || {
+        controller.sh("openssl x509 -noout -serial -in prod.pki/clients/thief.pem | cut -d = -f 2").trim().to_owned()
+    };
     let (before, old) = (read(), serial());
     begin_rotation(&controller.settings, "prod", &controller.trusted(), None, controller.now).unwrap();
     controller.enter(&[Stage::Clients]);
