@@ -2,8 +2,8 @@
 
 use super::files::copies;
 use crate::desired::config::client_url;
-use crate::diagnosis::usage::has_auto_compaction;
 use crate::inventory::Inventory;
+use etcd::options::enables_auto_compaction;
 use etcd::version;
 use pki::ClientName;
 use semver::Version;
@@ -40,9 +40,13 @@ pub fn warnings(inventory: &Inventory) -> Vec<String> {
                 "API servers drop their watch caches when a member restarts: write `{PROGRESS}: 5s` into {in_settings}"
             )
         }),
-        settings().any(has_auto_compaction).then(|| {
-            format!("API servers compact the history themselves: remove `auto-compaction-retention` from {in_settings}")
-        }),
+        settings()
+            .any(|own| own.get("auto-compaction-retention").is_some_and(|value| enables_auto_compaction(value)))
+            .then(|| {
+                format!(
+                    "API servers compact the history themselves: remove `auto-compaction-retention` from {in_settings}"
+                )
+            }),
         settings()
             .any(|own| own.get("max-request-bytes").is_some_and(is_small))
             .then(|| format!("Kubernetes has objects of up to 1.5 MiB: remove `max-request-bytes` from {in_settings}")),

@@ -362,8 +362,9 @@ fn help_explains_every_flag() {
     let desk = Desk::new();
     let pages = desk.run("man --dir pages").stdout;
     let commands = pages.lines().map(|page| page.trim_start_matches("pages/etcd-ha").trim_end_matches(".1"));
-    let commands: Vec<String> =
-        commands.map(|name| name.replace("-ca", "@ca").replace('-', " ").replace('@', "-")).collect();
+    let commands: Vec<String> = commands
+        .map(|name| name.replace("-ca", "@ca").replace("put-back", "put@back").replace('-', " ").replace('@', "-"))
+        .collect();
     assert!(commands.len() > 30, "{commands:?}");
     for command in commands {
         for form in ["-h", "--help"] {

@@ -9,7 +9,8 @@ rules() {
       *:*) families=-6 from=$address;;
       *) families=-4 from=$address;;
     esac
-    for family in $families; do ip $family rule "$1" from "$from" ipproto tcp sport "${ENDPOINT##*:}" blackhole || :; done
+    # 6 is TCP. Its name needs /etc/protocols.
+    for family in $families; do ip $family rule "$1" from "$from" ipproto 6 sport "${ENDPOINT##*:}" blackhole || :; done
   done
 }
 case $1 in
