@@ -285,9 +285,8 @@ fn another_ca_is_refused_with_a_way_out() {
     assert_eq!(
         hint.as_deref(),
         Some(
-            "put back the PKI folder with which the cluster was created (`pki.dir`, `pki.ca_cert`); a deploy cannot replace \
-             the CA of a running cluster. If the folder is lost, `etcd-ha destroy --no-snapshot` and then `etcd-ha deploy` make a \
-             new CA and keep the data, with an outage"
+            "put back the PKI folder with which the cluster was created (`pki.dir`, `pki.ca_cert`); to change to another CA, \
+             or if the folder is lost, run `etcd-ha certs rotate-ca`"
         )
     );
 }
