@@ -1,9 +1,9 @@
 //! The configuration with which kubeadm uses the cluster for Kubernetes.
 
 use super::files::copies;
+use crate::cluster::space::{RETENTION, enables_auto_compaction};
 use crate::desired::config::client_url;
 use crate::inventory::Inventory;
-use etcd::options::enables_auto_compaction;
 use etcd::version;
 use pki::ClientName;
 use semver::Version;
@@ -26,6 +26,7 @@ pub fn warnings(inventory: &Inventory) -> Vec<String> {
     let settings = || inventory.hosts.iter().map(|host| &host.settings);
     let in_settings = format!("the inventory's `etcd.settings`, and run `etcd-ha deploy -i {file}`");
     let upgrade = format!("kubeadm 1.34 and later refuse etcd before {OLDEST}");
+    let experimental = if version.minor < 6 { "experimental-" } else { "" };
     let is_small = |bytes: &String| bytes.parse::<u64>().is_ok_and(|bytes| bytes < LARGEST_OBJECT);
     let warnings = [
         inventory.is_unversioned().then(|| format!("{upgrade}; `etcd-ha status -i {file}` shows the members' version")),
@@ -37,11 +38,11 @@ pub fn warnings(inventory: &Inventory) -> Vec<String> {
         }),
         settings().any(|own| !own.keys().any(|option| option.ends_with(PROGRESS))).then(|| {
             format!(
-                "API servers drop their watch caches when a member restarts: write `{PROGRESS}: 5s` into {in_settings}"
+                "API servers drop their watch caches when a member restarts: write `{experimental}{PROGRESS}: 5s` into {in_settings}"
             )
         }),
         settings()
-            .any(|own| own.get("auto-compaction-retention").is_some_and(|value| enables_auto_compaction(value)))
+            .any(|own| own.get(RETENTION).is_some_and(|value| enables_auto_compaction(value)))
             .then(|| {
                 format!(
                     "API servers compact the history themselves: remove `auto-compaction-retention` from {in_settings}"

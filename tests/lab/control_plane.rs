@@ -39,6 +39,7 @@ impl<'a> Kubernetes<'a> {
         script.args([command, &self.node]).args(arguments).env("LAB_ID", self.site.lab.id().to_string());
         let output = script.output().unwrap();
         assert!(output.status.success(), "{output:?}");
+        eprint!("{}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).unwrap()
     }
 
