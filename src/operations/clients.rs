@@ -3,6 +3,7 @@
 use super::evidence::Halt;
 use super::next_pass::{Decision, Remark};
 use super::pass::{Pass, Step};
+use super::request::Intent;
 use super::restore::refused;
 use crate::cluster::endpoints::{leads_to, remedy, stale};
 use crate::inventory::Host;
@@ -25,7 +26,9 @@ impl Decision<'_> {
         if leaving.is_empty() {
             return Ok(());
         }
-        let staying = last.scope.staying();
+        // A host that only waits for a deploy is no endpoint.
+        let mut staying = last.scope.staying();
+        staying.retain(|host| is_listed(&host) || !matches!(self.request.intent, Intent::Remove { .. }));
         let is_cut_off = |client: &&Connected| {
             stale(client, &staying).len() == client.endpoints.len()
                 && stale(client, &leaving).len() < client.endpoints.len()

@@ -129,7 +129,7 @@ impl Execution<'_> {
             }
         }
         if run.exit() == ExitStatus::Done && !run.founded {
-            notes.extend(self.notes_on_endpoints(outcome));
+            notes.extend(self.notes_on_endpoints(outcome, finished));
         }
         notes.extend(advice::lines(&finished.findings, inventory));
         notes.extend(finished.snapshot.as_ref().map(|path| format!("snapshot from before: {}", path.display())));
@@ -137,14 +137,23 @@ impl Execution<'_> {
     }
 
     /// The endpoints after a change of the members, and where they go.
-    fn notes_on_endpoints(&self, outcome: &Outcome) -> Vec<String> {
+    fn notes_on_endpoints(&self, outcome: &Outcome, finished: &Finished) -> Vec<String> {
         let inventory = &self.request.inventory;
         let removes =
             |planned: &Planned| matches!(planned.pass.step, Step::Leave(_)) || planned.pass.leaves_hosts_out();
         let is_due = outcome.run.changes_endpoints || outcome.passes.iter().any(removes);
         let Some(last) = outcome.passes.last().filter(|_| is_due) else { return Vec::new() };
         let clients = pki::Connected::all(&inventory.pki).unwrap_or_default();
-        let mut notes = endpoints::notes(&clients, inventory, &last.pass.scope.staying());
+        // The inventory may have hosts that have not joined yet.
+        let mut hosts = last.pass.scope.staying();
+        hosts.retain(|host| {
+            finished
+                .health
+                .as_ref()
+                .and_then(|health| health.member(&host.name))
+                .is_none_or(|member| member.id.is_some())
+        });
+        let mut notes = endpoints::notes(&clients, inventory, &hosts);
         notes.splice(..0, outcome.dry.then(|| "afterwards:".to_owned()));
         notes
     }
