@@ -1,14 +1,13 @@
 //! The certificates, keys and revocation list that a member should have.
 
-use super::files::sha256;
+use super::config::REVOCATIONS;
+use super::sha256::sha256;
 use crate::host::{FileKind, FileState, Generation, HostFacts, USER};
 use crate::inventory::Host;
 use pki::{MemberCertificates, Pki, Rotation};
 use time::OffsetDateTime;
 use zeroize::Zeroizing;
 
-/// The name of the revocation list in a generation.
-pub const REVOCATIONS: &str = "crl.der";
 /// The member's own files.
 const LEAVES: [&str; 4] = ["server.pem", "server-key.pem", "peer.pem", "peer-key.pem"];
 

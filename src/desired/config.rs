@@ -1,6 +1,5 @@
 //! A member's environment file, and the digest that identifies it and the unit.
 
-use super::certificates::REVOCATIONS;
 use crate::host::{GENERATION, HostFacts, HostLayout, MARK};
 use crate::inventory::{ClientCertificates, ClientSchemes, Host, PeerScheme};
 use etcd::client::{FENCE_ADDRESS, MemberAddress, url_host};
@@ -227,6 +226,8 @@ fn tls_options(host: &Host, layout: &HostLayout) -> Vec<(&'static str, String)> 
     options
 }
 
+/// The name of the revocation list in a generation.
+pub(super) const REVOCATIONS: &str = "crl.der";
 /// The options with which a member refuses revoked certificates. The port for peers would accept a client's, too.
 pub const REVOCATION_OPTIONS: [&str; 2] = ["client-crl-file", "peer-crl-file"];
 

@@ -1,8 +1,9 @@
 //! The files that a host should have: a pure function of the inventory, the PKI, the release and the cluster's ID.
 
-use super::certificates::{CertificateFile, REVOCATIONS};
-use super::config;
+use super::certificates::CertificateFile;
+use super::config::{self, REVOCATIONS};
 use super::membership::{Membership, join_file};
+use super::sha256::sha256;
 use super::unit::unit;
 use crate::host::{FileKind, FileState, Generation, HostFacts};
 use crate::inventory::{Host, Inventory};
@@ -136,10 +137,4 @@ impl Desired {
     pub fn has_ca(&self, generation: &Generation) -> bool {
         self.certificates.iter().filter(|file| file.is_ca()).all(|file| file.is_in(generation))
     }
-}
-
-/// The SHA-256 of a file's content, in lower-case hex.
-#[must_use]
-pub fn sha256(content: impl AsRef<[u8]>) -> String {
-    data_encoding::HEXLOWER.encode(&Sha256::digest(content))
 }

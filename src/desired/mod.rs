@@ -8,11 +8,13 @@ mod files;
 pub mod kept_version;
 mod membership;
 pub mod served;
+mod sha256;
 pub mod stopovers;
 pub mod unit;
 pub mod upgrade;
 
 pub use backup_job::{BackupJob, JobFiles};
 pub use certificates::{CertificateFile, have_expired};
-pub use files::{Desired, sha256};
+pub use files::Desired;
 pub use membership::{Founding, Membership};
+pub use sha256::sha256;
