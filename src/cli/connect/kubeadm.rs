@@ -26,8 +26,8 @@ pub(super) struct Kubeadm {
     /// The client certificate of the API servers. It is issued if there is none.
     #[arg(long, default_value = "apiserver-etcd-client")]
     name: ClientName,
-    /// The address of the load balancer or DNS name in front of the API servers. Without one, no other control-plane node can join.
-    #[arg(long, value_name = "HOST[:PORT]", value_parser = host_and_port)]
+    /// The load balancer in front of the API servers, as HOST or HOST:PORT. Without one, no other control-plane node can join.
+    #[arg(long, value_name = "HOST", value_parser = host_and_port)]
     control_plane_endpoint: Option<String>,
     /// Also create a user for it, so that authentication can be enabled in etcd. API servers need all rights.
     #[arg(long)]
