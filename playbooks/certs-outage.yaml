@@ -10,11 +10,16 @@ plays:
     mode: parallel
     tasks: [preflight, prepare_host, stage_release, stage_config]
 
-  - name: Stop every member
+  # No host waits for another, so the cluster is back as soon as a quorum is.
+  - name: Restart all members at once
     mode: parallel
-    tasks: [stop]
+    tasks:
+      - stop
+      - activate_certificates: { stopped: true }
+      - start
 
-  - name: Start with the new files
+  # Only after an interrupted run.
+  - name: Confirm earlier changes
     mode: rolling
     tasks: [activate, restart]
 

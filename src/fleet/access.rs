@@ -67,9 +67,8 @@ impl Fleet {
     /// A member's CA with a certificate that it accepts, if the PKI folder is lost or has another CA.
     pub(crate) async fn borrowed_access(&self) -> Option<Access> {
         let is_lost = matches!(self.own_access().await, Err(TaskError::Pki(error)) if error.is_of_lost_files());
-        let is_rotating = || pki::Stage::read(&self.inventory.pki).is_ok_and(|stage| stage.is_some());
         let mut slot = self.borrowed.lock().await;
-        if slot.is_none() && is_lost && (self.options.may_borrow || is_rotating()) {
+        if slot.is_none() && is_lost && (self.options.may_borrow || self.is_rotating()) {
             *slot = Some(Arc::new(self.access_of_any().await));
         }
         let Access { ca, certificate, key, .. } = slot.as_deref()?.as_ref()?;
@@ -80,11 +79,16 @@ impl Fleet {
     /// rotation. Returns whether it did.
     pub(super) async fn borrow_instead_of(&self, own: &Access) -> bool {
         let mut slot = self.borrowed.lock().await;
-        if !self.options.may_borrow || slot.is_some() || own.certificate.is_empty() {
+        // After an outage, a folder that is ahead of the members fits them again.
+        if !self.options.may_borrow || slot.is_some() || own.certificate.is_empty() || self.is_rotating() {
             return false;
         }
         let theirs = self.access_of_any().await.filter(|theirs| pki::shared_cas(&[&theirs.ca, &own.ca]).is_empty());
         slot.insert(Arc::new(theirs)).is_some()
+    }
+
+    fn is_rotating(&self) -> bool {
+        pki::Stage::read(&self.inventory.pki).is_ok_and(|stage| stage.is_some())
     }
 
     async fn access_of_any(&self) -> Option<Access> {

@@ -10,7 +10,11 @@ use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct ActivateCertificates {}
+pub struct ActivateCertificates {
+    /// Also activate other CAs and revocations, if the member is stopped. There is no rollback then.
+    #[serde(default)]
+    pub stopped: bool,
+}
 
 impl HostTask for ActivateCertificates {
     fn needs(&self) -> Needs {
@@ -20,9 +24,11 @@ impl HostTask for ActivateCertificates {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let (facts, desired) = (node.facts, node.desired()?);
         // A change that is not confirmed keeps its rollback timer until the member's turn.
-        let is_settled = facts.has_wal() && facts.kept().is_none() && !facts.found;
+        let is_free = self.stopped && !facts.unit.runs();
+        let is_settled = facts.has_wal() && (is_free || facts.kept().is_none()) && !facts.found;
         let is_due = facts.generation().is_some_and(|active| {
-            differs_only_in_leaves(node, desired, active) && !desired.certificates.iter().all(|file| file.is_in(active))
+            (is_free || differs_only_in_leaves(node, desired, active))
+                && !desired.certificates.iter().all(|file| file.is_in(active))
         });
         Ok(if is_settled && is_due {
             Decision::one(Change::Activate, "activate certificates")
