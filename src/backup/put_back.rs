@@ -6,14 +6,16 @@ pub use plan::{Fate, Plan};
 
 use super::keys::Selection;
 use super::session::{Backups, Opened};
+use crate::cluster::space::quota_in_settings;
 use crate::fleet::TaskError;
 use crate::inventory::{Host, Inventory};
 use crate::kubernetes::{Object, Registry};
+use crate::report::human_bytes;
 use common::error::ExitStatus;
 use common::words::quoted;
 use etcd::client::GuardedPut;
 use etcd::snapshot::KeyValue;
-use plan::{Entry, Limits, Scene, Terminating};
+use plan::{Entry, Limits, REFERRED, Scene, Terminating};
 use sha2::{Digest as _, Sha256};
 use std::collections::HashMap;
 use std::fs::File;
@@ -112,11 +114,13 @@ impl Backups<'_> {
         let (live, selected) = (self.take(None).await?, selection.clone());
         let matters = move |key: &[u8]| {
             let kind = selected.registry.read(key).map(|key| key.kind);
-            selected.has(key) || matches!(kind, Some("namespaces" | "persistentvolumes"))
+            selected.has(key) || kind.is_some_and(|kind| REFERRED.contains(&kind))
         };
         let now: HashMap<_, _> = entries(&live, registry, matters).await?.into_iter().collect();
         let scene = Scene { backup: &backup, now: &now, registry, overwrite, limits: limits(&self.fleet.inventory) };
         let plan = scene.plan().map_err(refusal)?;
+        let written = backup.iter().zip(&plan.keys).filter(|(_, (_, fate))| fate.writes());
+        self.require_room(written.map(|((key, entry), _)| (key.len() + entry.size) as u64).sum()).await?;
         let guards = backup.iter().map(|(key, then)| (then.size, now.get(key).map_or(0, |now| now.revision))).collect();
         Ok(Some(PutBack { plan, revision: live.contents.newest, backup: opened, guards }))
     }
@@ -147,6 +151,21 @@ impl Backups<'_> {
             }
         }
         Ok(overtaken)
+    }
+
+    /// etcd does not count the writes of a nested transaction against its quota.
+    async fn require_room(&self, bytes: u64) -> Result<(), TaskError> {
+        let members = self.fleet.standing_cluster(None).await?;
+        let quota = self.fleet.inventory.hosts.iter().map(|host| quota_in_settings(&host.settings)).min();
+        if bytes == 0 || !(members.is_full() || quota.is_some_and(|quota| members.largest_database() + bytes > quota)) {
+            return Ok(());
+        }
+        let problem = format!("the database has no room for {} more", human_bytes(bytes));
+        Err(TaskError::problem(
+            ExitStatus::Refused,
+            problem,
+            "`etcd-ha usage` shows what fills it, and `etcd-ha maintain` frees space",
+        ))
     }
 
     async fn serving_host(&self) -> Result<&Host, TaskError> {

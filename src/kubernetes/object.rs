@@ -17,6 +17,8 @@ pub struct Object {
     pub is_deleted: bool,
     /// The ports of a service on all nodes.
     pub node_ports: Vec<i32>,
+    /// The address of a service within the cluster.
+    pub address: Option<String>,
     /// The volume of a claim.
     pub volume: Option<String>,
     /// Whether it is a job that has not ended.
@@ -74,6 +76,8 @@ struct Body {
 struct ServiceSpec {
     #[prost(message, repeated, tag = "1")]
     ports: Vec<ServicePort>,
+    #[prost(string, tag = "3")]
+    cluster_ip: String,
 }
 
 #[derive(Message)]
@@ -112,7 +116,8 @@ impl Object {
         let body = || Body::decode(&*raw).unwrap_or_default();
         match kind {
             "services/specs" => {
-                let ports = ServiceSpec::decode(&*body().spec).unwrap_or_default().ports;
+                let ServiceSpec { ports, cluster_ip } = ServiceSpec::decode(&*body().spec).unwrap_or_default();
+                object.address = Some(cluster_ip).filter(|address| !address.is_empty());
                 object.node_ports = ports.iter().map(|port| port.node_port).filter(|port| *port != 0).collect();
             }
             "persistentvolumeclaims" => {

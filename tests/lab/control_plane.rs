@@ -204,14 +204,14 @@ pub fn a_deleted_namespace_is_put_back() {
     let diff = site.run("backup diff latest --namespace shop").exits(0).says(&["deleted  /registry/namespaces/shop\n"]);
     assert_eq!(diff.line_with("shop       pods").split_whitespace().last(), Some("3"), "{}", diff.report());
     site.run("backup put-back latest --namespace shop --dry-run").exits(0).says(&[
-        "skipped for their lease",
+        "skipped for a lease",
         "the node port 30080",
         "the job `shop/import` had not ended",
         "the volume `gone` of the claim `shop/data`",
         "nothing was written",
     ]);
     assert_eq!(kubernetes.call("/api/v1/namespaces/shop", "")["code"], 404);
-    site.run("backup put-back latest --namespace shop").exits(0).never_says(&["left to their controllers"]);
+    site.run("backup put-back latest --namespace shop").exits(0).never_says(&["left to the controllers"]);
     assert_is_back(&kubernetes);
 
     // Too many keys for one transaction, and a run that is killed between two.
@@ -294,6 +294,9 @@ pub fn keys_are_put_back_beside_other_writes() {
     site.run("backup put-back latest --prefix /a/ --overwrite --yes").exits(0).says(&["put back 1 key"]);
     assert_eq!(members.etcdctl(1, "get /a/changed --print-value-only"), "1");
     site.run("backup put-back latest --prefix /a/").exits(0).says(&["nothing was written"]);
+    members.etcdctl(1, "del /a/large --prefix");
+    site.write_settings("quota-backend-bytes: 4000000");
+    site.run("backup put-back latest --prefix /a/").exits(4).says(&["has no room"]);
     site.run("history").exits(0).says(&["put-back"]);
 }
 

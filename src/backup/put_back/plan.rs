@@ -22,6 +22,9 @@ const NEEDED: [&str; 10] = [
     "serviceaccounts",
     "services/specs",
 ];
+/// The kinds of the whole cluster that objects in a namespace depend on.
+pub(super) const REFERRED: [&str; 4] = ["namespaces", "persistentvolumes", "ipaddresses", DEFINITIONS];
+const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions";
 /// The longest chain of owners that is followed. The limit ends cycles.
 const MAX_OWNERS: usize = 8;
 /// The bytes that a key adds to a request, besides its name and its value.
@@ -59,6 +62,8 @@ pub enum Fate {
     Leased,
     /// A controller makes it again.
     Made,
+    /// Kubernetes would delete it at once, since another object has taken the place of its owner.
+    Orphaned,
 }
 
 impl Fate {
@@ -88,7 +93,7 @@ pub enum Terminating {
 pub struct Scene<'a> {
     /// The selected keys of the backup, sorted.
     pub backup: &'a [(Vec<u8>, Entry)],
-    /// The same keys in the cluster, with all its namespaces and volumes.
+    /// The same keys in the cluster, with all its objects of the kinds in [`REFERRED`].
     pub now: &'a HashMap<Vec<u8>, Entry>,
     pub registry: &'a Registry,
     pub overwrite: bool,
@@ -108,10 +113,14 @@ impl Scene<'_> {
                 _ if is_whole && self.returns_with_owner(place, &alone, &by_uid) => Fate::PutBack,
                 _ => Fate::Made,
             };
-            let fates: Vec<Fate> = (0..alone.len()).map(fate).collect();
-            let mut order: Vec<usize> = (0..fates.len()).filter(|place| fates[*place].writes()).collect();
-            order.sort_by_cached_key(|place| self.rank(*place, &by_uid));
-            (fates, self.split(order))
+            let mut fates: Vec<Fate> = (0..alone.len()).map(fate).collect();
+            self.skip_orphans(&mut fates, &by_uid);
+            let written = (0..fates.len()).filter(|place| fates[*place].writes());
+            let mut order: Vec<(usize, usize)> =
+                written.map(|place| (self.anchor(place, &fates, &by_uid), place)).collect();
+            order.sort_by_cached_key(|(anchor, place)| (self.rank(*anchor, &by_uid), *anchor, anchor != place));
+            let transactions = self.split(&order);
+            (fates, transactions)
         };
         let (fates, transactions) = Some(with(true)).filter(|(_, all)| all.len() <= 1).unwrap_or_else(|| with(false));
         let keys: Vec<_> = self.backup.iter().map(|(key, _)| key.clone()).zip(fates).collect();
@@ -157,6 +166,39 @@ impl Scene<'_> {
         false
     }
 
+    /// Leaves out the objects of which no owner will exist. An owner that is not selected is taken to exist.
+    fn skip_orphans(&self, fates: &mut [Fate], by_uid: &HashMap<&str, usize>) {
+        for _ in 0..MAX_OWNERS {
+            let stays = |uid: &String| {
+                by_uid.get(uid.as_str()).is_none_or(|owner| fates[*owner].writes() || self.uid_now(*owner) == Some(uid))
+            };
+            let is_orphan = |place: &usize| {
+                let owners = self.object(*place).map(|object| object.owners.as_slice()).unwrap_or_default();
+                fates[*place].writes() && !owners.is_empty() && !owners.iter().any(stays)
+            };
+            let orphans: Vec<usize> = (0..fates.len()).filter(is_orphan).collect();
+            if orphans.is_empty() {
+                return;
+            }
+            for place in orphans {
+                fates[place] = Fate::Orphaned;
+            }
+        }
+    }
+
+    /// The ID of the object that has this key in the cluster.
+    fn uid_now(&self, place: usize) -> Option<&String> {
+        Some(&self.now.get(&self.backup[place].0)?.object.as_ref()?.uid)
+    }
+
+    /// The object in whose transaction this one is written. A claim or a secret cannot come before its owner, and after it the
+    /// owner's controller would have made an empty one.
+    fn anchor(&self, place: usize, fates: &[Fate], by_uid: &HashMap<&str, usize>) -> usize {
+        let owners = self.object(place).into_iter().flat_map(|object| &object.owners);
+        let owner = owners.filter_map(|uid| by_uid.get(uid.as_str())).find(|owner| fates[**owner].writes());
+        owner.copied().filter(|_| self.key(place).is_some_and(|key| NEEDED.contains(&key.kind))).unwrap_or(place)
+    }
+
     /// Lower ranks are written first. The garbage collector deletes an object whose owners are absent.
     fn rank(&self, place: usize, by_uid: &HashMap<&str, usize>) -> usize {
         let owner =
@@ -169,19 +211,27 @@ impl Scene<'_> {
         }
     }
 
-    fn split(&self, order: Vec<usize>) -> Vec<Vec<usize>> {
+    /// Fills transactions with keys and their anchors. Keys with the same anchor stay together, if they fit into one.
+    fn split(&self, order: &[(usize, usize)]) -> Vec<Vec<usize>> {
+        let size = |place: usize| 2 * self.backup[place].0.len() + self.backup[place].1.size + OVERHEAD;
         let (mut transactions, mut bytes): (Vec<Vec<usize>>, usize) = (Vec::new(), 0);
-        for place in order {
-            let (key, entry) = &self.backup[place];
-            let size = 2 * key.len() + entry.size + OVERHEAD;
-            match transactions.last_mut() {
-                Some(last) if last.len() < self.limits.keys && bytes + size <= self.limits.bytes => last.push(place),
-                _ => {
-                    transactions.push(vec![place]);
-                    bytes = 0;
+        for group in order.chunk_by(|one, other| one.0 == other.0) {
+            let mut needs = (group.len(), group.iter().map(|(_, place)| size(*place)).sum());
+            for (number, (_, place)) in group.iter().enumerate() {
+                if number > 0 {
+                    needs = (1, size(*place));
                 }
+                match transactions.last_mut() {
+                    Some(last) if last.len() + needs.0 <= self.limits.keys && bytes + needs.1 <= self.limits.bytes => {
+                        last.push(*place)
+                    }
+                    _ => {
+                        transactions.push(vec![*place]);
+                        bytes = 0;
+                    }
+                }
+                bytes += size(*place);
             }
-            bytes += size;
         }
         transactions
     }
@@ -197,10 +247,28 @@ impl Scene<'_> {
         };
         let is_deleted = |entry: &Entry| entry.object.as_ref().is_some_and(|object| object.is_deleted);
         let mut warnings = BTreeSet::new();
-        for place in (0..keys.len()).filter(|place| keys[*place].1.writes()) {
+        for (place, (_, fate)) in keys.iter().enumerate() {
             let Some(Key { kind, namespace: Some(namespace), name }) = self.key(place) else { continue };
             if self.now.get(&self.registry.key_of("namespaces", namespace)).is_some_and(is_deleted) {
                 return Err(Terminating::Now(namespace.to_owned()));
+            }
+            let uids = self.object(place).map(|object| &object.uid).zip(self.uid_now(place));
+            if *fate == Fate::Changed && kind == "persistentvolumeclaims" && uids.is_some_and(|(then, now)| then != now)
+            {
+                warnings.insert(format!(
+                    "the claim {} was made anew, and lacks the old volume",
+                    quoted(&format!("{namespace}/{name}"))
+                ));
+            }
+            if !fate.writes() {
+                continue;
+            }
+            let definition = kind
+                .split_once('/')
+                .filter(|(group, _)| group.contains('.'))
+                .map(|(group, plural)| format!("{plural}.{group}"));
+            if let Some(definition) = definition.filter(|definition| afterwards(DEFINITIONS, definition).is_none()) {
+                warnings.insert(format!("there is no definition of {}; `--prefix` puts it back", quoted(&definition)));
             }
             match afterwards("namespaces", namespace) {
                 Some((entry, true)) if is_deleted(entry) => return Err(Terminating::InBackup(namespace.to_owned())),
@@ -217,6 +285,13 @@ impl Scene<'_> {
                 )
             }));
             warnings.extend(object.is_running_job.then(|| format!("the job {name} had not ended, and runs again")));
+            let is_taken = |address: &&String| {
+                *fate == Fate::PutBack && self.now.contains_key(&self.registry.key_of("ipaddresses", address))
+            };
+            let address = object.address.as_ref().filter(is_taken);
+            warnings.extend(
+                address.map(|address| format!("the address {} of the service {name} is taken", quoted(address))),
+            );
             let volume = object.volume.as_ref().filter(|volume| afterwards("persistentvolumes", volume).is_none());
             warnings
                 .extend(volume.map(|volume| format!("the volume {} of the claim {name} was deleted", quoted(volume))));

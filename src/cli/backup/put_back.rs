@@ -16,13 +16,14 @@ use serde_json::json;
 use tokio::sync::watch;
 
 /// Each fate, with its name in JSON and its words in a count.
-const FATES: [(Fate, &str, &str); 6] = [
+const FATES: [(Fate, &str, &str); 7] = [
     (Fate::PutBack, "absent", "absent"),
     (Fate::Overwrite, "overwrite", "to overwrite"),
-    (Fate::Changed, "changed", "changed since, which stay without `--overwrite`"),
+    (Fate::Changed, "changed", "changed since, and not written without `--overwrite`"),
     (Fate::Same, "same", "the same"),
-    (Fate::Leased, "leased", "skipped for their lease"),
-    (Fate::Made, "controlled", "left to their controllers, which make them again"),
+    (Fate::Leased, "leased", "skipped for a lease"),
+    (Fate::Made, "controlled", "left to the controllers of Kubernetes"),
+    (Fate::Orphaned, "orphaned", "skipped for an owner that was made anew; `--overwrite` brings back both"),
 ];
 
 #[derive(Debug, Args)]

@@ -61,7 +61,9 @@ pub(super) fn described(selection: &Selection) -> String {
     let within = selection.namespace.as_ref().map(|name| format!(" in the namespace {}", quoted(name)));
     let hint =
         prefix.contains('*').then(|| "; a prefix has no wildcards, but `--namespace` selects a namespace".to_owned());
-    [begins, within, hint].into_iter().flatten().collect()
+    let escapes =
+        selection.prefix.contains(&b'\\').then(|| "; for a key as `backup diff` prints it, add `--escaped`".to_owned());
+    [begins, within, hint, escapes].into_iter().flatten().collect()
 }
 
 /// The number of Kubernetes' keys in each column, by namespace and kind. Empty if there are none.

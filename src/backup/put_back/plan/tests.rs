@@ -108,6 +108,8 @@ fn a_namespace_that_is_being_deleted_is_refused_and_losses_are_named() {
     let terminating = with(SHOP[4], |namespace| namespace.is_deleted = true);
     let (shop, now) = ([entry(SHOP[0]), entry(SHOP[4])], [terminating.clone()]);
     assert_eq!(plan(&shop, &now, true, 127), Err(Terminating::Now("shop".into())));
+    // Nothing is gone yet.
+    assert_eq!(plan(&shop, &[shop[0].clone(), now[0].clone()], false, 127), Err(Terminating::Now("shop".into())));
     assert_eq!(plan(&[entry(SHOP[0]), terminating], &[], false, 127), Err(Terminating::InBackup("shop".into())));
 
     let backup = [
@@ -124,5 +126,32 @@ fn a_namespace_that_is_being_deleted_is_refused_and_losses_are_named() {
             "the volume `one` of the claim `shop/gone` was deleted",
             "there is no namespace `shop`; `--namespace` puts it back",
         ]
+    );
+}
+
+#[test]
+fn a_claim_comes_with_its_owner_or_not_at_all() {
+    let lines = [
+        "configmaps/shop/a",
+        "namespaces/shop",
+        "persistentvolumeclaims/shop/data claim set",
+        "statefulsets/shop/db set",
+        "x.io/things/shop/b",
+    ];
+    let shop = lines.map(entry);
+    let whole = plan(&shop, &[], false, 3).unwrap();
+    assert_eq!(
+        written(&whole),
+        "namespaces/shop configmaps/a | statefulsets/db persistentvolumeclaims/data x.io/things/b"
+    );
+    assert_eq!(whole.warnings, ["there is no definition of `things.x.io`; `--prefix` puts it back"]);
+
+    let anew = [entry(lines[0]), entry(lines[1]), changed("statefulsets/shop/db other"), entry(lines[4])];
+    assert_eq!(plan(&shop, &anew, false, 127).unwrap().keys[2].1, Fate::Orphaned);
+    assert_eq!(written(&plan(&shop, &anew, true, 127).unwrap()), "statefulsets/db persistentvolumeclaims/data");
+    let with_claim = [&anew[..], &[changed("persistentvolumeclaims/shop/data another other")]].concat();
+    assert_eq!(
+        plan(&shop, &with_claim, false, 127).unwrap().warnings,
+        ["the claim `shop/data` was made anew, and lacks the old volume"]
     );
 }
