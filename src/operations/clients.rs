@@ -29,6 +29,10 @@ impl Decision<'_> {
         // A host that only waits for a deploy is no endpoint.
         let mut staying = last.scope.staying();
         staying.retain(|host| is_listed(&host) || !matches!(self.request.intent, Intent::Remove { .. }));
+        // The gate refuses to remove the last member.
+        if staying.is_empty() {
+            return Ok(());
+        }
         let is_cut_off = |client: &&Connected| {
             stale(client, &staying).len() == client.endpoints.len()
                 && stale(client, &leaving).len() < client.endpoints.len()
@@ -42,7 +46,7 @@ impl Decision<'_> {
             }
             let inventory = &self.request.inventory;
             let hint = format!(
-                "once a member that stays has joined, {}; if the client is gone, delete `{}`; `--cut-off-clients` goes on \
+                "add any new host to the inventory and deploy first; then {}; if the client is gone, delete `{}`; `--cut-off-clients` goes on \
                  nevertheless",
                 remedy(client, inventory),
                 client.file(&inventory.pki).display()

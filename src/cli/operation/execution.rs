@@ -10,6 +10,7 @@ use common::error::{self, Error, ExitStatus, Explain};
 use etcd_ha::cluster::endpoints;
 use etcd_ha::cluster::health::Verdict;
 use etcd_ha::diagnosis::advice;
+use etcd_ha::operations::Intent;
 use etcd_ha::operations::Planned;
 use etcd_ha::operations::{Edit, Finished, NotStarted, Outcome, Pass, Remark, Request, Step, User};
 use etcd_ha::report::{Detail, Event, Reporter, visible};
@@ -141,9 +142,13 @@ impl Execution<'_> {
         let inventory = &self.request.inventory;
         let removes =
             |planned: &Planned| matches!(planned.pass.step, Step::Leave(_)) || planned.pass.leaves_hosts_out();
-        let is_due = outcome.run.changes_endpoints || outcome.passes.iter().any(removes);
-        let Some(last) = outcome.passes.last().filter(|_| is_due) else { return Vec::new() };
         let clients = pki::Connected::all(&inventory.pki).unwrap_or_default();
+        // Another port or protocol changes the endpoints, too.
+        let deploys = matches!(self.request.intent, Intent::Deploy { .. })
+            && (outcome.run.changes > 0 || !outcome.run.plan.is_empty());
+        let is_stale = deploys && clients.iter().any(|client| !endpoints::stale(client, &inventory.hosts).is_empty());
+        let is_due = outcome.run.changes_endpoints || is_stale || outcome.passes.iter().any(removes);
+        let Some(last) = outcome.passes.last().filter(|_| is_due) else { return Vec::new() };
         // The inventory may have hosts that have not joined yet.
         let mut hosts = last.pass.scope.staying();
         hosts.retain(|host| {
