@@ -66,8 +66,8 @@ hasten_stop() {
   done
 }
 
-# drain: lets the gRPC requests in flight finish before the member stops. After SIGTERM, etcd sends its clients to other members, and
-# answers what they have asked. The unit closes their connections first, and an API server of Kubernetes repeats no write.
+# drain: sends gRPC clients to the other members before the unit closes their connections, since an API server of Kubernetes repeats no
+# write. After SIGTERM, etcd tells them to go, and they send again what it has not begun. What it has begun, it cancels.
 drain() {
   pid=$(systemctl show "$UNIT" -p MainPID --value) port=${ENDPOINT##*:}
   if [ "$pid" = 0 ] || ! command -v ss >/dev/null; then return; fi
