@@ -253,7 +253,7 @@ fn main() -> ExitCode {
         quiet::no_write_fails_in_a_rolling_change_or_an_upgrade,
         quiet::no_write_fails_in_a_replacement_and_silent_hosts_cost_only_a_timeout,
         quiet::no_write_fails_in_a_rotation_of_the_ca,
-        quiet::no_write_of_an_api_server_fails_when_a_follower_restarts,
+        quiet::a_follower_sends_an_api_server_away_before_it_stops,
         quiet::restarts_cause_no_malformed_answer_at_the_http_gateway,
         quiet::patroni_keeps_its_primary_through_a_takeover_and_the_move_to_tls,
         quiet::a_power_cut_loses_nothing_that_a_run_has_reported,

@@ -9,7 +9,7 @@ use crate::waiting::eventually;
 use std::process::Command;
 use std::time::Duration;
 
-pub use crate::control_plane::no_write_of_an_api_server_fails_when_a_follower_restarts;
+pub use crate::control_plane::a_follower_sends_an_api_server_away_before_it_stops;
 // It reads all processes of the machine in turn, and would miss short ones beside other labs.
 pub use crate::secrets::keys_and_passwords_are_only_in_their_own_files;
 
