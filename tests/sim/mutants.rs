@@ -12,7 +12,7 @@ use etcd_ha::cluster::{Change, Cluster};
 use etcd_ha::desired::Founding;
 use etcd_ha::desired::config::{CLUSTER_ID, value_of};
 use etcd_ha::host::HostFacts;
-use etcd_ha::operations::{Data, Evidence, Intent, Next, Pass, Request, Step, next_pass};
+use etcd_ha::operations::{CertificateAction, Data, Evidence, Intent, Next, Pass, Request, Step, next_pass};
 use etcd_ha::playbook::{Playbook, Tasks};
 use std::sync::{Arc, OnceLock};
 
@@ -149,9 +149,13 @@ fn a_rotation_that_leaves_a_member_out_is_detected() {
     );
 }
 
-/// Goes on to the next stage of a rotation without the first host.
+/// Goes through all stages of a rotation in one run, without the first host.
 fn partial(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
-    with_passes(next_pass(request, cluster, evidence), |pass| {
+    let mut request = request.clone();
+    if cluster.local.rotation == Some(pki::Stage::Clients) {
+        request.intent = Intent::Certificates { action: CertificateAction::Finish, allow_outage: false };
+    }
+    with_passes(next_pass(&request, cluster, evidence), |pass| {
         if pass.step == Step::Certificates {
             pass.limit = pass.scope.inventory.hosts.iter().skip(1).map(|host| host.name.clone()).collect();
             pass.playbook = pass.playbook.clone().without_health();
