@@ -247,7 +247,12 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         case("activate_certificates", "nothing new", Scene::deployed(), nothing()),
         case("activate_certificates", "another leaf", wanting_another_leaf(), changes(["activate certificates"])),
-        case("activate_certificates: { stopped: true }", "another CA while it runs", wanting_another_ca(), nothing()),
+        case(
+            r#"{"activate_certificates": {"stopped": true}}"#,
+            "another CA while it runs",
+            wanting_another_ca(),
+            nothing(),
+        ),
         case("activate_certificates", "another CA", wanting_another_ca(), nothing()),
         case(
             "activate_certificates",
