@@ -314,11 +314,15 @@ impl Site {
         }
     }
 
-    /// Whether no fault has begun or ended, and no member that served has crashed or been rolled back by its host.
+    /// Whether no fault has begun or ended, and no member that served has crashed, been rolled back by its host, or got a
+    /// leader that a cut link keeps from it.
     fn was_quiet_since(&self, before: &Self) -> bool {
         let is_disturbed = |place: usize| {
             let (was, is) = (&before.machines[place], &self.machines[place]);
-            is.slow || was.timer.is_some() || (before.is_healthy(place) && is.died > before.now)
+            let leader = self.cluster_of(place).and_then(|cluster| self.clusters[cluster].leader);
+            let is_lost =
+                is.died > before.now || leader.is_some_and(|leader| leader != place && !self.peers[place][leader]);
+            is.slow || was.timer.is_some() || (before.is_healthy(place) && is_lost)
         };
         self.faults_seen == before.faults_seen && !(0..MAX_HOSTS).any(is_disturbed)
     }
