@@ -2,7 +2,7 @@
 
 use super::{Fleet, TaskError};
 use crate::desired::sha256;
-use crate::host::{HostLayout, Script, with_parameters};
+use crate::host::{HostLayout, LAYOUT1_MARK, Script, with_parameters};
 use crate::inventory::Host;
 use etcd::client::Access;
 use futures::future::select_ok;
@@ -98,7 +98,10 @@ impl Fleet {
 
     async fn access_of(&self, host: &Host) -> Result<Access, TaskError> {
         let job = HostLayout::of(host).backup_folder();
-        let text = with_parameters(&[("CONFIG", &host.paths.config), ("JOB", &job)], include_str!("access.sh"));
+        let text = with_parameters(
+            &[("CONFIG", &host.paths.config), ("JOB", &job), ("LAYOUT1_MARK", &LAYOUT1_MARK)],
+            include_str!("access.sh"),
+        );
         let connection = self.connection(host).await?;
         let answer = Zeroizing::new(connection.run(Script::new("read the member's certificate", &text)).await?);
         let decode =

@@ -1,7 +1,11 @@
 # shellcheck shell=sh disable=SC2154
 # Prints the member's CA, a certificate that it accepts from a client, and its key, each as one line of base64.
 ssl=$CONFIG/active/ssl
-if [ ! -d "$ssl" ]; then ssl=$CONFIG/ssl; fi
+if [ ! -d "$ssl" ]; then
+  ssl=$CONFIG/ssl
+  # Other tools keep certificates there, too.
+  if [ "$(head -n 1 "$CONFIG/etcd.conf")" != "$LAYOUT1_MARK" ]; then echo "$CONFIG has no member of etcd-ha" >&2; exit 1; fi
+fi
 # The backup job's is a user of etcd. Unlike a server certificate, that of a peer is always valid for a client.
 own=$ssl/peer
 if [ -f "$ssl/peer-ca.pem" ]; then own=$ssl/server; fi
