@@ -1,0 +1,78 @@
+//! Fills a cluster with made-up objects of Kubernetes: `fill ADDRESS PKI_FOLDER KEYS`. For `tests/lab/bench`.
+//!
+//! Each key takes about 4 kB of the database. Nine of ten are JSON with random IDs, and the others are secrets of random bytes.
+
+use data_encoding::{BASE64, HEXLOWER};
+use etcd::client::{Access, GuardedPut, MemberAddress, MemberClient};
+use futures::{StreamExt as _, TryStreamExt as _};
+use rand::random_range;
+use std::time::Duration;
+
+const PER_TRANSACTION: usize = 100;
+const KINDS: [&str; 4] = ["pods", "replicasets", "deployments", "statefulsets"];
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let words: Vec<String> = std::env::args().skip(1).collect();
+    let [address, pki, keys] = &words[..] else { return Err("usage: fill ADDRESS PKI_FOLDER KEYS".into()) };
+    let read = |name: &str| std::fs::read_to_string(format!("{pki}/{name}.pem"));
+    let access = Access { ca: read("ca")?, certificate: read("admin")?, key: read("admin-key")?.into(), login: None };
+    let member = MemberAddress::new(address, address, 2379);
+    let client = MemberClient::direct(&member, &access, Duration::from_secs(60)).await?;
+    let write = |_| client.put_guarded((0..PER_TRANSACTION).map(object).collect());
+    let writes = futures::stream::iter(0..keys.parse::<usize>()? / PER_TRANSACTION).map(write).buffer_unordered(4);
+    Ok(writes.try_for_each(async |_| Ok(())).await?)
+}
+
+fn random(length: usize) -> Vec<u8> {
+    let mut bytes = vec![0; length];
+    rand::fill(&mut bytes[..]);
+    bytes
+}
+
+fn id(length: usize) -> String {
+    HEXLOWER.encode(&random(length))
+}
+
+fn object(number: usize) -> GuardedPut {
+    let (namespace, app) = (format!("team-{}", random_range(0..500)), format!("service-{}", random_range(0..5000)));
+    let name = format!("{app}-{}-{}", id(5), id(3));
+    let (kind, body) = match number % 10 {
+        0 => ("secrets", format!(r#""data":{{"tls.key":"{}"}}"#, BASE64.encode(&random(1500)))),
+        _ => (KINDS[number % KINDS.len()], workload(&app)),
+    };
+    let (uid, owner, created) = (id(16), id(16), time());
+    let value = format!(
+        r#"{{"kind":"{kind}","apiVersion":"v1","metadata":{{"name":"{name}","namespace":"{namespace}","uid":"{uid}","creationTimestamp":"{created}","labels":{{"app.kubernetes.io/name":"{app}"}},"ownerReferences":[{{"apiVersion":"apps/v1","name":"{app}","uid":"{owner}","controller":true}}]}},{body}}}"#
+    );
+    GuardedPut { key: format!("/registry/{kind}/{namespace}/{name}").into(), value: value.into(), expected: 0 }
+}
+
+fn time() -> String {
+    let [month, day, hour, minute, second] = [1..13, 1..29, 0..24, 0..60, 0..60].map(random_range::<u8, _>);
+    format!("2026-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
+}
+
+fn workload(app: &str) -> String {
+    let container = |name: &str| {
+        let (image, port, memory, volume) = (id(32), random_range(1024..9999), random_range(64..4096), id(3));
+        format!(
+            r#"{{"name":"{name}","image":"images.example/{name}@sha256:{image}","ports":[{{"containerPort":{port},"protocol":"TCP"}}],"resources":{{"limits":{{"memory":"{memory}Mi"}},"requests":{{"cpu":"100m"}}}},"volumeMounts":[{{"name":"kube-api-access-{volume}","readOnly":true,"mountPath":"/var/run/secrets/kubernetes.io/serviceaccount"}}],"readinessProbe":{{"httpGet":{{"path":"/healthz","port":{port}}},"periodSeconds":10,"failureThreshold":3}},"terminationMessagePath":"/dev/termination-log","imagePullPolicy":"IfNotPresent"}}"#
+        )
+    };
+    let state = |name: &str| {
+        let (started, id) = (time(), id(32));
+        format!(
+            r#"{{"name":"{name}","state":{{"running":{{"startedAt":"{started}"}}}},"ready":true,"restartCount":0,"containerID":"containerd://{id}"}}"#
+        )
+    };
+    let condition = |kind: &str| {
+        format!(r#"{{"type":"{kind}","status":"True","lastProbeTime":null,"lastTransitionTime":"{}"}}"#, time())
+    };
+    let (containers, states) = ([app, "proxy"].map(container).join(","), [app, "proxy"].map(state).join(","));
+    let conditions = ["Initialized", "Ready", "ContainersReady", "PodScheduled"].map(condition).join(",");
+    let (node, address) = (random_range(0..250), random_range(0..250));
+    format!(
+        r#""spec":{{"containers":[{containers}],"restartPolicy":"Always","dnsPolicy":"ClusterFirst","serviceAccountName":"{app}","nodeName":"worker-{node}","schedulerName":"default-scheduler"}},"status":{{"phase":"Running","conditions":[{conditions}],"podIP":"10.244.{node}.{address}","containerStatuses":[{states}]}}"#
+    )
+}
