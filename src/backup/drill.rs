@@ -38,7 +38,7 @@ impl Backups<'_> {
         super::check_version(&opened.name, opened.keys.version.as_ref(), &self.fleet.inventory.version)?;
         let (archive, revision) = (self.fleet.controller.archive(arch).await?, opened.contents.newest);
         self.step(format!("restoring it into a private etcd {}", archive.version));
-        let expected = (opened.read(|keys| keys.hash(keys.compacted)).await?, opened.keys.count());
+        let expected = (self.hash(opened, opened.keys.compacted).await?, opened.keys.count());
         // This creates the folder for temporary files.
         self.temporary()?;
         // A CA of its own keeps all others out. Nothing writes its folder.

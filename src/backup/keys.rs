@@ -1,13 +1,17 @@
 //! Reads keys out of snapshots.
 
-use super::session::Opened;
-use crate::fleet::TaskError;
-use crate::kubernetes::Registry;
-use sha2::{Digest as _, Sha256};
+use super::session::{Backups, Opened, unreadable};
+use crate::fleet::{TaskError, blocking};
+use crate::kubernetes::{Group, Registry};
+use etcd::snapshot::{KeyValue, Location, SnapshotError, Sorted};
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
+/// About so many bytes of keys and values are read at once.
+const BATCH: usize = 1 << 20;
+
 /// What happened to a key between two snapshots.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Difference {
     Deleted,
     Changed,
@@ -31,43 +35,137 @@ impl Selection {
     }
 }
 
-impl Opened {
-    /// The keys that `select` accepts, each with what it makes of the value.
+/// Keys of a snapshot with their values, which are read as they are needed.
+pub struct KeyStream {
+    /// The name of the snapshot.
+    name: String,
+    rest: Box<dyn Iterator<Item = Result<KeyValue, SnapshotError>> + Send>,
+}
+
+impl KeyStream {
+    /// The next few keys. Empty at the end.
     ///
     /// # Errors
     /// The file cannot be read any more.
-    pub async fn select<T: Send + 'static>(
-        &self,
-        select: impl Fn(&[u8], &[u8]) -> Option<T> + Send + 'static,
-    ) -> Result<BTreeMap<Vec<u8>, T>, TaskError> {
-        self.read(move |keys| {
-            let mut found = BTreeMap::new();
-            keys.values(|key, value| found.extend(select(key, value).map(|value| (key.to_vec(), value))))?;
-            Ok(found)
-        })
-        .await
+    pub async fn next_batch(&mut self) -> Result<Vec<KeyValue>, TaskError> {
+        let mut rest = std::mem::replace(&mut self.rest, Box::new(std::iter::empty()));
+        let read = move || {
+            let (mut batch, mut size) = (Vec::new(), 0);
+            while size < BATCH
+                && let Some(one) = rest.next().transpose()?
+            {
+                size += size_of::<KeyValue>() + one.key.len() + one.value.len();
+                batch.push(one);
+            }
+            Ok((batch, rest))
+        };
+        let (batch, rest) = blocking(read).await?.map_err(|error| unreadable(&self.name, &error))?;
+        self.rest = rest;
+        Ok(batch)
     }
 }
 
-/// The selected keys whose values differ. `None` if neither snapshot has any selected key.
-///
-/// # Errors
-/// A file cannot be read any more.
-pub async fn differences(
-    old: &Opened,
-    new: &Opened,
-    selection: Selection,
-) -> Result<Option<BTreeMap<Vec<u8>, Difference>>, TaskError> {
-    let digest = move |key: &[u8], value: &[u8]| selection.has(key).then(|| Sha256::digest(value));
-    let (old, mut new) = tokio::try_join!(old.select(digest.clone()), new.select(digest))?;
-    if old.is_empty() && new.is_empty() {
-        return Ok(None);
+/// The keys that differ between two snapshots, by namespace and kind, and then sorted.
+#[derive(Default)]
+pub struct Differences {
+    /// The location of an added key is in the later snapshot, and that of any other in the earlier one.
+    keys: BTreeMap<(Difference, Option<Group>), Vec<Location>>,
+    /// Whether either snapshot has a selected key.
+    pub has_selected: bool,
+}
+
+impl Differences {
+    /// The number of keys with each difference in each group. Keys that are not Kubernetes' have no group.
+    pub fn counts(&self) -> impl Iterator<Item = (Difference, Option<&Group>, usize)> {
+        self.keys.iter().map(|((difference, group), keys)| (*difference, group.as_ref(), keys.len()))
     }
-    let compare = |(key, before)| match new.remove(&key) {
-        None => Some((key, Difference::Deleted)),
-        Some(now) => (now != before).then_some((key, Difference::Changed)),
+
+    /// The keys with one difference. `old` and `new` are the snapshots that were compared.
+    #[must_use]
+    pub fn keys(&self, difference: Difference, old: &Opened, new: &Opened) -> KeyStream {
+        let opened = if difference == Difference::Added { new } else { old };
+        let groups = self.keys.iter().filter(|((other, _), _)| *other == difference);
+        let locations: Vec<Location> = groups.flat_map(|(_, keys)| keys.iter().copied()).collect();
+        let mut file = opened.keys.file().clone();
+        let rest = locations.into_iter().map(move |location| location.read(&mut file));
+        KeyStream { name: opened.name.clone(), rest: Box::new(rest) }
+    }
+}
+
+type Found = Option<(KeyValue, Location)>;
+
+/// Compares two series of sorted keys. Each function returns the next key of its series.
+fn compare<E>(
+    mut next_old: impl FnMut() -> Result<Found, E>,
+    mut next_new: impl FnMut() -> Result<Found, E>,
+    registry: &Registry,
+) -> Result<Differences, E> {
+    let (mut old, mut new) = (next_old()?, next_new()?);
+    let mut differences = Differences { has_selected: old.is_some() || new.is_some(), ..Differences::default() };
+    let mut note = |difference: Difference, (one, location): &(KeyValue, Location)| {
+        differences.keys.entry((difference, registry.group(&one.key))).or_default().push(*location);
     };
-    let mut differences: BTreeMap<_, _> = old.into_iter().filter_map(compare).collect();
-    differences.extend(new.into_keys().map(|key| (key, Difference::Added)));
-    Ok(Some(differences))
+    loop {
+        let order = old.as_ref().zip(new.as_ref()).map(|((old, _), (new, _))| old.key.cmp(&new.key));
+        match (&old, &new, order) {
+            (Some(before), Some((now, _)), Some(Ordering::Equal)) => {
+                if before.0.value != now.value {
+                    note(Difference::Changed, before);
+                }
+                (old, new) = (next_old()?, next_new()?);
+            }
+            (Some(before), _, None | Some(Ordering::Less)) => {
+                note(Difference::Deleted, before);
+                old = next_old()?;
+            }
+            (_, Some(now), _) => {
+                note(Difference::Added, now);
+                new = next_new()?;
+            }
+            _ => return Ok(differences),
+        }
+    }
+}
+
+impl Backups<'_> {
+    /// The keys of a snapshot that `select` accepts, sorted.
+    ///
+    /// # Errors
+    /// The file cannot be read any more.
+    pub async fn select(
+        &self,
+        opened: &Opened,
+        select: impl Fn(&[u8]) -> bool + Send + 'static,
+    ) -> Result<KeyStream, TaskError> {
+        let rest = self.sort(opened, select).await?.map(|found| Ok(found?.0));
+        Ok(KeyStream { name: opened.name.clone(), rest: Box::new(rest) })
+    }
+
+    /// The selected keys whose values differ.
+    ///
+    /// # Errors
+    /// A file cannot be read any more.
+    pub async fn differences(
+        &self,
+        old: &Opened,
+        new: &Opened,
+        selection: &Selection,
+    ) -> Result<Differences, TaskError> {
+        let series = async |opened: &Opened| {
+            let (name, selection) = (opened.name.clone(), selection.clone());
+            let mut sorted = self.sort(opened, move |key| selection.has(key)).await?;
+            Ok::<_, TaskError>(move || sorted.next().transpose().map_err(|error| unreadable(&name, &error)))
+        };
+        let (next_old, next_new, registry) = (series(old).await?, series(new).await?, selection.registry.clone());
+        let compared = blocking(move || compare(next_old, next_new, &registry));
+        self.reading("comparing the keys", &[old.keys.file(), new.keys.file()], compared).await?
+    }
+
+    async fn sort(
+        &self,
+        opened: &Opened,
+        select: impl Fn(&[u8]) -> bool + Send + 'static,
+    ) -> Result<Sorted, TaskError> {
+        self.read("sorting the keys", opened, move |keys| keys.sorted(select)).await
+    }
 }

@@ -5,6 +5,7 @@ mod choose;
 mod drill;
 mod keys;
 mod latest;
+mod progress;
 mod proof;
 mod prune;
 mod put_back;
@@ -23,7 +24,7 @@ mod verify;
 use etcd::snapshot::manifest;
 
 pub use catalog::{LATEST, Listing, Stored};
-pub use keys::{Difference, Selection, differences};
+pub use keys::{Difference, Differences, KeyStream, Selection};
 pub use manifest::{Manifest, Proof};
 pub use put_back::{Fate, Plan, PutBack};
 pub(crate) use restore::check_version;

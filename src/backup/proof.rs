@@ -53,7 +53,7 @@ impl Backups<'_> {
         before: &Revisions,
     ) -> Result<Proof, TaskError> {
         let (revision, compacted) = (opened.contents.newest, opened.keys.compacted);
-        let hash = opened.read(move |keys| keys.hash(compacted)).await?;
+        let hash = self.hash(opened, compacted).await?;
         let (mut confirmed_by, mut differing) = (Vec::new(), Vec::new());
         for host in self.witnesses(source, cluster_id).await {
             match self.agrees(host, opened, hash, before.get(&host.name).copied()).await {
@@ -120,11 +120,7 @@ impl Backups<'_> {
         }
         let Some(theirs) = member.comparable_hash(revision, compacted).await.map_err(failed)? else { return Ok(None) };
         // The member may have compacted since then.
-        let ours = if theirs.compacted == compacted {
-            hash
-        } else {
-            opened.read(move |keys| keys.hash(theirs.compacted)).await?
-        };
+        let ours = if theirs.compacted == compacted { hash } else { self.hash(opened, theirs.compacted).await? };
         // Without keys, etcd's hash also covers what a running compaction has not deleted yet.
         Ok(Some(
             ours == theirs.hash

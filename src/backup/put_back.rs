@@ -50,6 +50,7 @@ fn limits(inventory: &Inventory) -> Limits {
 
 /// The keys of a snapshot that `wants` accepts, without their values.
 async fn entries(
+    backups: &Backups<'_>,
     snapshot: &Opened,
     registry: &Registry,
     wants: impl Fn(&[u8]) -> bool + Send + 'static,
@@ -60,8 +61,8 @@ async fn entries(
         let digest = Sha256::digest(&value).into();
         (key, Entry { digest, size: value.len(), has_lease: lease != 0, revision: mod_revision, object })
     };
-    snapshot
-        .read(move |keys| {
+    backups
+        .read("reading the keys", snapshot, move |keys| {
             let mut found = Vec::new();
             keys.key_values(|one| {
                 found.extend(wants(&one.key).then(|| entry(one)));
@@ -106,7 +107,7 @@ impl Backups<'_> {
         }
         self.check_data(&opened).await?;
         let (registry, selected) = (&selection.registry, selection.clone());
-        let mut backup = entries(&opened, registry, move |key| selected.has(key)).await?;
+        let mut backup = entries(self, &opened, registry, move |key| selected.has(key)).await?;
         if backup.is_empty() {
             return Ok(None);
         }
@@ -116,7 +117,7 @@ impl Backups<'_> {
             let kind = selected.registry.read(key).map(|key| key.kind);
             selected.has(key) || kind.is_some_and(|kind| REFERRED.contains(&kind))
         };
-        let now: HashMap<_, _> = entries(&live, registry, matters).await?.into_iter().collect();
+        let now: HashMap<_, _> = entries(self, &live, registry, matters).await?.into_iter().collect();
         let scene = Scene { backup: &backup, now: &now, registry, overwrite, limits: limits(&self.fleet.inventory) };
         let plan = scene.plan().map_err(refusal)?;
         let written = backup.iter().zip(&plan.keys).filter(|(_, (_, fate))| fate.writes());
@@ -196,7 +197,7 @@ impl Backups<'_> {
         let copy = Arc::clone(&file);
         let write =
             move |one: KeyValue| by_key.get(&one.key).map_or(Ok(()), |offset| copy.write_all_at(&one.value, *offset));
-        let copied = put_back.backup.read(move |keys| {
+        let copied = self.read("reading the values", &put_back.backup, move |keys| {
             let mut written = Ok(());
             keys.key_values(|one| {
                 written = std::mem::replace(&mut written, Ok(())).and_then(|()| write(one));

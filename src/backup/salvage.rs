@@ -182,6 +182,6 @@ impl Backups<'_> {
         download(&connection, &script(files, "send"), size, file.path()).await?;
         let path = file.path().to_owned();
         on_thread(move || Ok(add_checksum(&path)?)).await?;
-        Opened::of(format!("data of {}", host.name), file.path().to_owned(), Some(file)).await
+        self.open_snapshot(format!("data of {}", host.name), file.path().to_owned(), Some(file)).await
     }
 }

@@ -3,16 +3,24 @@
 use super::manifest::Manifest;
 use crate::fleet::{Fleet, TaskError, blocking};
 use common::error::{ExitStatus, Explain, line};
-use etcd::snapshot::{Contents, Keyspace, NewSnapshot, SnapshotError, SnapshotStore, read};
+use etcd::snapshot::{Contents, Keyspace, NewSnapshot, Reader, SnapshotError, SnapshotStore, read};
 use std::fmt::Display;
-use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+
+const HASHING: &str = "hashing the keys";
 
 /// A message for the user.
 pub enum Notice {
     Step(String),
     Warning(String),
+    /// How many bytes of a long step are done.
+    Progress {
+        what: String,
+        done: u64,
+        total: u64,
+    },
+    ProgressEnded,
 }
 
 /// The backups of a cluster.
@@ -77,46 +85,65 @@ pub struct Opened {
     _temporary: Option<NewSnapshot>,
 }
 
-impl Opened {
+impl Backups<'_> {
     /// Verifies a snapshot file.
-    pub(super) async fn of(name: String, path: PathBuf, temporary: Option<NewSnapshot>) -> Result<Self, TaskError> {
-        let file = path.clone();
-        let contents = blocking(move || read(&mut File::open(file)?)).await?;
+    pub(super) async fn open_snapshot(
+        &self,
+        name: String,
+        path: PathBuf,
+        temporary: Option<NewSnapshot>,
+    ) -> Result<Opened, TaskError> {
+        let file = Reader::open(&path).map_err(|error| unreadable(&name, &error.into()))?;
+        let (mut source, size) = (file.clone(), file.size().unwrap_or_default());
+        // It is read once for its checksum, and once for its pages.
+        let bytes = || (file.bytes_read() / 2, size);
+        let contents = self.with_progress("checking the snapshot", bytes, blocking(move || read(&mut source))).await?;
         let contents = contents.map_err(|error| unreadable(&name, &error))?;
-        Self::with_contents(name, path, contents, temporary).await
+        self.index(name, path, contents, temporary).await
     }
 
     /// The same for a file that was just verified.
-    pub(super) async fn with_contents(
+    pub(super) async fn index(
+        &self,
         name: String,
         path: PathBuf,
         contents: Contents,
         temporary: Option<NewSnapshot>,
-    ) -> Result<Self, TaskError> {
-        let file = path.clone();
-        let keys = blocking(move || Keyspace::open(&file)).await?.map_err(|error| unreadable(&name, &error))?;
-        Ok(Self { name, path, contents, manifest: None, keys: Arc::new(keys), _temporary: temporary })
+    ) -> Result<Opened, TaskError> {
+        let file = Reader::open(&path).map_err(|error| unreadable(&name, &error.into()))?;
+        let source = file.clone();
+        let keys = self.reading("indexing the keys", &[&file], blocking(move || Keyspace::of(source))).await?;
+        let keys = Arc::new(keys.map_err(|error| unreadable(&name, &error))?);
+        Ok(Opened { name, path, contents, manifest: None, keys, _temporary: temporary })
     }
 
-    /// The hash of a member that is restored from it, with a bump to this revision or without one.
-    pub(crate) async fn restored_hash(&self, bumped: Option<i64>) -> Result<u32, TaskError> {
-        self.read(move |keys| {
-            bumped.map_or_else(|| keys.hash(keys.compacted), |revision| keys.hash_after_bump(revision))
-        })
-        .await
+    /// The hash of a member that is compacted up to this revision.
+    pub(super) async fn hash(&self, opened: &Opened, compacted: i64) -> Result<u32, TaskError> {
+        self.read(HASHING, opened, move |keys| keys.hash(compacted)).await
     }
 
-    /// Reads the keys on a thread that may block.
+    /// The hash of a member that is restored from a snapshot, with a bump to this revision or without one.
+    pub(crate) async fn restored_hash(&self, opened: &Opened, bumped: Option<i64>) -> Result<u32, TaskError> {
+        match bumped {
+            Some(revision) => self.read(HASHING, opened, move |keys| keys.hash_after_bump(revision)).await,
+            None => self.hash(opened, opened.keys.compacted).await,
+        }
+    }
+
+    /// Reads the keys on a thread that may block. `what` is the text of its progress bar.
     pub(crate) async fn read<T: Send + 'static>(
         &self,
+        what: &str,
+        opened: &Opened,
         work: impl FnOnce(&Keyspace) -> Result<T, SnapshotError> + Send + 'static,
     ) -> Result<T, TaskError> {
-        let keys = self.keys.clone();
-        blocking(move || work(&keys)).await?.map_err(|error| unreadable(&self.name, &error))
+        let keys = opened.keys.clone();
+        let read = self.reading(what, &[opened.keys.file()], blocking(move || work(&keys))).await?;
+        read.map_err(|error| unreadable(&opened.name, &error))
     }
 }
 
-fn unreadable(name: &str, error: &SnapshotError) -> TaskError {
+pub(super) fn unreadable(name: &str, error: &SnapshotError) -> TaskError {
     match error {
         SnapshotError::Read(source) => TaskError::Local { path: name.to_owned(), source: source.kind().into() },
         error => TaskError::BadBackup { name: name.to_owned(), reason: line(error) },

@@ -58,8 +58,7 @@ impl Backups<'_> {
     pub(crate) async fn snapshot_of(&self, host: &Host) -> Result<Opened, TaskError> {
         self.step(format!("taking a snapshot of {}", host.name));
         let Taken { draft, contents, .. } = self.fleet.take_snapshot(host, &self.scratch()).await?;
-        Opened::with_contents(format!("snapshot of {}", host.name), draft.path().to_owned(), contents, Some(draft))
-            .await
+        self.index(format!("snapshot of {}", host.name), draft.path().to_owned(), contents, Some(draft)).await
     }
 
     /// The cluster's current data, from the member `from` or a follower, as other members confirm it.

@@ -18,13 +18,13 @@ impl Backups<'_> {
         temporary: Option<NewSnapshot>,
     ) -> Result<Opened, TaskError> {
         if !needs_unpacking(&path).map_err(|source| TaskError::Local { path: name.clone(), source })? {
-            return Opened::of(name, path, temporary).await;
+            return self.open_snapshot(name, path, temporary).await;
         }
         let snapshot = self.temporary()?;
         let to = snapshot.path().to_owned();
         let unpacked = blocking(move || unpack(&path, &to, LIMIT)).await?.map_err(|error| refusal(&name, &error))?;
         drop(temporary);
-        let opened = Opened::of(name, snapshot.path().to_owned(), Some(snapshot)).await?;
+        let opened = self.open_snapshot(name, snapshot.path().to_owned(), Some(snapshot)).await?;
         if !unpacked.had_checksum {
             self.warn(format!(
                 "`{}` has a copy of a database, without a checksum. Its pages are intact up to revision {}, but a changed byte in \

@@ -123,7 +123,7 @@ impl Backups<'_> {
             (path, temporary) = (plain.path().to_owned(), Some(plain));
         }
         let mut opened = match stored.manifest {
-            Some(_) => Opened::of(stored.to_string(), path, temporary).await?,
+            Some(_) => self.open_snapshot(stored.to_string(), path, temporary).await?,
             None => self.open_any(stored.to_string(), path, temporary).await?,
         };
         if let Some(manifest) = &mut stored.manifest {

@@ -31,7 +31,12 @@ pub(super) fn place(text: &str) -> Result<Place, String> {
 
 /// Shows what is being done with a backup.
 pub(super) fn tell(context: &Context, notice: Notice) {
+    if !matches!(notice, Notice::Progress { .. }) {
+        context.bar.clear();
+    }
     match notice {
+        Notice::Progress { what, done, total } if context.draws() => context.bar.show(&what, done, total),
+        Notice::Progress { .. } | Notice::ProgressEnded => {}
         Notice::Step(_) if context.global.quiet => {}
         Notice::Step(text) => context.output.err(&format!("{}\n", visible(&text))),
         Notice::Warning(text) => context.output.warn(&visible(&text)),

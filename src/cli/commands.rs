@@ -113,6 +113,7 @@ fn run(args: impl Iterator<Item = OsString>, output: Output) -> ExitStatus {
         around,
         parser,
         old_name: line.old_name.is_some(),
+        bar: etcd_ha::report::Bar::default(),
         secrets: std::sync::Mutex::default(),
     };
     cli.command.run(context).unwrap_or_else(|error| {

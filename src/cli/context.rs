@@ -3,7 +3,7 @@
 use crate::cli::flags::common::{Global, OutputFormat};
 use common::error::ExitStatus;
 use etcd_ha::report::{
-    Activity, Detail, Event, JsonLines, Output, ReportError, Reporter, RunLog, Sink, Story, Style, Surroundings,
+    Activity, Bar, Detail, Event, JsonLines, Output, ReportError, Reporter, RunLog, Sink, Story, Style, Surroundings,
     run_log_path, state_folder,
 };
 use std::collections::BTreeMap;
@@ -18,6 +18,7 @@ pub(super) struct Context {
     pub global: Global,
     pub output: Output,
     pub around: Surroundings,
+    pub bar: Bar,
     /// Builds the parser of the whole command line, which `help` and `man` describe.
     pub parser: fn() -> clap::Command,
     /// Whether the user typed the old name of the subcommand. Its output then has the format that it had under that name.
@@ -35,6 +36,11 @@ impl Context {
     /// Whether the user asked for JSON lines.
     pub fn is_json(&self) -> bool {
         self.global.output == OutputFormat::Json
+    }
+
+    /// Whether a progress bar may be drawn.
+    pub fn draws(&self) -> bool {
+        self.around.can_draw() && !self.global.plain && !self.global.quiet && !self.is_json()
     }
 
     /// The colours for stdout.

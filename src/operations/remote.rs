@@ -275,7 +275,9 @@ impl Site for Remote<'_> {
                 self.unless_stopped(self.backups(fleet)?.check_data(opened()?)).await?;
                 evidence.proven = true;
             }
-            Need::Hash(bumped) => _ = evidence.hashes.insert(bumped, opened()?.restored_hash(bumped).await?),
+            Need::Hash(bumped) => {
+                evidence.hashes.insert(bumped, self.backups(fleet)?.restored_hash(opened()?, bumped).await?);
+            }
             Need::V2Keys => {
                 let keys = join_all(fleet.inventory.hosts.iter().map(|host| fleet.v2_keys(host))).await;
                 evidence.v2_keys = Some(keys.into_iter().collect::<Result<Vec<_>, _>>()?.into_iter().flatten().next());

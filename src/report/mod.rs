@@ -2,6 +2,7 @@
 //! of its own: a terminal or a log on stderr, JSON lines on stdout, and the run log in the user's state folder.
 
 mod activity;
+mod bar;
 pub mod chart;
 mod diff;
 mod encoder;
@@ -23,6 +24,7 @@ mod throttle;
 mod yaml;
 
 pub use activity::Activity;
+pub use bar::Bar;
 pub use diff::diff;
 pub use error::ReportError;
 pub use event::{Event, Outcome, TripPart, Waits};

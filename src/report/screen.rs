@@ -76,7 +76,8 @@ impl Surroundings {
     }
 
     /// Whether stderr can show a progress line.
-    fn can_draw(&self) -> bool {
+    #[must_use]
+    pub fn can_draw(&self) -> bool {
         let wide = self.columns.is_some_and(|columns| columns >= NARROWEST);
         self.stderr_tty && wide && !self.no_color && !self.dumb
     }

@@ -6,10 +6,10 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use time::OffsetDateTime;
 
 /// The number of redraws per second.
-const REFRESH: u8 = 10;
+pub(super) const REFRESH: u8 = 10;
 
 const WAITING: &str = "{spinner:.cyan} {wide_msg}";
-const TRANSFERRING: &str =
+pub(super) const TRANSFERRING: &str =
     "{spinner:.cyan} {wide_msg} {bar:20.cyan/dim} {binary_bytes}/{binary_total_bytes} {binary_bytes_per_sec} {eta}";
 
 /// Draws a run on a terminal.

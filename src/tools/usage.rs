@@ -22,18 +22,19 @@ impl Hosts {
         stop: watch::Receiver<bool>,
     ) -> Result<Space, Error> {
         self.with_backups(tell, stop, async |backups| match backup {
-            Some(name) => Ok(self.space_in(&backups.open_to_read(name).await?).await?),
+            Some(name) => Ok(self.space_in(backups, &backups.open_to_read(name).await?).await?),
             None => Ok(self.space_of_member(backups).await?),
         })
         .await
     }
 
     /// Measures a snapshot, against the inventory's lowest quota.
-    async fn space_in(&self, opened: &Opened) -> Result<Space, TaskError> {
+    async fn space_in(&self, backups: &Backups<'_>, opened: &Opened) -> Result<Space, TaskError> {
         let settings = || self.inventory().hosts.iter().map(|host| &host.settings);
         let auto_compaction = settings().next().is_some() && settings().all(has_auto_compaction);
         let registry = Registry::default();
-        let (usage, objects) = opened.read(move |keys| keys.usage_by(|key| registry.group(key))).await?;
+        let (usage, objects) =
+            backups.read("adding up the keys", opened, move |keys| keys.usage_by(|key| registry.group(key))).await?;
         Ok(Space {
             source: opened.name.clone(),
             revision: opened.contents.newest,
@@ -52,7 +53,7 @@ impl Hosts {
         let (name, report) = source(&members)?;
         let host = self.inventory().hosts.iter().find(|host| host.name == name);
         let host = host.ok_or_else(|| TaskError::Unobserved { host: name.to_owned() })?;
-        let space = self.space_in(&backups.snapshot_of(host).await?).await?;
+        let space = self.space_in(backups, &backups.snapshot_of(host).await?).await?;
         // The inventory may have a quota that is not deployed yet.
         let facts = self.fleet.facts(host).await.ok();
         let quota = known_quota(report, facts.as_deref()).unwrap_or(space.quota);

@@ -5,12 +5,13 @@ use super::selection::{Keys, Spelling, by_group, described};
 use crate::cli::backups::{Identity, with_backups};
 use crate::cli::context::Context;
 use crate::cli::query::Query;
-use crate::cli::terminal::passthrough::Passthrough;
+use crate::cli::terminal::passthrough::{Passthrough, write};
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use common::words::quoted;
 use data_encoding::BASE64;
-use etcd_ha::backup::{Difference, differences};
+use etcd::snapshot::KeyValue;
+use etcd_ha::backup::Difference;
 use etcd_ha::report::json;
 use serde_json::json;
 use ssh::Said;
@@ -58,34 +59,36 @@ impl Get {
         } else {
             ""
         };
-        let select = move |key: &[u8], value: &[u8]| {
-            (key == start || (!exact && key.starts_with(&start))).then(|| value.to_vec())
-        };
+        let select = move |key: &[u8]| key == start || (!exact && key.starts_with(&start));
         with_backups(self.query, context, inventory, async |backups| {
-            let found = backups.open_to_read(&self.file).await?.select(select).await?;
-            if found.is_empty() {
+            let opened = backups.open_to_read(&self.file).await?;
+            let mut found = backups.select(&opened, select).await?;
+            let mut batch = found.next_batch().await?;
+            if batch.is_empty() {
                 let which = if exact { "" } else { "that begins with " };
                 context.output.err(&format!("the backup has no key {which}{}{hint}\n", quoted(&name)));
                 return Ok(ExitStatus::Failed);
             }
-            if exact && !context.is_json() && found.values().all(Vec::is_empty) {
+            if exact && !context.is_json() && batch.iter().all(|one| one.value.is_empty()) {
                 context.output.warn(
                     "the value is empty, which etcdctl does not read from a pipe; use `etcd-ha etcdctl put KEY ''`",
                 );
             }
+            let print = |KeyValue { key, value, .. }: KeyValue| match (exact, context.around.stdout_tty) {
+                _ if context.is_json() => {
+                    json(&json!({ "v": 1, "key": BASE64.encode(&key), "value": BASE64.encode(&value) })).into()
+                }
+                (true, false) => value,
+                (true, true) => [&value[..], b"\n"].concat(),
+                (false, _) => [escape(&key).as_bytes(), b"\n", &value, b"\n"].concat(),
+            };
             let mut output = Passthrough::new(context);
-            for (key, value) in found {
-                let bytes = match (exact, context.around.stdout_tty) {
-                    _ if context.is_json() => {
-                        json(&json!({ "v": 1, "key": BASE64.encode(&key), "value": BASE64.encode(&value) })).into()
-                    }
-                    (true, false) => value,
-                    (true, true) => [&value[..], b"\n"].concat(),
-                    (false, _) => [escape(&key).as_bytes(), b"\n", &value, b"\n"].concat(),
-                };
-                if !output.write(Said::Out(bytes.into())).await? {
+            while !batch.is_empty() {
+                let printed: Vec<Vec<u8>> = batch.into_iter().map(print).collect();
+                if !output.write(Said::Out(printed.concat().into())).await? {
                     break;
                 }
+                batch = found.next_batch().await?;
             }
             Ok(ExitStatus::Done)
         })
@@ -100,41 +103,48 @@ impl Diff {
         let inventory =
             self.identity.applied_to(self.query.target.load_for([Some(&*self.file), self.later.as_deref()])?);
         let selection = self.keys.selection()?;
+        let registry = &selection.registry;
+        let line = |word: &str, key: &[u8]| match context.is_json() {
+            true => {
+                let mut line = json!({ "v": 1, "change": word, "key": BASE64.encode(key) });
+                if let Some(object) = registry.read(key) {
+                    (line["namespace"], line["kind"]) = (object.namespace.into(), object.kind.into());
+                }
+                json(&line)
+            }
+            false => format!("{word:7}  {}\n", escape(key)),
+        };
         let found = with_backups(self.query, context, inventory, async |backups| {
             let old = backups.open_to_read(&self.file).await?;
             let new = match &self.later {
                 Some(file) => backups.open_to_read(file).await?,
                 None => backups.take(None).await?,
             };
-            Ok(differences(&old, &new, selection.clone()).await?)
-        })?;
-        if found.is_none() && (!selection.prefix.is_empty() || selection.namespace.is_some()) {
-            context.output.warn(&format!("neither side has a key{}", described(&selection)));
-        }
-        let (mut found, registry) = (Vec::from_iter(found.unwrap_or_default()), &selection.registry);
-        found.sort_by_cached_key(|(key, _)| registry.group(key));
-        let mut counts = Vec::new();
-        for (kind, word) in KINDS {
-            let line = |(key, _): &(Vec<u8>, _)| match context.is_json() {
-                true => {
-                    let mut line = json!({ "v": 1, "change": word, "key": BASE64.encode(key) });
-                    if let Some(object) = registry.read(key) {
-                        (line["namespace"], line["kind"]) = (object.namespace.into(), object.kind.into());
+            let found = backups.differences(&old, &new, &selection).await?;
+            if !found.has_selected && (!selection.prefix.is_empty() || selection.namespace.is_some()) {
+                context.output.warn(&format!("neither side has a key{}", described(&selection)));
+            }
+            for (kind, word) in KINDS {
+                let mut keys = found.keys(kind, &old, &new);
+                loop {
+                    let lines: String = keys.next_batch().await?.iter().map(|one| line(word, &one.key)).collect();
+                    if lines.is_empty() || !write(&context.output, Said::Out(lines.into())).await? {
+                        break;
                     }
-                    json(&line)
                 }
-                false => format!("{word:7}  {}\n", escape(key)),
-            };
-            let lines: Vec<String> = found.iter().filter(|(_, other)| *other == kind).map(line).collect();
-            context.output.out(&lines.concat())?;
-            counts.push(format!("{} {word}", lines.len()));
-        }
+            }
+            Ok(found)
+        })?;
         if !context.is_json() {
-            let column = |difference: &Difference| KINDS.iter().position(|(kind, _)| kind == difference);
-            let keys = found.iter().filter_map(|(key, difference)| Some((key.as_slice(), column(difference)?)));
-            context.output.err(&by_group(registry, &KINDS.map(|(_, word)| word), keys));
+            let column = |difference: Difference| KINDS.iter().position(|(kind, _)| *kind == difference);
+            let counts = found.counts().filter_map(|(kind, group, count)| Some((group?.clone(), column(kind)?, count)));
+            context.output.err(&by_group(&KINDS.map(|(_, word)| word), counts));
         }
-        context.output.err(&format!("since the backup: {}\n", counts.join(", ")));
+        let total = |(kind, word): (Difference, &str)| {
+            let keys: usize = found.counts().filter(|(other, ..)| *other == kind).map(|(.., count)| count).sum();
+            format!("{keys} {word}")
+        };
+        context.output.err(&format!("since the backup: {}\n", KINDS.map(total).join(", ")));
         Ok(ExitStatus::Done)
     }
 }

@@ -106,12 +106,12 @@ fn show(context: &Context, plan: &Plan, selection: &Selection) -> Result<(), Err
             context.output.out(&json(&line))?;
         }
     } else {
-        let keys = plan.keys.iter().map(|(key, fate)| (key.as_slice(), column(*fate)));
+        let keys = plan.keys.iter().filter_map(|(key, fate)| Some((selection.registry.group(key)?, column(*fate), 1)));
         let counts = FATES.iter().filter_map(|(fate, _, words)| {
             let keys = plan.keys.iter().filter(|(_, own)| own == fate).count();
             (keys > 0).then(|| format!("{} {words}\n", count(keys, "key")))
         });
-        let table = by_group(&selection.registry, &FATES.map(|(_, name, _)| name), keys);
+        let table = by_group(&FATES.map(|(_, name, _)| name), keys);
         context.output.out(&(table + &counts.collect::<String>()))?;
     }
     plan.warnings.iter().for_each(|warning| context.output.warn(&visible(warning)));

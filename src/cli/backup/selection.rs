@@ -66,15 +66,12 @@ pub(super) fn described(selection: &Selection) -> String {
     [begins, within, hint, escapes].into_iter().flatten().collect()
 }
 
-/// The number of Kubernetes' keys in each column, by namespace and kind. Empty if there are none.
-pub(super) fn by_group<'k>(
-    registry: &Registry,
-    titles: &[&str],
-    keys: impl Iterator<Item = (&'k [u8], usize)>,
-) -> String {
+/// The number of Kubernetes' keys in each column, by namespace and kind. Empty if there are none. `counts` has a group, a column,
+/// and a number to add there.
+pub(super) fn by_group(titles: &[&str], counts: impl Iterator<Item = (Group, usize, usize)>) -> String {
     let mut groups: BTreeMap<Group, Vec<usize>> = BTreeMap::new();
-    for (group, column) in keys.filter_map(|(key, column)| Some((registry.group(key)?, column))) {
-        groups.entry(group).or_insert_with(|| vec![0; titles.len()])[column] += 1;
+    for (group, column, count) in counts {
+        groups.entry(group).or_insert_with(|| vec![0; titles.len()])[column] += count;
     }
     let used: Vec<usize> =
         (0..titles.len()).filter(|column| groups.values().any(|counts| counts[*column] > 0)).collect();

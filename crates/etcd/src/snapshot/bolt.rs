@@ -29,8 +29,8 @@ const MAX_DEPTH: usize = 32;
 pub(super) enum Item<'a> {
     /// The name of a bucket. Its entries follow.
     Bucket(&'a [u8]),
-    /// The key and the value of an entry.
-    Entry(&'a [u8], &'a [u8]),
+    /// The key and the value of an entry, and the offset of the value in the file.
+    Entry(&'a [u8], &'a [u8], u64),
 }
 
 /// The size of a database's pages in bytes.
@@ -80,11 +80,14 @@ pub(super) fn walk<R: Read + Seek>(
             if entry.flags & BUCKET_ENTRY != 0 {
                 return Err(invalid_page(page, "has a bucket within a bucket"));
             }
-            visit(Item::Entry(entry.key, entry.value))
+            visit(Item::Entry(entry.key, entry.value, entry.offset))
         };
         let previous = &mut Vec::new();
         match root {
-            0 => pages.leaf(page, entry.value.get(HEADER..).unwrap_or_default(), previous, &mut visit_entry),
+            0 => {
+                let inline = entry.value.get(HEADER..).unwrap_or_default();
+                pages.leaf(page, entry.offset + HEADER as u64, inline, previous, &mut visit_entry)
+            }
             root => pages.tree(root, 0, previous, &mut visit_entry),
         }
     })?;
@@ -151,6 +154,8 @@ struct Entry<'a> {
     flags: u32,
     key: &'a [u8],
     value: &'a [u8],
+    /// The offset of the value in the file.
+    offset: u64,
 }
 
 /// Receives the number of a page and one of its entries.
@@ -161,7 +166,7 @@ impl<R: Read + Seek> Pages<R> {
     fn tree(&mut self, page: u64, depth: usize, previous: &mut Vec<u8>, visit: Visit<'_, R>) -> io::Result<()> {
         let bytes = self.read(page)?;
         match u16_at(&bytes, 8) {
-            Some(LEAF_PAGE) => self.leaf(page, &bytes, previous, visit),
+            Some(LEAF_PAGE) => self.leaf(page, page * self.page_size, &bytes, previous, visit),
             Some(BRANCH_PAGE) if depth < MAX_DEPTH => {
                 let count = usize::from(u16_at(&bytes, 10).unwrap_or_default());
                 let child = |index| u64_at(&bytes, HEADER + HEADER * index + 8);
@@ -176,8 +181,15 @@ impl<R: Read + Seek> Pages<R> {
         }
     }
 
-    /// Visits all entries of a leaf.
-    fn leaf(&mut self, page: u64, bytes: &[u8], previous: &mut Vec<u8>, visit: Visit<'_, R>) -> io::Result<()> {
+    /// Visits all entries of a leaf, which begins at `offset` in the file.
+    fn leaf(
+        &mut self,
+        page: u64,
+        offset: u64,
+        bytes: &[u8],
+        previous: &mut Vec<u8>,
+        visit: Visit<'_, R>,
+    ) -> io::Result<()> {
         let invalid = |problem| invalid_page(page, problem);
         if u16_at(bytes, 8) != Some(LEAF_PAGE) {
             return Err(invalid("has a bucket that is not a leaf"));
@@ -185,7 +197,7 @@ impl<R: Read + Seek> Pages<R> {
         // Entries do not overlap. Without this limit, a small page could cause endless work.
         let mut space = bytes.len();
         for index in 0..usize::from(u16_at(bytes, 10).unwrap_or_default()) {
-            let entry = entry(bytes, index).ok_or_else(|| invalid("is truncated"))?;
+            let entry = entry(bytes, offset, index).ok_or_else(|| invalid("is truncated"))?;
             let length = entry.key.len() + entry.value.len();
             space = space.checked_sub(length).ok_or_else(|| invalid("has overlapping entries"))?;
             if entry.key <= previous.as_slice() {
@@ -235,14 +247,19 @@ impl<R: Read + Seek> Pages<R> {
 }
 
 /// The entry of a leaf with this index.
-fn entry(bytes: &[u8], index: usize) -> Option<Entry<'_>> {
+fn entry(bytes: &[u8], leaf_offset: u64, index: usize) -> Option<Entry<'_>> {
     let start = HEADER + HEADER * index;
     let number = |offset| u32_at(bytes, start + offset);
     let length = |offset| usize::try_from(number(offset)?).ok();
     let key = start.checked_add(length(4)?)?;
     let value = key.checked_add(length(8)?)?;
     let end = value.checked_add(length(12)?)?;
-    Some(Entry { flags: number(0)?, key: bytes.get(key..value)?, value: bytes.get(value..end)? })
+    Some(Entry {
+        flags: number(0)?,
+        key: bytes.get(key..value)?,
+        value: bytes.get(value..end)?,
+        offset: leaf_offset + value as u64,
+    })
 }
 
 fn array<const N: usize>(bytes: &[u8], offset: usize) -> Option<[u8; N]> {

@@ -83,7 +83,7 @@ pub fn read<R: Read + Seek>(source: &mut R) -> Result<Contents, SnapshotError> {
                 contents.hash = crc32c_append(contents.hash, name);
                 bucket = name.to_vec();
             }
-            Item::Entry(key, value) => {
+            Item::Entry(key, value, _) => {
                 contents.hash = crc32c_append(crc32c_append(contents.hash, key), value);
                 contents.keys += 1;
                 match (bucket.as_slice(), key) {

@@ -3,14 +3,15 @@
 use super::bolt::{self, Extent, Item};
 use super::contents::{SnapshotError, revision};
 use super::prefixes::Amount;
+use super::reader::Reader;
 use super::usage::{Tally, Usage};
 use crc32c::{crc32c, crc32c_append};
 use prost::Message;
 use semver::Version;
 use serde::Deserialize;
-use std::collections::{BTreeMap, HashMap, HashSet};
-use std::fs::File;
-use std::io::{self, BufReader};
+use sha2::{Digest as _, Sha256};
+use std::collections::{BTreeMap, HashMap};
+use std::io::{self, BufReader, Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 
 /// The name of an entry in the bucket `key`: revision, `_`, and its number within the revision. A deletion has one more byte.
@@ -38,12 +39,60 @@ struct Key {
     key: Vec<u8>,
 }
 
-/// An index of a snapshot's keys. The values stay in the file.
+/// Where a key with its value is in the file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Location {
+    offset: u64,
+    length: usize,
+}
+
+impl Location {
+    /// Reads the key from the file of its snapshot.
+    ///
+    /// # Errors
+    /// The file cannot be read, or was changed.
+    pub fn read(self, file: &mut Reader) -> Result<KeyValue, SnapshotError> {
+        let mut entry = vec![0; self.length];
+        file.seek(SeekFrom::Start(self.offset))?;
+        file.read_exact(&mut entry)?;
+        decode(&entry).map_err(SnapshotError::Database)
+    }
+}
+
+/// The offset of the newest entry of each key that exists. A digest stands for the key, which may be long.
+#[derive(Default)]
+struct Newest(HashMap<[u8; 16], u64>);
+
+impl Newest {
+    fn digest(key: &[u8]) -> [u8; 16] {
+        Sha256::digest(key).first_chunk().copied().unwrap_or_default()
+    }
+
+    /// Applies a put or a deletion.
+    fn apply(&mut self, name: &[u8], entry: &[u8], offset: u64) -> io::Result<()> {
+        let key = Self::digest(&decode::<Key>(entry)?.key);
+        match EntryName::try_from(name) {
+            Ok(_) => self.0.insert(key, offset),
+            Err(_) => self.0.remove(&key),
+        };
+        Ok(())
+    }
+
+    fn into_sorted(self) -> Vec<u64> {
+        let mut offsets: Vec<u64> = self.0.into_values().collect();
+        offsets.sort_unstable();
+        offsets
+    }
+}
+
+/// An index of a snapshot's keys. Keys and values stay in the file.
 #[derive(Debug)]
 pub struct Keyspace {
-    file: File,
-    /// The newest entry of each key that exists. The entry of a revision bump has an empty key.
-    current: HashMap<Vec<u8>, EntryName>,
+    file: Reader,
+    /// The sorted offsets of the newest entry of each key that exists.
+    current: Vec<u64>,
+    /// The one of them that a revision bump has written. Its key is empty.
+    bump: Option<u64>,
     /// The revision of the last compaction, or -1.
     pub compacted: i64,
     /// The minor version that the members had agreed on.
@@ -64,11 +113,15 @@ impl Keyspace {
     /// # Errors
     /// The database is damaged or cannot be read. The same holds for all other methods.
     pub fn open(path: &Path) -> Result<Self, SnapshotError> {
-        let file = File::open(path)?;
-        let (mut current, mut compacted, mut version, mut peer_urls) = (HashMap::new(), -1, None, Vec::new());
-        entries(&file, |bucket, name, value| {
+        Self::of(Reader::open(path)?)
+    }
+
+    /// The same for an open file.
+    pub fn of(file: Reader) -> Result<Self, SnapshotError> {
+        let (mut newest, mut compacted, mut version, mut peer_urls) = (Newest::default(), -1, None, Vec::new());
+        entries(&file, |bucket, name, value, offset| {
             match (bucket, name) {
-                (b"key", _) => apply(&mut current, name, value)?,
+                (b"key", _) => newest.apply(name, value, offset)?,
                 (b"meta", b"scheduledCompactRev" | b"finishedCompactRev") => {
                     compacted = revision(value).unwrap_or(-1).max(compacted);
                 }
@@ -80,26 +133,32 @@ impl Keyspace {
             }
             Ok(())
         })?;
-        Ok(Self { file, current, compacted, version, peer_urls })
+        let bump = newest.0.get(&Newest::digest(b"")).copied();
+        Ok(Self { file, current: newest.into_sorted(), bump, compacted, version, peer_urls })
+    }
+
+    #[must_use]
+    pub fn file(&self) -> &Reader {
+        &self.file
     }
 
     /// The number of keys that clients see.
     #[must_use]
     pub fn count(&self) -> u64 {
-        self.current.keys().filter(|key| !key.is_empty()).count() as u64
+        self.current.len() as u64 - u64::from(self.bump.is_some())
     }
 
-    /// Visits each key with its value, the last written one last.
-    pub fn values(&self, mut visit: impl FnMut(&[u8], &[u8])) -> Result<(), SnapshotError> {
-        self.key_values(|KeyValue { key, value, .. }| {
-            visit(&key, &value);
+    /// Visits each key with its location, the last written one last.
+    pub(super) fn keys(&self, mut visit: impl FnMut(Vec<u8>, Location)) -> Result<(), SnapshotError> {
+        self.current_entries(|_, entry, offset| {
+            visit(decode::<Key>(entry)?.key, Location { offset, length: entry.len() });
             Ok(())
         })
     }
 
     /// The same with all that is known of each key. An error of `visit` ends it.
     pub fn key_values(&self, mut visit: impl FnMut(KeyValue) -> io::Result<()>) -> Result<(), SnapshotError> {
-        self.current_entries(|_, entry| visit(decode(entry)?))
+        self.current_entries(|_, entry, _| visit(decode(entry)?))
     }
 
     /// What fills the database.
@@ -113,7 +172,7 @@ impl Keyspace {
         group: impl Fn(&[u8]) -> Option<G>,
     ) -> Result<(Usage, BTreeMap<G, Amount>), SnapshotError> {
         let mut tally = Tally::default();
-        let extent = entries(&self.file, |bucket, name, entry| {
+        let extent = entries(&self.file, |bucket, name, entry, _| {
             if bucket == b"key" {
                 let is_put = EntryName::try_from(name).is_ok();
                 tally.add(decode::<Key>(entry)?.key, (bolt::HEADER + name.len() + entry.len()) as u64, is_put);
@@ -129,10 +188,9 @@ impl Keyspace {
     pub fn hash(&self, compacted: i64) -> Result<u32, SnapshotError> {
         // Without any key, etcd hashes all that the compaction has left.
         let left = if self.current.is_empty() { &self.keys_at(compacted)? } else { &self.current };
-        let current: HashSet<&[u8]> = left.values().map(EntryName::as_slice).collect();
         let mut hash = crc32c(b"key");
-        entries(&self.file, |bucket, name, entry| {
-            if bucket == b"key" && (revision(name) > Some(compacted) || current.contains(name)) {
+        entries(&self.file, |bucket, name, entry, offset| {
+            if bucket == b"key" && (revision(name) > Some(compacted) || left.binary_search(&offset).is_ok()) {
                 hash = crc32c_append(crc32c_append(hash, name), entry);
             }
             Ok(())
@@ -143,58 +201,47 @@ impl Keyspace {
     /// The hash after a restore that bumps the revision to this one. That adds an empty entry, and compacts up to it.
     pub fn hash_after_bump(&self, revision: i64) -> Result<u32, SnapshotError> {
         let mut hash = crc32c(b"key");
-        self.current_entries(|name, entry| {
+        self.current_entries(|name, entry, _| {
             hash = crc32c_append(crc32c_append(hash, name), entry);
             Ok(())
         })?;
         Ok(crc32c_append(hash, &[&revision.to_be_bytes()[..], b"_", &[0; 8]].concat()))
     }
 
-    /// The newest entry of each key that existed at a revision.
-    fn keys_at(&self, at: i64) -> Result<HashMap<Vec<u8>, EntryName>, SnapshotError> {
-        let mut keys = HashMap::new();
-        entries(&self.file, |bucket, name, entry| {
-            if bucket == b"key" && revision(name) <= Some(at) { apply(&mut keys, name, entry) } else { Ok(()) }
+    /// The sorted offsets of the newest entry of each key that existed at a revision.
+    fn keys_at(&self, at: i64) -> Result<Vec<u64>, SnapshotError> {
+        let mut newest = Newest::default();
+        entries(&self.file, |bucket, name, entry, offset| {
+            if bucket == b"key" && revision(name) <= Some(at) { newest.apply(name, entry, offset) } else { Ok(()) }
         })?;
-        Ok(keys)
+        Ok(newest.into_sorted())
     }
 
-    fn current_entries(&self, mut visit: impl FnMut(&[u8], &[u8]) -> io::Result<()>) -> Result<(), SnapshotError> {
-        let of_clients = self.current.iter().filter(|(key, _)| !key.is_empty());
-        let current: HashSet<&[u8]> = of_clients.map(|(_, name)| name.as_slice()).collect();
-        entries(
-            &self.file,
-            |bucket, name, entry| {
-                if bucket == b"key" && current.contains(name) { visit(name, entry) } else { Ok(()) }
-            },
-        )
-        .map(drop)
+    fn current_entries(&self, mut visit: impl FnMut(&[u8], &[u8], u64) -> io::Result<()>) -> Result<(), SnapshotError> {
+        let is_current = |offset: u64| self.bump != Some(offset) && self.current.binary_search(&offset).is_ok();
+        let walked = entries(&self.file, |bucket, name, entry, offset| {
+            if bucket == b"key" && is_current(offset) { visit(name, entry, offset) } else { Ok(()) }
+        });
+        walked.map(drop)
     }
-}
-
-/// Applies a put or a deletion to an index.
-fn apply(keys: &mut HashMap<Vec<u8>, EntryName>, name: &[u8], entry: &[u8]) -> io::Result<()> {
-    let Key { key } = decode(entry)?;
-    match EntryName::try_from(name) {
-        Ok(name) => keys.insert(key, name),
-        Err(_) => keys.remove(&key),
-    };
-    Ok(())
 }
 
 fn decode<T: Message + Default>(entry: &[u8]) -> io::Result<T> {
     T::decode(entry).map_err(|_| bolt::invalid("a key cannot be decoded"))
 }
 
-/// Visits bucket, name and value of all entries.
-fn entries(file: &File, mut visit: impl FnMut(&[u8], &[u8], &[u8]) -> io::Result<()>) -> Result<Extent, SnapshotError> {
+/// Visits bucket, name, value and the value's offset of all entries.
+fn entries(
+    file: &Reader,
+    mut visit: impl FnMut(&[u8], &[u8], &[u8], u64) -> io::Result<()>,
+) -> Result<Extent, SnapshotError> {
     let mut bucket = Vec::new();
-    let walked = bolt::walk(BufReader::with_capacity(4 << 10, file), file.metadata()?.len(), |item| match item {
+    let walked = bolt::walk(BufReader::with_capacity(4 << 10, file.clone()), file.size()?, |item| match item {
         Item::Bucket(name) => {
             bucket = name.to_vec();
             Ok(())
         }
-        Item::Entry(name, value) => visit(&bucket, name, value),
+        Item::Entry(name, value, offset) => visit(&bucket, name, value, offset),
     });
     walked.map_err(SnapshotError::Database)
 }

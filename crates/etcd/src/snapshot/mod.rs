@@ -6,6 +6,8 @@ pub mod history;
 mod keyspace;
 pub mod manifest;
 mod prefixes;
+mod reader;
+mod sorted;
 mod status;
 mod store;
 #[cfg(test)]
@@ -14,9 +16,11 @@ mod unpack;
 mod usage;
 
 pub use contents::{Contents, SnapshotError, add_checksum, measure, read};
-pub use keyspace::{KeyValue, Keyspace};
+pub use keyspace::{KeyValue, Keyspace, Location};
 pub use manifest::{ENCRYPTED, Manifest};
 pub use prefixes::{Amount, Prefix};
+pub use reader::Reader;
+pub use sorted::Sorted;
 pub use status::reports_damage;
 pub use store::{NewSnapshot, SnapshotStore, file_name, timestamp};
 pub use unpack::{UnpackError, Unpacked, database_in, needs_unpacking, unpack};

@@ -150,7 +150,7 @@ fn branches_overflow_pages_and_inline_buckets_are_visited() {
     bolt::walk(Cursor::new(&database.0), database.0.len() as u64, |item| {
         found.push(match item {
             Item::Bucket(name) => String::from_utf8_lossy(name).into_owned(),
-            Item::Entry(key, value) => format!("{} {}", key.len(), value.len()),
+            Item::Entry(key, value, _) => format!("{} {}", key.len(), value.len()),
         });
         Ok(())
     })
@@ -267,7 +267,7 @@ proptest! {
         let _ = bolt::walk(Cursor::new(&bytes), bytes.len() as u64, |item| {
             visited += match item {
                 Item::Bucket(name) => name.len(),
-                Item::Entry(key, value) => key.len() + value.len(),
+                Item::Entry(key, value, _) => key.len() + value.len(),
             };
             Ok(())
         });
