@@ -78,7 +78,7 @@ impl Backups<'_> {
     }
 
     async fn examine(&self, store: &Store<'_>, backup: &mut Stored, dry_run: bool) -> Result<Entry, TaskError> {
-        let condition = match self.verify_in(store, backup, !dry_run).await {
+        let condition = match self.verify_in(store, backup, !dry_run).await.map(|(proof, _)| proof) {
             Ok(proof @ Proof::Damaged { .. }) => {
                 self.warn(format!("{backup}: {proof}"));
                 Condition::Damaged

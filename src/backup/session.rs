@@ -3,7 +3,7 @@
 use super::manifest::Manifest;
 use crate::fleet::{Fleet, TaskError, blocking};
 use common::error::{ExitStatus, Explain, line};
-use etcd::snapshot::{Contents, Keyspace, NewSnapshot, Reader, SnapshotError, SnapshotStore, read};
+use etcd::snapshot::{Contents, Keyspace, NewSnapshot, Reader, SnapshotError, SnapshotStore, measure, read};
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -40,15 +40,18 @@ impl Backups<'_> {
         self.fleet.check_identity().await
     }
 
-    /// [`Backups::drill`] for the backup of this name, with the version of the cluster.
+    /// [`Backups::drill`] with the version of the cluster. A copy that is not open yet is opened by its name.
     ///
     /// # Errors
     /// The backup cannot be opened, or the drill fails.
-    pub async fn drill_named(&self, name: &str) -> Result<u64, TaskError> {
+    pub async fn drill_named(&self, name: &str, opened: Option<Opened>) -> Result<u64, TaskError> {
         let kept = self.fleet.with_kept_version().await?;
         let backups =
             Backups { fleet: kept.as_ref().unwrap_or(self.fleet), state: self.state.clone(), tell: self.tell };
-        backups.drill(&backups.open(name).await?).await
+        match opened {
+            Some(opened) => backups.drill(&opened).await,
+            None => backups.drill(&backups.open(name).await?).await,
+        }
     }
 
     pub(super) fn step(&self, text: String) {
@@ -85,6 +88,13 @@ pub struct Opened {
     _temporary: Option<NewSnapshot>,
 }
 
+impl Opened {
+    /// Keeps the temporary file at its path for as long as it lives.
+    pub(super) fn in_file(self, temporary: Option<NewSnapshot>) -> Self {
+        Self { _temporary: temporary, ..self }
+    }
+}
+
 impl Backups<'_> {
     /// Verifies a snapshot file.
     pub(super) async fn open_snapshot(
@@ -102,7 +112,15 @@ impl Backups<'_> {
         self.index(name, path, contents, temporary).await
     }
 
-    /// The same for a file that was just verified.
+    /// The SHA-256 of a file.
+    pub(super) async fn sha256(&self, path: &Path) -> Result<String, TaskError> {
+        let failed = |source| TaskError::Local { path: path.display().to_string(), source };
+        let file = Reader::open(path).map_err(failed)?;
+        let source = file.clone();
+        Ok(self.reading("checking the file", &[&file], blocking(move || measure(source))).await?.map_err(failed)?.1)
+    }
+
+    /// Indexes a snapshot file that was just verified.
     pub(super) async fn index(
         &self,
         name: String,
@@ -153,11 +171,4 @@ pub(super) fn unreadable(name: &str, error: &SnapshotError) -> TaskError {
 /// Says what was being done when an error happened.
 pub(super) fn during(what: impl Display, error: &TaskError) -> TaskError {
     TaskError::Problems { problems: vec![format!("{what}: {}", line(error))], hint: error.hint(), exit: error.exit() }
-}
-
-/// The size of a file in bytes, and its SHA-256.
-pub(super) async fn measure(path: &Path) -> Result<(u64, String), TaskError> {
-    let file = path.to_owned();
-    let measured = blocking(move || etcd::snapshot::measure(&file));
-    measured.await?.map_err(|source| TaskError::Local { path: path.display().to_string(), source })
 }

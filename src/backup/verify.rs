@@ -3,14 +3,14 @@
 use super::catalog::{LATEST, Stored};
 use super::choose::Purpose;
 use super::manifest::{ENCRYPTED, ITS_MANIFEST, Proof};
-use super::session::{Backups, Opened, during, measure};
+use super::session::{Backups, Opened, during};
 use super::store::{Store, on_thread};
 use crate::fleet::TaskError;
 use crate::inventory::Place;
 use crate::report::human_bytes;
 use common::error::{ExitStatus, line};
 use etcd::snapshot::NewSnapshot;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use storage::StorageError;
 use storage::encryption::decrypt;
 
@@ -75,7 +75,7 @@ impl Backups<'_> {
         Err(failure.unwrap_or_else(|| self.missing(name)))
     }
 
-    /// The file on the controller, as its manifest describes it.
+    /// The file on the controller, with the size that its manifest says.
     async fn fetch(&self, store: &Store<'_>, stored: &Stored) -> Result<(PathBuf, Option<NewSnapshot>), TaskError> {
         let damaged = |reason| Err(TaskError::BadBackup { name: stored.to_string(), reason });
         stored.wrong_size().map_or(Ok(()), damaged)?;
@@ -84,15 +84,22 @@ impl Backups<'_> {
             (folder.join(&stored.file), None)
         } else {
             let file = self.temporary()?;
-            store.get(&stored.file, stored.size, file.path()).await?;
+            self.writing("downloading", file.path(), stored.size, store.get(&stored.file, stored.size, file.path()))
+                .await?;
             (file.path().to_owned(), Some(file))
         };
-        if let Some(manifest) = &stored.manifest
-            && measure(&path).await?.1 != manifest.sha256
-        {
-            damaged(format!("it was changed: its SHA-256 is not the one in {ITS_MANIFEST}"))?;
-        }
         Ok((path, temporary))
+    }
+
+    /// Compares the SHA-256 of a file with that in its manifest.
+    async fn check_digest(&self, stored: &Stored, path: &Path) -> Result<(), TaskError> {
+        match &stored.manifest {
+            Some(manifest) if self.sha256(path).await? != manifest.sha256 => {
+                let reason = format!("it was changed: its SHA-256 is not the one in {ITS_MANIFEST}");
+                Err(TaskError::BadBackup { name: stored.to_string(), reason })
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Reads a copy, and completes its manifest in memory.
@@ -106,9 +113,11 @@ impl Backups<'_> {
         if let Some(identity) =
             self.fleet.inventory.backup.identity.clone().filter(|_| stored.file.ends_with(ENCRYPTED))
         {
+            self.check_digest(stored, &path).await?;
             let plain = self.temporary()?;
             let to = plain.path().to_owned();
-            let decrypted = on_thread(move || decrypt(&identity, &path, &to)).await;
+            let decrypted = on_thread(move || decrypt(&identity, &path, &to));
+            let decrypted = self.writing("decrypting", plain.path(), stored.size, decrypted).await;
             if let (Some(manifest), Ok(()) | Err(TaskError::Storage(StorageError::WrongKey))) =
                 (&mut stored.manifest, &decrypted)
             {
@@ -122,7 +131,15 @@ impl Backups<'_> {
             })?;
             (path, temporary) = (plain.path().to_owned(), Some(plain));
         }
-        let mut opened = match stored.manifest {
+        let mut opened = match &stored.manifest {
+            Some(manifest) if !stored.file.ends_with(ENCRYPTED) => {
+                let opened = self.open_snapshot(stored.to_string(), path.clone(), None).await;
+                // Opening a file hashes it. Only one that fails is hashed again, to tell whether it was changed.
+                if !opened.as_ref().is_ok_and(|opened| opened.contents.sha256 == manifest.sha256) {
+                    self.check_digest(stored, &path).await?;
+                }
+                opened?.in_file(temporary)
+            }
             Some(_) => self.open_snapshot(stored.to_string(), path, temporary).await?,
             None => self.open_any(stored.to_string(), path, temporary).await?,
         };
@@ -150,11 +167,11 @@ impl Backups<'_> {
         Ok(if stays_damaged { manifest.proof.clone() } else { proof })
     }
 
-    /// Verifies a copy as far as possible, and notes the result in its manifest.
+    /// Verifies a copy as far as possible, and notes the result in its manifest. Also returns the copy, if it can be read.
     ///
     /// # Errors
     /// The copy cannot be fetched or decrypted. A damaged one is no error.
-    pub async fn verify(&self, stored: &mut Stored) -> Result<Proof, TaskError> {
+    pub async fn verify(&self, stored: &mut Stored) -> Result<(Proof, Option<Opened>), TaskError> {
         self.verify_in(&Store::new(self, &stored.place), stored, true).await
     }
 
@@ -163,14 +180,18 @@ impl Backups<'_> {
         store: &Store<'_>,
         stored: &mut Stored,
         notes: bool,
-    ) -> Result<Proof, TaskError> {
-        let before = stored.manifest.clone();
+    ) -> Result<(Proof, Option<Opened>), TaskError> {
+        let (before, mut opened) = (stored.manifest.clone(), None);
         let checked = if before.is_some() && self.lacks_key_for(stored) {
             // The right checksum does not refute what a verification with the key has found.
             let proof = if stored.entry().is_usable() { Proof::Checksum } else { stored.proof() };
-            self.fetch(store, stored).await.map(|_| proof)
+            let checked = async {
+                let (path, _temporary) = self.fetch(store, stored).await?;
+                self.check_digest(stored, &path).await
+            };
+            checked.await.map(|()| proof)
         } else {
-            async { self.prove_again(&self.open_copy(store, stored).await?).await }.await
+            async { self.prove_again(opened.insert(self.open_copy(store, stored).await?)).await }.await
         };
         let checked = match checked {
             Err(TaskError::BadBackup { reason, .. }) => Ok(Proof::Damaged { reason }),
@@ -186,6 +207,6 @@ impl Backups<'_> {
         {
             self.warn(format!("the result is not noted in the manifest: {}", line(&error)));
         }
-        checked
+        Ok((checked?, opened))
     }
 }

@@ -6,10 +6,9 @@ use crate::inventory::Host;
 use crate::report::Event;
 use etcd::client::{CallError, Download};
 use etcd::identity::ClusterId;
-use etcd::snapshot::{Contents, NewSnapshot, SnapshotError, SnapshotStore, measure};
+use etcd::snapshot::{Contents, NewSnapshot, Reader, SnapshotError, SnapshotStore, measure};
 use std::path::Path;
 use std::time::Duration;
-use storage::StorageError;
 use storage::encryption::encrypt;
 
 /// The maximum pause of a member while it sends a snapshot.
@@ -44,8 +43,7 @@ impl Fleet {
     /// Encrypts a file for the inventory's recipients. Returns the size and the SHA-256 of the result.
     pub(crate) async fn encrypt(&self, from: &Path, to: &Path) -> Result<(u64, String), TaskError> {
         let (recipients, from, to) = (self.inventory.backup.recipients.clone(), from.to_owned(), to.to_owned());
-        Ok(blocking(move || encrypt(&recipients, &from, &to).and_then(|()| measure(&to).map_err(StorageError::Io)))
-            .await??)
+        Ok(blocking(move || encrypt(&recipients, &from, &to).and_then(|()| Ok(measure(Reader::open(&to)?)?))).await??)
     }
 
     /// Downloads a member's snapshot into a temporary file in `folder`, and verifies it. If backups are encrypted, the file cannot be saved.

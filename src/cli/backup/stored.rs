@@ -137,10 +137,10 @@ impl Verify {
             let (mut exit, mut good) = (ExitStatus::Done, None);
             for mut copy in backups.copies(&self.file).await? {
                 match backups.verify(&mut copy).await {
-                    Ok(proof) => {
+                    Ok((proof, opened)) => {
                         print(context, &copy, &proof)?;
                         if proof.is_good() {
-                            _ = good.get_or_insert(copy.to_string())
+                            _ = good.get_or_insert((copy.to_string(), opened.filter(|_| self.drill)))
                         } else {
                             exit = ExitStatus::Refused
                         }
@@ -148,8 +148,8 @@ impl Verify {
                     Err(error) => exit = exit.max(report(context, error)),
                 }
             }
-            if let Some(name) = good.filter(|_| self.drill) {
-                let keys = backups.drill_named(&name).await?;
+            if let Some((name, opened)) = good.filter(|_| self.drill) {
+                let keys = backups.drill_named(&name, opened).await?;
                 let text = format!(
                     "drill passed: the restored etcd serves {} with the backup's hash",
                     count(keys as usize, "key")

@@ -1,6 +1,7 @@
 //! The contents of a snapshot file: a bbolt database and its SHA-256.
 
 use super::bolt::{self, Item};
+use super::reader::Reader;
 use common::error::Explain;
 use crc32c::crc32c_append;
 use data_encoding::HEXLOWER;
@@ -69,12 +70,16 @@ impl Explain for SnapshotError {
 /// # Errors
 /// The snapshot is damaged or cannot be read.
 pub fn read<R: Read + Seek>(source: &mut R) -> Result<Contents, SnapshotError> {
-    let size = source.seek(io::SeekFrom::End(0))?;
-    let database = size.saturating_sub(CHECKSUM);
-    if size % SECTOR != CHECKSUM || database == 0 {
-        return Err(SnapshotError::NoChecksum { size });
-    }
-    let sha256 = verify_checksum(source, database)?;
+    let mut checksum = Checksum::default();
+    source.rewind()?;
+    io::copy(&mut BufReader::with_capacity(256 << 10, &mut *source), &mut checksum)?;
+    read_pages(source, &checksum)
+}
+
+/// The same for a snapshot whose bytes were hashed before.
+pub(super) fn read_pages<R: Read + Seek>(source: &mut R, checksum: &Checksum) -> Result<Contents, SnapshotError> {
+    let (size, sha256) = checksum.verify()?;
+    let database = size - CHECKSUM;
     let mut contents = Contents { size, sha256, hash: 0, revision: 0, newest: 1, keys: 0 };
     let mut bucket = Vec::new();
     let visit = |item: Item<'_>| -> io::Result<()> {
@@ -118,12 +123,12 @@ impl Contents {
 ///
 /// # Errors
 /// The file cannot be read.
-pub fn measure(path: &Path) -> io::Result<(u64, String)> {
-    let (mut file, mut hash, mut buffer) = (std::fs::File::open(path)?, Sha256::new(), vec![0; 256 << 10]);
+pub fn measure(mut file: Reader) -> io::Result<(u64, String)> {
+    let (mut hash, mut buffer) = (Sha256::new(), vec![0; 256 << 10]);
     while let length @ 1.. = file.read(&mut buffer)? {
         hash.update(&buffer[..length]);
     }
-    Ok((file.metadata()?.len(), HEXLOWER.encode(&hash.finalize())))
+    Ok((file.size()?, HEXLOWER.encode(&hash.finalize())))
 }
 
 /// Makes a snapshot of a database: it appends the SHA-256.
@@ -131,7 +136,7 @@ pub fn measure(path: &Path) -> io::Result<(u64, String)> {
 /// # Errors
 /// The file cannot be read or written.
 pub fn add_checksum(path: &Path) -> io::Result<()> {
-    let checksum = HEXLOWER.decode(measure(path)?.1.as_bytes()).map_err(io::Error::other)?;
+    let checksum = HEXLOWER.decode(measure(Reader::open(path)?)?.1.as_bytes()).map_err(io::Error::other)?;
     OpenOptions::new().append(true).open(path)?.write_all(&checksum)
 }
 
@@ -140,25 +145,51 @@ pub(super) fn revision(key: &[u8]) -> Option<i64> {
     Some(i64::from_be_bytes(*key.first_chunk()?))
 }
 
-/// Compares the SHA-256 of the first `database` bytes with the one that follows. Returns the SHA-256 of both.
-fn verify_checksum<R: Read + Seek>(source: &mut R, database: u64) -> Result<String, SnapshotError> {
-    source.rewind()?;
-    let mut hash = Sha256::new();
-    let mut buffer = vec![0; 256 << 10];
-    let mut database = source.by_ref().take(database);
-    loop {
-        match database.read(&mut buffer)? {
-            0 => break,
-            length => hash.update(&buffer[..length]),
+/// Hashes a snapshot in parts of any size, without knowing where it ends.
+#[derive(Debug, Default)]
+pub(super) struct Checksum {
+    size: u64,
+    /// The hash of all whole sectors.
+    database: Sha256,
+    /// The bytes after them. At the end, they are the snapshot's SHA-256.
+    rest: Vec<u8>,
+}
+
+impl Checksum {
+    pub fn update(&mut self, bytes: &[u8]) {
+        const LENGTH: usize = SECTOR as usize;
+        self.size += bytes.len() as u64;
+        let (filling, bytes) = bytes.split_at(bytes.len().min(LENGTH - self.rest.len()));
+        self.rest.extend_from_slice(filling);
+        if self.rest.len() == LENGTH {
+            let (sectors, rest) = bytes.split_at(bytes.len() / LENGTH * LENGTH);
+            self.database.update(std::mem::replace(&mut self.rest, rest.to_vec()));
+            self.database.update(sectors);
         }
     }
-    let mut expected = [0; CHECKSUM as usize];
-    source.read_exact(&mut expected)?;
-    let actual = hash.clone().finalize();
-    if actual[..] != expected {
-        let (actual, expected) = (HEXLOWER.encode(&actual), HEXLOWER.encode(&expected));
-        return Err(SnapshotError::WrongChecksum { actual, expected });
+
+    /// Compares the hash of the database with the one that follows it. Returns the size and the SHA-256 of both together.
+    fn verify(&self) -> Result<(u64, String), SnapshotError> {
+        let size = self.size;
+        if size % SECTOR != CHECKSUM || size == CHECKSUM {
+            return Err(SnapshotError::NoChecksum { size });
+        }
+        let actual = self.database.clone().finalize();
+        if actual[..] != self.rest {
+            let (actual, expected) = (HEXLOWER.encode(&actual), HEXLOWER.encode(&self.rest));
+            return Err(SnapshotError::WrongChecksum { actual, expected });
+        }
+        Ok((size, HEXLOWER.encode(&self.database.clone().chain_update(&self.rest).finalize())))
     }
-    hash.update(expected);
-    Ok(HEXLOWER.encode(&hash.finalize()))
+}
+
+impl io::Write for Checksum {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.update(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }

@@ -1,9 +1,10 @@
 //! A folder on the controller where snapshots or backups are kept, each with a manifest. Only its owner has access to the files.
 
-use super::contents::{Contents, SnapshotError, measure, read};
+use super::contents::{Checksum, Contents, SnapshotError, measure, read, read_pages};
 use super::history::{Condition, Entry, Step, breaks, next_step};
 use super::keyspace::Keyspace;
 use super::manifest::{Manifest, manifest_name};
+use super::reader::Reader;
 use common::files;
 use semver::Version;
 use std::collections::BTreeMap;
@@ -66,7 +67,7 @@ impl SnapshotStore {
         self.create_folder().map_err(&error)?;
         fs::set_permissions(&self.folder, Permissions::from_mode(0o700)).map_err(&error)?;
         let file = self.incomplete_file().map_err(&error)?;
-        Ok(NewSnapshot { store: self.clone(), path: file.path().to_owned(), file })
+        Ok(NewSnapshot { store: self.clone(), path: file.path().to_owned(), file, checksum: Checksum::default() })
     }
 
     /// Creates a snapshot that cannot be saved. Where there is a `/proc`, it has no name in the folder, so that even a killed process
@@ -173,7 +174,7 @@ impl SnapshotStore {
     /// Reads a snapshot, and completes its manifest. Of an encrypted one, it checks the SHA-256.
     fn examine(&self, manifest: &mut Manifest) -> Result<Condition, SnapshotError> {
         let path = self.path(&manifest.file);
-        if measure(&path)?.1 != manifest.sha256 {
+        if measure(Reader::open(&path)?)?.1 != manifest.sha256 {
             return Ok(Condition::Damaged);
         }
         if manifest.client_keys.is_none() {
@@ -241,6 +242,8 @@ pub struct NewSnapshot {
     store: SnapshotStore,
     file: NamedTempFile,
     path: PathBuf,
+    /// The hash of all that [`NewSnapshot::write`] has appended.
+    checksum: Checksum,
 }
 
 impl NewSnapshot {
@@ -255,16 +258,23 @@ impl NewSnapshot {
     /// # Errors
     /// The file cannot be written.
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), SnapshotError> {
+        self.checksum.update(bytes);
         self.file.write_all(bytes).map_err(write_error(&self.store.folder))
     }
 
-    /// Reads the snapshot back from the disk. Checks that it is undamaged and contains everything up to `revision`.
+    /// Checks that what was written is undamaged, and contains everything up to `revision`.
     ///
     /// # Errors
     /// The check failed.
     pub fn verify(&mut self, revision: i64) -> Result<Contents, SnapshotError> {
-        self.file.as_file().sync_all().map_err(write_error(&self.store.folder))?;
-        let contents = read(self.file.as_file_mut())?;
+        let file = self.file.as_file();
+        // The pages are read while the disk writes them.
+        let (contents, synced) = std::thread::scope(|scope| {
+            let synced = scope.spawn(|| file.sync_all());
+            (read_pages(&mut &*file, &self.checksum), synced.join().unwrap_or(Err(io::ErrorKind::Other.into())))
+        });
+        synced.map_err(write_error(&self.store.folder))?;
+        let contents = contents?;
         contents.reaches(revision)?;
         Ok(contents)
     }
