@@ -4,6 +4,7 @@ use super::session::{Backups, Opened};
 use crate::fleet::{TaskError, admin_access};
 use crate::host::with_parameters;
 use common::error::ExitStatus;
+use common::units::disk_time;
 use etcd::client::{MemberAddress, MemberClient};
 use pki::{Member, Pki, Settings};
 use release::Arch;
@@ -18,7 +19,7 @@ use time::OffsetDateTime;
 use tokio::process::{Child, Command};
 
 const LOOPBACK: &str = "127.0.0.1";
-/// The time limit for the restore and the start.
+/// The least time limit for the restore and the start.
 const LIMIT: Duration = Duration::from_secs(1800);
 const CALL_LIMIT: Duration = Duration::from_secs(30);
 
@@ -55,7 +56,7 @@ impl Backups<'_> {
         let (mut etcd, port) = start(&self.scratch(), &pki, &archive.path, &opened.path).map_err(StorageError::Io)?;
         let input = etcd.stdin.take();
         let served = tokio::select! {
-            served = tokio::time::timeout(LIMIT, ask(&pki, port, revision)) => served.ok(),
+            served = tokio::time::timeout(LIMIT + 4 * disk_time(opened.contents.size), ask(&pki, port, revision)) => served.ok(),
             _ = etcd.wait() => None,
         };
         drop(input);

@@ -11,13 +11,16 @@ use crate::host::{
 };
 use crate::inventory::{Host, Place};
 use common::error::{ExitStatus, line};
+use common::units::disk_time;
 use data_encoding::BASE64;
 use etcd::snapshot::add_checksum;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The time limit for copying the data, and again for applying the log.
-const LIMIT: Duration = Duration::from_secs(300);
+/// The time limit for copying the data, and again for applying the log. No database is much larger than its quota.
+fn limit(host: &Host) -> Duration {
+    Duration::from_secs(300) + 2 * disk_time(quota_in_settings(&host.settings))
+}
 
 fn copy_folder(host: &Host) -> String {
     format!("{}/{RESTORE_DATA}salvage", host.paths.data)
@@ -66,7 +69,7 @@ fn script(files: &Files<'_>, call: &str) -> String {
             ("QUOTA", &quota_in_settings(&host.settings)),
             // The program that a takeover has found may be older than this option.
             ("LOGGER", &if files.etcd.ends_with("+found/etcd") { "" } else { "zap" }),
-            ("LIMIT", &LIMIT.as_secs()),
+            ("LIMIT", &limit(host).as_secs()),
         ],
         &[AS_USER, include_str!("salvage.sh"), call, "\n"].concat(),
     )
@@ -149,8 +152,14 @@ impl Backups<'_> {
             return self.fleet.member(host).await.ok()?.revision().await.ok();
         }
         let text = script(&Files::current(host, &facts), "revision");
-        let answer =
-            self.fleet.connection(host).await.ok()?.run(Script::read_only("read the revision", &text)).await.ok()?;
+        let answer = self
+            .fleet
+            .connection(host)
+            .await
+            .ok()?
+            .run(Script::read_only("read the revision", &text).extend_limit(limit(host)))
+            .await
+            .ok()?;
         String::from_utf8_lossy(&answer).trim().parse().ok()
     }
 
@@ -173,11 +182,11 @@ impl Backups<'_> {
         let host = files.host;
         self.step(format!("applying the log of {} to a copy of its data", host.name));
         let connection = self.fleet.connection(host).await?;
-        connection.run(Script::new("copy the member's data", &script(files, "copy")).extend_limit(LIMIT)).await?;
+        connection.run(Script::new("copy the member's data", &script(files, "copy")).extend_limit(limit(host))).await?;
         let wal = self.fleet.wal_in(host, &format!("{}/member/wal", copy_folder(host))).await?;
         let end = wal.ok_or_else(|| TaskError::unobserved(host))?.end;
         let replay = script(files, &format!("replay {} {}", end.length, BASE64.encode(&end.commit_record())));
-        let size = connection.run(Script::new("apply the log", &replay).extend_limit(LIMIT)).await?;
+        let size = connection.run(Script::new("apply the log", &replay).extend_limit(limit(host))).await?;
         let (file, size) = (self.temporary()?, String::from_utf8_lossy(&size).trim().parse().unwrap_or_default());
         download(&connection, &script(files, "send"), size, file.path()).await?;
         let path = file.path().to_owned();

@@ -41,5 +41,5 @@ send() { as_user "$ACCOUNT" cat "$COPY/member/snap/db"; }
 revision() {
   tool=${ETCD}utl
   if [ ! -e "$tool" ]; then tool=${ETCD}ctl; fi
-  as_user "$ACCOUNT" timeout 20 "$tool" snapshot status "$MEMBER/snap/db" -w fields 2>/dev/null | sed -n 's/^"Revision" : //p'
+  as_user "$ACCOUNT" timeout "$LIMIT" "$tool" snapshot status "$MEMBER/snap/db" -w fields 2>/dev/null | sed -n 's/^"Revision" : //p'
 }

@@ -85,6 +85,12 @@ pub fn boolean(text: &str) -> Option<bool> {
     }
 }
 
+/// The time that a slow disk takes for so many bytes in random order, at 5 MiB/s. Time limits for work on a database grow by it.
+#[must_use]
+pub fn disk_time(bytes: u64) -> Duration {
+    Duration::from_secs(bytes / (5 << 20))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -8,6 +8,7 @@ use crate::fleet::TaskError;
 use crate::host::{Script, Stage};
 use crate::report::{count, human_bytes};
 use crate::tasks::{Decision, HostTask, TaskContext};
+use common::units::disk_time;
 use serde::Deserialize;
 use ssh::quote;
 
@@ -53,6 +54,7 @@ impl HostTask for StageData {
         let words: Vec<String> = words.iter().map(|word| quote(word)).collect();
         let text = script(node, &format!("stage_data {}", words.join(" ")));
         let progress = context.upload_progress("uploading the snapshot".to_owned(), record.size);
-        context.run(Script::new("restore the snapshot", &text).with_file(file, progress).extend_limit(LIMIT)).await
+        let limit = LIMIT + 3 * disk_time(record.size);
+        context.run(Script::new("restore the snapshot", &text).with_file(file, progress).extend_limit(limit)).await
     }
 }

@@ -4,6 +4,7 @@ use super::connection::MemberClient;
 use super::error::CallError;
 use super::report::{CORRUPT, NOSPACE};
 use crate::identity::MemberId;
+use common::units::disk_time;
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, DowngradeOptions, GetOptions, PutOptions, ResponseHeader};
 use futures::future::try_join_all;
 use semver::Version;
@@ -11,8 +12,6 @@ use std::time::Duration;
 
 /// The minimum time limit for [`MemberClient::hash_kv`]: a member reads all of its data for the hash.
 const HASH_LIMIT: Duration = Duration::from_secs(30);
-/// The bytes per second that a slow disk reads in random order.
-const SLOW_DISK: u64 = 5 << 20;
 
 /// The duration in seconds of the lease that [`MemberClient::disarm_nospace`] requests.
 const TEST_LEASE: i64 = 10;
@@ -37,7 +36,7 @@ async fn within_reading_time<T>(
 ) -> Result<T, CallError> {
     let limit = async {
         tokio::time::sleep(least).await;
-        let more = Duration::from_secs(size.await / SLOW_DISK);
+        let more = disk_time(size.await);
         tokio::time::sleep(more).await;
         least + more
     };
@@ -102,16 +101,18 @@ impl MemberClient {
         let mut maintenance = self.client.maintenance_client();
         let mut client = self.clone();
         client.limit = Duration::MAX;
-        let size = async {
-            let status = self.call("status", self.client.maintenance_client().status()).await;
-            status.map_or(0, |status| status.db_size().unsigned_abs())
-        };
         let hash = client.call("hash", maintenance.hash_kv(revision));
-        let hash = within_reading_time(self.limit.max(HASH_LIMIT), size, hash).await?;
+        let hash = within_reading_time(self.limit.max(HASH_LIMIT), self.size(), hash).await?;
         Ok((
             KeyHash { hash: hash.hash(), compacted: hash.compact_version() },
             hash.header().map_or(0, ResponseHeader::revision),
         ))
+    }
+
+    /// The size of the database in bytes, or 0 if the member does not tell it.
+    pub(super) async fn size(&self) -> u64 {
+        let status = self.call("status", self.client.maintenance_client().status()).await;
+        status.map_or(0, |status| status.db_size().unsigned_abs())
     }
 
     /// The number of keys at a revision.

@@ -2,10 +2,11 @@
 
 use super::connection::MemberClient;
 use super::error::CallError;
+use common::units::disk_time;
 use etcd_client::{CompactionOptions, GetOptions};
 use std::time::Duration;
 
-/// The time limit for calls that go through the whole database. The member does not stop when its client gives up.
+/// The least time limit for calls that go through the whole database. The member does not stop when its client gives up.
 const LIMIT: Duration = Duration::from_secs(900);
 
 /// The key in which the API servers of Kubernetes agree on their compactions, whatever their prefix is.
@@ -42,7 +43,12 @@ impl MemberClient {
     /// The call failed.
     pub async fn compact(&self, revision: i64) -> Result<(), CallError> {
         let options = CompactionOptions::new().with_physical();
-        match self.patient().call("compact", self.client.kv_client().compact(revision, Some(options))).await {
+        match self
+            .for_whole_database()
+            .await
+            .call("compact", self.client.kv_client().compact(revision, Some(options)))
+            .await
+        {
             Err(error) if error.is_compacted_revision() => Ok(()),
             compacted => compacted.map(drop),
         }
@@ -53,7 +59,18 @@ impl MemberClient {
     /// # Errors
     /// The call failed.
     pub async fn defragment(&self) -> Result<(), CallError> {
-        self.patient().call("defragment", self.client.maintenance_client().defragment()).await.map(drop)
+        self.for_whole_database()
+            .await
+            .call("defragment", self.client.maintenance_client().defragment())
+            .await
+            .map(drop)
+    }
+
+    /// A client with the time to read and write all of the database.
+    async fn for_whole_database(&self) -> Self {
+        let mut client = self.patient();
+        client.limit += 2 * disk_time(self.size().await);
+        client
     }
 
     pub(super) fn patient(&self) -> Self {
