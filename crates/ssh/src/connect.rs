@@ -14,6 +14,7 @@ use super::auth::{Access, log_in};
 use super::client::{Client, ClientError, Events};
 use super::connection::{Connection, Slots};
 use super::dial::dial;
+use super::distance::Distance;
 use super::host_key::{KnownFiles, Verifier};
 use super::prompt::AuthTimer;
 use super::proxy::ProxyCommand;
@@ -145,7 +146,7 @@ async fn handshake(
     let mut peer = hop.peer();
     let verifier = Verifier::new(&hop.host_keys, files, probing).map_err(|kind| kind.on(&peer))?;
     let preferred = preferred(&hop.algorithms, &verifier.expected(), rejected).map_err(|kind| kind.on(&peer))?;
-    let (stream, proxy) = open(hop, jump, &mut peer).await?;
+    let (stream, distance, proxy) = open(hop, jump, &mut peer).await?;
     let (stream, monitor) = MonitoredStream::new(stream, hop.keepalive * (hop.keepalive_max + 1));
     let events = Arc::<Events>::default();
     let client = Client { peer: peer.clone(), verifier, events: Arc::clone(&events) };
@@ -153,7 +154,18 @@ async fn handshake(
     let kind = match part("key exchange", exchange).await {
         Ok(Ok(handle)) => {
             let (user, bandwidth, slots) = (hop.user.clone(), OnceLock::new(), Slots::default());
-            return Ok(Connection { peer, user, handle, limit, events, monitor, bandwidth, slots, _proxy: proxy });
+            return Ok(Connection {
+                peer,
+                user,
+                handle,
+                limit,
+                events,
+                monitor,
+                bandwidth,
+                slots,
+                distance,
+                _proxy: proxy,
+            });
         }
         Ok(Err(ClientError::HostKey(error))) => return Err(*error),
         Ok(Err(ClientError::Russh(error))) => {
@@ -180,17 +192,20 @@ async fn open(
     hop: &Hop,
     jump: Option<&Session>,
     peer: &mut Peer,
-) -> Result<(Box<dyn Stream>, Option<ProxyCommand>), SshError> {
+) -> Result<(Box<dyn Stream>, Distance, Option<ProxyCommand>), SshError> {
     match (&hop.proxy, jump) {
         (Proxy::Command(command), _) => match ProxyCommand::start(command) {
-            Ok((stream, proxy)) => Ok((Box::new(stream), Some(proxy))),
+            Ok((stream, proxy)) => Ok((Box::new(stream), Distance::default(), Some(proxy))),
             Err(error) => Err(ErrorKind::ProxyCommand(error.to_string()).on(&Peer { via: None, ..peer.clone() })),
         },
         (_, Some(jump)) => match jump.tunnel(&hop.host, hop.port).await {
-            Ok(tunnel) => Ok((Box::new(tunnel), None)),
+            Ok(tunnel) => Ok((Box::new(tunnel), Distance::new(jump.is_far()), None)),
             Err(error) => Err(ErrorKind::JumpHost(Arc::new(error)).on(peer)),
         },
-        (_, None) => Ok((Box::new(dial(peer, hop.connect_timeout).await?), None)),
+        (_, None) => {
+            let (stream, distance) = dial(peer, hop.connect_timeout).await?;
+            Ok((Box::new(stream), distance, None))
+        }
     }
 }
 

@@ -15,6 +15,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{sleep, timeout};
 
 use super::client::{Client, Events};
+use super::distance::Distance;
 use super::proxy::ProxyCommand;
 use super::transport::Monitor;
 use crate::{Bandwidth, ErrorKind, Loss, Peer, SshError};
@@ -50,6 +51,7 @@ pub(super) struct Connection {
     pub(super) monitor: Monitor,
     pub(super) bandwidth: OnceLock<Bandwidth>,
     pub(super) slots: Slots,
+    pub(super) distance: Distance,
     /// Killed when dropped.
     pub(super) _proxy: Option<ProxyCommand>,
 }
@@ -124,7 +126,7 @@ impl Connection {
 
     /// Opens a session. The inner error is the reason of a refusal that may be temporary.
     pub(super) async fn open_session(&self) -> Result<Result<Channel<Msg>, &'static str>, SshError> {
-        match timeout(self.limit, self.handle.channel_open_session()).await {
+        match timeout(self.limit, self.distance.measure(self.handle.channel_open_session())).await {
             Ok(Ok(channel)) => Ok(Ok(channel)),
             Ok(Err(russh::Error::ChannelOpenFailure(failure))) => match failure {
                 ChannelOpenFailure::ConnectFailed | ChannelOpenFailure::ResourceShortage => Ok(Err(reason(&failure))),

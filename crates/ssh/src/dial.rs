@@ -9,6 +9,7 @@ use futures::stream::{FuturesUnordered, StreamExt as _};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
+use super::distance::Distance;
 use crate::{ErrorKind, Peer, SshError};
 
 /// The time between the attempts with two addresses (RFC 8305, 5).
@@ -18,18 +19,18 @@ const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 ///
 /// # Errors
 /// The most informative error of all addresses.
-pub(super) async fn dial(peer: &mut Peer, limit: Duration) -> Result<TcpStream, SshError> {
+pub(super) async fn dial(peer: &mut Peer, limit: Duration) -> Result<(TcpStream, Distance), SshError> {
     let lookup = part("name resolution", timeout(limit, tokio::net::lookup_host((&*peer.host, peer.port)))).await;
     let addresses: Vec<SocketAddr> = match lookup.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
         Ok(addresses) => interleave(addresses.collect()),
         Err(source) => return Err(ErrorKind::Resolve(source).on(peer)),
     };
     let connected = part("TCP", connect_any(&addresses, limit)).await;
-    let stream = connected.map_err(|(address, kind)| kind.on(&Peer { address, ..peer.clone() }))?;
+    let (stream, distance) = connected.map_err(|(address, kind)| kind.on(&Peer { address, ..peer.clone() }))?;
     peer.address = stream.peer_addr().ok().map(|address| address.ip());
     // With Nagle's algorithm, the delayed acknowledgements of the host add 40 ms to every command.
     stream.set_nodelay(true).map_err(|source| ErrorKind::Connect(source).on(peer))?;
-    Ok(stream)
+    Ok((stream, distance))
 }
 
 /// Alternates between IPv6 and IPv4 (RFC 8305, 4), so that a broken family costs one delay in total. Keeps the order of
@@ -49,7 +50,10 @@ fn interleave(addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
 
 /// # Errors
 /// The most informative error, and the address that it is about.
-async fn connect_any(addresses: &[SocketAddr], limit: Duration) -> Result<TcpStream, (Option<IpAddr>, ErrorKind)> {
+async fn connect_any(
+    addresses: &[SocketAddr],
+    limit: Duration,
+) -> Result<(TcpStream, Distance), (Option<IpAddr>, ErrorKind)> {
     let mut addresses = addresses.iter();
     let mut attempts = FuturesUnordered::new();
     let mut failure = (None, ErrorKind::Resolve(io::ErrorKind::NotFound.into()));
@@ -61,7 +65,7 @@ async fn connect_any(addresses: &[SocketAddr], limit: Duration) -> Result<TcpStr
             () = sleep(ATTEMPT_DELAY), if next.is_some() => continue,
         };
         match ended {
-            Some(Ok(stream)) => return Ok(stream),
+            Some(Ok(connected)) => return Ok(connected),
             Some(Err((address, kind))) => {
                 if rank(&kind) > rank(&failure.1) {
                     failure = (Some(address), kind);
@@ -72,9 +76,9 @@ async fn connect_any(addresses: &[SocketAddr], limit: Duration) -> Result<TcpStr
     }
 }
 
-async fn connect(address: SocketAddr, limit: Duration) -> Result<TcpStream, (IpAddr, ErrorKind)> {
-    let kind = match timeout(limit, TcpStream::connect(address)).await {
-        Ok(Ok(stream)) => return Ok(stream),
+async fn connect(address: SocketAddr, limit: Duration) -> Result<(TcpStream, Distance), (IpAddr, ErrorKind)> {
+    let kind = match timeout(limit, Distance::connect(address)).await {
+        Ok(Ok(connected)) => return Ok(connected),
         Ok(Err(source)) => match source.kind() {
             io::ErrorKind::ConnectionRefused => ErrorKind::Refused,
             io::ErrorKind::HostUnreachable | io::ErrorKind::NetworkUnreachable => ErrorKind::NoRoute(source),
@@ -112,7 +116,7 @@ mod tests {
         // Nothing listens on this address any more.
         let bad = TcpListener::bind("127.0.0.2:0").await.unwrap().local_addr().unwrap();
         for addresses in [vec![good], vec![bad, good], vec![good, bad]] {
-            let stream = connect_any(&addresses, Duration::from_secs(5)).await.unwrap();
+            let (stream, _) = connect_any(&addresses, Duration::from_secs(5)).await.unwrap();
             assert_eq!(stream.peer_addr().unwrap(), good);
         }
         let (address, kind) = connect_any(&[bad], Duration::from_secs(5)).await.unwrap_err();
@@ -151,7 +155,7 @@ mod tests {
         let good = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addresses = [dead, good.local_addr().unwrap()];
         let start = std::time::Instant::now();
-        let stream = connect_any(&addresses, Duration::from_secs(10)).await.unwrap();
+        let (stream, _) = connect_any(&addresses, Duration::from_secs(10)).await.unwrap();
         assert_eq!(stream.peer_addr().unwrap(), addresses[1]);
         let elapsed = start.elapsed();
         assert!(elapsed >= super::ATTEMPT_DELAY && elapsed < Duration::from_secs(3), "{elapsed:?}");

@@ -21,6 +21,7 @@ mod connect;
 mod connection;
 mod connector;
 mod dial;
+mod distance;
 mod error;
 mod exec;
 mod hop;

@@ -66,6 +66,13 @@ impl Session {
         self.0.is_closed()
     }
 
+    /// Whether a round trip to the host, or to its jump host, takes as long as between cities. It then pays to send less, and to
+    /// wait less often. Behind a `ProxyCommand`, no host counts as far.
+    #[must_use]
+    pub fn is_far(&self) -> bool {
+        self.0.distance.is_far()
+    }
+
     /// Opens a TCP connection from the host to `host` and `port`. The host resolves the name.
     ///
     /// # Errors
@@ -73,6 +80,7 @@ impl Session {
     pub async fn tunnel(&self, host: &str, port: u16) -> Result<Tunnel, SshError> {
         let connection = &self.0;
         let opening = connection.handle.channel_open_direct_tcpip(host, u32::from(port), "127.0.0.1", 0);
+        let opening = connection.distance.measure(opening);
         let (prohibited, reason) = match part("tunnel", timeout(connection.limit, opening)).await {
             Ok(Ok(channel)) => return Ok(self.stream(channel)),
             Ok(Err(russh::Error::ChannelOpenFailure(failure))) => {
