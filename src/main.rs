@@ -1,4 +1,5 @@
 //! The `etcd-ha` binary: the command line.
+#![recursion_limit = "256"]
 
 mod cli;
 

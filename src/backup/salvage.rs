@@ -188,7 +188,8 @@ impl Backups<'_> {
         let replay = script(files, &format!("replay {} {}", end.length, BASE64.encode(&end.commit_record())));
         let size = connection.run(Script::new("apply the log", &replay).extend_limit(limit(host))).await?;
         let (file, size) = (self.temporary()?, String::from_utf8_lossy(&size).trim().parse().unwrap_or_default());
-        download(&connection, &script(files, "send"), size, file.path()).await?;
+        let send = script(files, "send");
+        self.writing("downloading", file.path(), size, download(&connection, &send, size, file.path())).await?;
         let path = file.path().to_owned();
         on_thread(move || Ok(add_checksum(&path)?)).await?;
         self.open_snapshot(format!("data of {}", host.name), file.path().to_owned(), Some(file)).await

@@ -13,9 +13,10 @@ pub(super) use shell::download;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::fs::File;
 use std::path::Path;
 use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use storage::{Bucket, StorageError};
 use tokio::sync::{Mutex, mpsc};
@@ -29,6 +30,8 @@ pub(super) struct Store<'a> {
     backups: &'a Backups<'a>,
     pub place: Place,
     access: RefCell<Option<Access>>,
+    /// The most bytes of one file that were sent.
+    sent: Arc<AtomicU64>,
     /// The failures after which a bucket repeats a request by itself.
     retries: (mpsc::UnboundedSender<String>, Mutex<mpsc::UnboundedReceiver<String>>),
 }
@@ -43,7 +46,13 @@ enum Access {
 impl<'a> Store<'a> {
     pub fn new(backups: &'a Backups<'a>, place: &Place) -> Self {
         let (sender, receiver) = mpsc::unbounded_channel();
-        Self { backups, place: place.clone(), access: RefCell::default(), retries: (sender, receiver.into()) }
+        Self {
+            backups,
+            place: place.clone(),
+            access: RefCell::default(),
+            sent: Arc::default(),
+            retries: (sender, receiver.into()),
+        }
     }
 
     async fn access(&self) -> Result<Access, TaskError> {
@@ -162,17 +171,25 @@ impl<'a> Store<'a> {
     /// Stores a file with this size and SHA-256. It appears completely or not at all.
     pub async fn put(&self, name: &str, from: &Path, (size, sha256): &(u64, String)) -> Result<(), TaskError> {
         self.attempt("write to", &RETRIES, async |access| {
-            let (file, from) = (name.to_owned(), from.to_owned());
+            let (file, from, sent) = (name.to_owned(), from.to_owned(), self.sent.clone());
+            let progress = move |bytes| _ = sent.fetch_max(bytes, Ordering::Relaxed);
             match access.clone() {
-                Access::Folder(folder) => on_thread(move || Ok(folder.put(&file, File::open(from)?)?)).await?,
-                Access::Shell(connection, folder) => shell::put(&connection, &folder, name, sha256, &from).await?,
-                Access::S3(bucket) => bucket.put(&file, &from).await?,
+                Access::Folder(folder) => on_thread(move || Ok(folder.copy(&file, &from, progress)?)).await?,
+                Access::Shell(connection, folder) => {
+                    shell::put(&connection, &folder, name, sha256, &from, Arc::new(progress)).await?
+                }
+                Access::S3(bucket) => bucket.put(&file, &from, &progress).await?,
             }
             let stored = list(access, name).await?.remove(name).unwrap_or_default();
             let reason = format!("only {stored} of {size} bytes arrived");
             if stored == *size { Ok(()) } else { Err(TaskError::BadBackup { name: name.to_owned(), reason }) }
         })
         .await
+    }
+
+    /// How far [`Store::put`] has come with its largest file.
+    pub fn bytes_sent(&self) -> u64 {
+        self.sent.load(Ordering::Relaxed)
     }
 
     pub async fn delete(&self, name: &str) -> Result<(), TaskError> {

@@ -11,6 +11,7 @@ use crate::fleet::{Taken, TaskError, main_cluster};
 use crate::inventory::{Host, Place};
 use common::error::{ExitStatus, line};
 use etcd::snapshot::timestamp;
+use std::cell::Cell;
 use storage::StorageError;
 use time::OffsetDateTime;
 
@@ -57,7 +58,10 @@ impl Backups<'_> {
     /// Downloads a member's snapshot into a temporary file.
     pub(crate) async fn snapshot_of(&self, host: &Host) -> Result<Opened, TaskError> {
         self.step(format!("taking a snapshot of {}", host.name));
-        let Taken { draft, contents, .. } = self.fleet.take_snapshot(host, &self.scratch()).await?;
+        let (bytes, folder) = (Cell::default(), self.scratch());
+        let progress = |done, total| bytes.set((done, total));
+        let taken = Box::pin(self.fleet.take_snapshot(host, &folder, &progress));
+        let Taken { draft, contents, .. } = self.with_progress("downloading", || bytes.get(), taken).await?;
         self.index(format!("snapshot of {}", host.name), draft.path().to_owned(), contents, Some(draft)).await
     }
 
@@ -144,13 +148,16 @@ impl Backups<'_> {
         let Some(mut manifest) = opened.manifest.clone() else { return Ok(Vec::new()) };
         let (encrypted, mut path) = (self.temporary()?, opened.path.as_path());
         if !self.fleet.inventory.backup.recipients.is_empty() {
-            (manifest.size, manifest.sha256) = self.fleet.encrypt(path, encrypted.path()).await?;
+            let encrypting = self.fleet.encrypt(path, encrypted.path());
+            (manifest.size, manifest.sha256) =
+                self.writing("encrypting", encrypted.path(), manifest.size, encrypting).await?;
             path = encrypted.path();
             manifest.file += ENCRYPTED;
         }
-        let put = async |place: &Place| {
+        let stores: Vec<Store<'_>> = places.iter().map(|place| Store::new(self, place)).collect();
+        let put = async |store: &Store<'_>| {
+            let place = &store.place;
             self.step(format!("copying it to {place}"));
-            let store = Store::new(self, place);
             let mut manifest = manifest.clone();
             // Another backup of the same second may have other data.
             let first = manifest.file.clone();
@@ -163,7 +170,7 @@ impl Backups<'_> {
                 manifest.file = format!("{stem}-{number}{end}");
             }
             store.put(&manifest.file, path, &(manifest.size, manifest.sha256.clone())).await?;
-            self.write_manifest(&store, &manifest).await?;
+            self.write_manifest(store, &manifest).await?;
             Ok(Stored {
                 newer: None,
                 place: place.clone(),
@@ -172,7 +179,8 @@ impl Backups<'_> {
                 manifest: Some(manifest),
             })
         };
-        Ok(futures::future::join_all(places.iter().map(put)).await)
+        let bytes = || (stores.iter().map(Store::bytes_sent).sum(), manifest.size * stores.len() as u64);
+        Ok(self.with_progress("copying", bytes, futures::future::join_all(stores.iter().map(put))).await)
     }
 
     pub(super) async fn write_manifest(&self, store: &Store<'_>, manifest: &Manifest) -> Result<(), TaskError> {

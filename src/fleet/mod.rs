@@ -3,6 +3,7 @@
 mod access;
 mod boot;
 mod client_addresses;
+mod compressed_snapshot;
 mod connections;
 mod controller;
 mod error;

@@ -1,10 +1,9 @@
 //! Downloads a member's snapshot.
 
+use super::compressed_snapshot::CompressedSnapshot;
 use super::{Fleet, TaskError, blocking};
 use crate::cluster::health::ClusterHealth;
 use crate::inventory::Host;
-use crate::report::Event;
-use etcd::client::{CallError, Download};
 use etcd::identity::ClusterId;
 use etcd::snapshot::{Contents, NewSnapshot, Reader, SnapshotError, SnapshotStore, measure};
 use std::path::Path;
@@ -15,6 +14,8 @@ use storage::encryption::encrypt;
 const SILENCE: Duration = Duration::from_secs(30);
 /// The number of bytes that are written to the disk at once.
 const PART: usize = 1 << 20;
+/// The size in bytes from which a database is compressed on its way from a far host. For less, it does not pay to start a script.
+const COMPRESSED_FROM: u64 = 4 << 20;
 
 /// A verified snapshot. It has all raft entries up to `applied`.
 pub(crate) struct Taken {
@@ -47,7 +48,13 @@ impl Fleet {
     }
 
     /// Downloads a member's snapshot into a temporary file in `folder`, and verifies it. If backups are encrypted, the file cannot be saved.
-    pub(crate) async fn take_snapshot(&self, host: &Host, folder: &Path) -> Result<Taken, TaskError> {
+    /// `progress` receives the number of bytes that have arrived, and of all bytes.
+    pub(crate) async fn take_snapshot(
+        &self,
+        host: &Host,
+        folder: &Path,
+        progress: &dyn Fn(u64, u64),
+    ) -> Result<Taken, TaskError> {
         let member = self.member(host).await?;
         let failed = |source| TaskError::Member { member: host.name.clone(), source };
         // The snapshot must have everything that was acknowledged before or, without a quorum, everything that the member has.
@@ -57,41 +64,61 @@ impl Fleet {
             Some(revision) => revision,
             None => member.revision().await.map_err(failed)?,
         };
-        let applied = member.report().await.map_err(failed)?.status.applied_index;
-        let store = SnapshotStore::new(folder.to_path_buf());
+        let status = member.report().await.map_err(failed)?.status;
         let is_plain = self.inventory.backup.recipients.is_empty();
-        let mut draft = on_disk(host, move || if is_plain { store.create() } else { store.create_unnamed() }).await?;
-        let mut download = member.snapshot(SILENCE).await.map_err(failed)?;
-        let mut done = 0;
-        loop {
-            let (part, left) = next_part(&mut download).await.map_err(failed)?;
-            if part.is_empty() {
-                break;
+        let create = || {
+            let store = SnapshotStore::new(folder.to_path_buf());
+            on_disk(host, move || if is_plain { store.create() } else { store.create_unnamed() })
+        };
+        let applied = status.applied_index;
+        let verify = |mut draft: NewSnapshot| {
+            on_disk(host, move || draft.verify(before).map(|contents| Taken { draft, contents, applied }))
+        };
+        let connection = self.connections.existing(host).filter(|connection| connection.session().is_far());
+        if let Some(connection) = connection.filter(|_| !self.options.direct && status.db_size >= COMPRESSED_FROM) {
+            let compressed = async {
+                let draft = create().await?;
+                let mut download = CompressedSnapshot::start(&connection, host, status.db_size, SILENCE).await?;
+                verify(receive(host, draft, async || download.next().await, progress).await?).await
+            };
+            // The host may lack etcdctl, or its certificate the right to take snapshots. Any other fault shows again below.
+            if let Ok(taken) = Box::pin(compressed).await {
+                return Ok(taken);
             }
-            done += part.len() as u64;
-            draft = on_disk(host, move || draft.write(&part).map(|()| draft)).await?;
-            self.reporter.emit(Event::TaskProgress {
-                host: "controller".to_owned(),
-                task: "snapshot".to_owned(),
-                message: format!("taking a snapshot of {}", host.name),
-                done: Some(done),
-                total: Some(done.saturating_add(left)),
-            });
         }
-        on_disk(host, move || draft.verify(before).map(|contents| Taken { draft, contents, applied })).await
+        let draft = create().await?;
+        let mut download = member.snapshot(SILENCE).await.map_err(failed)?;
+        verify(receive(host, draft, async || download.next().await.map_err(failed), progress).await?).await
     }
 }
 
-/// About [`PART`] bytes of a snapshot, and the number of bytes after them. Empty at the end.
-async fn next_part(download: &mut Download) -> Result<(Vec<u8>, u64), CallError> {
-    let (mut part, mut left) = (Vec::new(), 0);
-    while part.len() < PART
-        && let Some((bytes, more)) = download.next().await?
-    {
-        part.extend(bytes);
-        left = more;
+/// Writes each part of a download while the next one arrives. `next` returns some bytes, and the number of bytes after them.
+async fn receive(
+    host: &Host,
+    mut draft: NewSnapshot,
+    mut next: impl AsyncFnMut() -> Result<Option<(Vec<u8>, u64)>, TaskError>,
+    progress: &dyn Fn(u64, u64),
+) -> Result<NewSnapshot, TaskError> {
+    let (mut done, mut has_ended, mut arrived) = (0, false, Vec::new());
+    while !(has_ended && arrived.is_empty()) {
+        let part = std::mem::replace(&mut arrived, Vec::with_capacity(2 * PART));
+        let download = async {
+            while !has_ended && arrived.len() < PART {
+                let Some((bytes, left)) = next().await? else {
+                    has_ended = true;
+                    break;
+                };
+                done += bytes.len() as u64;
+                arrived.extend_from_slice(&bytes);
+                progress(done, done.saturating_add(left));
+            }
+            Ok::<_, TaskError>(())
+        };
+        let (written, downloaded) = tokio::join!(on_disk(host, move || draft.write(&part).map(|()| draft)), download);
+        draft = written?;
+        downloaded?;
     }
-    Ok((part, left))
+    Ok(draft)
 }
 
 /// Works on the file of a member's snapshot, on a thread that may block.

@@ -127,8 +127,8 @@ impl Bucket {
         futures::stream::iter(names).map(head).buffered(AT_ONCE).try_collect().await
     }
 
-    /// Uploads a file, in parts if it is large.
-    pub async fn put(&self, name: &str, from: &Path) -> Result<(), StorageError> {
+    /// Uploads a file, in parts if it is large. `progress` receives the number of bytes sent.
+    pub async fn put(&self, name: &str, from: &Path, progress: &dyn Fn(u64)) -> Result<(), StorageError> {
         let (object, mut file) = (self.object(name)?, File::open(from).await?);
         let size = file.metadata().await?.len();
         if size <= self.settings.part_size() {
@@ -137,7 +137,7 @@ impl Bucket {
         }
         let upload = self.call(async |store| store.create_multipart(&object).await).await?;
         let part_size = self.settings.part_size().max(size.div_ceil(MAX_PARTS));
-        let sent = self.put_parts(&object, &upload, &mut file, part_size).await;
+        let sent = self.put_parts(&object, &upload, &mut file, part_size, progress).await;
         if sent.is_err() {
             // Parts cost money. If the server is gone, only a lifecycle rule of the bucket deletes them.
             let _ = self.call(async |store| store.abort_multipart(&object, &upload).await).await;
@@ -151,6 +151,7 @@ impl Bucket {
         upload: &MultipartId,
         file: &mut File,
         part_size: u64,
+        progress: &dyn Fn(u64),
     ) -> Result<(), StorageError> {
         let mut parts = Vec::new();
         loop {
@@ -160,6 +161,7 @@ impl Bucket {
                 return self.call(complete).await.map(drop);
             }
             parts.push(self.call(async |store| store.put_part(object, upload, index, part.clone()).await).await?);
+            progress(index as u64 * part_size + part.content_length() as u64);
         }
     }
 

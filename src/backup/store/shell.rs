@@ -3,10 +3,10 @@
 use crate::fleet::TaskError;
 use crate::host::{Connection, RECEIVE, Script, with_parameters};
 use common::error::ExitStatus;
-use ssh::{Said, quote};
+use common::units::disk_time;
+use ssh::{Progress, Said, quote};
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
 use storage::StorageError;
 use tokio::io::AsyncWriteExt as _;
 
@@ -48,10 +48,12 @@ pub(super) async fn put(
     name: &str,
     sha256: &str,
     from: &Path,
+    progress: Progress,
 ) -> Result<(), TaskError> {
     let text =
         with_parameters(&[("FOLDER", &folder), ("NAME", &name), ("SHA256", &sha256), ("REPLACE", &"yes")], RECEIVE);
-    connection.run(Script::new("store a backup", &text).with_file(from, Arc::new(drop))).await?;
+    let checking = disk_time(from.metadata().map_or(0, |file| file.len()));
+    connection.run(Script::new("store a backup", &text).with_file(from, progress).extend_limit(2 * checking)).await?;
     Ok(())
 }
 

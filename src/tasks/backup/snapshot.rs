@@ -279,7 +279,16 @@ impl ControllerTask for Snapshot {
             }
             checked => checked.map(|()| true)?,
         };
-        let Taken { mut draft, contents, applied } = fleet.take_snapshot(host, plan.folder).await?;
+        let progress = |done, total| {
+            fleet.reporter.emit(Event::TaskProgress {
+                host: "controller".to_owned(),
+                task: "snapshot".to_owned(),
+                message: format!("taking a snapshot of {}", host.name),
+                done: Some(done),
+                total: Some(total),
+            });
+        };
+        let Taken { mut draft, contents, applied } = fleet.take_snapshot(host, plan.folder, &progress).await?;
         let plain = draft.path().to_owned();
         let cluster_id = report.status.cluster.to_string();
         let mut manifest = Manifest {

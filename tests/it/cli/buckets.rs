@@ -229,7 +229,7 @@ fn an_upload_repeats_only_the_request_that_failed() {
             let target = Inventory::load(&desk.path("prod.yaml")).unwrap().backup.targets.remove(0);
             let Place::S3(settings) = target.place else { panic!("{target:?}") };
             let bucket = storage::Bucket::new(&settings, tokio::sync::mpsc::unbounded_channel().0).unwrap();
-            tokio::runtime::Runtime::new().unwrap().block_on(bucket.put("f", &desk.path("file"))).unwrap();
+            tokio::runtime::Runtime::new().unwrap().block_on(bucket.put("f", &desk.path("file"), &drop)).unwrap();
         }
         let log = server.log();
         let parts: Vec<&Request> = log.iter().filter(|request| request.method == "PUT").collect();

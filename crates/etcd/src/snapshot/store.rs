@@ -21,6 +21,8 @@ use time::{OffsetDateTime, UtcOffset};
 const MAX_SNAPSHOTS: usize = 5;
 /// The maximum size of a manifest in bytes.
 const MAX_MANIFEST: u64 = 1 << 20;
+/// The number of bytes between two reports of progress.
+const COPIED_AT_ONCE: u64 = 16 << 20;
 /// The prefix of files that are not complete yet.
 const INCOMPLETE: &str = ".incoming-";
 /// The time without changes after which an incomplete file counts as a leftover, unless a run has locked it.
@@ -142,6 +144,23 @@ impl SnapshotStore {
     pub fn put(&self, name: &str, content: impl Read) -> io::Result<()> {
         self.create_folder()?;
         self.draft_of(content)?.persist(self.path(name))?;
+        self.sync()
+    }
+
+    /// The same with the content of another file. `progress` receives the number of bytes copied.
+    ///
+    /// # Errors
+    /// The file cannot be read, or the folder cannot be created or written to.
+    pub fn copy(&self, name: &str, from: &Path, progress: impl Fn(u64)) -> io::Result<()> {
+        let from = File::open(from)?;
+        self.create_folder()?;
+        let (mut draft, mut done) = (self.incomplete_file()?, 0);
+        while let length @ 1.. = io::copy(&mut (&from).take(COPIED_AT_ONCE), draft.as_file_mut())? {
+            done += length;
+            progress(done);
+        }
+        draft.as_file().sync_all()?;
+        draft.persist(self.path(name))?;
         self.sync()
     }
 
