@@ -66,6 +66,8 @@ pub struct Fleet {
     pub(super) compared: Mutex<Compared>,
     /// Held while a release is uploaded to a host with a running member.
     pub(crate) staging: Mutex<()>,
+    /// For the SHA-256 of each archive, the far host that it was uploaded to, and its name there. Held during that upload.
+    pub(crate) holders: Mutex<BTreeMap<String, (Host, String)>>,
     /// Whether this run has begun to observe all hosts.
     pub(super) observed: AtomicBool,
     /// Whether this run has changed a host.
@@ -119,6 +121,7 @@ impl Fleet {
             findings: Mutex::default(),
             compared: Mutex::default(),
             staging: Mutex::default(),
+            holders: Mutex::default(),
             observed: AtomicBool::new(false),
             changed: AtomicBool::new(false),
             recorded: Arc::default(),

@@ -11,4 +11,5 @@ pub use ports::{
     NARROW_HINT, Port, PortProbe, PortState, Reach, firewall_commands, narrow_paths, probe_and_measure, probe_peers,
     probe_ports,
 };
+pub(crate) use ports::{listen_address, socket};
 pub use writer::{Tally, Writer};

@@ -324,7 +324,7 @@ async fn listen(fleet: &Fleet, host: &Host, port: u16) -> (PortState, Option<Hel
 }
 
 /// The address of the host on which its peers reach the member after its next start. `None`: all of them.
-fn listen_address(host: &Host, facts: &HostFacts) -> Option<IpAddr> {
+pub fn listen_address(host: &Host, facts: &HostFacts) -> Option<IpAddr> {
     let own = host.peer_address().parse().ok().filter(|address| facts.has_address(*address));
     listening_for_peers(host, facts).into_iter().next().filter(|address| !address.is_unspecified()).or(own)
 }
@@ -344,13 +344,18 @@ fn listens_elsewhere(host: &Host, facts: &HostFacts) -> bool {
     !everywhere && listen_address(host, facts).is_some_and(|address| !listens(address))
 }
 
+/// A port on an address, or on all of them, as systemd writes it.
+pub fn socket(address: Option<IpAddr>, port: u16) -> String {
+    address.map_or(port.to_string(), |address| SocketAddr::new(address, port).to_string())
+}
+
 /// Listens on an address, or on all of them.
 async fn start_listener(
     connection: &Connection,
     address: Option<IpAddr>,
     port: u16,
 ) -> Result<(Held, String), HostError> {
-    let address = address.map_or(port.to_string(), |address| SocketAddr::new(address, port).to_string());
+    let address = socket(address, port);
     let text =
         with_parameters(&[("ADDRESS", &address), ("PORT", &port)], &[LISTENS, include_str!("listen.sh")].concat());
     connection.hold(&format!("listen on port {port} for a moment"), &text).await

@@ -6,6 +6,7 @@ pub(super) mod activate_previous;
 pub(super) mod certificates;
 pub(super) mod change_pki;
 pub(super) mod confirm;
+mod copy_release;
 pub(super) mod fetch_release;
 pub(super) mod keep_found;
 pub(super) mod prepare_host;

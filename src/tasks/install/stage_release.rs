@@ -1,8 +1,10 @@
 //! `stage_release`: uploads the release archive and unpacks it beside the other releases, without activating it.
 //!
 //! The host unpacks the archive while it arrives. It renames the folder into place only if the digest is correct and the
-//! binaries run, so an interrupted upload never looks complete.
+//! binaries run, so an interrupted upload never looks complete. A host that is far from the controller gets the binaries from
+//! another host, if it can.
 
+use super::copy_release::{copy, holder};
 use crate::cluster::{Change, HostNode, Needs};
 use crate::fleet::TaskError;
 use crate::host::{AS_USER, Script, with_parameters};
@@ -45,26 +47,59 @@ impl HostTask for StageRelease {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        // Unpacking slows down a member on the same host, so only one host with a running member does it at a time.
-        let gently = node.facts.unit.runs();
-        let mut _permit = None;
-        if gently {
-            context.progress("waiting until no other host with a running member unpacks the release");
-            _permit = Some(context.fleet.staging.lock().await);
-        }
         let desired = node.desired()?;
-        let archive = &desired.archive;
-        let version = archive.version.to_string();
-        let progress = context.upload_progress(format!("uploading etcd {version}"), archive.size);
-        let text = script(node.host, archive, &desired.release_name(node.facts), gently);
-        let what = format!("unpack etcd {version}");
-        context.run(Script::new(&what, &text).with_file(&archive.path, progress)).await
+        let (archive, name) = (&desired.archive, desired.release_name(node.facts));
+        // Unpacking slows down a member on the same host, so only one host with a running member does it at a time.
+        if node.facts.unit.runs() {
+            context.progress("waiting until no other host with a running member unpacks the release");
+            let _permit = context.fleet.staging.lock().await;
+            return upload(node.host, archive, &name, true, context).await;
+        }
+        // The others connect to the peer port of a member with data, and systemd may start it at any time.
+        if context.connection.session().is_far() && !node.facts.has_data() {
+            context.progress("waiting until another host has the release");
+            let mut holders = context.fleet.holders.lock().await;
+            let Some(holder) = holders.get(&archive.sha256).cloned().or_else(|| holder(node, archive)) else {
+                upload(node.host, archive, &name, false, context).await?;
+                holders.insert(archive.sha256.clone(), (node.host.clone(), name));
+                return Ok(());
+            };
+            drop(holders);
+            // If the fault is not in the copying, it shows again in the upload.
+            if copy(&holder, node, archive, &name, context).await.is_ok() {
+                return Ok(());
+            }
+        }
+        upload(node.host, archive, &name, false, context).await
     }
+}
+
+async fn upload(
+    host: &Host,
+    archive: &Archive,
+    name: &str,
+    gently: bool,
+    context: &TaskContext<'_>,
+) -> Result<(), TaskError> {
+    let version = &archive.version;
+    let progress = context.upload_progress(format!("uploading etcd {version}"), archive.size);
+    let (what, text) = (format!("unpack etcd {version}"), script(host, archive, name, gently));
+    context.run(Script::new(&what, &text).with_file(&archive.path, progress)).await
 }
 
 /// The script that unpacks the archive on its stdin as the release `name`.
 pub(crate) fn script(host: &Host, archive: &Archive, name: &str, gently: bool) -> String {
-    let names: Vec<&str> = archive.binaries.iter().map(|binary| binary.name.as_str()).collect();
+    let nice = if gently { "nice -n 19" } else { "" };
+    with_source(host, archive, name, &with_parameters(&[("NICE", &nice)], include_str!("unpack_release.sh")))
+}
+
+/// The names of the programs, separated by spaces.
+pub(super) fn binaries(archive: &Archive) -> String {
+    archive.binaries.iter().map(|binary| binary.name.as_str()).collect::<Vec<_>>().join(" ")
+}
+
+/// The script that stages the release `name`. `source` defines its function `obtain`.
+pub(super) fn with_source(host: &Host, archive: &Archive, name: &str, source: &str) -> String {
     with_parameters(
         &[
             ("RELEASES", &format!("{}/releases", host.paths.install)),
@@ -74,11 +109,10 @@ pub(crate) fn script(host: &Host, archive: &Archive, name: &str, gently: bool) -
             ("NAME", &name),
             ("SHA256", &archive.sha256),
             ("TOP", &archive.top_folder()),
-            ("BINARIES", &names.join(" ")),
-            ("NICE", &if gently { "nice -n 19" } else { "" }),
+            ("BINARIES", &binaries(archive)),
             ("SECONDS_AT_MOST", &LIMIT),
             ("KEPT", &KEPT),
         ],
-        &[AS_USER, include_str!("stage_release.sh")].concat(),
+        &[AS_USER, source, include_str!("stage_release.sh")].concat(),
     )
 }

@@ -1,6 +1,5 @@
 # shellcheck shell=sh disable=SC2086,SC2164
-# Unpacks a release archive from stdin while it arrives. The folder gets its final name once the digest is correct and the
-# binaries run.
+# Stages a release. `obtain` puts its binaries into "$tmp/new/$TOP", and checks them. The folder gets its final name once they run.
 cd "$RELEASES"
 now=$(date +%s)
 for old in .incoming.*; do
@@ -11,14 +10,7 @@ umask 077
 tmp=$(mktemp -d .incoming.XXXXXX)
 trap 'rm -rf "$RELEASES/$tmp"' EXIT
 mkdir "$tmp/new"
-mkfifo "$tmp/pipe"
-$NICE sha256sum <"$tmp/pipe" >"$tmp/sum" &
-sum=$!
-tee "$tmp/pipe" | $NICE tar -xzf - -C "$tmp/new" --no-same-owner --no-same-permissions || {
-  wait "$sum"; echo "the archive arrived incomplete or cannot be unpacked" >&2; exit 1; }
-wait "$sum"
-read -r got _ <"$tmp/sum"
-if [ "$got" != "$SHA256" ]; then echo "the archive arrived with digest $got instead of $SHA256" >&2; exit 1; fi
+obtain
 cd "$tmp/new/$TOP"
 chmod 755 . $BINARIES
 # The binary is not trusted: it runs without privileges and for a limited time, and its output is cut.

@@ -1,0 +1,79 @@
+//! Copies a release from one host to another, so that it crosses a slow link from the controller only once.
+//!
+//! The binaries go to the peer port, which is free until the member starts, and open to the other hosts. They are no secret, and
+//! the receiver compares them with digests from the controller.
+
+use super::stage_release::{binaries, with_source};
+use crate::cluster::HostNode;
+use crate::fleet::TaskError;
+use crate::host::{Script, with_parameters};
+use crate::inventory::Host;
+use crate::probe::{listen_address, socket};
+use crate::tasks::TaskContext;
+use release::Archive;
+
+/// The time limit for the first byte, in seconds.
+const FIRST_BYTE: u32 = 3;
+/// The time limit for all bytes, in seconds. If hosts need longer, they are not close to each other.
+const LONGEST: u32 = 20;
+
+/// An observed host that has the release whole, and the name of the release there.
+pub(super) fn holder(node: &HostNode<'_>, archive: &Archive) -> Option<(Host, String)> {
+    node.cluster.observed().find_map(|(host, facts)| {
+        let mut releases = facts.releases.iter();
+        let (name, _) = releases.find(|(_, there)| there.whole && there.archive_sha256 == archive.sha256)?;
+        Some((host.clone(), name.clone()))
+    })
+}
+
+/// Has a holder send the release to the task's host, which stages it as `name`.
+pub(super) async fn copy(
+    (from, name_there): &(Host, String),
+    node: &HostNode<'_>,
+    archive: &Archive,
+    name: &str,
+    context: &TaskContext<'_>,
+) -> Result<(), TaskError> {
+    context.progress(format!("copying etcd {} from {}", archive.version, from.name));
+    let sending = send_script(&format!("{}/releases/{name_there}", from.paths.install), node.host, archive);
+    let (what, receiving) = (format!("receive etcd {}", archive.version), receive_script(node, archive, name));
+    let sender = context.fleet.connection(from).await?;
+    let received = context.run(Script::new(&what, &receiving));
+    tokio::pin!(received);
+    // Only the receiver can tell the outcome, and it has to free the port in any case.
+    tokio::select! {
+        received = &mut received => received,
+        _ = sender.run(Script::read_only("send the release", &sending)) => received.await,
+    }
+}
+
+fn send_script(folder: &str, to: &Host, archive: &Archive) -> String {
+    with_parameters(
+        &[
+            ("FOLDER", &folder),
+            ("BINARIES", &binaries(archive)),
+            ("SHA256", &archive.sha256),
+            ("TO", &to.peer_address()),
+            ("PORT", &to.peer_port),
+            ("FIRST_BYTE", &FIRST_BYTE),
+            ("LONGEST", &LONGEST),
+        ],
+        include_str!("send_release.sh"),
+    )
+}
+
+fn receive_script(node: &HostNode<'_>, archive: &Archive, name: &str) -> String {
+    let sizes: Vec<String> = archive.binaries.iter().map(|one| format!("{}:{}", one.name, one.size)).collect();
+    let digests: Vec<String> = archive.binaries.iter().map(|one| format!("{}  {}", one.sha256, one.name)).collect();
+    let source = with_parameters(
+        &[
+            ("ADDRESS", &socket(listen_address(node.host, node.facts), node.host.peer_port)),
+            ("SIZES", &sizes.join(" ")),
+            ("DIGESTS", &digests.join("\n")),
+            ("FIRST_BYTE", &FIRST_BYTE),
+            ("LONGEST", &LONGEST),
+        ],
+        include_str!("receive_release.sh"),
+    );
+    with_source(node.host, archive, name, &source)
+}
