@@ -61,6 +61,10 @@ impl Connections {
             return Err(error.clone());
         }
         self.locking.store(true, Ordering::SeqCst);
+        // The others wait for the first lock.
+        for connection in connections.iter().flatten() {
+            connection.prepare_shells();
+        }
         let reached = hosts.into_iter().zip(connections);
         let mut reached = reached.filter_map(|(host, connection)| Some((host, connection.ok()?)));
         let lock_all = async {

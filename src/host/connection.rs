@@ -1,6 +1,7 @@
 //! A connection to a host.
 
 use super::error::HostError;
+use super::framing::common_command;
 use super::lock_script::{self, FOLDER};
 use super::privilege::{Access, Password, Refusal};
 use crate::inventory::{Become, Host};
@@ -103,6 +104,12 @@ impl Connection {
     pub(super) fn guarded(&self, text: &str, works: bool) -> String {
         let guard = self.guard.get().map(|run| lock_script::guard(FOLDER, run, works));
         guard.unwrap_or_default() + text
+    }
+
+    /// Starts the shells for the next scripts on a far host, which saves two of their three round trips. Returns whether it did.
+    pub fn prepare_shells(&self) -> bool {
+        let command = common_command(self.access()).filter(|_| self.session.is_far());
+        command.inspect(|command| self.session.prepare(command)).is_some()
     }
 
     /// How scripts become root on this host, as far as this is known.

@@ -82,6 +82,7 @@ impl Connection {
             }
         }
         let framed = frame(text, self.access(), feed);
+        let framed = if self.prepare_shells() { framed.with_loader() } else { framed };
         Ok(Elevation { connection: self, what, text, feed, framed, state, progress: Progress::default() })
     }
 }

@@ -90,16 +90,35 @@ pub(super) fn frame(script: &str, access: Access, feed: Feed) -> Framed {
         format!(
             "sh -c 'exec env LC_ALL=C \"$@\"{together}' sh {program}sh -c '{raw}echo {ready}; eval \"$(head -c {length})\"'"
         )
-    } else if access.by == Become::No {
-        format!("sh -c 'eval \"$(head -c {length})\"'")
     } else {
-        // The messages are parsed, so they have to be in English.
-        format!("env LC_ALL=C {program}sh -c 'eval \"$(head -c {length})\"'")
+        without_dialogue(access, length)
     };
     Framed { command, head, access, marker, prompt }
 }
 
+/// The command line that runs the first `length` bytes of stdin, if no password and no terminal is needed.
+fn without_dialogue(access: Access, length: usize) -> String {
+    // The messages of sudo and doas are parsed, so they have to be in English.
+    let english = if access.by == Become::No { "" } else { "env LC_ALL=C " };
+    format!("{english}{}sh -c 'eval \"$(head -c {length})\"'", access.program(""))
+}
+
+/// The length in bytes of a script that only reads the real one.
+const LOADER: usize = 32;
+
+/// A command line that fits every script, and can therefore be started before the script is known. `None` with a dialogue.
+pub(super) fn common_command(access: Access) -> Option<String> {
+    (!access.has_dialogue()).then(|| without_dialogue(access, LOADER))
+}
+
 impl Framed {
+    /// The same script for the [`common_command`], if there is one.
+    pub fn with_loader(self) -> Self {
+        let Some(command) = common_command(self.access) else { return self };
+        let loader = format!("eval \"$(head -c {})\"", self.head.len());
+        Self { command, head: format!("{loader:LOADER$}{}", self.head), ..self }
+    }
+
     /// Whether the shell waits for the script.
     pub fn is_ready(&self, output: &[u8]) -> bool {
         find(output, format!("{}-ready", self.marker).as_bytes()).is_some()

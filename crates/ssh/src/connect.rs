@@ -18,6 +18,7 @@ use super::distance::Distance;
 use super::host_key::{KnownFiles, Verifier};
 use super::prompt::AuthTimer;
 use super::proxy::ProxyCommand;
+use super::spares::Spares;
 use super::text::printable;
 use super::transport::MonitoredStream;
 use crate::{ErrorKind, Hop, HostKeyFacts, Method, Peer, Proxy, Session, SshError};
@@ -164,6 +165,7 @@ async fn handshake(
                 bandwidth,
                 slots,
                 distance,
+                spares: Spares::default(),
                 _proxy: proxy,
             });
         }

@@ -17,6 +17,7 @@ use tokio::time::{sleep, timeout};
 use super::client::{Client, Events};
 use super::distance::Distance;
 use super::proxy::ProxyCommand;
+use super::spares::Spares;
 use super::transport::Monitor;
 use crate::{Bandwidth, ErrorKind, Loss, Peer, SshError};
 
@@ -25,6 +26,9 @@ const MAX_COMMANDS: usize = 4;
 
 /// How often a refused session is requested again if no other command runs.
 const RETRIES: u32 = 8;
+
+/// The time that the host gets to free the sessions of spares.
+const SPARES_END: Duration = Duration::from_millis(500);
 
 /// The value of TERM: a terminal without capabilities.
 pub(super) const TERM: &str = "dumb";
@@ -52,6 +56,7 @@ pub(super) struct Connection {
     pub(super) bandwidth: OnceLock<Bandwidth>,
     pub(super) slots: Slots,
     pub(super) distance: Distance,
+    pub(super) spares: Spares,
     /// Killed when dropped.
     pub(super) _proxy: Option<ProxyCommand>,
 }
@@ -97,18 +102,22 @@ impl Connection {
         self.handle.is_closed() || self.events.loss.borrow().is_some()
     }
 
-    /// Opens a session for a command, as soon as few enough other commands run.
-    pub(super) async fn open_command(self: &Arc<Self>) -> Result<(Channel<Msg>, Slot), SshError> {
+    /// Opens a session for a command, as soon as few enough other commands run. With `spare`, it may return a session in which
+    /// that command is started already, and then says so.
+    pub(super) async fn open_command(
+        self: &Arc<Self>,
+        spare: Option<&str>,
+    ) -> Result<(Channel<Msg>, Slot, bool), SshError> {
         let slots = &self.slots;
         let permit = part("waiting for a turn", Arc::clone(&slots.permits).acquire_owned()).await;
         let permit = permit.map_err(|_| self.lost())?;
         let mut retries = 0;
         loop {
             let freed = slots.freed.notified();
-            match self.open_session().await? {
-                Ok(channel) => {
+            match self.session_for(spare).await? {
+                Ok((channel, is_started)) => {
                     slots.used.fetch_add(1, Ordering::SeqCst);
-                    return Ok((channel, Slot { connection: Arc::clone(self), _permit: permit }));
+                    return Ok((channel, Slot { connection: Arc::clone(self), _permit: permit }, is_started));
                 }
                 Err(_) if slots.used.load(Ordering::SeqCst) > 0 => {
                     let _ = timeout(Duration::from_secs(1), freed).await;
@@ -124,8 +133,30 @@ impl Connection {
         }
     }
 
-    /// Opens a session. The inner error is the reason of a refusal that may be temporary.
+    /// A spare of this command (true), or else a new session (false).
+    pub(super) async fn session_for(
+        &self,
+        spare: Option<&str>,
+    ) -> Result<Result<(Channel<Msg>, bool), &'static str>, SshError> {
+        if let Some(command) = spare
+            && let Some(channel) = self.spares.take(command).await
+        {
+            return Ok(Ok((channel, true)));
+        }
+        Ok(self.open_session().await?.map(|channel| (channel, false)))
+    }
+
+    /// Opens a session, if necessary in place of the spares. The inner error is the reason of a refusal that may be temporary.
     pub(super) async fn open_session(&self) -> Result<Result<Channel<Msg>, &'static str>, SshError> {
+        let opened = self.request_session().await?;
+        if opened.is_ok() || !self.spares.give_up().await {
+            return Ok(opened);
+        }
+        sleep(SPARES_END).await;
+        self.request_session().await
+    }
+
+    pub(super) async fn request_session(&self) -> Result<Result<Channel<Msg>, &'static str>, SshError> {
         match timeout(self.limit, self.distance.measure(self.handle.channel_open_session())).await {
             Ok(Ok(channel)) => Ok(Ok(channel)),
             Ok(Err(russh::Error::ChannelOpenFailure(failure))) => match failure {

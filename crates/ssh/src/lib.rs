@@ -36,6 +36,7 @@ mod route;
 mod running;
 mod session;
 mod settings;
+mod spares;
 mod target;
 mod text;
 mod transport;

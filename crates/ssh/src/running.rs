@@ -68,14 +68,16 @@ impl Session {
         if command.contains('\0') {
             return Err(connection.error(ErrorKind::NulInCommand));
         }
-        let (channel, slot) = connection.open_command().await?;
+        let (channel, slot, is_started) = connection.open_command((!terminal).then_some(command)).await?;
         let (reader, writer) = channel.split();
         let writer = Arc::new(writer);
         let running = Running { reader, writer, connection, slot: Some(slot), status: None, awaits_terminal: terminal };
         if terminal && running.writer.request_pty(true, TERM, 80, 24, 0, 0, RAW).await.is_err() {
             return Err(self.0.lost());
         }
-        running.writer.exec(true, command).await.map_err(|_| self.0.lost())?;
+        if !is_started {
+            running.writer.exec(true, command).await.map_err(|_| self.0.lost())?;
+        }
         Ok(running)
     }
 }

@@ -100,12 +100,14 @@ impl Session {
     /// # Errors
     /// [`ErrorKind::ChannelRefused`] if the host opens no more sessions.
     pub async fn pipe(&self, command: &str, terminal: bool) -> Result<Pipe, SshError> {
-        let channel = self.0.open_session().await?;
-        let channel = channel.map_err(|reason| self.0.error(ErrorKind::ChannelRefused(reason)))?;
+        let opened = self.0.session_for((!terminal).then_some(command)).await?;
+        let (channel, is_started) = opened.map_err(|reason| self.0.error(ErrorKind::ChannelRefused(reason)))?;
         if terminal && channel.request_pty(false, TERM, 80, 24, 0, 0, RAW).await.is_err() {
             return Err(self.0.lost());
         }
-        channel.exec(false, command).await.map_err(|_| self.0.lost())?;
+        if !is_started {
+            channel.exec(false, command).await.map_err(|_| self.0.lost())?;
+        }
         Ok(self.stream(channel))
     }
 
@@ -118,6 +120,9 @@ impl Session {
     /// # Errors
     /// The connection has ended.
     pub async fn has_room(&self) -> Result<bool, SshError> {
+        if self.0.spares.has_one().await {
+            return Ok(true);
+        }
         let Ok(channel) = self.0.open_session().await? else { return Ok(false) };
         // Fails only if the connection has ended, which the next caller notices.
         let _ = channel.close().await;
