@@ -1,6 +1,6 @@
-//! An Ethernet link with a delay and a limited rate: `slow_link NEAR FAR ROUND_TRIP_MS MBIT_PER_S`. For `tests/lab/bench`.
+//! An Ethernet link with a delay and a limited rate: `slow_link NEAR FAR ROUND_TRIP_MS MBIT_PER_S`. For `tests/lab/lab far`.
 //!
-//! It creates the TAP devices NEAR and FAR, and passes frames between them until its input ends. Not every kernel has netem.
+//! It creates the TAP devices NEAR and FAR, and passes frames between them until it is killed. Not every kernel has netem.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -22,15 +22,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     };
     let delay = Duration::from_millis(round_trip.parse()?) / 2;
     let per_byte = Duration::from_micros(8).checked_div(rate.parse()?).ok_or("the rate is 0")?;
-    let ((near, one), (far, other)) = (device(near)?, device(far)?);
+    let ((near, mut one), (far, mut other)) = (device(near)?, device(far)?);
     forward(near.try_clone()?, far.try_clone()?, delay, per_byte);
     forward(far, near, delay, per_byte);
-    io::copy(&mut io::stdin(), &mut io::sink())?;
-    for mut socat in [one, other] {
-        socat.kill()?;
-        socat.wait()?;
-    }
-    Ok(())
+    Err(format!("socat ended: {}, {}", one.wait()?, other.wait()?).into())
 }
 
 /// Creates a TAP device. Each datagram of the socket is one of its frames.
