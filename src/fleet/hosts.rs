@@ -23,8 +23,11 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use time::OffsetDateTime;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Semaphore};
 use tokio::time::Instant;
+
+/// The number of copies of a release that run at once. A connection runs four scripts, and the sender has its own to run.
+const COPIES: usize = 3;
 
 /// The cluster to which the hosts belong, or why this is unclear.
 pub(super) type Bootstrap = Result<Membership, Vec<BootstrapError>>;
@@ -68,6 +71,8 @@ pub struct Fleet {
     pub(crate) staging: Mutex<()>,
     /// For the SHA-256 of each archive, the far host that it was uploaded to, and its name there. Held during that upload.
     pub(crate) holders: Mutex<BTreeMap<String, (Host, String)>>,
+    /// Limits how many hosts receive a release from another at once.
+    pub(crate) copies: Semaphore,
     /// Whether this run has begun to observe all hosts.
     pub(super) observed: AtomicBool,
     /// Whether this run has changed a host.
@@ -122,6 +127,7 @@ impl Fleet {
             compared: Mutex::default(),
             staging: Mutex::default(),
             holders: Mutex::default(),
+            copies: Semaphore::new(COPIES),
             observed: AtomicBool::new(false),
             changed: AtomicBool::new(false),
             recorded: Arc::default(),

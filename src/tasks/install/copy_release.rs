@@ -34,6 +34,8 @@ pub(super) async fn copy(
     name: &str,
     context: &TaskContext<'_>,
 ) -> Result<(), TaskError> {
+    // A receiver would not wait for a sender that waits for its turn.
+    let _permit = context.fleet.copies.acquire().await;
     context.progress(format!("copying etcd {} from {}", archive.version, from.name));
     let sending = send_script(&format!("{}/releases/{name_there}", from.paths.install), node.host, archive);
     let (what, receiving) = (format!("receive etcd {}", archive.version), receive_script(node, archive, name));
