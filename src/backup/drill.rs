@@ -55,8 +55,9 @@ impl Backups<'_> {
         let pki = Pki::load_or_issue(&settings, "drill", &[member], None, OffsetDateTime::now_utc())?;
         let (mut etcd, port) = start(&self.scratch(), &pki, &archive.path, &opened.path).map_err(StorageError::Io)?;
         let input = etcd.stdin.take();
+        let asked = self.waiting("waiting for the private etcd", ask(&pki, port, revision));
         let served = tokio::select! {
-            served = tokio::time::timeout(LIMIT + 4 * disk_time(opened.contents.size), ask(&pki, port, revision)) => served.ok(),
+            served = tokio::time::timeout(LIMIT + 4 * disk_time(opened.contents.size), asked) => served.ok(),
             _ = etcd.wait() => None,
         };
         drop(input);

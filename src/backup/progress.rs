@@ -41,6 +41,11 @@ impl Backups<'_> {
         }
     }
 
+    /// The same for work of another program, which does not tell how far it is.
+    pub(super) async fn waiting<T>(&self, what: &str, work: impl Future<Output = T>) -> T {
+        self.with_progress(what, || (0, 0), work).await
+    }
+
     /// The same for work that reads each of these files once.
     pub(super) async fn reading<T>(&self, what: &str, files: &[&Reader], work: impl Future<Output = T>) -> T {
         let read = || files.iter().map(|file| file.bytes_read()).sum::<u64>();

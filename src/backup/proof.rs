@@ -118,7 +118,11 @@ impl Backups<'_> {
         if before.is_some_and(|before| is_apart(before, revision, after)) {
             return Ok(Some(false));
         }
-        let Some(theirs) = member.comparable_hash(revision, compacted).await.map_err(failed)? else { return Ok(None) };
+        let what = format!("waiting for the hash of {}", host.name);
+        let Some(theirs) = self.waiting(&what, member.comparable_hash(revision, compacted)).await.map_err(failed)?
+        else {
+            return Ok(None);
+        };
         // The member may have compacted since then.
         let ours = if theirs.compacted == compacted { hash } else { self.hash(opened, theirs.compacted).await? };
         // Without keys, etcd's hash also covers what a running compaction has not deleted yet.

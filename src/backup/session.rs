@@ -14,7 +14,7 @@ const HASHING: &str = "hashing the keys";
 pub enum Notice {
     Step(String),
     Warning(String),
-    /// How many bytes of a long step are done.
+    /// How many bytes of a long step are done. A `total` of 0 is unknown.
     Progress {
         what: String,
         done: u64,

@@ -1,6 +1,6 @@
 //! A progress bar for work that belongs to no play, such as reading a backup.
 
-use super::terminal::{REFRESH, TRANSFERRING};
+use super::terminal::{REFRESH, TRANSFERRING, WAITING};
 use super::text::one_line;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::sync::{Mutex, PoisonError};
@@ -10,13 +10,14 @@ use std::sync::{Mutex, PoisonError};
 pub struct Bar(Mutex<Option<ProgressBar>>);
 
 impl Bar {
-    /// Shows that `done` of `total` bytes are done.
+    /// Shows that `done` of `total` bytes are done. Without a total, it shows only that work goes on.
     pub fn show(&self, what: &str, done: u64, total: u64) {
         let mut shown = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let bar = shown.get_or_insert_with(|| {
-            let style = ProgressStyle::with_template(TRANSFERRING).unwrap_or_else(|_| ProgressStyle::default_bar());
-            ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::stderr_with_hz(REFRESH)).with_style(style)
-        });
+        let bar = shown
+            .get_or_insert_with(|| ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr_with_hz(REFRESH)));
+        if let Ok(style) = ProgressStyle::with_template(if total == 0 { WAITING } else { TRANSFERRING }) {
+            bar.set_style(style);
+        }
         bar.update(|state| {
             state.set_len(total);
             state.set_pos(done);

@@ -8,7 +8,7 @@ use time::OffsetDateTime;
 /// The number of redraws per second.
 pub(super) const REFRESH: u8 = 10;
 
-const WAITING: &str = "{spinner:.cyan} {wide_msg}";
+pub(super) const WAITING: &str = "{spinner:.cyan} {wide_msg}";
 pub(super) const TRANSFERRING: &str =
     "{spinner:.cyan} {wide_msg} {bar:20.cyan/dim} {binary_bytes}/{binary_total_bytes} {binary_bytes_per_sec} {eta}";
 
