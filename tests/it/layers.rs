@@ -66,6 +66,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "release",
             "report",
             "testing",
+            "units",
         ],
     ),
     (
@@ -82,6 +83,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "pki",
             "report",
             "storage",
+            "units",
             "words",
         ],
     ),
@@ -177,9 +179,9 @@ const LAYERS: &[(&str, &[&str])] = &[
 /// The only items that a layer may use of another layer, or of one of its modules.
 const ITEMS: &[(&str, &str, &[&str])] = &[
     // The function that quotes scripts, and types of SSH connections and their options.
-    ("fleet", "ssh", &["Bandwidth", "Connector", "quote", "SshError"]),
+    ("fleet", "ssh", &["Bandwidth", "Connector", "quote", "Said", "SshError"]),
     ("desired", "ssh", &["quote"]),
-    ("backup", "ssh", &["quote", "Said"]),
+    ("backup", "ssh", &["Progress", "quote", "Said"]),
     ("tasks", "ssh", &["quote"]),
     ("operations", "ssh", &["quote"]),
     ("diagnosis", "ssh", &["quote", "SshError"]),
@@ -229,7 +231,7 @@ const LIMITED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("console", &["report"]),
     ("crc32c", &["etcd"]),
     ("etcd-client", &["etcd"]),
-    ("flate2", &["etcd", "release"]),
+    ("flate2", &["etcd", "fleet", "release"]),
     ("getrandom", &["pki"]),
     ("hmac", &["ssh"]),
     ("http-body", &["storage"]),
