@@ -203,7 +203,12 @@ impl Lab {
     #[track_caller]
     pub fn read(&self, node: &str, script: &str) -> String {
         let output = self.exec(node, script);
-        assert!(output.status.success(), "{node}: {script}: {}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{node}: {script}: {}: {}",
+            output.status,
+            String::from_utf8_lossy(&output.stderr)
+        );
         String::from_utf8_lossy(&output.stdout).trim_end_matches('\n').to_owned()
     }
 }
