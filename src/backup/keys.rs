@@ -66,10 +66,9 @@ impl KeyStream {
 }
 
 /// The keys that differ between two snapshots, by namespace and kind, and then sorted.
-#[derive(Default)]
-pub struct Differences {
+pub struct Differences<L = Location> {
     /// The location of an added key is in the later snapshot, and that of any other in the earlier one.
-    keys: BTreeMap<(Difference, Option<Group>), Vec<Location>>,
+    keys: BTreeMap<(Difference, Option<Group>), Vec<L>>,
     /// Whether either snapshot has a selected key.
     pub has_selected: bool,
 }
@@ -92,17 +91,15 @@ impl Differences {
     }
 }
 
-type Found = Option<(KeyValue, Location)>;
-
 /// Compares two series of sorted keys. Each function returns the next key of its series.
-fn compare<E>(
-    mut next_old: impl FnMut() -> Result<Found, E>,
-    mut next_new: impl FnMut() -> Result<Found, E>,
+fn compare<L: Copy, E>(
+    mut next_old: impl FnMut() -> Result<Option<(KeyValue, L)>, E>,
+    mut next_new: impl FnMut() -> Result<Option<(KeyValue, L)>, E>,
     registry: &Registry,
-) -> Result<Differences, E> {
+) -> Result<Differences<L>, E> {
     let (mut old, mut new) = (next_old()?, next_new()?);
-    let mut differences = Differences { has_selected: old.is_some() || new.is_some(), ..Differences::default() };
-    let mut note = |difference: Difference, (one, location): &(KeyValue, Location)| {
+    let mut differences = Differences { has_selected: old.is_some() || new.is_some(), keys: BTreeMap::new() };
+    let mut note = |difference: Difference, (one, location): &(KeyValue, L)| {
         differences.keys.entry((difference, registry.group(&one.key))).or_default().push(*location);
     };
     loop {
@@ -167,5 +164,40 @@ impl Backups<'_> {
         select: impl Fn(&[u8]) -> bool + Send + 'static,
     ) -> Result<Sorted, TaskError> {
         self.read("sorting the keys", opened, move |keys| keys.sorted(select)).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    fn series(keys: &BTreeMap<u8, u8>) -> impl FnMut() -> Result<Option<(KeyValue, u8)>, ()> {
+        let mut keys = keys.iter();
+        let pair =
+            |(key, value): (&u8, &u8)| (KeyValue { key: vec![*key], value: vec![*value], ..KeyValue::default() }, *key);
+        move || Ok(keys.next().map(pair))
+    }
+
+    proptest! {
+        #[test]
+        fn a_comparison_finds_each_difference_once(
+            old in prop::collection::btree_map(0..12u8, 0..2u8, 0..8),
+            new in prop::collection::btree_map(0..12u8, 0..2u8, 0..8),
+        ) {
+            let mut want = BTreeMap::<_, Vec<u8>>::new();
+            for key in 0..12 {
+                let difference = match (old.get(&key), new.get(&key)) {
+                    (before, now) if before == now => continue,
+                    (None, _) => Difference::Added,
+                    (_, None) => Difference::Deleted,
+                    _ => Difference::Changed,
+                };
+                want.entry((difference, None)).or_default().push(key);
+            }
+            let found = compare(series(&old), series(&new), &Registry::default()).unwrap();
+            prop_assert_eq!(found.keys, want);
+            prop_assert_eq!(found.has_selected, !old.is_empty() || !new.is_empty());
+        }
     }
 }

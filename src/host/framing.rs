@@ -194,7 +194,10 @@ mod tests {
     }
 
     fn run(shell: &str, script: &str, data: &[u8], noise: &str) -> Reply {
-        let framed = frame(script, ROOT, Feed::Data(data.len() as u64));
+        run_framed(shell, &frame(script, ROOT, Feed::Data(data.len() as u64)), data, noise)
+    }
+
+    fn run_framed(shell: &str, framed: &Framed, data: &[u8], noise: &str) -> Reply {
         let mut child = Command::new(shell)
             .args(["-c", &format!("{noise}{}", framed.command)])
             .stdin(Stdio::piped())
@@ -216,6 +219,18 @@ mod tests {
             let reply = run(shell, "cat; printf '$%s' \"it's\"", b"da\0ta\xff", "");
             assert_eq!(reply, ended(0, b"da\0ta\xff$it's", b""), "{shell}");
         }
+    }
+
+    #[test]
+    fn one_command_runs_scripts_of_any_length() {
+        for shell in shells(SHELLS) {
+            for script in ["cat".to_owned(), format!("cat #{}", "x".repeat(100_000))] {
+                let framed = frame(&script, ROOT, Feed::Data(4)).with_loader();
+                assert_eq!(Some(&framed.command), common_command(ROOT).as_ref());
+                assert_eq!(run_framed(shell, &framed, b"da\0a", ""), ended(0, b"da\0a", b""), "{shell}");
+            }
+        }
+        assert_eq!(common_command(Access { by: Become::Sudo, password: true, terminal: false }), None);
     }
 
     #[test]

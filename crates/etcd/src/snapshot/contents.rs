@@ -193,3 +193,27 @@ impl io::Write for Checksum {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_is_hashed_in_parts_of_any_size() {
+        let whole = include_bytes!("etcd-3.5.16.db");
+        let mut changed = whole.to_vec();
+        changed[9000] ^= 1;
+        for length in [1, 31, 32, 511, 512, 513, 7000, whole.len()] {
+            let verify = |bytes: &[u8]| {
+                let mut checksum = Checksum::default();
+                bytes.chunks(length).chain([&[][..]]).for_each(|part| checksum.update(part));
+                checksum.verify()
+            };
+            assert_eq!(verify(whole).unwrap(), (whole.len() as u64, HEXLOWER.encode(&Sha256::digest(whole))));
+            assert!(matches!(verify(&changed), Err(SnapshotError::WrongChecksum { .. })), "{length}");
+            for cut in [0, 32, 1024, whole.len() - 1] {
+                assert!(matches!(verify(&whole[..cut]), Err(SnapshotError::NoChecksum { .. })), "{length} {cut}");
+            }
+        }
+    }
+}

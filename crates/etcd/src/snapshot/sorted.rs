@@ -28,7 +28,7 @@ impl Keyspace {
         self.sorted_in_runs(RUN, select)
     }
 
-    pub(super) fn sorted_in_runs(&self, limit: usize, select: impl Fn(&[u8]) -> bool) -> Result<Sorted, SnapshotError> {
+    fn sorted_in_runs(&self, limit: usize, select: impl Fn(&[u8]) -> bool) -> Result<Sorted, SnapshotError> {
         let (mut runs, mut run, mut size) = (Vec::new(), Vec::new(), 0);
         self.keys(|key, location| {
             if select(&key) {
@@ -70,5 +70,30 @@ impl Iterator for Sorted {
     fn next(&mut self) -> Option<Self::Item> {
         let (_, (head, location, run)) = self.heads.pop_first()?;
         Some(self.advance(run).map(|()| (head, location)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn runs_of_any_size_give_the_current_values_in_the_order_of_their_keys() {
+        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/src/snapshot/etcd-3.5.16.db");
+        let keyspace = Keyspace::open(file.as_ref()).unwrap();
+        let mut want = Vec::new();
+        let note = |one: KeyValue| {
+            want.extend((one.key != b"key3").then_some((one.key, one.value)));
+            Ok(())
+        };
+        keyspace.key_values(note).unwrap();
+        assert!(want.len() == 4 && !want.is_sorted());
+        want.sort();
+        for limit in [1, 60, 100, RUN] {
+            let sorted = keyspace.sorted_in_runs(limit, |key| key != b"key3").unwrap();
+            let found: Vec<_> = sorted.map(|found| found.unwrap().0).map(|one| (one.key, one.value)).collect();
+            assert_eq!(found, want, "{limit}");
+        }
+        assert_eq!(keyspace.sorted(|_| false).unwrap().count(), 0);
     }
 }

@@ -135,6 +135,21 @@ fn a_page_can_hold_four_large_values() {
 }
 
 #[test]
+fn the_offset_of_each_value_is_where_the_file_has_it() {
+    let Database(bytes) = database();
+    let mut entries = 0;
+    let visit = |item: Item<'_>| {
+        if let Item::Entry(_, value, offset) = item {
+            assert_eq!(&bytes[offset as usize..][..value.len()], value);
+            entries += 1;
+        }
+        Ok(())
+    };
+    bolt::walk(Cursor::new(&bytes), bytes.len() as u64, visit).unwrap();
+    assert_eq!(entries, 5);
+}
+
+#[test]
 fn contents_are_those_that_etcdutl_prints() {
     let contents = read(&mut Cursor::new(REAL)).unwrap();
     // etcdutl 3.5.16 snapshot status -w json: {"hash":3750297896,"revision":9,"totalKey":16,"totalSize":20480}
