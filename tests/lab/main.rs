@@ -26,6 +26,7 @@ mod deploy;
 mod destroy;
 mod disks;
 mod explain;
+mod far;
 mod faults;
 mod fixture;
 mod hashes;
@@ -256,6 +257,7 @@ fn main() -> ExitCode {
         quiet::a_follower_sends_an_api_server_away_before_it_stops,
         quiet::restarts_cause_no_malformed_answer_at_the_http_gateway,
         quiet::patroni_keeps_its_primary_through_a_takeover_and_the_move_to_tls,
+        quiet::a_release_and_a_snapshot_cross_a_slow_link_only_once_and_compressed,
         quiet::a_power_cut_loses_nothing_that_a_run_has_reported,
         quiet::keys_and_passwords_are_only_in_their_own_files,
     ];

@@ -1,0 +1,80 @@
+//! A controller behind a slow link, with hosts that are close to each other.
+
+use crate::members::{Members, node};
+use crate::site::{Ran, Site, shell};
+use crate::terminal::Terminal;
+use std::path::Path;
+
+const UPLOAD: &str = "unpack etcd 3.5.16:";
+const COPY: &str = "receive etcd 3.5.16:";
+/// The call with which the controller downloads a snapshot itself, not compressed.
+const PLAIN: &str = "begin a snapshot";
+
+fn move_away(site: &Site) {
+    let rustc = Path::new(env!("CARGO")).with_file_name("rustc");
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/slow_link.rs");
+    shell(&site.path(""), &format!("'{}' --edition 2024 -O '{source}' -o slow_link", rustc.display()));
+    site.lab.run(&["far", site.path("slow_link").to_str().unwrap()]);
+}
+
+#[track_caller]
+fn assert_transfers(ran: &Ran, uploads: usize, copies: usize) {
+    assert_eq!([UPLOAD, COPY].map(|what| ran.stderr.matches(what).count()), [uploads, copies], "{}", ran.report());
+}
+
+pub fn a_release_and_a_snapshot_cross_a_slow_link_only_once_and_compressed() {
+    let site = Site::up(4);
+    move_away(&site);
+    let mut inventory = site.inventory(1..=3);
+    inventory.version = "3.5.16".to_owned();
+    inventory.hosts[2].2 = "ssh: { user: ops }".to_owned();
+    site.write(&inventory);
+    assert_transfers(&site.run("deploy -v").exits(0).is_healthy(3), 1, 2);
+    let members = Members::of(&site, 3);
+    members.assert_healthy();
+    let digests = |host| site.lab.read(&node(host), "cd /opt/etcd/releases/3.5.16; sha256sum etcd etcdctl etcdutl");
+    let intact = digests(1);
+    assert_eq!([digests(2), digests(3)], [intact.clone(), intact.clone()]);
+    site.run("deploy").exits(0).is_unchanged(3);
+
+    // Hosts that have no sessions to spare.
+    for host in [1, 2] {
+        site.lab.read(&node(host), &format!("echo 'MaxSessions {host}' >>/etc/ssh/sshd_config; systemctl restart ssh"));
+    }
+    inventory.settings = "heartbeat-interval: 120".to_owned();
+    site.write(&inventory);
+    site.run("deploy").exits(0).is_healthy(3);
+    members.assert_variable("ETCD_HEARTBEAT_INTERVAL", Some("120"));
+
+    let put = format!("for n in $(seq 12); do seq $n 150000 | {} put big/$n; done", members.etcdctl_line(1));
+    site.lab.read("node01", &put);
+    let temporary_files = || [1, 2, 3].map(|host| site.lab.read(&node(host), "ls -A /tmp"));
+    let before = temporary_files();
+    for host in 1..=3 {
+        let backup = site.run(&format!("backup --from {} --to {host} -vv", node(host)));
+        backup.exits(0).says(&["12 keys", "confirmed by"]).never_says(&[PLAIN]);
+    }
+    assert_eq!(temporary_files(), before);
+    let file = shell(&site.path(""), "ls 3/*.db").trim().to_owned();
+    let drill = site.run(&format!("backup verify {file} --drill")).exits(0).says(&["drill passed"]);
+    assert_eq!(drill.stderr.matches("reading ").count(), 1, "{}", drill.report());
+
+    // Without etcdctl on the host, the snapshot takes longer, and shows its progress.
+    site.lab.read("node03", "chmod -x /opt/etcd/releases/3.5.16/etcdctl");
+    site.run("backup --from node03 --to plain -vv").exits(0).says(&["12 keys", "confirmed by", PLAIN]);
+    let (code, screen) = Terminal::open(&site, "etcd-ha backup --from node03 --to plain -i lab.yaml").end();
+    assert!(code == Some(0) && screen.contains("downloading") && screen.contains("MiB/"), "{screen}");
+    site.lab.read("node03", "chmod +x /opt/etcd/releases/3.5.16/etcdctl");
+
+    // A binary that was changed without a trace does not reach a new host.
+    let change = "cd /opt/etcd/releases/3.5.16; touch -r etcdutl /tmp/time
+        echo changed | dd of=etcdutl bs=1 seek=100000 conv=notrunc; touch -r /tmp/time etcdutl";
+    for host in 1..=3 {
+        site.lab.read(&node(host), change);
+    }
+    inventory.hosts.push((node(4), site.lab.address(4), String::new()));
+    site.write(&inventory);
+    assert_transfers(&site.run("deploy -v").exits(0).is_healthy(4), 1, 1);
+    assert_eq!(digests(4), intact);
+    assert_eq!(site.lab.read("node04", "ls -A /opt/etcd/releases"), "3.5.16");
+}
