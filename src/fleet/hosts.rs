@@ -71,7 +71,7 @@ pub struct Fleet {
     pub(crate) staging: Mutex<()>,
     /// For the SHA-256 of each archive, the far host that it was uploaded to, and its name there. Held during that upload.
     pub(crate) holders: Mutex<BTreeMap<String, (Host, String)>>,
-    /// Limits how many hosts receive a release from another at once.
+    /// Limits how many hosts receive a release from another at once. Closed after a failure.
     pub(crate) copies: Semaphore,
     /// Whether this run has begun to observe all hosts.
     pub(super) observed: AtomicBool,

@@ -10,12 +10,13 @@ use crate::host::{Script, with_parameters};
 use crate::inventory::Host;
 use crate::probe::{listen_address, socket};
 use crate::tasks::TaskContext;
+use common::error::line;
 use release::Archive;
 
 /// The time limit for the first byte, in seconds.
 const FIRST_BYTE: u32 = 3;
-/// The time limit for all bytes, in seconds. If hosts need longer, they are not close to each other.
-const LONGEST: u32 = 20;
+/// A copy ends as soon as it is clear that it would take more seconds. Such hosts are not close, and the archive is smaller.
+const LONGEST: u32 = 8;
 
 /// An observed host that has the release whole, and the name of the release there.
 pub(super) fn holder(node: &HostNode<'_>, archive: &Archive) -> Option<(Host, String)> {
@@ -26,16 +27,31 @@ pub(super) fn holder(node: &HostNode<'_>, archive: &Archive) -> Option<(Host, St
     })
 }
 
-/// Has a holder send the release to the task's host, which stages it as `name`.
+/// Has a holder send the release to the task's host, which stages it as `name`. Returns whether that worked. After a failure, the
+/// run tries no more copies.
 pub(super) async fn copy(
+    holder: &(Host, String),
+    node: &HostNode<'_>,
+    archive: &Archive,
+    name: &str,
+    context: &TaskContext<'_>,
+) -> bool {
+    // A receiver would not wait for a sender that waits for its turn.
+    let Ok(_permit) = context.fleet.copies.acquire().await else { return false };
+    let Err(error) = transfer(holder, node, archive, name, context).await else { return true };
+    context.fleet.copies.close();
+    let message = format!("the release is uploaded, since the copy from {} failed: {}", holder.0.name, line(&error));
+    context.fleet.warn(context.host, message);
+    false
+}
+
+async fn transfer(
     (from, name_there): &(Host, String),
     node: &HostNode<'_>,
     archive: &Archive,
     name: &str,
     context: &TaskContext<'_>,
 ) -> Result<(), TaskError> {
-    // A receiver would not wait for a sender that waits for its turn.
-    let _permit = context.fleet.copies.acquire().await;
     context.progress(format!("copying etcd {} from {}", archive.version, from.name));
     let sending = send_script(&format!("{}/releases/{name_there}", from.paths.install), node.host, archive);
     let (what, receiving) = (format!("receive etcd {}", archive.version), receive_script(node, archive, name));
@@ -71,6 +87,7 @@ fn receive_script(node: &HostNode<'_>, archive: &Archive, name: &str) -> String 
         &[
             ("ADDRESS", &socket(listen_address(node.host, node.facts), node.host.peer_port)),
             ("SIZES", &sizes.join(" ")),
+            ("TOTAL", &archive.binaries.iter().map(|one| one.size).sum::<u64>()),
             ("DIGESTS", &digests.join("\n")),
             ("FIRST_BYTE", &FIRST_BYTE),
             ("LONGEST", &LONGEST),

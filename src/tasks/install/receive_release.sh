@@ -8,17 +8,26 @@ obtain() {
     cd "$1"; [ "$(head -c 64)" = "$2" ] && mkdir begun && cd "new/$3" || exit; shift 3
     for part; do head -c "${part#*:}" >"${part%:*}"; done
     mkdir ../../ended'
-  timeout $((LONGEST + 10)) systemd-socket-activate --accept --inetd -l "$ADDRESS" \
+  timeout $((3 * LONGEST)) systemd-socket-activate --accept --inetd -l "$ADDRESS" \
     /bin/sh -c "$receive" sh "$RELEASES/$tmp" "$SHA256" "$TOP" $SIZES </dev/null >/dev/null 2>&1 &
   listener=$!
   # The member needs the port.
   trap 'kill "$listener" 2>/dev/null || :; wait "$listener" || :; rm -rf "$RELEASES/$tmp"' EXIT
   round=0
+  until [ -d "$tmp/begun" ]; do
+    round=$((round + 1))
+    if [ "$round" -gt $((FIRST_BYTE * 20)) ] || ! kill -0 "$listener" 2>/dev/null; then echo "no binaries arrived" >&2; exit 1; fi
+    sleep 0.05
+  done
+  round=0
   until [ -d "$tmp/ended" ]; do
     round=$((round + 1))
-    if [ -d "$tmp/begun" ]; then limit=$LONGEST; else limit=$FIRST_BYTE; fi
-    if [ "$round" -gt $((limit * 20)) ] || ! kill -0 "$listener" 2>/dev/null; then echo "the binaries did not arrive" >&2; exit 1; fi
     sleep 0.05
+    if [ $((round % 20)) != 0 ] || [ -d "$tmp/ended" ]; then continue; fi
+    # Once a second: will they be complete in time?
+    arrived=0
+    for size in $(stat -c %s "$tmp/new/$TOP"/*); do arrived=$((arrived + size)); done
+    if [ $((arrived * LONGEST * 20)) -lt $((TOTAL * round)) ]; then echo "the binaries arrive too slowly" >&2; exit 1; fi
   done
   kill "$listener"
   wait "$listener" || :

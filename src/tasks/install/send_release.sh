@@ -2,7 +2,7 @@
 # Sends SHA256 and the binaries in FOLDER to another host, which may not listen yet. Only bash can open a connection.
 cd "$FOLDER"
 command -v bash >/dev/null
-timeout "$LONGEST" bash -c '
+timeout $((3 * LONGEST)) bash -c '
   until { exec 3>"/dev/tcp/$1/$2"; } 2>/dev/null; do [ "$SECONDS" -le "$3" ] || exit; sleep 0.05; done
   printf %s "$4" >&3
   shift 4

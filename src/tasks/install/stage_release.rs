@@ -66,7 +66,7 @@ impl HostTask for StageRelease {
             };
             drop(holders);
             // If the fault is not in the copying, it shows again in the upload.
-            if copy(&holder, node, archive, &name, context).await.is_ok() {
+            if copy(&holder, node, archive, &name, context).await {
                 return Ok(());
             }
         }
