@@ -10,4 +10,5 @@ trap 'rm -rf "$work"' EXIT
 ln -s /proc/self/fd/3 "$work/snapshot.part"
 set -- --endpoints "$ENDPOINT"
 case $ENDPOINT in https:*) set -- "$@" --cacert ssl/ca.pem --cert ssl/server.pem --key ssl/server-key.pem;; esac
-env -i bin/etcdctl "$@" snapshot save "$work/snapshot" 3>&1 >/dev/null </dev/null | nice gzip -1
+# If sudo needs a terminal, gzip writes to it only with -f.
+env -i bin/etcdctl "$@" snapshot save "$work/snapshot" 3>&1 >/dev/null </dev/null | nice gzip -1 -f

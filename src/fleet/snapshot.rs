@@ -4,6 +4,7 @@ use super::compressed_snapshot::CompressedSnapshot;
 use super::{Fleet, TaskError, blocking};
 use crate::cluster::health::ClusterHealth;
 use crate::inventory::Host;
+use common::error::line;
 use etcd::identity::ClusterId;
 use etcd::snapshot::{Contents, NewSnapshot, Reader, SnapshotError, SnapshotStore, measure};
 use std::path::Path;
@@ -82,8 +83,14 @@ impl Fleet {
                 verify(receive(host, draft, async || download.next().await, progress).await?).await
             };
             // The host may lack etcdctl, or its certificate the right to take snapshots. Any other fault shows again below.
-            if let Ok(taken) = Box::pin(compressed).await {
-                return Ok(taken);
+            match Box::pin(compressed).await {
+                Ok(taken) => return Ok(taken),
+                Err(error) => {
+                    self.warn(
+                        &host.name,
+                        format!("a compressed snapshot failed, and a plain one follows: {}", line(&error)),
+                    );
+                }
             }
         }
         let draft = create().await?;
