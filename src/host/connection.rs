@@ -21,6 +21,8 @@ pub struct Connection {
     own_name_unknown: Arc<AtomicBool>,
     /// Whether sudo writes the input of commands into a log.
     input_logged: Arc<AtomicBool>,
+    /// Whether a script has become root.
+    has_elevated: Arc<AtomicBool>,
     /// The run that holds the lock of the host. Every script checks it first.
     guard: Arc<OnceLock<String>>,
     session: Session,
@@ -45,6 +47,7 @@ impl Connection {
             terminal: Arc::new(terminal.into()),
             own_name_unknown: Arc::default(),
             input_logged: Arc::default(),
+            has_elevated: Arc::default(),
             guard: Arc::default(),
             session,
         })
@@ -108,7 +111,9 @@ impl Connection {
 
     /// Starts the shells for the next scripts on a far host, which saves two of their three round trips. Returns whether it did.
     pub fn prepare_shells(&self) -> bool {
-        let command = common_command(self.access()).filter(|_| self.session.is_far());
+        // Each call that sudo refuses is an incident on the host.
+        let is_allowed = self.by == Become::No || self.has_elevated.load(Ordering::Relaxed);
+        let command = common_command(self.access()).filter(|_| is_allowed && self.session.is_far());
         command.inspect(|command| self.session.prepare(command)).is_some()
     }
 
@@ -116,6 +121,11 @@ impl Connection {
     pub(super) fn access(&self) -> Access {
         let terminal = self.terminal.load(Ordering::Relaxed);
         Access { by: self.by, password: self.password.is_some(), terminal }
+    }
+
+    /// Records that a script has become root.
+    pub(super) fn set_elevated(&self) {
+        self.has_elevated.store(true, Ordering::Relaxed);
     }
 
     /// Records that sudo needs a terminal on this host.

@@ -126,6 +126,7 @@ impl Elevation<'_> {
                 stdout.extend_from_slice(&bytes);
             }
             if let Some(first) = self.framed.first_line(&stdout) {
+                self.connection.set_elevated();
                 return Ok(Some(first));
             }
             let turn = if sent { Turn::Wait } else { self.hear(&output) };

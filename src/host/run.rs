@@ -130,7 +130,10 @@ impl Connection {
                 self.set_own_name_unknown();
             }
             match framed.reply(&output.stdout) {
-                Reply::Ended { status: 0, body, .. } => return Ok(body),
+                Reply::Ended { status: 0, body, .. } => {
+                    self.set_elevated();
+                    return Ok(body);
+                }
                 Reply::Ended { status, errors, .. } => {
                     let errors = if together { errors } else { output.stderr };
                     if self.is_guarded() && status == LOST_STATUS && errors.trim_ascii_end().ends_with(LOST.as_bytes())

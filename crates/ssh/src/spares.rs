@@ -36,12 +36,13 @@ struct Spare {
 }
 
 impl Spare {
-    async fn close(self) {
-        if let Ok(Some(channel)) = self.channel.await {
-            // Both fail only if the connection has ended.
-            let _ = channel.eof().await;
-            let _ = channel.close().await;
-        }
+    /// Returns whether it had a session.
+    async fn close(self) -> bool {
+        let Ok(Some(channel)) = self.channel.await else { return false };
+        // Both fail only if the connection has ended.
+        let _ = channel.eof().await;
+        let _ = channel.close().await;
+        true
     }
 }
 
@@ -56,16 +57,14 @@ impl Spares {
         spare.channel.await.ok()?
     }
 
-    /// Ends all spares, and starts no more. Returns whether there were any.
+    /// Ends all spares, and starts no more. Returns whether that frees a session.
     pub(super) async fn give_up(&self) -> bool {
         let waiting = {
             let mut state = self.state();
             state.is_full = true;
             std::mem::take(&mut state.waiting)
         };
-        let had_any = !waiting.is_empty();
-        futures::future::join_all(waiting.into_iter().map(Spare::close)).await;
-        had_any
+        futures::future::join_all(waiting.into_iter().map(Spare::close)).await.contains(&true)
     }
 
     /// Whether a spare has its session.
