@@ -50,9 +50,10 @@ pub fn a_release_and_a_snapshot_cross_a_slow_link_only_once_and_compressed() {
     site.lab.read("node01", &put);
     let temporary_files = || [1, 2, 3].map(|host| site.lab.read(&node(host), "ls -A /tmp"));
     let before = temporary_files();
+    site.lab.read("node03", "printf 'Defaults requiretty\\nops ALL=(ALL) NOPASSWD:ALL\\n' >/etc/sudoers.d/ops");
     for host in 1..=3 {
         let backup = site.run(&format!("backup --from {} --to {host} -vv", node(host)));
-        backup.exits(0).says(&["12 keys", "confirmed by"]).never_says(&[PLAIN]);
+        backup.exits(0).says(&["the same as on"]).never_says(&[PLAIN]);
     }
     assert_eq!(temporary_files(), before);
     let file = shell(&site.path(""), "ls 3/*.db").trim().to_owned();
@@ -61,7 +62,7 @@ pub fn a_release_and_a_snapshot_cross_a_slow_link_only_once_and_compressed() {
 
     // Without etcdctl on the host, the snapshot takes longer, and shows its progress.
     site.lab.read("node03", "chmod -x /opt/etcd/releases/3.5.16/etcdctl");
-    site.run("backup --from node03 --to plain -vv").exits(0).says(&["12 keys", "confirmed by", PLAIN]);
+    site.run("backup --from node03 --to plain -vv").exits(0).says(&["the same as on", PLAIN]);
     let (code, screen) = Terminal::open(&site, "etcd-ha backup --from node03 --to plain -i lab.yaml").end();
     assert!(code == Some(0) && screen.contains("downloading") && screen.contains("MiB/"), "{screen}");
     site.lab.read("node03", "chmod +x /opt/etcd/releases/3.5.16/etcdctl");
@@ -74,7 +75,27 @@ pub fn a_release_and_a_snapshot_cross_a_slow_link_only_once_and_compressed() {
     }
     inventory.hosts.push((node(4), site.lab.address(4), String::new()));
     site.write(&inventory);
-    assert_transfers(&site.run("deploy -v").exits(0).is_healthy(4), 1, 1);
+    let joined = site.run("deploy -v").exits(0).is_healthy(4).says(&["the release is uploaded", "etcdutl: FAILED"]);
+    assert_transfers(&joined, 1, 1);
     assert_eq!(digests(4), intact);
     assert_eq!(site.lab.read("node04", "ls -A /opt/etcd/releases"), "3.5.16");
+}
+
+pub fn hosts_that_are_far_from_each_other_get_uploads() {
+    let site = Site::up(3);
+    move_away(&site);
+    for host in 1..=3 {
+        site.lab.run(&["rate", &node(host), "20mbit"]);
+    }
+    let mut inventory = site.inventory(1..=3);
+    inventory.version = "3.5.16".to_owned();
+    inventory.ssh += "user: ops\n";
+    site.write(&inventory);
+    let deployed = site.run("deploy -v").exits(0).is_healthy(3).says(&["the binaries arrive too slowly"]);
+    assert_transfers(&deployed, 3, 2);
+
+    // sudo is asked once if it refuses.
+    site.lab.read("node01", "echo 'ops ALL=(ALL) ALL' >/etc/sudoers.d/ops");
+    site.run("plan").says(&["password"]);
+    assert_eq!(site.lab.read("node01", "journalctl --sync; journalctl | grep -c 'a password is required'"), "1");
 }

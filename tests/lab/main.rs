@@ -258,6 +258,7 @@ fn main() -> ExitCode {
         quiet::restarts_cause_no_malformed_answer_at_the_http_gateway,
         quiet::patroni_keeps_its_primary_through_a_takeover_and_the_move_to_tls,
         quiet::a_release_and_a_snapshot_cross_a_slow_link_only_once_and_compressed,
+        quiet::hosts_that_are_far_from_each_other_get_uploads,
         quiet::a_power_cut_loses_nothing_that_a_run_has_reported,
         quiet::keys_and_passwords_are_only_in_their_own_files,
     ];
