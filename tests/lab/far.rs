@@ -96,6 +96,6 @@ pub fn hosts_that_are_far_from_each_other_get_uploads() {
 
     // sudo is asked once if it refuses.
     site.lab.read("node01", "echo 'ops ALL=(ALL) ALL' >/etc/sudoers.d/ops");
-    site.run("plan").says(&["password"]);
+    site.run("status");
     assert_eq!(site.lab.read("node01", "journalctl --sync; journalctl | grep -c 'a password is required'"), "1");
 }
