@@ -11,7 +11,9 @@ use std::time::Duration;
 
 pub use crate::control_plane::a_follower_sends_an_api_server_away_before_it_stops;
 // A busy machine may miss that a host is far.
-pub use crate::far::{a_release_and_a_snapshot_cross_a_slow_link_only_once_and_compressed, hosts_that_are_far_from_each_other_get_uploads};
+pub use crate::far::{
+    a_release_and_a_snapshot_cross_a_slow_link_only_once_and_compressed, hosts_that_are_far_from_each_other_get_uploads,
+};
 // It reads all processes of the machine in turn, and would miss short ones beside other labs.
 pub use crate::secrets::keys_and_passwords_are_only_in_their_own_files;
 

@@ -133,6 +133,16 @@ impl Connection {
         }
     }
 
+    /// Opens a session, and starts a command in it for later.
+    pub(super) async fn start_spare(self: Arc<Self>, command: String) -> Option<Channel<Msg>> {
+        let Ok(Ok(channel)) = self.request_session().await else {
+            self.spares.set_full();
+            return None;
+        };
+        channel.exec(true, command).await.ok()?;
+        Some(channel)
+    }
+
     /// A spare of this command (true), or else a new session (false).
     pub(super) async fn session_for(
         &self,
@@ -156,7 +166,7 @@ impl Connection {
         self.request_session().await
     }
 
-    pub(super) async fn request_session(&self) -> Result<Result<Channel<Msg>, &'static str>, SshError> {
+    async fn request_session(&self) -> Result<Result<Channel<Msg>, &'static str>, SshError> {
         match timeout(self.limit, self.distance.measure(self.handle.channel_open_session())).await {
             Ok(Ok(channel)) => Ok(Ok(channel)),
             Ok(Err(russh::Error::ChannelOpenFailure(failure))) => match failure {

@@ -111,6 +111,12 @@ impl Session {
         Ok(self.stream(channel))
     }
 
+    /// Starts `command` for the next call that runs it without a terminal, and for the ones after that. The command must do
+    /// nothing until it gets input, and end with the input.
+    pub fn prepare(&self, command: &str) {
+        self.0.spares.refill(command, || tokio::spawn(Arc::clone(&self.0).start_spare(command.to_owned())));
+    }
+
     fn stream(&self, channel: Channel<Msg>) -> ChannelStream {
         ChannelStream { channel: channel.into_stream(), connection: Arc::clone(&self.0) }
     }

@@ -3,17 +3,14 @@
 //! It takes one round trip to open a session, and another until its command accepts input. A spare has done both.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use russh::Channel;
 use russh::client::Msg;
 use tokio::task::JoinHandle;
 
-use super::connection::Connection;
-use crate::Session;
-
-/// With fewer, scripts that follow each other at once would wait for the next spare.
+/// The number of spares beside the one that is taken next. With fewer, scripts that follow each other at once would wait for the next spare.
 const WANTED: usize = 2;
 /// An older spare is not used: sshd or an administrator may have ended it.
 const MAX_AGE: Duration = Duration::from_secs(10);
@@ -51,6 +48,23 @@ impl Spares {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Ends the spares that are too old or have another command, and has `start` add the missing ones.
+    pub(super) fn refill(&self, command: &str, start: impl Fn() -> JoinHandle<Option<Channel<Msg>>>) {
+        let mut state = self.state();
+        let is_useless = |old: &mut Spare| old.command != command || old.since.elapsed() > MAX_AGE;
+        while let Some(old) = state.waiting.pop_front_if(is_useless) {
+            tokio::spawn(old.close());
+        }
+        while !state.is_full && state.waiting.len() <= WANTED {
+            state.waiting.push_back(Spare { command: command.to_owned(), since: Instant::now(), channel: start() });
+        }
+    }
+
+    /// Starts no more spares.
+    pub(super) fn set_full(&self) {
+        self.state().is_full = true;
+    }
+
     /// A session in which `command` waits for its input, if there is one.
     pub(super) async fn take(&self, command: &str) -> Option<Channel<Msg>> {
         let spare = self.state().waiting.pop_front_if(|spare| spare.command == command)?;
@@ -59,11 +73,8 @@ impl Spares {
 
     /// Ends all spares, and starts no more. Returns whether that frees a session.
     pub(super) async fn give_up(&self) -> bool {
-        let waiting = {
-            let mut state = self.state();
-            state.is_full = true;
-            std::mem::take(&mut state.waiting)
-        };
+        self.set_full();
+        let waiting = std::mem::take(&mut self.state().waiting);
         futures::future::join_all(waiting.into_iter().map(Spare::close)).await.contains(&true)
     }
 
@@ -74,29 +85,4 @@ impl Spares {
         self.state().waiting.push_front(Spare { channel: tokio::spawn(async { Some(channel) }), ..spare });
         true
     }
-}
-
-impl Session {
-    /// Starts `command` for the next call that runs it without a terminal, and for the ones after that. The command must do
-    /// nothing until it gets input, and end with the input.
-    pub fn prepare(&self, command: &str) {
-        let mut state = self.0.spares.state();
-        while let Some(old) = state.waiting.pop_front_if(|old| old.command != command || old.since.elapsed() > MAX_AGE)
-        {
-            tokio::spawn(old.close());
-        }
-        while !state.is_full && state.waiting.len() <= WANTED {
-            let channel = tokio::spawn(start(Arc::clone(&self.0), command.to_owned()));
-            state.waiting.push_back(Spare { command: command.to_owned(), since: Instant::now(), channel });
-        }
-    }
-}
-
-async fn start(connection: Arc<Connection>, command: String) -> Option<Channel<Msg>> {
-    let Ok(Ok(channel)) = connection.request_session().await else {
-        connection.spares.state().is_full = true;
-        return None;
-    };
-    channel.exec(true, command).await.ok()?;
-    Some(channel)
 }

@@ -3,7 +3,7 @@
 //! The binaries go to the peer port, which is free until the member starts, and open to the other hosts. They are no secret, and
 //! the receiver compares them with digests from the controller.
 
-use super::stage_release::{binaries, with_source};
+use super::release_script::{binaries, with_source};
 use crate::cluster::HostNode;
 use crate::fleet::TaskError;
 use crate::host::{Script, with_parameters};

@@ -11,6 +11,7 @@ pub(super) mod fetch_release;
 pub(super) mod keep_found;
 pub(super) mod prepare_host;
 pub(super) mod record_cluster;
+mod release_script;
 pub(super) mod remove_member_files;
 pub(super) mod rollback;
 pub(super) mod stage_config;

@@ -5,20 +5,15 @@
 //! another host, if it can.
 
 use super::copy_release::{copy, holder};
+use super::release_script::with_source;
 use crate::cluster::{Change, HostNode, Needs};
 use crate::fleet::TaskError;
-use crate::host::{AS_USER, Script, with_parameters};
+use crate::host::{Script, with_parameters};
 use crate::inventory::Host;
 use crate::report::human_bytes;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use release::Archive;
 use serde::Deserialize;
-
-/// The number of unpacked releases to keep on a host.
-const KEPT: usize = 3;
-
-/// The time limit for `etcd --version`, in seconds. It usually takes 0.1 s.
-const LIMIT: u32 = 10;
 
 /// Upload the release, and unpack it beside the others.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -91,28 +86,4 @@ async fn upload(
 pub(crate) fn script(host: &Host, archive: &Archive, name: &str, gently: bool) -> String {
     let nice = if gently { "nice -n 19" } else { "" };
     with_source(host, archive, name, &with_parameters(&[("NICE", &nice)], include_str!("unpack_release.sh")))
-}
-
-/// The names of the programs, separated by spaces.
-pub(super) fn binaries(archive: &Archive) -> String {
-    archive.binaries.iter().map(|binary| binary.name.as_str()).collect::<Vec<_>>().join(" ")
-}
-
-/// The script that stages the release `name`. `source` defines its function `obtain`.
-pub(super) fn with_source(host: &Host, archive: &Archive, name: &str, source: &str) -> String {
-    with_parameters(
-        &[
-            ("RELEASES", &format!("{}/releases", host.paths.install)),
-            ("CONFIG", &host.paths.config),
-            ("BIN", &host.paths.bin),
-            ("VERSION", &archive.version),
-            ("NAME", &name),
-            ("SHA256", &archive.sha256),
-            ("TOP", &archive.top_folder()),
-            ("BINARIES", &binaries(archive)),
-            ("SECONDS_AT_MOST", &LIMIT),
-            ("KEPT", &KEPT),
-        ],
-        &[AS_USER, source, include_str!("stage_release.sh")].concat(),
-    )
 }
