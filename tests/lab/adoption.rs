@@ -1,11 +1,12 @@
 //! Clusters that `tests/lab/existing` sets up as other tools do. They are adopted, taken over, changed and rolled back.
 
 use crate::clients::{assert_undisturbed, copy_files, patroni, start_inserts, start_patroni, write};
-use crate::fixture::{lacks_micromamba, release_url, releases};
+use crate::fixture::{release_url, releases, require_micromamba};
 use crate::members::node;
 use crate::rotation::Client;
 use crate::site::{Ran, Site, assert_same_files};
 use crate::upgrades::newest_at_hand;
+use crate::versions::{late_3_5, newest_of};
 use crate::waiting::eventually;
 use std::collections::BTreeSet;
 use std::fs;
@@ -225,9 +226,7 @@ pub fn a_hand_made_cluster_is_taken_over() {
 }
 
 pub fn etcd_3_1_moves_to_the_newest_version_and_back() {
-    if lacks_micromamba() {
-        return;
-    }
+    require_micromamba();
     let site = existing(Site::up(3), "cfssl", Some("3.1.16"));
     for words in ["set /old/a 1", "set /old/bcd 2", "set /gone 3", "rm /gone"] {
         v2(&site, words);
@@ -262,9 +261,7 @@ pub fn etcd_3_1_moves_to_the_newest_version_and_back() {
 }
 
 pub fn etcd_3_3_is_taken_over_into_3_4_with_its_v2_keys() {
-    if lacks_micromamba() {
-        return;
-    }
+    require_micromamba();
     let site = existing(Site::up(3), "cfssl", Some("3.3.15"));
     v2(&site, "set /old 1");
     // The gate would take a missing applied index for a lag of so many entries.
@@ -283,12 +280,9 @@ pub fn etcd_3_3_is_taken_over_into_3_4_with_its_v2_keys() {
     assert_eq!(v2(&site, "get /old"), "1");
     site.run("rollback").exits(4);
 
-    site.run("upgrade 3.5.30").exits(0).is_healthy(3);
+    site.run(&format!("upgrade {}", late_3_5())).exits(0).is_healthy(3);
     edit(&site, "    enable-v2: true\n", "");
-    if newest_at_hand().starts_with("3.5.") {
-        return eprintln!("skipped: there is no release of etcd 3.6");
-    }
-    site.run("upgrade 3.6.14 --one-pass")
+    site.run(&format!("upgrade {} --one-pass", newest_of(6)))
         .exits(4)
         .says(&["the cluster has 1 v2 key (/old), with which etcd 3.6 does not start"]);
 }
@@ -313,7 +307,7 @@ pub fn debian_s_package_is_taken_over_and_moves_to_tls_under_patroni() {
     edit(&site, "clients: https", "clients: both");
     site.run("deploy").exits(4).says(&["etcd 3.4.23 may stop answering clients without TLS", "3.4.25 or later"]);
     edit(&site, "tls: { clients: both }\n", plain);
-    site.run("upgrade 3.5.30").exits(0).is_healthy(3);
+    site.run(&format!("upgrade {}", late_3_5())).exits(0).is_healthy(3);
     edit(&site, plain, "tls: { clients: both }\n");
     site.start("deploy").kill_at(" move_member: changed");
     site.run("deploy").exits(0).is_healthy(3);
@@ -468,9 +462,7 @@ pub fn a_cluster_without_its_ca_key_gets_a_ca_of_etcd_ha() {
 }
 
 pub fn a_static_pod_of_kubeadm_is_adopted_for_reading() {
-    if lacks_micromamba() {
-        return;
-    }
+    require_micromamba();
     let site = existing(Site::up(1), "kubeadm", None);
     let (files, process) = (site.manifest(1), site.lab.read("node01", "pgrep -x etcd"));
     adopt(&site, "").says(&["Adopted for reading", "is a pod", "not copied: the CA key"]);

@@ -92,14 +92,14 @@ pub fn ctrl_c_and_a_closed_terminal_stop_the_run_after_the_current_task() {
         }
         running.wait().exits(130).says(&[
             "stopping after the task in hand; press Ctrl-C again to leave at once",
-            "node01 stage_release: changed: upload and unpack etcd 3.5.16",
+            &format!("node01 stage_release: changed: upload and unpack etcd {}", site.version),
             "warning: lab: stopped at `Copy files to the hosts`; run the same command again to continue",
         ]);
         for host in 1..=3 {
             let there = "ls -A /opt/etcd/releases /etc/etcd/generations; ls /etc/systemd/system/etcd.service 2>/dev/null || true";
             assert_eq!(
                 site.lab.read(&node(host), there),
-                "/etc/etcd/generations:\n\n/opt/etcd/releases:\n3.5.16",
+                format!("/etc/etcd/generations:\n\n/opt/etcd/releases:\n{}", site.version),
                 "{}",
                 node(host)
             );

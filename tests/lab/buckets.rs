@@ -1,18 +1,16 @@
 //! The same backups against two S3 servers.
 
+use crate::fixture::require_micromamba;
 use crate::members::Members;
 use crate::s3::{Kind, S3, SECRET};
 use crate::site::{Inventory, Site, files_below};
-use std::process::Command;
 
 pub fn s3s_fs_keeps_backups_in_parts() {
     keeps_backups_in_parts(Kind::S3sFs);
 }
 
 pub fn rclone_keeps_backups_in_parts() {
-    if Command::new("micromamba").arg("--version").output().is_err() {
-        return eprintln!("skipped: there is no micromamba");
-    }
+    require_micromamba();
     keeps_backups_in_parts(Kind::Rclone);
 }
 

@@ -1,10 +1,10 @@
 //! Client certificates that etcd accepts, and `certs verify` with wrong server certificates.
 
 use crate::deploy::foreign_certificate;
-use crate::fixture::version_of;
 use crate::members::Members;
 use crate::site::{Site, local_etcdctl, shell};
 use crate::terminal::Terminal;
+use crate::versions::{late_3_5, version_of};
 use crate::waiting::{eventually, in_time};
 use std::fs;
 use std::path::Path;
@@ -23,7 +23,7 @@ fn client_shell(site: &Site, etcdctl: &Path, script: &str) -> (bool, String) {
 }
 
 pub fn client_certificates_work_and_served_certificates_are_verified() {
-    let site = Site::up(3);
+    let site = Site::up_with(3, &version_of("trixie"));
     the_ca_key_is_encrypted(&site);
     let etcdctl = local_etcdctl(&site);
     for words in ["certs verify", "certs verify --direct"] {
@@ -85,7 +85,7 @@ fn a_deploy_renews_the_expired_admin_certificate(site: &Site) {
     shell(&site.path(""), expire);
     let mut inventory = site.inventory(1..=3);
     inventory.sections = "pki: { encrypt_ca_key: true }\n".to_owned();
-    inventory.version = version_of("sid");
+    inventory.version = late_3_5();
     site.write(&inventory);
     site.run("deploy --ca-pass-command cat<passphrase")
         .exits(0)

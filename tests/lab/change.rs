@@ -2,6 +2,7 @@
 
 use crate::members::{Members, node};
 use crate::site::Site;
+use crate::versions::{late_3_5, version_of};
 use crate::waiting::eventually;
 use std::time::Duration;
 
@@ -184,7 +185,7 @@ pub fn members_are_restarted_stopped_started_and_rolled_back() {
     assert_eq!(members.variable(1, "ETCD_HEARTBEAT_INTERVAL"), None);
     let before = site.host_states(1..=3);
     site.run("rollback --dry-run").exits(0).says(&[
-        "node03  return to the files from before the last change (etcd 3.5.16 as now)",
+        &format!("node03  return to the files from before the last change (etcd {} as now)", site.version),
         "node01: there is no earlier change to roll back",
         "1 member to change; nothing was changed",
     ]);
@@ -224,7 +225,7 @@ pub fn hooks_run_before_and_after_each_member_s_turn() {
 /// An older inventory: a lower version and a quota below the size of the database are refused, and other changes cause
 /// a warning.
 pub fn an_older_inventory_causes_a_warning_or_a_refusal() {
-    let site = Site::up(1);
+    let site = Site::up_with(1, &version_of("trixie"));
     let warning = "used a different inventory, with etcd ";
     let old = site.inventory(1..=1);
     site.run("deploy").exits(0).never_says(&[warning]);
@@ -239,7 +240,7 @@ pub fn an_older_inventory_causes_a_warning_or_a_refusal() {
     site.run("plan").exits(0).says(&told);
     site.run("deploy").exits(0).says(&told);
 
-    current.version = crate::fixture::version_of("sid");
+    current.version = late_3_5();
     site.write(&current);
     site.run("deploy").exits(0);
     let pid = site.pid(1);

@@ -43,7 +43,10 @@ fn suitable(site: &Site) -> Vec<Value> {
 
 fn fresh_hosts_are_suitable(site: &Site) {
     let ran = site.run("check -v --no-disk").exits(0);
-    assert!(ran.stderr.starts_with("warning: etcd 3.5.16 has known defects; use "), "{ran:?}");
+    site.write(&crate::site::Inventory { version: "3.5.16".to_owned(), ..site.inventory(1..=3) });
+    let old = site.run("check --no-disk").exits(0);
+    assert!(old.stderr.starts_with("warning: etcd 3.5.16 has known defects; use "), "{old:?}");
+    site.write(&site.inventory(1..=3));
     let short = site.run("check --no-disk").exits(0).never_says(&["  ok  "]);
     assert!(short.stdout.lines().count() < 12, "{short:?}");
     let last = ran.stdout.lines().last().unwrap();

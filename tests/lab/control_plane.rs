@@ -1,8 +1,10 @@
 //! A real API server of Kubernetes, set up from the output of `connect kubeadm`.
 
-use crate::fixture::{lacks_micromamba, version_of};
+use crate::fixture::require_micromamba;
 use crate::members::{Members, node};
 use crate::site::{Inventory, Site};
+use crate::upgrades::newest_releases;
+use crate::versions::{late_3_5, version_of};
 use crate::waiting::eventually;
 use serde_json::{Value, json};
 use std::fs;
@@ -94,11 +96,10 @@ fn inventory(site: &Site, hosts: &[usize]) -> Inventory {
 }
 
 pub fn an_api_server_lives_through_all_changes_of_its_etcd() {
-    if lacks_micromamba() {
-        return;
-    }
-    let newer = version_of("sid");
-    let site = Site::up_from(5, "clients").with_releases(&["3.5.16", &newer]);
+    require_micromamba();
+    let (older, newer) = (version_of("trixie"), late_3_5());
+    let mut site = Site::up_from(5, "clients").with_releases(&[&older, &newer]);
+    site.version = older;
     site.write(&site.inventory(1..=3));
     site.run("deploy").exits(0);
     site.run("connect kubeadm").exits(0).says(&[
@@ -114,6 +115,10 @@ pub fn an_api_server_lives_through_all_changes_of_its_etcd() {
     kubernetes.assert_works("changed");
     site.run(&format!("upgrade {newer}")).exits(0).is_healthy(3);
     kubernetes.assert_works("upgraded");
+    for later in newest_releases(&newer.parse().unwrap()) {
+        site.run(&format!("upgrade {later} --one-pass")).exits(0).is_healthy(3);
+        kubernetes.assert_works(&format!("upgraded-to-{later}"));
+    }
 
     let new = site.lab.address(4);
     let endpoints = format!("https://{}:2379,https://{new}:2379", site.lab.address(3));
@@ -187,9 +192,7 @@ fn assert_is_back(kubernetes: &Kubernetes<'_>) {
 }
 
 pub fn a_deleted_namespace_is_put_back() {
-    if lacks_micromamba() {
-        return;
-    }
+    require_micromamba();
     let site = Site::up_from(2, "clients").with_release();
     site.write(&inventory(&site, &[1]));
     site.run("deploy").exits(0);
@@ -236,9 +239,7 @@ pub fn a_deleted_namespace_is_put_back() {
 
 /// The client always has a write in flight. The member is a follower, since a change of the leader can drop a write, too.
 pub fn a_follower_sends_an_api_server_away_before_it_stops() {
-    if lacks_micromamba() {
-        return;
-    }
+    require_micromamba();
     let site = Site::up_from(4, "clients").with_release();
     site.write(&inventory(&site, &[1, 2, 3]));
     site.run("deploy").exits(0);

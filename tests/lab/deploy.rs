@@ -34,7 +34,11 @@ pub fn the_first_deploy_creates_a_cluster() {
     let site = Site::up(3);
     site.run("deploy")
         .exits(0)
-        .says(&["upload and unpack etcd 3.5.16", "issue CA certificate", "node03 start: changed: start etcd"])
+        .says(&[
+            &format!("upload and unpack etcd {}", site.version),
+            "issue CA certificate",
+            "node03 start: changed: start etcd",
+        ])
         .is_healthy(3);
     let members = Members::of(&site, 3);
     members.assert_healthy();
@@ -111,6 +115,7 @@ fn the_unit_is_hardened(site: &Site) {
 }
 
 fn files_on_the_hosts(site: &Site) {
+    let version = &site.version;
     for host in 1..=3 {
         let node = node(host);
         let stat = |what: &str| site.lab.read(&node, &format!("stat -c '%A %U:%G' {what}"));
@@ -123,10 +128,10 @@ fn files_on_the_hosts(site: &Site) {
             ("/etc/etcd/active/ssl/peer.pem", "-rw-r--r-- etcd:etcd"),
             ("/etc/etcd/active/ssl/peer-key.pem", "-rw------- etcd:etcd"),
             ("/etc/systemd/system/etcd.service", "-rw-r--r-- root:root"),
-            ("/opt/etcd/releases/3.5.16", "drwxr-xr-x root:root"),
-            ("/opt/etcd/releases/3.5.16/etcd", "-rwxr-xr-x root:root"),
-            ("/opt/etcd/releases/3.5.16/etcdctl", "-rwxr-xr-x root:root"),
-            ("/opt/etcd/releases/3.5.16/etcdutl", "-rwxr-xr-x root:root"),
+            (&format!("/opt/etcd/releases/{version}"), "drwxr-xr-x root:root"),
+            (&format!("/opt/etcd/releases/{version}/etcd"), "-rwxr-xr-x root:root"),
+            (&format!("/opt/etcd/releases/{version}/etcdctl"), "-rwxr-xr-x root:root"),
+            (&format!("/opt/etcd/releases/{version}/etcdutl"), "-rwxr-xr-x root:root"),
             ("/var/lib/etcd", "drwx------ etcd:etcd"),
         ] {
             assert_eq!(stat(path), wanted, "{node}: {path}");
@@ -137,13 +142,13 @@ fn files_on_the_hosts(site: &Site) {
         }
         let generation = site.lab.read(&node, "readlink /etc/etcd/active");
         assert!(generation.starts_with("generations/"), "{node}: {generation}");
-        assert_eq!(site.lab.read(&node, "readlink /etc/etcd/active/bin"), "/opt/etcd/releases/3.5.16");
+        assert_eq!(site.lab.read(&node, "readlink /etc/etcd/active/bin"), format!("/opt/etcd/releases/{version}"));
         let left = site.lab.read(
             &node,
             "cd /etc/etcd; ls -A . generations | tr '\\n' ' '; ls -A /opt/etcd /opt/etcd/releases | tr '\\n' ' '",
         );
         let wanted = format!(
-            ".: active etcd.conf generations layout ssl  {}: {} /opt/etcd: releases  /opt/etcd/releases: 3.5.16 ",
+            ".: active etcd.conf generations layout ssl  {}: {} /opt/etcd: releases  /opt/etcd/releases: {version} ",
             "generations",
             generation.trim_start_matches("generations/")
         );

@@ -27,7 +27,7 @@ pub fn a_destroyed_cluster_can_be_deployed_again() {
         "take a snapshot of member",
         "stop etcd for good",
         "delete /etc/systemd/system/etcd.service",
-        "delete /opt/etcd/releases/3.5.16 (",
+        &format!("delete /opt/etcd/releases/{} (", site.version),
         "its data stays in `/var/lib/etcd`",
     ]);
     site.run("destroy --data --dry-run").exits(0).says(&["delete the data in /var/lib/etcd/member ("]);
@@ -60,7 +60,10 @@ pub fn a_destroyed_cluster_can_be_deployed_again() {
     }
     // The snapshot and the keys on the controller stay.
     let kept = files_below(&site.path("state"));
-    assert!(kept.iter().any(|path| path.to_string_lossy().ends_with("-3.5.16-to-3.5.16.db")), "{kept:?}");
+    assert!(
+        kept.iter().any(|path| path.to_string_lossy().ends_with(&format!("-{0}-to-{0}.db", site.version))),
+        "{kept:?}"
+    );
     assert!(!files_below(&site.path("lab.pki")).is_empty());
 
     // A deploy uses the data that is still there.

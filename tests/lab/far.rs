@@ -3,10 +3,9 @@
 use crate::members::{Members, node};
 use crate::site::{Ran, Site, shell};
 use crate::terminal::Terminal;
+use crate::versions::default_version;
 use std::path::Path;
 
-const UPLOAD: &str = "unpack etcd 3.5.16:";
-const COPY: &str = "receive etcd 3.5.16:";
 /// The call with which the controller downloads a snapshot itself, not compressed.
 const PLAIN: &str = "begin a snapshot";
 
@@ -19,20 +18,20 @@ fn move_away(site: &Site) {
 
 #[track_caller]
 fn assert_transfers(ran: &Ran, uploads: usize, copies: usize) {
-    assert_eq!([UPLOAD, COPY].map(|what| ran.stderr.matches(what).count()), [uploads, copies], "{}", ran.report());
+    let count = |verb| ran.stderr.matches(&format!("{verb} etcd {}:", default_version())).count();
+    assert_eq!(["unpack", "receive"].map(count), [uploads, copies], "{}", ran.report());
 }
 
 pub fn a_release_and_a_snapshot_cross_a_slow_link_only_once_and_compressed() {
     let site = Site::up(4);
     move_away(&site);
     let mut inventory = site.inventory(1..=3);
-    inventory.version = "3.5.16".to_owned();
     inventory.hosts[2].2 = "ssh: { user: ops }".to_owned();
     site.write(&inventory);
     assert_transfers(&site.run("deploy -v").exits(0).is_healthy(3), 1, 2);
     let members = Members::of(&site, 3);
     members.assert_healthy();
-    let digests = |host| site.lab.read(&node(host), "cd /opt/etcd/releases/3.5.16; sha256sum etcd etcdctl etcdutl");
+    let digests = |host| site.lab.read(&node(host), "cd /opt/etcd/releases/*; sha256sum etcd etcdctl etcdutl");
     let intact = digests(1);
     assert_eq!([digests(2), digests(3)], [intact.clone(), intact.clone()]);
     site.run("deploy").exits(0).is_unchanged(3);
@@ -61,14 +60,14 @@ pub fn a_release_and_a_snapshot_cross_a_slow_link_only_once_and_compressed() {
     assert_eq!(drill.stderr.matches("reading ").count(), 1, "{}", drill.report());
 
     // Without etcdctl on the host, the snapshot takes longer, and shows its progress.
-    site.lab.read("node03", "chmod -x /opt/etcd/releases/3.5.16/etcdctl");
+    site.lab.read("node03", "chmod -x /opt/etcd/releases/*/etcdctl");
     site.run("backup --from node03 --to plain -vv").exits(0).says(&["the same as on", PLAIN]);
     let (code, screen) = Terminal::open(&site, "etcd-ha backup --from node03 --to plain -i lab.yaml").end();
     assert!(code == Some(0) && screen.contains("downloading") && screen.contains("MiB/"), "{screen}");
-    site.lab.read("node03", "chmod +x /opt/etcd/releases/3.5.16/etcdctl");
+    site.lab.read("node03", "chmod +x /opt/etcd/releases/*/etcdctl");
 
     // A binary that was changed without a trace does not reach a new host.
-    let change = "cd /opt/etcd/releases/3.5.16; touch -r etcdutl /tmp/time
+    let change = "cd /opt/etcd/releases/*; touch -r etcdutl /tmp/time
         echo changed | dd of=etcdutl bs=1 seek=100000 conv=notrunc; touch -r /tmp/time etcdutl";
     for host in 1..=3 {
         site.lab.read(&node(host), change);
@@ -78,7 +77,7 @@ pub fn a_release_and_a_snapshot_cross_a_slow_link_only_once_and_compressed() {
     let joined = site.run("deploy -v").exits(0).is_healthy(4).says(&["the release is uploaded", "etcdutl: FAILED"]);
     assert_transfers(&joined, 1, 1);
     assert_eq!(digests(4), intact);
-    assert_eq!(site.lab.read("node04", "ls -A /opt/etcd/releases"), "3.5.16");
+    assert_eq!(site.lab.read("node04", "ls -A /opt/etcd/releases"), site.version);
 }
 
 pub fn hosts_that_are_far_from_each_other_get_uploads() {
@@ -88,7 +87,6 @@ pub fn hosts_that_are_far_from_each_other_get_uploads() {
         site.lab.run(&["rate", &node(host), "20mbit"]);
     }
     let mut inventory = site.inventory(1..=3);
-    inventory.version = "3.5.16".to_owned();
     inventory.ssh += "user: ops\n";
     site.write(&inventory);
     let deployed = site.run("deploy -v").exits(0).is_healthy(3).says(&["the binaries arrive too slowly"]);

@@ -16,3 +16,7 @@ pub fn before_the_first_deploy<const PART: usize>() {
 pub fn of_a_running_cluster<const PART: usize>() {
     walk::walk(Scene::Cluster, PART);
 }
+
+pub fn of_an_outdated_cluster<const PART: usize>() {
+    walk::walk(Scene::Outdated, PART);
+}

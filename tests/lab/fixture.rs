@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
+use std::sync::LazyLock;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
@@ -35,37 +36,41 @@ pub fn base() -> PathBuf {
 /// The folder of the release archives: `v{version}/etcd-v{version}-linux-{arch}.tar.gz`. The first call on a machine
 /// creates them.
 pub fn releases() -> PathBuf {
-    let output = script("releases").output().expect("tests/lab/releases cannot be run");
-    assert!(output.status.success(), "tests/lab/releases failed: {}", String::from_utf8_lossy(&output.stderr));
-    PathBuf::from(String::from_utf8_lossy(&output.stdout).trim_end())
+    static FOLDER: LazyLock<PathBuf> = LazyLock::new(|| output_of("releases", &[]).into());
+    FOLDER.clone()
 }
 
 /// The folder with one of the programs of `tests/lab/programs`. The first call on a machine fetches it.
 pub fn programs(name: &str) -> PathBuf {
-    let output = script("programs").arg(name).output().expect("tests/lab/programs cannot be run");
-    assert!(output.status.success(), "tests/lab/programs failed: {}", String::from_utf8_lossy(&output.stderr));
-    PathBuf::from(String::from_utf8_lossy(&output.stdout).trim_end())
+    output_of("programs", &[name]).into()
 }
 
-/// Whether a test with programs from conda-forge has to be skipped, which it then says.
-pub fn lacks_micromamba() -> bool {
-    let is_missing = Command::new("micromamba").arg("--version").output().is_err();
-    if is_missing {
-        eprintln!("skipped: there is no micromamba");
+/// What a script in `tests/lab` prints. Panics if the script fails.
+pub fn output_of(name: &str, arguments: &[&str]) -> String {
+    let output = script(name).args(arguments).output().expect("the script cannot be run");
+    assert!(output.status.success(), "tests/lab/{name} failed: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8_lossy(&output.stdout).trim_end().to_owned()
+}
+
+/// The payload with which [`skip`] unwinds.
+pub struct Skipped;
+
+/// Ends the test here. The runner reports the reason, and decides whether the tier allows it.
+pub fn skip(reason: &str) -> ! {
+    eprintln!("skipped: {reason}");
+    std::panic::resume_unwind(Box::new(Skipped))
+}
+
+/// Skips a test with programs from conda-forge if they cannot be installed.
+pub fn require_micromamba() {
+    if Command::new("micromamba").arg("--version").output().is_err() {
+        skip("there is no micromamba");
     }
-    is_missing
 }
 
 /// The URL template of a release in a folder like [`releases`].
 pub fn release_url(folder: &Path) -> String {
     format!("file://{}/v{{version}}/etcd-v{{version}}-linux-{{arch}}.tar.gz", folder.display())
-}
-
-/// The version of etcd in a Debian suite (`bookworm`, `trixie` or `sid`).
-pub fn version_of(suite: &str) -> String {
-    let versions = fs::read_to_string(releases().join("versions")).expect("no list of versions beside the archives");
-    let line = versions.lines().find_map(|line| line.strip_prefix(suite)?.strip_prefix(' '));
-    line.unwrap_or_else(|| panic!("no archive from {suite} among {versions:?}")).to_owned()
 }
 
 fn script(name: &str) -> Command {

@@ -1,7 +1,8 @@
 //! Compares our hash of a snapshot with that of real etcd, in random histories. `ETCD_HA_SEED` chooses other ones.
 
-use crate::fixture::{releases, version_of};
+use crate::fixture::releases;
 use crate::site::shell;
+use crate::versions::at_hand;
 use etcd::snapshot::Keyspace;
 use etcd_client::{Client, CompactionOptions, DeleteOptions};
 use rand::prelude::*;
@@ -80,7 +81,7 @@ async fn compare(url: &str, folder: &Path, seed: u64, version: &str) {
 
 pub fn our_hash_is_that_of_etcd() {
     let seed = std::env::var("ETCD_HA_SEED").map_or(1, |seed| seed.parse().unwrap());
-    for (seed, version) in (seed..).zip(["bookworm", "trixie", "sid"].map(version_of)) {
+    for (seed, version) in (seed..).zip(at_hand().iter().map(ToString::to_string)) {
         let folder = tempfile::tempdir().unwrap();
         let (_etcd, url) = start(folder.path(), &version);
         tokio::runtime::Runtime::new().unwrap().block_on(compare(&url, folder.path(), seed, &version));

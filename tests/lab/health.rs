@@ -39,7 +39,7 @@ pub fn health_reports_the_state_of_each_member() {
     for (line, id) in json.iter().zip(&sorted) {
         assert_eq!(line["member"], format!("{id:x}"));
         assert_eq!(line["endpoint"], ids[&format!("{id:x}")].as_str());
-        assert_eq!((&line["healthy"], &line["version"]), (&Value::from(true), &Value::from("3.5.16")));
+        assert_eq!((&line["healthy"], &line["version"]), (&Value::from(true), &Value::from(&*site.version)));
     }
     assert_eq!(json.iter().filter(|line| line["leader"] == true).count(), 1);
     let cluster = r#"{"v":1,"cluster":"healthy","healthy_members":3,"members":3,"problems":[]}"#;

@@ -17,8 +17,7 @@ pub fn prod_yaml_can_be_deployed_unchanged() {
     assert!(text.contains("10.19.0.55") && text.contains("/app/allblue/etcddata"));
     // Only `LAB_RELEASES` has the version of the example.
     let version = etcd::version::for_starter().to_string();
-    let at_hand = if releases().join(format!("v{version}")).exists() { &version } else { "3.5.16" };
-    site.write_file("inventories/prod.yaml", &text.replace("10.19.0.", &here).replace(&version, at_hand));
+    site.write_file("inventories/prod.yaml", &text.replace("10.19.0.", &here).replace(&version, &site.version));
     // Keys and known hosts in OpenSSH's default files.
     fs::create_dir_all(site.path("home/.ssh")).unwrap();
     fs::copy(site.lab.identity(), site.path("home/.ssh/id_ed25519")).unwrap();

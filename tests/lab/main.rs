@@ -76,6 +76,7 @@ mod terminal;
 mod unlike;
 mod upgrades;
 mod usage;
+mod versions;
 mod waiting;
 mod writer;
 mod wrong_data;
@@ -251,7 +252,8 @@ fn main() -> ExitCode {
         old_playbooks::an_extended_deploy_playbook_founds_and_changes_a_cluster,
         old_playbooks::members_that_were_stopped_start_with_new_settings,
         fixture::a_host_starts,
-        quiet::no_write_fails_in_a_rolling_change_or_an_upgrade,
+        quiet::no_write_fails_in_a_rolling_change,
+        quiet::no_write_fails_in_a_minor_or_a_patch_upgrade,
         quiet::no_write_fails_in_a_replacement_and_silent_hosts_cost_only_a_timeout,
         quiet::no_write_fails_in_a_rotation_of_the_ca,
         quiet::a_follower_sends_an_api_server_away_before_it_stops,
@@ -288,12 +290,18 @@ fn main() -> ExitCode {
         let is_quiet = name.starts_with("quiet::");
         let run = move || {
             let _held = (is_quiet.then(|| MACHINE.write()), (!is_quiet).then(|| MACHINE.read()));
-            test();
-            Ok(())
+            match std::panic::catch_unwind(test) {
+                Err(panic) if !panic.is::<fixture::Skipped>() => std::panic::resume_unwind(panic),
+                _ => Ok(()),
+            }
         };
         Trial::test(name, run)
     };
-    let parts: [(&str, Parts); 2] = [
+    let parts: [(&str, Parts); 3] = [
+        (
+            "faults::faults_of_an_outdated_cluster_are_reported",
+            [faults::of_an_outdated_cluster::<0>, faults::of_an_outdated_cluster::<1>],
+        ),
         (
             "faults::faults_of_a_running_cluster_are_reported",
             [faults::of_a_running_cluster::<0>, faults::of_a_running_cluster::<1>],
@@ -308,7 +316,11 @@ fn main() -> ExitCode {
         .flat_map(|(name, parts)| (1..).zip(parts).map(move |(part, test)| (format!("{name}_{part}"), test)));
     let labs = parts.chain(tests).map(|test| trial(test).with_ignored_flag(!enabled));
     // `make compat` builds the programs for these.
-    let released = tests![released::a_cluster_of_5154f56_is_managed, released::a_cluster_of_b637715_is_managed];
+    let released = tests![
+        released::a_cluster_of_5154f56_is_managed,
+        released::a_cluster_of_b637715_is_managed,
+        released::a_cluster_of_0e1f788_is_managed
+    ];
     let released = released.map(|test| trial(test).with_ignored_flag(!enabled || released::programs().is_none()));
     let bench = tests![maintain::benchmark];
     let bench = bench.map(|test| trial(test).with_ignored_flag(!enabled || maintain::bench_size().is_none()));

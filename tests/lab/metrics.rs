@@ -33,7 +33,7 @@ pub fn metrics_are_served_only_if_configured() {
         "node01 connect: ",
         "key exchange ",
         "node02 observe the host: ",
-        "node03 unpack etcd 3.5.16: ",
+        &format!("node03 unpack etcd {}: ", site.version),
         "node01 connect to its member: ",
         "node02 linearizable read: ",
     ]);

@@ -47,12 +47,12 @@ fn make_release(site: &Site, version: &str, body: &str) {
     );
     let script = format!(
         "set -e
-        arch=$(basename {real}/v3.5.16/etcd-*.tar.gz .tar.gz); arch=${{arch##*-}}
+        arch=$(basename {real}/etcd-*.tar.gz .tar.gz); arch=${{arch##*-}}
         top=etcd-v{version}-linux-$arch; mkdir -p v{version} work/$top
-        tar -xzf {real}/v3.5.16/etcd-*.tar.gz -C work --strip-components=1
+        tar -xzf {real}/etcd-*.tar.gz -C work --strip-components=1
         cp work/etcdctl work/etcdutl work/$top; cc -static -o work/$top/etcd {version}.c
         tar -C work -I 'gzip -1' -cf v{version}/$top.tar.gz $top; cd v{version}; sha256sum *.tar.gz >SHA256SUMS",
-        real = releases().display(),
+        real = releases().join(format!("v{}", site.version)).display(),
     );
     shell(&site.path("mirror"), &script);
 }
@@ -62,13 +62,14 @@ pub fn a_binary_that_crashes_or_hangs_is_rolled_back() {
     let members = Members::of(&site, 3);
     members.etcdctl(1, "put before kept");
     let pids = site.pids();
-    make_release(&site, "3.5.97", "fputs(\"this etcd is broken\\n\", stderr); return 3;");
-    make_release(&site, "3.5.98", "for (;;) pause();");
+    let [crashing, hanging] = [97, 98].map(|patch| format!("{}.{patch}", site.version.rsplit_once('.').unwrap().0));
+    make_release(&site, &crashing, "fputs(\"this etcd is broken\\n\", stderr); return 3;");
+    make_release(&site, &hanging, "for (;;) pause();");
     let release = format!("{{ url: \"{}\" }}", release_url(&site.path("mirror")));
     let mut seen = pids;
     for (version, words) in [
-        ("3.5.97", ["etcd does not stay up", "last message: this etcd is broken"]),
-        ("3.5.98", ["timed out after 10 s", "tcp: "]),
+        (&crashing, ["etcd does not stay up", "last message: this etcd is broken"]),
+        (&hanging, ["timed out after 10 s", "tcp: "]),
     ] {
         let before = [1, 2, 3].map(|host| active(&site, host));
         site.write(&Inventory { version: version.to_owned(), release: release.clone(), ..site.inventory(1..=3) });
@@ -77,7 +78,7 @@ pub fn a_binary_that_crashes_or_hangs_is_rolled_back() {
         ran.says(&words).says(&["rolled back, healthy with its previous configuration"]);
         for host in 1..=3 {
             let exe = members.binary(host);
-            assert_eq!(exe, "/opt/etcd/releases/3.5.16/etcd", "{}", node(host));
+            assert_eq!(exe, format!("/opt/etcd/releases/{}/etcd", site.version), "{}", node(host));
             assert_eq!(site.pid(host) != seen[host - 1], host == first, "{version}: {}", node(host));
             assert_no_pending_rollback(&site, host);
         }
@@ -256,17 +257,20 @@ pub fn another_build_of_the_same_version_is_rolled_out_and_rolled_back() {
     let site = Site::deployed();
     let members = Members::of(&site, 3);
     let pids = site.pids();
-    make_release(&site, "3.5.16", "fputs(\"this build is broken\\n\", stderr); return 3;");
+    make_release(&site, &site.version, "fputs(\"this build is broken\\n\", stderr); return 3;");
     let release = format!("{{ url: \"{}\" }}", release_url(&site.path("mirror")));
     site.write(&Inventory { release, ..site.inventory(1..=3) });
     let first = site
         .run("deploy --health-timeout 10")
         .exits(6)
-        .says(&["another build of etcd 3.5.16", "this build is broken"])
+        .says(&[&format!("another build of etcd {}", site.version), "this build is broken"])
         .first_host(" activate: changed");
     for host in 1..=3 {
         assert_eq!(site.pid(host) != pids[host - 1], host == first, "{}", node(host));
-        assert_eq!(site.lab.read(&node(host), "readlink -f /usr/local/bin/etcd"), "/opt/etcd/releases/3.5.16/etcd");
+        assert_eq!(
+            site.lab.read(&node(host), "readlink -f /usr/local/bin/etcd"),
+            format!("/opt/etcd/releases/{}/etcd", site.version)
+        );
         // After a crash, systemd starts the old build.
         site.lab.read(&node(host), "systemctl kill -s KILL etcd");
         site.wait_until_healthy();

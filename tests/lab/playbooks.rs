@@ -44,7 +44,10 @@ pub fn a_custom_playbook_changes_each_host_once() {
             "stat -c '%a %U:%G' /srv/{host} /srv/{host}/greeting; cat /srv/{host}/greeting /srv/said; \
              systemctl is-active hello; systemctl is-enabled hello"
         );
-        let wanted = format!("750 root:root\n640 root:adm\nIt's $HOME; `hello`\nlab 3.5.16 {address}\nactive\nenabled");
+        let wanted = format!(
+            "750 root:root\n640 root:adm\nIt's $HOME; `hello`\nlab {} {address}\nactive\nenabled",
+            site.version
+        );
         assert_eq!(site.lab.read(host, &script), wanted, "{host}");
     }
     site.run("playbook run own.yaml").exits(0).never_says(&["changed:"]).ends("nothing to do");
@@ -142,7 +145,7 @@ pub fn the_deploy_playbook_can_be_extended() {
     );
     site.write_file("own.yaml", &own);
     site.run("deploy --playbook own.yaml").exits(0).is_healthy(1);
-    assert!(site.lab.read("node01", "cat /srv/version").contains("etcdctl version: 3.5.16"));
+    assert!(site.lab.read("node01", "cat /srv/version").contains(&format!("etcdctl version: {}", site.version)));
     Members::of(&site, 1).assert_healthy();
     site.run("playbook run own.yaml").exits(0).says(&["nothing to do"]);
     general_tasks_cannot_bypass_the_quorum_gate(&site);

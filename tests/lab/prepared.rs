@@ -38,9 +38,16 @@ impl Site {
         site
     }
 
+    /// Three hosts with a healthy cluster of a particular version.
+    pub fn deployed_with(version: &str) -> Self {
+        let site = Self::up_with(3, version).with_release();
+        site.run("deploy").exits(0).is_healthy(3);
+        site
+    }
+
     /// The same site with the default release on all hosts, as `stage_release` leaves it.
     pub fn with_release(self) -> Self {
-        let version = self.inventory(1..=1).version;
+        let version = self.version.clone();
         self.with_releases(&[&version])
     }
 

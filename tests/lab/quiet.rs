@@ -5,6 +5,7 @@ use crate::clients::{copy_files, write};
 use crate::fixture::Lab;
 use crate::members::{Members, node};
 use crate::site::{Inventory, Ran, Site};
+use crate::versions::{late_3_5, newest_of, version_of};
 use crate::waiting::eventually;
 use std::process::Command;
 use std::time::Duration;
@@ -41,7 +42,7 @@ fn deploy_under_load(members: &Members<'_>, inventory: &Inventory, prefix: &str)
     let pids: Vec<_> = members.hosts.iter().map(|&host| site.pid(host)).collect();
     let leader = members.leader();
     let writers = members.hosts.iter().map(|&host| members.writer(&format!("{prefix}{host}"))).collect::<Vec<_>>();
-    let ran = site.run("deploy --probe");
+    let ran = site.run("deploy --probe --one-pass");
     let written: usize = writers.into_iter().map(crate::writer::Writer::stop).sum();
     without_failed_writes(ran).says(&["move leadership to", "restart etcd: its "]);
     assert!(written > members.hosts.len() * 5, "only {written} writes got through");
@@ -50,7 +51,7 @@ fn deploy_under_load(members: &Members<'_>, inventory: &Inventory, prefix: &str)
     site.run("deploy").exits(0).is_unchanged(3);
 }
 
-pub fn no_write_fails_in_a_rolling_change_or_an_upgrade() {
+pub fn no_write_fails_in_a_rolling_change() {
     let site = Site::deployed();
     let members = Members::of(&site, 3);
     members.etcdctl(1, "put before kept");
@@ -74,14 +75,25 @@ pub fn no_write_fails_in_a_rolling_change_or_an_upgrade() {
     deploy_under_load(&members, &inventory, "settings");
     members.assert_variable("ETCD_HEARTBEAT_INTERVAL", Some("150"));
     assert_eq!(members.etcdctl(2, "get before --print-value-only"), "kept");
+}
 
-    inventory.version = crate::fixture::version_of("sid");
-    deploy_under_load(&members, &inventory, "version");
-    for host in 1..=3 {
-        let version = members.binary(host);
-        assert_eq!(version, format!("/opt/etcd/releases/{}/etcd", inventory.version));
-    }
-    assert_eq!(members.etcdctl(2, "get before --print-value-only"), "kept");
+/// From 3.4 to an early 3.5, to its latest patch release, and through each later minor version at hand.
+pub fn no_write_fails_in_a_minor_or_a_patch_upgrade() {
+    let site = Site::deployed_with(&version_of("bookworm"));
+    let members = Members::of(&site, 3);
+    members.etcdctl(1, "put before kept");
+    let upgrade = |version: String| {
+        let inventory = Inventory { version: version.clone(), ..site.inventory(1..=3) };
+        deploy_under_load(&members, &inventory, &format!("{version}-"));
+        for host in 1..=3 {
+            assert_eq!(members.binary(host), format!("/opt/etcd/releases/{version}/etcd"));
+        }
+        assert_eq!(members.etcdctl(2, "get before --print-value-only"), "kept");
+    };
+    upgrade(version_of("trixie"));
+    upgrade(late_3_5());
+    upgrade(newest_of(6));
+    upgrade(newest_of(7));
 }
 
 pub fn no_write_fails_in_a_rotation_of_the_ca() {

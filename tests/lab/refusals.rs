@@ -2,6 +2,7 @@
 
 use crate::members::{Members, node};
 use crate::site::{Inventory, Ran, Site};
+use crate::versions::version_of;
 use crate::waiting::in_time;
 use std::fs;
 
@@ -284,7 +285,7 @@ fn impossible_changes_are_refused(site: &Site) {
         change(&mut inventory);
         site.write(&inventory);
     };
-    with(&|inventory| inventory.version = crate::fixture::version_of("bookworm"));
+    with(&|inventory| inventory.version = version_of("bookworm"));
     refused(site, 4, &["going down to"]);
     with(&|inventory| inventory.hosts[1].2 = "paths: { data: /data }".to_owned());
     refused(site, 4, &["its member was set up with data dir `/var/lib/etcd`, the inventory says `/data`"]);

@@ -3,6 +3,9 @@
 use crate::layout1;
 use crate::members::Members;
 use crate::site::{Ran, Site};
+use crate::upgrades::newest_releases;
+use crate::versions::default_version;
+use semver::Version;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -20,7 +23,7 @@ fn run_released(site: &Site, commit: &str, words: &str) -> Ran {
 
 /// A cluster that the release has deployed, and then upgraded and changed.
 fn deployed_by(commit: &str) -> Site {
-    let site = Site::up(3);
+    let site = Site::up_with(3, "3.5.16");
     let mut inventory = site.inventory(1..=3);
     inventory.version = "3.4.23".to_owned();
     site.write(&inventory);
@@ -32,7 +35,7 @@ fn deployed_by(commit: &str) -> Site {
     site
 }
 
-/// Changes, rolls back, backs up and restores the cluster with the present program.
+/// Changes, rolls back, backs up, restores and upgrades the cluster with the present program.
 fn manage(site: &Site) {
     let members = Members::of(site, 3);
     site.run("backup list").exits(0).says(&["3.4.23-to-3.5.16.db"]);
@@ -51,6 +54,13 @@ fn manage(site: &Site) {
     site.run("restore latest --yes-restore lab").exits(0).is_healthy(3);
     assert_eq!(members.etcdctl(2, "get key --print-value-only"), "saved");
     members.assert_healthy();
+
+    let last: Version = default_version().parse().unwrap();
+    let steps = newest_releases(&site.version.parse().unwrap()).into_iter().filter(|step| step.minor < last.minor);
+    let via: String = steps.map(|step| format!(" --via {step}")).collect();
+    site.run(&format!("upgrade {last}{via}")).exits(0).is_healthy(3);
+    assert_eq!(members.etcdctl(2, "get key --print-value-only"), "saved");
+    members.assert_healthy();
 }
 
 pub fn a_cluster_of_5154f56_is_managed() {
@@ -65,14 +75,22 @@ pub fn a_cluster_of_5154f56_is_managed() {
     manage(&site);
 }
 
-pub fn a_cluster_of_b637715_is_managed() {
-    let site = deployed_by("b637715");
+fn manage_after_a_restore_by(commit: &str) {
+    let site = deployed_by(commit);
     let members = Members::of(&site, 3);
-    run_released(&site, "b637715", "backup");
+    run_released(&site, commit, "backup");
     members.etcdctl(1, "put undone kept");
-    run_released(&site, "b637715", "restore latest --yes-restore lab");
+    run_released(&site, commit, "restore latest --yes-restore lab");
     site.run("backup verify latest").exits(0);
     site.run("restore --undo --yes-restore lab").exits(0).is_healthy(3);
     assert_eq!(members.etcdctl(2, "get undone --print-value-only"), "kept");
     manage(&site);
+}
+
+pub fn a_cluster_of_b637715_is_managed() {
+    manage_after_a_restore_by("b637715");
+}
+
+pub fn a_cluster_of_0e1f788_is_managed() {
+    manage_after_a_restore_by("0e1f788");
 }

@@ -1,10 +1,10 @@
 //! `restore` and `recover`.
 
-use crate::fixture::version_of;
 use crate::members::{Members, node};
 use crate::site::{Inventory, Site};
 use crate::snapshots::snapshots;
 use crate::terminal::Terminal;
+use crate::versions::{default_version, version_of};
 use crate::waiting::eventually;
 use std::time::Duration;
 
@@ -102,7 +102,7 @@ pub fn a_restore_goes_on_after_a_kill_at_each_step() {
 
 pub fn a_backup_is_restored_onto_other_hosts() {
     let site = Site::up(4);
-    let version = std::env::var("LAB_VERSION").unwrap_or_else(|_| version_of("bookworm"));
+    let version = if std::env::var_os("LAB_VERSION").is_some() { default_version() } else { version_of("bookworm") };
     let old = Inventory { version, settings: "quota-backend-bytes: 1MiB".to_owned(), ..site.inventory(1..=1) };
     let members = backed_up(&site, &old);
     let mut terminal = Terminal::open(&site, "etcd-ha restore latest");

@@ -1,7 +1,7 @@
 //! Two clusters on the same hosts, as for Kubernetes and its events.
 
-use crate::fixture::version_of;
 use crate::site::Site;
+use crate::versions::{late_3_5, version_of};
 use crate::waiting::eventually;
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ pub fn two_clusters_live_on_the_same_hosts() {
     let site = Site::deployed();
     let first = site.inventory(1..=3);
     let mut second = first.clone();
+    second.version = version_of("trixie");
     second.cluster = "events".to_owned();
     second.etcd = "client_port: 3379\npeer_port: 3380".to_owned();
     second.sections = "service: etcd-events\n".to_owned();
@@ -26,7 +27,7 @@ pub fn two_clusters_live_on_the_same_hosts() {
     assert_eq!(site.lab.read("node01", "ls -d /opt/etcd* /etc/etcd* /var/lib/etcd*").lines().count(), 6);
     events("logs").exits(0).says(&["node03"]);
 
-    let version = version_of("sid");
+    let version = late_3_5();
     events(&format!("upgrade {version} --yes")).exits(0).is_healthy(3);
     events("rollback").exits(0).is_healthy(3);
     assert_eq!(site.pids(), pids, "the first cluster was restarted");

@@ -2,6 +2,7 @@
 
 use crate::fixture::{Lab, release_url, releases};
 use crate::members::node;
+use crate::versions::default_version;
 use crate::waiting::eventually;
 use std::fmt::Write as _;
 use std::fs;
@@ -16,6 +17,8 @@ pub use run::{Ran, Running};
 
 pub struct Site {
     pub lab: Lab,
+    /// The version of etcd in the default inventory.
+    pub version: String,
     folder: TempDir,
 }
 
@@ -79,10 +82,17 @@ impl Site {
         Self::on(Lab::up(hosts, suite), hosts)
     }
 
+    /// Starts new hosts for a test that needs a particular version of etcd.
+    pub fn up_with(hosts: usize, version: &str) -> Self {
+        let site = Self { version: version.to_owned(), ..Self::up(hosts) };
+        site.write(&site.inventory(1..=hosts));
+        site
+    }
+
     /// The site of a lab whose hosts run.
     pub fn on(lab: Lab, hosts: usize) -> Self {
         let folder = tempfile::Builder::new().prefix("etcd-ha-lab-").tempdir().unwrap();
-        let site = Self { lab, folder };
+        let site = Self { lab, version: default_version(), folder };
         site.write(&site.inventory(1..=hosts));
         site
     }
@@ -93,7 +103,7 @@ impl Site {
         fs::copy(self.lab.known_hosts(), &known_hosts).unwrap();
         Inventory {
             cluster: "lab".to_owned(),
-            version: std::env::var("LAB_VERSION").unwrap_or_else(|_| "3.5.16".to_owned()),
+            version: self.version.clone(),
             etcd: String::new(),
             settings: String::new(),
             release: format!("{{ url: \"{}\" }}", release_url(&releases())),
@@ -258,7 +268,7 @@ pub fn shell(folder: &Path, script: &str) -> String {
 
 /// Unpacks the release's etcdctl on the controller.
 pub fn local_etcdctl(site: &Site) -> PathBuf {
-    let script = format!("tar -xzf {}/v3.5.16/etcd-v3.5.16-linux-*.tar.gz --strip-components=1", releases().display());
+    let script = format!("tar -xzf {}/v{}/*.tar.gz --strip-components=1", releases().display(), default_version());
     let folder = site.path("release");
     fs::create_dir_all(&folder).unwrap();
     shell(&folder, &script);

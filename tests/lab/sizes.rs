@@ -1,8 +1,8 @@
 //! Clusters of different sizes and versions.
 
-use crate::fixture::version_of;
 use crate::members::{HEALTH, Members, node, plaintext};
 use crate::site::Site;
+use crate::versions::version_of;
 use crate::waiting::eventually;
 use std::time::Duration;
 
@@ -126,7 +126,7 @@ fn watches_do_not_delay_a_restart(site: &Site, members: &Members<'_>) {
 pub fn the_newest_version_deploys() {
     let site = Site::up(3);
     let mut inventory = site.inventory(1..=3);
-    inventory.version = version_of("sid");
+    inventory.version = crate::upgrades::newest_at_hand();
     site.write(&inventory);
     site.run("deploy").exits(0).is_healthy(3);
     let members = Members::of(&site, 3);

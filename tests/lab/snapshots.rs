@@ -1,8 +1,8 @@
 //! Snapshots and comparisons of the members' data before an upgrade.
 
-use crate::fixture::version_of;
 use crate::members::{Members, node};
 use crate::site::{Inventory, Site, files_below};
+use crate::versions::{late_3_5, version_of};
 use crate::waiting::eventually;
 use serde_json::Value;
 use std::fs::{self, File};
@@ -36,7 +36,7 @@ fn deployed(version: &str) -> (Site, Inventory) {
 }
 
 pub fn an_upgrade_leaves_a_snapshot_that_can_be_restored() {
-    let (old, new, newest) = (version_of("bookworm"), version_of("trixie"), version_of("sid"));
+    let (old, new, newest) = (version_of("bookworm"), version_of("trixie"), late_3_5());
     let (site, mut inventory) = deployed(&old);
     let members = Members::of(&site, 3);
     // Create several revisions, compact some of them, and write a value that is larger than a database page.

@@ -41,7 +41,7 @@ fn mirror() -> (String, Arc<Mutex<Vec<String>>>) {
 }
 
 pub fn a_release_is_downloaded_over_http_and_a_wrong_one_is_refused() {
-    let site = Site::up(1);
+    let site = Site::up_with(1, "3.5.16");
     let (address, asked) = mirror();
     let archive = releases().join("v3.5.16");
     let archive = fs::read_dir(archive).unwrap().map(|entry| entry.unwrap().path());

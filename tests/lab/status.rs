@@ -36,7 +36,7 @@ pub fn status_shows_the_state_and_drift_of_each_member() {
         let cells: Vec<&str> = line.split_whitespace().collect();
         assert_eq!(cells[0], name);
         assert!(["leader", "voter"].contains(&cells[1]), "{line}");
-        assert_eq!(cells[2..4], ["healthy", "3.5.16"], "{line}");
+        assert_eq!(cells[2..4], ["healthy", &site.version], "{line}");
         assert_eq!(cells.last(), Some(&"no"), "{line}");
         assert!(line.contains(" 3649 d "), "{line}");
     }

@@ -1,6 +1,6 @@
 //! Hosts that were in use before etcd-ha came: what is there already, and what reaches etcd from outside.
 
-use crate::fixture::{releases, version_of};
+use crate::fixture::releases;
 use crate::members::{Members, node};
 use crate::site::Site;
 use std::process::Command;
@@ -196,7 +196,7 @@ pub fn paths_can_change_until_a_member_has_started() {
 
 /// Unpacks a release of etcd into a folder on a host.
 fn install_release(site: &Site, host: usize, folder: &str) {
-    let version = version_of("sid");
+    let version = &site.version;
     let archive = releases().join(format!("v{version}/etcd-v{version}-linux-amd64.tar.gz"));
     let target = site.lab.folder().join(format!("{}/m{folder}", node(host)));
     std::fs::create_dir_all(&target).unwrap();

@@ -1,8 +1,9 @@
 //! Upgrades and downgrades of etcd, also over several minor versions.
 
-use crate::fixture::{release_url, releases, version_of};
+use crate::fixture::{release_url, releases};
 use crate::members::{HEALTH, Members, node};
 use crate::site::{HostState, Inventory, Site, shell};
+use crate::versions::{at_hand, late_3_5, newest_of, version_of};
 use crate::waiting::eventually;
 use etcd_ha::playbook::embedded;
 use semver::Version;
@@ -65,11 +66,8 @@ pub fn newest_at_hand() -> String {
 }
 
 /// The newest release of each minor version that this machine has, if it is later than `old`.
-fn newest_releases(old: &Version) -> Vec<Version> {
-    let folders = fs::read_dir(releases()).unwrap().filter_map(|entry| entry.ok()?.file_name().into_string().ok());
-    let all = folders.filter_map(|name| Version::parse(name.strip_prefix('v')?).ok());
-    let newest: BTreeMap<u64, Version> =
-        all.collect::<BTreeSet<_>>().into_iter().map(|version| (version.minor, version)).collect();
+pub fn newest_releases(old: &Version) -> Vec<Version> {
+    let newest: BTreeMap<u64, Version> = at_hand().into_iter().map(|version| (version.minor, version)).collect();
     newest.into_values().filter(|version| version > old).collect()
 }
 
@@ -77,7 +75,7 @@ fn newest_releases(old: &Version) -> Vec<Version> {
 /// a later minor version of etcd does not understand.
 pub fn a_used_cluster_reaches_the_newest_series() {
     for suite in ["bookworm", "trixie"] {
-        let site = Site::up(3).with_releases(&[&version_of(suite), &version_of("sid")]);
+        let site = Site::up(3).with_releases(&[&version_of(suite), &late_3_5()]);
         let old = version_of(suite);
         let mut steps = newest_releases(&old.parse().unwrap());
         let newest = steps.pop().unwrap();
@@ -125,12 +123,8 @@ pub fn a_used_cluster_reaches_the_newest_series() {
 
 /// etcd 3.5 marks members as removed if it reads how 3.4 added them. `upgrade` prevents that by raft snapshots.
 pub fn a_member_that_is_marked_as_removed_joins_again_before_3_6() {
-    if fs::read_to_string(releases().join("versions")).unwrap().contains("relabelled") {
-        eprintln!("skipped: Debian no longer has etcd 3.5.30");
-        return;
-    }
-    let site = Site::up(3).with_releases(&[&version_of("bookworm"), &version_of("sid")]);
-    let (old, marking) = (version_of("bookworm"), version_of("sid"));
+    let site = Site::up(3).with_releases(&[&version_of("bookworm"), &late_3_5()]);
+    let (old, marking) = (version_of("bookworm"), late_3_5());
     let mut inventory = site.inventory(1..=3);
     inventory.version = old;
     site.write(&inventory);
@@ -186,7 +180,7 @@ pub fn a_member_that_is_marked_as_removed_joins_again_before_3_6() {
 
 pub fn upgrade_writes_the_version_once_all_members_run_it() {
     let site = Site::up(3).with_releases(&[&version_of("bookworm")]);
-    let (old, next, newest) = (version_of("bookworm"), version_of("trixie"), version_of("sid"));
+    let (old, next, newest) = (version_of("bookworm"), version_of("trixie"), late_3_5());
     let mut inventory = site.inventory(1..=3);
     inventory.version.clone_from(&old);
     // etcd 3.4 has another name for this option.
@@ -269,40 +263,20 @@ pub fn upgrade_writes_the_version_once_all_members_run_it() {
     members.assert_healthy();
 }
 
-/// A mirror with the real archives, and one of a version that Debian does not have. Its binaries are those of `of`, but
-/// report the next minor version. That is enough to test the passes of an upgrade, which depend only on the reported
-/// versions.
-///
-/// A member looks up its capabilities by the cluster version, so the binary's list must contain the made-up version. It
-/// replaces 3.1.0, which no cluster uses any more.
-fn mirror_with_a_made_up_version(site: &Site, of: &str) -> (String, String) {
-    let (minor, patch) = of.strip_prefix("3.").and_then(|rest| rest.split_once('.')).unwrap();
-    let next = minor.parse::<u32>().unwrap() + 1;
-    let made_up = format!("3.{next}.{patch}");
+/// A mirror that has only these releases, as the value of `release`.
+fn mirror_of(site: &Site, versions: &[&str]) -> String {
     let folder = site.path("mirror");
-    let script = format!(
-        "set -e; export LC_ALL=C
-        mkdir -p '{folder}/v{made_up}' '{folder}/work'; cp -r '{real}/v{old}' '{real}/v{of}' '{folder}'
-        cd '{folder}/work'; tar -xzf ../v{of}/etcd-v{of}-linux-*.tar.gz
-        old=$(echo etcd-v{of}-linux-*) new=$(echo etcd-v{of}-linux-* | sed 's/{of}/{made_up}/')
-        sed -i 's/{was}/{made_up}/g; s/3\\.1\\.0/3.{next}.0/g' \"$old\"/etcd*
-        mv \"$old\" \"$new\"; tar -I 'gzip -1' -cf ../v{made_up}/\"$new\".tar.gz \"$new\"
-        cd ../v{made_up}; sha256sum *.tar.gz >SHA256SUMS",
-        folder = folder.display(),
-        real = releases().display(),
-        old = version_of("bookworm"),
-        was = of.replace('.', "\\."),
-    );
-    shell(&site.path(""), &script);
-    (made_up, format!("{{ url: \"{}\" }}", release_url(&folder)))
+    fs::create_dir_all(&folder).unwrap();
+    for name in versions.iter().map(|version| format!("v{version}")) {
+        std::os::unix::fs::symlink(releases().join(&name), folder.join(&name)).unwrap();
+    }
+    format!("{{ url: \"{}\" }}", release_url(&folder))
 }
 
 pub fn an_upgrade_over_two_minor_versions_takes_two_passes() {
-    let site = Site::up(3).with_releases(&[&version_of("bookworm")]);
-    let (old, stop) = (version_of("bookworm"), version_of("sid"));
-    let (wanted, release) = mirror_with_a_made_up_version(&site, &stop);
+    let (old, stop, wanted) = (version_of("bookworm"), late_3_5(), newest_of(6));
+    let site = Site::up(3).with_releases(&[&old]);
     let mut inventory = site.inventory(1..=3);
-    inventory.release = release;
     inventory.version.clone_from(&old);
     site.write(&inventory);
     site.run("deploy").exits(0);
@@ -330,9 +304,11 @@ pub fn an_upgrade_over_two_minor_versions_takes_two_passes() {
         "nothing was changed",
     ]);
     // The mirror does not have the default stopover version.
+    site.write(&Inventory { release: mirror_of(&site, &[&old, &wanted]), ..inventory.clone() });
     site.run("deploy")
         .exits(2)
         .ends("in pass 1 of 2 (etcd 3.5.33); nothing was changed; `--via VERSION` selects another stopover release");
+    site.write(&inventory);
     assert_same_state(&before, &site);
 
     // The run is killed during the upgrade. The next run continues from the members' current versions.
@@ -361,17 +337,10 @@ pub fn an_upgrade_over_two_minor_versions_takes_two_passes() {
     site.run("deploy").exits(0).is_unchanged(3);
 }
 
-/// The members of the made-up version are in fact etcd 3.5. They know the API for a downgrade, but would not survive
-/// one. So the test ends when the cluster has agreed.
 pub fn a_downgrade_needs_the_user_s_consent() {
-    let site = Site::up(3);
-    let lower = version_of("sid");
-    let (higher, release) = mirror_with_a_made_up_version(&site, &lower);
+    let (lower, higher) = (late_3_5(), newest_of(6));
+    let site = Site::deployed_with(&higher);
     let mut inventory = site.inventory(1..=3);
-    inventory.release = release;
-    inventory.version.clone_from(&higher);
-    site.write(&inventory);
-    site.run("deploy").exits(0);
     let members = Members::of(&site, 3);
     let minor = |version: &str| version.rsplit_once('.').unwrap().0.to_owned();
     let agreed = format!("\"etcdcluster\":\"{}.0\"", minor(&higher));
@@ -410,5 +379,11 @@ pub fn a_downgrade_needs_the_user_s_consent() {
         assert_eq!([1, 2, 3].map(ready), ["1"; 3]);
     }
     assert_same_state(&before, &site);
+    members.assert_healthy();
+
+    members.etcdctl(1, "put before kept");
+    site.run("deploy --allow-downgrade").exits(0).is_healthy(3);
+    assert_version(&members, &lower);
+    assert_eq!(members.etcdctl(2, "get before --print-value-only"), "kept");
     members.assert_healthy();
 }

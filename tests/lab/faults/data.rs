@@ -70,6 +70,8 @@ pub enum Scene {
     Fresh,
     /// A healthy cluster of three members with some keys.
     Cluster,
+    /// Such a cluster with etcd 3.5.16, for which there is a later patch release.
+    Outdated,
 }
 
 /// A change of the hosts or of the operator's folder.

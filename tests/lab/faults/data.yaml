@@ -9,7 +9,7 @@ rows:
     cases:
       - id: N02
         fault: the controller has no space for the snapshot before an upgrade
-        scene: cluster
+        scene: outdated
         set:
           - inventory: { from: "version: 3.5.16", to: "version: $NEWEST" }
           - here: "mkdir -p state/etcd-ha/lab/snapshots; mount -t tmpfs -o size=4k,mode=700 tmpfs state/etcd-ha/lab/snapshots"

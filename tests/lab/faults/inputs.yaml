@@ -165,7 +165,7 @@ rows:
         fault: the release archive is incomplete
         scene: fresh
         set:
-          - here: "mkdir -p mirror/v3.5.16; cd mirror/v3.5.16; from=$(sed -n 's|^release:.*file://\\(.*\\)/v{version}.*|\\1|p' ../../lab.yaml)/v3.5.16; head -c 9000000 $from/etcd*.gz >$(basename $from/etcd*.gz); cp $from/SHA256SUMS ."
+          - here: "mkdir -p mirror/v$VERSION; cd mirror/v$VERSION; from=$(sed -n 's|^release:.*file://\\(.*\\)/v{version}.*|\\1|p' ../../lab.yaml)/v$VERSION; head -c 9000000 $from/etcd*.gz >$(basename $from/etcd*.gz); cp $from/SHA256SUMS ."
           - here: "sed -i \"s|^release:.*|release: { url: \\\"file://$PWD/mirror/v{version}/etcd-v{version}-linux-{arch}.tar.gz\\\" }|\" lab.yaml; rm -rf cache"
         command: deploy
         exit: 2
@@ -177,7 +177,7 @@ rows:
       - id: I09a
         fault: the inventory has an earlier minor version
         scene: cluster
-        set: [inventory: { from: "version: 3.5.16", to: "version: $OLD" }]
+        set: [inventory: { from: "version: $VERSION", to: "version: $OLD" }]
         command: deploy
         exit: 4
         says: ["going down to"]
@@ -232,7 +232,7 @@ rows:
       - id: I12
         fault: the digest of the archive differs from the one in the inventory
         scene: fresh
-        set: [inventory: { from: "release: { ", to: "release: { sha256: { 3.5.16: { amd64: 0000000000000000000000000000000000000000000000000000000000000000, arm64: 0000000000000000000000000000000000000000000000000000000000000000 } }, " }]
+        set: [inventory: { from: "release: { ", to: "release: { sha256: { $VERSION: { amd64: 0000000000000000000000000000000000000000000000000000000000000000, arm64: 0000000000000000000000000000000000000000000000000000000000000000 } }, " }]
         command: deploy
         exit: 2
         says: ["but the inventory says 0000"]

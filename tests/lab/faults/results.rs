@@ -3,6 +3,7 @@
 use super::data::{Scene, catalogue};
 use super::table;
 use crate::PARTS;
+use crate::versions::{default_version, late_3_5, version_of};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -31,7 +32,9 @@ pub fn store(scene: Scene, part: usize, results: BTreeMap<String, Result>, all: 
 /// Writes `docs/faults.md` from the results of all scenes.
 pub fn publish(page: &Path) {
     let mut all = BTreeMap::new();
-    for (scene, part) in (0..PARTS).flat_map(|part| [(Scene::Fresh, part), (Scene::Cluster, part)]) {
+    for (scene, part) in
+        (0..PARTS).flat_map(|part| [Scene::Fresh, Scene::Cluster, Scene::Outdated].map(|scene| (scene, part)))
+    {
         let text = fs::read_to_string(file(scene, part)).unwrap();
         let results: BTreeMap<String, Result> = serde_json::from_str(&text).unwrap();
         all.extend(results);
@@ -42,7 +45,7 @@ pub fn publish(page: &Path) {
         assert_eq!(exit, Some(case.exit), "{} was not run, or had another exit code", case.id);
     }
     let said = all.into_iter().map(|(id, result)| (id, result.said)).collect();
-    let [old, newest] = ["bookworm", "sid"].map(crate::fixture::version_of);
-    let versions = format!("3.5.16; {old} and {newest} for cases with an earlier or a later version");
+    let (version, old, late) = (default_version(), version_of("bookworm"), late_3_5());
+    let versions = format!("{version}; {old}, 3.5.16 and {late} for cases with an earlier or a later version");
     fs::write(page, table::page(&kinds, &said, &versions)).unwrap();
 }

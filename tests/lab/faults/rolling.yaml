@@ -92,7 +92,7 @@ rows:
         says: ["ok: lab is up to date: 3 of 3 members healthy"]
       - id: R08b
         fault: all members already run the version
-        scene: cluster
+        scene: outdated
         command: upgrade 3.5.16
         exit: 0
         says: ["lab is up to date"]
@@ -121,7 +121,7 @@ rows:
     cases:
       - id: R11a
         fault: the inventory has an earlier patch release than the members run
-        scene: cluster
+        scene: outdated
         set: [inventory: { from: "version: 3.5.16", to: "version: 3.5.12" }]
         command: deploy
         exit: 4

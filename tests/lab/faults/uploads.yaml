@@ -64,7 +64,7 @@ rows:
     tested_by: ["refusals::a_deploy_does_not_touch_unsuitable_hosts"]
   - id: U07
     fault: the replaced binary is running
-    tested_by: ["quiet::no_write_fails_in_a_rolling_change_or_an_upgrade", "mishaps::another_build_of_the_same_version_is_rolled_out_and_rolled_back"]
+    tested_by: ["quiet::no_write_fails_in_a_minor_or_a_patch_upgrade", "mishaps::another_build_of_the_same_version_is_rolled_out_and_rolled_back"]
   - id: U08
     fault: new files on the host are not readable for others (umask 077)
     tested_by: ["login::a_user_with_sudo_and_noisy_shells_can_deploy"]

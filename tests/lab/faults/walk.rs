@@ -3,9 +3,10 @@
 use super::data::{Case, Row, Scene, Step, Thing, catalogue};
 use super::results::{Result, store};
 use crate::PARTS;
-use crate::fixture::{is_alone, version_of};
+use crate::fixture::is_alone;
 use crate::members::{Members, node};
 use crate::site::{Ran, Site, differences};
+use crate::versions::{late_3_5, version_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::process::{Command, Stdio};
@@ -48,8 +49,12 @@ struct Walk {
 /// Runs one of the [`PARTS`] of the scene's cases.
 pub fn walk(scene: Scene, part: usize) {
     let kinds = catalogue();
-    let site = if scene == Scene::Cluster { Site::deployed() } else { Site::up(HOSTS) };
-    let content = (scene == Scene::Cluster).then(|| {
+    let site = match scene {
+        Scene::Fresh => Site::up(HOSTS),
+        Scene::Cluster => Site::deployed(),
+        Scene::Outdated => Site::deployed_with("3.5.16"),
+    };
+    let content = (scene != Scene::Fresh).then(|| {
         let members = Members::of(&site, HOSTS);
         for key in 1..=20 {
             members.etcdctl(1, &format!("put kept/{key} value-{key}"));
@@ -72,7 +77,7 @@ pub fn walk(scene: Scene, part: usize) {
         let failed = walk.failures.len() - failed;
         eprintln!("{}: exit {:?}, {:.1} s, {failed} failures: {}", case.id, result.exit, result.seconds, result.said);
         results.insert(case.id.clone(), result);
-        if !restored && scene == Scene::Cluster {
+        if !restored && scene != Scene::Fresh {
             walk.failures.push(format!("{}: skipped the following cases", case.id));
             break;
         }
@@ -311,7 +316,7 @@ impl Walk {
                 }
                 same
             }
-            Scene::Cluster => self.wait_for_recovery(case),
+            Scene::Cluster | Scene::Outdated => self.wait_for_recovery(case),
         }
     }
 
@@ -394,12 +399,10 @@ impl Walk {
             text = text.replace(&format!("$IP{host}"), &self.site.lab.address(host));
         }
         text = text.replace("$NETWORK", self.site.lab.address(1).rsplit_once('.').unwrap().0);
-        for (name, suite) in [("$OLD", "bookworm"), ("$NEWEST", "sid")] {
-            if text.contains(name) {
-                text = text.replace(name, &version_of(suite));
-            }
+        if text.contains("$NEWEST") {
+            text = text.replace("$NEWEST", &late_3_5());
         }
-        text
+        text.replace("$OLD", &version_of("bookworm")).replace("$VERSION", &self.site.version)
     }
 
     /// Removes what differs between labs and runs.

@@ -22,7 +22,7 @@ mod runs;
 pub mod schedule;
 mod watched;
 
-use crate::fixture::version_of;
+use crate::versions::{late_3_5, version_of};
 use report::{Outcome, Report};
 use schedule::{Operation, Round, schedule};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -86,7 +86,7 @@ fn sweep(rounds: Vec<Round>, operations: &[Operation], labs: usize, command: Str
     });
     let mut outcomes = outcomes.into_inner().unwrap();
     outcomes.sort_by_key(|outcome: &Outcome| outcome.round.number);
-    let versions = ["bookworm", "trixie", "sid"].map(version_of).to_vec();
+    let versions = [version_of("bookworm"), version_of("trixie"), late_3_5()].to_vec();
     let report = Report { command, versions, labs, took: begun.elapsed(), outcomes };
     eprintln!("{}", report.markdown());
     report

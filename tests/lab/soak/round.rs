@@ -8,10 +8,11 @@ use super::runs::{SharedStage, Stage, finish, inject_fault, kill_at};
 use super::schedule::{Fault, HOSTS, HostFault, Operation, Profile, Round, SPARE};
 use super::watched::{Progress, WatchedRun};
 use crate::broken::{assert_no_leftovers, reset_hosts};
-use crate::fixture::{is_alone, version_of};
+use crate::fixture::is_alone;
 use crate::members::{Members, node};
 use crate::membership::lose_disk;
 use crate::site::Site;
+use crate::versions::{late_3_5, version_of};
 use crate::waiting::eventually;
 use std::sync::{Arc, Mutex};
 use std::thread;
@@ -42,7 +43,7 @@ impl<'a> Cluster<'a> {
     pub fn begin(site: &'a Site, operations: &[Operation]) -> Self {
         let mut cluster = Self {
             members: Members::of(site, HOSTS),
-            versions: ["bookworm", "trixie", "sid"].map(version_of),
+            versions: [version_of("bookworm"), version_of("trixie"), late_3_5()],
             version: 0,
             setting_changes: 0,
             exists: false,
