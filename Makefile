@@ -32,7 +32,7 @@ official-releases: ## etcd's newest releases into target/releases, for `LAB_RELE
 faults: ## every fault of the catalogue on lab hosts, and docs/faults.md, the table of what came of it (root)
 	@$(ROOT)
 	@tests/lab/install-needs lab build test
-	ETCD_HA_LAB=1 ETCD_HA_LAB_ALONE=1 ETCD_HA_LAB_FAULTS_PAGE=docs/faults.md cargo test --locked --test lab faults:: -- --nocapture --test-threads 1
+	ETCD_HA_LAB=1 ETCD_HA_TIMED=1 ETCD_HA_LAB_FAULTS_PAGE=docs/faults.md cargo test --locked --test lab faults:: -- --nocapture --test-threads 1
 
 compat: ## builds the released commits, deploys with each, and manages those clusters with this program (root)
 	@$(ROOT)
@@ -48,7 +48,7 @@ soak: ## N=200 controllers killed at random moments, and a million new simulated
 	@tests/lab/install-needs lab build test
 	PROPTEST_RNG_SEED=$$RANDOM cargo test --locked
 	ETCD_HA_SIM_HISTORIES=1000000 ETCD_HA_SIM_SEED=$$(date +%s)000000 cargo test --locked --test sim no_history -- --nocapture
-	ETCD_HA_LAB=1 ETCD_HA_LAB_ALONE=1 ETCD_HA_SOAK_LABS=2 ETCD_HA_SOAK_ROUNDS=$(N) ETCD_HA_SOAK_SEED=$(or $(SEED),$$RANDOM) \
+	ETCD_HA_LAB=1 ETCD_HA_TIMED=1 ETCD_HA_SOAK_LABS=2 ETCD_HA_SOAK_ROUNDS=$(N) ETCD_HA_SOAK_SEED=$(or $(SEED),$$RANDOM) \
 	  ETCD_HA_SOAK_OPERATIONS='$(ETCD_HA_SOAK_OPERATIONS)' ETCD_HA_SOAK_REPORT=docs/soak.md cargo test --locked --test lab soak::the_same_command
 	ETCD_HA_LAB=1 ETCD_HA_REPAIR_ROUNDS=$(N) ETCD_HA_REPAIR_SEED=$(or $(SEED),$$RANDOM) cargo test --locked --test lab repair::what -- --nocapture
 

@@ -166,7 +166,7 @@ fn in_time<T>(work: impl FnOnce() -> T) -> T {
 }
 
 /// The CPU time of this thread. It does not depend on other processes.
-fn busy() -> Duration {
+pub fn busy() -> Duration {
     let stat = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap();
     Duration::from_nanos(stat.split_whitespace().next().unwrap().parse().unwrap())
 }

@@ -431,10 +431,11 @@ fn hostile_sizes_are_refused() {
         ("one key over and over", &repeated),
         ("many wrong hosts", &hosts),
     ] {
-        let begin = std::time::Instant::now();
+        let begin = crate::fuzz::busy();
         let rendered = Error::from(parse(text).unwrap_err()).render();
         assert!(rendered.len() < 200_000, "{what}: {} bytes", rendered.len());
-        assert!(begin.elapsed() < Duration::from_secs(20), "{what} took {:?}", begin.elapsed());
+        let took = crate::fuzz::busy() - begin;
+        assert!(took < Duration::from_secs(20), "{what} took {took:?} of CPU time");
     }
     let rendered = Error::from(parse(&keys).unwrap_err()).render();
     assert!(rendered.ends_with("\n\n… and 19952 more\n"), "{}", &rendered[rendered.len() - 200..]);

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 use common::error::ExitStatus;
+use common::testing::in_time;
 use etcd_ha::report::{
     Detail, Event, JsonLines, Outcome, Output, Plain, ReportError, Reporter, RunLog, Sink, Story, Style, Symbols,
     Waits, json_line, run_log_path,
@@ -288,6 +289,7 @@ fn a_stopped_terminal_holds_nobody_up_and_loses_only_progress() {
     let (seen, gate) = (Arc::new(Mutex::new(Vec::new())), Arc::new(Mutex::new(())));
     let reporter = Reporter::new(vec![Box::new(Stopped(Arc::clone(&seen), Arc::clone(&gate)))]);
     let stop = gate.lock().unwrap();
+    // The sink stays blocked until all events are emitted, so an `emit` that waited for it would never return.
     let before = Instant::now();
     for number in 0..20_000 {
         reporter.emit(progress("node01", "start", "uploading", Some((number, 20_000))));
@@ -295,7 +297,7 @@ fn a_stopped_terminal_holds_nobody_up_and_loses_only_progress() {
     for _ in 0..50 {
         reporter.emit(finished("node01", "start", Outcome::Ok, 0.0));
     }
-    assert!(before.elapsed() < Duration::from_secs(5));
+    in_time(before.elapsed(), 5);
     drop(stop);
     reporter.finish();
     let seen = seen.lock().unwrap();

@@ -11,7 +11,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig, SupportedProtocolVersion};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tempfile::TempDir;
 use time::OffsetDateTime;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
@@ -193,7 +193,7 @@ async fn flaws_of_wrong_certificates() {
     assert_eq!(cluster.flaws(&handshake, now), ["there is no `node01-server.pem` in the PKI folder"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn servers_without_tls_and_timeouts_are_reported() {
     let (here, mut there) = duplex(1 << 16);
     there.write_all(b"HTTP/1.0 400 Bad Request\r\n\r\n").await.unwrap();
@@ -205,7 +205,7 @@ async fn servers_without_tls_and_timeouts_are_reported() {
     assert!(matches!(probe(here, "10.19.0.1", None, 0, LIMIT).await, Err(CallError::Tls(_))));
 
     let (here, _silent) = duplex(1 << 16);
-    let (limit, start) = (Duration::from_millis(50), Instant::now());
+    let (limit, start) = (Duration::from_millis(50), tokio::time::Instant::now());
     let failed = probe(here, "10.19.0.1", None, 0, limit).await.unwrap_err();
     assert_eq!(failed, CallError::Timeout { call: "TLS handshake", limit });
     assert!(start.elapsed() < LIMIT);

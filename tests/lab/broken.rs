@@ -2,7 +2,8 @@
 
 use crate::members::{Members, node};
 use crate::site::Site;
-use crate::waiting::{eventually, in_time};
+use crate::waiting::eventually;
+use common::testing::in_time;
 use std::thread;
 use std::time::Duration;
 

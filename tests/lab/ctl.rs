@@ -1,7 +1,8 @@
 //! `ctl` and `proxy`: etcdctl on a member, and on the controller.
 
 use crate::site::{Ran, Site, local_etcdctl};
-use crate::waiting::{eventually, in_time, nothing_left};
+use crate::waiting::{eventually, nothing_left};
+use common::testing::in_time;
 use serde_json::Value;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Child, Command, Output, Stdio};

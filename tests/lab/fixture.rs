@@ -17,12 +17,6 @@ pub fn enabled() -> bool {
     std::env::var_os("ETCD_HA_LAB").is_some_and(|value| !value.is_empty())
 }
 
-/// Whether no other lab runs beside this test, as with `make test LABS=1`. Only then do durations and leaders say anything about
-/// etcd-ha. The tests in `quiet` check the most important of them in every run.
-pub fn is_alone() -> bool {
-    std::env::var_os("ETCD_HA_LAB_ALONE").is_some()
-}
-
 /// Labs need root for namespaces, mounts and network links.
 pub fn is_root() -> bool {
     fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0)

@@ -3,7 +3,8 @@
 use crate::deploy::foreign_certificate;
 use crate::members::Members;
 use crate::site::Site;
-use crate::waiting::{eventually, in_time};
+use crate::waiting::eventually;
+use common::testing::in_time;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs;

@@ -3,7 +3,8 @@
 use crate::broken::reset_hosts;
 use crate::members::{Members, node};
 use crate::site::{Running, Site, assert_same_files};
-use crate::waiting::{eventually, in_time};
+use crate::waiting::eventually;
+use common::testing::in_time;
 use std::time::{Duration, Instant};
 
 pub fn only_one_of_twenty_concurrent_deploys_makes_changes() {

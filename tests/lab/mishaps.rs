@@ -5,7 +5,8 @@ use crate::certs::an_expired_client_certificate_is_reported;
 use crate::fixture::{release_url, releases};
 use crate::members::{Members, node};
 use crate::site::{Inventory, Running, Site, shell};
-use crate::waiting::{eventually, in_time};
+use crate::waiting::eventually;
+use common::testing::in_time;
 use std::time::Duration;
 
 /// No host has this address, so etcd exits at once.

@@ -1,9 +1,9 @@
 //! Reboots and power failures of hosts.
 
-use crate::fixture::is_alone;
 use crate::members::{Members, node};
 use crate::site::Site;
-use crate::waiting::{eventually, in_time};
+use crate::waiting::eventually;
+use common::testing::in_time;
 use std::time::{Duration, Instant};
 
 pub fn members_recover_after_a_reboot_or_power_loss() {
@@ -81,7 +81,7 @@ pub fn hosts_reboot_one_after_the_other() {
     let ran = site.run("reboot --if-required").exits(0).is_healthy(3);
     assert!(ran.stderr.matches(" reboot: changed").count() <= 2, "{}", ran.report());
     let last = ran.stderr.lines().rfind(|line| line.contains(" reboot: changed")).unwrap();
-    assert!(!is_alone() || last.contains(&leader), "the leader comes last: {}", ran.report());
+    assert!(last.contains(&leader), "the leader comes last: {}", ran.report());
     let after = boots();
     assert!((0..3).all(|host| after[host] != before[host]), "{before:?} {after:?}");
     site.run("reboot --if-required").exits(0);

@@ -1,9 +1,9 @@
 //! sudo and doas with a password.
 
-use crate::fixture::is_alone;
 use crate::members::{Members, node};
 use crate::site::{Inventory, Ran, Site};
 use crate::waiting::{eventually, nothing_left};
+use common::testing::is_timed;
 use etcd_ha::host::{Connection, Password};
 use ssh::Connector;
 use std::fs;
@@ -141,7 +141,7 @@ pub fn only_sudo_and_doas_get_the_password() {
 fn print_times(site: &Site) {
     let median = |deploy: &dyn Fn() -> Ran| {
         let mut times: Vec<_> =
-            (0..if is_alone() { 5 } else { 1 }).map(|_| deploy().exits(0).is_healthy(3).took).collect();
+            (0..if is_timed() { 5 } else { 1 }).map(|_| deploy().exits(0).is_healthy(3).took).collect();
         times.sort();
         times[times.len() / 2]
     };

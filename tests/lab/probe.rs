@@ -1,9 +1,9 @@
 //! `--probe`: write errors and delays that a client sees during a run.
 
-use crate::fixture::is_alone;
 use crate::members::{Members, node};
 use crate::site::{Ran, Site};
-use crate::waiting::{eventually, in_time, nothing_left};
+use crate::waiting::{eventually, nothing_left};
+use common::testing::in_time;
 use serde_json::Value;
 use std::time::Duration;
 
@@ -40,8 +40,7 @@ pub fn the_probe_reports_failed_and_delayed_writes() {
         assert_ne!(site.pid(host), pids[host - 1], "{} was not restarted", node(host));
     }
     let rolling = probed(&ran);
-    // See `served_clients`.
-    assert!(rolling["failed"].as_u64().is_some_and(|failed| failed == 0 || !is_alone()), "{rolling}");
+    assert_eq!(rolling["failed"], 0, "{rolling}");
     assert!(rolling["writes"].as_u64() > Some(20) && rolling["leader_changes"].as_u64() >= Some(1), "{rolling}");
     assert_eq!(keys(&members), "");
     assert_eq!(members.etcdctl(1, "lease list"), "found 0 leases");

@@ -1,4 +1,4 @@
-//! Tests that have the machine to themselves. They require that no write fails, that the leader goes last, and that time limits hold.
+//! Tests that have the machine to themselves. They require that no write fails, and that the leader goes last.
 
 use crate::change::assert_restarted_one_by_one;
 use crate::clients::{copy_files, write};
@@ -7,6 +7,7 @@ use crate::members::{Members, node};
 use crate::site::{Inventory, Ran, Site};
 use crate::versions::{late_3_5, newest_of, version_of};
 use crate::waiting::eventually;
+use common::testing::in_time;
 use std::process::Command;
 use std::time::Duration;
 
@@ -16,7 +17,11 @@ pub use crate::far::{
     a_release_and_a_snapshot_cross_a_slow_link_only_once_and_compressed, hosts_that_are_far_from_each_other_get_uploads,
 };
 // It reads all processes of the machine in turn, and would miss short ones beside other labs.
+pub use crate::power::hosts_reboot_one_after_the_other;
+pub use crate::probe::the_probe_reports_failed_and_delayed_writes;
 pub use crate::secrets::keys_and_passwords_are_only_in_their_own_files;
+pub use crate::upgrades::a_member_that_is_marked_as_removed_joins_again_before_3_6;
+pub use crate::upgrades::a_used_cluster_reaches_the_newest_series;
 
 #[track_caller]
 fn without_failed_writes(ran: Ran) -> Ran {
@@ -112,16 +117,12 @@ pub fn no_write_fails_in_a_replacement_and_silent_hosts_cost_only_a_timeout() {
     writer.stop();
     members.assert_healthy();
 
-    let ends_within = |words, code, seconds| {
-        let ran = site.run(words).exits(code);
-        assert!(ran.took < Duration::from_secs(seconds), "{}", ran.report());
-    };
     site.lab.read(&follower, "systemctl kill -s STOP etcd");
-    ends_within("health --timeout 2", 3, 15);
+    in_time(site.run("health --timeout 2").exits(3).says(&["no answer to `connect` within 2 s"]).took, 15);
     site.lab.run(&["kill", &follower]);
-    ends_within("status", 3, 8);
-    ends_within("health", 3, 15);
-    ends_within("deploy", 1, 15);
+    in_time(site.run("status").exits(3).says(&["unreachable"]).took, 8);
+    in_time(site.run("health").exits(3).says(&["2 of 3 members healthy"]).took, 15);
+    in_time(site.run("deploy").exits(1).says(&[&format!("{follower} preflight: failed")]).took, 15);
 }
 
 /// The host's disk loses what was not synced. A host that shuts down in another lab would sync it, too.

@@ -3,7 +3,7 @@
 use crate::members::{Members, node};
 use crate::site::{Inventory, Ran, Site};
 use crate::versions::version_of;
-use crate::waiting::in_time;
+use common::testing::in_time;
 use std::fs;
 
 /// A state in which a deploy must change nothing.

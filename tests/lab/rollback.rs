@@ -3,7 +3,7 @@
 use crate::broken::assert_no_leftovers;
 use crate::members::{Members, node};
 use crate::site::Site;
-use crate::waiting::eventually;
+use crate::waiting::{eventually, nothing_left};
 use std::time::Duration;
 
 fn deploy(site: &Site, interval: u32) {
@@ -106,8 +106,8 @@ pub fn a_member_that_was_stopped_stays_stopped() {
                 site.run(&format!("stop --limit {}", node(first))).code == Some(0)
             });
         }
-        // Longer than the timeout of 3 s and the grace period of 30 s.
-        std::thread::sleep(Duration::from_secs(40));
+        let pending = "systemctl list-units --no-legend --state=active,activating '*rollback*'";
+        nothing_left("the host's rollback", Duration::from_secs(120), || site.lab.read(&node(first), pending));
         assert_eq!(site.pid(first), 0, "the host started its member, which was stopped");
         site.run("deploy").exits(0).is_healthy(3);
         assert_interval(&members, &interval.to_string());

@@ -4,6 +4,7 @@ use crate::members::{HEALTH, Members, node, plaintext};
 use crate::site::Site;
 use crate::versions::version_of;
 use crate::waiting::eventually;
+use common::testing::in_time;
 use std::time::Duration;
 
 pub fn clusters_of_five_members_and_of_one_work() {
@@ -113,7 +114,7 @@ fn watches_do_not_delay_a_restart(site: &Site, members: &Members<'_>) {
         let times = site.lab.read(&node(host), show);
         let times: Vec<i64> = times.lines().map(|time| time.parse().unwrap()).collect();
         let took = Duration::from_micros(times[0].abs_diff(times[1]));
-        assert!(took < Duration::from_secs(5), "{} took {took:?} to stop", node(host));
+        in_time(took, 5);
     }
     members.etcdctl(1, "put watched kept");
     for host in 1..=3 {

@@ -1,7 +1,8 @@
 //! `status` on a healthy cluster, and on one with faults.
 
 use crate::site::{Ran, Site};
-use crate::waiting::{eventually, in_time};
+use crate::waiting::eventually;
+use common::testing::in_time;
 use serde_json::Value;
 use std::time::Duration;
 
@@ -70,10 +71,9 @@ pub fn status_shows_the_state_and_drift_of_each_member() {
     eventually("the cluster is healthy again", Duration::from_secs(60), || site.run("status").code == Some(0));
 
     // `--watch` repeats the output until SIGINT.
-    let watch = site.start("status --watch 1 -o json");
-    std::thread::sleep(Duration::from_secs(4));
+    let mut watch = site.start("status --watch 1 -o json");
+    watch.skip_lines_of_stdout(2);
     watch.signal("INT");
-    let watched = watch.wait().exits(0);
-    assert!(watched.stdout.lines().count() >= 2, "{watched:?}");
+    watch.wait().exits(0);
     drop(site);
 }

@@ -31,12 +31,3 @@ pub fn nothing_left(what: &str, limit: Duration, mut found: impl FnMut() -> Stri
     });
     assert!(gone, "{what} after {limit:?}: {left}");
 }
-
-/// Checks a time limit, if the test runs alone.
-#[track_caller]
-pub fn in_time(took: Duration, seconds: u64) {
-    assert!(
-        !crate::fixture::is_alone() || took < Duration::from_secs(seconds),
-        "it took {took:?}, more than {seconds} s"
-    );
-}

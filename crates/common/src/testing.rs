@@ -1,9 +1,10 @@
-//! Helpers for tests of shell scripts.
+//! Helpers for tests: shell scripts, and time limits.
 #![allow(clippy::expect_used, clippy::print_stderr, reason = "only tests use it")]
 
 use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 /// Shells that hosts have as `sh`.
 pub const SHELLS: [&str; 4] = ["sh", "dash", "bash", "busybox sh"];
@@ -65,4 +66,25 @@ pub fn run_in(shell: &str, script: &str, stdin: &[u8], programs: Option<&Path>) 
     let _ = child.stdin.take().map(|mut pipe| pipe.write_all(stdin));
     let output = child.wait_with_output().expect("the output is readable");
     Ran { status: output.status.code().unwrap_or(-1), stderr: String::from_utf8_lossy(&output.stderr).into_owned() }
+}
+
+/// Whether time limits apply. The wall clock says something about etcd-ha only on an idle machine, so `make bench-limits` checks
+/// them. The printed line lets the runner verify that this benchmark includes the test.
+#[must_use]
+pub fn is_timed() -> bool {
+    eprintln!("{HAS_TIME_LIMIT}");
+    std::env::var_os("ETCD_HA_TIMED").is_some()
+}
+
+/// What a test prints when it reaches a time limit.
+pub const HAS_TIME_LIMIT: &str = "(a time limit of `make bench-limits`)";
+
+/// Checks a time limit, if the run [`is_timed`].
+///
+/// # Panics
+/// The limit is exceeded.
+#[track_caller]
+pub fn in_time(took: Duration, seconds: impl Into<f64>) {
+    let seconds = seconds.into();
+    assert!(!is_timed() || took.as_secs_f64() < seconds, "it took {took:?}, more than {seconds} s");
 }

@@ -306,7 +306,8 @@ fn an_unpacked_etcd_is_given_little_time_and_its_output_a_bound() {
                 "{says}: {}",
                 line.chars().take(200).collect::<String>()
             );
-            assert!(ran.stderr.len() < 5000 && begun.elapsed().as_secs() < 30, "{says}");
+            assert!(ran.stderr.len() < 5000, "{says}");
+            common::testing::in_time(begun.elapsed(), 30);
         }
     });
 }

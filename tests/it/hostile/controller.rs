@@ -2,6 +2,7 @@
 //! measures its time, memory, output and changed files.
 
 use crate::program::isolated;
+use common::testing::is_timed;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
@@ -20,7 +21,7 @@ use crate::ssh::server::new_key;
 
 /// The memory limit for any input. A thousand normal hosts take more than half of it.
 pub const MEMORY: u64 = 400 << 20;
-/// The time limit on a busy machine.
+/// The time limit of every run. After twice as long, the run counts as hanging.
 pub const TIME: Duration = Duration::from_secs(20);
 
 pub struct Controller {
@@ -173,7 +174,7 @@ impl Finished {
         };
         let others: Vec<&String> = self.touched.iter().filter(|path| !ours(path)).collect();
         let checks = [
-            (self.took < TIME, format!("{row}: took {:?}", self.took)),
+            (!is_timed() || self.took < TIME, format!("{row}: took {:?}", self.took)),
             (self.memory < MEMORY, format!("{row}: {} MiB", self.memory >> 20)),
             (self.memory > 0 || self.took < Duration::from_secs(2), format!("{row}: its memory was not measured")),
             (!said.contains("panicked"), format!("{row}: {said}")),

@@ -1,5 +1,6 @@
 //! Endless, incomplete and wrong answers.
 
+use common::testing::is_timed;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -96,7 +97,7 @@ async fn invalid_answers_cause_an_error_in_time() {
         if !passes_on && host.received.sent.load(Ordering::Relaxed) > 64 << 20 {
             violations.push(format!("{row}: {} MiB were received", host.received.sent.load(Ordering::Relaxed) >> 20));
         }
-        if ended.took > Duration::from_secs(10) {
+        if is_timed() && ended.took > Duration::from_secs(10) {
             violations.push(format!("{row}: {:?}", ended.took));
         }
         violations

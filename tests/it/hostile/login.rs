@@ -1,5 +1,6 @@
 //! Attacks before the login, and channels that a server opens.
 
+use common::testing::is_timed;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -35,7 +36,7 @@ async fn ports_without_ssh_cost_little_time_and_memory() {
         for (line, ended) in futures::future::join_all(runs).await {
             let row = format!("{name}: {line}");
             violations.extend(ended.violations(&row));
-            if ended.status == Some(0) || ended.took > Duration::from_secs(12) {
+            if ended.status == Some(0) || (is_timed() && ended.took > Duration::from_secs(12)) {
                 violations.push(format!("{row}: {:?} after {:?}: {}", ended.status, ended.took, ended.said()));
             }
         }

@@ -1,5 +1,6 @@
 //! A hostile member: it has a valid certificate, but its answers are arbitrary.
 
+use common::testing::is_timed;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -225,7 +226,7 @@ async fn one(fault: Fault, line: &str) -> (Vec<String>, bool) {
     if ended.status == Some(0) && !line.starts_with("certs") && !matches!(fault, Numbers | UnsafeText | Crowd) {
         violations.push(format!("{row}: it succeeded: {}", ended.said()));
     }
-    if ended.took > Duration::from_secs(12) {
+    if is_timed() && ended.took > Duration::from_secs(12) {
         violations.push(format!("{row}: {:?}", ended.took));
     }
     if member.sent.load(Ordering::Relaxed) > 64 << 20 {

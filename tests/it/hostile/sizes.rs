@@ -1,5 +1,6 @@
 //! Local files that are too large, endless or no regular files. They are refused early, and take little memory.
 
+use common::testing::is_timed;
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::Command;
@@ -110,7 +111,7 @@ async fn too_large_and_special_files_are_refused_early() {
             if ended.memory > MEMORY {
                 violations.push(format!("{row}: {} MiB", ended.memory >> 20));
             }
-            if ended.took > Duration::from_secs(12) {
+            if is_timed() && ended.took > Duration::from_secs(12) {
                 violations.push(format!("{row}: {:?}", ended.took));
             }
         }

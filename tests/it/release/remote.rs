@@ -1,5 +1,6 @@
 //! Archives from web servers, some of which are slow, faulty or unreachable.
 
+use common::testing::in_time;
 use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -260,7 +261,7 @@ fn times_out_if_the_server_does_not_respond() {
     let error = controller.obtain(&url(stalled.url(TEMPLATE))).unwrap_err();
     assert_eq!(exit(&error), "Failed");
     assert!(message(error).ends_with(": the connection timed out"));
-    assert!(start.elapsed() < Duration::from_secs(4));
+    in_time(start.elapsed(), 4);
 
     let gone = stalled.url(TEMPLATE);
     drop(stalled);

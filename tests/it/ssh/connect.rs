@@ -1,5 +1,6 @@
 //! Connections that fail or are delayed.
 
+use common::testing::in_time;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -83,7 +84,8 @@ async fn retries_end_after_a_few_seconds() {
     );
     assert!(matches!(error.kind, ErrorKind::ClosedEarly(_)));
     assert_eq!(fixture.server.seen.connections.load(Ordering::SeqCst), 6);
-    assert!(started.elapsed() > Duration::from_secs(2) && started.elapsed() < Duration::from_secs(8));
+    assert!(started.elapsed() > Duration::from_secs(2));
+    in_time(started.elapsed(), 8);
 }
 
 #[tokio::test]
@@ -116,7 +118,7 @@ async fn closing_is_fast_and_final() {
     assert_eq!(session.peer().to_string(), format!("127.0.0.1:{}", fixture.server.address.port()));
     let started = Instant::now();
     session.close().await;
-    assert!(started.elapsed() < Duration::from_millis(900), "{:?}", started.elapsed());
+    in_time(started.elapsed(), 0.9);
     assert!(session.is_closed());
     session.close().await;
 }

@@ -1,5 +1,6 @@
 //! Commands: input, output, exit status and limits.
 
+use common::testing::in_time;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -122,7 +123,7 @@ async fn a_command_that_does_not_read_its_input_ends() {
             assert_eq!(output.status, Status::Exited(3), "{command}");
         }
     }
-    assert!(started.elapsed() < Duration::from_secs(15), "{:?}", started.elapsed());
+    in_time(started.elapsed(), 15);
 }
 
 #[tokio::test]
@@ -197,7 +198,7 @@ async fn a_silent_connection_is_detected() {
         let error = outcome.expect("still waiting").unwrap_err();
         assert!(matches!(error.kind, ErrorKind::ConnectionLost(Loss::Silent)), "{upload} {error:?}");
         let took = frozen.elapsed();
-        assert!(took < Duration::from_secs(4), "{upload}: {took:?}");
+        in_time(took, 4);
     }
 }
 
@@ -234,7 +235,7 @@ async fn limits_are_enforced() {
     // Commands that exceeded a limit were terminated, and the session still works.
     assert!(run(&session, "exit 0", Input::None).await.success());
     assert!(fixture.server.seen.signals.lock().unwrap().len() >= 3);
-    assert!(started.elapsed() < Duration::from_secs(10), "{:?}", started.elapsed());
+    in_time(started.elapsed(), 10);
 }
 
 #[tokio::test]
@@ -301,12 +302,13 @@ async fn uploads_share_the_bandwidth() {
         let script = Instant::now();
         // With the limit, this would take two seconds.
         assert!(run(&session, "cat >/dev/null", Input::Bytes(vec![0; 2 * RATE].into())).await.success());
-        assert!(script.elapsed() < Duration::from_millis(1500), "{:?}", script.elapsed());
+        in_time(script.elapsed(), 1.5);
         took
     });
     let took = futures::future::join_all(uploads).await;
     for seconds in took {
         // A preferred upload would finish after two seconds. A busy machine takes a little longer.
-        assert!((2.7..4.5).contains(&seconds), "{seconds}");
+        assert!(seconds >= 2.7, "{seconds}");
+        in_time(Duration::from_secs_f64(seconds), 4.5);
     }
 }

@@ -236,9 +236,8 @@ async fn hosts_share_one_attempt_to_reach_their_jump_host() {
     let target =
         Target { jump: Some(vec![jump]), connect_timeout: Some(Duration::from_millis(500)), ..fixture.target.clone() };
     let connector = Connector::new(fixture.credentials.clone());
-    let begun = std::time::Instant::now();
     let outcomes = futures::future::join_all((0..20).map(|_| connector.connect(&target))).await;
-    assert!(begun.elapsed() < Duration::from_secs(3), "{:?}", begun.elapsed());
+    assert_eq!(silent.into_std().unwrap().incoming().map_while(Result::ok).count(), 1);
     for outcome in outcomes {
         let error = outcome.unwrap_err();
         assert!(

@@ -3,10 +3,10 @@
 use super::data::{Case, Row, Scene, Step, Thing, catalogue};
 use super::results::{Result, store};
 use crate::PARTS;
-use crate::fixture::is_alone;
 use crate::members::{Members, node};
 use crate::site::{Ran, Site, differences};
 use crate::versions::{late_3_5, version_of};
+use common::testing::is_timed;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::process::{Command, Stdio};
@@ -233,7 +233,7 @@ impl Walk {
                 wrong.push(format!("unexpected {words:?}"));
             }
         }
-        if is_alone() && ran.took > Duration::from_secs(case.within) {
+        if is_timed() && ran.took > Duration::from_secs(case.within) {
             wrong.push(format!("it took longer than {} s", case.within));
         }
         if !wrong.is_empty() {

@@ -1,7 +1,6 @@
 //! Runs of `etcd-ha`, and checks of their output.
 
-use crate::fixture::is_alone;
-use std::io::Read as _;
+use std::io::{BufRead as _, BufReader, Read as _};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
@@ -63,6 +62,13 @@ impl Running {
             self.read_while(|read| !read.ends_with(words.as_bytes()));
         }
         assert!(there(&self.read), "it ended without {words:?}: {}", String::from_utf8_lossy(&self.read));
+    }
+
+    /// Waits until stdout has so many lines, and discards them.
+    #[track_caller]
+    pub fn skip_lines_of_stdout(&mut self, count: usize) {
+        let stdout = BufReader::with_capacity(1, self.child.as_mut().unwrap().stdout.as_mut().unwrap());
+        assert_eq!(stdout.lines().take(count).count(), count, "it ended too early");
     }
 
     fn read_while(&mut self, more: impl Fn(&[u8]) -> bool) {
@@ -186,10 +192,10 @@ impl Ran {
         before.rsplit(' ').next().and_then(|failed| failed.parse().ok()).unwrap()
     }
 
-    /// Checks that the client of `--probe` could write. Beside other labs, a write can miss its two attempts of 0.5 s each.
+    /// Checks that the client of `--probe` could write. For tests in `quiet`: beside other labs, a write can time out.
     #[track_caller]
     pub fn served_clients(self) -> Self {
-        assert!(self.failed_writes() <= 3 || !is_alone(), "{}", self.report());
+        assert!(self.failed_writes() <= 3, "{}", self.report());
         self
     }
 

@@ -8,12 +8,12 @@ use super::runs::{SharedStage, Stage, finish, inject_fault, kill_at};
 use super::schedule::{Fault, HOSTS, HostFault, Operation, Profile, Round, SPARE};
 use super::watched::{Progress, WatchedRun};
 use crate::broken::{assert_no_leftovers, reset_hosts};
-use crate::fixture::is_alone;
 use crate::members::{Members, node};
 use crate::membership::lose_disk;
 use crate::site::Site;
 use crate::versions::{late_3_5, version_of};
 use crate::waiting::eventually;
+use common::testing::is_timed;
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -215,7 +215,7 @@ impl<'a> Cluster<'a> {
             let last = changes.iter().rev().find(|change| change.host == host);
             assert!(last.is_some_and(|last| last.runs), "{} does not run at the end", node(host));
         }
-        let long = if is_alone() { too_long(&gaps, &changes, outage, &losses) } else { Vec::new() };
+        let long = if is_timed() { too_long(&gaps, &changes, outage, &losses) } else { Vec::new() };
         outcome.coincidences = losses.iter().filter(|loss| !loss.avoidable).count();
         outcome.quorum_lost = losses.len() - outcome.coincidences + long.len();
         if let Some(restore) = &restore {

@@ -237,7 +237,7 @@ fn lookups_in_a_file_with_a_thousand_hosts_are_fast() {
         let known = load(&files, std::slice::from_ref(&file), &names);
         assert!(matches!(known.check(&key(1)), Verdict::Trusted(known) if known.line == number + 1));
     }
-    assert!(begun.elapsed().as_secs() < 30, "{:?}", begun.elapsed());
+    common::testing::in_time(begun.elapsed(), 30);
 }
 
 /// The definition of a pattern, without regard to speed.
