@@ -3,7 +3,7 @@ SHELL := /bin/bash
 # rustup puts cargo where not every shell looks.
 export PATH := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin:$(PATH)
 
-.PHONY: help demo demo-down test official-releases faults compat soak fuzz bench build docs release lint deny clean
+.PHONY: help demo demo-down test test-full bench-limits official-releases faults compat soak fuzz bench build docs release lint deny clean
 
 ROOT = [ "$$(id -u)" = 0 ] || { echo "make $@ needs root for the lab's hosts; \`cargo test\` runs all that needs none" >&2; exit 1; }
 
@@ -16,15 +16,21 @@ demo: ## three hosts on this machine, and a real etcd cluster deployed to them (
 demo-down: ## remove the demo's hosts, cluster and certificates (root)
 	@tests/lab/demo down
 
-test: ## all tests, or those with T=NAME in their names; lab tests need root
+test: ## the quick tier, or the tests of any tier with T=NAME in their names; lab tests need root
 	@# The runner reports what it has to leave out for lack of these.
 	-@tests/lab/install-needs lab build test
 	-@[ "$$(id -u)" != 0 ] || { tests/lab/lab rootfs && tests/lab/lab rootfs clients && tests/lab/lab releases; } >/dev/null
-	@# The S3 server for the tests of backups.
-	-@[ "$$(id -u)" != 0 ] || command -v s3s-fs >/dev/null || \
-	  CARGO_PROFILE_DEV_DEBUG=0 cargo install --locked --quiet --debug --version 0.14.1 --features binary s3s-fs
+	@[ "$$(id -u)" != 0 ] || echo "the lab runs etcd $$(tests/lab/releases --default)"
 	@built=$$(cargo test --locked --no-run --message-format json-render-diagnostics) && \
-	  ETCD_HA_SIM_HISTORIES=20000 cargo test --locked --quiet --test runner -- $(T) <<<"$$built"
+	  cargo test --locked --quiet --test runner -- $(T) <<<"$$built"
+
+test-full: ## all tests; PART=2/4 runs the second quarter of them (root)
+	@$(ROOT)
+	@$(MAKE) --no-print-directory test TIER=full
+
+bench-limits: ## the tests with time limits, one at a time and with those limits; for an idle machine (root)
+	@$(ROOT)
+	@$(MAKE) --no-print-directory test TIER=limits
 
 official-releases: ## etcd's newest releases into target/releases, for `LAB_RELEASES=target/releases make test`
 	tests/lab/official-releases target/releases
@@ -77,12 +83,12 @@ release: ## what to give away, in target/dist: a static binary, a .deb, an .rpm,
 	@command -v cargo-cyclonedx >/dev/null || cargo install --locked --quiet --version '^0.5' cargo-cyclonedx
 	packaging/release
 
+deny: export LAB_BASE = $(abspath $(or $(CARGO_TARGET_DIR),target))
 deny: ## the crates' licences, sources and duplicates; known holes, too, where a database of them is at hand
 	@tests/lab/install-needs build
-	@# Not optimized, it is built in a third of the time.
-	@command -v cargo-deny >/dev/null || cargo install --locked --quiet --debug --version '^0.20' cargo-deny
-	cargo deny --locked check licenses bans sources
-	@if ls "$${CARGO_HOME:-$$HOME/.cargo}"/advisory-db* >/dev/null 2>&1; then cargo deny --locked --offline check advisories; \
+	"$$(tests/lab/programs cargo-deny)/bin/cargo-deny" --locked check licenses bans sources
+	@if ls "$${CARGO_HOME:-$$HOME/.cargo}"/advisory-db* >/dev/null 2>&1; then \
+	  "$$(tests/lab/programs cargo-deny)/bin/cargo-deny" --locked --offline check advisories; \
 	else echo "advisories: not checked, since there is no database of them here (\`cargo deny fetch\` gets it)"; fi
 
 lint: ## formatting, clippy, shellcheck

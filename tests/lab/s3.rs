@@ -67,7 +67,7 @@ impl<'a> S3<'a> {
         let (address, [plain, tls]) = (self.address.as_str(), self.ports);
         let (server, words) = match self.kind {
             Kind::S3sFs => (
-                "s3s-fs".to_owned(),
+                programs("s3s-fs").join("bin/s3s-fs").display().to_string(),
                 format!("--host {address} --port {plain} --access-key lab --secret-key {SECRET} s3"),
             ),
             Kind::Rclone => (
@@ -89,8 +89,7 @@ impl<'a> S3<'a> {
         ] {
             let mut command = Command::new(program);
             command.args(words.split(' ')).current_dir(self.site.path("")).stdout(Stdio::null()).stderr(Stdio::null());
-            self.processes
-                .push(command.spawn().unwrap_or_else(|error| panic!("{program}, which `make test` installs: {error}")));
+            self.processes.push(command.spawn().unwrap_or_else(|error| panic!("{program}: {error}")));
             eventually("the server listens", Duration::from_secs(20), || TcpStream::connect((address, port)).is_ok());
         }
     }

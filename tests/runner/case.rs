@@ -1,5 +1,8 @@
 //! Finds the tests of all test programs, and runs one of them.
 
+use crate::skips;
+use crate::tier::Tier;
+use common::testing::HAS_TIME_LIMIT;
 use serde_json::Value;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -20,6 +23,8 @@ pub enum Group {
 pub struct Case {
     pub name: String,
     pub group: Group,
+    /// The name of its program in Cargo.toml.
+    target: String,
     program: PathBuf,
     /// The folder of its crate.
     folder: PathBuf,
@@ -60,15 +65,23 @@ pub fn list(messages: &str) -> Vec<Case> {
                 Some("lab") if !name.starts_with("soak::") || name.matches("::").count() == 1 => Group::Lab,
                 _ => Group::Plain,
             };
-            cases.push(Case { name, group, program: program.into(), folder: folder.into() });
+            cases.push(Case {
+                name,
+                group,
+                target: message["target"]["name"].to_string(),
+                program: program.into(),
+                folder: folder.into(),
+            });
         }
     }
+    // Cargo names the programs as they are finished, and each part of a run needs the same order.
+    cases.sort_by(|one, other| (&one.folder, &one.target).cmp(&(&other.folder, &other.target)));
     cases
 }
 
 impl Case {
     /// Runs the test. Its output stays in a folder below `logs` if it fails.
-    pub fn run(&self, logs: &Path, shared: &Path, alone: bool) -> Outcome {
+    pub fn run(&self, logs: &Path, shared: &Path, tier: Tier) -> Outcome {
         let prefix = format!("{}-", self.name.replace("::", "-"));
         let own = tempfile::Builder::new().prefix(&prefix).tempdir_in(logs).unwrap();
         let log = own.path().join("output");
@@ -101,7 +114,10 @@ impl Case {
         command.current_dir(&self.folder).env("CARGO_MANIFEST_DIR", &self.folder).env_remove("ETCD_HA_LAB");
         if matches!(self.group, Group::Lab | Group::Quiet) {
             command.env("ETCD_HA_LAB", "1").env("ETCD_HA_LAB_SHARED", shared).env("ETCD_HA_LAB_LOGS", own.path());
-            command.envs(alone.then_some(("ETCD_HA_LAB_ALONE", "1")));
+        }
+        command.envs((tier == Tier::Limits).then_some(("ETCD_HA_TIMED", "1")));
+        if std::env::var_os("ETCD_HA_SIM_HISTORIES").is_none() {
+            command.env("ETCD_HA_SIM_HISTORIES", tier.histories().to_string());
         }
         let (file, begun) = (File::create(&log).unwrap(), Instant::now());
         let status = command.stdin(Stdio::null()).stdout(file.try_clone().unwrap()).stderr(file).status().unwrap();
@@ -109,7 +125,15 @@ impl Case {
         let mut output = String::from_utf8_lossy(&fs::read(&log).unwrap()).into_owned();
         let times = output.lines().filter_map(|line| Some(line.split_once("cpu seconds: ")?.1));
         let cpu = times.flat_map(str::split_whitespace).filter_map(|seconds| seconds.parse::<f64>().ok()).sum();
-        let passed = status.success() && output.contains("ok. 1 passed");
+        let mut passed = status.success() && output.contains("ok. 1 passed");
+        if output.contains(HAS_TIME_LIMIT) && !Tier::Limits.includes(self) {
+            output += "no run checks its time limits: add it to `TIMED` in tests/runner/tier.rs\n";
+            passed = false;
+        }
+        let refused: String =
+            skips::reasons(&output).iter().filter_map(|reason| skips::refusal(reason, tier)).collect();
+        passed &= refused.is_empty();
+        output += &refused;
         if !passed {
             output += &format!("output and journals: {}\n", own.keep().display());
         }

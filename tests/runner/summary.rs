@@ -1,21 +1,21 @@
 //! The report at the end of a run.
 
 use crate::case::Outcome;
-use std::collections::BTreeSet;
+use crate::skips;
+use crate::tier::Tier;
 use std::path::Path;
 use std::time::Duration;
 
-/// What CI may skip, as tests print it after `skipped: `. With `LAB_RELEASES`, it has to have the releases.
-const RELEASE_SKIPS: [&str; 2] = ["there is no release of etcd 3.6", "there is no release of etcd 3.7"];
-const OTHER_SKIPS: [&str; 3] =
-    ["Debian no longer has etcd 3.5.30", "there is no loop device", "there is no micromamba"];
-
-fn is_set(variable: &str) -> bool {
-    std::env::var_os(variable).is_some_and(|value| !value.is_empty())
-}
-
 /// Prints the report, and returns whether the run has passed. `left_out` has the number of lab tests that could not run, and why.
-pub fn print(mut outcomes: Vec<Outcome>, left_out: Option<(usize, String)>, logs: &Path, took: Duration) -> bool {
+/// `others` is the number of tests that were not selected.
+pub fn print(
+    mut outcomes: Vec<Outcome>,
+    left_out: Option<(usize, String)>,
+    tier: Tier,
+    others: usize,
+    logs: &Path,
+    took: Duration,
+) -> bool {
     let (mut failed, mut skipped) = (0, 0);
     for Outcome { name, output, .. } in outcomes.iter().filter(|outcome| !outcome.passed) {
         println!("\n---- FAILED: {name}\n{output}run it alone: make test T={name}");
@@ -23,15 +23,8 @@ pub fn print(mut outcomes: Vec<Outcome>, left_out: Option<(usize, String)>, logs
     }
     let mut is_complete = true;
     for Outcome { name, output, .. } in outcomes.iter().filter(|outcome| outcome.passed) {
-        let reasons: BTreeSet<&str> = output.lines().filter_map(|line| Some(line.split_once("skipped: ")?.1)).collect();
-        for reason in &reasons {
-            let is_listed = OTHER_SKIPS.contains(reason) || (RELEASE_SKIPS.contains(reason) && !is_set("LAB_RELEASES"));
-            println!(
-                "skipped all or a part of {name}: {reason}{}",
-                if is_listed { "" } else { " (CI FAILS FOR THIS)" }
-            );
-            is_complete &= is_listed;
-        }
+        let reasons = skips::reasons(output);
+        reasons.iter().for_each(|reason| println!("skipped all or a part of {name}: {reason}"));
         skipped += usize::from(!reasons.is_empty());
     }
     let passed = outcomes.len() - failed - skipped;
@@ -41,12 +34,19 @@ pub fn print(mut outcomes: Vec<Outcome>, left_out: Option<(usize, String)>, logs
     let file = logs.join("times");
     std::fs::write(&file, times.concat()).unwrap();
     let cpu: f64 = outcomes.iter().map(|outcome| outcome.cpu).sum();
-    println!("\n{} s, {cpu:.0} s of CPU time. The slowest tests, of all in {}:", took.as_secs(), file.display());
+    println!("\nThe slowest tests, of all in {}:", file.display());
     println!("  wall    cpu\n{}", times[..times.len().min(10)].concat());
     if let Some((count, why)) = left_out {
         println!("LEFT OUT all {count} lab tests, since no host starts here (CI FAILS FOR THIS):\n{why}");
         (skipped, is_complete) = (skipped + count, false);
     }
+    let budget = match tier.budget() {
+        Some(budget) if cpu > budget => format!("OVER ITS BUDGET of {budget} s"),
+        Some(budget) => format!("of a budget of {budget} s"),
+        None => "without a budget".to_owned(),
+    };
+    println!("tier {}: {} s, and {cpu:.0} s of CPU time, {budget}", tier.name(), took.as_secs());
+    println!("{others} tests are left to other tiers or parts; `make test-full` runs all");
     println!("{passed} passed, {failed} failed, {skipped} skipped");
-    failed == 0 && passed + skipped > 0 && (is_complete || !is_set("CI"))
+    failed == 0 && passed + skipped > 0 && (is_complete || tier == Tier::Quick)
 }

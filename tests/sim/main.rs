@@ -42,7 +42,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-/// The default number of histories. `make test` runs 20,000.
+/// The default number of histories. Each tier of tests sets its own.
 const HISTORIES: u64 = 1_000;
 
 /// Plays the history of a seed, with or without a trace.
@@ -122,5 +122,5 @@ fn no_history_of_a_rotation_splits_the_members() {
     check("no_history_of_a_rotation", Runner::run_rotation, |histories| histories.div_ceil(20));
 }
 
-// The 20,000 histories of `make test` include all pairs.
+// The 20,000 histories of CI include all pairs.
 const _: () = assert!(repairs::PAIRS <= 20_000 / 5);

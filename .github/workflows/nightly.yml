@@ -1,0 +1,26 @@
+# Runs what `.ci/run` leaves out, on the two minor versions that etcd maintains.
+name: nightly
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  nightly:
+    strategy:
+      fail-fast: false
+      matrix:
+        etcd: ["3.6", "3.7"]
+        target: [test-full PART=1/2, test-full PART=2/2, compat, bench-limits]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # `make compat` builds the released commits.
+          fetch-depth: 0
+      - uses: ./.github/actions/lab
+        with:
+          command: LAB_VERSION=${{ matrix.etcd }} make ${{ matrix.target }}
+          name: nightly-${{ strategy.job-index }}

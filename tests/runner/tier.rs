@@ -1,0 +1,138 @@
+//! Which tests a run includes, and how much CPU time they may take.
+
+use crate::case::{Case, Group};
+
+/// The lab tests of `make test`: the main paths. Each entry of these lists is the beginning of test names.
+const QUICK: &[&str] = &[
+    "adoption::a_hand_made_cluster",
+    "backups::a_backup_is_proven",
+    "change::a_change_that_prevents_the_start",
+    "change::a_host_without_a_controller",
+    "control_plane::keys_are_put_back",
+    "deploy::",
+    "lock::a_lock_names_its_holder",
+    "login::",
+    "maintain::",
+    "membership::members_move_and_leave",
+    "quiet::no_write_fails_in_a_rolling_change",
+    "restore::a_backup_is_restored_onto_other_hosts",
+    "restore::the_survivor",
+    "rotation::a_revoked_client",
+];
+
+/// What CI adds: the strict tests of failed writes, and a lab test of each further capability.
+const CI: &[&str] = &[
+    "adoption::a_configuration_file_with_a_password",
+    "buckets::rclone",
+    "certs::client_certificates_work",
+    "change::members_are_restarted_stopped_started_and_rolled_back",
+    "check::a_second_source_address",
+    "clients::",
+    "control_plane::a_deleted_namespace",
+    "ctl::",
+    "destroy::",
+    "explain::damaged_files",
+    "host_keys::trust_learns",
+    "inventories::",
+    "layout1::a_cluster_is_read_and_moved",
+    "logs::",
+    "old_commands::",
+    "playbooks::a_custom_playbook",
+    "probe::a_drill",
+    "quiet::a_power_cut",
+    "quiet::hosts_reboot",
+    "quiet::keys_and_passwords",
+    "quiet::no_write_fails",
+    "repair::repair_leaves",
+    "schedule::an_accepted_schedule",
+    "status::",
+    "upgrades::upgrade_writes_the_version",
+    "usage::",
+    "wrong_data::members_with_other_data",
+];
+
+/// The tests of any group that have time limits. A test that reaches a limit fails unless it is listed here.
+const TIMED: &[&str] = &[
+    "broken::",
+    "certs::client_certificates_work",
+    "connecting::",
+    "ctl::",
+    "faults::faults_",
+    "health::health_reports",
+    "host_key::tests::",
+    "hostile::",
+    "lock::the_next_run",
+    "mishaps::the_next_run",
+    "power::members_recover",
+    "privilege::only_sudo",
+    "quiet::no_write_fails_in_a_replacement",
+    "quiet::the_probe",
+    "refusals::a_deploy_does_not_touch_unsuitable",
+    "release::remote::times_out",
+    "report::a_stopped_terminal",
+    "sizes::the_newest_version",
+    "soak::a_killed_restore",
+    "soak::the_same_command",
+    "ssh::connect::",
+    "ssh::exec::",
+    "status::",
+    "tasks::tests::scripts::an_unpacked_etcd",
+];
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Tier {
+    Quick,
+    Ci,
+    Full,
+    /// The benchmark that checks time limits, one test at a time.
+    Limits,
+}
+
+fn lists(list: &[&str], case: &Case) -> bool {
+    list.iter().any(|beginning| case.name.starts_with(beginning))
+}
+
+/// An entry that selects no test, so that a renamed test cannot leave its tier unnoticed.
+pub fn stale_entry(cases: &[Case]) -> Option<&'static str> {
+    [QUICK, CI, TIMED].concat().into_iter().find(|entry| !cases.iter().any(|case| lists(&[entry], case)))
+}
+
+impl Tier {
+    pub fn named(name: &str) -> Option<Self> {
+        [Self::Quick, Self::Ci, Self::Full, Self::Limits].into_iter().find(|tier| tier.name() == name)
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Quick => "quick",
+            Self::Ci => "ci",
+            Self::Full => "full",
+            Self::Limits => "limits",
+        }
+    }
+
+    pub fn includes(self, case: &Case) -> bool {
+        match (self, case.group) {
+            (Self::Limits, _) => lists(TIMED, case),
+            (Self::Full, _) | (_, Group::Plain) => true,
+            (Self::Quick, Group::Simulation) => !case.name.starts_with("mutants::"),
+            (Self::Ci, Group::Simulation) => true,
+            (Self::Quick, _) => lists(QUICK, case),
+            (Self::Ci, _) => lists(QUICK, case) || lists(CI, case),
+        }
+    }
+
+    /// The number of simulated histories.
+    pub fn histories(self) -> u32 {
+        if self == Self::Quick { 2_000 } else { 20_000 }
+    }
+
+    /// CPU seconds, with those of the lab's hosts. Two cores provide about 100 a minute, since some tests run alone.
+    pub fn budget(self) -> Option<f64> {
+        match self {
+            Self::Quick => Some(1_000.0),
+            Self::Ci => Some(2_400.0),
+            Self::Full | Self::Limits => None,
+        }
+    }
+}
