@@ -6,6 +6,7 @@ use super::store::Store;
 use crate::fleet::TaskError;
 use crate::inventory::Place;
 use crate::report::{count, one_line};
+use common::boxed;
 use common::error::NewerFormat;
 use etcd::snapshot::history::{Break, Condition, Entry, Point, breaks};
 use futures::future::join_all;
@@ -194,6 +195,7 @@ impl Backups<'_> {
     }
 
     /// The cluster's backups at these places.
+    #[boxed(?Send)]
     pub async fn list(&self, places: &[Place]) -> Listing {
         self.gather(places, async |store| self.backups_in(store).await).await
     }

@@ -9,6 +9,7 @@ use crate::fleet::{TaskError, main_cluster};
 use crate::host::Stage;
 use crate::inventory::Place;
 use crate::report::{count, one_line};
+use common::boxed;
 use common::error::{ExitStatus, line};
 use etcd::snapshot::database_in;
 use etcd::snapshot::history::breaks;
@@ -69,6 +70,7 @@ fn local_file(path: &Path) -> Result<Option<PathBuf>, TaskError> {
 
 impl Backups<'_> {
     /// All copies of the backup that the user names: by [`LATEST`], its name, its path or its URL.
+    #[boxed(?Send)]
     pub(super) async fn find(&self, name: &str, purpose: Purpose) -> Result<Vec<Stored>, TaskError> {
         if name == LATEST {
             return self.latest(purpose).await;
@@ -181,6 +183,7 @@ impl Backups<'_> {
     ///
     /// # Errors
     /// None was found, but a target did not answer within a few seconds. The text says so.
+    #[boxed(?Send)]
     pub async fn existing(&self, before: OffsetDateTime) -> Result<Option<Stored>, String> {
         let places = self.all_places(&[]);
         let list = async |place| tokio::time::timeout(MENTION_LIMIT, self.sample_in(&Store::new(self, place))).await;

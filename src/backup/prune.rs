@@ -9,6 +9,7 @@ use super::store::Store;
 use crate::fleet::TaskError;
 use crate::inventory::Place;
 use crate::report::count;
+use common::boxed;
 use common::error::{ExitStatus, line};
 use etcd::snapshot::history::{Condition, Entry, Step, breaks};
 
@@ -54,6 +55,7 @@ impl Backups<'_> {
     ///
     /// # Errors
     /// Another run holds the lock.
+    #[boxed(?Send)]
     pub async fn prune(&self, place: &Place, expired: Vec<Stored>) -> Result<Vec<Stored>, TaskError> {
         if !expired.is_empty() {
             self.begin_deleting()

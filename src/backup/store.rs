@@ -7,6 +7,7 @@ use crate::fleet::{TaskError, blocking};
 use crate::host::Connection;
 use crate::inventory::{Become, Host, Place};
 use crate::report::count;
+use common::boxed;
 use common::error::line;
 use etcd::snapshot::SnapshotStore;
 pub(super) use shell::download;
@@ -118,11 +119,13 @@ impl<'a> Store<'a> {
     }
 
     /// The names of the files, with their sizes in bytes. A bucket lists only those with this beginning.
+    #[boxed(?Send)]
     pub async fn list(&self, beginning: &str) -> Result<BTreeMap<String, u64>, TaskError> {
         self.attempt("list", &[], async |access| list(access, beginning).await).await
     }
 
     /// The contents of manifests, in the same order. One that cannot be read is empty, and does not hide the others.
+    #[boxed(?Send)]
     pub async fn read(&self, names: &[String]) -> Result<Vec<Vec<u8>>, TaskError> {
         let read = self.attempt("read from", &RETRIES, async |access| {
             let names = names.to_vec();
@@ -150,6 +153,7 @@ impl<'a> Store<'a> {
     }
 
     /// Copies a file of this size to the controller.
+    #[boxed(?Send)]
     pub async fn get(&self, name: &str, size: u64, to: &Path) -> Result<(), TaskError> {
         self.attempt("download from", &RETRIES, async |access| {
             let (name, to) = (name.to_owned(), to.to_owned());
@@ -169,6 +173,7 @@ impl<'a> Store<'a> {
     }
 
     /// Stores a file with this size and SHA-256. It appears completely or not at all.
+    #[boxed(?Send)]
     pub async fn put(&self, name: &str, from: &Path, (size, sha256): &(u64, String)) -> Result<(), TaskError> {
         self.attempt("write to", &RETRIES, async |access| {
             let (file, from, sent) = (name.to_owned(), from.to_owned(), self.sent.clone());
@@ -192,6 +197,7 @@ impl<'a> Store<'a> {
         self.sent.load(Ordering::Relaxed)
     }
 
+    #[boxed(?Send)]
     pub async fn delete(&self, name: &str) -> Result<(), TaskError> {
         self.attempt(&format!("delete `{name}` from"), &[], async |access| {
             let name = name.to_owned();

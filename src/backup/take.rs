@@ -9,6 +9,7 @@ use crate::cluster::health::{ClusterHealth, MemberHealth};
 use crate::desired::sha256;
 use crate::fleet::{Taken, TaskError, main_cluster};
 use crate::inventory::{Host, Place};
+use common::boxed;
 use common::error::{ExitStatus, line};
 use etcd::snapshot::timestamp;
 use std::cell::Cell;
@@ -69,6 +70,7 @@ impl Backups<'_> {
     ///
     /// # Errors
     /// The member is not up to date, or has other data than the others.
+    #[boxed(?Send)]
     pub async fn take(&self, from: Option<&str>) -> Result<Opened, TaskError> {
         let mut members = self.fleet.standing_cluster(None).await.map_err(without_certificates)?;
         self.fleet.lost_pki_warning().await.into_iter().for_each(|warning| self.warn(warning));

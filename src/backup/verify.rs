@@ -8,6 +8,7 @@ use super::store::{Store, on_thread};
 use crate::fleet::TaskError;
 use crate::inventory::Place;
 use crate::report::human_bytes;
+use common::boxed;
 use common::error::{ExitStatus, line};
 use etcd::snapshot::NewSnapshot;
 use std::path::{Path, PathBuf};
@@ -37,6 +38,7 @@ impl Backups<'_> {
     ///
     /// # Errors
     /// There is no such backup, `latest` is in doubt, or no copy can be used.
+    #[boxed(?Send)]
     pub async fn open(&self, name: &str) -> Result<Opened, TaskError> {
         self.open_for(name, Purpose::Restore).await
     }
@@ -45,6 +47,7 @@ impl Backups<'_> {
     ///
     /// # Errors
     /// As [`Backups::open`].
+    #[boxed(?Send)]
     pub async fn open_to_read(&self, name: &str) -> Result<Opened, TaskError> {
         let opened = self.open_for(name, Purpose::Read).await?;
         if let Some(manifest) = opened.manifest.as_ref().filter(|manifest| manifest.proof.is_contradicted()) {
@@ -103,7 +106,8 @@ impl Backups<'_> {
     }
 
     /// Reads a copy, and completes its manifest in memory.
-    pub(super) async fn open_copy(&self, store: &Store<'_>, stored: &mut Stored) -> Result<Opened, TaskError> {
+    #[boxed(?Send)]
+    pub(super) async fn open_copy<'p>(&self, store: &Store<'p>, stored: &mut Stored) -> Result<Opened, TaskError> {
         stored.require_known_format()?;
         if self.lacks_key_for(stored) {
             let hint = "name the private key with `--identity FILE`, or in the inventory's `backup.encrypt.identity`";
@@ -171,6 +175,7 @@ impl Backups<'_> {
     ///
     /// # Errors
     /// The copy cannot be fetched or decrypted. A damaged one is no error.
+    #[boxed(?Send)]
     pub async fn verify(&self, stored: &mut Stored) -> Result<(Proof, Option<Opened>), TaskError> {
         self.verify_in(&Store::new(self, &stored.place), stored, true).await
     }

@@ -12,6 +12,7 @@ use crate::inventory::Host;
 use crate::playbook::{LEADER, NamedTask, Play, Tasks};
 use crate::report::Event;
 use crate::tasks::{HostTaskKind, Mode};
+use common::boxed;
 use common::error::{ExitStatus, Explain};
 use futures::StreamExt as _;
 use semver::Version;
@@ -101,6 +102,7 @@ impl<W: World> Engine<'_, W> {
     ///
     /// # Errors
     /// The playbook does not fit the inventory. Nothing was changed.
+    #[boxed(?Send)]
     pub async fn run(&self) -> Result<Run, PlanError> {
         let leader = self.leader().await;
         let hosts_of: Vec<Vec<&Host>> =
@@ -225,9 +227,10 @@ impl<W: World> Engine<'_, W> {
 
     /// Runs tasks on one host, up to the first failure. If the member's last change may have caused it, the host returns to the
     /// files from before.
-    pub(super) async fn host(
+    #[boxed(?Send)]
+    pub(super) async fn host<'p>(
         &self,
-        steps: &Steps<'_, W>,
+        steps: &Steps<'p, W>,
         host: &Host,
         tasks: &[NamedTask<HostTaskKind>],
     ) -> Option<Failure> {

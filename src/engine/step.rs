@@ -9,6 +9,7 @@ use crate::fleet::TaskError;
 use crate::host::HostFacts;
 use crate::inventory::Host;
 use crate::tasks::{Decision, HostTaskKind, Summary};
+use common::boxed;
 use futures::future::join_all;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -118,6 +119,7 @@ impl<'a, W: World> Steps<'a, W> {
     }
 
     /// Observes the host as far as it is not known, and puts together what the task's check needs.
+    #[boxed(?Send)]
     pub async fn observe(
         &self,
         host: &Host,
@@ -174,6 +176,7 @@ impl<'a, W: World> Steps<'a, W> {
     }
 
     /// Runs a task on a host.
+    #[boxed(?Send)]
     pub async fn on_host(&self, host: &Host, task: &HostTaskKind) -> Result<(), Failure> {
         // More files can be staged by what was observed before the others.
         if self.has_staged(host) && !matches!(self.due(host, task).await, Ok(None | Some(Change::Stage))) {
@@ -393,6 +396,7 @@ impl<'a, W: World> Steps<'a, W> {
     }
 
     /// Verifies a task: the check must have nothing left to do.
+    #[boxed(?Send)]
     pub async fn verify(&self, host: &Host, task: &HostTaskKind) -> Result<(), TaskError> {
         let observed = self.observe(host, task, None).await?;
         match task.verify(&observed.node(host))? {

@@ -15,6 +15,7 @@ use crate::fleet::TaskError;
 use crate::inventory::Host;
 use crate::playbook::{Hooks, NamedTask};
 use crate::tasks::{HostTaskKind, ObservedIn, Waiting};
+use common::boxed;
 use common::error::{ExitStatus, Explain as _};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -336,6 +337,7 @@ impl<W: World> Steps<'_, W> {
     }
 
     /// Waits until the gate allows the change, and returns the quorum margin.
+    #[boxed(?Send)]
     pub async fn pass_gate(&self, host: &Host, change: Change) -> Result<Margin, TaskError> {
         let (world, limit) = (self.engine.world, Instant::now() + self.engine.health_timeout);
         loop {

@@ -70,7 +70,6 @@ pub trait World {
     }
 }
 
-/// The futures are boxed: all of the engine's contain them, and would get too large for the stack of a build without optimization.
 impl World for Fleet {
     async fn observe(
         &self,
@@ -78,7 +77,7 @@ impl World for Fleet {
         needs: Needs,
         since: Option<Instant>,
     ) -> Result<Cluster<'_>, TaskError> {
-        Box::pin(Self::observe(self, host, needs, since)).await
+        Self::observe(self, host, needs, since).await
     }
 
     async fn facts(&self, host: &Host) -> Result<Arc<HostFacts>, TaskError> {
@@ -112,12 +111,12 @@ impl World for Fleet {
             fleet: self,
             look_now: Cell::new(false),
         };
-        Box::pin(task.apply(node, &context)).await?;
+        task.apply(node, &context).await?;
         Ok(context.look_now.get())
     }
 
     async fn apply_on_controller(&self, task: &ControllerTaskKind, cluster: &Cluster<'_>) -> Result<(), TaskError> {
-        Box::pin(task.apply(cluster, self)).await
+        task.apply(cluster, self).await
     }
 
     async fn roll_back(&self, host: &Host) -> Result<(), TaskError> {

@@ -4,6 +4,7 @@ use super::{Fleet, TaskError};
 use crate::desired::sha256;
 use crate::host::{HostLayout, LAYOUT1_MARK, Script, with_parameters};
 use crate::inventory::Host;
+use common::boxed;
 use etcd::client::Access;
 use futures::future::select_ok;
 use pki::{Pki, PkiError};
@@ -45,6 +46,7 @@ impl Fleet {
     ///
     /// # Errors
     /// As [`Fleet::own_access`].
+    #[boxed]
     pub async fn standing_access(&self) -> Result<Access, TaskError> {
         match self.borrowed_access().await {
             Some(access) => self.with_login(access).await,
@@ -53,6 +55,7 @@ impl Fleet {
     }
 
     /// The same even if the admin certificate is not valid.
+    #[boxed]
     pub(super) async fn access(&self) -> Result<Access, TaskError> {
         match self.borrowed_access().await {
             Some(access) => self.with_login(access).await,

@@ -5,6 +5,7 @@ use super::options::FleetOptions;
 use crate::host::{Connection, HostError, HostLock};
 use crate::inventory::{Host, Inventory};
 use crate::report::{Event, Reporter};
+use common::boxed;
 use common::error::Explain as _;
 use futures::future::join_all;
 use std::collections::BTreeMap;
@@ -75,6 +76,7 @@ impl Connections {
     }
 
     /// The connection to `host`, opened with the permit of the caller.
+    #[boxed]
     pub(super) async fn connected(&self, host: &Host) -> Result<Connection, TaskError> {
         let link = self.link(host).ok_or_else(|| TaskError::unobserved(host))?;
         let mut slot = link.connection.lock().await;
@@ -122,6 +124,7 @@ impl Connections {
     }
 
     /// Releases all locks and closes all connections.
+    #[boxed]
     pub(super) async fn close(&self) {
         self.unlock().await;
         let closing = self.links.values().map(|link| async {

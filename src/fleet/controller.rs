@@ -5,6 +5,7 @@ use super::options::FleetOptions;
 use crate::desired::BackupJob;
 use crate::inventory::{Host, Inventory};
 use crate::report::{Event, Reporter};
+use common::boxed;
 use etcd::client::Login;
 use pki::{self, ExpiringClient, Passphrase, Pki, PkiError};
 use release::{self, Arch, Archive};
@@ -61,6 +62,7 @@ impl Controller {
     ///
     /// # Errors
     /// The PKI folder cannot be read, or its CA must not be used.
+    #[boxed]
     pub async fn pki(&self) -> Result<Arc<Pki>, TaskError> {
         let mut slot = self.pki.lock().await;
         if let Some(pki) = &*slot {
@@ -141,6 +143,7 @@ impl Controller {
     ///
     /// # Errors
     /// The archive is not available, or does not pass the checks.
+    #[boxed]
     pub async fn archive(&self, arch: Arch) -> Result<Archive, TaskError> {
         let mut archives = self.archives.lock().await;
         if let Some(archive) = archives.get(&arch) {

@@ -14,6 +14,7 @@ use crate::desired::{Desired, Founding, Membership};
 use crate::host::{Connection, DataFile, HostError, HostFacts, HostLayout, OtherHost, observe};
 use crate::inventory::{Host, Inventory};
 use crate::report::{Event, Reporter};
+use common::boxed;
 use etcd::client::MemberClient;
 use etcd::identity::{MemberId, read_wal_head};
 use rand::Rng as _;
@@ -190,6 +191,7 @@ impl Fleet {
     ///
     /// # Errors
     /// The host cannot be reached, or a newer etcd-ha has set it up.
+    #[boxed]
     pub async fn facts(&self, host: &Host) -> Result<Arc<HostFacts>, TaskError> {
         let state = self.state(host).ok_or_else(|| TaskError::unobserved(host))?;
         let mut slot = state.facts.lock().await;

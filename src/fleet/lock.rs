@@ -4,6 +4,7 @@ use super::TaskError;
 use super::connections::{Connections, Link, Lock};
 use crate::host::{Connection, HostError, LockHolder, RunName};
 use crate::inventory::{Host, Inventory};
+use common::boxed;
 use futures::future::join_all;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -30,6 +31,7 @@ impl Connections {
     ///
     /// # Errors
     /// Another run holds a lock, or a host cannot be locked. No lock is held then.
+    #[boxed]
     pub async fn lock(&self) -> Result<(), Arc<HostError>> {
         self.lock_all(true).await
     }

@@ -8,6 +8,7 @@ use crate::cluster::strays::set_apart;
 use crate::desired::config::{fence_address, ways_to};
 use crate::host::Connection;
 use crate::inventory::Host;
+use common::boxed;
 use etcd::client::{Access, CallError, Listed, MemberAddress, MemberClient, MemberUrl, Report};
 use futures::future::{join_all, select_ok};
 use std::collections::BTreeMap;
@@ -24,6 +25,7 @@ impl Fleet {
     ///
     /// # Errors
     /// The certificates cannot be read.
+    #[boxed]
     pub async fn cluster(&self, since: Option<Instant>) -> Result<Arc<ClusterHealth>, TaskError> {
         let mut slot = self.cluster.lock().await;
         if let Some((asked, health)) = &*slot
@@ -59,6 +61,7 @@ impl Fleet {
     ///
     /// # Errors
     /// A certificate is missing or has expired.
+    #[boxed]
     pub async fn standing_cluster(&self, since: Option<Instant>) -> Result<Arc<ClusterHealth>, TaskError> {
         self.standing_access().await?;
         self.cluster(since).await
@@ -204,6 +207,7 @@ impl Fleet {
     ///
     /// # Errors
     /// The member cannot be reached.
+    #[boxed]
     pub async fn member(&self, host: &Host) -> Result<MemberClient, TaskError> {
         let access = self.access().await?;
         let client = self.client(host, &access).await;
@@ -226,6 +230,7 @@ impl Fleet {
 
     /// A connection to the host's member that the run does not use. It uses an existing SSH connection, but never opens
     /// one, since that could change the run.
+    #[boxed]
     pub(crate) async fn separate_client(&self, host: &Host, limit: Duration) -> Option<MemberClient> {
         let access = self.standing_access().await.ok()?;
         if self.options.direct {

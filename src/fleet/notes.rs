@@ -7,6 +7,7 @@ use crate::desired::config;
 use crate::host::{Connection, OtherHost, RunName, Script};
 use crate::inventory::Host;
 use crate::report::Event;
+use common::boxed;
 use common::error::{Error, ExitStatus, NewerFormat, line};
 use futures::future::join_all;
 use std::collections::BTreeSet;
@@ -34,6 +35,7 @@ impl Fleet {
     ///
     /// # Errors
     /// The run has lost its lock there.
+    #[boxed(?Send)]
     pub async fn note_begin(&self, host: &Host, connection: &Connection) -> Result<(), TaskError> {
         self.begin_with(host, connection, Self::note).await
     }

@@ -6,6 +6,7 @@ use crate::cluster::{Cluster, Fact, Local, LocalPki, Needs, SnapshotPlace};
 use crate::desired::sha256;
 use crate::host::{HostFacts, HostLayout, InstalledFiles};
 use crate::inventory::{Host, Inventory};
+use common::boxed;
 use etcd::snapshot::SnapshotStore;
 use release::Arch;
 use semver::Version;
@@ -21,12 +22,13 @@ impl Fleet {
     ///
     /// # Errors
     /// The host cannot be observed, or something that `needs` asks for is not available.
-    pub async fn observe(
-        &self,
+    #[boxed(?Send)]
+    pub async fn observe<'f>(
+        &'f self,
         host: Option<&Host>,
         needs: Needs,
         since: Option<Instant>,
-    ) -> Result<Cluster<'_>, TaskError> {
+    ) -> Result<Cluster<'f>, TaskError> {
         let unobserved = match host {
             Some(host) => self.facts(host).await.map(|_| BTreeMap::new())?,
             // A host that cannot be observed fails in its own task.

@@ -6,6 +6,7 @@ use crate::cluster::compare::{Answer, Comparison, shared_revision};
 use crate::cluster::health::ClusterHealth;
 use crate::cluster::space::known_quota;
 use crate::inventory::Host;
+use common::boxed;
 use etcd::client::{CallError, MemberClient, Report};
 use futures::future::join_all;
 use futures::{StreamExt as _, stream};
@@ -43,6 +44,7 @@ impl Fleet {
     ///
     /// # Errors
     /// There are no certificates to ask the members with.
+    #[boxed(?Send)]
     pub async fn verdict(&self, depth: Depth) -> Result<Arc<ClusterHealth>, TaskError> {
         self.require_known_formats()?;
         // The members may have been asked before their hosts were observed.

@@ -4,6 +4,7 @@ use super::error::{TaskError, Why};
 use super::hosts::{Fleet, ports};
 use crate::host::{CloseUp, HostFacts, HostLayout, close_up};
 use crate::inventory::Host;
+use common::boxed;
 use etcd::identity::MemberId;
 use etcd::journal::{Subject, exit_reason, last_run, most_specific, subject, summary};
 use etcd::signature::known;
@@ -108,6 +109,7 @@ impl Fleet {
     }
 
     /// Finds out within a few seconds why the member on `host` is not healthy, from the journals of all hosts.
+    #[boxed(?Send)]
     pub async fn why(&self, host: &Host) -> Option<Why> {
         let close_up = async |host| tokio::time::timeout(LIMIT, self.close_up(host)).await.ok()?.ok();
         let hosts = &self.inventory.hosts;

@@ -5,6 +5,7 @@ use super::framing::common_command;
 use super::lock_script::{self, FOLDER};
 use super::privilege::{Access, Password, Refusal};
 use crate::inventory::{Become, Host};
+use common::boxed;
 use ssh::{Connector, Session, SshError};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -33,6 +34,7 @@ impl Connection {
     ///
     /// # Errors
     /// The errors of SSH.
+    #[boxed]
     pub async fn open(connector: &Connector, host: &Host, password: Option<Arc<Password>>) -> Result<Self, HostError> {
         let session = connector.connect(&host.ssh).await;
         let session = session.map_err(|source| HostError::Ssh { host: host.name.clone(), source: source.into() })?;

@@ -8,6 +8,7 @@ use super::lock_script::{LOST, LOST_STATUS};
 use super::script::{LISTENS, with_parameters};
 use crate::inventory::Become;
 use bytes::Bytes;
+use common::boxed;
 use common::timing::round_trip;
 use ssh::{Input, Limits, Manner, Output};
 use std::path::Path;
@@ -89,7 +90,8 @@ impl Connection {
     ///
     /// # Errors
     /// The script failed or did not start, or the connection broke.
-    pub async fn run(&self, script: Script<'_>) -> Result<Vec<u8>, HostError> {
+    #[boxed]
+    pub async fn run<'p>(&'p self, script: Script<'p>) -> Result<Vec<u8>, HostError> {
         if !matches!(script.stdin, Stdin::Empty) {
             self.check_trust()?;
         }

@@ -277,7 +277,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
             ask,
             stop: stop.clone(),
         };
-        let run = Box::pin(engine.run()).await.map_err(NotStarted::Playbook)?;
+        let run = engine.run().await.map_err(NotStarted::Playbook)?;
         outcome.passes.push(Planned { plan: Some(run.plan.clone()), pass });
         outcome.run.add(run);
         Ok(())

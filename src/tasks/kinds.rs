@@ -51,10 +51,14 @@ macro_rules! tasks {
             }
 
             /// Makes the change.
-            pub(crate) async fn apply(&self, state: $state, context: $context) -> Result<(), TaskError> {
+            pub(crate) fn apply<'a>(
+                &'a self,
+                state: &'a $state,
+                context: &'a $context,
+            ) -> futures::future::LocalBoxFuture<'a, Result<(), TaskError>> {
                 match self {
-                    $(Self::$kind(task) => $trait::apply(task, state, context).await,)*
-                    $(Self::$own_kind(task) => $trait::apply(task, state, context).await,)*
+                    $(Self::$kind(task) => Box::pin($trait::apply(task, state, context)),)*
+                    $(Self::$own_kind(task) => Box::pin($trait::apply(task, state, context)),)*
                 }
             }
         }

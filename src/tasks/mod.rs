@@ -42,7 +42,7 @@ use task::{ControllerTask, HostTask, none};
 
 tasks! {
     /// A task that runs on hosts, with its parameters.
-    HostTaskKind: HostTask on &HostNode<'_>, with &TaskContext<'_> {
+    HostTaskKind: HostTask on HostNode<'_>, with TaskContext<'_> {
         /// Check that the host can run a member, and has no foreign data. With `any_version`, whatever version its member runs.
         check::preflight::Preflight,
         /// Create the system user and the folders.
@@ -136,7 +136,7 @@ tasks! {
 
 tasks! {
     /// A task that runs once, on the controller.
-    ControllerTaskKind: ControllerTask on &Cluster<'_>, with &Fleet {
+    ControllerTaskKind: ControllerTask on Cluster<'_>, with Fleet {
         /// Fetch and check the release.
         install::fetch_release::FetchRelease,
         /// Issue the certificates.

@@ -15,6 +15,7 @@ use crate::host::{Connection, STARTED, Script, with_parameters};
 use crate::inventory::{DocumentError, Inventory, Tls};
 use crate::report::one_line;
 use access::{Called, ca_key, call, key_paths, needs_password};
+use common::boxed;
 use common::error::{Error, ExitStatus, Explain as _, line};
 use etcd::client::Listed;
 use etcd::version;
@@ -158,6 +159,7 @@ impl Hosts {
     ///
     /// # Errors
     /// A member cannot be found, called or described.
+    #[boxed(?Send)]
     pub async fn adopt(&self, search: &Search, pki: &Path) -> Result<Adoption, Error> {
         let mut fleets = Vec::new();
         let adoption = Box::pin(self.adopt_with(search, pki, &mut fleets)).await;

@@ -10,6 +10,7 @@ use crate::fleet::{Depth, Note, TaskError};
 use crate::host::{LockHolder, RunName};
 use crate::inventory::Host;
 use crate::operations::{Remote, advise, existing};
+use common::boxed;
 use common::error::NewerFormat;
 use futures::future::join_all;
 use std::sync::Arc;
@@ -27,6 +28,7 @@ impl Hosts {
     }
 
     /// `limit` is the time limit for the answer of a host.
+    #[boxed(?Send)]
     pub async fn status(&self, limit: Duration) -> ClusterStatus {
         gather(&self.fleet, limit).await
     }
@@ -37,6 +39,7 @@ impl Hosts {
     }
 
     /// The same with the verdict, for which the hosts are asked, too.
+    #[boxed(?Send)]
     pub async fn health(&self, limit: Duration) -> Result<Arc<ClusterHealth>, TaskError> {
         let fleet = &self.fleet;
         // `--direct` needs no SSH, unless the PKI folder is lost.
@@ -44,6 +47,7 @@ impl Hosts {
         if fleet.options.direct { fleet.verdict(Depth::Quick).await } else { assess(fleet, limit).await.1 }
     }
 
+    #[boxed(?Send)]
     pub async fn explain(&self) -> Result<Explanation, TaskError> {
         let mut scene = explain::observe(&self.fleet).await?;
         if scene.hosts.iter().any(Result::is_ok) && !explain::explain(&scene).is_healthy() {

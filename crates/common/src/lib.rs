@@ -7,3 +7,9 @@ pub mod testing;
 pub mod timing;
 pub mod units;
 pub mod words;
+
+/// Makes an `async fn` return a boxed future of an erased type; `#[boxed(?Send)]` if that future stays on its thread.
+///
+/// The compiler otherwise copies a future's code, with all that it awaits, into each crate and code generation unit that awaits it.
+/// Use this for functions that have many callers and await much.
+pub use async_recursion::async_recursion as boxed;

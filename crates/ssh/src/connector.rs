@@ -1,5 +1,6 @@
 //! Connects to the hosts of a run.
 
+use common::boxed;
 use std::fmt;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -65,6 +66,7 @@ impl Connector {
     ///
     /// # Errors
     /// ssh_config is invalid.
+    #[boxed]
     pub async fn route(&self, target: &Target) -> Result<Route, SshError> {
         let Credentials { home, agent, .. } = &self.0.credentials;
         let local = Local { home: home.as_deref(), agent: agent.as_deref(), user: &self.0.user };
@@ -79,6 +81,7 @@ impl Connector {
     ///
     /// # Errors
     /// Names the host and the step that failed.
+    #[boxed]
     pub async fn connect(&self, target: &Target) -> Result<Session, SshError> {
         let route = self.route(target).await?;
         self.session(&route.hop, Some(&target.name)).await
@@ -130,6 +133,7 @@ impl Connector {
     ///
     /// # Errors
     /// The errors of [`connect`](Self::connect), including those for a changed, revoked or not pinned key.
+    #[boxed]
     pub async fn host_key(&self, hop: &Hop) -> Result<PresentedKey, SshError> {
         let jump = self.jump_session(hop).await?;
         let session = connect(hop, jump.as_ref(), None, &self.0.known_files).await?;

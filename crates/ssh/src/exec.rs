@@ -1,5 +1,6 @@
 //! Runs a command to its end.
 
+use common::boxed;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -95,10 +96,11 @@ impl Session {
     ///
     /// # Errors
     /// The errors of [`exec`](Self::exec), and [`ErrorKind::TerminalRefused`].
-    pub async fn exec_in(
-        &self,
+    #[boxed]
+    pub async fn exec_in<'p>(
+        &'p self,
         command: &str,
-        manner: Manner<'_>,
+        manner: Manner<'p>,
         input: Input,
         limits: &Limits,
     ) -> Result<Output, SshError> {

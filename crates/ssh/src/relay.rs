@@ -1,5 +1,6 @@
 //! TCP connections from a host whose sshd forbids tunnels.
 
+use common::boxed;
 use tokio::io::AsyncReadExt as _;
 use tokio::time::timeout;
 
@@ -24,6 +25,7 @@ impl Session {
     ///
     /// # Errors
     /// The errors of [`tunnel`](Self::tunnel).
+    #[boxed]
     pub async fn reach(&self, host: &str, port: u16) -> Result<Tunnel, SshError> {
         match self.tunnel(host, port).await {
             Err(error) if error.is_tunnel_prohibited() => self.relay(host, port, error).await,

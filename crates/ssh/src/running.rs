@@ -1,5 +1,6 @@
 //! A running command.
 
+use common::boxed;
 use std::fmt;
 use std::sync::Arc;
 
@@ -63,6 +64,7 @@ impl Session {
     ///
     /// # Errors
     /// The host does not start the command.
+    #[boxed]
     pub async fn start(&self, command: &str, terminal: bool) -> Result<Running, SshError> {
         let connection = Arc::clone(&self.0);
         if command.contains('\0') {

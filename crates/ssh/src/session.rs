@@ -1,5 +1,6 @@
 //! An authenticated connection to a host.
 
+use common::boxed;
 use std::fmt;
 use std::io;
 use std::pin::Pin;
@@ -77,6 +78,7 @@ impl Session {
     ///
     /// # Errors
     /// [`ErrorKind::TunnelRefused`] if nothing listens there, or if the settings of sshd forbid it.
+    #[boxed]
     pub async fn tunnel(&self, host: &str, port: u16) -> Result<Tunnel, SshError> {
         let connection = &self.0;
         let opening = connection.handle.channel_open_direct_tcpip(host, u32::from(port), "127.0.0.1", 0);
@@ -136,6 +138,7 @@ impl Session {
     }
 
     /// Closes the connection within a second, even if commands still run.
+    #[boxed]
     pub async fn close(&self) {
         let mut loss = self.0.events.loss.subscribe();
         let disconnect = async {

@@ -2,6 +2,7 @@
 
 use super::connection::MemberClient;
 use super::error::CallError;
+use common::boxed;
 use etcd_client::{Permission, RoleRevokePermissionOptions, UserAddOptions};
 
 /// The role that may do everything, and the user that has to have it before authentication is enabled.
@@ -21,6 +22,7 @@ impl MemberClient {
     ///
     /// # Errors
     /// The call failed.
+    #[boxed]
     pub async fn users(&self) -> Result<Vec<String>, CallError> {
         let mut auth = self.client.auth_client();
         Ok(self.call("user list", auth.user_list()).await?.users().to_vec())
@@ -31,6 +33,7 @@ impl MemberClient {
     ///
     /// # Errors
     /// A call failed.
+    #[boxed]
     pub async fn add_user(&self, name: &str, password: Option<&str>, rights: &Rights) -> Result<(), CallError> {
         let mut auth = self.client.auth_client();
         let role = if *rights == Rights::All { ROOT } else { name };
@@ -60,6 +63,7 @@ impl MemberClient {
     ///
     /// # Errors
     /// A call failed.
+    #[boxed]
     pub async fn add_root(&self) -> Result<(), CallError> {
         self.add_user(ROOT, None, &Rights::All).await
     }

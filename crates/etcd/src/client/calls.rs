@@ -4,6 +4,7 @@ use super::connection::MemberClient;
 use super::error::CallError;
 use super::report::{CORRUPT, NOSPACE};
 use crate::identity::MemberId;
+use common::boxed;
 use common::units::disk_time;
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, DowngradeOptions, GetOptions, PutOptions, ResponseHeader};
 use futures::future::try_join_all;
@@ -51,6 +52,7 @@ impl MemberClient {
     ///
     /// # Errors
     /// The call failed.
+    #[boxed]
     pub async fn revision(&self) -> Result<i64, CallError> {
         let mut maintenance = self.client.maintenance_client();
         let status = self.call("status", maintenance.status()).await?;
@@ -97,6 +99,7 @@ impl MemberClient {
     ///
     /// # Errors
     /// The call failed.
+    #[boxed]
     pub async fn hash_and_revision(&self, revision: i64) -> Result<(KeyHash, i64), CallError> {
         let mut maintenance = self.client.maintenance_client();
         let mut client = self.clone();
@@ -110,6 +113,7 @@ impl MemberClient {
     }
 
     /// The size of the database in bytes, or 0 if the member does not tell it.
+    #[boxed]
     pub(super) async fn size(&self) -> u64 {
         let status = self.call("status", self.client.maintenance_client().status()).await;
         status.map_or(0, |status| status.db_size().unsigned_abs())
@@ -119,6 +123,7 @@ impl MemberClient {
     ///
     /// # Errors
     /// The call failed.
+    #[boxed]
     pub async fn count_keys(&self, revision: i64) -> Result<u64, CallError> {
         let options = GetOptions::new().with_all_keys().with_count_only().with_revision(revision);
         let range = self.call("count keys", self.client.kv_client().get("", Some(options))).await?;
@@ -152,6 +157,7 @@ impl MemberClient {
     ///
     /// # Errors
     /// The call failed.
+    #[boxed]
     pub async fn move_leader(&self, to: MemberId) -> Result<(), CallError> {
         let mut maintenance = self.client.maintenance_client();
         self.call("move leader", maintenance.move_leader(to.0)).await.map(drop)
@@ -172,6 +178,7 @@ impl MemberClient {
     }
 
     /// Disarms an alarm of a member.
+    #[boxed]
     pub(super) async fn disarm(&self, member: MemberId, alarm: AlarmType) -> Result<(), CallError> {
         let mut maintenance = self.client.maintenance_client();
         let mut options = AlarmOptions::new();

@@ -2,6 +2,7 @@
 
 use super::error::{CallError, call_error, transport_error};
 use super::stream::NotifyOnDrop;
+use common::boxed;
 use common::timing::round_trip;
 use etcd_client::{Client, ConnectOptions};
 use futures::future::BoxFuture;
@@ -99,6 +100,7 @@ impl MemberClient {
     ///
     /// # Errors
     /// SSH, TCP or TLS failed.
+    #[boxed]
     pub async fn through(
         session: &Session,
         member: &MemberAddress,
@@ -117,6 +119,7 @@ impl MemberClient {
     ///
     /// # Errors
     /// TCP or TLS failed.
+    #[boxed]
     pub async fn direct(member: &MemberAddress, access: &Access, limit: Duration) -> Result<Self, CallError> {
         let (address, port) = (member.address.clone(), member.port);
         let open = move || {

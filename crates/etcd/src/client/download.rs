@@ -2,6 +2,7 @@
 
 use super::connection::{MemberClient, within};
 use super::error::{CallError, call_error};
+use common::boxed;
 use common::timing::round_trip;
 use etcd_client::SnapshotStreaming;
 use std::time::Duration;
@@ -47,6 +48,7 @@ impl MemberClient {
     ///
     /// # Errors
     /// The call failed.
+    #[boxed]
     pub async fn snapshot(&self, idle_limit: Duration) -> Result<Download, CallError> {
         let mut maintenance = self.client.maintenance_client();
         let start =

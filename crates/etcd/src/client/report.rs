@@ -3,6 +3,7 @@
 use super::connection::MemberClient;
 use super::error::{CallError, printable};
 use crate::identity::{ClusterId, MemberId};
+use common::boxed;
 use etcd_client::{AlarmAction, AlarmMember, AlarmType, GetOptions, Member, ResponseHeader, StatusResponse};
 use semver::Version;
 use std::time::{Duration, Instant};
@@ -81,6 +82,7 @@ impl MemberClient {
     ///
     /// # Errors
     /// The member does not report its status.
+    #[boxed]
     pub async fn report(&self) -> Result<Report, CallError> {
         let start = Instant::now();
         let (mut maintenance, mut cluster) = (self.client.maintenance_client(), self.client.cluster_client());
