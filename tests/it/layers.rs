@@ -271,6 +271,7 @@ const LIMITED_DEPENDENCIES: &[(&str, &[&str])] = &[
 
 /// Dependencies that all layers may use.
 const UNLIMITED_DEPENDENCIES: &[&str] = &[
+    "async-recursion",
     "bytes",
     "data-encoding",
     "futures",
@@ -297,6 +298,10 @@ fn layers_use_only_allowed_layers() {
         };
         for (line, used) in source.uses() {
             let layer = used.split("::").next().unwrap();
+            // An attribute that only changes how a function is compiled.
+            if layer == "boxed" {
+                continue;
+            }
             seen.insert((source.layer.clone(), layer.to_owned()));
             let by_item = ITEMS.iter().filter(|(from, ..)| *from == source.layer).find_map(|(_, to, items)| {
                 let rest = format!("{used}::");
