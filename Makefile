@@ -7,6 +7,10 @@ export PATH := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin:$(PATH)
 
 ROOT = [ "$$(id -u)" = 0 ] || { echo "make $@ needs root for the lab's hosts; \`cargo test\` runs all that needs none" >&2; exit 1; }
 
+BUILD_TESTS = cargo test --locked --no-run --message-format json-render-diagnostics
+# For long runs of the simulation. At a lower level, it would share the generic code of dependencies that are not optimized.
+OPTIMIZED = --config profile.test.package.etcd-ha.opt-level=2 --config profile.test.package.etcd-ha.debug-assertions=false
+
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-17s %s\n", $$1, $$2 }' Makefile
 
@@ -16,13 +20,15 @@ demo: ## three hosts on this machine, and a real etcd cluster deployed to them (
 demo-down: ## remove the demo's hosts, cluster and certificates (root)
 	@tests/lab/demo down
 
+test: export PROPTEST_RNG_SEED ?= 1
 test: ## the quick tier, or the tests of any tier with T=NAME in their names; lab tests need root
 	@# The runner reports what it has to leave out for lack of these.
 	-@tests/lab/install-needs lab build test
 	-@[ "$$(id -u)" != 0 ] || { tests/lab/lab rootfs && tests/lab/lab rootfs clients && tests/lab/lab releases; } >/dev/null
 	@[ "$$(id -u)" != 0 ] || echo "the lab runs etcd $$(tests/lab/releases --default)"
-	@built=$$(cargo test --locked --no-run --message-format json-render-diagnostics) && \
-	  cargo test --locked --quiet --test runner -- $(T) <<<"$$built"
+	@built=$$($(BUILD_TESTS) --tests --test runner) && \
+	  $(if $(filter-out quick,$(TIER)),built+=$$'\n'$$($(BUILD_TESTS) $(OPTIMIZED) --test sim) &&) \
+	  "$$(sed -n '/"name":"runner"/s/.*"executable":"\([^"]*\)".*/\1/p' <<<"$$built")" $(T) <<<"$$built"
 
 test-full: ## all tests; PART=2/4 runs the second quarter of them (root)
 	@$(ROOT)
@@ -53,7 +59,7 @@ soak: ## N=200 controllers killed at random moments, and a million new simulated
 	@$(ROOT)
 	@tests/lab/install-needs lab build test
 	PROPTEST_RNG_SEED=$$RANDOM cargo test --locked
-	ETCD_HA_SIM_HISTORIES=1000000 ETCD_HA_SIM_SEED=$$(date +%s)000000 cargo test --locked --test sim no_history -- --nocapture
+	ETCD_HA_SIM_HISTORIES=1000000 ETCD_HA_SIM_SEED=$$(date +%s)000000 cargo test --locked $(OPTIMIZED) --test sim no_history -- --nocapture
 	ETCD_HA_LAB=1 ETCD_HA_TIMED=1 ETCD_HA_SOAK_LABS=2 ETCD_HA_SOAK_ROUNDS=$(N) ETCD_HA_SOAK_SEED=$(or $(SEED),$$RANDOM) \
 	  ETCD_HA_SOAK_OPERATIONS='$(ETCD_HA_SOAK_OPERATIONS)' ETCD_HA_SOAK_REPORT=docs/soak.md cargo test --locked --test lab soak::the_same_command
 	ETCD_HA_LAB=1 ETCD_HA_REPAIR_ROUNDS=$(N) ETCD_HA_REPAIR_SEED=$(or $(SEED),$$RANDOM) cargo test --locked --test lab repair::what -- --nocapture

@@ -41,12 +41,19 @@ pub struct Outcome {
 
 /// The tests of the programs that cargo's messages name, without the ignored ones.
 pub fn list(messages: &str) -> Vec<Case> {
-    let mut cases = Vec::new();
+    let mut cases: Vec<Case> = Vec::new();
     for message in messages.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()) {
         let Some(program) = message["executable"].as_str().filter(|_| message["profile"]["test"] == true) else {
             continue;
         };
         let folder = Path::new(message["manifest_path"].as_str().unwrap()).parent().unwrap();
+        let target = message["target"]["name"].as_str().unwrap();
+        match target {
+            "runner" => continue,
+            // An optimized build follows the plain one.
+            "sim" => cases.retain(|case| case.group != Group::Simulation),
+            _ => {}
+        }
         let names = |flags: &[&str]| -> Vec<String> {
             let output = Command::new(program).args(flags).env("ETCD_HA_LAB", "1").output().unwrap();
             assert!(output.status.success(), "{program} does not list its tests: {output:?}");
@@ -58,20 +65,14 @@ pub fn list(messages: &str) -> Vec<Case> {
         };
         let ignored = names(&["--list", "--ignored"]);
         for name in names(&["--list"]).into_iter().filter(|name| !ignored.contains(name)) {
-            let group = match message["target"]["name"].as_str() {
-                Some("sim") => Group::Simulation,
-                Some("lab") if name.starts_with("quiet::") => Group::Quiet,
+            let group = match target {
+                "sim" => Group::Simulation,
+                "lab" if name.starts_with("quiet::") => Group::Quiet,
                 // The modules of the soak test have unit tests.
-                Some("lab") if !name.starts_with("soak::") || name.matches("::").count() == 1 => Group::Lab,
+                "lab" if !name.starts_with("soak::") || name.matches("::").count() == 1 => Group::Lab,
                 _ => Group::Plain,
             };
-            cases.push(Case {
-                name,
-                group,
-                target: message["target"]["name"].to_string(),
-                program: program.into(),
-                folder: folder.into(),
-            });
+            cases.push(Case { name, group, target: target.to_owned(), program: program.into(), folder: folder.into() });
         }
     }
     // Cargo names the programs as they are finished, and each part of a run needs the same order.

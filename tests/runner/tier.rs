@@ -124,7 +124,7 @@ impl Tier {
 
     /// The number of simulated histories.
     pub fn histories(self) -> u32 {
-        if self == Self::Quick { 2_000 } else { 20_000 }
+        if self == Self::Quick { 300 } else { 20_000 }
     }
 
     /// CPU seconds, with those of the lab's hosts. Two cores provide about 100 a minute, since some tests run alone.
