@@ -2,7 +2,7 @@
 
 use super::TaskError;
 use crate::desired::config::own_address;
-use crate::host::{Connection, HostLayout, Stream, with_parameters};
+use crate::host::{Connection, HostLayout, Stream, UNTRUSTED, with_parameters};
 use crate::inventory::Host;
 use flate2::write::GzDecoder;
 use ssh::Said;
@@ -30,7 +30,7 @@ impl CompressedSnapshot {
     ) -> Result<Self, TaskError> {
         let text = with_parameters(
             &[("ACTIVE", &HostLayout::of(host).active()), ("ENDPOINT", &own_address(host).url())],
-            include_str!("compressed_snapshot.sh"),
+            &[UNTRUSTED, include_str!("compressed_snapshot.sh")].concat(),
         );
         let stream = connection.stream("send a snapshot", &text).await?;
         Ok(Self { stream, decoder: GzDecoder::new(Vec::new()), idle_limit, expected, received: 0 })

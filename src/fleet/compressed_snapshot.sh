@@ -4,6 +4,7 @@
 # Before 3.6, etcdctl cannot write to stdout. It writes NAME.part, which is a link to the pipe here, and then fails to sync it.
 # So its exit status says nothing, and only the snapshot's own SHA-256 shows that all of it has arrived.
 exec 2>/dev/null
+[ -z "$(exposed_part "$ACTIVE/bin/etcdctl")" ]
 cd "$ACTIVE"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

@@ -1,7 +1,7 @@
 //! Finds the keys of etcd's v2 store. No snapshot of the database has them, and etcd 3.6 does not start with them.
 
 use super::{Fleet, TaskError};
-use crate::host::{HostLayout, Script, with_parameters};
+use crate::host::{HostLayout, Script, UNTRUSTED, with_parameters};
 use crate::inventory::Host;
 use crate::report::{count, one_line};
 use std::collections::BTreeSet;
@@ -50,8 +50,10 @@ impl Fleet {
     /// The host cannot be reached.
     pub async fn v2_keys(&self, host: &Host) -> Result<Option<V2Keys>, TaskError> {
         let wal = HostLayout::of(host).wal;
-        let text =
-            with_parameters(&[("DATA", &host.paths.data), ("WAL", &wal), ("MOST", &MOST)], include_str!("v2_keys.sh"));
+        let text = with_parameters(
+            &[("DATA", &host.paths.data), ("WAL", &wal), ("MOST", &MOST)],
+            &[UNTRUSTED, include_str!("v2_keys.sh")].concat(),
+        );
         let answer = self.connection(host).await?.run(Script::read_only("look for v2 keys", &text)).await?;
         Ok(V2Keys::read(&String::from_utf8_lossy(&answer)))
     }

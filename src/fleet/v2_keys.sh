@@ -3,7 +3,7 @@
 # users are below /1. It works whether or not the member serves the v2 API.
 export LC_ALL=C
 snapshot=
-for file in "$DATA"/member/snap/*.snap; do if [ -f "$file" ]; then snapshot=$file; fi; done
+for file in "$DATA"/member/snap/*.snap; do if is_numbered "$file"; then snapshot=$file; fi; done
 first=0
 if [ -n "$snapshot" ]; then
   grep -ao '"Path":"/1/[^"]*"' "$snapshot" | sed 's/^"Path":"\(.*\)"$/set \1/' | head -n "$MOST" || :
@@ -12,7 +12,7 @@ fi
 # A file's name has its first entry. Those that end before the snapshot do not count.
 set --
 for file in "$WAL"/*.wal; do
-  if [ ! -f "$file" ]; then continue; fi
+  if ! is_numbered "$file"; then continue; fi
   index=${file##*-}
   if [ $((0x${index%.wal})) -le "$first" ]; then set -- "$file"; else set -- "$@" "$file"; fi
 done

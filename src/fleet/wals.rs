@@ -1,7 +1,7 @@
 //! Reads the newest WAL files of the members.
 
 use super::{Fleet, TaskError};
-use crate::host::{HostLayout, Script, with_parameters};
+use crate::host::{HostLayout, Script, UNTRUSTED, with_parameters};
 use crate::inventory::Host;
 use etcd::wal::Wal;
 use futures::future::join_all;
@@ -37,7 +37,7 @@ impl Fleet {
         let mut wal: Option<Wal> = None;
         for part in 0..PARTS {
             let parameters: [(&str, &dyn Display); 3] = [("FOLDER", &folder), ("SIZE", &PART), ("PART", &part)];
-            let text = with_parameters(&parameters, include_str!("read_wal.sh"));
+            let text = with_parameters(&parameters, &[UNTRUSTED, include_str!("read_wal.sh")].concat());
             let answer = connection.run(Script::read_only("read the newest WAL file", &text)).await?;
             let Some((name, bytes)) = read(&answer) else { return Ok(None) };
             if wal.is_none() {

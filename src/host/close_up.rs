@@ -5,7 +5,7 @@ use super::connection::Connection;
 use super::error::HostError;
 use super::layout::HostLayout;
 use super::run::Script;
-use super::script::{OF_DISK, with_parameters};
+use super::script::{OF_DISK, UNTRUSTED, with_parameters};
 use std::collections::BTreeMap;
 
 /// The maximum size of the journal that is read. Current problems are repeated, or were logged last.
@@ -70,7 +70,7 @@ fn script(layout: &HostLayout, ports: &[u16]) -> String {
             ("LINES_AT_MOST", &LINES),
             ("BYTES_AT_MOST", &BYTES),
         ],
-        &[OF_DISK, include_str!("close_up.sh")].concat(),
+        &[OF_DISK, UNTRUSTED, include_str!("close_up.sh")].concat(),
     )
 }
 

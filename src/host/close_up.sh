@@ -1,6 +1,5 @@
 # shellcheck shell=sh disable=SC2164
 # Prints the journal of the unit, its state over time, and who listens on the ports.
-v() { printf '%s %s\n' "$1" "$2"; }
 systemctl show "$UNIT" -p ActiveState,ActiveEnterTimestampMonotonic,InactiveEnterTimestampMonotonic,ExecMainStartTimestampMonotonic 2>/dev/null |
   while IFS= read -r line; do v unit "$line"; done || :
 v journal "$(timeout 5 journalctl -u "$UNIT" -b -n "$LINES_AT_MOST" -o short-unix --no-hostname --no-pager -q 2>/dev/null |

@@ -35,3 +35,14 @@ enter() {
     fi
   done
 }
+
+# read_file PATH: prints a file. It follows links by the rule of `enter`, and checks the file that it has opened, not its path.
+read_file() (
+  path=$1 links=0
+  while enter "${path%/*}/" && path=./${path##*/} && [ -L "$path" ] && only_ours . && [ "$links" -lt 40 ]; do
+    path=$(readlink "$path") links=$((links + 1))
+    case $path in /*) ;; *) path=./$path;; esac
+  done
+  here=$(pwd -P)
+  [ -f "$path" ] && { [ "$(readlink /proc/self/fd/0)" = "${here%/}/${path#./}" ] && cat; } <"$path"
+)

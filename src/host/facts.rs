@@ -90,6 +90,8 @@ pub struct HostFacts {
     pub not_owned: Option<String>,
     /// A folder above the data of an adopted member that the user of our unit may not enter.
     pub closed_parent: Option<String>,
+    /// A folder above the releases or the configuration that another user than root can change.
+    pub exposed: Option<String>,
     /// The free space, by path of the inventory.
     pub space: BTreeMap<String, Space>,
     /// Paths of the inventory that are not writable.

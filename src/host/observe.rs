@@ -8,7 +8,7 @@ use super::layout::{HostLayout, LAYOUT, LAYOUT1_MARK, MARK, USER};
 use super::other_host::OtherHost;
 use super::restore::{HostRestore, RESTORE_DATA};
 use super::run::Script;
-use super::script::{LAYOUT1, OF_DISK, STARTED, WORK, with_parameters};
+use super::script::{LAYOUT1, OF_DISK, STARTED, UNTRUSTED, WORK, with_parameters};
 use super::started::{CertificateSource, decode};
 use super::unit::UnitState;
 use crate::inventory::Paths;
@@ -97,6 +97,7 @@ fn script(layout: &HostLayout, account: &str, ports: &[u16], addresses: &[IpAddr
             include_str!("never_started.sh"),
             LAYOUT1,
             include_str!("layout1_observe.sh"),
+            UNTRUSTED,
             include_str!("observe.sh"),
         ]
         .concat(),
@@ -168,6 +169,7 @@ impl HostFacts {
                 "backup" => facts.backup_timer.get_or_insert_default().read(value),
                 "without-wal" => facts.without_wal = true,
                 "without-database" => facts.without_database = true,
+                "exposed" => facts.exposed = Some(value.to_owned()),
                 "closed" => facts.closed_parent = Some(value.to_owned()),
                 "not-owned" => facts.not_owned = Some(value.to_owned()),
                 "space-of" => layout.push(value.to_owned()),
@@ -350,5 +352,7 @@ fn stat(line: &str) -> Option<(String, FileState, String)> {
 
 #[cfg(test)]
 mod layout1_tests;
+#[cfg(test)]
+mod odd_names_tests;
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,5 @@
 # shellcheck shell=sh disable=SC2164,SC2034,SC2317,SC3013
 # Prints the facts about a host, one `key value` per line.
-v() { printf '%s %s\n' "$1" "$2"; }
 # public FILE: its certificates, without a key that it may have, too.
 public() { sed -n '/-BEGIN CERTIFICATE-/,/-END CERTIFICATE-/p' "$1" | base64 -w 0; }
 v uname "$(uname -sm)"
@@ -122,6 +121,9 @@ END
     v journal "$(journalctl -u "$UNIT" -n 400 -o cat --no-pager -q 2>/dev/null | grep -v -e '^[[:space:]]' -e '^{"level":"info"' | tail -n 80 | base64 -w 0)"
   fi
 fi
+for p in "${INSTALL%/*}" "${CONFIG%/*}"; do
+  case $p in /etc|/opt) ;; *) p=$(exposed_part "$p"); if [ -n "$p" ]; then v exposed "$p"; fi;; esac
+done
 set --
 for p in "$INSTALL" "$CONFIG" "$DATA" "$BIN" "${WAL%/*}"; do
   at=$p; while [ ! -d "$at" ]; do at=${at%/*}; at=${at:-/}; done
@@ -133,6 +135,8 @@ df --output=avail,iavail,fstype,target -k "$@" 2>/dev/null | while IFS= read -r 
 set -- "$UNIT_FILE" "$INSTALL" "$INSTALL/releases" "$CONFIG" "$CONFIG/generations" "$DATA" "${WAL%/*}" \
   "$BIN/etcd" "$BIN/etcdctl" "$BIN/etcdutl" "$INSTALL"/releases/*/etcd "$INSTALL"/releases/*/etcdctl "$INSTALL"/releases/*/etcdutl \
   "$CONFIG/active" "$CONFIG/fallback" "$CONFIG/newer" "$CONFIG/previous" "$CONFIG"/generations/*/* "$CONFIG"/generations/*/ssl/*
+# Before the first deploy, these folders may belong to etcd's user.
+case $* in *"$NEWLINE"*) for f; do shift; case $f in *"$NEWLINE"*) ;; *) set -- "$@" "$f";; esac; done;; esac
 stat -c 'stat %n|%F|%a|%U|%G|%s|%Y|%N' "$@" 2>/dev/null || :
 set --
 for f in "$UNIT_FILE" "$CONFIG"/generations/*/etcd.* "$CONFIG"/generations/*/ssl/*; do if [ -f "$f" ]; then set -- "$@" "$f"; fi; done
@@ -213,14 +217,14 @@ for folder in ${ADOPTED:+"$DATA" "${WAL%/*}"}; do
   done
 done
 wal=
-for entry in "$WAL"/*.wal; do if [ -f "$entry" ]; then wal=$entry; fi; done
+for entry in "$WAL"/*.wal; do if is_numbered "$entry"; then wal=$entry; fi; done
 if [ -z "$wal" ] && [ -e "$DATA/member" ]; then v without-wal yes; fi
 if [ -n "$wal" ] && [ ! -s "$DATA/member/snap/db" ]; then v without-database yes; fi
 # An empty log counts as one of zeros. etcd truncates such a log for a moment at each start.
 if [ -n "$wal" ]; then line=$(head -c "$length" "$wal" | base64 -w 0); v wal "${line:-AA==}"; fi
 # Their names are numbers of the same length, so the last one is the newest.
 snap=
-for entry in "$DATA"/member/snap/*.snap; do if [ -f "$entry" ]; then snap=${entry##*/}; fi; done
+for entry in "$DATA"/member/snap/*.snap; do if is_numbered "$entry"; then snap=${entry##*/}; fi; done
 if [ -n "$snap" ]; then v raft-snapshot "$snap"; fi
 for list in "$INSTALL"/releases/*/.archive; do
   if [ ! -f "$list" ]; then continue; fi

@@ -4,6 +4,7 @@ use super::abilities::Inabilities;
 use super::connection::Connection;
 use super::error::HostError;
 use super::run::Script;
+use super::script::UNTRUSTED;
 use super::script::with_parameters;
 use crate::inventory::Paths;
 use std::collections::BTreeMap;
@@ -91,7 +92,11 @@ impl Resources {
 fn script(paths: &Paths, open_files: u64) -> String {
     let Paths { install, config, data, bin, wal, .. } = paths;
     let paths = [install, config, data, bin].into_iter().chain(wal).map(String::as_str).collect::<Vec<_>>().join("\n");
-    let text = format!("{}(\n{}) || v abilities $?\n", include_str!("resources.sh"), Inabilities::script());
+    let text = format!(
+        "{}(\n{}) || v abilities $?\n",
+        &[UNTRUSTED, include_str!("resources.sh")].concat(),
+        Inabilities::script()
+    );
     with_parameters(&[("OPEN_FILES", &open_files), ("PATHS", &paths)], &text)
 }
 

@@ -1,6 +1,5 @@
 # shellcheck shell=sh disable=SC2002
 # Prints the host's resources, one `key value` per line. PATHS are the inventory's, one per line.
-v() { printf '%s %s\n' "$1" "$2"; }
 if [ -r /proc/meminfo ]; then
   cat /proc/meminfo | while read -r key value _; do
     case $key in MemTotal:) v memory "$value";; SwapTotal:) v swap "$value";; esac

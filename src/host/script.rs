@@ -7,6 +7,8 @@ use std::fmt::Display;
 
 /// `enter PATH [MODE]` and `only_ours PATH`: safe work in folders that other users control.
 pub const ENTER: &str = include_str!("enter.sh");
+/// `v KEY VALUE`, `is_numbered FILE` and `exposed_part PATH`: for names and paths that another user may have chosen.
+pub const UNTRUSTED: &str = include_str!("untrusted.sh");
 /// `as_user USER COMMAND...`: a command with the user's rights.
 pub const AS_USER: &str = include_str!("as_user.sh");
 /// Sets `from` to the address from which the user connected.

@@ -11,7 +11,7 @@ mod tests;
 use super::hosts::Hosts;
 use crate::cluster::health::ClusterHealth;
 use crate::fleet::{Fleet, TaskError, blocking};
-use crate::host::{Connection, STARTED, Script, with_parameters};
+use crate::host::{Connection, STARTED, Script, UNTRUSTED, with_parameters};
 use crate::inventory::{DocumentError, Inventory, Tls};
 use crate::report::one_line;
 use access::{Called, ca_key, call, key_paths, needs_password};
@@ -68,7 +68,7 @@ fn refused(problem: impl Into<String>, hint: impl Into<String>) -> TaskError {
 
 /// Runs a function of `survey.sh`.
 async fn ask(connection: &Connection, call: &str) -> Result<String, TaskError> {
-    let text = with_parameters(&[], &[STARTED, include_str!("adopt/survey.sh"), call, "\n"].concat());
+    let text = with_parameters(&[], &[STARTED, UNTRUSTED, include_str!("adopt/survey.sh"), call, "\n"].concat());
     Ok(String::from_utf8_lossy(&connection.run(Script::read_only("look for etcd", &text)).await?).into_owned())
 }
 

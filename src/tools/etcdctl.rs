@@ -3,7 +3,7 @@
 use super::hosts::Hosts;
 use crate::desired::config::{advertised_url, own_address};
 use crate::fleet::{Fleet, TaskError};
-use crate::host::{Generation, HostFacts, Stream, with_parameters};
+use crate::host::{Generation, HostFacts, Stream, UNTRUSTED, with_parameters};
 use crate::inventory::Host;
 use crate::report::one_line;
 use common::error::{Error, ExitStatus, Explain};
@@ -168,6 +168,10 @@ head -c {} >&3
 head -c {} >&4
 head -c {} >&5
 if [ ! -x {etcdctl} ]; then echo {etcdctl}' is not there' >&2; exit 1; fi
+{UNTRUSTED}exposed=$(exposed_part {etcdctl})
+if [ -n \"$exposed\" ]; then
+  printf 'another user can change %s, and would get the credentials; give it to root alone\\n' \"$exposed\" >&2; exit 1
+fi
 unset ETCDCTL_API ETCDCTL_ENDPOINTS ETCDCTL_CACERT ETCDCTL_CERT ETCDCTL_KEY
 export NO_PROXY='*'
 ",
@@ -186,10 +190,10 @@ export NO_PROXY='*'
     for (name, value) in variables {
         let _ = writeln!(text, "export {name}={}", quote(value));
     }
-    let words: Vec<String> = std::iter::once(etcdctl).chain(arguments.iter().map(String::as_str)).map(quote).collect();
+    let words: Vec<String> = arguments.iter().map(|word| quote(word)).collect();
+    let program = if is_foreign { "$as /proc/self/fd/6 6<&6".to_owned() } else { quote(etcdctl) };
     // Some shells set close-on-exec for descriptors that `exec` opened, so each is passed on explicitly.
-    let _ =
-        write!(text, "echo {READY}\nexec {}{} 3<&3 4<&4 5<&5", if is_foreign { "$as " } else { "" }, words.join(" "));
+    let _ = write!(text, "echo {READY}\nexec {program} {} 3<&3 4<&4 5<&5", words.join(" "));
     text
 }
 

@@ -5,7 +5,7 @@ use std::process::Command;
 const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 /// The script for a member whose files are below `root`.
-fn script_below(root: &str) -> String {
+pub(super) fn script_below(root: &str) -> String {
     let path = |name: &str| format!("{root}/{name}");
     let layout = HostLayout {
         unit: "no-such-unit-of-etcd-ha.service".into(),

@@ -149,6 +149,12 @@ pub(super) fn notes(host: &Host, facts: &HostFacts) -> Vec<Objection> {
             note(Subject::DataSpace, message);
         }
     }
+    if let Some(folder) = &facts.exposed {
+        let message = format!(
+            "another user can change `{folder}`, and so replace programs that root runs: give that folder to root alone, or choose other `paths`"
+        );
+        note(Subject::Foreign, message);
+    }
     if let Some(folder) = &facts.never_started {
         let message = format!(
             "a former deploy with other `paths` never started its member: delete `{folder}`, which has keys of that member"

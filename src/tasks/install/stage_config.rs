@@ -4,7 +4,7 @@ use super::certificates::same_trust;
 use crate::cluster::{Change, HostNode, Needs};
 use crate::desired::Desired;
 use crate::fleet::TaskError;
-use crate::host::{Script, USER, with_parameters};
+use crate::host::{AS_USER, ENTER, Script, USER, with_parameters};
 use crate::tasks::{Decision, HostTask, TaskContext};
 use bytes::Bytes;
 use pki::PkiError;
@@ -72,7 +72,7 @@ pub(crate) fn script(node: &HostNode<'_>, desired: &Desired) -> (String, Bytes) 
             ("FILES", &list),
             ("COPIES", &copies.collect::<String>()),
         ],
-        include_str!("stage_config.sh"),
+        &[ENTER, AS_USER, include_str!("stage_config.sh")].concat(),
     );
     (text, Bytes::from_owner(data))
 }

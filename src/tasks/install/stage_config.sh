@@ -16,15 +16,14 @@ while read -r size mode owner name <&3; do
 done 3<<END
 $FILES
 END
-# Certificates that are managed elsewhere. A user who controls their folder must not get another file through a link.
+# Certificates that are managed elsewhere. A user who controls their folder must not get another file through a link,
+# so root follows no such link. The user who gets the copy may.
 while read -r sum mode owner name source <&3; do
   if [ -z "$name" ]; then continue; fi
-  part=$source
-  while [ -n "$part" ]; do
-    if [ -L "$part" ] && [ "$(stat -c %u "$part")" != 0 ]; then echo "$part is a link that does not belong to root" >&2; exit 1; fi
-    part=${part%/*}
-  done
-  cat "$source" >"$new/$name"
+  if ! read_file "$source" >"$new/$name" 2>/dev/null && ! as_user "${owner%:*}" timeout 5 cat "$source" >"$new/$name"; then
+    echo "$source leads through a link that another user can replace; name the file itself in the inventory" >&2
+    exit 1
+  fi
   if [ "$(sha256sum <"$new/$name")" != "$sum  -" ]; then echo "$source was changed during the run" >&2; exit 1; fi
   chown "$owner" "$new/$name"
   chmod "$mode" "$new/$name"

@@ -1,6 +1,5 @@
 # shellcheck shell=sh
 # Prints the members of etcd that run on a host, and signs of products that bring their own. It changes nothing.
-v() { printf '%s %s\n' "$1" "$2"; }
 
 # on_host PID PATH: prints the host's path of a file that a process, which may be in a container, has at this one.
 on_host() {
@@ -17,7 +16,7 @@ on_host() {
   done <"/proc/$1/mountinfo"
 }
 
-entries() { find "$2" -mindepth 1 -maxdepth 1 2>/dev/null | head -n 200 | while IFS= read -r path; do v "$1" "$path"; done; }
+entries() { find "$2" -mindepth 1 -maxdepth 1 ! -path '*[[:cntrl:]]*' 2>/dev/null | head -n 200 | while IFS= read -r path; do v "$1" "$path"; done; }
 
 # member PID DATABASE WAL
 member() {
