@@ -26,6 +26,7 @@ pub fn after(node: &HostNode<'_>, change: Change) -> HostFacts {
             facts.process = None;
         }
         Change::Fetch | Change::Harmless | Change::Stage | Change::MoveLeadership => {}
+        Change::Confirm | Change::AllowWrites => {}
         Change::DeleteData | Change::DiscardOld | Change::Downgrade | Change::Compact | Change::Defragment => {}
         Change::RemoveMember | Change::Retire | Change::AddMember | Change::MoveMember | Change::Promote => {}
     }

@@ -13,6 +13,10 @@ pub enum Change {
     Activate,
     /// Activates the files from before an earlier change.
     RollBack,
+    /// Stops the rollback timer.
+    Confirm,
+    /// Disarms the alarm of a full database.
+    AllowWrites,
     MoveLeadership,
     /// Removes a member that cannot serve any more.
     RemoveMember,
@@ -85,7 +89,9 @@ impl Change {
             Self::Crash => "killed and started again",
             Self::Stop => "stopped",
             Self::Defragment => "defragmented",
-            Self::Fetch | Self::Harmless | Self::Stage | Self::Compact => return None,
+            Self::Fetch | Self::Harmless | Self::Stage | Self::Compact | Self::Confirm | Self::AllowWrites => {
+                return None;
+            }
             Self::Retire | Self::DeleteData | Self::DiscardOld | Self::Downgrade => return None,
         })
     }
@@ -94,7 +100,7 @@ impl Change {
     pub fn risk(self) -> Risk {
         match self {
             Self::Fetch | Self::Harmless | Self::Stage | Self::Activate | Self::RollBack => Risk::None,
-            Self::MoveLeadership | Self::MoveMember | Self::Start => Risk::None,
+            Self::MoveLeadership | Self::MoveMember | Self::Start | Self::Confirm | Self::AllowWrites => Risk::None,
             Self::Restart | Self::Reboot | Self::Crash | Self::Stop => Risk::Vote,
             Self::RemoveMember | Self::AddMember | Self::Promote => Risk::List,
             Self::Retire => Risk::RemovedData,

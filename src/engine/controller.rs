@@ -39,6 +39,7 @@ impl<W: World> Steps<'_, W> {
             task = world.informed(&task).await?;
             decided = task.check(&cluster)?;
         }
+        self.engine.require_allowed(&decided, None)?;
         let task = &task;
         let parts = match decided {
             Decision::Probe if !dry => {

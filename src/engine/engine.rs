@@ -1,9 +1,14 @@
 //! What a run needs.
 
+use crate::cluster::Restriction;
 use crate::cluster::gate::{GateFn, Margin};
+use crate::fleet::TaskError;
+use crate::host::HostFacts;
 use crate::inventory::Inventory;
 use crate::playbook::Playbook;
 use crate::report::Reporter;
+use crate::tasks::Decision;
+use common::error::Explain as _;
 use futures::future::LocalBoxFuture;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -23,6 +28,8 @@ pub struct Engine<'a, W> {
     pub gate: GateFn,
     /// Whether the user wants all members to be stopped. The gate is not asked then.
     pub outage: bool,
+    /// Limits the changes, if something else manages the members.
+    pub restriction: Option<&'a Restriction>,
     /// The playbook to run.
     pub playbook: &'a Playbook,
     /// Whether to plan only. Nothing is changed.
@@ -35,6 +42,22 @@ pub struct Engine<'a, W> {
     pub ask: Option<&'a Ask>,
     /// Becomes true when the user asks to stop.
     pub stop: watch::Receiver<bool>,
+}
+
+impl<W> Engine<'_, W> {
+    /// Refuses a change that the restriction does not allow, on a host with these facts or from the controller.
+    pub(super) fn require_allowed(&self, decided: &Decision, facts: Option<&HostFacts>) -> Result<(), TaskError> {
+        match (self.restriction, decided) {
+            (Some(restriction), Decision::Do(change, _)) if !restriction.allows(*change, facts) => {
+                Err(TaskError::Problems {
+                    problems: vec![restriction.to_string()],
+                    hint: restriction.hint(),
+                    exit: restriction.exit(),
+                })
+            }
+            _ => Ok(()),
+        }
+    }
 }
 
 /// Asks whether the next member's turn may begin.

@@ -237,6 +237,7 @@ impl<'a, W: World> Steps<'a, W> {
             decided = task.check(&observed.node(host))?;
         }
         let node = observed.node(host);
+        self.engine.require_allowed(&decided, Some(node.facts))?;
         match decided {
             Decision::Nothing | Decision::Probe | Decision::Wait(_) => Ok(Vec::new()),
             Decision::Do(change, parts) if self.engine.dry => {

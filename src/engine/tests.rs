@@ -83,6 +83,7 @@ impl Bench {
             reporter: &self.reporter,
             health_timeout: Duration::from_secs(60),
             gate,
+            restriction: None,
             outage: false,
             playbook: &playbook,
             dry,

@@ -43,7 +43,7 @@ pub fn next_pass(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) 
 impl Decision<'_> {
     fn passes(&mut self) -> Result<Vec<Pass>, Halt> {
         let Request { inventory, limit, intent, .. } = self.request;
-        self.require_managed()?;
+        let restriction = self.require_managed()?;
         if matches!(intent, Intent::Deploy { .. } | Intent::Replace { .. } | Intent::Repair | Intent::Restore { .. }) {
             self.cluster.require_valid_ca()?;
         }
@@ -68,6 +68,6 @@ impl Decision<'_> {
         if matches!(intent, Intent::Deploy { .. } | Intent::Remove { .. } | Intent::Replace { .. }) {
             self.spare_clients(&passes)?;
         }
-        Ok(passes)
+        Ok(passes.into_iter().map(|pass| Pass { restriction: restriction.clone(), ..pass }).collect())
     }
 }

@@ -1,5 +1,6 @@
 //! One run of a playbook, on the way to a request.
 
+use crate::cluster::Restriction;
 use crate::cluster::restore::{Action, Restore};
 use crate::diagnosis::advice::Fix;
 use crate::inventory::{Host, Inventory};
@@ -17,6 +18,8 @@ pub struct Pass {
     pub limit: Vec<String>,
     /// Whether it takes all members down on purpose, which the gate then allows.
     pub outage: bool,
+    /// Limits its changes, if something else manages the members.
+    pub restriction: Option<Restriction>,
     /// Whether the passes after it depend on its result, so that they are decided again.
     pub decides_again: bool,
     /// The change of the inventory's file afterwards.
@@ -103,7 +106,18 @@ impl Pass {
     /// A pass on all hosts, behind the gate.
     pub(super) fn new(step: Step, playbook: Playbook, inventory: &Arc<Inventory>) -> Self {
         let (limit, warnings, scope) = (Vec::new(), Vec::new(), Scope::of(inventory));
-        Self { step, playbook, scope, limit, outage: false, decides_again: false, edit: None, loss: None, warnings }
+        Self {
+            step,
+            playbook,
+            scope,
+            limit,
+            outage: false,
+            restriction: None,
+            decides_again: false,
+            edit: None,
+            loss: None,
+            warnings,
+        }
     }
 
     /// The same on one host.

@@ -4,7 +4,7 @@ use super::evidence::{Evidence, Halt, Need, Origin};
 use super::next_pass::{Next, NextPassFn, Remark};
 use super::outcome::{NotStarted, Outcome, Planned};
 use super::pass::{Pass, Scope, Step};
-use super::request::Request;
+use super::request::{Intent, Request};
 use super::site::{Site, User};
 use crate::cluster::gate::GateFn;
 use crate::engine::{Ask, Engine, Failure, Run, World as _};
@@ -228,7 +228,8 @@ impl<S: Site, U: User> Runner<'_, S, U> {
                 self.emit(Event::PassStarted { pass, passes, version: version.to_string() });
             }
         }
-        if !outcome.dry {
+        // The client of `--probe` would write before the engine refuses the playbook.
+        if !outcome.dry && (pass.restriction.is_none() || matches!(self.request.intent, Intent::Maintain)) {
             self.site.begin(&pass).await;
         }
         self.play(pass.clone(), outcome).await?;
@@ -270,6 +271,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
             health_timeout,
             gate,
             outage: pass.outage,
+            restriction: pass.restriction.as_ref(),
             playbook: &pass.playbook,
             dry: outcome.dry,
             forks,

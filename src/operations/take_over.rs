@@ -6,7 +6,7 @@ use super::pass::{Pass, Step};
 use super::request::{Data, Intent, TakeOver};
 use super::restore::{pass_for, refused};
 use crate::cluster::restore::{Action, Restore};
-use crate::cluster::{Cluster, member_version};
+use crate::cluster::{Cluster, Restriction, member_version};
 use crate::diagnosis::certificates::expired_source;
 use crate::diagnosis::survivors::survivors;
 use crate::host::{HostFacts, HostLayout, USER};
@@ -30,24 +30,26 @@ fn needs_outage(version: &Version) -> bool {
 }
 
 impl Decision<'_> {
-    /// Refuses to change members that something else manages, or that the user has not handed over.
-    pub(super) fn require_managed(&mut self) -> Result<(), Halt> {
+    /// Refuses to change members that something else manages, or that the user has not handed over. If only the tasks know the
+    /// changes, it returns the restriction by which the engine judges each of them.
+    pub(super) fn require_managed(&mut self) -> Result<Option<Restriction>, Halt> {
         let (request, found) = (self.request, found(self.cluster));
-        let is_playbook =
-            |names: &[&str]| matches!(&request.intent, Intent::Playbook(playbook) if names.contains(&&*playbook.name));
-        if matches!(request.intent, Intent::Maintain) || is_playbook(&["health"]) {
-            return Ok(());
-        }
-        if request.inventory.adopted().is_some_and(|adopted| adopted.read_only) {
-            let hint = "`status`, `explain`, `etcdctl`, `backup`, `usage` and `maintain` work; change the members with what set them up";
-            return Err(refused("the cluster is adopted for reading only", hint));
-        }
-        let names: Vec<&str> = found.iter().map(|(host, _)| host.name.as_str()).collect();
         let file = request.inventory.shell_path();
+        let restriction = if request.inventory.adopted().is_some_and(|adopted| adopted.read_only) {
+            Restriction::ReadOnly
+        } else if found.is_empty() {
+            return Ok(None);
+        } else {
+            Restriction::NotTakenOver {
+                hosts: found.iter().map(|(host, _)| host.name.clone()).collect(),
+                file: file.clone(),
+            }
+        };
         match &request.intent {
-            _ if found.is_empty() || is_playbook(&["rollback", "start"]) => Ok(()),
+            Intent::Playbook(_) | Intent::Maintain => Ok(Some(restriction)),
+            _ if restriction == Restriction::ReadOnly => Err(restriction.into()),
             // These finish or undo the move of an old cluster's data.
-            Intent::Restore { data: Data::Before { .. } | Data::Backup { name: None, .. }, .. } => Ok(()),
+            Intent::Restore { data: Data::Before { .. } | Data::Backup { name: None, .. }, .. } => Ok(None),
             Intent::Deploy { take_over, .. } if *take_over != TakeOver::No || request.dry_run => {
                 if *take_over == TakeOver::No {
                     self.remarks
@@ -60,14 +62,10 @@ impl Decision<'_> {
                 }
                 found
                     .into_iter()
-                    .try_for_each(|(host, facts)| require_replaceable(host, facts, self.cluster.local.begun))
+                    .try_for_each(|(host, facts)| require_replaceable(host, facts, self.cluster.local.begun))?;
+                Ok(None)
             }
-            _ => Err(refused(
-                format!("etcd-ha has not taken over the members on {}", names.join(", ")),
-                format!(
-                    "`etcd-ha deploy -i {file} --take-over` does that, with one restart each; `--dry-run` shows what changes"
-                ),
-            )),
+            _ => Err(restriction.into()),
         }
     }
 

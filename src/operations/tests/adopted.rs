@@ -119,3 +119,21 @@ fn no_change_of_tls_cuts_off_clients_or_peers() {
         assert!(said.starts_with(want), "{clients:?} {peers:?}: {said}");
     }
 }
+
+#[test]
+fn the_title_of_a_playbook_allows_nothing() {
+    use crate::cluster::Change::{Defragment, DeleteData, Harmless, Reboot, Restart, RollBack, Stage, Start, Stop};
+    for (read_only, allowed) in [(true, &[Defragment][..]), (false, &[Defragment, Start, RollBack])] {
+        let mut scene = found(TLS);
+        scene.inventory.hosts.iter_mut().for_each(|host| host.adopted.as_mut().unwrap().read_only = read_only);
+        for title in ["health", "start", "rollback", "own"] {
+            let text = format!("name: {title}\nplays: [{{ name: a, tasks: [stop] }}]");
+            let intent = Intent::Playbook(Playbook::parse("own.yaml", &text).unwrap());
+            let restriction = decide(&scene, intent, None).0.unwrap().remove(0).restriction.unwrap();
+            for change in [Defragment, DeleteData, Harmless, Reboot, Restart, RollBack, Stage, Start, Stop] {
+                let allows = restriction.allows(change, Some(&scene.facts["node01"]));
+                assert_eq!(allows, allowed.contains(&change), "{title}: {change:?}");
+            }
+        }
+    }
+}

@@ -17,10 +17,10 @@ impl HostTask for Confirm {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let facts = node.facts;
         Ok(if facts.kept().is_some() && (self.always || facts.runs_active()) {
-            Decision::one(Change::Harmless, "confirm the change: stop the rollback timer")
+            Decision::one(Change::Confirm, "confirm the change: stop the rollback timer")
         } else if facts.rolled_back.is_some() && facts.unit.ready() {
             // The run has already reported the rollback.
-            Decision::one(Change::Harmless, "forget the change that the host rolled back by itself")
+            Decision::one(Change::Confirm, "forget the change that the host rolled back by itself")
         } else {
             Decision::Nothing
         })

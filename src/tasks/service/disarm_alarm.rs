@@ -59,7 +59,7 @@ impl ControllerTask for DisarmAlarm {
                 let problem = format!("{full}, and the cluster refuses writes");
                 Err(TaskError::problem(ExitStatus::Unhealthy, problem, full.cure()))
             }
-            _ => Ok(Decision::one(Change::Harmless, DISARM)),
+            _ => Ok(Decision::one(Change::AllowWrites, DISARM)),
         }
     }
 
