@@ -22,12 +22,20 @@ plays:
   - name: Check the hosts again
     tasks: [check_restore]
 
+  - name: Look for writes since the copy
+    hosts: controller
+    tasks: [check_logs]
+
   - name: Disable the hosts that are left out
     hosts: controller
     tasks: [leave_out]
 
   - name: Stop all members
     tasks: [stop_for_swap]
+
+  - name: Look for writes up to the stop
+    hosts: controller
+    tasks: [check_logs]
 
   # Clients cannot reach the members yet.
   - name: Start with the restored data

@@ -20,6 +20,7 @@ mod membership;
 mod notes;
 mod observe;
 mod options;
+mod quorum;
 mod snapshot;
 mod v2_keys;
 mod verdict;

@@ -24,7 +24,7 @@ impl Fleet {
         join_all(wals).await.into_iter().flatten().collect()
     }
 
-    async fn wal(&self, host: &Host) -> Result<Option<Wal>, TaskError> {
+    pub(crate) async fn wal(&self, host: &Host) -> Result<Option<Wal>, TaskError> {
         if self.facts(host).await?.data.is_none() {
             return Ok(None);
         }

@@ -13,6 +13,7 @@ use super::other_host::OtherHost;
 use common::error::StoredFormat;
 use semver::Version;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use time::OffsetDateTime;
 
 /// The beginning of the names of folders with restored or replaced data.
@@ -70,6 +71,9 @@ pub struct Former {
     pub served: Vec<String>,
     /// Its hosts that take no part in the restore.
     pub left_out: Vec<OtherHost>,
+    /// For a recovery: the term and the index at which each host's log ended before the survivor was copied.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub logs: BTreeMap<String, (u64, u64)>,
 }
 
 impl RestoreRecord {

@@ -1,7 +1,7 @@
 //! What a decision needs beyond an observation. It asks for what is missing, so it never takes that for absent.
 
 use super::pass::Step;
-use crate::cluster::Needs;
+use crate::cluster::{Cluster, Needs};
 use crate::fleet::{TaskError, V2Keys};
 use crate::host::{HostFacts, OtherHost, RestoreRecord};
 use crate::inventory::Host;
@@ -14,6 +14,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+
+/// The hint for [`Evidence::unseen_quorum`].
+pub(super) const CHECK_CREDENTIALS: &str = "the data needs no repair; check the password in the inventory's `auth`, and that the PKI folder is the current one";
 
 /// Why no pass can begin now.
 #[derive(Debug)]
@@ -41,6 +44,7 @@ pub enum Need {
     Proof,
     /// After a bump to this revision, if there is one.
     Hash(Option<i64>),
+    Quorum,
     V2Keys,
     Clients,
     /// Of the inventory's hosts, and of these.
@@ -105,6 +109,8 @@ pub struct Evidence {
     pub proven: bool,
     /// The hash of a member with the snapshot's data, by the revision after the bump.
     pub hashes: BTreeMap<Option<i64>, u32>,
+    /// The hosts whose members are part of a quorum, as root finds out there.
+    pub in_quorum: Option<Vec<String>>,
     /// The keys in etcd's v2 store, if there are any.
     pub v2_keys: Option<Option<V2Keys>>,
     /// The clients that `connect` has given endpoints.
@@ -124,7 +130,7 @@ fn or_ask<T>(known: Option<T>, need: impl FnOnce() -> Need) -> Result<T, Halt> {
 impl Evidence {
     /// Drops what another run may have changed.
     pub(super) fn forget_members(&mut self) {
-        (self.done, self.answers, self.logs, self.revision) = Default::default();
+        (self.done, self.answers, self.logs, self.revision, self.in_quorum) = Default::default();
     }
 
     /// Keeps a snapshot, without what was known of another one.
@@ -177,6 +183,26 @@ impl Evidence {
 
     pub(super) fn hash(&self, bumped: Option<i64>) -> Result<u32, Halt> {
         or_ask(self.hashes.get(&bumped).copied(), || Need::Hash(bumped))
+    }
+
+    /// The problem if the members have a quorum that the controller does not see.
+    pub(super) fn unseen_quorum(&self, cluster: &Cluster<'_>) -> Result<Option<String>, Halt> {
+        let members = cluster.members.as_deref();
+        let issue = |host: &Host| members?.member(&host.name)?.issue.as_ref();
+        let mut ready = cluster.observed().filter(|(_, facts)| facts.unit.ready());
+        if members.is_some_and(|members| members.has_quorum() || members.undecided().is_some()) {
+            return Ok(None);
+        }
+        if !ready.any(|(host, _)| members.is_none() || issue(host).is_some_and(|issue| issue.error().is_some())) {
+            return Ok(None);
+        }
+        let hosts = or_ask(self.in_quorum.as_ref(), || Need::Quorum)?.iter();
+        let mut hosts = hosts.filter_map(|name| cluster.inventory.host(name));
+        let why = |host: &Host| match members {
+            Some(_) => Some(issue(host)?.error()?.to_string()),
+            None => Some("it has no valid certificates".to_owned()),
+        };
+        Ok(hosts.find_map(why).map(|why| format!("the members have a quorum, but do not answer this machine: {why}")))
     }
 
     pub(super) fn v2_keys(&self) -> Result<Option<&V2Keys>, Halt> {

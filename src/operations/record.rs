@@ -58,7 +58,11 @@ impl Decision<'_> {
                 "the data is of etcd 3.{minor}, and will run with {version}; to return to 3.{minor}, set `etcd.version` first"
             )));
         }
-        let former = self.former(file, without)?;
+        let mut former = self.former(file, without)?;
+        if recovers {
+            let ends = evidence.logs()?.iter().map(|(host, wal)| (host.clone(), wal.end.last()));
+            former.logs = ends.map(|(host, end)| (host, (end.term, end.index))).collect();
+        }
         let last = cluster.last_restore();
         let known = last.as_ref().map_or(0, |last| last.record.revision).max(file.newest).max(evidence.revision()?);
         let bumped = can_bump_revision(version).then(|| bumped(known, cluster.local.begun));
@@ -92,6 +96,7 @@ impl Decision<'_> {
         // Hosts keep what an interrupted run has staged.
         let staged = last.filter(|last| last.is_only_staged()).map(|last| last.record).filter(|old| {
             (&old.sha256, &old.version, old.recovers) == (&new.sha256, &new.version, recovers)
+                && old.former.logs == new.former.logs
                 && old.cluster_id == id_for(&old.token)
         });
         let (file, left_out) = (Some(file.path.clone()), new.former.left_out.clone());
@@ -132,7 +137,7 @@ impl Decision<'_> {
         let cluster_id = live_cluster(&found).or_else(|| found.iter().find_map(|host| host.recorded()));
         let served = health.into_iter().flat_map(|health| &health.members).filter(|member| member.serves());
         let served = served.map(|member| member.probe.host.clone()).collect();
-        Ok(Former { cluster_id: cluster_id.map(|id| id.0), members, served, left_out })
+        Ok(Former { cluster_id: cluster_id.map(|id| id.0), members, served, left_out, ..Former::default() })
     }
 }
 

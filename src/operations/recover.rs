@@ -1,6 +1,6 @@
 //! The restore of a survivor's data.
 
-use super::evidence::{Halt, Origin};
+use super::evidence::{CHECK_CREDENTIALS, Halt, Origin};
 use super::next_pass::{Decision, Remark};
 use super::restore::refused;
 use crate::cluster::Cluster;
@@ -18,6 +18,9 @@ impl Decision<'_> {
             return Ok(Restore::of(Action::Restore, record.clone()));
         }
         evidence.require_hashes(false)?;
+        if let Some(problem) = evidence.unseen_quorum(cluster)? {
+            return Err(refused(problem, CHECK_CREDENTIALS));
+        }
         let survivors = survivors(cluster, evidence.logs()?);
         self.remarks.push(Remark::Note(ranking(inventory, &survivors)));
         let host = best(cluster, &survivors, without.len(), from)?;

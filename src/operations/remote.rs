@@ -278,6 +278,7 @@ impl Site for Remote<'_> {
             Need::Hash(bumped) => {
                 evidence.hashes.insert(bumped, self.backups(fleet)?.restored_hash(opened()?, bumped).await?);
             }
+            Need::Quorum => evidence.in_quorum = Some(fleet.hosts_in_quorum().await),
             Need::V2Keys => {
                 let keys = join_all(fleet.inventory.hosts.iter().map(|host| fleet.v2_keys(host))).await;
                 evidence.v2_keys = Some(keys.into_iter().collect::<Result<Vec<_>, _>>()?.into_iter().flatten().next());

@@ -161,6 +161,8 @@ tasks! {
         service::disarm_alarm::DisarmAlarm,
         /// If etcd has found different data and all members have the same again, have the cluster accept writes.
         service::disarm_corrupt::DisarmCorrupt,
+        /// Recovery: check that no member has taken a write since the copy. If one has, start the stopped members again.
+        restore::check_logs::CheckLogs,
         /// Restore: disable the hosts that take no part, and note them on the others.
         restore::leave_out::LeaveOut,
         /// Stop looking for the host that `etcd-ha remove` names. With `gone`, also if it cannot be reached.

@@ -99,6 +99,7 @@ fn all() -> Vec<Case> {
         controller::cases(),
         removing::cases(),
         restoring::cases(),
+        restoring::guard_cases(),
         space::cases(),
     ]
     .into_iter()

@@ -35,8 +35,8 @@ impl operations::Site for Sim<'_> {
     }
 
     async fn find_out(&mut self, need: Need, evidence: &mut Evidence) -> Result<(), TaskError> {
-        // No simulated client has endpoints of its own, so these take no time.
-        if !matches!(need, Need::Clients | Need::Connections(_)) {
+        // No simulated client has endpoints of its own, and no member has users, so these take no time.
+        if !matches!(need, Need::Clients | Need::Connections(_) | Need::Quorum) {
             self.call(20).await;
         }
         match need {
@@ -72,6 +72,7 @@ impl operations::Site for Sim<'_> {
             // Simulated data is never damaged.
             Need::Proof => evidence.proven = true,
             Need::Hash(bumped) => _ = evidence.hashes.insert(bumped, 0),
+            Need::Quorum => evidence.in_quorum = Some(Vec::new()),
             Need::V2Keys => evidence.v2_keys = Some(None),
             Need::Backup => evidence.has_backup = Some(!self.site.borrow().backups.is_empty()),
             Need::NewerBackup(host, revision) => {

@@ -200,6 +200,8 @@ impl World for Sim<'_> {
             }
             // These only look: at the members' hashes, which the simulation does not have.
             ControllerTaskKind::CompareMembers(_) | ControllerTaskKind::Health(_) => {}
+            // The simulated controller is never refused, so `check_restore` sees each quorum.
+            ControllerTaskKind::CheckLogs(_) => {}
             // Only the end of the fault disarms a simulated alarm.
             ControllerTaskKind::DisarmCorrupt(_) => {}
             other => panic!("the simulation does not know what `{}` does", other.name()),

@@ -48,6 +48,12 @@ impl HealthIssue {
         }
     }
 
+    /// The call that failed, if the member did not report the issue itself.
+    #[must_use]
+    pub fn error(&self) -> Option<&CallError> {
+        if let Self::Unreachable(error) | Self::Call(error) = self { Some(error) } else { None }
+    }
+
     /// Whether only a new member can take its place.
     #[must_use]
     pub fn is_wrong_data(&self) -> bool {

@@ -10,7 +10,7 @@ use crate::diagnosis::survivors::{best, survivors};
 use crate::diagnosis::undo::undo;
 use crate::host::OtherHost;
 use crate::inventory::Host;
-use crate::operations::evidence::{Evidence, Halt};
+use crate::operations::evidence::{CHECK_CREDENTIALS, Evidence, Halt};
 use etcd::client::CORRUPT;
 
 /// The flag that leaves out the hosts that do not answer. `None` if no restore can begin: none answers, or the member of a silent host
@@ -71,6 +71,9 @@ pub(super) fn beyond_repair(
     members: &ClusterHealth,
     evidence: &Evidence,
 ) -> Result<Finding, Halt> {
+    if let Some(problem) = evidence.unseen_quorum(cluster)? {
+        return Ok(Finding::new(Topic::Quorum, problem).outside(CHECK_CREDENTIALS));
+    }
     let mut finding = Finding::new(
         Topic::Quorum,
         match members.undecided() {

@@ -1,5 +1,6 @@
 //! The steps of a restore and of its undo.
 
+pub(super) mod check_logs;
 pub(super) mod check_restore;
 pub(super) mod discard_old_data;
 pub(super) mod finish_restore;

@@ -207,3 +207,16 @@ fn a_host_may_leave_if_the_others_have_completed_the_restore() {
         assert_eq!(cluster.unfinished_restore().is_some(), is_unfinished, "{stages:?} {leaving:?}");
     }
 }
+
+pub(super) fn guard_cases() -> Vec<Case> {
+    let recovery = |stage| {
+        asking(at(&[stage; 3]), |restore| restore.record.recovers = true)
+            .facts_of_all(|facts| facts.restore.iter_mut().for_each(|restore| restore.record.recovers = true))
+    };
+    vec![
+        case("check_logs", "a restore", at(&[Stopped; 3]), nothing()),
+        case("check_logs", "before the stop", recovery(Staged), probe()),
+        case("check_logs", "after the stop", recovery(Stopped), probe()),
+        case("check_logs", "after the swap", recovery(Swapped), nothing()),
+    ]
+}

@@ -2,7 +2,7 @@
 //!
 //! etcd appends every raft entry to the newest of its WAL files before it acknowledges the entry.
 
-use super::end::LogEnd;
+use super::end::{LogEnd, LogPosition};
 use super::record::{CHECKSUM, Content, ENTRY, Entry, Next, next};
 use prost::Message;
 
@@ -105,6 +105,12 @@ impl Wal {
     #[must_use]
     pub fn is_damaged(&self) -> bool {
         self.is_damaged
+    }
+
+    /// Whether the log has got a write of a client since it ended at this place. A file that began later hides what came before.
+    #[must_use]
+    pub fn has_write_since(&self, end: LogPosition) -> bool {
+        self.end.last() > end && (self.last_write > end.index || self.first > end.index.saturating_add(1))
     }
 
     /// Whether the member's data certainly contains no client write after this raft index.

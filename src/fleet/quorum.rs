@@ -1,0 +1,41 @@
+//! Finds out on the hosts whether their members have a quorum. That they refuse the controller says nothing about it.
+
+use super::hosts::Fleet;
+use crate::desired::config::own_address;
+use crate::desired::deployed::as_deployed;
+use crate::host::{Script, UNTRUSTED, with_parameters};
+use crate::inventory::Host;
+use futures::future::join_all;
+
+const CONFIRMED: &str = "a quorum has confirmed the read";
+
+/// etcd asks for the user only after a quorum has confirmed a read.
+fn shows_quorum(said: &str) -> bool {
+    [CONFIRMED, "etcdserver: user name", "etcdserver: permission denied"].iter().any(|words| said.contains(words))
+}
+
+impl Fleet {
+    /// The hosts whose members are part of a quorum.
+    pub(crate) async fn hosts_in_quorum(&self) -> Vec<String> {
+        let hosts = self.inventory.hosts.iter();
+        let answers = hosts.map(async |host| shows_quorum(&self.read_on(host).await?).then(|| host.name.clone()));
+        join_all(answers).await.into_iter().flatten().collect()
+    }
+
+    async fn read_on(&self, host: &Host) -> Option<String> {
+        let facts = self.facts(host).await.ok().filter(|facts| facts.unit.ready())?;
+        let etcdctl = format!("{}/etcdctl", facts.generation()?.release_folder()?);
+        let endpoint = own_address(as_deployed(host, &facts).as_ref().unwrap_or(host)).url();
+        let text = with_parameters(
+            &[
+                ("CONFIG", &host.paths.config),
+                ("ETCDCTL", &etcdctl),
+                ("ENDPOINT", &endpoint),
+                ("CONFIRMED", &CONFIRMED),
+            ],
+            &[UNTRUSTED, include_str!("quorum.sh")].concat(),
+        );
+        let said = self.connection(host).await.ok()?.run(Script::read_only("ask for a quorum", &text)).await.ok()?;
+        Some(String::from_utf8_lossy(&said).into_owned())
+    }
+}

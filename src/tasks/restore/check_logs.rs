@@ -1,0 +1,55 @@
+//! `check_logs`: checks that no member has taken a write since a recovery copied the survivor. The logs need no credentials.
+
+use super::restoring::{LIMIT, request, script};
+use crate::cluster::{Cluster, HostNode};
+use crate::fleet::{Fleet, TaskError};
+use crate::host::{Script, Stage};
+use crate::tasks::decision::Decision;
+use crate::tasks::task::ControllerTask;
+use common::error::ExitStatus;
+use etcd::wal::LogPosition;
+use futures::future::join_all;
+use serde::Deserialize;
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CheckLogs {}
+
+/// Starts the members again, as an undo does. No data was swapped yet.
+async fn resume_service(cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
+    let hosts = cluster.observed().map(async |(host, facts)| {
+        let node = HostNode { cluster, host, facts, turn: None, probe: None };
+        let calls =
+            if node.restore_stage() == Some(Stage::Stopped) { "take_down undoing\nswap_back" } else { "unstage" };
+        let text = script(&node, calls);
+        fleet.connection(host).await?.run(Script::new("undo the recovery", &text).extend_limit(LIMIT)).await?;
+        fleet.forget(host).await;
+        Ok(())
+    });
+    join_all(hosts).await.into_iter().collect()
+}
+
+impl ControllerTask for CheckLogs {
+    fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        Ok(if request(cluster)?.recovers() && cluster.is_before_swap() { Decision::Probe } else { Decision::Nothing })
+    }
+
+    async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
+        let ends = &request(cluster)?.record.former.logs;
+        for host in &cluster.inventory.hosts {
+            let Some(&(term, index)) = ends.get(&host.name) else { continue };
+            if !fleet.wal(host).await?.is_some_and(|wal| wal.has_write_since(LogPosition { term, index })) {
+                continue;
+            }
+            if cluster.restore_reached(Stage::Stopped) {
+                resume_service(cluster, fleet).await?;
+            }
+            return Err(TaskError::problem(
+                ExitStatus::Refused,
+                format!("the member on `{}` has taken writes since the copy, which the recovery would lose", host.name),
+                "the members keep their data; to replace the data nevertheless, run `etcd-ha stop` first",
+            ));
+        }
+        Ok(())
+    }
+}
