@@ -4,5 +4,9 @@ plays:
   - name: Check the hosts
     tasks: [check_restore]
 
+  - name: Readmit the hosts that were left out
+    hosts: controller
+    tasks: [readmit_left_out]
+
   - name: Delete the staged data
     tasks: [swap_back]

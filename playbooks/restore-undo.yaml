@@ -18,6 +18,10 @@ plays:
   - name: Stop the restored members
     tasks: [stop_for_swap]
 
+  - name: Readmit the hosts that were left out
+    hosts: controller
+    tasks: [readmit_left_out]
+
   - name: Start with the data from before
     tasks: [swap_back]
 

@@ -28,7 +28,9 @@ pub fn after(node: &HostNode<'_>, change: Change) -> HostFacts {
         Change::Fetch | Change::Harmless | Change::Stage | Change::MoveLeadership => {}
         Change::Confirm | Change::AllowWrites => {}
         Change::DeleteData | Change::DiscardOld | Change::Downgrade | Change::Compact | Change::Defragment => {}
-        Change::RemoveMember | Change::Retire | Change::AddMember | Change::MoveMember | Change::Promote => {}
+        // The data is aside, so the mark no longer concerns it.
+        Change::Retire => facts.retired = None,
+        Change::RemoveMember | Change::AddMember | Change::MoveMember | Change::Promote => {}
     }
     facts
 }
@@ -41,6 +43,7 @@ fn activate(facts: &mut HostFacts, node: &HostNode<'_>, desired: &Desired) {
     facts.generations.insert(name.clone(), generation);
     if node.starts_first() {
         facts.join = Some(desired.join.clone());
+        facts.retired = None;
     }
     facts.previous = facts.active.replace(name);
     facts.environment = Some(desired.environment.clone());

@@ -1,7 +1,7 @@
 //! The hosts that restores have left out. With their old data, they could form a second cluster.
 
 use crate::host::{HostFacts, OtherHost};
-use crate::inventory::Inventory;
+use crate::inventory::{Host, Inventory, with_host};
 use etcd::client::{Listed, MemberUrl};
 use std::collections::BTreeMap;
 
@@ -32,4 +32,28 @@ pub fn left_out<'a>(inventory: &Inventory, hosts: impl Iterator<Item = &'a HostF
 pub fn host_of(member: &Listed) -> Option<OtherHost> {
     let url: MemberUrl = member.client_urls.first()?.parse().ok()?;
     OtherHost::new(&member.name, url.host(), url.port())
+}
+
+/// The entry that the inventory would have for a host that it lacks, with the settings that all hosts have.
+#[must_use]
+pub fn entry_for(inventory: &Inventory, other: &OtherHost) -> Option<Host> {
+    let text = with_host(inventory.written(), &other.name, &other.address)?;
+    inventory.edited(&text).ok()?.host(&other.name).cloned()
+}
+
+/// Why the host's member must not start, and what the user can do, if it is retired and still has its data.
+#[must_use]
+pub fn retirement(host: &Host, facts: &HostFacts) -> Option<(String, String)> {
+    let (mark, name) = (facts.retired_data()?, &host.name);
+    let successors: Vec<String> = facts.successors.iter().map(ToString::to_string).collect();
+    let went_on = if successors.is_empty() {
+        String::new()
+    } else {
+        format!(", and the cluster went on with {}", successors.join(", "))
+    };
+    let hint = format!(
+        "if this inventory is an old copy, get the current one, in which `etcd-ha replace {name}` gives the host a new member. Only if no \
+         other cluster has taken the place of this one: `etcd-ha exec {name} -- rm {mark}`, then `etcd-ha start`"
+    );
+    Some((format!("its member was retired{went_on}"), hint))
 }

@@ -138,6 +138,8 @@ pub struct HostFacts {
     pub left_out: Vec<OtherHost>,
     /// The members that stayed when this host's member was removed.
     pub successors: Vec<OtherHost>,
+    /// The path of the mark that keeps a retired member from starting.
+    pub retired: Option<String>,
     /// Whether the data of a removed member lies beside the member's.
     pub old_data: bool,
     /// Whether a restore has put data beside the member's.
@@ -271,6 +273,12 @@ impl HostFacts {
     #[must_use]
     pub fn is_retired(&self) -> bool {
         !self.can_start() && self.unit.enabled == "disabled" && (self.old_data || !self.successors.is_empty())
+    }
+
+    /// The path of the mark, if the host has the data of a member that must not start again.
+    #[must_use]
+    pub fn retired_data(&self) -> Option<&str> {
+        self.retired.as_deref().filter(|_| self.has_wal())
     }
 
     /// Whether the unit starts etcd: there is data, or the first start is allowed.

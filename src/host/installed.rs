@@ -6,7 +6,7 @@ use super::layout::{HostLayout, LAYOUT1_MARK, MARK};
 use super::observe::{OLD_DATA, TRASH_DIR};
 use super::restore::RESTORE_DATA;
 use super::run::Script;
-use super::script::{LAYOUT1, OF_DISK, with_parameters};
+use super::script::{LAYOUT1, OF_DISK, RETIRE, with_parameters};
 use crate::inventory::Paths;
 use serde::Deserialize;
 use serde::de::value::StrDeserializer;
@@ -87,7 +87,7 @@ impl InstalledFiles {
                 ("OLD_DATA", &OLD_DATA),
                 ("RESTORE_DATA", &RESTORE_DATA),
             ],
-            &[OF_DISK, LAYOUT1, include_str!("installed.sh")].concat(),
+            &[OF_DISK, LAYOUT1, RETIRE, include_str!("installed.sh")].concat(),
         )
     }
 

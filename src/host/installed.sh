@@ -23,6 +23,7 @@ data() {
 }
 if ours "$UNIT_FILE"; then t unit "$UNIT_FILE"; fi
 if there "$UNIT_FILE.new"; then t unit "$UNIT_FILE.new"; fi
+if there "$RETIRED"; then t record "$RETIRED"; fi
 for f in etcd etcdctl etcdutl; do
   f=$BIN/$f
   if [ -L "$f" ]; then case $(readlink "$f") in "$CONFIG"/active/*) t link "$f";; "$INSTALL"/releases/*) if is_layout1; then t link "$f"; fi;; esac; fi

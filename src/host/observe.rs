@@ -8,7 +8,7 @@ use super::layout::{HostLayout, LAYOUT, LAYOUT1_MARK, MARK, USER};
 use super::other_host::OtherHost;
 use super::restore::{HostRestore, RESTORE_DATA};
 use super::run::Script;
-use super::script::{LAYOUT1, OF_DISK, STARTED, UNTRUSTED, WORK, with_parameters};
+use super::script::{LAYOUT1, OF_DISK, RETIRE, STARTED, UNTRUSTED, WORK, with_parameters};
 use super::started::{CertificateSource, decode};
 use super::unit::UnitState;
 use crate::inventory::Paths;
@@ -90,6 +90,7 @@ fn script(layout: &HostLayout, account: &str, ports: &[u16], addresses: &[IpAddr
         ],
         &[
             WORK,
+            RETIRE,
             OF_DISK,
             STARTED,
             include_str!("packages.sh"),
@@ -163,6 +164,7 @@ impl HostFacts {
                 },
                 "left-out" => facts.left_out.extend(OtherHost::read(value)),
                 "successors" => facts.successors.extend(OtherHost::read(value)),
+                "retired" => facts.retired = Some(value.to_owned()),
                 "old-data" => facts.old_data = true,
                 "restore-data" => facts.restore_data = true,
                 "fenced" => facts.fenced = true,

@@ -19,6 +19,8 @@ pub const LISTENS: &str = include_str!("listens.sh");
 pub const RECEIVE: &str = include_str!("receive.sh");
 /// `started PID`: prints how a process of etcd was started.
 pub const STARTED: &str = include_str!("started.sh");
+/// `retire CAUSE` and `unretire`: write and remove the mark at `$RETIRED`.
+pub const RETIRE: &str = include_str!("retire.sh");
 /// `of_disk NAME`: whether a file belongs to the disk that is mounted at its folder.
 pub(super) const OF_DISK: &str = include_str!("of_disk.sh");
 /// `work`: how much process `$pid` has worked.
@@ -39,7 +41,7 @@ pub fn with_parameters(parameters: &[(&str, &dyn Display)], text: &str) -> Strin
 /// is the member's client URL. A host with layout 1 gets its generations first.
 #[must_use]
 pub fn member_script(host: &Host, endpoint: &str, parameters: &[(&str, &dyn Display)], text: &str) -> String {
-    let text = ["cd \"$CONFIG\"\n", LISTENS, MEMBER, LAYOUT1, include_str!("layout1_keep.sh"), text].concat();
+    let text = ["cd \"$CONFIG\"\n", LISTENS, MEMBER, RETIRE, LAYOUT1, include_str!("layout1_keep.sh"), text].concat();
     with_member(host, endpoint, &with_parameters(parameters, &text))
 }
 

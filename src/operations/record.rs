@@ -115,7 +115,10 @@ impl Decision<'_> {
             let has_data = |host: &&Host| cluster.node(host).facts().is_known_and(|facts| facts.has_wal());
             members = inventory.hosts.iter().filter(has_data).chain(without).map(OtherHost::of).collect();
             if file.foreign.is_none() {
-                let retired = cluster.observed().map(|(_, facts)| facts).filter(|facts| facts.is_retired());
+                let retired = cluster
+                    .observed()
+                    .map(|(_, facts)| facts)
+                    .filter(|facts| facts.is_retired() || facts.retired.is_some());
                 known.extend(retired.flat_map(|facts| facts.successors.clone()));
                 known.extend(hosts_in(inventory, &file.peer_urls));
             }

@@ -7,12 +7,12 @@ use super::request::Data;
 use crate::backup::LATEST;
 use crate::cluster::bootstrap::Found;
 use crate::cluster::gate::why_keep_old_data;
-use crate::cluster::left_out::left_out;
+use crate::cluster::left_out::{entry_for, left_out};
 use crate::cluster::restore::{Action, LastRestore, Restore};
 use crate::diagnosis::undo::{Undo, former_inventory, require_hosts, undo};
 use crate::fleet::TaskError;
 use crate::host::{HostFacts, OtherHost, Stage};
-use crate::inventory::{Host, Inventory, with_host, without_host};
+use crate::inventory::{Host, Inventory, without_host};
 use crate::playbook::Playbook;
 use crate::tasks::DiscardOldData;
 use common::error::ExitStatus;
@@ -153,10 +153,7 @@ impl Decision<'_> {
     /// have.
     fn unnamed(&self, restore: &Restore, without: &[Host]) -> Result<Vec<Host>, Halt> {
         let inventory = &self.request.inventory;
-        let host = |other: &OtherHost| {
-            let text = with_host(inventory.written(), &other.name, &other.address)?;
-            inventory.edited(&text).ok()?.host(&other.name).cloned()
-        };
+        let host = |other: &OtherHost| entry_for(inventory, other);
         let is_unnamed = |other: &&OtherHost| without.iter().all(|host| host.address != other.address);
         let hosts: Vec<Host> = restore.left_out.iter().filter(is_unnamed).filter_map(host).collect();
         let former = restore.record.former.cluster_id;

@@ -165,6 +165,8 @@ tasks! {
         restore::check_logs::CheckLogs,
         /// Restore: disable the hosts that take no part, and note them on the others.
         restore::leave_out::LeaveOut,
+        /// Undo: allow the hosts that the restore left out to start again.
+        restore::readmit_left_out::ReadmitLeftOut,
         /// Stop looking for the host that `etcd-ha remove` names. With `gone`, also if it cannot be reached.
         restore::forget_left_out::ForgetLeftOut,
         /// Restore: compare the members with the backup, and disarm its alarms.

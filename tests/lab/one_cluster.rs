@@ -30,7 +30,8 @@ pub fn hosts_that_a_recovery_leaves_out_are_disabled_found_and_retired() {
     site.run("destroy --dry-run").exits(0).says(&["nothing looks for it after this; `etcd-ha remove node03="]);
 
     site.lab.run(&["heal", "node03"]);
-    site.lab.read("node02", "systemctl start etcd");
+    assert!(!site.lab.exec("node02", "systemctl start etcd").status.success());
+    site.lab.read("node02", "rm /etc/systemd/system/etcd.service.d/etcd-ha-retired.conf; systemctl start etcd");
     site.run("restore --discard-old --yes-restore lab").exits(0).ends("there are two clusters");
     for command in ["status", "health", "explain", "deploy"] {
         site.run(command).exits(3).says(&["there are two clusters"]);
@@ -114,4 +115,21 @@ pub fn a_restore_disables_hosts_that_were_deleted_from_the_inventory() {
     for host in ["node02", "node03"] {
         assert_eq!(site.lab.read(host, "systemctl is-enabled etcd || :"), "disabled");
     }
+
+    // With an inventory of the retired hosts, as a cron job may have it.
+    site.write(&site.inventory(2..=3));
+    for (words, exit) in [("repair --yes", 3), ("explain", 3), ("start", 4), ("deploy", 4), ("start --dry-run", 4)] {
+        site.run(words).exits(exit).says(&["its member was retired, and the cluster went on with node01="]);
+    }
+    site.run(&format!("{RECOVER} --from node02")).exits(4).says(&["would go on serving"]);
+    site.lab.read("node02", "systemctl enable etcd");
+    site.lab.run(&["reboot", "node02"]);
+    assert!(!site.lab.exec("node02", "systemctl start etcd").status.success());
+    assert_eq!([site.pid(2), site.pid(3)], [0, 0]);
+
+    site.write(&site.inventory(1..=1));
+    site.run(&format!("{UNDO} --allow-outage")).exits(0);
+    site.write(&site.inventory(1..=3));
+    site.run("start").exits(0).is_healthy(3);
+    assert_eq!(value(&Members::of(&site, 3)), "later");
 }

@@ -202,6 +202,8 @@ impl World for Sim<'_> {
             ControllerTaskKind::CompareMembers(_) | ControllerTaskKind::Health(_) => {}
             // The simulated controller is never refused, so `check_restore` sees each quorum.
             ControllerTaskKind::CheckLogs(_) => {}
+            // Simulated hosts are only disabled, and have no mark.
+            ControllerTaskKind::ReadmitLeftOut(_) => {}
             // Only the end of the fault disarms a simulated alarm.
             ControllerTaskKind::DisarmCorrupt(_) => {}
             other => panic!("the simulation does not know what `{}` does", other.name()),

@@ -6,6 +6,7 @@ use super::view::{ClusterView, HostView, Unreachable, has_no_unit};
 use super::{certificates, data, rejoin, remedy};
 use crate::cluster::bootstrap::Found;
 use crate::cluster::health::HealthIssue;
+use crate::cluster::left_out::retirement;
 use crate::diagnosis::drift::drift;
 use crate::fleet::{Why, last_said, why};
 use crate::host::{HostFacts, HostLayout, JournalLine, OtherEtcd};
@@ -45,6 +46,9 @@ pub(super) fn diagnose(view: &ClusterView, host: &Host, found: &Result<HostView,
     };
     if let Some(finding) = data::wrong(view, host) {
         return Diagnosis::Faulty(finding);
+    }
+    if let Some((cause, step)) = retirement(host, &found.facts) {
+        return Diagnosis::Faulty(Finding::fault("retired", cause).on(host).next([Step::text(step)]));
     }
     let why = relevant_message(view, host, &found.facts);
     if let Some(finding) = host_fault(view, host, found, why.as_ref()) {

@@ -1,7 +1,7 @@
 //! The scripts that root runs, on names and links that etcd's user has chosen.
 
 use super::tests::script_below;
-use crate::host::script::{ENTER, LAYOUT1, OF_DISK, UNTRUSTED, WORK};
+use crate::host::script::{ENTER, LAYOUT1, OF_DISK, RETIRE, UNTRUSTED, WORK};
 use common::testing::{SHELLS, command, shells};
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
@@ -45,7 +45,7 @@ fn odd_names_are_neither_evaluated_nor_read_as_facts() {
             (&survey, "in-data data/member"),
         ] {
             for shell in shells(&SHELLS) {
-                let said = run(shell, root, &[parameters, script].concat());
+                let said = run(shell, root, &[parameters, RETIRE, script].concat());
                 let said = said.unwrap_or_else(|errors| panic!("{shell}, {name:?}, {line}: {errors}"));
                 let is_forged = said.lines().any(|line| line.ends_with("forged yes"));
                 assert!(said.lines().any(|own| own.ends_with(line)) && !is_forged, "{shell}, {name:?}: {said}");

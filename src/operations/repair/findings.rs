@@ -4,9 +4,11 @@ use super::deployed::is_pending;
 use super::{members, quorum};
 use crate::cluster::Cluster;
 use crate::cluster::bootstrap::BootstrapError;
+use crate::cluster::left_out::outside;
 use crate::desired::Membership;
 use crate::diagnosis::advice::{Finding, Fix, Remedy, Topic};
 use crate::engine::World as _;
+use crate::host::HostFacts;
 use crate::operations::evidence::{Evidence, Halt};
 use crate::operations::pass::Step;
 use crate::operations::site::Site;
@@ -60,6 +62,14 @@ pub(in crate::operations) fn findings(cluster: &Cluster<'_>, evidence: &Evidence
     }
     if is_new {
         return Ok(vec![quorum::without_data(evidence)?]);
+    }
+    // A host that the restore could not reach has no mark, but the same data.
+    let has_successor =
+        |facts: &HostFacts| outside(cluster.inventory, facts.successors.clone()).len() < facts.successors.len();
+    let retired = cluster.observed().filter(|(_, facts)| !has_successor(facts));
+    let retired: Vec<Finding> = retired.filter_map(|(host, facts)| members::retired(host, facts)).collect();
+    if !retired.is_empty() && !cluster.members.as_ref().is_some_and(|members| members.has_quorum()) {
+        return Ok(retired);
     }
     let in_use = cluster.observed().filter(|(host, _)| !is_pending(cluster, host));
     let moves: Vec<Finding> = in_use.filter_map(|(host, facts)| members::moves(host, facts)).collect();

@@ -3,6 +3,7 @@
 use super::deployed::is_pending;
 use crate::cluster::bootstrap::{DataProblem, Found, moved};
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
+use crate::cluster::left_out::retirement;
 use crate::cluster::problem::Problem;
 use crate::cluster::strays::{forced_out, strays};
 use crate::cluster::{Cluster, Fact, HostNode, MemberState, Reason};
@@ -57,6 +58,9 @@ pub(super) fn finding(cluster: &Cluster<'_>, members: &ClusterHealth, host: &Hos
     if let Some(why) = needs_new_member(&node) {
         return Some(new_member(&node, members, Finding::on(host, why)));
     }
+    if let Some(finding) = retired(host, facts) {
+        return Some(finding);
+    }
     let issue = node.member().and_then(|member| member.issue.as_ref());
     let has_files = facts.unit_text.is_some() && facts.environment.is_some() && has_release(host, facts);
     let logs = format!("`etcd-ha explain` and `etcd-ha logs {}` may show the cause", host.name);
@@ -93,6 +97,11 @@ pub(super) fn finding(cluster: &Cluster<'_>, members: &ClusterHealth, host: &Hos
             }
         }
     })
+}
+
+/// The finding if the member must not start again. No repair overrides that.
+pub(super) fn retired(host: &Host, facts: &HostFacts) -> Option<Finding> {
+    retirement(host, facts).map(|(cause, step)| Finding::on(host, cause).outside(step))
 }
 
 /// What keeps a restore from finishing on the host. Its member cannot be asked meanwhile.

@@ -12,6 +12,7 @@ use crate::fleet::TaskError;
 use crate::host::{Inabilities, OLD_DATA};
 use crate::report::human_bytes;
 use crate::tasks::membership::remove_member::unusable;
+use crate::tasks::service::start::require_not_retired;
 use crate::tasks::{Decision, HostTask, ObservedIn, Waiting, check::marked_removed};
 use common::error::ExitStatus;
 use serde::Deserialize;
@@ -57,6 +58,9 @@ impl HostTask for Preflight {
         }
         if !own.is_empty() {
             return Err(own.into());
+        }
+        if !self.replaces {
+            require_not_retired(node)?;
         }
         let change = version_objection(node)
             .filter(|_| !self.any_version)

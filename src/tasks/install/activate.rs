@@ -76,7 +76,7 @@ fn changes(node: &HostNode<'_>, desired: &Desired) -> Vec<Summary> {
         let ca = !active.is_some_and(|active| desired.has_ca(active));
         changes.push(Summary::new(if ca { "activate CA and certificates" } else { "activate certificates" }));
     }
-    if node.starts_first() && !may_start(node, desired) {
+    if node.starts_first() && (facts.retired.is_some() || !may_start(node, desired)) {
         changes.push(Summary::new(format!("allow the first start ({})", layout.join_file())));
     }
     let mut text = |path: String, old: &Option<String>, new: &str| {

@@ -6,7 +6,7 @@
 use crate::cluster::bootstrap::Found;
 use crate::cluster::{Change, HostNode, Needs};
 use crate::fleet::TaskError;
-use crate::host::{ENTER, InstalledFile, InstalledFiles, InstalledKind, Script, TRASH_DIR, with_parameters};
+use crate::host::{ENTER, InstalledFile, InstalledFiles, InstalledKind, RETIRE, Script, TRASH_DIR, with_parameters};
 use crate::inventory::Paths;
 use crate::report::human_bytes;
 use crate::tasks::check::check_owner::{objections, refused};
@@ -91,8 +91,9 @@ impl HostTask for RemoveMemberFiles {
             warnings.push(format!("the backups that it took stay in `{}`", backup.member_folder));
         }
         let others: Vec<&str> = installed.others.iter().map(String::as_str).collect();
-        let drop_ins = node.facts.unit.drop_ins.as_str();
-        for stays in [&others[..], &[drop_ins]].into_iter().filter(|all| all.iter().any(|path| !path.is_empty())) {
+        let drop_ins = node.facts.unit.drop_ins.replace(node.facts.retired.as_deref().unwrap_or_default(), "");
+        for stays in [&others[..], &[drop_ins.trim()]].into_iter().filter(|all| all.iter().any(|path| !path.is_empty()))
+        {
             let shown: Vec<_> = stays.iter().take(5).map(|path| format!("`{path}`")).collect();
             let more = stays.len() - shown.len();
             let more = if more > 0 { format!(" and {more} more") } else { String::new() };
@@ -124,8 +125,9 @@ pub(crate) fn script(node: &HostNode<'_>, files: &[&InstalledFile]) -> String {
             ("DATA", &list(&[Data])),
             ("FILES", &(list(&[Link, Release, Config]) + &list(&[Record]))),
             ("FOLDERS", &list(&[Folder])),
+            ("KEEPS_DATA", &if node.facts.has_wal() && list(&[Data]).is_empty() { "yes" } else { "" }),
             ("TRASH", &TRASH_DIR),
         ],
-        &[ENTER, include_str!("remove_member_files.sh")].concat(),
+        &[ENTER, RETIRE, include_str!("remove_member_files.sh")].concat(),
     )
 }

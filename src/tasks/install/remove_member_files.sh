@@ -9,6 +9,8 @@ if [ -n "$UNITS" ]; then
   sync "${UNIT_FILE%/*}"
   systemctl daemon-reload
   systemctl reset-failed "$UNIT" 2>/dev/null || :
+  # The unit of a package is there again, and would start with the data.
+  if [ -n "$KEEPS_DATA" ] && [ "$(systemctl show "$UNIT" -p LoadState --value)" = loaded ]; then retire 'etcd-ha destroy'; fi
 elif [ -n "$DATA" ] && [ "$(systemctl is-active "$UNIT")" != inactive ]; then
   # A member may run although its unit file is gone.
   systemctl stop "$UNIT"
@@ -25,3 +27,4 @@ printf '%s\n' "$DATA" | while IFS= read -r path; do
 done
 printf '%s\n' "$FILES" | while IFS= read -r path; do if [ -n "$path" ]; then rm -rf "$path"; fi; done
 printf '%s\n' "$FOLDERS" | while IFS= read -r path; do if [ -n "$path" ]; then rmdir "$path" 2>/dev/null || :; fi; done
+case $FILES in *"$RETIRED"*) rmdir "$UNIT_FILE.d" 2>/dev/null || :; systemctl daemon-reload;; esac

@@ -1,10 +1,11 @@
 # shellcheck shell=sh disable=SC2153,SC2154
 # Stops a removed member, and moves its data aside, within its folder: that may be the top of a disk.
+if [ -n "$SUCCESSORS" ]; then retire 'the removal of the member'; fi
 if [ -n "$REST_OF" ]; then
   # There was only the rest of its data. etcd may have started since then, and have data of its own.
   stop_member
   for file in "$REST_OF"/*.wal; do
-    if [ -e "$file" ]; then echo "etcd has started in the meantime, and has data again" >&2; systemctl start --no-block "$UNIT"; exit 1; fi
+    if [ -e "$file" ]; then echo "etcd has started in the meantime, and has data again" >&2; unretire; systemctl start --no-block "$UNIT"; exit 1; fi
   done
 elif [ -e "$UNIT_FILE" ]; then
   # Disabled first, so that a reboot does not start it.

@@ -1,5 +1,6 @@
 //! `check_logs`: checks that no member has taken a write since a recovery copied the survivor. The logs need no credentials.
 
+use super::readmit_left_out::ReadmitLeftOut;
 use super::restoring::{LIMIT, request, script};
 use crate::cluster::{Cluster, HostNode};
 use crate::fleet::{Fleet, TaskError};
@@ -17,6 +18,7 @@ pub struct CheckLogs {}
 
 /// Starts the members again, as an undo does. No data was swapped yet.
 async fn resume_service(cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
+    ReadmitLeftOut {}.apply(cluster, fleet).await?;
     let hosts = cluster.observed().map(async |(host, facts)| {
         let node = HostNode { cluster, host, facts, turn: None, probe: None };
         let calls =

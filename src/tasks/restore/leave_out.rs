@@ -3,10 +3,10 @@
 
 use super::restoring::request;
 use crate::cluster::left_out::{left_out, outside};
-use crate::cluster::restore::Action;
+use crate::cluster::restore::{Action, Restore};
 use crate::cluster::{Change, Cluster};
 use crate::fleet::{Fleet, TaskError};
-use crate::host::{HostFacts, HostLayout, OtherHost, Script};
+use crate::host::{HostFacts, HostLayout, OtherHost, Script, with_parameters};
 use crate::inventory::{Host, Inventory};
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::service::stop::LIMIT;
@@ -34,16 +34,36 @@ fn list<'a>(cluster: &Cluster<'a>) -> Result<(Vec<OtherHost>, Vec<&'a Host>), Ta
     Ok((list, hosts))
 }
 
-/// Disables etcd and the backup timer on all hosts of a fleet.
-async fn disable(fleet: &Fleet) -> Result<(), TaskError> {
-    fleet.connections.lock().await.map_err(TaskError::Host)?;
-    for host in &fleet.inventory.hosts {
-        let text = parameters(host, &[("BACKUP", &HostLayout::of(host).backup_unit())], include_str!("leave_out.sh"));
-        let connection = fleet.connection(host).await?;
-        fleet.note_begin(host, &connection).await?;
-        connection.run(Script::new("disable etcd", &text).extend_limit(LIMIT)).await?;
-    }
-    Ok(())
+/// What the marks of this restore say.
+pub(super) fn cause(restore: &Restore) -> String {
+    format!("the restore of cluster {:x}", restore.record.cluster_id)
+}
+
+/// Runs a script on hosts that take no part in the restore, under their locks.
+pub(super) async fn on_left_out(
+    cluster: &Cluster<'_>,
+    fleet: &Fleet,
+    hosts: Vec<Host>,
+    script: &str,
+) -> Result<(), TaskError> {
+    let successors = OtherHost::lines(&cluster.inventory.hosts.iter().map(OtherHost::of).collect::<Vec<_>>());
+    let inventory = Inventory { hosts, ..cluster.inventory.clone() };
+    let others = Fleet::new(Arc::new(inventory), fleet.reporter.clone(), fleet.options.clone());
+    let all = async {
+        others.connections.lock().await.map_err(TaskError::Host)?;
+        for host in &others.inventory.hosts {
+            let backup = HostLayout::of(host).backup_unit();
+            let text = parameters(host, &[("BACKUP", &backup), ("SUCCESSORS", &successors)], script);
+            let connection = others.connection(host).await?;
+            others.note_begin(host, &connection).await?;
+            connection.run(Script::new("change whether etcd may start", &text).extend_limit(LIMIT)).await?;
+        }
+        Ok(())
+    };
+    let result: Result<(), TaskError> = all.await;
+    others.note_end(result.as_ref().err().map_or(ExitStatus::Done, Explain::exit), |_| None).await;
+    others.close().await;
+    result
 }
 
 impl ControllerTask for LeaveOut {
@@ -64,11 +84,9 @@ impl ControllerTask for LeaveOut {
         for host in hosts {
             fleet.write_left_out(host, &list).await?;
         }
-        let inventory = Inventory { hosts: request(cluster)?.to_disable.clone(), ..cluster.inventory.clone() };
-        let others = Fleet::new(Arc::new(inventory), fleet.reporter.clone(), fleet.options.clone());
-        let disabled = disable(&others).await;
-        others.note_end(disabled.as_ref().err().map_or(ExitStatus::Done, Explain::exit), |_| None).await;
-        others.close().await;
-        disabled
+        let restore = request(cluster)?;
+        let cause = if restore.action == Action::Undo { "an undo".to_owned() } else { cause(restore) };
+        let script = with_parameters(&[("CAUSE", &cause)], include_str!("leave_out.sh"));
+        on_left_out(cluster, fleet, restore.to_disable.clone(), &script).await
     }
 }

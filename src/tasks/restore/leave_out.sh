@@ -1,6 +1,11 @@
 # shellcheck shell=sh disable=SC2154
 # Keeps a member from starting, also at a boot, and from taking backups. Its data stays where it is.
 stop_timer
+if [ ! -e "$RETIRED" ]; then
+  printf %s "$SUCCESSORS" >successors
+  sync successors
+  retire "$CAUSE"
+fi
 if [ -e "${UNIT_FILE%/*}/$BACKUP.timer" ]; then systemctl disable --quiet --now "$BACKUP.timer"; fi
 if [ -e "$UNIT_FILE" ]; then systemctl disable --quiet "$UNIT"; stop_member; fi
 sync "${UNIT_FILE%/*}" "${UNIT_FILE%/*}"/*.wants

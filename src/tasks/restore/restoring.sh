@@ -81,6 +81,7 @@ swap_data() {
   write fence "ETCD_LISTEN_CLIENT_URLS=$1"
   on_data 'cd "$2"; if [ -e new ]; then if [ -e "../$1" ]; then mv -T "../$1" old; fi; mv -T new "../$1"; sync . ..; fi'
   drop_history
+  if [ -e "$RETIRED" ]; then write restore/retired yes; unretire; fi
 }
 
 open_fence() {
@@ -118,6 +119,7 @@ with_present_trust() {
 # Returns to the data and the generation from before, and starts the member if there was one.
 swap_back() {
   require_stopped
+  if [ -e restore/retired ]; then retire 'an earlier command'; fi
   on_data 'cd "$2"; if [ ! -e new ]; then mkdir -p "../$1"; mv -T "../$1" new; fi; if [ -e old ]; then mv -T old "../$1"; fi; sync . ..'
   drop_history
   rm -f fence
@@ -134,7 +136,9 @@ swap_back() {
   else
     rm -f active
   fi
-  if [ -e active/etcd.service ] || [ -d active/drop-ins ]; then
+  if [ -e "$RETIRED" ] && [ -d active ]; then
+    install_unit yes
+  elif [ -e active/etcd.service ] || [ -d active/drop-ins ]; then
     install_unit ''
     systemctl start --no-block "$UNIT"
   else

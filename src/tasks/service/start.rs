@@ -5,6 +5,7 @@
 
 use super::wait_healthy::readiness;
 use crate::cluster::bootstrap::has_member;
+use crate::cluster::left_out::retirement;
 use crate::cluster::{Change, HostNode};
 use crate::desired::Membership;
 use crate::fleet::TaskError;
@@ -93,6 +94,12 @@ pub(crate) async fn start(node: &HostNode<'_>, context: &TaskContext<'_>) -> Res
     Ok(start_and_wait(context.connection, &script(node), &unit, port, LISTEN_LIMIT).await?)
 }
 
+/// Fails if the member must never start with its data again.
+pub(crate) fn require_not_retired(node: &HostNode<'_>) -> Result<(), TaskError> {
+    retirement(node.host, node.facts)
+        .map_or(Ok(()), |(problem, hint)| Err(TaskError::problem(ExitStatus::Refused, problem, hint)))
+}
+
 /// Fails if the host cannot start a member: no files, or data that does not fit.
 pub(crate) fn fit(node: &HostNode<'_>) -> Result<(), TaskError> {
     if let Some(Err(errors)) = &node.cluster.membership {
@@ -106,6 +113,7 @@ pub(crate) fn fit(node: &HostNode<'_>) -> Result<(), TaskError> {
     {
         return Err(vec![problem].into());
     }
+    require_not_retired(node)?;
     if node.facts.found && node.facts.active.is_none() && node.facts.unit.is_down() {
         let hint = format!("`etcd-ha exec {} -- systemctl start {}` starts it", node.host.name, node.layout().unit);
         return Err(TaskError::problem(ExitStatus::Refused, "its member is down, and is not taken over", hint));

@@ -213,7 +213,16 @@ pub(super) fn guard_cases() -> Vec<Case> {
         asking(at(&[stage; 3]), |restore| restore.record.recovers = true)
             .facts_of_all(|facts| facts.restore.iter_mut().for_each(|restore| restore.record.recovers = true))
     };
+    let retired = || Scene::deployed().facts(stop).facts(|facts| facts.retired = Some("/mark".into()));
+    let without = asking(undo(&[Done]), |restore| {
+        restore.record.former.left_out.extend(OtherHost::new("gone", "10.19.0.9", 2379))
+    });
     vec![
+        case("start", "a retired member", retired(), fails("its member was retired")),
+        case("restart", "a retired member", retired(), fails("its member was retired")),
+        case("preflight", "a retired member", retired(), fails("its member was retired")),
+        case("readmit_left_out", "all hosts took part", undo(&[Done]), nothing()),
+        case("readmit_left_out", "one was left out", without, changes(["allow etcd on `gone` to start again"])),
         case("check_logs", "a restore", at(&[Stopped; 3]), nothing()),
         case("check_logs", "before the stop", recovery(Staged), probe()),
         case("check_logs", "after the stop", recovery(Stopped), probe()),

@@ -1,0 +1,55 @@
+//! `readmit_left_out`: after an undo, lets the members start again that the restore has retired. It starts none of them.
+
+use super::leave_out::{cause, on_left_out};
+use super::restoring::request;
+use crate::cluster::left_out::entry_for;
+use crate::cluster::{Change, Cluster};
+use crate::fleet::{Fleet, TaskError};
+use crate::host::{OtherHost, Script, with_parameters};
+use crate::tasks::decision::{Decision, Summary};
+use crate::tasks::install::rollback::parameters;
+use crate::tasks::task::ControllerTask;
+use common::error::line;
+use serde::Deserialize;
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ReadmitLeftOut {}
+
+/// Removes the mark of this restore. The user may have put the host into the inventory again, and then this run has its lock.
+async fn readmit(cluster: &Cluster<'_>, fleet: &Fleet, other: &OtherHost) -> Result<(), TaskError> {
+    let script = "if grep -qsF \"$CAUSE\" \"$RETIRED\"; then unretire; fi\n";
+    let script = with_parameters(&[("CAUSE", &cause(request(cluster)?))], script);
+    let Some(host) = cluster.inventory.hosts.iter().find(|host| host.address == other.address) else {
+        return on_left_out(cluster, fleet, Vec::from_iter(entry_for(cluster.inventory, other)), &script).await;
+    };
+    fleet.connection(host).await?.run(Script::new("allow etcd to start", &parameters(host, &[], &script))).await?;
+    fleet.forget(host).await;
+    Ok(())
+}
+
+impl ControllerTask for ReadmitLeftOut {
+    fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        let hosts = request(cluster)?.record.former.left_out.iter();
+        let summary = |host: &OtherHost| Summary::new(format!("allow etcd on `{}` to start again", host.name));
+        Ok(Decision::all(Change::Harmless, hosts.map(summary).collect()))
+    }
+
+    /// The hosts are not among the observed ones.
+    fn verify(&self, _cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        Ok(Decision::Nothing)
+    }
+
+    async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
+        for host in &request(cluster)?.record.former.left_out {
+            // It may be gone for good, which must not keep the others from their undo.
+            if let Err(error) = readmit(cluster, fleet, host).await {
+                fleet.warn(
+                    "controller",
+                    format!("if the restore has retired `{}`, it stays retired: {}", host.name, line(&error)),
+                );
+            }
+        }
+        Ok(())
+    }
+}
