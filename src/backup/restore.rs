@@ -6,6 +6,7 @@ use crate::desired::config::peer_url;
 use crate::fleet::TaskError;
 use crate::inventory::Inventory;
 use common::error::ExitStatus;
+use etcd::snapshot::Auth;
 use semver::Version;
 use std::collections::BTreeSet;
 
@@ -37,6 +38,17 @@ impl Backups<'_> {
     pub(crate) async fn why_foreign(&self, opened: &Opened) -> Result<Option<String>, TaskError> {
         let cas = self.fleet.ca_digests().await?;
         Ok(foreign(opened.manifest.as_ref(), &opened.keys.peer_urls, &self.fleet.inventory, &cas))
+    }
+
+    /// The cluster's authentication, if a member serves. Only a snapshot shows the hashes of passwords.
+    pub(crate) async fn live_auth(&self) -> Option<Auth> {
+        let members = self.fleet.standing_cluster(None).await.ok()?;
+        let mut hosts = self.fleet.inventory.hosts.iter();
+        let host = hosts.find(|host| members.member(&host.name).is_some_and(|member| member.serves()))?;
+        if self.fleet.member(host).await.ok()?.users().await.ok()?.is_empty() {
+            return Some(Auth::default());
+        }
+        Some(self.snapshot_of(host).await.ok()?.keys.auth.clone())
     }
 
     /// Refuses a backup that members contradict, or have contradicted.

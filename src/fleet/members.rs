@@ -154,18 +154,34 @@ impl Fleet {
             let connection = self.connection(host).await;
             Some(connection.map_err(|error| CallError::Ssh(common::error::line(&error)))?)
         };
-        let limit = self.options.call_limit;
-        let client = match connect(connection.as_ref(), host, access, limit).await {
-            Err(error) if self.options.restore.is_some() => {
-                let Ok(connection) = self.connection(host).await else { return Err(error) };
-                MemberClient::through(connection.session(), &fence_address(host), access, limit)
-                    .await
-                    .map_err(|_| error)?
+        let client = match self.connect_also_behind_fence(connection.as_ref(), host, access).await {
+            // The restored data may have other passwords. The certificate may still be that of a user.
+            Err(error) if error.is_wrong_password() && self.options.restore.is_some() => {
+                let Access { ca, certificate, key, .. } = access;
+                let access = Access { ca: ca.clone(), certificate: certificate.clone(), key: key.clone(), login: None };
+                self.connect_also_behind_fence(connection.as_ref(), host, &access).await?
             }
             client => client?,
         };
         *slot = Some(client.clone());
         Ok(client)
+    }
+
+    async fn connect_also_behind_fence(
+        &self,
+        connection: Option<&Connection>,
+        host: &Host,
+        access: &Access,
+    ) -> Result<MemberClient, CallError> {
+        let limit = self.options.call_limit;
+        match connect(connection, host, access, limit).await {
+            Err(error) if self.options.restore.is_some() => {
+                let Ok(connection) = self.connection(host).await else { return Err(error) };
+                let fenced = MemberClient::through(connection.session(), &fence_address(host), access, limit).await;
+                fenced.map_err(|own| if own.is_wrong_password() { own } else { error })
+            }
+            client => client,
+        }
     }
 
     /// Why a member that the inventory lacks does not count for the quorum. `None` if it does.

@@ -7,6 +7,7 @@ use crate::host::{HostFacts, OtherHost, RestoreRecord};
 use crate::inventory::Host;
 use common::error::{Explain, line};
 use etcd::client::Report;
+use etcd::snapshot::Auth;
 use etcd::wal::Wal;
 use pki::Connected;
 use semver::Version;
@@ -45,6 +46,7 @@ pub enum Need {
     /// After a bump to this revision, if there is one.
     Hash(Option<i64>),
     Quorum,
+    Auth,
     V2Keys,
     Clients,
     /// Of the inventory's hosts, and of these.
@@ -85,6 +87,7 @@ pub struct Snapshot {
     /// The minor version that wrote it.
     pub version: Option<Version>,
     pub peer_urls: Vec<String>,
+    pub auth: Auth,
     /// Why it is not one of the inventory's cluster.
     pub foreign: Option<String>,
 }
@@ -111,6 +114,8 @@ pub struct Evidence {
     pub hashes: BTreeMap<Option<i64>, u32>,
     /// The hosts whose members are part of a quorum, as root finds out there.
     pub in_quorum: Option<Vec<String>>,
+    /// The cluster's authentication now, if a member tells it.
+    pub auth: Option<Option<Auth>>,
     /// The keys in etcd's v2 store, if there are any.
     pub v2_keys: Option<Option<V2Keys>>,
     /// The clients that `connect` has given endpoints.
@@ -203,6 +208,10 @@ impl Evidence {
             None => Some("it has no valid certificates".to_owned()),
         };
         Ok(hosts.find_map(why).map(|why| format!("the members have a quorum, but do not answer this machine: {why}")))
+    }
+
+    pub(super) fn auth(&self) -> Result<Option<&Auth>, Halt> {
+        or_ask(self.auth.as_ref().map(Option::as_ref), || Need::Auth)
     }
 
     pub(super) fn v2_keys(&self) -> Result<Option<&V2Keys>, Halt> {

@@ -19,6 +19,7 @@ mod repair;
 mod request;
 mod restore;
 mod run;
+mod side_effects;
 mod site;
 mod take_over;
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use super::evidence::{Halt, Snapshot};
 use super::next_pass::{Decision, Remark};
 use super::restore::refused;
+use super::side_effects;
 use crate::backup::check_version;
 use crate::cluster::left_out::{host_of, outside};
 use crate::cluster::restore::{Action, Restore};
@@ -63,6 +64,13 @@ impl Decision<'_> {
             let ends = evidence.logs()?.iter().map(|(host, wal)| (host.clone(), wal.end.last()));
             former.logs = ends.map(|(host, end)| (host, (end.term, end.index))).collect();
         }
+        let mut changes = Vec::new();
+        // A recovery keeps the users, and has named its changes before its question.
+        if !recovers {
+            changes.extend(side_effects::of_inventory(cluster, inventory));
+            changes.extend(side_effects::of_auth(evidence.auth()?, &file.auth, inventory.auth.is_some()));
+        }
+        self.remarks.extend(changes.into_iter().map(Remark::Warning));
         let last = cluster.last_restore();
         let known = last.as_ref().map_or(0, |last| last.record.revision).max(file.newest).max(evidence.revision()?);
         let bumped = can_bump_revision(version).then(|| bumped(known, cluster.local.begun));

@@ -3,6 +3,7 @@
 use super::evidence::{CHECK_CREDENTIALS, Halt, Origin};
 use super::next_pass::{Decision, Remark};
 use super::restore::refused;
+use super::side_effects;
 use crate::cluster::Cluster;
 use crate::cluster::health::quorum;
 use crate::cluster::restore::{Action, Restore, Unfinished};
@@ -28,6 +29,7 @@ impl Decision<'_> {
         self.remarks.push(Remark::Note(format!(
             "The cluster gets the data of {name}. Writes that never reached {name} are lost, even if clients saw them succeed.\n"
         )));
+        self.remarks.extend(side_effects::of_inventory(cluster, inventory).into_iter().map(Remark::Warning));
         if let Some(newer) = evidence.newer_backup(host, None)? {
             self.remarks.push(Remark::Warning(format!("{newer}; `etcd-ha restore` may lose less")));
         }

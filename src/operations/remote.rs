@@ -209,6 +209,7 @@ impl<'a> Remote<'a> {
             keys: keys.count(),
             version: keys.version.clone(),
             peer_urls: keys.peer_urls.clone(),
+            auth: keys.auth.clone(),
             foreign: self.backups(&self.fleet)?.why_foreign(opened).await?,
         })
     }
@@ -279,6 +280,10 @@ impl Site for Remote<'_> {
                 evidence.hashes.insert(bumped, self.backups(fleet)?.restored_hash(opened()?, bumped).await?);
             }
             Need::Quorum => evidence.in_quorum = Some(fleet.hosts_in_quorum().await),
+            Need::Auth => {
+                let backups = self.backups(fleet)?;
+                evidence.auth = Some(self.unless_stopped(async { Ok(backups.live_auth().await) }).await?);
+            }
             Need::V2Keys => {
                 let keys = join_all(fleet.inventory.hosts.iter().map(|host| fleet.v2_keys(host))).await;
                 evidence.v2_keys = Some(keys.into_iter().collect::<Result<Vec<_>, _>>()?.into_iter().flatten().next());

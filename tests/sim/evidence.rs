@@ -36,7 +36,7 @@ impl operations::Site for Sim<'_> {
 
     async fn find_out(&mut self, need: Need, evidence: &mut Evidence) -> Result<(), TaskError> {
         // No simulated client has endpoints of its own, and no member has users, so these take no time.
-        if !matches!(need, Need::Clients | Need::Connections(_) | Need::Quorum) {
+        if !matches!(need, Need::Clients | Need::Connections(_) | Need::Quorum | Need::Auth) {
             self.call(20).await;
         }
         match need {
@@ -73,6 +73,7 @@ impl operations::Site for Sim<'_> {
             Need::Proof => evidence.proven = true,
             Need::Hash(bumped) => _ = evidence.hashes.insert(bumped, 0),
             Need::Quorum => evidence.in_quorum = Some(Vec::new()),
+            Need::Auth => evidence.auth = Some(None),
             Need::V2Keys => evidence.v2_keys = Some(None),
             Need::Backup => evidence.has_backup = Some(!self.site.borrow().backups.is_empty()),
             Need::NewerBackup(host, revision) => {

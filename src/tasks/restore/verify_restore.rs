@@ -1,7 +1,7 @@
 //! `verify_restore`: behind the fence, compares each member with the backup and disarms the alarms that came with it. After an undo,
 //! waits for the members that served before.
 
-use super::restoring::request;
+use super::restoring::{refuses_login, request};
 use crate::cluster::problem::Problem;
 use crate::cluster::restore::Action;
 use crate::cluster::{Cluster, Needs};
@@ -20,6 +20,9 @@ use serde::Deserialize;
 pub struct VerifyRestore {}
 
 const UNSEEN: &str = "no client has seen this data; `etcd-ha restore --undo` returns to the data from before";
+
+const UNCOMPARED: &str = "They open to clients without a comparison with the backup, and keep its alarms. Give the inventory's `auth` the \
+                          password from the time of the backup, then run `etcd-ha status`";
 
 /// Compares a member with the backup. Returns false if it has moved on too far for that.
 async fn compare(fleet: &Fleet, host: &Host, record: &RestoreRecord) -> Result<bool, TaskError> {
@@ -45,7 +48,9 @@ impl ControllerTask for VerifyRestore {
 
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
         let restore = request(cluster)?;
-        let serving = cluster.members.as_ref().map_or(0, |members| members.serving());
+        let serving = cluster.members.as_ref().map_or(0, |members| {
+            members.serving() + members.members.iter().filter(|member| refuses_login(member)).count()
+        });
         let with_data =
             cluster.nodes().filter(|node| node.host().is_some() && node.facts().is_unknown_or(HostFacts::has_data));
         let before = restore.record.serving.min(with_data.count());
@@ -61,7 +66,19 @@ impl ControllerTask for VerifyRestore {
     async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
         let (record, hosts) = (&request(cluster)?.record, &cluster.inventory.hosts);
         let with_backup = hosts.iter().map(|host| compare(fleet, host, record));
-        if try_join_all(with_backup).await?.contains(&false) {
+        // A connection from before the members had a quorum has no login.
+        fleet.forget_answers().await;
+        let are_compared = match try_join_all(with_backup).await {
+            Err(TaskError::Member { source, .. }) if source.is_denied() => {
+                fleet.warn(
+                    "controller",
+                    format!("the restored members refuse this machine's login ({source}). {UNCOMPARED}"),
+                );
+                return Ok(());
+            }
+            result => result?,
+        };
+        if are_compared.contains(&false) {
             let why = "expired leases or a compaction changed the members since their start, so they are compared with each other, not with the backup";
             fleet.warn("controller", why.to_owned());
             let members = compared(fleet, Depth::Hashes).await?;

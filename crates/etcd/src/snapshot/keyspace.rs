@@ -1,5 +1,6 @@
 //! The keys in a snapshot, and the hash that a member with the same data reports (HashKV).
 
+use super::auth::Auth;
 use super::bolt::{self, Extent, Item};
 use super::contents::{SnapshotError, revision};
 use super::prefixes::Amount;
@@ -99,6 +100,7 @@ pub struct Keyspace {
     pub version: Option<Version>,
     /// The peer URLs of the members.
     pub peer_urls: Vec<String>,
+    pub auth: Auth,
 }
 
 #[derive(Deserialize)]
@@ -119,6 +121,7 @@ impl Keyspace {
     /// The same for an open file.
     pub fn of(file: Reader) -> Result<Self, SnapshotError> {
         let (mut newest, mut compacted, mut version, mut peer_urls) = (Newest::default(), -1, None, Vec::new());
+        let mut auth = Auth::default();
         entries(&file, |bucket, name, value, offset| {
             match (bucket, name) {
                 (b"key", _) => newest.apply(name, value, offset)?,
@@ -129,12 +132,12 @@ impl Keyspace {
                 (b"members", _) => {
                     peer_urls.extend(serde_json::from_slice(value).into_iter().flat_map(|one: Member| one.peer_urls));
                 }
-                _ => {}
+                _ => auth.read(bucket, name, value),
             }
             Ok(())
         })?;
         let bump = newest.0.get(&Newest::digest(b"")).copied();
-        Ok(Self { file, current: newest.into_sorted(), bump, compacted, version, peer_urls })
+        Ok(Self { file, current: newest.into_sorted(), bump, compacted, version, peer_urls, auth })
     }
 
     #[must_use]

@@ -1,5 +1,6 @@
 //! Snapshots: their contents, and the folder on the controller where they are kept.
 
+mod auth;
 mod bolt;
 mod contents;
 pub mod history;
@@ -15,6 +16,7 @@ mod tests;
 mod unpack;
 mod usage;
 
+pub use auth::Auth;
 pub use contents::{Contents, SnapshotError, add_checksum, measure, read};
 pub use keyspace::{KeyValue, Keyspace, Location};
 pub use manifest::{ENCRYPTED, Manifest};

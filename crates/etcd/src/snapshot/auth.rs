@@ -1,0 +1,43 @@
+//! etcd's authentication, as a snapshot has it.
+
+use prost::Message;
+use sha2::{Digest as _, Sha256};
+use std::collections::BTreeMap;
+
+/// The users and roles, by name. It holds only digests, so that it can be logged.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Auth {
+    pub is_enabled: bool,
+    /// The digest of the salted hash of each user's password.
+    pub passwords: BTreeMap<String, [u8; 32]>,
+    /// The roles of each user.
+    pub users: BTreeMap<String, Vec<String>>,
+    /// The digest of each role's permissions.
+    pub roles: BTreeMap<String, [u8; 32]>,
+}
+
+/// Fields of `authpb.User`.
+#[derive(Message)]
+struct User {
+    #[prost(bytes = "vec", tag = "2")]
+    password: Vec<u8>,
+    #[prost(string, repeated, tag = "3")]
+    roles: Vec<String>,
+}
+
+impl Auth {
+    /// Adds an entry of the database, if it is about authentication.
+    pub(super) fn read(&mut self, bucket: &[u8], name: &[u8], value: &[u8]) {
+        let text = || String::from_utf8_lossy(name).into_owned();
+        match bucket {
+            b"auth" if name == b"authEnabled" => self.is_enabled = value == [1],
+            b"authUsers" => {
+                let User { password, roles } = User::decode(value).unwrap_or_default();
+                self.passwords.insert(text(), Sha256::digest(password).into());
+                self.users.insert(text(), roles);
+            }
+            b"authRoles" => _ = self.roles.insert(text(), Sha256::digest(value).into()),
+            _ => {}
+        }
+    }
+}
