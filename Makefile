@@ -26,7 +26,7 @@ test: ## the quick tier, or the tests of any tier with T=NAME in their names; la
 	-@tests/lab/install-needs lab build test
 	-@[ "$$(id -u)" != 0 ] || { tests/lab/lab rootfs && tests/lab/lab rootfs clients && tests/lab/lab releases; } >/dev/null
 	@[ "$$(id -u)" != 0 ] || echo "the lab runs etcd $$(tests/lab/releases --default)"
-	@built=$$($(BUILD_TESTS) --tests --test runner) && \
+	@built=$$($(BUILD_TESTS) --lib --bins --test '*') && \
 	  $(if $(filter-out quick,$(TIER)),built+=$$'\n'$$($(BUILD_TESTS) $(OPTIMIZED) --test sim) &&) \
 	  "$$(sed -n '/"name":"runner"/s/.*"executable":"\([^"]*\)".*/\1/p' <<<"$$built")" $(T) <<<"$$built"
 
