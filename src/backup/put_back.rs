@@ -9,13 +9,13 @@ use super::session::{Backups, Opened};
 use crate::cluster::space::quota_in_settings;
 use crate::fleet::TaskError;
 use crate::inventory::{Host, Inventory};
-use crate::kubernetes::{Object, Registry};
+use crate::kubernetes::{self, Object, Registry};
 use crate::report::human_bytes;
 use common::error::ExitStatus;
 use common::words::quoted;
 use etcd::client::GuardedPut;
 use etcd::snapshot::KeyValue;
-use plan::{Entry, Limits, REFERRED, Scene, Terminating};
+use plan::{Entry, Limits, Scene, Terminating};
 use sha2::{Digest as _, Sha256};
 use std::collections::HashMap;
 use std::fs::File;
@@ -59,7 +59,17 @@ async fn entries(
     let entry = move |KeyValue { key, mod_revision, value, lease }: KeyValue| {
         let object = registry.read(&key).and_then(|key| Object::read(key.kind, &value)).map(Box::new);
         let digest = Sha256::digest(&value).into();
-        (key, Entry { digest, size: value.len(), has_lease: lease != 0, revision: mod_revision, object })
+        (
+            key,
+            Entry {
+                digest,
+                size: value.len(),
+                has_lease: lease != 0,
+                revision: mod_revision,
+                object,
+                encryption: kubernetes::encryption(&value),
+            },
+        )
     };
     backups
         .read("reading the keys", snapshot, move |keys| {
@@ -115,7 +125,7 @@ impl Backups<'_> {
         let (live, selected) = (self.take(None).await?, selection.clone());
         let matters = move |key: &[u8]| {
             let kind = selected.registry.read(key).map(|key| key.kind);
-            selected.has(key) || kind.is_some_and(|kind| REFERRED.contains(&kind))
+            selected.has(key) || kind.is_some_and(|kind| kind != "events")
         };
         let now: HashMap<_, _> = entries(self, &live, registry, matters).await?.into_iter().collect();
         let scene = Scene { backup: &backup, now: &now, registry, overwrite, limits: limits(&self.fleet.inventory) };

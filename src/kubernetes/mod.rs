@@ -4,4 +4,4 @@ mod key;
 mod object;
 
 pub use key::{Group, Key, Registry};
-pub use object::Object;
+pub use object::{Claim, DEFINITIONS, Object, encryption};

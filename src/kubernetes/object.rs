@@ -2,6 +2,10 @@
 
 use prost::Message;
 use serde::Deserialize;
+use serde_json::Value;
+
+/// The kind of the definitions of custom resources.
+pub const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions";
 
 /// The beginning of a value in protobuf, before the envelope.
 const MAGIC: &[u8] = b"k8s\0";
@@ -23,6 +27,32 @@ pub struct Object {
     pub volume: Option<String>,
     /// Whether it is a job that has not ended.
     pub is_running_job: bool,
+    /// The claim to which a volume is bound.
+    pub claim: Option<Claim>,
+    /// Whether it is a volume that loses its data together with its claim.
+    pub is_reclaimed: bool,
+    /// The version in which a custom resource is stored.
+    pub version: Option<String>,
+    /// The versions that a definition of custom resources has.
+    pub versions: Vec<String>,
+}
+
+#[derive(Clone, PartialEq, Eq, Message, Deserialize)]
+pub struct Claim {
+    #[prost(string, tag = "2")]
+    pub namespace: String,
+    #[prost(string, tag = "3")]
+    pub name: String,
+    #[prost(string, tag = "4")]
+    pub uid: String,
+}
+
+#[derive(Message)]
+struct VolumeSpec {
+    #[prost(message, optional, tag = "4")]
+    claim_ref: Option<Claim>,
+    #[prost(string, tag = "5")]
+    reclaim_policy: String,
 }
 
 #[derive(Message)]
@@ -104,12 +134,19 @@ struct Condition {
     kind: String,
 }
 
+/// The provider and the key of an encrypted value, as in `aesgcm:v1:key1`.
+#[must_use]
+pub fn encryption(value: &[u8]) -> Option<String> {
+    let parts = value.strip_prefix(b"k8s:enc:")?.split(|byte| *byte == b':').take(3);
+    Some(parts.map(|part| String::from_utf8_lossy(&part[..part.len().min(100)])).collect::<Vec<_>>().join(":"))
+}
+
 impl Object {
     /// Reads a value of the kind in its key. `None` if it is encrypted, or no object.
     #[must_use]
     pub fn read(kind: &str, value: &[u8]) -> Option<Self> {
         let Some(envelope) = value.strip_prefix(MAGIC) else {
-            return Some(Self::of(serde_json::from_slice::<Head>(value).ok()?.metadata?));
+            return Self::of_json(kind, &serde_json::from_slice(value).ok()?);
         };
         let raw = Envelope::decode(envelope).ok()?.raw;
         let mut object = Self::of(Head::decode(&*raw).ok()?.metadata?);
@@ -124,9 +161,34 @@ impl Object {
                 let volume = ClaimSpec::decode(&*body().spec).unwrap_or_default().volume_name;
                 object.volume = Some(volume).filter(|volume| !volume.is_empty());
             }
+            "persistentvolumes" => {
+                let spec = VolumeSpec::decode(&*body().spec).unwrap_or_default();
+                object.claim = spec.claim_ref.filter(|claim| !claim.uid.is_empty());
+                object.is_reclaimed = spec.reclaim_policy != "Retain";
+            }
             "jobs" => {
                 let conditions = JobStatus::decode(&*body().status).unwrap_or_default().conditions;
                 object.is_running_job = !conditions.iter().any(|one| ["Complete", "Failed"].contains(&&*one.kind));
+            }
+            _ => {}
+        }
+        Some(object)
+    }
+
+    fn of_json(kind: &str, value: &Value) -> Option<Self> {
+        let mut object = Self::of(Head::deserialize(value).ok()?.metadata?);
+        let spec = &value["spec"];
+        object.version = value["apiVersion"].as_str().and_then(|both| Some(both.split_once('/')?.1.to_owned()));
+        let versions = spec["versions"].as_array().into_iter().flatten().filter(|_| kind == DEFINITIONS);
+        object.versions = versions.filter_map(|version| Some(version["name"].as_str()?.to_owned())).collect();
+        // An API server can be told to store built-in kinds as JSON, too.
+        let text = |value: &Value| value.as_str().map(str::to_owned);
+        match kind {
+            "services/specs" => object.address = text(&spec["clusterIP"]),
+            "persistentvolumeclaims" => object.volume = text(&spec["volumeName"]),
+            "persistentvolumes" => {
+                object.claim = Claim::deserialize(&spec["claimRef"]).ok();
+                object.is_reclaimed = spec["persistentVolumeReclaimPolicy"] != "Retain";
             }
             _ => {}
         }

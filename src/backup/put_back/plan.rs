@@ -3,7 +3,9 @@
 //! Controllers of Kubernetes act on each key as soon as it is there. So an object comes after those that it needs, and what a
 //! controller has made comes back only together with its owner: otherwise the controller has made it anew by then.
 
-use crate::kubernetes::{Key, Object, Registry};
+mod harm;
+
+use crate::kubernetes::{DEFINITIONS, Key, Object, Registry};
 use common::words::quoted;
 use std::collections::{BTreeSet, HashMap};
 
@@ -22,9 +24,8 @@ const NEEDED: [&str; 10] = [
     "serviceaccounts",
     "services/specs",
 ];
-/// The kinds of the whole cluster that objects in a namespace depend on.
-pub(super) const REFERRED: [&str; 4] = ["namespaces", "persistentvolumes", "ipaddresses", DEFINITIONS];
-const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions";
+const VOLUMES: &str = "persistentvolumes";
+const CLAIMS: &str = "persistentvolumeclaims";
 /// The longest chain of owners that is followed. The limit ends cycles.
 const MAX_OWNERS: usize = 8;
 /// The bytes that a key adds to a request, besides its name and its value.
@@ -40,6 +41,8 @@ pub struct Entry {
     /// The revision of its last change.
     pub revision: i64,
     pub object: Option<Box<Object>>,
+    /// The provider and the key with which Kubernetes has encrypted it.
+    pub encryption: Option<String>,
 }
 
 /// What one transaction can have.
@@ -64,6 +67,8 @@ pub enum Fate {
     Made,
     /// Kubernetes would delete it at once, since another object has taken the place of its owner.
     Orphaned,
+    /// Writing it would make Kubernetes lose data, or fail. A warning says how.
+    Protected,
 }
 
 impl Fate {
@@ -93,11 +98,16 @@ pub enum Terminating {
 pub struct Scene<'a> {
     /// The selected keys of the backup, sorted.
     pub backup: &'a [(Vec<u8>, Entry)],
-    /// The same keys in the cluster, with all its objects of the kinds in [`REFERRED`].
+    /// The same keys in the cluster, with all its objects, since each can own one of them.
     pub now: &'a HashMap<Vec<u8>, Entry>,
     pub registry: &'a Registry,
     pub overwrite: bool,
     pub limits: Limits,
+}
+
+/// The name of the definition of a kind of custom resources.
+fn definition_of(kind: &str) -> Option<String> {
+    kind.split_once('/').filter(|(group, _)| group.contains('.')).map(|(group, plural)| format!("{plural}.{group}"))
 }
 
 impl Scene<'_> {
@@ -106,7 +116,8 @@ impl Scene<'_> {
     pub fn plan(&self) -> Result<Plan, Terminating> {
         let by_uid = (0..self.backup.len()).filter_map(|place| Some((self.object(place)?.uid.as_str(), place)));
         let by_uid: HashMap<&str, usize> = by_uid.collect();
-        let alone: Vec<Fate> = self.backup.iter().map(|(key, entry)| self.fate(key, entry)).collect();
+        let mut alone: Vec<Fate> = self.backup.iter().map(|(key, entry)| self.fate(key, entry)).collect();
+        let harms = self.protect(&mut alone, &by_uid);
         let with = |is_whole: bool| -> (Vec<Fate>, Vec<Vec<usize>>) {
             let fate = |place: usize| match alone[place] {
                 fate if !fate.writes() || !self.is_made(place) => fate,
@@ -124,7 +135,7 @@ impl Scene<'_> {
         };
         let (fates, transactions) = Some(with(true)).filter(|(_, all)| all.len() <= 1).unwrap_or_else(|| with(false));
         let keys: Vec<_> = self.backup.iter().map(|(key, _)| key.clone()).zip(fates).collect();
-        let warnings = self.warnings(&keys)?;
+        let warnings = [harms, self.warnings(&keys)?].concat();
         Ok(Plan { keys, transactions, warnings })
     }
 
@@ -194,6 +205,9 @@ impl Scene<'_> {
     /// The object in whose transaction this one is written. A claim or a secret cannot come before its owner, and after it the
     /// owner's controller would have made an empty one.
     fn anchor(&self, place: usize, fates: &[Fate], by_uid: &HashMap<&str, usize>) -> usize {
+        // Kubernetes releases a volume that comes before its claim.
+        let claim = self.object(place).and_then(|volume| by_uid.get(volume.claim.as_ref()?.uid.as_str()));
+        let place = claim.copied().filter(|claim| fates[*claim].writes()).unwrap_or(place);
         let owners = self.object(place).into_iter().flat_map(|object| &object.owners);
         let owner = owners.filter_map(|uid| by_uid.get(uid.as_str())).find(|owner| fates[**owner].writes());
         owner.copied().filter(|_| self.key(place).is_some_and(|key| NEEDED.contains(&key.kind))).unwrap_or(place)
@@ -263,10 +277,7 @@ impl Scene<'_> {
             if !fate.writes() {
                 continue;
             }
-            let definition = kind
-                .split_once('/')
-                .filter(|(group, _)| group.contains('.'))
-                .map(|(group, plural)| format!("{plural}.{group}"));
+            let definition = definition_of(kind);
             if let Some(definition) = definition.filter(|definition| afterwards(DEFINITIONS, definition).is_none()) {
                 warnings.insert(format!("there is no definition of {}; `--prefix` puts it back", quoted(&definition)));
             }

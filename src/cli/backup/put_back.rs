@@ -16,7 +16,7 @@ use serde_json::json;
 use tokio::sync::watch;
 
 /// Each fate, with its name in JSON and its words in a count.
-const FATES: [(Fate, &str, &str); 7] = [
+const FATES: [(Fate, &str, &str); 8] = [
     (Fate::PutBack, "absent", "absent"),
     (Fate::Overwrite, "overwrite", "to overwrite"),
     (Fate::Changed, "changed", "changed since, and not written without `--overwrite`"),
@@ -24,6 +24,7 @@ const FATES: [(Fate, &str, &str); 7] = [
     (Fate::Leased, "leased", "skipped for a lease"),
     (Fate::Made, "controlled", "left to the controllers of Kubernetes"),
     (Fate::Orphaned, "orphaned", "skipped for an owner that was made anew; `--overwrite` brings back both"),
+    (Fate::Protected, "protected", "not written, to protect Kubernetes"),
 ];
 
 #[derive(Debug, Args)]

@@ -155,3 +155,53 @@ fn a_claim_comes_with_its_owner_or_not_at_all() {
         ["the claim `shop/data` was made anew, and lacks the old volume"]
     );
 }
+
+#[test]
+fn nothing_is_written_that_would_cost_live_data() {
+    const CLAIM: &str = "persistentvolumeclaims/shop/data claim";
+    const DEFINITION: &str = "apiextensions.k8s.io/customresourcedefinitions/things.x.io d";
+    let with = |(key, mut entry): (Vec<u8>, Entry), change: fn(&mut Object)| {
+        change(entry.object.as_mut().unwrap());
+        (key, entry)
+    };
+    let encrypted = |(key, entry): (Vec<u8>, Entry)| (key, Entry { object: None, ..entry });
+    let bound = |claim| with(claim, |claim| claim.volume = Some("live".into()));
+    let at = |service| with(service, |service| service.address = Some("10.0.0.9".into()));
+    let volume = with(entry("persistentvolumes/old v"), |volume| {
+        (volume.is_reclaimed, volume.claim) =
+            (true, Some(crate::kubernetes::Claim { uid: "claim".into(), ..Default::default() }));
+    });
+    let newer = with(changed(DEFINITION), |definition| definition.versions = vec!["v2".into()]);
+    let owned = entry("persistentvolumeclaims/shop/new c set");
+    for (then, now, says) in [
+        (entry(CLAIM), vec![bound(changed("persistentvolumeclaims/shop/data other"))], "its volume `live`"),
+        (entry(CLAIM), vec![bound(changed(CLAIM))], "its volume `live`"),
+        (encrypted(entry(CLAIM)), vec![encrypted(changed(CLAIM))], "its present volume"),
+        (with(entry(CLAIM), |claim| claim.is_deleted = true), vec![changed(CLAIM)], "was being deleted"),
+        (entry(&format!("{CLAIM} gone")), vec![changed(CLAIM)], "its owner in the backup is gone"),
+        (volume.clone(), vec![changed("persistentvolumes/old v")], "an earlier claim or policy"),
+        (volume.clone(), vec![], "put that back first"),
+        (entry("statefulsets/shop/db old"), vec![changed("statefulsets/shop/db set"), owned.clone()], "its claims"),
+        (
+            entry("x.io/things/shop/db old"),
+            vec![changed("x.io/things/shop/db top"), entry("statefulsets/shop/db set top"), owned],
+            "its claims",
+        ),
+        (
+            entry("statefulsets/shop/db old"),
+            vec![changed("statefulsets/shop/db set"), encrypted(entry(CLAIM))],
+            "may own a claim",
+        ),
+        (entry("ranges/serviceips"), vec![changed("ranges/serviceips")], "in use"),
+        (at(entry("services/specs/shop/a")), vec![at(entry("services/specs/other/b"))], "`10.0.0.9`"),
+        (entry(DEFINITION), vec![newer.clone()], "lacks a version"),
+        (with(entry("x.io/things/shop/a"), |thing| thing.version = Some("v1".into())), vec![newer], "`v1`"),
+    ] {
+        let plan = plan(&[then], &now, true, 127).unwrap();
+        assert!(plan.keys[0].1 == Fate::Protected && plan.transactions.is_empty(), "{says}: {plan:?}");
+        assert!(plan.warnings[0].contains(says), "{says}: {plan:?}");
+    }
+    assert_eq!(plan(&[bound(entry(CLAIM))], &[bound(changed(CLAIM))], true, 127).unwrap().keys[0].1, Fate::Overwrite);
+    let together = plan(&[entry("namespaces/shop"), entry(CLAIM), volume], &[], false, 2).unwrap();
+    assert_eq!(written(&together), "namespaces/shop | persistentvolumeclaims/data persistentvolumes/old");
+}

@@ -1,0 +1,138 @@
+//! Finds the keys that would make Kubernetes delete live data, or stop serving a kind.
+
+use super::{CLAIMS, Fate, MAX_OWNERS, Scene, VOLUMES, definition_of};
+use crate::kubernetes::{DEFINITIONS, Key, Object};
+use common::words::quoted;
+use std::collections::{HashMap, HashSet};
+
+/// What the running cluster depends on.
+#[derive(Default)]
+struct Live<'a> {
+    /// The objects whose end deletes a claim or a volume, by ID.
+    holders: HashSet<&'a str>,
+    /// The namespaces with a claim whose owners cannot all be read.
+    opaque: HashSet<Option<&'a str>>,
+    /// The key of the service at each address.
+    addresses: HashMap<&'a str, &'a [u8]>,
+    objects: HashMap<&'a str, &'a Object>,
+}
+
+impl Scene<'_> {
+    /// Gives those keys the fate [`Fate::Protected`]. Returns a sentence for each.
+    pub(super) fn protect(&self, fates: &mut [Fate], by_uid: &HashMap<&str, usize>) -> Vec<String> {
+        let (live, mut harms) = (self.live(), Vec::new());
+        // One key that stays out can make another one harmful.
+        loop {
+            let found = harms.len();
+            let mut kept = fates.to_vec();
+            self.skip_orphans(&mut kept, by_uid);
+            let returns = |uid: &str| by_uid.get(uid).is_some_and(|place| kept[*place].writes());
+            for place in (0..kept.len()).filter(|place| kept[*place].writes() && !self.is_made(*place)) {
+                let Some(key) = self.key(place) else { continue };
+                let harm = self.harm_to_live(place, key, &live, &returns);
+                let Some(harm) = harm.or_else(|| self.harm_by_itself(place, &live, &kept, &returns)) else { continue };
+                let name = key.namespace.map_or(key.name.to_owned(), |namespace| format!("{namespace}/{}", key.name));
+                harms.push(format!("{} {} is not written: {harm}", key.kind, quoted(&name)));
+                fates[place] = Fate::Protected;
+            }
+            if harms.len() == found {
+                return harms;
+            }
+        }
+    }
+
+    fn live(&self) -> Live<'_> {
+        let objects = self.now.values().filter_map(|entry| entry.object.as_deref());
+        let mut live = Live { objects: objects.map(|object| (&*object.uid, object)).collect(), ..Live::default() };
+        for (key, entry) in self.now {
+            let object = entry.object.as_deref();
+            let address = object.and_then(|service| service.address.as_deref()).filter(|address| *address != "None");
+            live.addresses.extend(address.map(|address| (address, key.as_slice())));
+            let Some(Key { kind: CLAIMS | VOLUMES, namespace, .. }) = self.registry.read(key) else { continue };
+            let mut generation = vec![object];
+            for _ in 0..MAX_OWNERS {
+                live.opaque.extend(generation.contains(&None).then_some(namespace));
+                let owners: HashSet<&str> =
+                    generation.iter().flatten().flat_map(|one| &one.owners).map(String::as_str).collect();
+                generation = owners.iter().map(|uid| live.objects.get(uid).copied()).collect();
+                live.holders.extend(owners);
+            }
+        }
+        live
+    }
+
+    /// Why the live object with this key has to stay.
+    fn harm_to_live(
+        &self,
+        place: usize,
+        key: Key<'_>,
+        live: &Live<'_>,
+        returns: &impl Fn(&str) -> bool,
+    ) -> Option<String> {
+        let (then, now) = (self.object(place), self.now.get(&self.backup[place].0)?.object.as_deref());
+        let both = then.zip(now);
+        let is_same = both.is_some_and(|(then, now)| then.uid == now.uid && then.volume == now.volume);
+        let exists = |uid: &String| live.objects.contains_key(uid.as_str()) || returns(uid);
+        let may_hold = live.opaque.contains(&key.namespace) && !["secrets", "configmaps"].contains(&key.kind);
+        let harm = match (key.kind, both) {
+            (CLAIMS, _) if !is_same => {
+                let volume = now.and_then(|claim| claim.volume.as_deref());
+                let volume =
+                    volume.map_or("its present volume".to_owned(), |name| format!("its volume {}", quoted(name)));
+                return Some(format!("Kubernetes would release {volume}, and may delete the data"));
+            }
+            (VOLUMES, _) => "an earlier claim or policy can make Kubernetes delete the data",
+            ("ranges" | "ipaddresses", _) => "Kubernetes would hand out addresses or ports that are in use",
+            (_, Some((then, now))) if then.is_deleted && !now.is_deleted && key.kind != "namespaces" => {
+                "it was being deleted in the backup, so Kubernetes would delete the live one"
+            }
+            (_, Some((then, now)))
+                if then.owners != now.owners && !then.owners.is_empty() && !then.owners.iter().any(exists) =>
+            {
+                "its owner in the backup is gone, so Kubernetes would delete it"
+            }
+            (_, Some((then, now))) if now.versions.iter().any(|version| !then.versions.contains(version)) => {
+                "it lacks a version in which objects may be stored now"
+            }
+            _ if !is_same && now.is_some_and(|now| live.holders.contains(now.uid.as_str())) => {
+                "it was made anew, and Kubernetes would delete its claims with their volumes"
+            }
+            _ if !is_same && may_hold && key.kind != "namespaces" => "it may own a claim, whose owners cannot be read",
+            _ => return None,
+        };
+        Some(harm.to_owned())
+    }
+
+    /// Why the object of the backup does not fit the cluster.
+    fn harm_by_itself(
+        &self,
+        place: usize,
+        live: &Live<'_>,
+        fates: &[Fate],
+        returns: &impl Fn(&str) -> bool,
+    ) -> Option<String> {
+        let (key, object) = (self.key(place)?, self.object(place)?);
+        let exists = |uid: &str| live.objects.contains_key(uid) || returns(uid);
+        if let Some(claim) = object.claim.as_ref().filter(|claim| object.is_reclaimed && !exists(&claim.uid)) {
+            let claim = quoted(&format!("{}/{}", claim.namespace, claim.name));
+            return Some(format!(
+                "Kubernetes would delete the data, since the claim {claim} is gone; put that back first"
+            ));
+        }
+        if let Some(address) = &object.address
+            && live.addresses.get(address.as_str()).is_some_and(|other| *other != self.backup[place].0)
+        {
+            return Some(format!("another service has its address {}", quoted(address)));
+        }
+        let definition = self.registry.key_of(DEFINITIONS, &definition_of(key.kind)?);
+        let written = self
+            .backup
+            .binary_search_by(|(other, _)| other.cmp(&definition))
+            .ok()
+            .filter(|place| fates[*place].writes());
+        let definitions = [written.map(|place| &self.backup[place].1), self.now.get(&definition)];
+        let versions = &definitions.into_iter().flatten().next()?.object.as_ref()?.versions;
+        let version = object.version.as_ref().filter(|version| !versions.is_empty() && !versions.contains(version))?;
+        Some(format!("its definition no longer has the version {}, so the kind could not be listed", quoted(version)))
+    }
+}
