@@ -26,6 +26,6 @@ use etcd::snapshot::manifest;
 pub use catalog::{LATEST, Listing, Stored};
 pub use keys::{Difference, Differences, KeyStream, Selection};
 pub use manifest::{Manifest, Proof};
-pub use put_back::{Fate, Plan, PutBack};
+pub use put_back::{Fate, Plan, PutBack, Wanted};
 pub(crate) use restore::check_version;
 pub use session::{Backups, Notice, Opened};

@@ -1,39 +1,58 @@
-//! Writes keys of a backup into the running cluster, beside all other writes.
+//! Compares keys of a backup with the running cluster, and prepares their return.
 
+mod encryption;
 mod plan;
 
 pub use plan::{Fate, Plan};
 
 use super::keys::Selection;
 use super::session::{Backups, Opened};
-use crate::cluster::space::quota_in_settings;
-use crate::fleet::TaskError;
-use crate::inventory::{Host, Inventory};
+use crate::fleet::{Put, TaskError, Writes};
+use crate::inventory::Inventory;
 use crate::kubernetes::{self, Object, Registry};
-use crate::report::human_bytes;
+use common::boxed;
 use common::error::ExitStatus;
 use common::words::quoted;
-use etcd::client::GuardedPut;
 use etcd::snapshot::KeyValue;
 use plan::{Entry, Limits, Scene, Terminating};
 use sha2::{Digest as _, Sha256};
 use std::collections::HashMap;
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+use tokio::sync::watch;
 
 /// etcd's defaults of `max-txn-ops` and `max-request-bytes`.
 const MAX_OPERATIONS: usize = 128;
 const MAX_REQUEST: usize = 3 << 19;
 
-/// A put-back that is planned, and has written nothing yet.
+/// The keys that the user wants back.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Wanted {
+    /// `latest`, or the name, path or URL of a backup.
+    pub backup: String,
+    pub selection: Selection,
+    pub overwrite: bool,
+    pub other_cluster: bool,
+    /// Whether the user vouches that the API server can decrypt the values.
+    pub other_encryption: bool,
+}
+
+/// A put-back that is planned.
+#[derive(Debug, PartialEq, Eq)]
 pub struct PutBack {
     pub plan: Plan,
     /// The revision with which the backup was compared.
     pub revision: i64,
-    backup: Opened,
-    /// For each key of the plan: the length of its value, and the revision of the key in the cluster, or 0.
-    guards: Vec<(usize, i64)>,
+    pub(crate) writes: Arc<Writes>,
+}
+
+impl PutBack {
+    /// The keys that another client has written first. `None` until all others are written.
+    #[must_use]
+    pub fn overtaken(&self) -> Option<&[Vec<u8>]> {
+        self.writes.overtaken.get().map(Vec::as_slice)
+    }
 }
 
 /// A higher setting may not be deployed yet, so only a lower one counts.
@@ -97,19 +116,38 @@ fn refusal(terminating: Terminating) -> TaskError {
     TaskError::problem(ExitStatus::Refused, problem, hint)
 }
 
+/// Refuses values that the API server may be unable to decrypt. Returns a warning if that cannot be ruled out.
+fn require_readable(scene: &Scene<'_>, plan: &Plan, wanted: &Wanted) -> Result<Option<String>, TaskError> {
+    let of = |key: &[u8], entry: &Entry| Some((scene.registry.read(key)?.kind.to_owned(), entry.encryption.clone()));
+    let written = plan.transactions.iter().flatten().map(|place| &scene.backup[*place]);
+    let written: encryption::Keys = written.filter_map(|(key, entry)| of(key, entry)).collect();
+    match encryption::doubt(&written, &scene.now.iter().filter_map(|(key, entry)| of(key, entry)).collect()) {
+        Some(doubt) if !wanted.other_encryption => {
+            let hint = "an API server that cannot read one value lists none of that kind; make sure that its \
+                        EncryptionConfiguration has the backup's provider and key, then add `--other-encryption`";
+            Err(TaskError::problem(ExitStatus::Refused, doubt, hint))
+        }
+        None if wanted.other_cluster && written.iter().any(|(_, key)| key.is_some()) => Ok(Some(
+            "the values are encrypted, and another cluster may have another key under the same name".to_owned(),
+        )),
+        doubt => Ok(doubt),
+    }
+}
+
 impl Backups<'_> {
     /// Compares the selected keys of a backup with a snapshot of the cluster. `None` if the backup has none of them.
     ///
     /// # Errors
     /// The backup is damaged or of another cluster, no member is up to date, or Kubernetes would delete the keys again.
-    pub async fn plan_put_back(
+    #[boxed(?Send)]
+    pub(crate) async fn plan_put_back(
         &self,
-        name: &str,
-        selection: &Selection,
-        overwrite: bool,
-        other_cluster: bool,
+        wanted: &Wanted,
+        dry: bool,
+        stop: watch::Receiver<bool>,
     ) -> Result<Option<PutBack>, TaskError> {
-        let opened = self.open(name).await?;
+        let Wanted { ref selection, overwrite, other_cluster, .. } = *wanted;
+        let opened = self.open(&wanted.backup).await?;
         if let Some(why) = self.why_foreign(&opened).await?.filter(|_| !other_cluster) {
             let problem = format!("`{}` is a backup of another cluster: {why}", opened.name);
             let hint = "check the file and the inventory; `--other-cluster` puts its keys back nevertheless";
@@ -129,85 +167,31 @@ impl Backups<'_> {
         };
         let now: HashMap<_, _> = entries(self, &live, registry, matters).await?.into_iter().collect();
         let scene = Scene { backup: &backup, now: &now, registry, overwrite, limits: limits(&self.fleet.inventory) };
-        let plan = scene.plan().map_err(refusal)?;
-        let written = backup.iter().zip(&plan.keys).filter(|(_, (_, fate))| fate.writes());
-        self.require_room(written.map(|((key, entry), _)| (key.len() + entry.size) as u64).sum()).await?;
-        let guards = backup.iter().map(|(key, then)| (then.size, now.get(key).map_or(0, |now| now.revision))).collect();
-        Ok(Some(PutBack { plan, revision: live.contents.newest, backup: opened, guards }))
+        let mut plan = scene.plan().map_err(refusal)?;
+        plan.warnings.extend(require_readable(&scene, &plan, wanted)?);
+        let mut end = 0;
+        let mut put = |place: &usize| {
+            let ((key, then), offset) = (&backup[*place], end);
+            end += then.size as u64;
+            Put { key: key.clone(), offset, size: then.size, expected: now.get(key).map_or(0, |now| now.revision) }
+        };
+        let transactions = plan.transactions.iter().map(|places| places.iter().map(&mut put).collect()).collect();
+        let values = File::options().read(true).write(true).open(self.temporary()?.path());
+        let values = values.map_err(|source| self.scratch_error(source))?;
+        let writes = Arc::new(Writes { values, transactions, stop, overtaken: OnceLock::new() });
+        if !dry && end > 0 {
+            self.copy_values(&opened, Arc::clone(&writes)).await?;
+        }
+        Ok(Some(PutBack { plan, revision: live.contents.newest, writes }))
     }
 
-    /// Writes the keys of the plan under the hosts' lock. Returns those that another client has written first.
-    ///
-    /// # Errors
-    /// Another run holds the lock, or a transaction fails. The same command then writes the rest.
-    pub async fn put_back(&self, put_back: &PutBack) -> Result<Vec<Vec<u8>>, TaskError> {
-        let (values, offsets) = self.copy_values(put_back).await?;
-        self.fleet.begin_change().await?.into_iter().for_each(|warning| self.warn(warning));
-        let (member, transactions) = (self.serving_host().await?, &put_back.plan.transactions);
-        let client = self.fleet.member(member).await?;
-        let mut overtaken = Vec::new();
-        for (number, places) in (1..).zip(transactions) {
-            let put = |place: &usize| {
-                let (key, (size, expected)) = (put_back.plan.keys[*place].0.clone(), put_back.guards[*place]);
-                let mut value = vec![0; size];
-                values.read_exact_at(&mut value, offsets[*place]).map(|()| GuardedPut { key, value, expected })
+    /// Copies the values to write into their file, since the backup has them in another order.
+    async fn copy_values(&self, backup: &Opened, writes: Arc<Writes>) -> Result<(), TaskError> {
+        let copied = self.read("reading the values", backup, move |keys| {
+            let offsets: HashMap<&[u8], u64> = writes.puts().map(|put| (put.key.as_slice(), put.offset)).collect();
+            let write = |one: KeyValue| {
+                offsets.get(&*one.key).map_or(Ok(()), |offset| writes.values.write_all_at(&one.value, *offset))
             };
-            let puts = places.iter().map(put).collect::<Result<_, _>>().map_err(|source| self.scratch_error(source))?;
-            let written = client.put_guarded(puts).await;
-            let written = written.map_err(|source| TaskError::Member { member: member.name.clone(), source })?;
-            let lost = places.iter().zip(written).filter(|(_, is_written)| !is_written);
-            overtaken.extend(lost.map(|(place, _)| put_back.plan.keys[*place].0.clone()));
-            if transactions.len() > 1 && (number == 1 || number % 100 == 0) {
-                self.step(format!("transaction {number} of {}", transactions.len()));
-            }
-        }
-        Ok(overtaken)
-    }
-
-    /// etcd does not count the writes of a nested transaction against its quota.
-    async fn require_room(&self, bytes: u64) -> Result<(), TaskError> {
-        let members = self.fleet.standing_cluster(None).await?;
-        let quota = self.fleet.inventory.hosts.iter().map(|host| quota_in_settings(&host.settings)).min();
-        if bytes == 0 || !(members.is_full() || quota.is_some_and(|quota| members.largest_database() + bytes > quota)) {
-            return Ok(());
-        }
-        let problem = format!("the database has no room for {} more", human_bytes(bytes));
-        Err(TaskError::problem(
-            ExitStatus::Refused,
-            problem,
-            "`etcd-ha usage` shows what fills it, and `etcd-ha maintain` frees space",
-        ))
-    }
-
-    async fn serving_host(&self) -> Result<&Host, TaskError> {
-        let members = self.fleet.standing_cluster(Some(tokio::time::Instant::now())).await?;
-        let serves = |host: &&Host| members.member(&host.name).is_some_and(|member| member.issue.is_none());
-        self.fleet.inventory.hosts.iter().find(serves).ok_or_else(|| {
-            TaskError::problem(
-                ExitStatus::Unhealthy,
-                "no member accepts writes",
-                "`etcd-ha explain` says what to repair",
-            )
-        })
-    }
-
-    /// Copies the values to write into a temporary file, since the backup has them in another order. Returns their offsets.
-    async fn copy_values(&self, put_back: &PutBack) -> Result<(Arc<File>, Vec<u64>), TaskError> {
-        let temporary = self.temporary()?;
-        let file = File::options().read(true).write(true).open(temporary.path());
-        let file = Arc::new(file.map_err(|source| self.scratch_error(source))?);
-        let (mut offsets, mut by_key, mut end) = (Vec::new(), HashMap::new(), 0);
-        for ((key, fate), (size, _)) in put_back.plan.keys.iter().zip(&put_back.guards) {
-            offsets.push(end);
-            if fate.writes() {
-                by_key.insert(key.clone(), end);
-                end += *size as u64;
-            }
-        }
-        let copy = Arc::clone(&file);
-        let write =
-            move |one: KeyValue| by_key.get(&one.key).map_or(Ok(()), |offset| copy.write_all_at(&one.value, *offset));
-        let copied = self.read("reading the values", &put_back.backup, move |keys| {
             let mut written = Ok(());
             keys.key_values(|one| {
                 written = std::mem::replace(&mut written, Ok(())).and_then(|()| write(one));
@@ -215,8 +199,7 @@ impl Backups<'_> {
             })?;
             Ok(written)
         });
-        copied.await?.map_err(|source| self.scratch_error(source))?;
-        Ok((file, offsets))
+        copied.await?.map_err(|source| self.scratch_error(source))
     }
 
     fn scratch_error(&self, source: std::io::Error) -> TaskError {

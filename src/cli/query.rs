@@ -14,6 +14,7 @@ use common::error::Error;
 use etcd_ha::cluster::SnapshotPlace;
 use etcd_ha::host::{Password, RunName};
 use etcd_ha::inventory::Inventory;
+use etcd_ha::report::Reporter;
 use etcd_ha::tools::{Hosts, Options};
 use ssh::Credentials;
 use std::sync::Arc;
@@ -82,6 +83,21 @@ impl Query {
     pub fn ask<T, F>(
         self,
         context: &Context,
+        inventory: Inventory,
+        patience: Patience,
+        work: impl FnOnce(Hosts, watch::Receiver<bool>) -> F,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = T>,
+    {
+        self.ask_through(|| context.query_reporter(), context, inventory, patience, work)
+    }
+
+    /// The same with another reporter.
+    pub fn ask_through<T, F>(
+        self,
+        reporter: impl FnOnce() -> Reporter,
+        context: &Context,
         mut inventory: Inventory,
         patience: Patience,
         work: impl FnOnce(Hosts, watch::Receiver<bool>) -> F,
@@ -96,7 +112,7 @@ impl Query {
         }
         limits::allow_connections(inventory.hosts.len())?;
         let become_password = self.become_password.read(context)?;
-        let reporter = context.query_reporter();
+        let reporter = reporter();
         report_round_trips(context, &reporter);
         let (credentials, asker) = credentials(context, self.login.read(context)?, &reporter);
         let options = Options {

@@ -17,6 +17,8 @@ pub enum Change {
     Confirm,
     /// Disarms the alarm of a full database.
     AllowWrites,
+    /// Writes keys of the clients.
+    WriteKeys,
     MoveLeadership,
     /// Removes a member that cannot serve any more.
     RemoveMember,
@@ -92,14 +94,16 @@ impl Change {
             Self::Fetch | Self::Harmless | Self::Stage | Self::Compact | Self::Confirm | Self::AllowWrites => {
                 return None;
             }
-            Self::Retire | Self::DeleteData | Self::DiscardOld | Self::Downgrade => return None,
+            Self::Retire | Self::DeleteData | Self::DiscardOld | Self::Downgrade | Self::WriteKeys => return None,
         })
     }
 
     #[must_use]
     pub fn risk(self) -> Risk {
         match self {
-            Self::Fetch | Self::Harmless | Self::Stage | Self::Activate | Self::RollBack => Risk::None,
+            Self::Fetch | Self::Harmless | Self::Stage | Self::Activate | Self::RollBack | Self::WriteKeys => {
+                Risk::None
+            }
             Self::MoveLeadership | Self::MoveMember | Self::Start | Self::Confirm | Self::AllowWrites => Risk::None,
             Self::Restart | Self::Reboot | Self::Crash | Self::Stop => Risk::Vote,
             Self::RemoveMember | Self::AddMember | Self::Promote => Risk::List,

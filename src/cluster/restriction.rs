@@ -21,7 +21,7 @@ impl Restriction {
         match change {
             Change::Fetch | Change::Compact | Change::Defragment | Change::MoveLeadership | Change::AllowWrites => true,
             _ if *self == Self::ReadOnly => false,
-            Change::Start | Change::RollBack | Change::Confirm => true,
+            Change::Start | Change::RollBack | Change::Confirm | Change::WriteKeys => true,
             // It completes a rollback.
             Change::Restart => facts.is_some_and(|facts| facts.active.is_some() && !facts.runs_active()),
             _ => false,

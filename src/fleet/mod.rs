@@ -26,6 +26,7 @@ mod v2_keys;
 mod verdict;
 mod wals;
 mod why;
+mod writes;
 
 pub(crate) use access::admin_access;
 pub use connections::Connections;
@@ -42,3 +43,4 @@ pub(crate) use snapshot::{Taken, main_cluster, on_disk};
 pub use v2_keys::V2Keys;
 pub use verdict::Depth;
 pub use why::{Journal, last_said, why};
+pub(crate) use writes::{Put, Writes};

@@ -1,6 +1,7 @@
 //! What a decision needs beyond an observation. It asks for what is missing, so it never takes that for absent.
 
 use super::pass::Step;
+use crate::backup::{PutBack, Wanted};
 use crate::cluster::{Cluster, Needs};
 use crate::fleet::{TaskError, V2Keys};
 use crate::host::{HostFacts, OtherHost, RestoreRecord};
@@ -47,6 +48,10 @@ pub enum Need {
     Hash(Option<i64>),
     Quorum,
     Auth,
+    PutBack {
+        wanted: Wanted,
+        dry: bool,
+    },
     V2Keys,
     Clients,
     /// Of the inventory's hosts, and of these.
@@ -116,6 +121,8 @@ pub struct Evidence {
     pub in_quorum: Option<Vec<String>>,
     /// The cluster's authentication now, if a member tells it.
     pub auth: Option<Option<Auth>>,
+    /// The keys to write, if the backup has any of those that are wanted.
+    pub put_back: Option<Option<Arc<PutBack>>>,
     /// The keys in etcd's v2 store, if there are any.
     pub v2_keys: Option<Option<V2Keys>>,
     /// The clients that `connect` has given endpoints.
@@ -212,6 +219,10 @@ impl Evidence {
 
     pub(super) fn auth(&self) -> Result<Option<&Auth>, Halt> {
         or_ask(self.auth.as_ref().map(Option::as_ref), || Need::Auth)
+    }
+
+    pub(super) fn put_back(&self, wanted: &Wanted, dry: bool) -> Result<Option<Arc<PutBack>>, Halt> {
+        or_ask(self.put_back.clone(), || Need::PutBack { wanted: wanted.clone(), dry })
     }
 
     pub(super) fn v2_keys(&self) -> Result<Option<&V2Keys>, Halt> {

@@ -12,6 +12,7 @@ mod next_pass;
 mod outcome;
 mod pass;
 mod probe;
+mod put_back;
 mod record;
 mod recover;
 mod remote;

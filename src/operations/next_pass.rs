@@ -4,8 +4,10 @@ use super::evidence::{Evidence, Halt};
 use super::maintain::maintain;
 use super::pass::{Pass, Step};
 use super::request::{Intent, Request};
+use crate::backup::PutBack;
 use crate::cluster::Cluster;
 use crate::playbook::Playbook;
+use std::sync::Arc;
 
 #[derive(Debug)]
 pub struct Next {
@@ -20,6 +22,8 @@ pub enum Remark {
     /// Whole lines.
     Note(String),
     Warning(String),
+    /// What becomes of each key.
+    PutBack(Arc<PutBack>),
 }
 
 /// [`next_pass`], or a mutant of the simulation.
@@ -51,6 +55,7 @@ impl Decision<'_> {
         let passes = match intent {
             Intent::Playbook(playbook) => vec![play(playbook.clone())],
             Intent::Maintain => vec![maintain(self.request, self.cluster)?],
+            Intent::PutBack(wanted) => Vec::from_iter(self.put_back(wanted)?),
             Intent::Stop => vec![play(Playbook::built_in(if limit.is_empty() { "stop" } else { "stop-some" })?)],
             Intent::Destroy { data } => {
                 vec![Pass { outage: true, ..play(Playbook::built_in(if *data { "destroy-data" } else { "destroy" })?) }]

@@ -120,7 +120,11 @@ impl<'a> Remote<'a> {
         if !is_users
             || matches!(
                 request.intent,
-                Intent::Certificates { .. } | Intent::Repair | Intent::Restore { .. } | Intent::Destroy { .. }
+                Intent::Certificates { .. }
+                    | Intent::PutBack(_)
+                    | Intent::Repair
+                    | Intent::Restore { .. }
+                    | Intent::Destroy { .. }
             )
         {
             return Vec::new();
@@ -283,6 +287,11 @@ impl Site for Remote<'_> {
             Need::Auth => {
                 let backups = self.backups(fleet)?;
                 evidence.auth = Some(self.unless_stopped(async { Ok(backups.live_auth().await) }).await?);
+            }
+            Need::PutBack { wanted, dry } => {
+                let backups = self.backups(fleet)?;
+                let planned = self.unless_stopped(backups.plan_put_back(&wanted, dry, self.stop.clone())).await?;
+                evidence.put_back = Some(planned.map(Arc::new));
             }
             Need::V2Keys => {
                 let keys = join_all(fleet.inventory.hosts.iter().map(|host| fleet.v2_keys(host))).await;

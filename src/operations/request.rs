@@ -1,5 +1,6 @@
 //! What the user wants.
 
+use crate::backup::Wanted;
 use crate::desired::upgrade::Choice;
 use crate::inventory::{Host, Inventory};
 use crate::playbook::Playbook;
@@ -34,6 +35,8 @@ pub enum Intent {
     },
     /// Free space in the database, and apply nothing else of the inventory.
     Maintain,
+    /// Write keys of a backup, and apply nothing of the inventory.
+    PutBack(Wanted),
     /// Stop all members, or those of the limit.
     Stop,
     Destroy {
@@ -115,7 +118,7 @@ impl Intent {
     /// Whether all members are to serve afterwards.
     #[must_use]
     pub fn ends_in_service(&self) -> bool {
-        !matches!(self, Self::Stop | Self::Destroy { .. })
+        !matches!(self, Self::Stop | Self::Destroy { .. } | Self::PutBack(_))
     }
 }
 

@@ -46,7 +46,7 @@ impl Decision<'_> {
             }
         };
         match &request.intent {
-            Intent::Playbook(_) | Intent::Maintain => Ok(Some(restriction)),
+            Intent::Playbook(_) | Intent::Maintain | Intent::PutBack(_) => Ok(Some(restriction)),
             _ if restriction == Restriction::ReadOnly => Err(restriction.into()),
             // These finish or undo the move of an old cluster's data.
             Intent::Restore { data: Data::Before { .. } | Data::Backup { name: None, .. }, .. } => Ok(None),

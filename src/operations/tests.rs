@@ -43,6 +43,7 @@ fn decide(scene: &Scene, intent: Intent, others: Option<&Arc<HostFacts>>) -> (Re
             Need::Connections(_) => evidence.connections = Some([].into()),
             Need::Quorum => evidence.in_quorum = Some(Vec::new()),
             Need::Auth => evidence.auth = Some(None),
+            Need::PutBack { .. } => evidence.put_back = Some(None),
             Need::V2Keys => evidence.v2_keys = Some(None),
             Need::Logs => evidence.logs = Some(scene.wals.clone()),
             Need::Revision => evidence.revision = Some(40),

@@ -21,6 +21,7 @@ mod task;
 pub(crate) mod tests;
 mod upgrade;
 
+pub use backup::write_keys::WriteKeys;
 pub use check::fitness;
 pub use decision::{Decision, ObservedIn, Summary, TextDiff, Waiting};
 pub use entry::{Entry, TaskKind};
@@ -177,5 +178,7 @@ tasks! {
     of the engine {
         /// Renew, revoke or rotate in the PKI folder.
         install::change_pki::ChangePki,
+        /// Write keys of a backup.
+        backup::write_keys::WriteKeys,
     }
 }

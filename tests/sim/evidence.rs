@@ -74,6 +74,7 @@ impl operations::Site for Sim<'_> {
             Need::Hash(bumped) => _ = evidence.hashes.insert(bumped, 0),
             Need::Quorum => evidence.in_quorum = Some(Vec::new()),
             Need::Auth => evidence.auth = Some(None),
+            Need::PutBack { .. } => evidence.put_back = Some(None),
             Need::V2Keys => evidence.v2_keys = Some(None),
             Need::Backup => evidence.has_backup = Some(!self.site.borrow().backups.is_empty()),
             Need::NewerBackup(host, revision) => {

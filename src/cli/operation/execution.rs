@@ -60,6 +60,7 @@ impl User for Dialogue<'_> {
     fn tell(&self, remark: &Remark) {
         let (_quiet, output) = (self.execution.reporter.hold(), &self.execution.context.output);
         match remark {
+            Remark::PutBack(_) => {}
             Remark::Note(text) => output.err(text),
             Remark::Warning(text) => output.warn(&visible(text)),
         }

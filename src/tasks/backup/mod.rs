@@ -3,3 +3,4 @@
 pub(super) mod check_backup_job;
 pub(super) mod schedule_backups;
 pub(super) mod snapshot;
+pub(super) mod write_keys;

@@ -1,0 +1,56 @@
+//! `write_keys`: writes the keys that `backup put-back` has planned.
+
+use crate::cluster::space::{Database, OPTION, quota_in_settings};
+use crate::cluster::{Change, Cluster, Needs};
+use crate::fleet::{Fleet, TaskError, Writes};
+use crate::inventory::Host;
+use crate::report::{count, human_bytes};
+use crate::tasks::{ControllerTask, Decision};
+use common::error::ExitStatus;
+use std::sync::Arc;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WriteKeys(pub(crate) Arc<Writes>);
+
+fn serving<'c>(cluster: &'c Cluster<'_>) -> Result<&'c Host, TaskError> {
+    cluster.observed().map(|(host, _)| host).find(|host| cluster.node(host).serves()).ok_or_else(|| {
+        TaskError::problem(ExitStatus::Unhealthy, "no member accepts writes", "`etcd-ha explain` says what to repair")
+    })
+}
+
+impl ControllerTask for WriteKeys {
+    fn needs(&self) -> Needs {
+        Needs { members: true, ..Needs::default() }
+    }
+
+    fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        // etcd does not count the writes of a nested transaction against its quota.
+        let bytes: u64 = self.0.puts().map(|put| (put.key.len() + put.size) as u64).sum();
+        let mut databases =
+            cluster.inventory.hosts.iter().filter_map(|host| Some((host, Database::of(cluster, host)?)));
+        // A lower quota in the inventory is the one after the next deploy.
+        let next =
+            |host: &Host| if host.settings.contains_key(OPTION) { quota_in_settings(&host.settings) } else { u64::MAX };
+        if databases
+            .any(|(host, database)| database.refuses_writes || database.size + bytes > database.quota.min(next(host)))
+        {
+            let problem = format!("the database has no room for {} more", human_bytes(bytes));
+            let hint = "`etcd-ha usage` shows what fills it, and `etcd-ha maintain` frees space";
+            return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+        }
+        serving(cluster)?;
+        Ok(Decision::one(Change::WriteKeys, format!("write {}", count(self.0.puts().count(), "key"))))
+    }
+
+    /// The member has confirmed each transaction.
+    fn verify(&self, _cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        Ok(Decision::Nothing)
+    }
+
+    async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
+        for (host, _) in cluster.observed() {
+            fleet.note_begin(host, &fleet.connection(host).await?).await?;
+        }
+        self.0.send(fleet, serving(cluster)?, |message| fleet.progress("controller", "write_keys", message)).await
+    }
+}
