@@ -104,6 +104,10 @@ pub struct LocalPki {
     pub later_ca: Option<String>,
     /// The serial numbers of revoked certificates.
     pub revoked: BTreeSet<String>,
+    /// The certificate that the folder has for each host, as PEM.
+    pub members: BTreeMap<String, String>,
+    /// The admin certificate, as PEM.
+    pub admin: String,
 }
 
 /// Where to store snapshots.

@@ -94,6 +94,9 @@ impl Fleet {
             pki.warnings = loaded.warnings().to_vec();
             pki.ca = loaded.ca_pem().to_owned();
             pki.new_ca = loaded.creates_ca();
+            let own = |host: &Host| Some((host.name.clone(), loaded.member(&host.name)?.server.certificate.clone()));
+            pki.members = self.inventory.hosts.iter().filter_map(own).collect();
+            pki.admin.clone_from(&loaded.admin().certificate);
             pki.former_cas = pki::former_cas(&self.inventory.pki)?;
             pki.is_rotating = loaded.rotation().is_some();
             let before_end = loaded.rotation().filter(|rotation| rotation.stage != pki::Stage::Drop);

@@ -16,7 +16,7 @@ use crate::fleet::TaskError;
 use crate::host::HostFacts;
 use crate::inventory::{ClientCertificates, Inventory, without_certificates};
 use crate::playbook::Playbook;
-use crate::tasks::{ChangePki, ControllerTaskKind, no_other_list, same_trust};
+use crate::tasks::{ChangePki, ControllerTaskKind, Issued, no_other_list, require_tls_fit, same_trust};
 use pki::{PkiError, Stage};
 use semver::Version;
 use std::sync::Arc;
@@ -39,6 +39,14 @@ impl Decision<'_> {
     pub(super) fn certificates(&mut self, action: &CertificateAction, allow_outage: bool) -> Result<Vec<Pass>, Halt> {
         use CertificateAction::{Abort, Finish, Renew, Revoke, Rotate};
         let members = Members { inventory: self.all_members()?, allow_outage };
+        let issued = match (action, self.cluster.local.rotation) {
+            (Renew { .. }, None) => Some(Issued::ByRenewal),
+            (Rotate, None) | (Finish, Some(Stage::Clients)) => Some(Issued::ByRotation),
+            _ => None,
+        };
+        if let Some(issued) = issued {
+            require_tls_fit(self.cluster, &members.inventory, issued)?;
+        }
         match (action, self.cluster.local.rotation) {
             (Renew { .. }, Some(_)) => Err(PkiError::Rotating.into()),
             (Revoke(name), Some(_)) if self.request.inventory.uses_client(name) => Err(PkiError::Rotating.into()),

@@ -23,6 +23,7 @@ mod upgrade;
 
 pub use backup::write_keys::WriteKeys;
 pub use check::fitness;
+pub(crate) use check::tls_fit::{Issued, require_tls_fit};
 pub use decision::{Decision, ObservedIn, Summary, TextDiff, Waiting};
 pub use entry::{Entry, TaskKind};
 pub use general::template::VARIABLES;

@@ -32,7 +32,7 @@ impl fmt::Display for Name {
 
 impl Name {
     /// Parses an address or a DNS name, which can start with the wildcard `*.`.
-    fn parse(text: &str) -> Option<Self> {
+    pub(super) fn parse(text: &str) -> Option<Self> {
         if let Ok(ip) = text.parse() {
             return Some(Self::Ip(ip));
         }

@@ -10,3 +10,4 @@ pub(super) mod marked_removed;
 pub(super) mod objection;
 pub(super) mod preflight;
 pub(super) mod surroundings;
+pub(super) mod tls_fit;

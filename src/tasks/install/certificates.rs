@@ -6,6 +6,7 @@ use crate::desired::sha256;
 use crate::fleet::{Fleet, TaskError, blocking};
 use crate::host::{HostFacts, HostLayout};
 use crate::inventory::Host;
+use crate::tasks::check::tls_fit::{Issued, require_tls_fit};
 use crate::tasks::{ControllerTask, Decision, Summary};
 use common::error::ExitStatus;
 use serde::Deserialize;
@@ -41,11 +42,14 @@ impl ControllerTask for Certificates {
                 Fact::Unknown(_) => {}
             }
         }
+        require_tls_fit(cluster, cluster.inventory, Issued::InFolder(pki))?;
         Ok(Decision::all(Change::Harmless, pki.issue.iter().map(Summary::new).collect()))
     }
 
     fn warnings(&self, cluster: &Cluster<'_>) -> Vec<String> {
-        cluster.local.pki.as_ref().required().map(|pki| pki.warnings.clone()).unwrap_or_default()
+        let Ok(pki) = cluster.local.pki.as_ref().required() else { return Vec::new() };
+        [pki.warnings.clone(), require_tls_fit(cluster, cluster.inventory, Issued::InFolder(pki)).unwrap_or_default()]
+            .concat()
     }
 
     async fn apply(&self, _cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {

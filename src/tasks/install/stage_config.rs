@@ -3,10 +3,12 @@
 use super::certificates::same_trust;
 use crate::cluster::{Change, HostNode, Needs};
 use crate::desired::Desired;
+use crate::desired::config::REVOCATION_OPTIONS;
 use crate::fleet::TaskError;
 use crate::host::{AS_USER, ENTER, Script, USER, with_parameters};
 use crate::tasks::{Decision, HostTask, TaskContext};
 use bytes::Bytes;
+use common::error::ExitStatus;
 use pki::PkiError;
 use serde::Deserialize;
 use zeroize::Zeroizing;
@@ -21,8 +23,22 @@ impl HostTask for StageConfig {
         Needs { desired: true, pki: true, ..Needs::default() }
     }
 
+    /// Finds an own revocation list in PEM, which etcd reads only before 3.6.
+    fn probe(&self, node: &HostNode<'_>) -> Option<String> {
+        let lists = REVOCATION_OPTIONS.iter().filter_map(|option| node.host.settings.get(*option));
+        let lists: String = lists.map(|path| format!(" {}", ssh::quote(path))).collect();
+        (node.cluster.inventory.version.minor >= 6 && !lists.is_empty())
+            .then(|| format!("timeout 5 grep -q 'BEGIN X509 CRL' --{lists}"))
+    }
+
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let desired = node.desired()?;
+        if node.probe == Some(0) {
+            let problem =
+                "`client-crl-file` or `peer-crl-file` is in PEM, with which etcd 3.6 and later refuse every connection";
+            let hint = "convert the list with `openssl crl -outform DER`; earlier versions read that, too";
+            return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+        }
         if let Some(ca) = desired.certificates.iter().find(|file| file.name == "ca.pem") {
             let ca = String::from_utf8_lossy(&ca.content);
             same_trust(node.host, node.facts, &ca, node.cluster.local.pki.as_ref().required()?)?;

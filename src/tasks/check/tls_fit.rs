@@ -1,0 +1,238 @@
+//! Whether certificates and TLS options fit each other. etcd compares them only in handshakes, so a running cluster hides a
+//! conflict until its connections end.
+
+use crate::cluster::{Cluster, LocalPki};
+use crate::desired::served::present_options;
+use crate::fleet::{TaskError, certificate_names};
+use crate::host::HostFacts;
+use crate::inventory::{ClientCertificates, Host, Inventory, PeerScheme};
+use common::error::ExitStatus;
+use pki::Profile;
+use std::collections::BTreeMap;
+
+/// Where the certificates come from that etcd-ha issues.
+#[derive(Clone, Copy)]
+pub(crate) enum Issued<'a> {
+    InFolder(&'a LocalPki),
+    ByRenewal,
+    /// These also replace certificates from elsewhere.
+    ByRotation,
+}
+
+/// A member's TLS. A certificate is `None` if it is unused or unknown.
+#[derive(Debug, Clone, Default)]
+struct Setup {
+    host: String,
+    /// The name under which clients call it.
+    address: String,
+    options: BTreeMap<String, String>,
+    server: Option<Profile>,
+    peer: Option<Profile>,
+    admin: Option<Profile>,
+}
+
+#[derive(Debug)]
+struct Conflict {
+    /// The host whose certificate does not fit.
+    host: String,
+    problem: String,
+    /// The same for all conflicts of a kind.
+    hint: &'static str,
+}
+
+impl Setup {
+    /// Whether the option is a list of which no entry fits.
+    fn excludes(&self, option: &str, fits: impl Fn(&str) -> bool) -> bool {
+        self.options.get(option).is_some_and(|list| !list.is_empty() && !list.split(',').map(str::trim).any(fits))
+    }
+
+    fn lacks_suite(&self, certificate: &Profile) -> bool {
+        let key = if certificate.is_rsa { "_RSA_" } else { "_ECDSA_" };
+        // A list with suites of TLS 1.3 alone is not meant to admit older clients.
+        !self.excludes("cipher-suites", |suite| suite.contains("_WITH_"))
+            && self.excludes("cipher-suites", |suite| suite.contains(key))
+    }
+}
+
+fn conflicts(all: &[Setup]) -> Vec<Conflict> {
+    let mut found = Vec::new();
+    for own @ Setup { host, address, .. } in all {
+        let mut add = |is: bool, problem: String, hint: &'static str| {
+            found.extend(is.then(|| Conflict { host: host.clone(), problem, hint }));
+        };
+        add(
+            own.server.iter().chain(&own.peer).any(|certificate| own.lacks_suite(certificate)),
+            format!("none of the `cipher-suites` fits the key of `{host}`, so clients with TLS 1.2 cannot connect"),
+            "list suites for both ECDSA and RSA; or first change `pki.key`, and run `etcd-ha certs renew`",
+        );
+        add(
+            own.server.as_ref().is_some_and(|server| !server.server_auth || !server.covers(address)),
+            format!("the certificate of `{host}` is not valid for a server at {address}"),
+            "get one with that name and the usage serverAuth",
+        );
+        add(
+            own.admin
+                .as_ref()
+                .is_some_and(|admin| own.excludes("client-cert-allowed-hostname", |name| admin.covers(name))),
+            format!("`client-cert-allowed-hostname` of `{host}` refuses the admin certificate"),
+            "the client certificates of etcd-ha have no host names; remove that setting, and deploy",
+        );
+        let Some(peer) = own.peer.as_ref().filter(|_| all.len() > 1) else { continue };
+        let others = || all.iter().filter(|other| other.host != *host);
+        add(
+            !peer.client_auth && !own.options.contains_key("peer-client-cert-file"),
+            format!("the peer certificate of `{host}` lacks the usage clientAuth, so the member cannot call its peers"),
+            "name one with the usages serverAuth and clientAuth in `certificates.peer_cert`",
+        );
+        add(
+            others().any(|other| other.excludes("peer-cert-allowed-cn", |name| name == peer.common_name)),
+            format!(
+                "`peer-cert-allowed-cn` refuses the certificate of `{host}`, whose common name is {:?}",
+                peer.common_name
+            ),
+            "remove that setting and deploy; `peer-cert-allowed-hostname` with a name in `extra_names` can take its place",
+        );
+        add(
+            others().any(|other| other.excludes("peer-cert-allowed-hostname", |name| peer.covers(name))),
+            format!("`peer-cert-allowed-hostname` refuses the certificate of `{host}`"),
+            "add that name to `extra_names` of each host, or remove the setting and deploy",
+        );
+    }
+    found
+}
+
+fn source(facts: &HostFacts, name: &str) -> Option<Profile> {
+    Profile::of(&facts.sources_of_certificates.get(&format!("{name}.pem"))?.certificates)
+}
+
+fn present(facts: &HostFacts, name: &str) -> Option<Profile> {
+    facts
+        .certificates
+        .get(name)
+        .and_then(|text| Profile::of(text))
+        .or_else(|| source(facts, name).filter(|_| facts.found))
+}
+
+/// The host's next certificate, if etcd-ha issues it.
+fn issued_for(host: &Host, cluster: &Cluster<'_>, issued: Issued<'_>) -> Option<Profile> {
+    let replaces = matches!(issued, Issued::ByRotation) || cluster.local.rotation.is_some_and(pki::Stage::is_finishing);
+    let stored = if let Issued::InFolder(pki) = issued { pki.members.get(&host.name) } else { None };
+    (host.tls.is_issued() || (replaces && host.tls.has_certificates())).then(|| {
+        stored
+            .and_then(|text| Profile::of(text))
+            .unwrap_or_else(|| Profile::planned(&certificate_names(host), cluster.inventory.pki.key))
+    })
+}
+
+/// Refuses to drop the names of a certificate from elsewhere, unless `extra_names` says which ones are wanted.
+fn require_names(inventory: &Inventory, host: &Host, facts: &HostFacts, next: &Profile) -> Result<(), TaskError> {
+    // Only such a copy is closed to other users.
+    let is_copy =
+        facts.generation().and_then(|active| active.files.get("ssl/server.pem")).is_some_and(|file| file.mode == 0o600);
+    let is_issued_here = host.adopted.is_none()
+        && host.tls.files.is_none()
+        && present(facts, "server").is_some_and(|own| own.common_name == host.name);
+    if !(facts.found || is_copy) || is_issued_here || !host.extra_names.is_empty() {
+        return Ok(());
+    }
+    let is_of_member = |name: &String| {
+        inventory.hosts.iter().any(|any| any.address == *name || any.peer_address.as_ref() == Some(name))
+    };
+    let mut lost = present(facts, "server").unwrap_or_default().names;
+    lost.retain(|name| !next.covers(name) && !is_of_member(name));
+    if lost.is_empty() {
+        return Ok(());
+    }
+    let problem = format!("the new certificate of `{}` would lose the names {}", host.name, lost.join(", "));
+    let hint = format!("add `extra_names: {lost:?}` to that host; `extra_names: [localhost]` drops them all");
+    Err(TaskError::problem(ExitStatus::Refused, problem, hint))
+}
+
+/// Refuses a conflict that the members do not have yet. Returns a warning for each one that they have, since a refusal would
+/// also prevent repairs.
+pub(crate) fn require_tls_fit(
+    cluster: &Cluster<'_>,
+    inventory: &Inventory,
+    issued: Issued<'_>,
+) -> Result<Vec<String>, TaskError> {
+    let (mut before, mut after) = (Vec::new(), Vec::new());
+    for host in inventory.hosts.iter().filter(|host| Some(*host) != cluster.leaving()) {
+        let Ok(facts) = cluster.node(host).facts().required() else { continue };
+        let admin = match issued {
+            _ if !host.tls.serves_https() || host.tls.client_certificates == ClientCertificates::Ignore => None,
+            Issued::InFolder(pki) => Profile::of(&pki.admin),
+            Issued::ByRenewal => None,
+            Issued::ByRotation => Some(Profile::default()),
+        };
+        let setup = |options: BTreeMap<String, String>, certificate: &dyn Fn(&str) -> Option<Profile>| Setup {
+            host: host.name.clone(),
+            address: host.address.clone(),
+            options,
+            server: certificate("server").filter(|_| host.tls.serves_https()),
+            peer: certificate("peer").filter(|_| host.tls.peers == PeerScheme::Https),
+            admin: None,
+        };
+        let next = issued_for(host, cluster, issued);
+        next.iter().try_for_each(|next| require_names(inventory, host, facts, next))?;
+        before.extend(present_options(facts).map(|options| setup(options, &|name| present(facts, name))));
+        after.push(Setup {
+            admin,
+            ..setup(host.settings.clone(), &|name| next.clone().or_else(|| source(facts, name)))
+        });
+    }
+    let (known, next) = (conflicts(&before), conflicts(&after));
+    let is_known = |new: &Conflict| {
+        let joins = before.iter().all(|member| member.host != new.host);
+        cluster.local.restore.is_some()
+            || known.iter().any(|old| old.hint == new.hint && (joins || old.host == new.host))
+    };
+    match next.iter().find(|conflict| !is_known(conflict)) {
+        Some(new) => Err(TaskError::problem(ExitStatus::Refused, new.problem.clone(), new.hint)),
+        None => Ok(next.iter().map(|old| format!("{}; {}", old.problem, old.hint)).collect()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pki::KeyAlgorithm::{EcdsaP256, Rsa2048};
+
+    #[test]
+    fn each_option_is_compared_with_the_certificates() {
+        const RSA: &str = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256";
+        const ECDSA: &str = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256";
+        for (key, option, value, refused) in [
+            (EcdsaP256, "cipher-suites", RSA, 2),
+            (Rsa2048, "cipher-suites", ECDSA, 2),
+            (Rsa2048, "cipher-suites", &format!("{ECDSA},{RSA}"), 0),
+            (EcdsaP256, "cipher-suites", &format!("TLS_AES_128_GCM_SHA256,{RSA}"), 2),
+            (EcdsaP256, "cipher-suites", "TLS_AES_128_GCM_SHA256", 0),
+            (EcdsaP256, "peer-cert-allowed-cn", "etcd-peer", 2),
+            (EcdsaP256, "peer-cert-allowed-cn", "a", 1),
+            (EcdsaP256, "peer-cert-allowed-cn", "a,b", 0),
+            (EcdsaP256, "peer-cert-allowed-hostname", "Peers.Example", 0),
+            (EcdsaP256, "peer-cert-allowed-hostname", "a.peers.example", 2),
+            (EcdsaP256, "client-cert-allowed-hostname", "a", 2),
+        ] {
+            let all = ["a", "b"].map(str::to_owned).map(|host| {
+                let member = pki::Member { name: host.clone(), names: vec![host.clone(), "*.example".into()] };
+                let (own, options) = (Some(Profile::planned(&member, key)), [(option.into(), value.into())].into());
+                Setup {
+                    address: host.clone(),
+                    host,
+                    options,
+                    server: own.clone(),
+                    peer: own,
+                    admin: Some(Profile::default()),
+                }
+            });
+            let found = conflicts(&all);
+            assert!(
+                found.len() == refused && found.iter().all(|one| one.problem.contains(option)),
+                "{value}: {found:?}"
+            );
+        }
+        let only_for_servers = Setup { peer: Some(Profile::default()), ..Setup::default() };
+        assert!(conflicts(&[only_for_servers, Setup::default()])[0].problem.contains("clientAuth"));
+    }
+}
