@@ -260,3 +260,8 @@ pub(super) fn placeholders(template: &str) -> Verdict {
     let unknown = template.replace("{version}", "").replace("{arch}", "").contains(['{', '}']);
     judge("", template, &[(unknown, "has an unknown placeholder", "use `{version}` and `{arch}`")])
 }
+
+/// Whether `extra_names` accepts this: an address, or a DNS name that may begin with `*.`.
+pub(crate) fn is_extra_name(name: &str) -> bool {
+    address(&name.strip_prefix("*.").map_or(name.to_owned(), |domain| format!("a.{domain}"))).is_ok()
+}

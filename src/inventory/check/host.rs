@@ -54,7 +54,7 @@ impl Checker<'_> {
         let address = host.address.required("address", &span, self.problems);
         self.check(&address, rules::address);
         let extra_names = host.extra_names.value().unwrap_or_default().0;
-        for extra in extra_names.iter().chain(&host.peer_address.at) {
+        for extra in extra_names.iter().filter(|name| !rules::is_extra_name(&name.value)).chain(&host.peer_address.at) {
             self.check(extra, rules::address);
         }
         if let Some(service) = &host.service.at {

@@ -5,7 +5,7 @@ use crate::cluster::{Cluster, LocalPki};
 use crate::desired::served::present_options;
 use crate::fleet::{TaskError, certificate_names};
 use crate::host::HostFacts;
-use crate::inventory::{ClientCertificates, Host, Inventory, PeerScheme};
+use crate::inventory::{ClientCertificates, Host, Inventory, PeerScheme, is_extra_name};
 use common::error::ExitStatus;
 use pki::Profile;
 use std::collections::BTreeMap;
@@ -139,7 +139,7 @@ fn require_names(inventory: &Inventory, host: &Host, facts: &HostFacts, next: &P
         inventory.hosts.iter().any(|any| any.address == *name || any.peer_address.as_ref() == Some(name))
     };
     let mut lost = present(facts, "server").unwrap_or_default().names;
-    lost.retain(|name| !next.covers(name) && !is_of_member(name));
+    lost.retain(|name| is_extra_name(name) && !next.covers(name) && !is_of_member(name));
     if lost.is_empty() {
         return Ok(());
     }

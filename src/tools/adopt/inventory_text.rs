@@ -5,13 +5,13 @@ use crate::inventory::{ClientCertificates, ClientSchemes, PeerScheme, Tls, scala
 use etcd::identity::ClusterId;
 use semver::Version;
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 /// Values as YAML, by the paths of their keys.
 pub type Keys = BTreeMap<Vec<String>, String>;
 
 /// The keys of an inventory, and those of a host, in the order in which they are written.
-const ORDER: &str =
-    "cluster adopted name address peer_address listen service etcd version tls auth certificates paths unit ssh";
+const ORDER: &str = "cluster adopted name address peer_address extra_names listen service etcd version tls auth certificates paths unit ssh";
 
 /// What the members do not tell.
 pub struct Given<'a> {
@@ -43,7 +43,7 @@ fn list(values: &[String]) -> String {
 /// The text of the file.
 pub fn inventory_text(members: &[Member], given: &Given<'_>) -> String {
     let is_read_only = members.iter().any(|member| member.why_read_only().is_some());
-    let mut hosts: Vec<Keys> = members.iter().map(|member| host_keys(member, given, is_read_only)).collect();
+    let mut hosts: Vec<Keys> = members.iter().map(|member| host_keys(member, members, given, is_read_only)).collect();
     let mut all = hosts.first().cloned().unwrap_or_default();
     all.retain(|path, value| {
         ["etcd", "paths", "service", "unit"].contains(&path[0].as_str())
@@ -87,15 +87,22 @@ fn tls_keys(tls: &Tls) -> Keys {
     keys.into_iter().flatten().collect()
 }
 
-fn host_keys(member: &Member, given: &Given<'_>, is_read_only: bool) -> Keys {
+fn host_keys(member: &Member, all: &[Member], given: &Given<'_>, is_read_only: bool) -> Keys {
     let ((address, port), peer) = (member.client(), member.peer());
-    let (listen, unit) = (member.listen(), member.unit_lines().kept);
+    let (mut listen, unit) = (member.listen(), member.unit_lines().kept);
+    let names = if is_read_only { Vec::new() } else { member.extra_names(all) };
+    // With a further address among its names, the member would listen on all.
+    if listen.is_empty() && address.parse::<IpAddr>().is_ok() && names.iter().any(|name| name.parse::<IpAddr>().is_ok())
+    {
+        listen.push(address.clone());
+    }
     let keys = [
         Some(key("name", scalar(member.name()))),
         Some(key("address", text(&address))),
         Some(key("paths.data", text(&member.process.data))),
         (member.ssh != address).then(|| key("ssh.address", text(&member.ssh))),
         member.peer_address().map(|peer| key("peer_address", text(&peer))),
+        (!names.is_empty()).then(|| key("extra_names", list(&names))),
         (!listen.is_empty()).then(|| key("listen", list(&listen))),
         (port != 2379).then(|| key("etcd.client_port", port)),
         peer.as_ref().filter(|peer| peer.port() != 2380).map(|peer| key("etcd.peer_port", peer.port())),

@@ -4,7 +4,7 @@ use super::process::Process;
 use crate::cluster::adopted::options_of;
 use crate::desired::config::LOOPBACK;
 use crate::desired::served::{is_local, is_on, served, urls};
-use crate::inventory::{CertificateFiles, PeerScheme, Tls, is_unit_line};
+use crate::inventory::{CertificateFiles, PeerScheme, Tls, is_extra_name, is_unit_line};
 use crate::report::one_line;
 use etcd::client::{Listed, MemberAddress, MemberUrl};
 use etcd::options::{Options, resolve};
@@ -187,6 +187,27 @@ impl Member {
         Tls { files: files(), ..tls.clone() }
     }
 
+    fn profile(&self, option: &str) -> Option<pki::Profile> {
+        pki::Profile::of(&self.process.files.get(option)?.certificates)
+    }
+
+    /// The names in its certificates that new ones would lack. No member may have the address of another one.
+    pub fn extra_names(&self, all: &[Self]) -> Vec<String> {
+        let addresses = all.iter().flat_map(|member| member.peer_address().into_iter().chain([member.client().0]));
+        let known: Vec<String> =
+            addresses.chain([self.name(), "localhost", LOOPBACK, "::1"].map(str::to_owned)).collect();
+        let names = ["cert-file", "peer-cert-file"]
+            .into_iter()
+            .filter_map(|option| self.profile(option))
+            .flat_map(|own| own.names);
+        let mut names: Vec<String> = names
+            .filter(|name| is_extra_name(name) && !known.iter().any(|known| known.eq_ignore_ascii_case(name)))
+            .collect();
+        names.sort();
+        names.dedup();
+        names
+    }
+
     fn certificates_in(&self, path: &str) -> Option<&str> {
         self.process.files.values().find(|file| file.path == path).map(|file| file.certificates.as_str())
     }
@@ -211,6 +232,13 @@ impl Member {
                 Some("has a `wal-dir` that is not `wal` in a folder of its own")
             }
             None if lacks_ca => Some("has no `peer-trusted-ca-file`"),
+            None if self.options.contains_key("peer-client-cert-file")
+                && self.profile("peer-cert-file").is_some_and(|own| !own.client_auth) =>
+            {
+                Some(
+                    "calls its peers with `peer-client-cert-file`, and has a peer certificate that is only for servers",
+                )
+            }
             None if self.options.contains_key("listen-client-http-urls") => {
                 Some("serves its HTTP API on a port of its own")
             }
@@ -241,6 +269,9 @@ impl Member {
             let reason = match refused {
                 _ if name.starts_with("initial-cluster") || name.starts_with("discovery") => {
                     "only a first start needs that".to_owned()
+                }
+                _ if name.ends_with("client-cert-file") || name.ends_with("client-key-file") => {
+                    "the member calls others with the certificate that it serves".to_owned()
                 }
                 _ if is_of_log && has_file_outside => {
                     "etcd logs to the journal, or into a folder of its own in /var/log".to_owned()
