@@ -9,6 +9,7 @@ pub mod downgrade;
 pub mod endpoints;
 mod fact;
 pub mod gate;
+pub mod handshakes;
 pub mod health;
 pub mod left_out;
 mod member_state;

@@ -7,6 +7,7 @@ mod controller;
 mod engine;
 mod failure;
 mod follower;
+mod handshakes;
 mod order;
 mod others;
 mod outage;

@@ -125,7 +125,8 @@ impl<W: World> Steps<'_, W> {
         };
         let Some(before) = facts.unconfirmed() else { return Progress::Ended(failure) };
         let turned_away = if let TaskError::TurnsAway { host } = &failure.source { Some(host.as_str()) } else { None };
-        if turned_away.is_none() && facts.runs_active() && self.is_healthy(host).await {
+        let seems_healthy = matches!(failure.source, TaskError::TurnsAway { .. } | TaskError::Handshakes(_));
+        if !seems_healthy && facts.runs_active() && self.is_healthy(host).await {
             return Progress::Ended(failure);
         }
         // Without a quorum, members answer late. Those that are turned away still run the older version, so nothing is agreed on.

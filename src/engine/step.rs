@@ -4,6 +4,7 @@ use super::engine::Engine;
 use super::failure::Failure;
 use super::record::Record;
 use super::world::World;
+use crate::cluster::handshakes::Handshakes;
 use crate::cluster::{Change, Cluster, Disruption, HostNode, Risk, Turn, after};
 use crate::fleet::TaskError;
 use crate::host::HostFacts;
@@ -40,6 +41,8 @@ pub(super) struct Steps<'a, W> {
     pub disrupted: Cell<Option<Disrupted>>,
     /// The other members that served when the last change passed the gate.
     pub served: RefCell<BTreeSet<String>>,
+    /// The new connections that worked before each host's turn. `None` if the turn cannot affect them.
+    pub handshakes: RefCell<BTreeMap<String, Option<Handshakes>>>,
     /// The rollback timer may be running on the current host.
     pub armed: Cell<bool>,
     /// The number of members that are being rolled back.
@@ -103,6 +106,7 @@ impl<'a, W: World> Steps<'a, W> {
             rolling: Cell::default(),
             disrupted: Cell::default(),
             served: RefCell::default(),
+            handshakes: RefCell::default(),
             armed: Cell::default(),
             rolling_back: Cell::default(),
             without_quorum: Cell::default(),
@@ -238,6 +242,9 @@ impl<'a, W: World> Steps<'a, W> {
         }
         let node = observed.node(host);
         self.engine.require_allowed(&decided, Some(node.facts))?;
+        if let Decision::Do(change, _) = &decided {
+            self.remember_handshakes(&node, *change).await;
+        }
         match decided {
             Decision::Nothing | Decision::Probe | Decision::Wait(_) => Ok(Vec::new()),
             Decision::Do(change, parts) if self.engine.dry => {

@@ -306,11 +306,10 @@ impl<W: World> Steps<'_, W> {
             return Ok(());
         }
         self.on_host(host, &task).await?;
-        if self.disrupted.get().is_none() {
-            return Ok(());
+        if self.disrupted.get().is_some() {
+            self.wait_for_others(host).await.map_err(|error| self.record.failed(&host.name, task.name(), error))?;
         }
-        let others = self.wait_for_others(host).await;
-        others.map_err(|error| self.record.failed(&host.name, task.name(), error))
+        self.require_handshakes(host).await
     }
 
     /// Stops the rollback timer of a member that runs with its last change.

@@ -3,6 +3,7 @@
 //! The engine uses nothing else. The same engine, with the same checks, therefore runs against real hosts ([`Fleet`])
 //! and against a simulated cluster with injected faults.
 
+use crate::cluster::handshakes::Handshakes;
 use crate::cluster::{Cluster, HostNode, Needs};
 use crate::fleet::{Fleet, TaskError, Why};
 use crate::host::{HostFacts, Script};
@@ -57,6 +58,11 @@ pub trait World {
 
     /// Has a host return to the files from before its last change, and start its member with them.
     fn roll_back(&self, host: &Host) -> impl Future<Output = Result<(), TaskError>>;
+
+    /// Tests new connections to and from the host's member.
+    fn handshakes(&self, _host: &Host) -> impl Future<Output = Handshakes> {
+        std::future::ready(Handshakes::new())
+    }
 
     /// Why the member on a host is not healthy, as far as the journals tell.
     fn why(&self, _host: &Host) -> impl Future<Output = Option<Why>> {
@@ -123,6 +129,10 @@ impl World for Fleet {
         let connection = self.connection(host).await?;
         self.note_begin(host, &connection).await?;
         roll_back(&connection, host).await
+    }
+
+    async fn handshakes(&self, host: &Host) -> Handshakes {
+        Self::handshakes(self, host, None).await
     }
 
     async fn why(&self, host: &Host) -> Option<Why> {

@@ -62,6 +62,9 @@ pub enum TaskError {
     /// The changed member takes another one for removed, which therefore exits.
     #[error("since this member was changed, etcd on `{host}` exits: it is taken for a removed member")]
     TurnsAway { host: String },
+    /// Connections that could be opened before a change are refused with it.
+    #[error("with this change, {}", .0.join("; "))]
+    Handshakes(Vec<String>),
     /// The task completed, but its check still finds these changes.
     #[error("the task completed, but the host still needs: {}", .0.join(", "))]
     DidNotTake(Vec<String>),
@@ -297,6 +300,9 @@ impl Explain for TaskError {
                 let known = last_message.as_deref().and_then(known);
                 let cure = known.map_or_else(String::new, |known| format!("{}; ", known.next));
                 format!("{cure}`journalctl -u {unit} -n 50` on that host shows all messages")
+            }
+            Self::Handshakes(_) => {
+                "check the certificates and the TLS settings; `etcd-ha logs` has etcd's reason".to_owned()
             }
             Self::TurnsAway { host } => {
                 format!(

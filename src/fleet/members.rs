@@ -257,7 +257,7 @@ impl Fleet {
 }
 
 /// Connects to the host's member, through SSH if there is a connection.
-async fn connect(
+pub(super) async fn connect(
     connection: Option<&Connection>,
     host: &Host,
     access: &Access,

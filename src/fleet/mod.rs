@@ -8,6 +8,7 @@ mod connections;
 mod controller;
 mod error;
 mod examine;
+mod handshakes;
 mod host_log;
 mod hosts;
 mod kept_version;

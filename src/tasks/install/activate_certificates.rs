@@ -3,6 +3,7 @@
 //! etcd reads those at each handshake. The member keeps running, so this needs no turn, and no quorum.
 
 use super::activate::{Activate, differs_only_in_leaves};
+use crate::cluster::handshakes::{Handshakes, Refusals};
 use crate::cluster::{Change, HostNode, Needs};
 use crate::fleet::TaskError;
 use crate::tasks::{Decision, HostTask, TaskContext};
@@ -38,6 +39,17 @@ impl HostTask for ActivateCertificates {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        // No rollback follows this change, so the peers get to see the certificate first.
+        if node.facts.unit.ready() {
+            let (fleet, staged) = (context.fleet, node.desired()?.generation_on(node.host, node.facts));
+            let mut next = fleet.handshakes(node.host, Some(&staged)).await;
+            next.retain(|call, result| result.is_err() && call.from.as_ref() == Some(&node.host.name));
+            let now = if next.is_empty() { Handshakes::new() } else { fleet.handshakes(node.host, None).await };
+            let refused = Refusals::of(&now, &next).new;
+            if !refused.is_empty() {
+                return Err(TaskError::Handshakes(refused));
+            }
+        }
         Activate {}.apply(node, context).await
     }
 }

@@ -1,0 +1,59 @@
+//! Ends a member's turn only if the connections that could be opened before it still can be.
+
+use super::World;
+use super::failure::Failure;
+use super::step::Steps;
+use crate::cluster::handshakes::{Handshakes, Refusals};
+use crate::cluster::{Change, HostNode};
+use crate::desired::config::{option_changes, peer_url, peer_url_in};
+use crate::fleet::TaskError;
+use crate::inventory::Host;
+
+/// Whether the desired files have other certificates, TLS options or another release than the running member.
+fn affects_tls(node: &HostNode<'_>) -> bool {
+    let facts = node.facts;
+    let (Ok(desired), Some(active), Some(environment)) = (node.desired(), facts.generation(), &facts.environment)
+    else {
+        return true;
+    };
+    let is_of_tls =
+        |name: &str| ["cert", "cipher", "crl", "tls", "peer-", "ca-file"].iter().any(|part| name.contains(part));
+    facts.found
+        || facts.unconfirmed().is_some()
+        || active.release_folder() != Some(&desired.release_folder(node.host, facts))
+        || !desired.certificates.iter().all(|file| file.is_in(active))
+        || option_changes(environment, &desired.environment).iter().any(|option| is_of_tls(&option.name))
+}
+
+impl<W: World> Steps<'_, W> {
+    /// Tests the connections before the first change of a turn that can affect them.
+    pub async fn remember_handshakes(&self, node: &HostNode<'_>, change: Change) {
+        let HostNode { host, facts, .. } = *node;
+        let applies_files = change.activates() || (change == Change::Restart && facts.unconfirmed().is_some());
+        if self.engine.dry || !self.rolling.get() || !applies_files || self.handshakes.borrow().contains_key(&host.name)
+        {
+            return;
+        }
+        // Calls to another address are not the same calls.
+        let moves =
+            !facts.found && facts.environment.as_deref().and_then(peer_url_in).is_some_and(|url| url != peer_url(host));
+        let before = match change {
+            Change::Activate if !affects_tls(node) => None,
+            _ if moves || self.without_quorum.get() || !facts.unit.ready() => Some(Handshakes::new()),
+            _ => Some(self.engine.world.handshakes(host).await),
+        };
+        self.handshakes.borrow_mut().insert(host.name.clone(), before);
+    }
+
+    /// Tests them again, now that the member is healthy.
+    pub async fn require_handshakes(&self, host: &Host) -> Result<(), Failure> {
+        let Some(before) = self.handshakes.borrow_mut().remove(&host.name).flatten() else { return Ok(()) };
+        let Refusals { new, others } = Refusals::of(&before, &self.engine.world.handshakes(host).await);
+        self.record.warn(&host.name, others);
+        if new.is_empty() {
+            Ok(())
+        } else {
+            Err(self.record.failed(&host.name, "wait_healthy", TaskError::Handshakes(new)))
+        }
+    }
+}
