@@ -250,7 +250,7 @@ const LIMITED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("rsa", &["pki"]),
     ("russh", &["ssh"]),
     ("rustix", &["cli", "files", "ssh"]),
-    ("rustls", &["etcd", "pki"]),
+    ("rustls", &["etcd", "pki", "storage"]),
     ("schemars", &["inventory"]),
     ("serde-saphyr", &["etcd", "report", "yaml"]),
     ("sha1", &["etcd", "ssh"]),

@@ -3,6 +3,7 @@
 mod credentials;
 pub mod encryption;
 mod error;
+mod own_ca;
 mod profiles;
 mod s3;
 mod secret;

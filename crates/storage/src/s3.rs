@@ -42,10 +42,13 @@ pub struct Bucket {
 fn in_region(
     settings: &BucketSettings,
     builder: &AmazonS3Builder,
-    transport: Transport,
+    mut transport: Transport,
 ) -> Result<AmazonS3, StorageError> {
     let builder = builder.clone().with_endpoint(settings.bucket_url(&transport.region)?).with_region(&transport.region);
-    builder.with_http_connector(transport).build().map_err(|error| StorageError::Settings(error.to_string()))
+    let build = |builder: AmazonS3Builder| builder.build().map_err(|error| StorageError::Settings(error.to_string()));
+    let credentials = build(builder.clone().with_http_connector(transport.clone()))?.credentials().clone();
+    transport.credentials = Some(credentials.clone());
+    build(builder.with_credentials(credentials).with_http_connector(transport))
 }
 
 impl Bucket {

@@ -3,15 +3,16 @@
 //! Each failure becomes a [`StorageError`] here. Those of `object_store` quote the answer, which may contain credentials.
 
 use crate::error::StorageError;
-use crate::secret::SecretSource;
+use crate::own_ca;
 use crate::settings::is_region;
 use bytes::Bytes;
 use common::no_proxy;
-use data_encoding::BASE64;
+use data_encoding::{BASE64, HEXLOWER};
 use http_body::Frame;
 use http_body_util::{BodyExt as _, StreamBody};
 use md5::{Digest as _, Md5};
 use object_store::ClientOptions;
+use object_store::aws::{AwsAuthorizer, AwsCredentialProvider};
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody, HttpService,
 };
@@ -21,8 +22,9 @@ use std::path::Path;
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::task::spawn_blocking;
+use ureq::http::request::Parts;
 use ureq::http::{HeaderName, HeaderValue, Method, Request, Response};
-use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
+use ureq::tls::{RootCerts, TlsConfig};
 use ureq::{Agent, Body, BodyReader, Proxy, Timeout};
 
 /// The time limit for connecting, and for each read and write.
@@ -41,6 +43,8 @@ pub(crate) struct Transport {
     pub region: String,
     /// Gets each failure after which a request is repeated, as a rule.
     retries: UnboundedSender<String>,
+    /// What the requests are signed with. `None` for those that fetch credentials.
+    pub credentials: Option<AwsCredentialProvider>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,13 +54,6 @@ enum Kind {
     Change,
 }
 
-fn roots(ca: Option<&Path>) -> Result<RootCerts, StorageError> {
-    let Some(path) = ca else { return Ok(RootCerts::PlatformVerifier) };
-    let text = SecretSource::File(path.to_owned()).read()?;
-    let certificate = |item| if let Ok(PemItem::Certificate(one)) = item { Some(one) } else { None };
-    Ok(RootCerts::new_with_certs(&parse_pem(text.as_bytes()).filter_map(certificate).collect::<Vec<_>>()))
-}
-
 impl Transport {
     pub fn new(ca: Option<&Path>, region: String, retries: UnboundedSender<String>) -> Result<Self, StorageError> {
         let config = Agent::config_builder()
@@ -64,12 +61,32 @@ impl Transport {
             .max_redirects(0)
             .max_idle_connections(AT_ONCE)
             .max_idle_connections_per_host(AT_ONCE)
-            .tls_config(TlsConfig::builder().root_certs(roots(ca)?).build())
+            .tls_config(TlsConfig::builder().root_certs(RootCerts::PlatformVerifier).build())
             .timeout_resolve(LIMIT)
             .timeout_connect(LIMIT)
             .timeout_per_read(LIMIT)
             .timeout_per_write(LIMIT);
-        Ok(Self { agent: config.build().into(), region, retries })
+        let agent = match ca {
+            Some(ca) => own_ca::agent(config.build(), ca)?,
+            None => config.build().into(),
+        };
+        Ok(Self { agent, region, retries, credentials: None })
+    }
+
+    /// Adds `Content-MD5`, the one checksum that nearly all servers verify, and that an object lock requires. AWS accepts it only
+    /// as a signed header, so the request is signed again.
+    async fn with_checksum(&self, head: Parts, body: &Bytes) -> Result<Parts, StorageError> {
+        let has_body = [Method::PUT, Method::POST].contains(&head.method);
+        let Some(credentials) = self.credentials.as_ref().filter(|_| has_body) else { return Ok(head) };
+        let digest = head.headers.get("x-amz-content-sha256").and_then(|hex| HEXLOWER.decode(hex.as_bytes()).ok());
+        let mut request = HttpRequest::from_parts(head, body.clone().into());
+        let md5 = HeaderValue::try_from(BASE64.encode(&Md5::digest(body)));
+        request.headers_mut().extend(md5.ok().map(|md5| (HeaderName::from_static("content-md5"), md5)));
+        let credential = credentials.get_credential().await.map_err(cause)?;
+        AwsAuthorizer::new(&credential, "s3", &self.region)
+            .try_authorize(&mut request, digest.as_deref())
+            .map_err(cause)?;
+        Ok(request.into_parts().0)
     }
 
     fn send(&self, mut request: Request<Bytes>) -> Result<HttpResponse, StorageError> {
@@ -82,11 +99,6 @@ impl Transport {
             (false, _) => Kind::Change,
         };
         let has_body = [Method::PUT, Method::POST].contains(request.method());
-        if has_body {
-            // This is the one checksum that nearly all servers verify, and an object lock requires it.
-            let md5 = HeaderValue::try_from(BASE64.encode(&Md5::digest(request.body())));
-            request.headers_mut().extend(md5.ok().map(|md5| (HeaderName::from_static("content-md5"), md5)));
-        }
         let (head, body) = request.into_parts();
         let configured = self.agent.configure_request(Request::from_parts(head, ()));
         let configured = configured.proxy(Proxy::try_from_env().filter(|_| !is_direct));
@@ -136,7 +148,10 @@ impl HttpConnector for Transport {
 impl HttpService for Transport {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let (head, body) = request.into_parts();
-        let (request, own) = (Request::from_parts(head, body.collect().await?.to_bytes()), self.clone());
+        let body = body.collect().await?.to_bytes();
+        let head =
+            self.with_checksum(head, &body).await.map_err(|error| HttpError::new(HttpErrorKind::Unknown, error))?;
+        let (request, own) = (Request::from_parts(head, body), self.clone());
         let sent = spawn_blocking(move || own.send(request)).await;
         sent.unwrap_or_else(|error| Err(io::Error::other(error).into())).map_err(|error| {
             if !error.is_worth_repeating() {

@@ -194,6 +194,19 @@ fn uploads(request: &Request) -> Answer {
     Answer::whole(body.as_bytes()).header("ETag", format!("\"{}\"", request.body.len()))
 }
 
+/// Refuses a checksum or a header of S3 that is not signed, as AWS does.
+fn with_signed_headers(answer: impl Fn(&Request) -> Answer) -> impl Fn(&Request) -> Answer {
+    move |request| {
+        let signed = request.header("authorization").unwrap().split_once("SignedHeaders=").unwrap().1;
+        let mut names = request.headers.keys().filter(|name| *name == "content-md5" || name.starts_with("x-amz-"));
+        if names.all(|name| signed.split([';', ',']).any(|own| own == name)) {
+            answer(request)
+        } else {
+            error(403, "AccessDenied")
+        }
+    }
+}
+
 fn in_ireland(answer: impl Fn(&Request) -> Answer) -> impl Fn(&Request) -> Answer {
     move |request| match signer(request).1 {
         "eu-west-1" => answer(request),
@@ -220,7 +233,7 @@ fn upload_as_member(desk: &Desk, shell: &str, variables: &str) -> Result<(), Str
 fn an_upload_repeats_only_the_request_that_failed() {
     let bytes: Vec<u8> = (0..(10 << 20) + 7).map(|at: u32| (at % 251) as u8).collect();
     let upload = |shell: Option<&str>| {
-        let server = Server::start(in_ireland(failing_once(uploads)));
+        let server = Server::start(with_signed_headers(in_ireland(failing_once(uploads))));
         let desk = desk(&server, KEYS);
         std::fs::write(desk.path("file"), &bytes).unwrap();
         if let Some(shell) = shell {
@@ -296,4 +309,46 @@ fn an_instance_role_is_used_only_if_the_inventory_asks_for_it() {
     let logins: Vec<_> =
         log.iter().map(|request| (signer(request).0, request.header("x-amz-security-token"))).collect();
     assert_eq!(logins, [("of-role", Some("t/+=")); 2]);
+}
+
+#[test]
+fn a_self_signed_certificate_is_accepted_if_it_is_the_one_in_ca() {
+    let self_signed = |names: &[&str], last_year| {
+        let mut parameters =
+            rcgen::CertificateParams::new(names.iter().map(ToString::to_string).collect::<Vec<_>>()).unwrap();
+        parameters.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        parameters.not_after = rcgen::date_time_ymd(last_year, 1, 1);
+        let key = rcgen::KeyPair::generate().unwrap();
+        (parameters.self_signed(&key).unwrap(), key)
+    };
+    let (runtime, server) = (tokio::runtime::Runtime::new().unwrap(), Server::start(bucket(1, |_| 5)));
+    for (names, last_year, is_in_ca, is_accepted) in [
+        (&["127.0.0.1"][..], 3000, true, true),
+        (&[], 3000, true, true),
+        (&["127.0.0.1"], 3000, false, false),
+        (&["s3.example"], 3000, true, false),
+        (&["127.0.0.1"], 2020, true, false),
+    ] {
+        let (certificate, key) = self_signed(names, last_year);
+        let config = rustls::ServerConfig::builder().with_no_client_auth();
+        let config = config.with_single_cert(vec![certificate.der().clone()], key.serialize_der().try_into().unwrap());
+        let acceptor = tokio_rustls::TlsAcceptor::from(std::sync::Arc::new(config.unwrap()));
+        let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();
+        let (front, back) = (listener.local_addr().unwrap(), server.address());
+        runtime.spawn(async move {
+            while let Ok(mut client) = acceptor.accept(listener.accept().await.unwrap().0).await {
+                let mut plain = tokio::net::TcpStream::connect(back).await.unwrap();
+                tokio::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut plain).await });
+            }
+        });
+        let desk = desk(&server, &format!("{KEYS}, ca: ca.pem"));
+        desk.write("prod.yaml", &desk.read("prod.yaml").replace(&server.url(""), &format!("https://{front}")));
+        desk.write("ca.pem", &if is_in_ca { certificate } else { self_signed(names, last_year).0 }.pem());
+        let said = desk.run("backup get latest key2");
+        assert_eq!(
+            (said.stdout == "value 2", said.stderr.contains("invalid peer certificate")),
+            (is_accepted, !is_accepted),
+            "{names:?} {said:?}"
+        );
+    }
 }
