@@ -9,6 +9,7 @@ mod progress;
 mod proof;
 mod prune;
 mod put_back;
+mod readable;
 mod restore;
 mod retention;
 mod salvage;

@@ -4,7 +4,7 @@ mod shell;
 
 use super::session::{Backups, during};
 use crate::fleet::{TaskError, blocking};
-use crate::host::Connection;
+use crate::host::{Connection, Script};
 use crate::inventory::{Become, Host, Place};
 use crate::report::count;
 use common::boxed;
@@ -122,6 +122,25 @@ impl<'a> Store<'a> {
     #[boxed(?Send)]
     pub async fn list(&self, beginning: &str) -> Result<BTreeMap<String, u64>, TaskError> {
         self.attempt("list", &[], async |access| list(access, beginning).await).await
+    }
+
+    /// Lists the files with this beginning, and reads a byte of the last. A bucket tests the right to read also without a file.
+    #[boxed(?Send)]
+    pub async fn try_reading(&self, beginning: &str) -> Result<(), TaskError> {
+        let last = self.list(beginning).await?.into_keys().rfind(|name| name.starts_with(beginning));
+        self.attempt("read from", &[], async |access| match (access, &last) {
+            (Access::S3(bucket), _) => match bucket.get(last.as_deref().unwrap_or(beginning), 1, &mut Vec::new()).await
+            {
+                Err(StorageError::Status { status: 404, .. }) => Ok(()),
+                read => Ok(read?),
+            },
+            (Access::Shell(connection, folder), Some(name)) => {
+                let text = format!("head -c 1 {} >/dev/null\n", ssh::quote(&format!("{folder}/{name}")));
+                Ok(connection.run(Script::read_only("read a backup", &text)).await.map(drop)?)
+            }
+            _ => Ok(()),
+        })
+        .await
     }
 
     /// The contents of manifests, in the same order. One that cannot be read is empty, and does not hide the others.

@@ -93,7 +93,13 @@ impl<'a> Remote<'a> {
             if matches!(request.intent, Intent::Deploy { .. }) {
                 let undoes = if request.dry_run { fleets[0].would_undo(&run.plan.hosts()).await } else { None };
                 let backups = if run.founded { existing::warning(&fleet).await } else { None };
-                for message in undoes.into_iter().chain(backups) {
+                let has_job =
+                    fleet.inventory.backup.schedule.is_some() && run.changes > 0 && run.exit() == ExitStatus::Done;
+                let unreadable = match self.backups(&fleet) {
+                    Ok(backups) if has_job && !dry => Backups { tell: &drop, ..backups }.unreadable_targets().await,
+                    _ => Vec::new(),
+                };
+                for message in undoes.into_iter().chain(backups).chain(unreadable) {
                     fleet.reporter.emit(Event::Warning { host: None, message });
                 }
             }
