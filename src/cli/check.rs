@@ -5,6 +5,7 @@ mod text;
 
 use crate::cli::context::Context;
 use crate::cli::flags::common::select_hosts;
+use crate::cli::flags::provisioning::ReleaseSource;
 use crate::cli::query::{Patience, Query};
 use crate::cli::terminal::interrupt::stopped;
 use clap::Args;
@@ -46,11 +47,13 @@ pub(super) struct Check {
     /// Do not measure the disks.
     #[arg(long)]
     no_disk: bool,
+    #[command(flatten)]
+    source: ReleaseSource,
 }
 
 impl Check {
     pub(super) fn run(self, context: Context) -> Result<ExitStatus, Error> {
-        let inventory = self.query.target.load()?;
+        let inventory = self.source.applied_to(self.query.target.load()?);
         let hosts = select_hosts(&inventory, &self.limit)?;
         if let Some(defects) = version::warning(&inventory.version) {
             context.output.warn(&defects);

@@ -18,7 +18,7 @@ pub(super) struct Deploy {
     #[command(flatten)]
     pub operation: Operation,
     #[command(flatten)]
-    provisioning: Provisioning,
+    pub provisioning: Provisioning,
     #[command(flatten)]
     upgrade: UpgradeArgs,
     #[command(flatten)]
@@ -84,8 +84,8 @@ impl Deploy {
             (false, true) => TakeOver::Rolling,
             (false, false) => TakeOver::No,
         };
-        let intent =
-            Intent::Deploy { playbook, upgrade: self.upgrade.choice(inventory)?, prune: self.prune, take_over };
+        let upgrade = self.upgrade.choice(&self.provisioning.source.applied_to(inventory.clone()))?;
+        let intent = Intent::Deploy { playbook, upgrade, prune: self.prune, take_over };
         let options = RunOptions {
             rolling: self.rolling,
             cuts_off_clients: self.cut_off_clients,

@@ -98,7 +98,7 @@ impl Operation {
             require_terminal(context, "--pause", "leave `--pause` out, or take one host at a time with `--limit`")?;
         }
         if let Some(provisioning) = &options.provisioning {
-            provisioning.override_inventory(&mut inventory);
+            inventory = provisioning.source.applied_to(inventory);
         }
         let inventory = Arc::new(inventory);
         let activity = probe.then(Activity::default);

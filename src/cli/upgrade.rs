@@ -86,7 +86,12 @@ struct Rewrite {
 impl Upgrade {
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let Some(version) = self.to else {
-            return list::run(self.deploy.operation.query(), self.release_list, &context);
+            return list::run(
+                self.deploy.operation.query(),
+                &self.deploy.provisioning.source,
+                self.release_list,
+                &context,
+            );
         };
         let path = self.deploy.operation.target.path()?;
         let old = Inventory::text(&path)?;

@@ -2,6 +2,7 @@
 
 use crate::cli::backups::{Identity, change_backups, place, with_backups};
 use crate::cli::context::Context;
+use crate::cli::flags::provisioning::ReleaseSource;
 use crate::cli::query::Query;
 use clap::Args;
 use common::error::{Error, ExitStatus};
@@ -29,6 +30,8 @@ pub(super) struct Verify {
     /// Also restore it into a private etcd on this machine, and compare what that serves.
     #[arg(long)]
     drill: bool,
+    #[command(flatten)]
+    source: ReleaseSource,
     #[command(flatten)]
     identity: Identity,
     #[command(flatten)]
@@ -133,6 +136,7 @@ impl List {
 impl Verify {
     pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
         let inventory = self.identity.applied_to(self.query.target.load_for([Some(&*self.file)])?);
+        let inventory = self.source.applied_to(inventory);
         with_backups(self.query, context, inventory, async |backups| {
             let (mut exit, mut good) = (ExitStatus::Done, None);
             for mut copy in backups.copies(&self.file).await? {

@@ -10,10 +10,8 @@ use ssh::Bandwidth;
 
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Provisioning {
-    /// The source of the etcd binaries: a URL with {version} and {arch}, an archive, or a folder. Overrides the
-    /// inventory's `release`.
-    #[arg(long, value_name = "URL-OR-PATH", env = "ETCD_HA_RELEASE")]
-    release: Option<String>,
+    #[command(flatten)]
+    pub source: ReleaseSource,
     #[command(flatten)]
     pub snapshot: SnapshotArgs,
     #[command(flatten)]
@@ -23,12 +21,27 @@ pub(crate) struct Provisioning {
     pub bandwidth: Option<Bandwidth>,
 }
 
-impl Provisioning {
-    /// Applies the flags that override the inventory.
-    pub fn override_inventory(&self, inventory: &mut Inventory) {
-        if let Some(source) = &self.release {
+const VARIABLE: &str = "ETCD_HA_RELEASE";
+
+#[derive(Debug, Clone, Args)]
+pub(crate) struct ReleaseSource {
+    /// The source of the etcd binaries: a URL with {version} and {arch}, an archive, or a folder. Overrides the
+    /// inventory's `release`.
+    #[arg(long, value_name = "URL-OR-PATH", env = VARIABLE)]
+    release: Option<String>,
+}
+
+impl ReleaseSource {
+    /// The source for commands without the flag.
+    pub fn from_env() -> Self {
+        Self { release: std::env::var(VARIABLE).ok() }
+    }
+
+    pub fn applied_to(&self, mut inventory: Inventory) -> Inventory {
+        if let Some(source) = self.release.as_ref().filter(|source| !source.is_empty()) {
             inventory.release = release::Source::parse(source);
         }
+        inventory
     }
 }
 

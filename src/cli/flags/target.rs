@@ -1,5 +1,6 @@
 //! The cluster that a subcommand works on.
 
+use crate::cli::flags::provisioning::ReleaseSource;
 use clap::Args;
 use common::error::{Error, ExitStatus, Explain};
 use common::words::quoted;
@@ -61,7 +62,7 @@ impl Target {
 
     /// Reads the inventory.
     pub fn load(&self) -> Result<Inventory, Error> {
-        Ok(Inventory::load(&self.path()?)?)
+        Ok(ReleaseSource::from_env().applied_to(Inventory::load(&self.path()?)?))
     }
 
     /// The same for a command that only reads these backups. It needs no inventory for files of this machine, or in a bucket.
@@ -71,7 +72,7 @@ impl Target {
         let is_bucket = |name: &str| name.starts_with("s3://") && matches!(lack, NoInventory::Missing);
         let stands_alone = |name: &str| name != LATEST && (is_bucket(name) || Path::new(name).exists());
         if backups.into_iter().all(|name| name.is_some_and(stands_alone)) {
-            Ok(Inventory::without_cluster()?)
+            Ok(ReleaseSource::from_env().applied_to(Inventory::without_cluster()?))
         } else {
             self.load()
         }

@@ -1,6 +1,7 @@
 //! `etcd-ha upgrade` without a version.
 
 use crate::cli::context::Context;
+use crate::cli::flags::provisioning::ReleaseSource;
 use crate::cli::query::{Patience, Query};
 use common::error::{Error, ExitStatus, Explain};
 use common::words::Finding;
@@ -33,8 +34,13 @@ impl Explain for NoAnswer {
 }
 
 /// Lists the versions to which the cluster can go.
-pub(super) fn run(query: Query, list: Option<String>, context: &Context) -> Result<ExitStatus, Error> {
-    let inventory = query.target.load()?;
+pub(super) fn run(
+    query: Query,
+    source: &ReleaseSource,
+    list: Option<String>,
+    context: &Context,
+) -> Result<ExitStatus, Error> {
+    let inventory = source.applied_to(query.target.load()?);
     let (cluster, path) = (inventory.cluster.clone(), inventory.shell_path());
     let list = list.or_else(|| inventory.release.is_official().then(|| OFFICIAL_LIST.to_owned()));
     let one_pass = inventory.release.fixed_by().map(OnePass::FixedRelease);
