@@ -135,6 +135,12 @@ pub fn defects(version: &Version) -> impl Iterator<Item = Defect> {
     all.filter(move |(fixed, _)| version < *fixed).map(|(fixed, effect)| Defect { fixed, effect })
 }
 
+/// Whether a crash during a defragmentation can corrupt the data. The versions before 3.4 never got the fix.
+#[must_use]
+pub fn defragments_unsafely(version: &Version) -> bool {
+    is_old(version) || defects(version).any(|defect| defect.effect.starts_with("a crash during defragmentation"))
+}
+
 /// The known defects of a supported version: a heading, and a line for each.
 #[must_use]
 pub fn warning(version: &Version) -> Option<String> {
@@ -199,5 +205,12 @@ mod tests {
         for Series { newest, .. } in all_series() {
             assert_eq!((warning(newest), supported(newest)), (None, Ok(())), "{newest}");
         }
+    }
+
+    #[test]
+    fn the_table_says_which_releases_defragment_unsafely() {
+        let is_unsafe = |version: &str| defragments_unsafely(&version.parse().unwrap());
+        assert_eq!(["3.3.27", "3.4.3", "3.4.21", "3.5.0", "3.5.5"].map(is_unsafe), [true; 5]);
+        assert_eq!(["3.4.22", "3.5.6", "3.6.0"].map(is_unsafe), [false; 3]);
     }
 }

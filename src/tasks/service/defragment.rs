@@ -18,12 +18,11 @@ const RESERVE: u64 = 128 << 20;
 #[serde(deny_unknown_fields)]
 pub struct Defragment {}
 
-/// Refuses the releases of 3.5 in which a crash during a defragmentation can corrupt the data.
+/// Refuses the releases in which a crash during a defragmentation can corrupt the data.
 fn require_safe_version(node: &HostNode<'_>) -> Result<(), TaskError> {
     let report = node.member().and_then(|member| member.probe.report.as_ref().ok());
     let version = report.and_then(|report| report.status.version.parse::<Version>().ok());
-    let Some(version) = version.filter(|version| (Version::new(3, 5, 0)..Version::new(3, 5, 6)).contains(version))
-    else {
+    let Some(version) = version.filter(etcd::version::defragments_unsafely) else {
         return Ok(());
     };
     let problem = format!("in etcd {version}, a crash during a defragmentation can corrupt data");
