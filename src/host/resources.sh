@@ -9,8 +9,19 @@ v zone "$(date +%z)"
 if tmp=$(mktemp 2>/dev/null); then rm -f "$tmp"; else v no-temporary yes; fi
 # Only systemd knows what it can give a service: the kernel's limit, its own rights and those of its container count.
 if [ -d /run/systemd/system ]; then
-  v open-files "$(systemd-run --quiet --wait --pipe --collect --property=LimitNOFILE="$OPEN_FILES" \
-    sh -c 'ulimit -n' </dev/null 2>/dev/null || :)"
+  # SELinux may refuse to pass a pipe to a service, so the number comes in exit statuses, two digits at a time.
+  limit=0
+  for place in 1 100 10000; do
+    code=0
+    systemd-run --quiet --wait --collect --property=LimitNOFILE="$OPEN_FILES" \
+      sh -c "n=\$(ulimit -n); exit \$((n >= $OPEN_FILES ? 0 : 100 + n / $place - n / ${place}00 * 100))" </dev/null >/dev/null 2>&1 || code=$?
+    case $code in
+      0) limit=$OPEN_FILES; break;;
+      1??) limit=$((limit + (code - 100) * place));;
+      *) limit=; break;;
+    esac
+  done
+  v open-files "$limit"
 fi
 printf '%s\n' "$PATHS" | while IFS= read -r path; do
   at=$path
