@@ -34,7 +34,7 @@ snapshot() {
     ctl --command-timeout 2h snapshot save "$private/db" >/dev/null
     counted=$(count_keys)
     # Otherwise an empty snapshot could pass for the last one before the loss.
-    if [ $(($(printf '%s\n' "$counted" | field Count) * 2)) -ge "$keys" ]; then break; fi
+    if [ $(($(printf '%s\n' "$counted" | field Count | tr -cd 0-9) * 2)) -ge "$keys" ]; then break; fi
   done
   if [ "$(head -c -32 "$private/db" | sha256sum)" != "$(tail -c 32 "$private/db" | od -An -v -tx1 | tr -d ' \n')  -" ]; then
     fail "the snapshot has a wrong checksum"
