@@ -357,6 +357,8 @@ fn dependencies_are_used_only_in_their_layers() {
 
 /// The files that may start programs on this machine. No argument may come from a host.
 const PROGRAMS: &[&str] = &[
+    // A shell that deletes a temporary file.
+    "etcd/snapshot/cleaner.rs",
     // The command of an option that provides a secret, as the user wrote it.
     "cli/terminal/secret.rs",
     // A shell that sends itself SIGHUP.

@@ -2,6 +2,7 @@
 
 mod auth;
 mod bolt;
+mod cleaner;
 mod contents;
 pub mod history;
 mod keyspace;

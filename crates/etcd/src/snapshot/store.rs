@@ -1,5 +1,6 @@
 //! A folder on the controller where snapshots or backups are kept, each with a manifest. Only its owner has access to the files.
 
+use super::cleaner::Cleaner;
 use super::contents::{Checksum, Contents, SnapshotError, measure, read, read_pages};
 use super::history::{Condition, Entry, Step, breaks, next_step};
 use super::keyspace::Keyspace;
@@ -69,11 +70,17 @@ impl SnapshotStore {
         self.create_folder().map_err(&error)?;
         fs::set_permissions(&self.folder, Permissions::from_mode(0o700)).map_err(&error)?;
         let file = self.incomplete_file().map_err(&error)?;
-        Ok(NewSnapshot { store: self.clone(), path: file.path().to_owned(), file, checksum: Checksum::default() })
+        Ok(NewSnapshot {
+            store: self.clone(),
+            path: file.path().to_owned(),
+            file,
+            checksum: Checksum::default(),
+            cleaner: None,
+        })
     }
 
     /// Creates a snapshot that cannot be saved. Where there is a `/proc`, it has no name in the folder, so that even a killed process
-    /// leaves nothing behind.
+    /// leaves nothing behind. Elsewhere, another process sees to that.
     ///
     /// # Errors
     /// The folder cannot be created or written to.
@@ -81,10 +88,10 @@ impl SnapshotStore {
         let mut new = self.create()?;
         // Child processes can open this path, too.
         let path = fs::canonicalize("/proc/self/fd").map(|folder| folder.join(new.file.as_raw_fd().to_string()));
-        let Ok(path) = path else { return Ok(new) };
+        let Ok(path) = path else { return Ok(new.with_cleaner()) };
         fs::remove_file(std::mem::replace(&mut new.path, path)).map_err(write_error(&self.folder))?;
         // Not every file system can open a deleted file again.
-        if File::open(&new.path).is_ok() { Ok(new) } else { self.create() }
+        if File::open(&new.path).is_ok() { Ok(new) } else { self.create().map(NewSnapshot::with_cleaner) }
     }
 
     /// Creates a temporary file that only this user can read. If this run is killed, a later one deletes it.
@@ -263,9 +270,15 @@ pub struct NewSnapshot {
     path: PathBuf,
     /// The hash of all that [`NewSnapshot::write`] has appended.
     checksum: Checksum,
+    cleaner: Option<Cleaner>,
 }
 
 impl NewSnapshot {
+    fn with_cleaner(mut self) -> Self {
+        self.cleaner = Cleaner::of(&self.path).ok();
+        self
+    }
+
     /// The temporary file.
     #[must_use]
     pub fn path(&self) -> &Path {
