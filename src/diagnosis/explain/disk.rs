@@ -28,16 +28,19 @@ pub(super) fn full(view: &ClusterView, host: &Host, found: &HostView) -> Option<
     }
     let down = (!found.facts.unit.ready()).then(|| found.unit_state());
     let finding = Finding::fault(DISK_FULL, "the disk with its data is full").on(host);
-    Some(finding.because(usage(host, found)).because(down).next(make_room(view, host)))
+    Some(finding.because(usage(host, found)).because(down).next(make_room(view, host, found)))
 }
 
 /// The steps that make room on the disk.
-pub(super) fn make_room(view: &ClusterView, host: &Host) -> Vec<Step> {
+pub(super) fn make_room(view: &ClusterView, host: &Host, found: &HostView) -> Vec<Step> {
     let data = &host.paths.data;
+    // Other programs may share the disk.
+    let mount = found.facts.space.get(data).map_or(data, |space| &space.mount);
+    let depth = if mount == data { 1 } else { 2 };
     vec![
         Step::text(format!(
             "free some space there, but keep {data}/member; etcd then starts again by itself. This shows what uses the space:"
         )),
-        view.exec(host, &format!("du -xh --max-depth=1 {data}")),
+        view.exec(host, &format!("du -xh --max-depth={depth} {}", ssh::quote(mount))),
     ]
 }

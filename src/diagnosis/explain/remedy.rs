@@ -126,7 +126,7 @@ fn remedy(view: &ClusterView, host: &Host, found: &HostView, why: &Why) -> (Opti
             )
         }
         _ if is_certificate(why) => (None, new_files(signature.next)),
-        "disk-full" => (None, make_room(view, host)),
+        "disk-full" => (None, make_room(view, host, found)),
         "no-permission" => {
             let path = why.told.summary.split("open ").nth(1).and_then(|rest| rest.split(": permission denied").next());
             (path.map(|path| format!("etcd's user, `{USER}`, may not open {path}")), new_files(signature.next))

@@ -168,7 +168,10 @@ pub(super) fn notes(host: &Host, facts: &HostFacts) -> Vec<Objection> {
         let (mib, mount) = (space.free >> 20, &space.mount);
         note(
             Subject::DataSpace,
-            format!("only {mib} MiB are free on {mount} for etcd's data, whose quota is 2 GiB by default"),
+            format!(
+                "only {mib} MiB are free on {mount} for etcd's data, whose quota is {}",
+                human_bytes(quota_in_settings(&host.settings))
+            ),
         );
     }
     notes
