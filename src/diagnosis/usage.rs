@@ -24,6 +24,8 @@ pub struct Space {
     pub auto_compaction: bool,
     /// Whether `maintain` leaves the history alone until the database is full: it is short, or something else compacts it.
     pub keeps_history: bool,
+    /// Whether the history has too few revisions for an ordinary compaction.
+    pub is_short: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

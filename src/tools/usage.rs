@@ -3,7 +3,7 @@
 use super::hosts::Hosts;
 use crate::backup::{Backups, Notice, Opened};
 use crate::cluster::health::{ClusterHealth, MemberHealth};
-use crate::cluster::space::{KEPT, known_quota, quota_in_settings};
+use crate::cluster::space::{KEPT, has_room, known_quota, quota_in_settings};
 use crate::diagnosis::usage::{Space, has_auto_compaction};
 use crate::fleet::{TaskError, main_cluster};
 use crate::kubernetes::Registry;
@@ -35,6 +35,7 @@ impl Hosts {
         let registry = Registry::default();
         let (usage, objects) =
             backups.read("adding up the keys", opened, move |keys| keys.usage_by(|key| registry.group(key))).await?;
+        let is_short = opened.contents.newest - opened.keys.compacted.max(1) < 2 * KEPT;
         Ok(Space {
             source: opened.name.clone(),
             revision: opened.contents.newest,
@@ -44,7 +45,8 @@ impl Hosts {
             largest: 0,
             alarm: false,
             auto_compaction,
-            keeps_history: auto_compaction || opened.contents.newest - opened.keys.compacted.max(1) < 2 * KEPT,
+            is_short,
+            keeps_history: auto_compaction || is_short,
         })
     }
 
@@ -58,7 +60,8 @@ impl Hosts {
         let facts = self.fleet.facts(host).await.ok();
         let quota = known_quota(report, facts.as_deref()).unwrap_or(space.quota);
         let has_api_server = async { self.fleet.member(host).await.ok()?.has_api_server().await.ok() };
-        let keeps_history = space.keeps_history || has_api_server.await == Some(true);
+        let is_tight = space.is_short && !has_room(report.status.db_in_use, quota);
+        let keeps_history = (space.keeps_history && !is_tight) || has_api_server.await == Some(true);
         Ok(Space { quota, keeps_history, largest: members.largest_database(), alarm: members.is_full(), ..space })
     }
 }

@@ -1,7 +1,7 @@
 //! `compact`: drops old revisions if nothing else does, or if the database is full.
 
 use crate::cluster::health::MemberHealth;
-use crate::cluster::space::{Database, KEPT, RETENTION, enables_auto_compaction};
+use crate::cluster::space::{Database, KEPT, RETENTION, enables_auto_compaction, has_room};
 use crate::cluster::{Change, Cluster, Needs};
 use crate::fleet::{Fleet, TaskError};
 use crate::host::HostFacts;
@@ -61,6 +61,15 @@ fn is_urgent(cluster: &Cluster<'_>) -> bool {
     databases.any(|database| database.needs_compaction())
 }
 
+/// Whether keys and history nearly fill the quota, and keeping the usual number of revisions may free nothing.
+fn is_tight(cluster: &Cluster<'_>, history: History) -> bool {
+    let mut databases = cluster.inventory.hosts.iter().filter_map(|host| Database::of(cluster, host));
+    history.has_earlier
+        && !history.is_long
+        && !history.has_api_server
+        && databases.any(|database| !has_room(database.in_use, database.quota))
+}
+
 impl Compact {
     /// The task with the cluster's history, which no other task needs.
     pub(crate) async fn informed(fleet: &Fleet) -> Result<Self, TaskError> {
@@ -87,6 +96,11 @@ impl ControllerTask for Compact {
             // Members may still be working on the compaction of a run that was killed. The probe waits for that.
             return Ok(if history.has_earlier { Decision::one(Change::Compact, text) } else { Decision::Probe });
         }
+        if is_tight(cluster, history) {
+            let text =
+                "compact the whole history, since the database is nearly full: watches that lag have to start over";
+            return Ok(Decision::one(Change::Compact, text));
+        }
         let mut hosts = cluster.inventory.hosts.iter();
         let is_automatic = hosts.any(|host| compacts_itself(host, cluster.node(host).facts().required().ok()));
         if is_automatic || history.has_api_server || !history.is_long {
@@ -103,8 +117,8 @@ impl ControllerTask for Compact {
     }
 
     async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
-        let Some(History { newest, has_earlier, .. }) = self.history else { return Ok(()) };
-        let revision = if is_urgent(cluster) { newest } else { newest - KEPT };
+        let Some(history @ History { newest, has_earlier, .. }) = self.history else { return Ok(()) };
+        let revision = if is_urgent(cluster) || is_tight(cluster, history) { newest } else { newest - KEPT };
         let hosts = || cluster.inventory.hosts.iter().filter(|host| cluster.node(host).serves());
         if has_earlier {
             for host in hosts() {
