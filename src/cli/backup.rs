@@ -13,6 +13,8 @@ use crate::cli::query::Query;
 use clap::{Args, Subcommand};
 use common::error::{Error, ExitStatus, line};
 use etcd_ha::inventory::Place;
+use etcd_ha::report::visible;
+use std::path::PathBuf;
 
 /// Take a verified backup, or look into backups.
 ///
@@ -70,8 +72,14 @@ impl Backup {
     fn take(self, context: &Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
         select_hosts(&inventory, self.from.as_slice())?;
+        let is_plain = inventory.backup.recipients.is_empty();
         change_backups("backup", self.query, context, inventory, async |backups| {
             backups.check_identity().await?;
+            for folder in backups.targets(&self.to).iter().filter(|_| is_plain).filter_map(work_tree) {
+                context.output.warn(&format!(
+                    "the backup has all secrets of the cluster, and goes into the git work tree `{}`; keep it out of commits, \
+                     or name another place with `--to`", visible(&folder.to_string_lossy())));
+            }
             let snapshot = backups.take(self.from.as_deref()).await?;
             let mut exit = ExitStatus::Done;
             for copy in backups.store(&snapshot, &backups.targets(&self.to)).await? {
@@ -94,4 +102,11 @@ impl Backup {
             Ok(exit)
         })
     }
+}
+
+/// The git work tree that contains a folder of this machine.
+fn work_tree(place: &Place) -> Option<PathBuf> {
+    let Place::Folder(folder) = place else { return None };
+    let existing = std::path::absolute(folder).ok()?.ancestors().find_map(|above| above.canonicalize().ok())?;
+    existing.ancestors().find(|above| above.join(".git").exists()).map(PathBuf::from)
 }
