@@ -19,7 +19,7 @@ pub enum Difference {
 }
 
 /// The keys that a command is about.
-#[derive(Debug, Clone, PartialEq, Eq, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Selection {
     pub prefix: Vec<u8>,
     /// Only the objects of Kubernetes in this namespace.

@@ -26,7 +26,7 @@ pub fn after(node: &HostNode<'_>, change: Change) -> HostFacts {
             facts.process = None;
         }
         Change::Fetch | Change::Harmless | Change::Stage | Change::MoveLeadership => {}
-        Change::Confirm | Change::AllowWrites => {}
+        Change::Confirm | Change::AllowWrites | Change::WriteKeys => {}
         Change::DeleteData | Change::DiscardOld | Change::Downgrade | Change::Compact | Change::Defragment => {}
         // The data is aside, so the mark no longer concerns it.
         Change::Retire => facts.retired = None,

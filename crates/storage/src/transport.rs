@@ -89,7 +89,7 @@ impl Transport {
         Ok(request.into_parts().0)
     }
 
-    fn send(&self, mut request: Request<Bytes>) -> Result<HttpResponse, StorageError> {
+    fn send(&self, request: Request<Bytes>) -> Result<HttpResponse, StorageError> {
         let is_metadata = request.headers().keys().any(|name| name.as_str().starts_with("x-aws-ec2-metadata-"));
         let is_direct =
             is_metadata || no_proxy::covers(&no_proxy::from_env(), request.uri().host().unwrap_or_default());

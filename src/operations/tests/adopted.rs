@@ -1,8 +1,9 @@
 //! The passes for adopted clusters, and from HTTP to TLS.
 
-use super::{deploy, replace, said};
+use super::{decide, deploy, replace, said};
 use crate::inventory::{ClientSchemes, PeerScheme};
 use crate::operations::{Intent, TakeOver};
+use crate::playbook::Playbook;
 use crate::tasks::tests::adopted::found;
 use crate::tasks::tests::scene::{Scene, stop};
 
