@@ -374,8 +374,8 @@ pub fn a_downgrade_needs_the_user_s_consent() {
     assert_same_state(&before, &site);
 
     // A run may be killed right after the agreement, so the second run must accept it.
-    for _ in 0..2 {
-        site.run("deploy --allow-downgrade --playbook own.yaml").exits(0).says(&[&agree]);
+    for words in [agree.as_str(), "controller downgrade"] {
+        site.run("deploy --allow-downgrade --playbook own.yaml").exits(0).says(&[words]);
         assert_eq!([1, 2, 3].map(ready), ["1"; 3]);
     }
     assert_same_state(&before, &site);
