@@ -403,6 +403,32 @@ pub fn a_kubespray_cluster_is_taken_over_with_its_ca_and_grows() {
     site.run("certs issue --name app").exits(0);
     site.run_with("etcdctl -i lab.yaml --client app get adopted").exits(0).says(&["yes"]);
     site.run("remove etcd4").exits(0).is_healthy(3);
+
+    // The right names, but of another CA. Open connections would hide that.
+    let forge = format!(
+        "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=a -addext subjectAltName=IP:{} -keyout - 2>/dev/null",
+        site.lab.address(1)
+    );
+    let forged = crate::site::shell(&site.path(""), &forge);
+    site.lab.read(
+        "node01",
+        &format!("cd /etc/ssl/etcd/ssl; echo '{forged}' | tee member-node01.pem >member-node01-key.pem"),
+    );
+    site.run("deploy --health-timeout 20").exits(6);
+    site.lab.read("node01", "cd /etc/ssl/etcd/ssl; cmp member-node02.pem /etc/etcd-ha/active/ssl/server.pem");
+
+    // Certificates of etcd-ha keep the names.
+    let without = |text: &str, words: &[&str]| -> String {
+        text.split_inclusive('\n').filter(|line| !words.iter().any(|word| line.contains(word))).collect()
+    };
+    let issued = without(&inventory(&site), &[" certificates:", "/etc/ssl/etcd"]);
+    site.write_file("lab.yaml", &without(&issued, &["extra_names"]));
+    site.run("deploy").exits(4).says(&["would lose the names node01, node02, node03"]);
+    site.write_file("lab.yaml", &issued);
+    site.run("deploy").exits(0).is_healthy(3);
+    let served = pki::Profile::of(&site.lab.read("node01", "cat /etc/etcd-ha/active/ssl/server.pem")).unwrap();
+    assert!(served.common_name == "etcd1" && served.covers("node01"), "{served:?}");
+
     assert_has(&site, &stop_writer(&site));
 }
 

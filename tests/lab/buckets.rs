@@ -26,7 +26,7 @@ fn keeps_backups_in_parts(kind: Kind) {
         .says(&["cannot copy to s3://backups/a+b@c: it answered with HTTP status 403 SignatureDoesNotMatch"]);
     site.run("backup list").exits(1).says(&["403 SignatureDoesNotMatch", "check the secret key"]);
     site.write_file("s3.env", &right);
-    site.run("deploy").exits(0).says(&["have a session token"]).never_says(&[SECRET]);
+    site.run("deploy").exits(0).says(&["have a session token"]).never_says(&[SECRET, "could not restore"]);
 
     // Three parts.
     let members = Members::of(&site, 1);
@@ -46,4 +46,10 @@ fn keeps_backups_in_parts(kind: Kind) {
     assert_eq!(stored().len(), 2);
     let ran = site.run("backup get latest taken-by").exits(0).says(&["reading s3://"]);
     assert_eq!(ran.stdout, "the-controller");
+
+    // Only the members have valid credentials.
+    site.write_file("wrong.env", &right.replace(SECRET, "wrong"));
+    let inventory = std::fs::read_to_string(site.path("lab.yaml")).unwrap().replace("2099", "2098");
+    site.write_file("lab.yaml", &inventory.replace(" credentials: { file: s3.env", " credentials: { file: wrong.env"));
+    site.run("deploy").exits(0).says(&["this machine could not restore the members' backups", "403"]);
 }

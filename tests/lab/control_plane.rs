@@ -237,6 +237,69 @@ pub fn a_deleted_namespace_is_put_back() {
     assert!(kubernetes.names(CONFIG_MAPS).contains(&"written-since".to_owned()));
 }
 
+pub fn a_put_back_spares_volumes_and_encrypted_kinds() {
+    const CLAIMS: &str = "/api/v1/namespaces/default/persistentvolumeclaims";
+    const SECRETS: &str = "/api/v1/namespaces/default/secrets";
+    require_micromamba();
+    let site = Site::up_from(2, "clients").with_release();
+    site.write(&inventory(&site, &[1]));
+    site.run("deploy").exits(0);
+    let encrypt_with = |name: &str| {
+        let keys = json!([{ "name": name, "secret": format!("{name:A<43}=") }]);
+        let resources = json!([{ "resources": ["secrets"], "providers": [{ "aesgcm": { "keys": keys } }] }]);
+        let config = json!({ "apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration", "resources": resources });
+        site.lab.read("node02", &format!("echo '{config}' >/etc/encryption.json"));
+    };
+    encrypt_with("key1");
+    let kubernetes = Kubernetes::start(&site, 2);
+    kubernetes.script("controllers", &[]);
+    let phase = |path: &str| kubernetes.call(path, "")["status"]["phase"].take();
+    let bind = |claim: &str, volume: &str| {
+        site.lab.read("node02", &format!("mkdir /tmp/{volume}; echo live >/tmp/{volume}/data"));
+        let (modes, size) = (json!(["ReadWriteOnce"]), json!({ "storage": "1" }));
+        let spec = json!({ "accessModes": modes, "capacity": size, "persistentVolumeReclaimPolicy": "Delete",
+            "hostPath": { "path": format!("/tmp/{volume}") } });
+        kubernetes.create("/api/v1/persistentvolumes", &json!({ "metadata": { "name": volume }, "spec": spec }));
+        let spec = json!({ "accessModes": modes, "resources": { "requests": size }, "volumeName": volume });
+        kubernetes.create(CLAIMS, &json!({ "metadata": { "name": claim }, "spec": spec }));
+        eventually("the claim is bound", LIMIT, || phase(&format!("{CLAIMS}/{claim}")) == "Bound");
+    };
+    let release = |claim: &str, volume: &str| {
+        kubernetes.call(&format!("{CLAIMS}/{claim}"), "-X DELETE");
+        eventually("the volume is deleted", LIMIT, || {
+            kubernetes.call(&format!("/api/v1/persistentvolumes/{volume}"), "")["code"] == 404
+        });
+    };
+    bind("data", "old");
+    kubernetes.create(SECRETS, &json!({ "metadata": { "name": "db" } }));
+    site.run("backup").exits(0);
+    release("data", "old");
+    bind("data", "new");
+    let claim = kubernetes.call(&format!("{CLAIMS}/data"), "");
+    site.run("backup put-back latest --namespace default --overwrite --yes")
+        .exits(0)
+        .says(&["release its volume `new`"]);
+    site.run("backup put-back latest --prefix /registry/persistentvolumes/")
+        .exits(0)
+        .says(&["the claim `default/data` is gone"]);
+    // By the end of this, the controllers have seen all earlier writes.
+    bind("later", "later");
+    release("later", "later");
+    assert_eq!(kubernetes.call(&format!("{CLAIMS}/data"), ""), claim);
+    assert_eq!(phase("/api/v1/persistentvolumes/new"), "Bound");
+    assert_eq!(site.lab.read("node02", "cat /tmp/new/data"), "live");
+
+    kubernetes.call(&format!("{SECRETS}/db"), "-X DELETE");
+    encrypt_with("key2");
+    kubernetes.connect();
+    kubernetes.create(SECRETS, &json!({ "metadata": { "name": "other" } }));
+    site.run("backup put-back latest --namespace default").exits(4).says(&["`aesgcm:v1:key1`", "`--other-encryption`"]);
+    site.run("backup put-back latest --namespace default --other-encryption --dry-run")
+        .exits(0)
+        .says(&["`aesgcm:v1:key1`"]);
+    assert_eq!(kubernetes.call(SECRETS, "")["items"].as_array().map(Vec::len), Some(1));
+}
+
 /// The client always has a write in flight. The member is a follower, since a change of the leader can drop a write, too.
 pub fn a_follower_sends_an_api_server_away_before_it_stops() {
     require_micromamba();

@@ -29,6 +29,7 @@ mod explain;
 mod far;
 mod faults;
 mod fixture;
+mod harm;
 mod hashes;
 mod health;
 mod host_keys;
@@ -119,6 +120,11 @@ fn main() -> ExitCode {
         adoption::a_cluster_without_its_ca_key_gets_a_ca_of_etcd_ha,
         control_plane::an_api_server_lives_through_all_changes_of_its_etcd,
         control_plane::a_deleted_namespace_is_put_back,
+        control_plane::a_put_back_spares_volumes_and_encrypted_kinds,
+        harm::a_change_that_refuses_new_connections_ends_at_the_first_member,
+        harm::a_recovery_loses_no_write_of_a_quorum_that_came_back,
+        harm::a_password_that_fails_costs_neither_data_nor_service,
+        harm::every_command_takes_releases_from_the_variable,
         control_plane::keys_are_put_back_beside_other_writes,
         control_plane::no_change_of_members_cuts_a_client_off,
         rotation::certificates_and_the_ca_are_renewed_also_after_they_expired,

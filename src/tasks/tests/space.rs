@@ -52,6 +52,14 @@ fn compact() -> Vec<Case> {
         ("that is turned off", retention(usual(), "0h"), long, some()),
         ("that is not deployed yet", wanting(usual(), "auto-compaction-retention", "1h"), long, some()),
         ("it is full", full(), short, all()),
+        (
+            "few revisions nearly fill it",
+            sized(HEALTHY, 1700, 1700),
+            short,
+            changes([
+                "compact the whole history, since the database is nearly full: watches that lag have to start over",
+            ]),
+        ),
         ("the same if others compact", retention(full(), "1h"), kubernetes, all()),
         ("the same before the alarm", sized(HEALTHY, 2048, 2000), short, all()),
         ("free pages make room", sized(FULL, 2048, 1000), kubernetes, nothing()),

@@ -1,0 +1,104 @@
+//! Commands that must not harm a cluster that works.
+
+use crate::members::Members;
+use crate::restore::RECOVER;
+use crate::site::{Inventory, Site};
+use crate::waiting::eventually;
+use std::time::Duration;
+
+pub fn a_change_that_refuses_new_connections_ends_at_the_first_member() {
+    let site = Site::deployed();
+    let pids = site.pids();
+    for setting in [
+        "cipher-suites: TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
+        "peer-cert-allowed-cn: etcd-peer",
+        "peer-cert-allowed-hostname: peers.example",
+    ] {
+        site.write_settings(setting);
+        site.run("deploy").exits(4).says(&[setting.split(':').next().unwrap()]);
+    }
+    assert_eq!(site.pids(), pids);
+
+    // etcd reads the list at each handshake. The member still calls the others, and so it serves.
+    site.write_settings("peer-crl-file: /etc/missing.crl");
+    site.run("deploy").exits(6).says(&["cannot open a new connection to"]);
+    assert_eq!(site.pids().iter().zip(&pids).filter(|(now, before)| now != before).count(), 1);
+    let members = Members::of(&site, 3);
+    members.assert_variable("ETCD_PEER_CRL_FILE", None);
+    members.assert_healthy();
+}
+
+pub fn a_recovery_loses_no_write_of_a_quorum_that_came_back() {
+    let site = Site::deployed();
+    let members = Members::of(&site, 3);
+    for host in ["node02", "node03"] {
+        site.lab.run(&["kill", host]);
+    }
+    let mut run = site.start(&format!("{RECOVER} --without node02,node03"));
+    run.read_until("preflight");
+    run.signal("STOP");
+    site.lab.run(&["start", "node02"]);
+    let put = format!("{} put late kept", members.etcdctl_line(1));
+    eventually("the quorum is back", Duration::from_secs(90), || site.lab.exec("node01", &put).status.success());
+    site.lab.run(&["kill", "node02"]);
+    run.signal("CONT");
+    run.wait().exits(4).says(&["has taken writes since the copy"]);
+    site.run(&format!("{RECOVER} --without node02,node03")).exits(0).is_healthy(1);
+    assert_eq!(members.etcdctl(1, "get late --print-value-only"), "kept");
+}
+
+pub fn a_password_that_fails_costs_neither_data_nor_service() {
+    let site = Site::deployed();
+    let members = Members::of(&site, 3);
+    site.run("backup --to open").exits(0);
+    for words in ["user add root:first", "user grant-role root root", "auth enable", "put key 1"] {
+        members.etcdctl(1, words);
+    }
+    site.write_file("password", "first\n");
+    site.write(&Inventory {
+        sections: "auth: { user: root, password: { file: password } }\n".into(),
+        ..site.inventory(1..=3)
+    });
+    site.run("backup").exits(0);
+    members.etcdctl(1, "del key");
+    site.run("backup put-back latest --prefix key").exits(0).says(&["put back 1 key"]);
+    site.lab.read("node01", &format!("echo second | {} user passwd root --interactive=false", members.etcdctl_line(1)));
+    members.etcdctl(1, "user add app:app");
+
+    let pids = site.pids();
+    site.run(RECOVER).exits(4).says(&["the members have a quorum"]);
+    site.run(&format!("{RECOVER} --from node01")).exits(4).says(&["the members have a quorum"]);
+    site.run("repair --dry-run").says(&["the members have a quorum"]).never_says(&["etcd-ha recover"]);
+    assert_eq!(site.pids(), pids);
+
+    site.write_file("password", "second\n");
+    let open = crate::site::files_below(&site.path("open")).remove(0);
+    site.run(&format!("restore {} --dry-run", open.display())).exits(0).says(&["this turns authentication off"]);
+    let ran = site.run("restore latest --yes-restore lab").says(&["deletes the users `app`"]);
+    assert!(ran.position("earlier passwords of `root`") < ran.position("stop_for_swap"), "{}", ran.report());
+    let get = format!("{} --user root:first get key --print-value-only", members.etcdctl_line(1));
+    assert_eq!(site.lab.read("node02", &get), "1", "{}", ran.report());
+    eprintln!("{}", ran.report());
+    site.write_file("password", "first\n");
+    site.run("status").exits(0);
+}
+
+pub fn every_command_takes_releases_from_the_variable() {
+    let site = Site::up(1).with_release();
+    site.run("deploy").exits(0);
+    std::fs::create_dir(site.path(".git")).unwrap();
+    site.run("backup").exits(0).says(&["git work tree"]);
+    site.write(&Inventory {
+        release: "{ url: 'file:///missing/{version}-{arch}.tar.gz' }".into(),
+        ..site.inventory(1..=1)
+    });
+    let source = crate::fixture::release_url(&crate::fixture::releases());
+    for (number, words) in ["check --no-disk", "backup verify latest --drill"].into_iter().enumerate() {
+        let mut command = site.command(&format!("{words} -i lab.yaml"));
+        command.env("XDG_CACHE_HOME", site.path(&format!("empty{number}")));
+        assert!(!command.output().unwrap().status.success(), "{words}");
+        let output = command.env("ETCD_HA_RELEASE", &source).output().unwrap();
+        assert!(output.status.success(), "{words}: {output:?}");
+    }
+    site.run(&format!("check --no-disk --release {source}")).exits(0);
+}
