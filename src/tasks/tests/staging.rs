@@ -127,6 +127,14 @@ pub(super) fn cases() -> Vec<Case> {
             changes(["upload and unpack another build of etcd 3.5.16 (21.00 MiB) as 3.5.16+55555555"]),
         ),
         case("stage_config", "a fresh host", Scene::fresh(), changes([STAGE])),
+        case(
+            "stage_config",
+            "a revocation list in PEM",
+            Scene { probe: Some(0), ..Scene::deployed() },
+            fails(
+                "`client-crl-file` or `peer-crl-file` is in PEM, with which etcd 3.6 and later refuse every connection",
+            ),
+        ),
         case("stage_config", "the files are active", Scene::deployed(), nothing()),
         case("stage_config", "the files are staged", staged(Scene::fresh()), nothing()),
         case("stage_config", "another setting", Scene::deployed().wanting_another_setting(), changes([STAGE])),
