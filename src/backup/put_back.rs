@@ -9,14 +9,14 @@ use super::keys::Selection;
 use super::session::{Backups, Opened};
 use crate::fleet::{Put, TaskError, Writes};
 use crate::inventory::Inventory;
-use crate::kubernetes::{self, Object, Registry};
+use crate::kubernetes::{self, Group, Object, Registry};
 use common::boxed;
 use common::error::ExitStatus;
 use common::words::quoted;
 use etcd::snapshot::KeyValue;
-use plan::{Entry, Limits, Scene, Terminating};
+use plan::{Entry, Limits, REFERRED, Scene, Terminating};
 use sha2::{Digest as _, Sha256};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 use std::sync::{Arc, OnceLock};
@@ -72,7 +72,7 @@ async fn entries(
     backups: &Backups<'_>,
     snapshot: &Opened,
     registry: &Registry,
-    wants: impl Fn(&[u8]) -> bool + Send + 'static,
+    mut wants: impl FnMut(&KeyValue) -> bool + Send + 'static,
 ) -> Result<Vec<(Vec<u8>, Entry)>, TaskError> {
     let registry = registry.clone();
     let entry = move |KeyValue { key, mod_revision, value, lease }: KeyValue| {
@@ -94,12 +94,30 @@ async fn entries(
         .read("reading the keys", snapshot, move |keys| {
             let mut found = Vec::new();
             keys.key_values(|one| {
-                found.extend(wants(&one.key).then(|| entry(one)));
+                found.extend(wants(&one).then(|| entry(one)));
                 Ok(())
             })?;
             Ok(found)
         })
         .await
+}
+
+/// Selects the live keys that a plan needs, so that its memory does not grow with other namespaces.
+fn matters(wanted: &Wanted, backup: &[(Vec<u8>, Entry)]) -> impl FnMut(&KeyValue) -> bool + Send + 'static {
+    let (selection, overwrite, mut seen) = (wanted.selection.clone(), wanted.overwrite, encryption::Keys::new());
+    let namespaces: HashSet<_> =
+        backup.iter().filter_map(|(key, _)| Some(selection.registry.group(key)?.namespace)).collect();
+    move |one| {
+        let is_related = |Group { namespace, kind }: Group| {
+            // An object of the whole cluster can own those of any namespace.
+            let is_near = namespaces.contains(&namespace) || namespaces.contains(&None);
+            (overwrite && is_near)
+                || namespace.is_none()
+                || REFERRED.contains(&&*kind)
+                || seen.insert((kind, kubernetes::encryption(&one.value)))
+        };
+        selection.has(&one.key) || selection.registry.group(&one.key).is_some_and(is_related)
+    }
 }
 
 fn refusal(terminating: Terminating) -> TaskError {
@@ -155,16 +173,12 @@ impl Backups<'_> {
         }
         self.check_data(&opened).await?;
         let (registry, selected) = (&selection.registry, selection.clone());
-        let mut backup = entries(self, &opened, registry, move |key| selected.has(key)).await?;
+        let mut backup = entries(self, &opened, registry, move |one| selected.has(&one.key)).await?;
         if backup.is_empty() {
             return Ok(None);
         }
         backup.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
-        let (live, selected) = (self.take(None).await?, selection.clone());
-        let matters = move |key: &[u8]| {
-            let kind = selected.registry.read(key).map(|key| key.kind);
-            selected.has(key) || kind.is_some_and(|kind| kind != "events")
-        };
+        let (live, matters) = (self.take(None).await?, matters(wanted, &backup));
         let now: HashMap<_, _> = entries(self, &live, registry, matters).await?.into_iter().collect();
         let scene = Scene { backup: &backup, now: &now, registry, overwrite, limits: limits(&self.fleet.inventory) };
         let mut plan = scene.plan().map_err(refusal)?;

@@ -24,6 +24,8 @@ const NEEDED: [&str; 10] = [
     "serviceaccounts",
     "services/specs",
 ];
+/// The kinds whose live objects matter in every namespace.
+pub(super) const REFERRED: [&str; 3] = ["namespaces", CLAIMS, "services/specs"];
 const VOLUMES: &str = "persistentvolumes";
 const CLAIMS: &str = "persistentvolumeclaims";
 /// The longest chain of owners that is followed. The limit ends cycles.
@@ -98,7 +100,7 @@ pub enum Terminating {
 pub struct Scene<'a> {
     /// The selected keys of the backup, sorted.
     pub backup: &'a [(Vec<u8>, Entry)],
-    /// The same keys in the cluster, with all its objects, since each can own one of them.
+    /// The same keys in the cluster, with the objects that they can refer to or own.
     pub now: &'a HashMap<Vec<u8>, Entry>,
     pub registry: &'a Registry,
     pub overwrite: bool,
