@@ -140,6 +140,8 @@ pub struct HostFacts {
     pub successors: Vec<OtherHost>,
     /// The path of the mark that keeps a retired member from starting.
     pub retired: Option<String>,
+    /// Whether `destroy` has left that mark, which `deploy` may remove.
+    pub destroyed: bool,
     /// Whether the data of a removed member lies beside the member's.
     pub old_data: bool,
     /// Whether a restore has put data beside the member's.
@@ -278,7 +280,7 @@ impl HostFacts {
     /// The path of the mark, if the host has the data of a member that must not start again.
     #[must_use]
     pub fn retired_data(&self) -> Option<&str> {
-        self.retired.as_deref().filter(|_| self.has_wal())
+        self.retired.as_deref().filter(|_| self.has_wal() && !self.destroyed)
     }
 
     /// Whether the unit starts etcd: there is data, or the first start is allowed.

@@ -164,6 +164,7 @@ impl HostFacts {
                 },
                 "left-out" => facts.left_out.extend(OtherHost::read(value)),
                 "successors" => facts.successors.extend(OtherHost::read(value)),
+                "destroyed" => facts.destroyed = true,
                 "retired" => facts.retired = Some(value.to_owned()),
                 "old-data" => facts.old_data = true,
                 "restore-data" => facts.restore_data = true,

@@ -183,7 +183,10 @@ for at in "$CONFIG/restore" "$CONFIG/restore.previous"; do
   v "$key" "{\"stage\": \"$(cat "$at/stage")\", $line, \"record\": $(cat "$at/record")}"
   key=restore.previous
 done
-if [ -e "$RETIRED" ]; then v retired "$RETIRED"; fi
+if [ -e "$RETIRED" ]; then
+  v retired "$RETIRED"
+  if grep -q 'by etcd-ha destroy' "$RETIRED"; then v destroyed yes; fi
+fi
 for key in left-out successors; do
   if [ -f "$CONFIG/$key" ]; then while IFS= read -r line; do v "$key" "$line"; done <"$CONFIG/$key"; fi
 done

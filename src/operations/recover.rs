@@ -6,6 +6,7 @@ use super::restore::refused;
 use super::side_effects;
 use crate::cluster::Cluster;
 use crate::cluster::health::quorum;
+use crate::cluster::left_out::retirement;
 use crate::cluster::restore::{Action, Restore, Unfinished};
 use crate::diagnosis::survivors::{Survivor, best, survivors};
 use crate::host::RestoreRecord;
@@ -25,6 +26,11 @@ impl Decision<'_> {
         let survivors = survivors(cluster, evidence.logs()?);
         self.remarks.push(Remark::Note(ranking(inventory, &survivors)));
         let host = best(cluster, &survivors, without.len(), from)?;
+        if let Some((problem, hint)) =
+            cluster.node(host).facts().required().ok().and_then(|facts| retirement(host, facts))
+        {
+            return Err(refused(format!("host `{}`: {problem}", host.name), hint));
+        }
         let name = &host.name;
         self.remarks.push(Remark::Note(format!(
             "The cluster gets the data of {name}. Writes that never reached {name} are lost, even if clients saw them succeed.\n"

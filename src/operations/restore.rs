@@ -7,7 +7,7 @@ use super::request::Data;
 use crate::backup::LATEST;
 use crate::cluster::bootstrap::Found;
 use crate::cluster::gate::why_keep_old_data;
-use crate::cluster::left_out::{entry_for, left_out};
+use crate::cluster::left_out::{entry_for, left_out, retirement};
 use crate::cluster::restore::{Action, LastRestore, Restore};
 use crate::diagnosis::undo::{Undo, former_inventory, require_hosts, undo};
 use crate::fleet::TaskError;
@@ -240,6 +240,12 @@ impl Decision<'_> {
             let hint = "check the file and the inventory; `--other-cluster` restores it nevertheless";
             return Err(refused(format!("`{}` is a backup of another cluster: {why}", file.name), hint));
         }
+        let retired = cluster.observed().filter_map(|(host, facts)| Some((&host.name, retirement(host, facts)?.0)));
+        self.remarks.extend(retired.map(|(name, why)| {
+            Remark::Warning(format!(
+                "host `{name}`: {why}; if this inventory is an old copy, this restore makes a second cluster"
+            ))
+        }));
         evidence.require_proof()?;
         Ok(Restore { supersedes, ..self.restore_of(file, &self.request.inventory, false, without)? })
     }

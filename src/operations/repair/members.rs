@@ -61,6 +61,12 @@ pub(super) fn finding(cluster: &Cluster<'_>, members: &ClusterHealth, host: &Hos
     if let Some(finding) = retired(host, facts) {
         return Some(finding);
     }
+    let has_only_data =
+        |facts: &HostFacts| facts.environment.is_none() && facts.releases.is_empty() && !facts.unit.runs();
+    if facts.destroyed || cluster.observed().all(|(_, facts)| has_only_data(facts)) {
+        let finding = Finding::on(host, "only its data is left, as after `etcd-ha destroy`");
+        return Some(finding.choose("deploy", "sets the cluster up again with that data"));
+    }
     let issue = node.member().and_then(|member| member.issue.as_ref());
     let has_files = facts.unit_text.is_some() && facts.environment.is_some() && has_release(host, facts);
     let logs = format!("`etcd-ha explain` and `etcd-ha logs {}` may show the cause", host.name);

@@ -25,7 +25,7 @@ if [ -n "$JOIN" ]; then
 fi
 link active "generations/$GENERATION"
 if [ "$FALLBACK" = newer ]; then rm -f previous; fi
-if [ -n "$JOIN" ]; then unretire; fi
+if [ -n "$JOIN" ] || grep -qs 'by etcd-ha destroy' "$RETIRED"; then unretire; fi
 install_unit "$ENABLED"
 # Users' scripts and playbooks know these paths.
 for name in etcd.conf ssl; do if [ ! -e "$name" ] && [ ! -L "$name" ]; then ln -s "active/$name" "$name"; fi; done
