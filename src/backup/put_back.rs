@@ -180,14 +180,19 @@ impl Backups<'_> {
         backup.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         let (live, matters) = (self.take(None).await?, matters(wanted, &backup));
         let now: HashMap<_, _> = entries(self, &live, registry, matters).await?.into_iter().collect();
-        let scene = Scene { backup: &backup, now: &now, registry, overwrite, limits: limits(&self.fleet.inventory) };
+        let mut limits = limits(&self.fleet.inventory);
+        limits.keys =
+            limits.keys.saturating_sub(backup.iter().any(|(_, then)| then.claim_key(registry).is_some()).into());
+        let scene = Scene { backup: &backup, now: &now, registry, overwrite, limits };
         let mut plan = scene.plan().map_err(refusal)?;
         plan.warnings.extend(require_readable(&scene, &plan, wanted)?);
         let mut end = 0;
         let mut put = |place: &usize| {
             let ((key, then), offset) = (&backup[*place], end);
             end += then.size as u64;
-            Put { key: key.clone(), offset, size: then.size, expected: now.get(key).map_or(0, |now| now.revision) }
+            let revision = |key: &[u8]| now.get(key).map_or(0, |now| now.revision);
+            let other = then.claim_key(registry).map(|claim| (claim.clone(), revision(&claim)));
+            Put { key: key.clone(), offset, size: then.size, expected: revision(key), other }
         };
         let transactions = plan.transactions.iter().map(|places| places.iter().map(&mut put).collect()).collect();
         let values = File::options().read(true).write(true).open(self.temporary()?.path());

@@ -16,6 +16,8 @@ pub(crate) struct Put {
     pub size: usize,
     /// The revision that the key still has to have, or 0 if it has to be absent.
     pub expected: i64,
+    /// The same for a key without which this one must not be written.
+    pub other: Option<(Vec<u8>, i64)>,
 }
 
 #[derive(Debug)]
@@ -45,7 +47,7 @@ impl Writes {
         let mut value = vec![0; put.size];
         let read = self.values.read_exact_at(&mut value, put.offset);
         read.map_err(|source| TaskError::Local { path: "the copy of the values".to_owned(), source })?;
-        Ok(GuardedPut { key: put.key.clone(), value, expected: put.expected })
+        Ok(GuardedPut { key: put.key.clone(), value, expected: put.expected, other: put.other.clone() })
     }
 
     /// Sends the transactions to the host's member, each only while the run has its lock.

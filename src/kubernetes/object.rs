@@ -31,6 +31,8 @@ pub struct Object {
     pub claim: Option<Claim>,
     /// Whether it is a volume that loses its data together with its claim.
     pub is_reclaimed: bool,
+    /// The number of claims that a StatefulSet keeps, if it deletes those of further replicas.
+    pub keeps_claims: Option<i32>,
     /// The version in which a custom resource is stored.
     pub version: Option<String>,
     /// The versions that a definition of custom resources has.
@@ -45,6 +47,20 @@ pub struct Claim {
     pub name: String,
     #[prost(string, tag = "4")]
     pub uid: String,
+}
+
+#[derive(Message)]
+struct StatefulSetSpec {
+    #[prost(int32, tag = "1")]
+    replicas: i32,
+    #[prost(message, optional, tag = "10")]
+    retention: Option<Retention>,
+}
+
+#[derive(Message)]
+struct Retention {
+    #[prost(string, tag = "2")]
+    when_scaled: String,
 }
 
 #[derive(Message)]
@@ -166,6 +182,12 @@ impl Object {
                 object.claim = spec.claim_ref.filter(|claim| !claim.uid.is_empty());
                 object.is_reclaimed = spec.reclaim_policy != "Retain";
             }
+            "statefulsets" => {
+                let StatefulSetSpec { replicas, retention } =
+                    StatefulSetSpec::decode(&*body().spec).unwrap_or_default();
+                object.keeps_claims =
+                    retention.is_some_and(|policy| policy.when_scaled == "Delete").then_some(replicas);
+            }
             "jobs" => {
                 let conditions = JobStatus::decode(&*body().status).unwrap_or_default().conditions;
                 object.is_running_job = !conditions.iter().any(|one| ["Complete", "Failed"].contains(&&*one.kind));
@@ -184,6 +206,9 @@ impl Object {
         // An API server can be told to store built-in kinds as JSON, too.
         let text = |value: &Value| value.as_str().map(str::to_owned);
         match kind {
+            "statefulsets" if spec["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete" => {
+                object.keeps_claims = i32::deserialize(&spec["replicas"]).ok();
+            }
             "services/specs" => object.address = text(&spec["clusterIP"]),
             "persistentvolumeclaims" => object.volume = text(&spec["volumeName"]),
             "persistentvolumes" => {

@@ -271,14 +271,20 @@ pub fn a_put_back_spares_volumes_and_encrypted_kinds() {
         });
     };
     bind("data", "old");
+    let (sets, labels) = ("/apis/apps/v1/namespaces/default/statefulsets", json!({ "app": "db" }));
+    let spec = json!({ "replicas": 1, "persistentVolumeClaimRetentionPolicy": { "whenScaled": "Delete" }, "selector": { "matchLabels": labels },
+        "template": { "metadata": { "labels": labels }, "spec": { "containers": [{ "name": "db", "image": "none" }] } } });
+    kubernetes.create(sets, &json!({ "metadata": { "name": "db" }, "spec": spec }));
     kubernetes.create(SECRETS, &json!({ "metadata": { "name": "db" } }));
     site.run("backup").exits(0);
     release("data", "old");
     bind("data", "new");
+    let scale = json!({ "metadata": { "name": "db" }, "spec": { "replicas": 3 } });
+    kubernetes.call(&format!("{sets}/db/scale"), &format!("-X PUT -d '{scale}'"));
     let claim = kubernetes.call(&format!("{CLAIMS}/data"), "");
     site.run("backup put-back latest --namespace default --overwrite --yes")
         .exits(0)
-        .says(&["release its volume `new`"]);
+        .says(&["release its volume `new`", "`whenScaled: Delete`"]);
     site.run("backup put-back latest --prefix /registry/persistentvolumes/")
         .exits(0)
         .says(&["the claim `default/data` is gone"]);

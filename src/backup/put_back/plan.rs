@@ -47,6 +47,14 @@ pub struct Entry {
     pub encryption: Option<String>,
 }
 
+impl Entry {
+    /// The key of a volume's claim. A volume is written only if that has not changed since the plan.
+    pub fn claim_key(&self, registry: &Registry) -> Option<Vec<u8>> {
+        let claim = self.object.as_ref()?.claim.as_ref()?;
+        Some(registry.key_of(CLAIMS, &format!("{}/{}", claim.namespace, claim.name)))
+    }
+}
+
 /// What one transaction can have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
@@ -229,7 +237,10 @@ impl Scene<'_> {
 
     /// Fills transactions with keys and their anchors. Keys with the same anchor stay together, if they fit into one.
     fn split(&self, order: &[(usize, usize)]) -> Vec<Vec<usize>> {
-        let size = |place: usize| 2 * self.backup[place].0.len() + self.backup[place].1.size + OVERHEAD;
+        let size = |place: usize| {
+            let (key, entry) = &self.backup[place];
+            2 * key.len() + entry.size + entry.claim_key(self.registry).map_or(0, |claim| claim.len()) + OVERHEAD
+        };
         let (mut transactions, mut bytes): (Vec<Vec<usize>>, usize) = (Vec::new(), 0);
         for group in order.chunk_by(|one, other| one.0 == other.0) {
             let mut needs = (group.len(), group.iter().map(|(_, place)| size(*place)).sum());

@@ -9,6 +9,8 @@ pub struct GuardedPut {
     pub value: Vec<u8>,
     /// The revision of the key's last change, or 0 if it has to be absent.
     pub expected: i64,
+    /// Another key that has to be as expected, too. It counts as one more operation.
+    pub other: Option<(Vec<u8>, i64)>,
 }
 
 impl MemberClient {
@@ -17,9 +19,11 @@ impl MemberClient {
     /// # Errors
     /// The call failed. The keys may have been written nevertheless.
     pub async fn put_guarded(&self, puts: Vec<GuardedPut>) -> Result<Vec<bool>, CallError> {
-        let guarded = |GuardedPut { key, value, expected }| {
-            let guard = Compare::mod_revision(key.clone(), CompareOp::Equal, expected);
-            TxnOp::txn(Txn::new().when([guard]).and_then([TxnOp::put(key, value, None)]))
+        let guarded = |GuardedPut { key, value, expected, other }| {
+            let guards = other.into_iter().chain([(key.clone(), expected)]);
+            let guards: Vec<_> =
+                guards.map(|(key, expected)| Compare::mod_revision(key, CompareOp::Equal, expected)).collect();
+            TxnOp::txn(Txn::new().when(guards).and_then([TxnOp::put(key, value, None)]))
         };
         let all = Txn::new().and_then(puts.into_iter().map(guarded).collect::<Vec<_>>());
         let answer = self.patient().call("transaction", self.client.kv_client().txn(all)).await?;

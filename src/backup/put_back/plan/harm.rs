@@ -49,7 +49,9 @@ impl Scene<'_> {
             let address = object.and_then(|service| service.address.as_deref()).filter(|address| *address != "None");
             live.addresses.extend(address.map(|address| (address, key.as_slice())));
             let Some(Key { kind: CLAIMS | VOLUMES, namespace, .. }) = self.registry.read(key) else { continue };
-            let mut generation = vec![object];
+            let around = namespace.and_then(|name| self.now.get(&self.registry.key_of("namespaces", name)));
+            let mut generation: Vec<_> =
+                around.map(|entry| entry.object.as_deref()).into_iter().chain([object]).collect();
             for _ in 0..MAX_OWNERS {
                 live.opaque.extend(generation.contains(&None).then_some(namespace));
                 let owners: HashSet<&str> =
@@ -94,6 +96,11 @@ impl Scene<'_> {
             (_, Some((then, now))) if now.versions.iter().any(|version| !then.versions.contains(version)) => {
                 "it lacks a version in which objects may be stored now"
             }
+            (_, Some((then, now)))
+                if then.keeps_claims.is_some_and(|kept| kept < now.keeps_claims.unwrap_or(i32::MAX)) =>
+            {
+                "with `whenScaled: Delete`, Kubernetes would delete the claims of further replicas"
+            }
             _ if !is_same && now.is_some_and(|now| live.holders.contains(now.uid.as_str())) => {
                 "it was made anew, and Kubernetes would delete its claims with their volumes"
             }
@@ -111,7 +118,11 @@ impl Scene<'_> {
         fates: &[Fate],
         returns: &impl Fn(&str) -> bool,
     ) -> Option<String> {
-        let (key, object) = (self.key(place)?, self.object(place)?);
+        let key = self.key(place)?;
+        let Some(object) = self.object(place) else {
+            return (key.kind == VOLUMES)
+                .then(|| "its claim and policy cannot be read, and may cost the data".to_owned());
+        };
         let exists = |uid: &str| live.objects.contains_key(uid) || returns(uid);
         if let Some(claim) = object.claim.as_ref().filter(|claim| object.is_reclaimed && !exists(&claim.uid)) {
             let claim = quoted(&format!("{}/{}", claim.namespace, claim.name));

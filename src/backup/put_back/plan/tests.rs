@@ -192,6 +192,17 @@ fn nothing_is_written_that_would_cost_live_data() {
             vec![changed("statefulsets/shop/db set"), encrypted(entry(CLAIM))],
             "may own a claim",
         ),
+        (encrypted(volume.clone()), vec![], "cannot be read"),
+        (
+            with(entry("statefulsets/shop/db"), |set| set.keeps_claims = Some(1)),
+            vec![changed("statefulsets/shop/db")],
+            "whenScaled",
+        ),
+        (
+            entry("x.io/tenants/a old"),
+            vec![changed("x.io/tenants/a new"), entry("namespaces/shop n new"), entry(CLAIM)],
+            "its claims",
+        ),
         (entry("ranges/serviceips"), vec![changed("ranges/serviceips")], "in use"),
         (at(entry("services/specs/shop/a")), vec![at(entry("services/specs/other/b"))], "`10.0.0.9`"),
         (entry(DEFINITION), vec![newer.clone()], "lacks a version"),
