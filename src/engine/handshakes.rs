@@ -47,7 +47,15 @@ impl<W: World> Steps<'_, W> {
 
     /// Tests them again, now that the member is healthy.
     pub async fn require_handshakes(&self, host: &Host) -> Result<(), Failure> {
-        let Some(before) = self.handshakes.borrow_mut().remove(&host.name).flatten() else { return Ok(()) };
+        let remembered = self.handshakes.borrow_mut().remove(&host.name);
+        let before = match remembered {
+            Some(Some(before)) => before,
+            // An interrupted run has made the change.
+            None if self.engine.world.facts(host).await.is_ok_and(|facts| facts.unconfirmed().is_some()) => {
+                Handshakes::new()
+            }
+            _ => return Ok(()),
+        };
         let Refusals { new, others } = Refusals::of(&before, &self.engine.world.handshakes(host).await);
         self.record.warn(&host.name, others);
         if new.is_empty() {

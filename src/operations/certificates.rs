@@ -45,7 +45,8 @@ impl Decision<'_> {
             _ => None,
         };
         if let Some(issued) = issued {
-            require_tls_fit(self.cluster, &members.inventory, issued)?;
+            self.remarks
+                .extend(require_tls_fit(self.cluster, &members.inventory, issued)?.into_iter().map(Remark::Warning));
         }
         match (action, self.cluster.local.rotation) {
             (Renew { .. }, Some(_)) => Err(PkiError::Rotating.into()),

@@ -124,16 +124,23 @@ fn issued_for(host: &Host, cluster: &Cluster<'_>, issued: Issued<'_>) -> Option<
     })
 }
 
-/// Refuses to drop the names of a certificate from elsewhere, unless `extra_names` says which ones are wanted.
-fn require_names(inventory: &Inventory, host: &Host, facts: &HostFacts, next: &Profile) -> Result<(), TaskError> {
+/// Refuses to issue a certificate without the names of one from elsewhere, unless `extra_names` says which ones are wanted.
+/// Returns a warning if names are lost nevertheless.
+fn require_names(
+    inventory: &Inventory,
+    host: &Host,
+    facts: &HostFacts,
+    issued: Option<&Profile>,
+) -> Result<Option<String>, TaskError> {
+    let Some(next) = issued.cloned().or_else(|| source(facts, "server")) else { return Ok(None) };
     // Only such a copy is closed to other users.
     let is_copy =
         facts.generation().and_then(|active| active.files.get("ssl/server.pem")).is_some_and(|file| file.mode == 0o600);
     let is_issued_here = host.adopted.is_none()
         && host.tls.files.is_none()
         && present(facts, "server").is_some_and(|own| own.common_name == host.name);
-    if !(facts.found || is_copy) || is_issued_here || !host.extra_names.is_empty() {
-        return Ok(());
+    if !(facts.found || is_copy) || is_issued_here {
+        return Ok(None);
     }
     let is_of_member = |name: &String| {
         inventory.hosts.iter().any(|any| any.address == *name || any.peer_address.as_ref() == Some(name))
@@ -141,9 +148,12 @@ fn require_names(inventory: &Inventory, host: &Host, facts: &HostFacts, next: &P
     let mut lost = present(facts, "server").unwrap_or_default().names;
     lost.retain(|name| is_extra_name(name) && !next.covers(name) && !is_of_member(name));
     if lost.is_empty() {
-        return Ok(());
+        return Ok(None);
     }
     let problem = format!("the new certificate of `{}` would lose the names {}", host.name, lost.join(", "));
+    if issued.is_none() || !host.extra_names.is_empty() {
+        return Ok(Some(problem));
+    }
     let hint = format!("add `extra_names: {lost:?}` to that host; `extra_names: [localhost]` drops them all");
     Err(TaskError::problem(ExitStatus::Refused, problem, hint))
 }
@@ -155,7 +165,7 @@ pub(crate) fn require_tls_fit(
     inventory: &Inventory,
     issued: Issued<'_>,
 ) -> Result<Vec<String>, TaskError> {
-    let (mut before, mut after) = (Vec::new(), Vec::new());
+    let (mut before, mut after, mut lost) = (Vec::new(), Vec::new(), Vec::new());
     for host in inventory.hosts.iter().filter(|host| Some(*host) != cluster.leaving()) {
         let Ok(facts) = cluster.node(host).facts().required() else { continue };
         let admin = match issued {
@@ -173,7 +183,7 @@ pub(crate) fn require_tls_fit(
             admin: None,
         };
         let next = issued_for(host, cluster, issued);
-        next.iter().try_for_each(|next| require_names(inventory, host, facts, next))?;
+        lost.extend(require_names(inventory, host, facts, next.as_ref())?);
         before.extend(present_options(facts).map(|options| setup(options, &|name| present(facts, name))));
         after.push(Setup {
             admin,
@@ -188,7 +198,7 @@ pub(crate) fn require_tls_fit(
     };
     match next.iter().find(|conflict| !is_known(conflict)) {
         Some(new) => Err(TaskError::problem(ExitStatus::Refused, new.problem.clone(), new.hint)),
-        None => Ok(next.iter().map(|old| format!("{}; {}", old.problem, old.hint)).collect()),
+        None => Ok(next.iter().map(|old| format!("{}; {}", old.problem, old.hint)).chain(lost).collect()),
     }
 }
 
