@@ -24,8 +24,8 @@ pub struct Space {
     pub auto_compaction: bool,
     /// Whether `maintain` leaves the history alone until the database is full: it is short, or something else compacts it.
     pub keeps_history: bool,
-    /// Whether the history has too few revisions for an ordinary compaction.
-    pub is_short: bool,
+    /// Whether the history has too few revisions for an ordinary compaction, but twice as many as keys.
+    pub is_short_and_old: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -35,7 +35,8 @@ impl Hosts {
         let registry = Registry::default();
         let (usage, objects) =
             backups.read("adding up the keys", opened, move |keys| keys.usage_by(|key| registry.group(key))).await?;
-        let is_short = opened.contents.newest - opened.keys.compacted.max(1) < 2 * KEPT;
+        let revisions = opened.contents.newest - opened.keys.compacted.max(1);
+        let is_short = revisions < 2 * KEPT;
         Ok(Space {
             source: opened.name.clone(),
             revision: opened.contents.newest,
@@ -45,7 +46,7 @@ impl Hosts {
             largest: 0,
             alarm: false,
             auto_compaction,
-            is_short,
+            is_short_and_old: is_short && revisions.unsigned_abs() >= 2 * opened.keys.count(),
             keeps_history: auto_compaction || is_short,
         })
     }
@@ -60,7 +61,7 @@ impl Hosts {
         let facts = self.fleet.facts(host).await.ok();
         let quota = known_quota(report, facts.as_deref()).unwrap_or(space.quota);
         let has_api_server = async { self.fleet.member(host).await.ok()?.has_api_server().await.ok() };
-        let is_tight = space.is_short && !has_room(report.status.db_in_use, quota);
+        let is_tight = space.is_short_and_old && !has_room(report.status.db_in_use, quota);
         let keeps_history = (space.keeps_history && !is_tight) || has_api_server.await == Some(true);
         Ok(Space { quota, keeps_history, largest: members.largest_database(), alarm: members.is_full(), ..space })
     }

@@ -29,6 +29,8 @@ pub(crate) struct History {
     pub has_earlier: bool,
     /// Whether there are more than twice as many as are kept. So the next run does not compact again at once.
     pub is_long: bool,
+    /// Whether there are at least twice as many revisions as keys, so that most of them are outdated.
+    pub is_mostly_old: bool,
     /// Whether an API server of Kubernetes compacts it. Another compaction would end that server's watches.
     pub has_api_server: bool,
 }
@@ -41,7 +43,12 @@ impl History {
             member.has_revision(newest - 2 * KEPT),
             member.has_api_server()
         )?;
-        Ok(Self { newest, has_earlier, is_long, has_api_server })
+        let keys = if is_long || has_api_server { None } else { member.count_keys(0).await.ok() };
+        let is_mostly_old = match keys {
+            Some(keys) => member.has_revision(newest.saturating_sub_unsigned(2 * keys)).await?,
+            None => false,
+        };
+        Ok(Self { newest, has_earlier, is_long, is_mostly_old, has_api_server })
     }
 }
 
@@ -65,6 +72,7 @@ fn is_urgent(cluster: &Cluster<'_>) -> bool {
 fn is_tight(cluster: &Cluster<'_>, history: History) -> bool {
     let mut databases = cluster.inventory.hosts.iter().filter_map(|host| Database::of(cluster, host));
     history.has_earlier
+        && history.is_mostly_old
         && !history.is_long
         && !history.has_api_server
         && databases.any(|database| !has_room(database.in_use, database.quota))

@@ -35,7 +35,7 @@ pub(super) fn cases() -> Vec<Case> {
 }
 
 fn compact() -> Vec<Case> {
-    let long = History { newest: 50_000, has_earlier: true, is_long: true, has_api_server: false };
+    let long = History { newest: 50_000, has_earlier: true, is_long: true, is_mostly_old: true, has_api_server: false };
     let (short, kubernetes) = (History { is_long: false, ..long }, History { has_api_server: true, ..long });
     let some =
         || changes(["compact the history except for the last 10000 revisions, and defragment if that frees enough"]);
@@ -52,6 +52,7 @@ fn compact() -> Vec<Case> {
         ("that is turned off", retention(usual(), "0h"), long, some()),
         ("that is not deployed yet", wanting(usual(), "auto-compaction-retention", "1h"), long, some()),
         ("it is full", full(), short, all()),
+        ("live keys nearly fill it", sized(HEALTHY, 1700, 1700), History { is_mostly_old: false, ..short }, nothing()),
         (
             "few revisions nearly fill it",
             sized(HEALTHY, 1700, 1700),
