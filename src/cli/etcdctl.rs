@@ -27,6 +27,7 @@ stdin, stdout, stderr and the exit code are etcdctl's. Ctrl-C also ends it on th
 `--endpoints`, `--cacert`, `--cert` and `--key` are set, and your own override them. Paths are
 those of the host, also for `snapshot save`. To write files on this machine, use a local etcdctl
 with `etcd-ha connect tunnel`. In a shell loop that reads stdin, add `</dev/null`.
+Before a takeover, etcdctl runs without root's rights, and can write only to folders such as /tmp.
 
 Examples:
   etcd-ha etcdctl endpoint status -w table

@@ -143,6 +143,10 @@ impl<'a, W: World> Steps<'a, W> {
         });
         let mut observed = Observed { cluster, facts, turn, probe: None };
         if let Some(script) = task.probe(&observed.node(host)) {
+            if matches!(task, HostTaskKind::Command(_)) {
+                // The user's `unless` can do anything.
+                self.engine.require_allowed(&Decision::Do(Change::Harmless, Vec::new()), None)?;
+            }
             observed.probe = Some(self.engine.world.probe(host, &script).await?);
         }
         Ok(observed)

@@ -3,7 +3,7 @@
 use super::hosts::Fleet;
 use crate::desired::config::own_address;
 use crate::desired::deployed::as_deployed;
-use crate::host::{Script, UNTRUSTED, with_parameters};
+use crate::host::{AS_USER, Script, UNTRUSTED, USER, with_parameters};
 use crate::inventory::Host;
 use futures::future::join_all;
 
@@ -28,12 +28,13 @@ impl Fleet {
         let endpoint = own_address(as_deployed(host, &facts).as_ref().unwrap_or(host)).url();
         let text = with_parameters(
             &[
+                ("ACCOUNT", &USER),
                 ("CONFIG", &host.paths.config),
                 ("ETCDCTL", &etcdctl),
                 ("ENDPOINT", &endpoint),
                 ("CONFIRMED", &CONFIRMED),
             ],
-            &[UNTRUSTED, include_str!("quorum.sh")].concat(),
+            &[UNTRUSTED, AS_USER, include_str!("quorum.sh")].concat(),
         );
         let said = self.connection(host).await.ok()?.run(Script::read_only("ask for a quorum", &text)).await.ok()?;
         Some(String::from_utf8_lossy(&said).into_owned())
