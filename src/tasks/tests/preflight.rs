@@ -430,7 +430,7 @@ fn warnings() {
         (
             "a small disk",
             Scene::fresh().facts(small),
-            vec!["only 2047 MiB are free on /srv for etcd's data, whose quota is 2 GiB by default"],
+            vec!["only 2047 MiB are free on /srv for etcd's data, whose quota is 2.00 GiB"],
         ),
         ("a small disk that holds data already", Scene::deployed().facts(small), vec![]),
         (
