@@ -45,7 +45,12 @@ fn object(number: usize) -> GuardedPut {
     let value = format!(
         r#"{{"kind":"{kind}","apiVersion":"v1","metadata":{{"name":"{name}","namespace":"{namespace}","uid":"{uid}","creationTimestamp":"{created}","labels":{{"app.kubernetes.io/name":"{app}"}},"ownerReferences":[{{"apiVersion":"apps/v1","name":"{app}","uid":"{owner}","controller":true}}]}},{body}}}"#
     );
-    GuardedPut { key: format!("/registry/{kind}/{namespace}/{name}").into(), value: value.into(), expected: 0 }
+    GuardedPut {
+        key: format!("/registry/{kind}/{namespace}/{name}").into(),
+        value: value.into(),
+        expected: 0,
+        other: None,
+    }
 }
 
 fn time() -> String {

@@ -68,7 +68,8 @@ impl Decision<'_> {
         // A recovery keeps the users, and has named its changes before its question.
         if !recovers {
             changes.extend(side_effects::of_inventory(cluster, inventory));
-            changes.extend(side_effects::of_auth(evidence.auth()?, &file.auth, inventory.auth.is_some()));
+            let may_be_on = inventory.auth.is_some() || cluster.observed().any(|(_, facts)| facts.has_wal());
+            changes.extend(side_effects::of_auth(evidence.auth()?, &file.auth, may_be_on));
         }
         self.remarks.extend(changes.into_iter().map(Remark::Warning));
         let last = cluster.last_restore();

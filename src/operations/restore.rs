@@ -270,7 +270,16 @@ impl Decision<'_> {
     fn undo(&mut self, allow_outage: bool, without: &[Host]) -> Result<Pass, Halt> {
         let inventory = &self.request.inventory;
         let swap_back = |record| pass_for(Restore::of(Action::Undo, record), inventory, SINCE_RESTORE);
-        match undo(self.cluster, allow_outage)? {
+        let undo = undo(self.cluster, allow_outage)?;
+        if matches!(undo, Undo::SwapBack { .. } | Undo::Restore { .. }) {
+            let note = "Authentication, users, passwords and the version return to those from before that restore.\n";
+            self.remarks.push(Remark::Note(note.to_owned()));
+        }
+        if let Undo::Restore { inventory, .. } = &undo {
+            self.remarks
+                .extend(super::side_effects::of_inventory(self.cluster, inventory).into_iter().map(Remark::Warning));
+        }
+        match undo {
             Undo::Done => Ok(nothing("restore-undo", inventory)),
             Undo::Cancel(record) => {
                 pass_for(Restore::of(Action::Cancel, record), inventory, "This deletes only the staged files.")

@@ -23,15 +23,15 @@ fn is_changed<T: PartialEq>(now: Option<&T>, then: Option<&T>) -> bool {
     now.zip(then).is_some_and(|(now, then)| now != then)
 }
 
-/// The changes from the cluster's authentication, if that is known, to that of the restored data. `has_login` says whether the
-/// inventory has `auth`.
-pub(super) fn of_auth(now: Option<&Auth>, then: &Auth, has_login: bool) -> Vec<String> {
+/// The changes from the cluster's authentication, if that is known, to that of the restored data. `may_be_on` says whether the
+/// cluster may have had it on.
+pub(super) fn of_auth(now: Option<&Auth>, then: &Auth, may_be_on: bool) -> Vec<String> {
     let switch = match (now.map(|now| now.is_enabled), then.is_enabled) {
         (Some(true), false) => Some("this turns authentication off: every client can then read and write all keys"),
         (Some(false), true) => Some("this turns authentication on: clients without a user are then refused"),
         (None, true) => Some("the restored data has authentication on, with the users and passwords of its time"),
-        (None, false) if has_login => {
-            Some("the restored data has authentication off, although the inventory has `auth`")
+        (None, false) if may_be_on => {
+            Some("the restored data has authentication off; if the cluster had it on, turn it on again")
         }
         _ => None,
     };

@@ -1,5 +1,5 @@
 //! TLS to a server whose CA the user names. As in the members' curl, that may be the server's own certificate, for which
-//! `ureq` has no setting.
+//! `ureq` has no setting. Its interface for connectors can change with a minor version.
 
 use crate::{SecretSource, StorageError};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
