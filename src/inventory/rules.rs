@@ -261,7 +261,14 @@ pub(super) fn placeholders(template: &str) -> Verdict {
     judge("", template, &[(unknown, "has an unknown placeholder", "use `{version}` and `{arch}`")])
 }
 
-/// Whether `extra_names` accepts this: an address, or a DNS name that may begin with `*.`.
+/// Whether `extra_names` accepts this: an address, or a DNS name that may begin with `*.`. Clients refuse that
+/// before a top-level domain.
 pub(crate) fn is_extra_name(name: &str) -> bool {
-    address(&name.strip_prefix("*.").map_or(name.to_owned(), |domain| format!("a.{domain}"))).is_ok()
+    address(
+        &name
+            .strip_prefix("*.")
+            .filter(|domain| domain.contains('.'))
+            .map_or(name.to_owned(), |domain| format!("a.{domain}")),
+    )
+    .is_ok()
 }

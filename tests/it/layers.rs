@@ -348,8 +348,12 @@ fn dependencies_are_used_only_in_their_layers() {
             wrong.push(format!("`{name}` is no longer used in `{layer}`: remove it from the list"));
         }
     }
-    for name in UNLIMITED_DEPENDENCIES.iter().filter(|name| !sources.iter().any(|source| source.names(name).is_some()))
-    {
+    // The root of `common` is no layer, and passes an attribute on to all of them.
+    let is_used = |name: &str| {
+        sources.iter().any(|source| source.names(name).is_some())
+            || include_str!("../../crates/common/src/lib.rs").contains(&format!("pub use {}::", name.replace('-', "_")))
+    };
+    for name in UNLIMITED_DEPENDENCIES.iter().filter(|name| !is_used(name)) {
         wrong.push(format!("`{name}` is no longer used"));
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));

@@ -66,6 +66,9 @@ pub fn a_destroyed_cluster_can_be_deployed_again() {
     );
     assert!(!files_below(&site.path("lab.pki")).is_empty());
 
+    site.run("repair --yes").says(&["as after `etcd-ha destroy`"]);
+    site.lab.read("node01", "test ! -e /etc/systemd/system/etcd.service");
+
     // A deploy uses the data that is still there.
     site.run("deploy").exits(0).is_healthy(3);
     assert_eq!(members.etcdctl(2, "get kept --print-value-only"), "42");

@@ -6,6 +6,9 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+/// Only tests read this variable, so the program's help leaves it out.
+const TIMED: &str = "ETCD_HA_TIMED";
+
 /// Shells that hosts have as `sh`.
 pub const SHELLS: [&str; 4] = ["sh", "dash", "bash", "busybox sh"];
 
@@ -73,7 +76,7 @@ pub fn run_in(shell: &str, script: &str, stdin: &[u8], programs: Option<&Path>) 
 #[must_use]
 pub fn is_timed() -> bool {
     eprintln!("{HAS_TIME_LIMIT}");
-    std::env::var_os("ETCD_HA_TIMED").is_some()
+    std::env::var_os(TIMED).is_some()
 }
 
 /// What a test prints when it reaches a time limit.

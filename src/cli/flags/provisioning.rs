@@ -21,20 +21,18 @@ pub(crate) struct Provisioning {
     pub bandwidth: Option<Bandwidth>,
 }
 
-const VARIABLE: &str = "ETCD_HA_RELEASE";
-
 #[derive(Debug, Clone, Args)]
 pub(crate) struct ReleaseSource {
     /// The source of the etcd binaries: a URL with {version} and {arch}, an archive, or a folder. Overrides the
     /// inventory's `release`.
-    #[arg(long, value_name = "URL-OR-PATH", env = VARIABLE)]
+    #[arg(long, value_name = "URL-OR-PATH", env = "ETCD_HA_RELEASE")]
     release: Option<String>,
 }
 
 impl ReleaseSource {
     /// The source for commands without the flag.
     pub fn from_env() -> Self {
-        Self { release: std::env::var(VARIABLE).ok() }
+        Self { release: std::env::var("ETCD_HA_RELEASE").ok() }
     }
 
     pub fn applied_to(&self, mut inventory: Inventory) -> Inventory {

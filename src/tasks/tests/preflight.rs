@@ -388,6 +388,13 @@ fn how_a_run_ends_and_what_to_do_next() {
                      version, so the only way back is a new cluster from a snapshot",
                 ),
             ),
+            "a retired member" => (
+                ExitStatus::Refused,
+                Some(
+                    "if this inventory is an old copy, get the current one, in which `etcd-ha replace node01` gives the host a new member. \
+                     Only if no other cluster has taken the place of this one: `etcd-ha exec node01 -- rm /mark`, then `etcd-ha start`",
+                ),
+            ),
             "3.4 on arm64" => (ExitStatus::Failed, Some("set `etcd.version` to 3.5 or later")),
             _ => (ExitStatus::Failed, None),
         };
