@@ -35,7 +35,7 @@ pub fn a_recovery_loses_no_write_of_a_quorum_that_came_back() {
         site.lab.run(&["kill", host]);
     }
     let mut run = site.start(&format!("{RECOVER} --without node02,node03"));
-    run.read_until("preflight");
+    run.read_until("check_restore: ok");
     run.signal("STOP");
     site.lab.run(&["start", "node02"]);
     let put = format!("{} put late kept", members.etcdctl_line(1));
@@ -51,7 +51,7 @@ pub fn a_password_that_fails_costs_neither_data_nor_service() {
     let site = Site::deployed();
     let members = Members::of(&site, 3);
     site.run("backup --to open").exits(0);
-    for words in ["user add root:first", "user grant-role root root", "auth enable", "put key 1"] {
+    for words in ["user add root:first", "user grant-role root root", "put key 1", "auth enable"] {
         members.etcdctl(1, words);
     }
     site.write_file("password", "first\n");
@@ -60,10 +60,13 @@ pub fn a_password_that_fails_costs_neither_data_nor_service() {
         ..site.inventory(1..=3)
     });
     site.run("backup").exits(0);
-    members.etcdctl(1, "del key");
+    members.etcdctl(1, "--user root:first del key");
     site.run("backup put-back latest --prefix key").exits(0).says(&["put back 1 key"]);
-    site.lab.read("node01", &format!("echo second | {} user passwd root --interactive=false", members.etcdctl_line(1)));
-    members.etcdctl(1, "user add app:app");
+    site.lab.read(
+        "node01",
+        &format!("echo second | {} --user root:first user passwd root --interactive=false", members.etcdctl_line(1)),
+    );
+    members.etcdctl(1, "--user root:second user add app:app");
 
     let pids = site.pids();
     site.run(RECOVER).exits(4).says(&["the members have a quorum"]);
