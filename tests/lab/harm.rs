@@ -88,20 +88,22 @@ pub fn a_password_that_fails_costs_neither_data_nor_service() {
 
 pub fn every_command_takes_releases_from_the_variable() {
     let site = Site::up(1).with_release();
-    site.run("deploy").exits(0);
-    std::fs::create_dir(site.path(".git")).unwrap();
-    site.run("backup").exits(0).says(&["git work tree"]);
     site.write(&Inventory {
         release: "{ url: 'file:///missing/{version}-{arch}.tar.gz' }".into(),
         ..site.inventory(1..=1)
     });
     let source = crate::fixture::release_url(&crate::fixture::releases());
-    for (number, words) in ["check --no-disk", "backup verify latest --drill"].into_iter().enumerate() {
-        let mut command = site.command(&format!("{words} -i lab.yaml"));
-        command.env("XDG_CACHE_HOME", site.path(&format!("empty{number}")));
-        assert!(!command.output().unwrap().status.success(), "{words}");
+    let needs_variable = |words: &str| {
+        let (mut command, cache) = (site.command(&format!("{words} -i lab.yaml")), tempfile::tempdir().unwrap());
+        let output = command.env("XDG_CACHE_HOME", cache.path()).output().unwrap();
+        assert!(!output.status.success(), "{words}: {output:?}");
         let output = command.env("ETCD_HA_RELEASE", &source).output().unwrap();
         assert!(output.status.success(), "{words}: {output:?}");
-    }
+    };
+    needs_variable("check --no-disk");
     site.run(&format!("check --no-disk --release {source}")).exits(0);
+    site.run(&format!("deploy --release {source}")).exits(0);
+    std::fs::create_dir(site.path(".git")).unwrap();
+    site.run("backup").exits(0).says(&["git work tree"]);
+    needs_variable("backup verify latest --drill");
 }
