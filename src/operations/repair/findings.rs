@@ -77,6 +77,13 @@ pub(in crate::operations) fn findings(cluster: &Cluster<'_>, evidence: &Evidence
         return Ok(moves);
     }
     let Some(members) = cluster.members.as_deref() else { return Ok(untried(evidence, without_answers(cluster))) };
+    // No wait cures a wrong password.
+    let mut errors = members.members.iter().filter_map(|member| member.issue.as_ref()?.error());
+    if errors.any(|error| error.to_string().contains("authentication failed"))
+        && evidence.unseen_quorum(cluster)?.is_some()
+    {
+        return Ok(vec![quorum::beyond_repair(cluster, members, evidence)?]);
+    }
     let hosts = hosts.filter(|host| !is_pending(cluster, host));
     let findings = hosts.filter_map(|host| members::finding(cluster, members, host)).chain(quorum::others(members));
     let mut findings = untried(evidence, findings.collect());
