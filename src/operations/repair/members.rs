@@ -62,7 +62,7 @@ pub(super) fn finding(cluster: &Cluster<'_>, members: &ClusterHealth, host: &Hos
         return Some(finding);
     }
     let has_only_data =
-        |facts: &HostFacts| facts.environment.is_none() && facts.releases.is_empty() && !facts.unit.runs();
+        |facts: &HostFacts| facts.unit_text.is_none() && facts.releases.is_empty() && !facts.unit.runs();
     if facts.destroyed || cluster.observed().all(|(_, facts)| has_only_data(facts)) {
         let finding = Finding::on(host, "only its data is left, as after `etcd-ha destroy`");
         return Some(finding.choose("deploy", "sets the cluster up again with that data"));
