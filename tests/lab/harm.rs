@@ -87,7 +87,7 @@ pub fn a_password_that_fails_costs_neither_data_nor_service() {
 }
 
 pub fn every_command_takes_releases_from_the_variable() {
-    let site = Site::up(1).with_release();
+    let site = Site::up(1);
     site.write(&Inventory {
         release: "{ url: 'file:///missing/{version}-{arch}.tar.gz' }".into(),
         ..site.inventory(1..=1)
