@@ -1,6 +1,8 @@
 //! Clusters that `tests/lab/existing` sets up as other tools do. They are adopted, taken over, changed and rolled back.
 
-use crate::clients::{assert_undisturbed, copy_files, patroni, start_inserts, start_patroni, write};
+use crate::clients::{
+    assert_undisturbed, copy_files, patroni, start_inserts, start_patroni, wait_for_two_cycles, write,
+};
 use crate::fixture::{release_url, releases, require_micromamba};
 use crate::members::node;
 use crate::rotation::Client;
@@ -338,8 +340,7 @@ pub fn debian_s_package_is_taken_over_and_moves_to_tls_under_patroni() {
     assert!(!site.lab.exec("node01", "/root/ctl --dial-timeout 1s --command-timeout 1s get a").status.success());
     let there = site.run_with("etcdctl -i lab.yaml get w/ --prefix --keys-only").exits(0).stdout;
     assert!(keys.iter().all(|key| there.lines().any(|line| line == key)), "{there}");
-    // Patroni writes its state every 10 seconds.
-    std::thread::sleep(Duration::from_secs(22));
+    wait_for_two_cycles(&site);
     assert_undisturbed(&site);
 }
 

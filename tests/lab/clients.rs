@@ -1,7 +1,8 @@
 //! Real clients, configured with nothing but the output of `etcd-ha connect`.
 
+use crate::fixture::programs;
 use crate::members::{Members, node};
-use crate::site::Site;
+use crate::site::{Site, shell};
 use crate::waiting::eventually;
 use serde_json::Value;
 use std::fs;
@@ -83,9 +84,34 @@ pub fn assert_undisturbed(site: &Site) {
     assert_eq!(sql(site, "select timeline_id, pg_is_in_recovery() from pg_control_checkpoint()"), "1|f");
 }
 
-/// Patroni demotes its primary when it cannot use etcd, or gets an error that it does not know.
+/// Waits until Patroni on node01 has renewed its lock twice more.
+pub fn wait_for_two_cycles(site: &Site) {
+    let count = "journalctl -u patroni -o cat | grep -c 'the leader with the lock' || :";
+    let cycles = || site.lab.read("node01", count).parse::<u32>().unwrap();
+    let before = cycles();
+    eventually("Patroni renews its lock", Duration::from_secs(90), || cycles() >= before + 2);
+}
+
 pub fn patroni_keeps_its_primary_while_authentication_is_enabled() {
     let site = Site::up_from(3, "clients").with_release();
+    for host in [1, 2] {
+        let root = site.lab.folder().join(node(host)).join("m");
+        let modules = "usr/lib/python3/dist-packages";
+        shell(
+            &root,
+            &format!("rm -r {modules}/patroni*; cp -a '{}'/{modules}/* {modules}", programs("patroni").display()),
+        );
+    }
+    enable_authentication_under_patroni(site);
+}
+
+/// Debian 12's Patroni does not log in to renew a lease, which etcd requires since 3.5.28.
+pub fn an_older_patroni_keeps_its_primary_with_an_older_etcd() {
+    enable_authentication_under_patroni(Site::up_from(3, "clients").with_version(3, "3.5.16").with_release());
+}
+
+/// Patroni demotes its primary when it cannot use etcd, or gets an error that it does not know.
+fn enable_authentication_under_patroni(site: Site) {
     site.run("deploy").exits(0);
     // The certificate has a common name, as it has for most clients.
     site.run("certs issue --name patroni").exits(0);
@@ -142,8 +168,7 @@ pub fn patroni_keeps_its_primary_while_authentication_is_enabled() {
     site.run_printed_line(line).exits(0).says(&["Authentication Enabled"]);
     assert_undisturbed(&site);
     site.run("restart").exits(0);
-    // Patroni writes its state every 10 seconds.
-    std::thread::sleep(Duration::from_secs(22));
+    wait_for_two_cycles(&site);
     assert_undisturbed(&site);
 
     // The user has no other keys, and a second run changes nothing.

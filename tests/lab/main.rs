@@ -167,6 +167,7 @@ fn main() -> ExitCode {
         privilege::a_wrong_password_is_tried_once_and_missing_rights_are_reported,
         privilege::an_interrupted_command_leaves_no_processes_or_files,
         clients::patroni_keeps_its_primary_while_authentication_is_enabled,
+        clients::an_older_patroni_keeps_its_primary_with_an_older_etcd,
         clients::prometheus_has_data_for_the_dashboard,
         upgrades::an_upgrade_over_two_minor_versions_takes_two_passes,
         upgrades::upgrade_writes_the_version_once_all_members_run_it,

@@ -84,7 +84,12 @@ impl Site {
 
     /// Starts new hosts for a test that needs a particular version of etcd.
     pub fn up_with(hosts: usize, version: &str) -> Self {
-        let site = Self { version: version.to_owned(), ..Self::up(hosts) };
+        Self::up(hosts).with_version(hosts, version)
+    }
+
+    /// Writes an inventory of so many hosts with this version.
+    pub fn with_version(self, hosts: usize, version: &str) -> Self {
+        let site = Self { version: version.to_owned(), ..self };
         site.write(&site.inventory(1..=hosts));
         site
     }
