@@ -1,4 +1,4 @@
-//! Keeps a removal from cutting clients off.
+//! Keeps a removal or an upgrade from cutting clients off.
 
 use super::evidence::Halt;
 use super::next_pass::{Decision, Remark};
@@ -7,6 +7,7 @@ use super::request::Intent;
 use super::restore::refused;
 use crate::cluster::endpoints::{leads_to, remedy, stale};
 use crate::inventory::Host;
+use etcd::version;
 use pki::Connected;
 
 impl Decision<'_> {
@@ -62,6 +63,18 @@ impl Decision<'_> {
         let serving: Vec<Host> = leaving.into_iter().filter(serves).collect();
         if !serving.is_empty() {
             self.warn_of_lone_clients(&serving)?;
+        }
+        Ok(())
+    }
+
+    /// Warns before an upgrade that an older Patroni does not survive.
+    pub(super) fn warn_of_patroni(&mut self) -> Result<(), Halt> {
+        let inventory = &self.request.inventory;
+        if let Some(warning) = version::patroni_warning(&inventory.version)
+            && self.cluster.answering().any(|runs| !version::wants_login_for_leases(&runs))
+            && self.evidence.clients()?.iter().any(|client| client.kind == "patroni")
+        {
+            self.remarks.push(Remark::Warning(warning));
         }
         Ok(())
     }

@@ -73,6 +73,9 @@ impl Decision<'_> {
         if matches!(intent, Intent::Deploy { .. } | Intent::Remove { .. } | Intent::Replace { .. }) {
             self.spare_clients(&passes)?;
         }
+        if matches!(intent, Intent::Deploy { .. }) {
+            self.warn_of_patroni()?;
+        }
         Ok(passes.into_iter().map(|pass| Pass { restriction: restriction.clone(), ..pass }).collect())
     }
 }

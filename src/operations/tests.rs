@@ -14,16 +14,20 @@ use crate::tasks::tests::scene::{Scene, stop};
 use common::error::line;
 use std::sync::Arc;
 
-/// The passes for a scene, and what the decision has asked for. Other hosts have these facts, or cannot be reached.
-fn decide(scene: &Scene, intent: Intent, others: Option<&Arc<HostFacts>>) -> (Result<Vec<Pass>, String>, Vec<Need>) {
-    let request = Request {
+fn request(scene: &Scene, intent: Intent) -> Request {
+    Request {
         inventory: Arc::new(scene.inventory.clone()),
         limit: Vec::new(),
         intent,
         cuts_off_clients: false,
         dry_run: false,
         nonce: 7,
-    };
+    }
+}
+
+/// The passes for a scene, and what the decision has asked for. Other hosts have these facts, or cannot be reached.
+fn decide(scene: &Scene, intent: Intent, others: Option<&Arc<HostFacts>>) -> (Result<Vec<Pass>, String>, Vec<Need>) {
+    let request = request(scene, intent);
     let (mut evidence, mut asked) = (Evidence::default(), Vec::new());
     loop {
         let need = match next_pass(&request, &scene.cluster(), &evidence).passes {
@@ -228,5 +232,20 @@ fn a_restore_disables_former_members_that_the_inventory_lacks() {
         let restore = decide(&scene, backup("a.db"), there).0.unwrap().remove(0).scope.restore.unwrap();
         assert_eq!(restore.to_disable.iter().map(|host| host.name.as_str()).collect::<Vec<_>>(), want);
         assert_eq!(restore.left_out.len(), 1);
+    }
+}
+
+#[test]
+fn an_upgrade_that_needs_a_newer_patroni_says_so() {
+    for (version, kind, warns) in
+        [("3.5.28", "patroni", true), ("3.5.27", "patroni", false), ("3.5.28", "kubeadm", false)]
+    {
+        let mut scene = scene(&[Leads, Follows, Follows], 3);
+        scene.inventory.version = version.parse().unwrap();
+        let client = pki::Connected { name: "db".parse().unwrap(), kind: kind.into(), endpoints: Vec::new() };
+        let evidence = Evidence { clients: Some(vec![client]), ..Evidence::default() };
+        let next = next_pass(&request(&scene, deploy(false)), &scene.cluster(), &evidence);
+        assert!(next.passes.is_ok(), "{next:?}");
+        assert_eq!(format!("{:?}", next.remarks).contains("needs Patroni 4.1.1"), warns, "{version}, {kind}");
     }
 }

@@ -148,6 +148,7 @@ fn enable_authentication_under_patroni(site: Site) {
         "etcd has the user `patroni`, who may read and write the keys below /service/",
         "since they have no user: `app1`\n",
     ]);
+    assert_eq!(made.stderr.contains("needs Patroni 4.1.1"), site.version != "3.5.16", "{made:?}");
     // Fewer rights replace the former ones.
     site.run("connect patroni --role --scope main").exits(0).says(&["the keys below /service/main/\n"]);
     let rights = site.run_with("etcdctl -i lab.yaml role get patroni").exits(0).stdout;

@@ -90,6 +90,22 @@ pub fn can_bump_revision(version: &Version) -> bool {
     matches!((version.minor, version.patch), (4, 27..) | (5, 10..) | (6.., _))
 }
 
+/// Whether authentication also covers the member list and the renewal of leases (changelogs of 3.4 to 3.6).
+#[must_use]
+pub fn wants_login_for_leases(version: &Version) -> bool {
+    matches!((version.minor, version.patch), (4, 42..) | (5, 28..) | (6, 9..) | (7.., _))
+}
+
+/// What users of Patroni have to know about this release (Patroni's notes on 4.1.1).
+#[must_use]
+pub fn patroni_warning(version: &Version) -> Option<String> {
+    wants_login_for_leases(version).then(|| {
+        format!(
+            "with authentication, etcd {version} needs Patroni 4.1.1 or later; an older Patroni can lose its primary when a member restarts"
+        )
+    })
+}
+
 /// Checks that etcd-ha supports a version.
 ///
 /// # Errors

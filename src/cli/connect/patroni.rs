@@ -57,6 +57,9 @@ impl Patroni {
             return Err(RoleError::CommonName { name: self.name, common_name }.into());
         }
         let user = user(&inventory, &self.name, keys(&self.namespace, self.scope.as_deref()))?;
+        if let Some(warning) = etcd::version::patroni_warning(&inventory.version) {
+            context.output.warn(&warning);
+        }
         role::create(&context, &inventory, self.query, user)?;
         record(&context, &inventory, &self.name, "patroni");
         Ok(ExitStatus::Done)
