@@ -9,7 +9,7 @@ ROOT = [ "$$(id -u)" = 0 ] || { echo "make $@ needs root for the lab's hosts; \`
 
 BUILD_TESTS = cargo test --locked --no-run --message-format json-render-diagnostics
 # For long runs of the simulation. At a lower level, it would share the generic code of dependencies that are not optimized.
-OPTIMIZED = --config profile.test.package.etcd-ha.opt-level=2 --config profile.test.package.etcd-ha.debug-assertions=false
+OPTIMIZED = --no-default-features --config profile.test.package.etcd-ha.opt-level=2 --config profile.test.package.etcd-ha.debug-assertions=false
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-17s %s\n", $$1, $$2 }' Makefile
