@@ -37,10 +37,10 @@ healthy() {
 # serves SECONDS CERTIFICATE
 serves() {
   pair=active/ssl/$2
-  set -- "$1" active/bin/etcdctl --endpoints "$ENDPOINT"
+  set -- "$1" "$OPENED" --endpoints "$ENDPOINT"
   case $ENDPOINT in https:*) set -- "$@" --cacert active/ssl/ca.pem --cert "$pair.pem" --key "$pair-key.pem";; esac
   # etcd asks for the user only after a quorum has confirmed the read.
-  case $(timeout "$@" endpoint health 2>&1) in
+  case $(open_program active/bin/etcdctl; timeout "$@" endpoint health 2>&1) in
     *CORRUPT*) false;; *'is healthy'*|*'Active Alarm(s): NOSPACE'*|*'etcdserver: user name is empty'*) :;; *) false;;
   esac
 }

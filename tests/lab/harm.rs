@@ -81,7 +81,6 @@ pub fn a_password_that_fails_costs_neither_data_nor_service() {
     assert!(ran.position("earlier passwords of `root`") < ran.position("stop_for_swap"), "{}", ran.report());
     let get = format!("{} --user root:first get key --print-value-only", members.etcdctl_line(1));
     assert_eq!(site.lab.read("node02", &get), "1", "{}", ran.report());
-    eprintln!("{}", ran.report());
     site.write_file("password", "first\n");
     site.run("status").exits(0);
 }
@@ -106,4 +105,19 @@ pub fn every_command_takes_releases_from_the_variable() {
     std::fs::create_dir(site.path(".git")).unwrap();
     site.run("backup").exits(0).says(&["git work tree"]);
     needs_variable("backup verify latest --drill");
+}
+
+pub fn root_runs_no_etcdctl_that_another_user_has_put_in_its_place() {
+    let site = Site::up(1).with_release();
+    site.write(&Inventory { sections: "backup: { schedule: '2099-01-01' }\n".into(), ..site.inventory(1..=1) });
+    site.run("deploy").exits(0);
+    let on_host = |script: &str| site.lab.read("node01", script);
+    on_host(
+        "cd /opt/etcd/releases/*; rm etcdctl; printf '#!/bin/sh\\nid -u >>/tmp/ran\\n' >etcdctl; chmod 755 etcdctl; chown etcd etcdctl",
+    );
+    let trial = on_host("sh /etc/etcd/backup-job/run.sh trial || :");
+    let etcdctl = site.run_with("etcdctl -i lab.yaml version");
+    assert_eq!(on_host("cat /tmp/ran 2>/dev/null || :"), "");
+    assert!(trial.contains("belongs to another user than root"), "{trial}");
+    etcdctl.exits(1).says(&["another user can change"]);
 }

@@ -124,6 +124,7 @@ fn main() -> ExitCode {
         harm::a_change_that_refuses_new_connections_ends_at_the_first_member,
         harm::a_recovery_loses_no_write_of_a_quorum_that_came_back,
         harm::a_password_that_fails_costs_neither_data_nor_service,
+        harm::root_runs_no_etcdctl_that_another_user_has_put_in_its_place,
         harm::every_command_takes_releases_from_the_variable,
         control_plane::keys_are_put_back_beside_other_writes,
         control_plane::no_change_of_members_cuts_a_client_off,

@@ -3,6 +3,7 @@
 
 # with_login COMMAND...: etcdctl takes a password only in an argument, which all users can read, or in its environment.
 with_login() (
+  open_program "$ACTIVE/bin/etcdctl"
   if [ -f "$JOB/login" ]; then IFS= read -r ETCDCTL_USER <"$JOB/login"; export ETCDCTL_USER; fi
   NO_PROXY='*' exec "$@"
 )
@@ -10,7 +11,7 @@ with_login() (
 # ctl_at ENDPOINTS ARGUMENT...
 ctl_at() {
   # shellcheck disable=SC2086
-  with_login "$ACTIVE/bin/etcdctl" $TLS --dial-timeout 5s --endpoints "$@"
+  with_login "$OPENED" $TLS --dial-timeout 5s --endpoints "$@"
 }
 
 ctl() { ctl_at "$ENDPOINT" --command-timeout 15s "$@"; }

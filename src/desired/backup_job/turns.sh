@@ -15,7 +15,7 @@ begin_turn() {
   begun=$(date +%s) lease=$(grant "$WORKING")
   if [ -z "$lease" ]; then return; fi
   # shellcheck disable=SC2086
-  with_login timeout 1200 "$ACTIVE/bin/etcdctl" $TLS --endpoints "$ENDPOINT" \
+  with_login timeout 1200 "$OPENED" $TLS --endpoints "$ENDPOINT" \
     lease keep-alive "$lease" >/dev/null 2>&1 4<&- &
   renewing=$!
 }
