@@ -121,3 +121,20 @@ pub fn root_runs_no_etcdctl_that_another_user_has_put_in_its_place() {
     assert!(trial.contains("belongs to another user than root"), "{trial}");
     etcdctl.exits(1).says(&["another user can change"]);
 }
+
+pub fn no_playbook_changes_a_cluster_that_is_adopted_for_reading() {
+    let site = Site::up(1).with_release();
+    site.run("deploy").exits(0);
+    let (id, pid) = (site.lab.read("node01", "sed -n 's/^HA_CLUSTER_ID=//p' /etc/etcd/active/etcd.conf"), site.pid(1));
+    let sections = format!("adopted: {{ cluster_id: '{id}', read_only: true }}\n");
+    site.write(&Inventory { sections, ..site.inventory(1..=1) });
+    for (name, task) in [
+        ("health", "stop"),
+        ("health", "command: { run: touch /tmp/ran }"),
+        ("maintain", "command: { run: 'true', unless: touch /tmp/ran }"),
+    ] {
+        site.write_file("own.yaml", &format!("name: {name}\nplays:\n  - name: Look\n    tasks:\n      - {task}\n"));
+        site.run("playbook run own.yaml --yes").exits(4).says(&["adopted for reading only"]);
+    }
+    assert_eq!((site.pid(1), site.lab.read("node01", "find /tmp -name ran")), (pid, String::new()));
+}
