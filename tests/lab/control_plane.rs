@@ -3,6 +3,7 @@
 use crate::fixture::require_micromamba;
 use crate::members::{Members, node};
 use crate::site::{Inventory, Site};
+use crate::terminal::Terminal;
 use crate::upgrades::newest_releases;
 use crate::versions::{late_3_5, version_of};
 use crate::waiting::eventually;
@@ -368,6 +369,21 @@ pub fn keys_are_put_back_beside_other_writes() {
     site.run("backup put-back latest --prefix /a/ --overwrite --yes").exits(0).says(&["put back 1 key"]);
     assert_eq!(members.etcdctl(1, "get /a/changed --print-value-only"), "1");
     site.run("backup put-back latest --prefix /a/").exits(0).says(&["nothing was written"]);
+
+    // At a terminal, with a host down.
+    site.lab.run(&["kill", "node03"]);
+    let put = format!("{} put /a/changed 3", members.etcdctl_line(1));
+    eventually("two members take writes", LIMIT, || site.lab.exec("node01", &put).status.success());
+    for (answer, value) in [("n\n", "3"), ("y\n", "1")] {
+        let mut terminal = Terminal::open(&site, "etcd-ha backup put-back latest --prefix /a/ --overwrite -i lab.yaml");
+        terminal.wait_for("Write 1 key? [y/N]", 1);
+        terminal.press(answer);
+        let (code, screen) = terminal.end();
+        assert_eq!(code == Some(0), value == "1", "{screen}");
+        assert_eq!(members.etcdctl(1, "get /a/changed --print-value-only"), value, "{screen}");
+    }
+    site.lab.run(&["start", "node03"]);
+
     members.etcdctl(1, "del /a/large --prefix");
     site.write_settings("quota-backend-bytes: 4000000");
     site.run("backup put-back latest --prefix /a/").exits(4).says(&["has no room"]);
