@@ -130,8 +130,8 @@ pub fn no_playbook_changes_a_cluster_that_is_adopted_for_reading() {
     site.write(&Inventory { sections, ..site.inventory(1..=1) });
     for (name, task) in [
         ("health", "stop"),
-        ("health", "command: { run: touch /tmp/ran }"),
-        ("maintain", "command: { run: 'true', unless: touch /tmp/ran }"),
+        ("health", "command: { argv: [touch, /tmp/ran] }"),
+        ("maintain", "command: { argv: ['true'], unless: [touch, /tmp/ran] }"),
     ] {
         site.write_file("own.yaml", &format!("name: {name}\nplays:\n  - name: Look\n    tasks:\n      - {task}\n"));
         site.run("playbook run own.yaml --yes").exits(4).says(&["adopted for reading only"]);
