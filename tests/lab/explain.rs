@@ -190,7 +190,9 @@ pub fn explain_names_the_cause_of_each_fault_and_its_remedy() {
          chown -R etcd:etcd /var/lib/etcd; cat /dev/zero >/var/lib/etcd/fill 2>/dev/null; systemctl start --no-block etcd";
     let _ = site.lab.exec("node03", full);
     wait_for_cause(&site, "node03: the disk with its data is full", "du -xh --max-depth=1 /var/lib/etcd");
-    site.run("status").exits(0).says(&["node03: ", " are free on the disk with its data (/var/lib/etcd)"]);
+    // Since 3.6, the database grows at the start, which fails on this disk.
+    let exit = if site.version.starts_with("3.5.") { 0 } else { 3 };
+    site.run("status").exits(exit).says(&["node03: ", " are free on the disk with its data (/var/lib/etcd)"]);
     heal_and_wait(&site, &Heal::Script("rm /var/lib/etcd/fill"));
 }
 

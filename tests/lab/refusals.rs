@@ -2,7 +2,6 @@
 
 use crate::members::{Members, node};
 use crate::site::{Inventory, Ran, Site};
-use crate::versions::version_of;
 use common::testing::in_time;
 use std::fs;
 
@@ -285,7 +284,8 @@ fn impossible_changes_are_refused(site: &Site) {
         change(&mut inventory);
         site.write(&inventory);
     };
-    with(&|inventory| inventory.version = version_of("bookworm"));
+    let minor = site.version.parse::<semver::Version>().unwrap().minor;
+    with(&|inventory| inventory.version = format!("3.{}.30", minor - 1));
     refused(site, 4, &["going down to"]);
     with(&|inventory| inventory.hosts[1].2 = "paths: { data: /data }".to_owned());
     refused(site, 4, &["its member was set up with data dir `/var/lib/etcd`, the inventory says `/data`"]);
