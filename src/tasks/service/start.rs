@@ -65,8 +65,10 @@ impl HostTask for Start {
     }
 
     fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        // A host that got no files while the member list was unknown starts in its turn.
+        let was_skipped = node.is_to_be_added() || (node.facts.active.is_none() && node.facts.unit.is_down());
         // A member that was ready before is no longer new.
-        if self.new && (node.is_to_be_added() || (self.leaves_to_turn(node) && node.facts.join.is_none())) {
+        if self.new && (was_skipped || (self.leaves_to_turn(node) && node.facts.join.is_none())) {
             return Ok(Decision::Nothing);
         }
         readiness(node)
