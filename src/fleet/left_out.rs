@@ -6,7 +6,7 @@ use crate::cluster::left_out::left_out;
 use crate::cluster::strays::{live_cluster, strays};
 use crate::host::{HostFacts, OtherHost, Script, with_parameters};
 use crate::inventory::Host;
-use etcd::client::{MemberAddress, Report};
+use etcd::client::{CallError, MemberAddress, Report};
 use etcd::identity::ClusterId;
 use futures::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,9 +25,9 @@ impl Fleet {
         strays(&hosts.iter().map(|(host, facts)| Found::on(host, facts)).collect::<Vec<_>>())
     }
 
-    /// Those of the hosts on which an etcd answers that trusts this cluster's CA.
-    pub async fn answering(&self, hosts: &[OtherHost]) -> Vec<(OtherHost, Report)> {
-        let Ok(access) = self.standing_access().await else { return Vec::new() };
+    /// Those of the hosts on which a member of this cluster's CA answers. It has no report if it refuses this machine's credentials.
+    pub async fn answering(&self, hosts: &[OtherHost]) -> Vec<(OtherHost, Option<Report>)> {
+        let access = self.standing_access().await.ok();
         let reports = hosts.iter().map(async |host| {
             let member = MemberAddress::new(&host.name, &host.address, host.port);
             let is_plain = self.inventory.hosts.iter().any(|own| own.tls.serves_http());
@@ -35,7 +35,16 @@ impl Fleet {
             // A member that is cut off from the others still answers its own host.
             let mut others = self.inventory.hosts.iter().filter(|other| OtherHost::of(other) != *host).peekable();
             others.peek()?;
-            Some((host.clone(), self.report_to(others, &member, &access).await.ok()?))
+            if let Some(access) = &access {
+                match self.report_to(others, &member, access).await {
+                    Ok(report) => return Some((host.clone(), Some(report))),
+                    Err(error) if error.is_wrong_password() || error.is_denied() => return Some((host.clone(), None)),
+                    // The certificate may be revoked.
+                    Err(CallError::Tls(_) | CallError::Broken { .. }) => {}
+                    Err(_) => return None,
+                }
+            }
+            self.is_in_quorum(&member.url()).await.then(|| (host.clone(), None))
         });
         join_all(reports).await.into_iter().flatten().collect()
     }
@@ -49,7 +58,7 @@ impl Fleet {
         let answering = self.answering(&hosts).await;
         silent.extend(hosts.into_iter().filter(|host| answering.iter().all(|(other, _)| other != host)));
         let live = live_cluster(&observed.iter().map(|(host, facts)| Found::on(host, facts)).collect::<Vec<_>>());
-        let clusters = answering.into_iter().map(|(host, report)| (host, report.status.cluster));
+        let clusters = answering.into_iter().filter_map(|(host, report)| Some((host, report?.status.cluster)));
         clusters.filter(|(_, cluster)| Some(*cluster) != live).collect()
     }
 

@@ -18,12 +18,19 @@ impl Fleet {
     /// The hosts whose members are part of a quorum.
     pub(crate) async fn hosts_in_quorum(&self) -> Vec<String> {
         let hosts = self.inventory.hosts.iter();
-        let answers = hosts.map(async |host| shows_quorum(&self.read_on(host).await?).then(|| host.name.clone()));
+        let answers = hosts.map(async |host| shows_quorum(&self.read_on(host, None).await?).then(|| host.name.clone()));
         join_all(answers).await.into_iter().flatten().collect()
     }
 
-    async fn read_on(&self, host: &Host) -> Option<String> {
-        let facts = self.facts(host).await.ok().filter(|facts| facts.unit.ready())?;
+    /// Whether a member elsewhere is part of a quorum, as far as the inventory's hosts can ask it with their own certificates.
+    pub(super) async fn is_in_quorum(&self, url: &str) -> bool {
+        let answers = join_all(self.inventory.hosts.iter().map(|host| self.read_on(host, Some(url)))).await;
+        answers.iter().flatten().any(|said| shows_quorum(said))
+    }
+
+    /// Without `url`, the host asks its own member.
+    async fn read_on(&self, host: &Host, url: Option<&str>) -> Option<String> {
+        let facts = self.facts(host).await.ok().filter(|facts| url.is_some() || facts.unit.ready())?;
         let etcdctl = format!("{}/etcdctl", facts.generation()?.release_folder()?);
         let endpoint = own_address(as_deployed(host, &facts).as_ref().unwrap_or(host)).url();
         let text = with_parameters(
@@ -31,7 +38,7 @@ impl Fleet {
                 ("ACCOUNT", &USER),
                 ("CONFIG", &host.paths.config),
                 ("ETCDCTL", &etcdctl),
-                ("ENDPOINT", &endpoint),
+                ("ENDPOINT", &url.unwrap_or(&endpoint)),
                 ("CONFIRMED", &CONFIRMED),
             ],
             &[UNTRUSTED, AS_USER, include_str!("quorum.sh")].concat(),

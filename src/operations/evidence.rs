@@ -108,6 +108,8 @@ pub struct Evidence {
     pub hosts: BTreeMap<OtherHost, Option<Arc<HostFacts>>>,
     /// What members answer if the inventory's hosts ask them.
     pub answers: BTreeMap<OtherHost, Option<Report>>,
+    /// The members in `answers` that have no report because they refuse this machine's credentials.
+    pub refusing: Vec<OtherHost>,
     /// The end of each member's log, by host.
     pub logs: Option<BTreeMap<String, Wal>>,
     /// The highest revision of the members that answer.
@@ -142,7 +144,7 @@ fn or_ask<T>(known: Option<T>, need: impl FnOnce() -> Need) -> Result<T, Halt> {
 impl Evidence {
     /// Drops what another run may have changed.
     pub(super) fn forget_members(&mut self) {
-        (self.done, self.answers, self.logs, self.revision, self.in_quorum) = Default::default();
+        (self.done, self.answers, self.refusing, self.logs, self.revision, self.in_quorum) = Default::default();
     }
 
     /// Keeps a snapshot, without what was known of another one.
@@ -169,11 +171,12 @@ impl Evidence {
         Ok(or_ask(known, || Need::Hosts(hosts.to_vec()))?.into_iter().flatten().collect())
     }
 
-    /// Those of the members that answer.
-    pub(super) fn answering<'h>(&self, hosts: &'h [OtherHost]) -> Result<Vec<(&'h OtherHost, &Report)>, Halt> {
-        let answer = |host: &'h OtherHost| Some(self.answers.get(host)?.as_ref().map(|report| (host, report)));
-        let known: Option<Vec<_>> = hosts.iter().map(answer).collect();
-        Ok(or_ask(known, || Need::Answers(hosts.to_vec()))?.into_iter().flatten().collect())
+    /// Those of the members that answer, with their reports unless they refuse this machine.
+    pub(super) fn answering<'h>(&self, hosts: &'h [OtherHost]) -> Result<Vec<(&'h OtherHost, Option<&Report>)>, Halt> {
+        let known = hosts.iter().map(|host| Some((host, self.answers.get(host)?.as_ref()))).collect();
+        let mut known: Vec<_> = or_ask(known, || Need::Answers(hosts.to_vec()))?;
+        known.retain(|(host, report)| report.is_some() || self.refusing.contains(host));
+        Ok(known)
     }
 
     pub(super) fn logs(&self) -> Result<&BTreeMap<String, Wal>, Halt> {

@@ -13,7 +13,7 @@ use crate::desired::Founding;
 use crate::host::{Former, OtherHost, RestoreRecord};
 use crate::inventory::{Host, Inventory};
 use crate::report::human_bytes;
-use etcd::client::MemberUrl;
+use etcd::client::{MemberUrl, Report};
 use etcd::version::can_bump_revision;
 use time::OffsetDateTime;
 
@@ -137,8 +137,10 @@ impl Decision<'_> {
         let left_out = outside(inventory, known.into_iter().chain(unknown));
         let is_own = |id| health.is_some_and(|health| health.reports().any(|(_, report)| report.status.member == id));
         let answering = self.evidence.answering(&left_out)?;
-        if let Some((host, report)) = answering.into_iter().find(|(_, report)| !is_own(report.status.member)) {
-            let listed = report.members.iter().flatten().find(|member| member.id == report.status.member);
+        let is_other = |report: &Option<&Report>| report.is_none_or(|report| !is_own(report.status.member));
+        if let Some((host, report)) = answering.into_iter().find(|(_, report)| is_other(report)) {
+            let listed = report
+                .and_then(|report| report.members.iter().flatten().find(|member| member.id == report.status.member));
             let host = listed.and_then(host_of).unwrap_or_else(|| host.clone());
             return Err(refused(
                 format!("the member {host} is not among the hosts, and would go on serving other data"),

@@ -272,7 +272,9 @@ impl Site for Remote<'_> {
                 others.close().await;
             }
             Need::Answers(hosts) => {
-                let answering = fleet.answering(&hosts).await.into_iter().map(|(host, report)| (host, Some(report)));
+                let answering = fleet.answering(&hosts).await;
+                let refusing = answering.iter().filter(|(_, report)| report.is_none());
+                evidence.refusing.extend(refusing.map(|(host, _)| host.clone()));
                 evidence.answers.extend(hosts.into_iter().map(|host| (host, None)).chain(answering));
             }
             Need::Logs => evidence.logs = Some(fleet.wals().await),

@@ -74,6 +74,14 @@ pub fn a_password_that_fails_costs_neither_data_nor_service() {
     site.run("repair --dry-run").says(&["the members have a quorum"]).never_says(&["etcd-ha recover"]);
     assert_eq!(site.pids(), pids);
 
+    // The quorum is on the hosts that the user leaves out.
+    site.lab.read("node01", "systemctl stop etcd");
+    let others = |script: &str| ["node02", "node03"].map(|host| site.lab.read(host, script));
+    others("systemctl stop ssh");
+    site.run(&format!("{RECOVER} --without node02,node03")).exits(4).says(&["would go on serving other data"]);
+    others("systemctl start ssh");
+    site.lab.read("node01", "systemctl start etcd");
+
     site.write_file("password", "second\n");
     let open = crate::site::files_below(&site.path("open")).remove(0);
     site.run(&format!("restore {} --dry-run", open.display())).exits(0).says(&["this turns authentication off"]);
