@@ -120,6 +120,7 @@ fn may_be(layout: &HostLayout, kind: InstalledKind, path: &str) -> bool {
         InstalledKind::Unit => path.starts_with(&layout.unit_file()) && !path.contains(".."),
         InstalledKind::Link => matches!(&below(bin)[..], [name] if name.contains("etcd")),
         InstalledKind::Release => below(&format!("{install}/releases")).len() == 1,
+        InstalledKind::Record if path == layout.unit_file() + ".d/etcd-ha-retired.conf" => true,
         InstalledKind::Config | InstalledKind::Record => match &below(config)[..] {
             [_] => true,
             [folder, _] | [folder, _, _] => folder == "generations",

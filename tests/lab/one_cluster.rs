@@ -133,3 +133,22 @@ pub fn a_restore_disables_hosts_that_were_deleted_from_the_inventory() {
     site.run("start").exits(0).is_healthy(3);
     assert_eq!(value(&Members::of(&site, 3)), "later");
 }
+
+pub fn the_mark_of_a_retired_member_lasts_as_long_as_its_data() {
+    let site = Site::deployed();
+    site.run("backup").exits(0);
+    site.run("stop --yes").exits(0);
+    site.write(&site.inventory(1..=1));
+    site.run(RESTORE).exits(0).is_healthy(1);
+
+    site.write(&site.inventory(2..=3));
+    let mark = || site.lab.read("node02", "cat /etc/systemd/system/etcd.service.d/* 2>/dev/null || :");
+    let written = mark();
+    assert!(written.contains("Retired by"), "{written}");
+    // As a package would have it.
+    site.lab.read("node02", "printf '[Service]\\nExecStart=/bin/true\\n' >/lib/systemd/system/etcd.service");
+    site.run("destroy --yes-destroy lab").exits(0);
+    assert_eq!(mark(), written);
+    site.run("destroy --yes-destroy lab --data --no-snapshot").exits(0);
+    assert_eq!(mark(), "");
+}
