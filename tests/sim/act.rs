@@ -186,7 +186,7 @@ impl Site {
                 }
             }
             Step::StopTimer => machine.timer = None,
-            Step::Allow(join) => disk.join = Some(join.clone()),
+            Step::Allow(join) => (disk.join, disk.successors) = (Some(join.clone()), Vec::new()),
             Step::Activate(name) => disk.active = Some(name.clone()),
             Step::InstallUnit => machine.install_unit(),
             Step::Enable => {

@@ -47,6 +47,7 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
             })
             .collect(),
         old_data: disk.retired,
+        retired: (disk.data.is_none() && !disk.successors.is_empty()).then(|| "/mark".to_owned()),
         successors: disk.successors.clone(),
         left_out: disk.left_out.clone(),
         ..HostFacts::default()

@@ -30,6 +30,7 @@ impl HostTask for RetireData {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let unit = &node.facts.unit;
         let leaves = node.cluster.leaving().is_some_and(|leaving| leaving.name == node.host.name);
+        let lacks_mark = node.facts.unit_text.is_some() && node.facts.active.is_some() && node.facts.retired.is_none();
         let text = match node.member_state() {
             MemberState::Removed(id) => {
                 format!(
@@ -41,8 +42,10 @@ impl HostTask for RetireData {
             _ if node.turn.is_some() && node.has_rest() => {
                 format!("move what is left of the old member's data to {}/{OLD_DATA}…", node.host.paths.data)
             }
-            // Its data is gone, but systemd still tries to start it.
-            MemberState::New | MemberState::Unknown if leaves && (unit.enabled == "enabled" || !unit.stopped()) => {
+            // Its data is gone, or on a disk that may come back.
+            MemberState::New | MemberState::Unknown
+                if leaves && (lacks_mark || unit.enabled == "enabled" || !unit.stopped()) =>
+            {
                 "stop the removed member for good".to_owned()
             }
             _ => return Ok(Decision::Nothing),

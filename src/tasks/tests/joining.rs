@@ -340,6 +340,13 @@ pub(super) fn cases() -> Vec<Case> {
             changes(["stop the removed member for good"]),
         ),
         case(
+            "retire_data",
+            "it is disabled, and its disk is not mounted",
+            disabled(None),
+            changes(["stop the removed member for good"]),
+        ),
+        case("retire_data", "it has its mark", disabled(Some("/mark")), nothing()),
+        case(
             "preflight",
             "it has lost its data",
             lost(),
@@ -388,4 +395,12 @@ pub(super) fn cases() -> Vec<Case> {
             fails("its member is down, but nothing says that its data is damaged"),
         ),
     ]
+}
+
+/// A removed member without data, whose unit is stopped and disabled.
+fn disabled(mark: Option<&str>) -> Scene {
+    let scene = lost().facts(super::scene::stop).facts(|facts| {
+        (facts.unit.enabled, facts.retired) = ("disabled".into(), mark.map(str::to_owned));
+    });
+    Scene { leaving: Some("node01".into()), ..listed(scene, &[Down, Leads, Follows], |list| drop(list.remove(0))) }
 }
