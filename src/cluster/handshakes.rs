@@ -32,6 +32,13 @@ impl Refusals {
         }
         refusals
     }
+
+    /// If nothing is known of the time before the change, the calls that the changed member refuses count as new.
+    #[must_use]
+    pub fn by(host: &str, after: &Handshakes) -> Self {
+        let calls = after.keys().filter(|call| call.to == host);
+        Self::of(&calls.map(|call| (call.clone(), Ok(()))).collect(), after)
+    }
 }
 
 #[cfg(test)]

@@ -49,14 +49,16 @@ impl<W: World> Steps<'_, W> {
     pub async fn require_handshakes(&self, host: &Host) -> Result<(), Failure> {
         let remembered = self.handshakes.borrow_mut().remove(&host.name);
         let before = match remembered {
-            Some(Some(before)) => before,
+            Some(before @ Some(_)) => before,
             // An interrupted run has made the change.
-            None if self.engine.world.facts(host).await.is_ok_and(|facts| facts.unconfirmed().is_some()) => {
-                Handshakes::new()
-            }
+            None if self.engine.world.facts(host).await.is_ok_and(|facts| facts.unconfirmed().is_some()) => None,
             _ => return Ok(()),
         };
-        let Refusals { new, others } = Refusals::of(&before, &self.engine.world.handshakes(host).await);
+        let after = self.engine.world.handshakes(host).await;
+        let Refusals { new, others } = match before {
+            Some(before) => Refusals::of(&before, &after),
+            None => Refusals::by(&host.name, &after),
+        };
         self.record.warn(&host.name, others);
         if new.is_empty() {
             Ok(())

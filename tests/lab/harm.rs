@@ -23,6 +23,10 @@ pub fn a_change_that_refuses_new_connections_ends_at_the_first_member() {
     site.write_settings("peer-crl-file: /etc/missing.crl");
     site.run("deploy").exits(6).says(&["cannot open a new connection to"]);
     assert_eq!(site.pids().iter().zip(&pids).filter(|(now, before)| now != before).count(), 1);
+
+    // The next run judges a change that a killed run has left unconfirmed.
+    site.start("deploy").kill_at("restart: changed");
+    site.run("deploy").exits(6).says(&["cannot open a new connection to"]);
     let members = Members::of(&site, 3);
     members.assert_variable("ETCD_PEER_CRL_FILE", None);
     members.assert_healthy();
@@ -142,7 +146,7 @@ pub fn no_playbook_changes_a_cluster_that_is_adopted_for_reading() {
         ("maintain", "command: { argv: ['true'], unless: [touch, /tmp/ran] }"),
     ] {
         site.write_file("own.yaml", &format!("name: {name}\nplays:\n  - name: Look\n    tasks:\n      - {task}\n"));
-        site.run("playbook run own.yaml --yes").exits(4).says(&["adopted for reading only"]);
+        site.run("playbook run own.yaml").exits(4).says(&["adopted for reading only"]);
     }
     assert_eq!((site.pid(1), site.lab.read("node01", "find /tmp -name ran")), (pid, String::new()));
 }
