@@ -398,3 +398,8 @@ fn a_start_that_was_under_way_does_not_count_as_the_new_one() {
     });
     assert!(crate::tasks::service::start::script(&scene.node(&scene.cluster())).contains("STOP=yes\n"));
 }
+
+#[test]
+fn a_host_that_got_no_files_is_not_waited_for() {
+    assert_eq!(verified(NEW, &Scene::fresh()), nothing());
+}
