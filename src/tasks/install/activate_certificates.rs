@@ -17,6 +17,15 @@ pub struct ActivateCertificates {
     pub stopped: bool,
 }
 
+/// Whether only a turn can test the certificate: it is managed elsewhere, and the peers never see it. The gate has to allow that turn.
+fn needs_turn(node: &HostNode<'_>) -> bool {
+    let source = |name: &str| node.facts.sources_of_certificates.get(name);
+    let members = node.cluster.members.as_deref();
+    source("server.pem") != source("peer.pem")
+        && node.cluster.local.rotation.is_none()
+        && members.is_some_and(|members| members.voters() > 2 && members.serving() == members.voters())
+}
+
 impl HostTask for ActivateCertificates {
     fn needs(&self) -> Needs {
         Activate {}.needs()
@@ -28,7 +37,7 @@ impl HostTask for ActivateCertificates {
         let is_free = self.stopped && !facts.unit.runs();
         let is_settled = facts.has_wal() && (is_free || facts.kept().is_none()) && !facts.found;
         let is_due = facts.generation().is_some_and(|active| {
-            (is_free || differs_only_in_leaves(node, desired, active))
+            (is_free || (differs_only_in_leaves(node, desired, active) && !needs_turn(node)))
                 && !desired.certificates.iter().all(|file| file.is_in(active))
         });
         Ok(if is_settled && is_due {

@@ -261,6 +261,14 @@ pub(super) fn cases() -> Vec<Case> {
             wanting_another_ca(),
             nothing(),
         ),
+        case(
+            "activate_certificates",
+            "a leaf from elsewhere, for clients alone",
+            wanting_another_leaf().facts(|facts| {
+                facts.sources_of_certificates.insert("server.pem".into(), Default::default());
+            }),
+            nothing(),
+        ),
         case("activate_certificates", "another CA", wanting_another_ca(), nothing()),
         case(
             "activate_certificates",
