@@ -127,6 +127,7 @@ fn issued_for(host: &Host, cluster: &Cluster<'_>, issued: Issued<'_>) -> Option<
 /// Refuses to issue a certificate without the names of one from elsewhere, unless `extra_names` says which ones are wanted.
 /// Returns a warning if names are lost nevertheless.
 fn require_names(
+    cluster: &Cluster<'_>,
     inventory: &Inventory,
     host: &Host,
     facts: &HostFacts,
@@ -151,7 +152,7 @@ fn require_names(
         return Ok(None);
     }
     let problem = format!("the new certificate of `{}` would lose the names {}", host.name, lost.join(", "));
-    if issued.is_none() || !host.extra_names.is_empty() {
+    if issued.is_none() || !host.extra_names.is_empty() || cluster.local.restore.is_some() {
         return Ok(Some(problem));
     }
     let hint = format!("add `extra_names: {lost:?}` to that host; `extra_names: [localhost]` drops them all");
@@ -183,7 +184,7 @@ pub(crate) fn require_tls_fit(
             admin: None,
         };
         let next = issued_for(host, cluster, issued);
-        lost.extend(require_names(inventory, host, facts, next.as_ref())?);
+        lost.extend(require_names(cluster, inventory, host, facts, next.as_ref())?);
         before.extend(present_options(facts).map(|options| setup(options, &|name| present(facts, name))));
         after.push(Setup {
             admin,
