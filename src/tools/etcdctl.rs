@@ -3,7 +3,7 @@
 use super::hosts::Hosts;
 use crate::desired::config::{advertised_url, own_address};
 use crate::fleet::{Fleet, TaskError};
-use crate::host::{Generation, HostFacts, Stream, UNTRUSTED, with_parameters};
+use crate::host::{Generation, HostFacts, OPEN_PROGRAM, Stream, UNTRUSTED, with_parameters};
 use crate::inventory::Host;
 use crate::report::one_line;
 use common::error::{Error, ExitStatus, Explain};
@@ -168,10 +168,6 @@ head -c {} >&3
 head -c {} >&4
 head -c {} >&5
 if [ ! -x {etcdctl} ]; then echo {etcdctl}' is not there' >&2; exit 1; fi
-{UNTRUSTED}exposed=$(exposed_part {etcdctl})
-if [ -n \"$exposed\" ]; then
-  printf 'another user can change %s, and would get the credentials; give it to root alone\\n' \"$exposed\" >&2; exit 1
-fi
 unset ETCDCTL_API ETCDCTL_ENDPOINTS ETCDCTL_CACERT ETCDCTL_CERT ETCDCTL_KEY
 export NO_PROXY='*'
 ",
@@ -185,15 +181,17 @@ export NO_PROXY='*'
         text += "IFS= read -r ETCDCTL_USER\nexport ETCDCTL_USER\n";
     }
     if is_foreign {
-        text += &with_parameters(&[("ETCDCTL", &etcdctl)], include_str!("foreign_etcdctl.sh"));
+        text += &with_parameters(&[("ETCDCTL", &etcdctl)], &[UNTRUSTED, include_str!("foreign_etcdctl.sh")].concat());
+    } else {
+        let _ = writeln!(text, "{OPEN_PROGRAM}open_program {}", quote(etcdctl));
     }
     for (name, value) in variables {
         let _ = writeln!(text, "export {name}={}", quote(value));
     }
     let words: Vec<String> = arguments.iter().map(|word| quote(word)).collect();
-    let program = if is_foreign { "$as /proc/self/fd/6 6<&6".to_owned() } else { quote(etcdctl) };
+    let program = if is_foreign { "$as /proc/self/fd/6" } else { "$OPENED" };
     // Some shells set close-on-exec for descriptors that `exec` opened, so each is passed on explicitly.
-    let _ = write!(text, "echo {READY}\nexec {program} {} 3<&3 4<&4 5<&5", words.join(" "));
+    let _ = write!(text, "echo {READY}\nexec {program} {} 3<&3 4<&4 5<&5 6<&6", words.join(" "));
     text
 }
 
@@ -326,17 +324,14 @@ mod tests {
             &access,
         );
         assert!(!text.contains("SECRETKEY") && !text.contains("CERT\n"), "{text}");
-        for words in ["head -c 3 >&3\nhead -c 5 >&4\nhead -c 10 >&5\n", "export ETCDCTL_CACERT=/ca\n"] {
+        for words in [
+            "head -c 3 >&3\nhead -c 5 >&4\nhead -c 10 >&5\n",
+            "export ETCDCTL_CACERT=/ca\n",
+            "open_program /opt/etcd/releases/3.5.16/etcdctl\n",
+        ] {
             assert!(text.contains(words), "{words:?} in {text}");
         }
         let last = text.lines().last().unwrap();
-        assert_eq!(
-            last,
-            format!(
-                "exec /opt/etcd/releases/3.5.16/etcdctl put {} {} --x 3<&3 4<&4 5<&5",
-                quote("a b"),
-                quote("$(reboot)'")
-            )
-        );
+        assert_eq!(last, format!("exec $OPENED put {} {} --x 3<&3 4<&4 5<&5 6<&6", quote("a b"), quote("$(reboot)'")));
     }
 }

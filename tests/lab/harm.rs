@@ -124,6 +124,8 @@ pub fn root_runs_no_etcdctl_that_another_user_has_put_in_its_place() {
     site.write(&Inventory { sections: "backup: { schedule: '2099-01-01' }\n".into(), ..site.inventory(1..=1) });
     site.run("deploy").exits(0);
     let on_host = |script: &str| site.lab.read("node01", script);
+    on_host("chown etcd /opt/etcd");
+    site.run_with("etcdctl -i lab.yaml version").exits(0);
     on_host(
         "cd /opt/etcd/releases/*; rm etcdctl; printf '#!/bin/sh\\nid -u >>/tmp/ran\\n' >etcdctl; chmod 755 etcdctl; chown etcd etcdctl",
     );
@@ -131,7 +133,7 @@ pub fn root_runs_no_etcdctl_that_another_user_has_put_in_its_place() {
     let etcdctl = site.run_with("etcdctl -i lab.yaml version");
     assert_eq!(on_host("cat /tmp/ran 2>/dev/null || :"), "");
     assert!(trial.contains("belongs to another user than root"), "{trial}");
-    etcdctl.exits(1).says(&["another user can change"]);
+    etcdctl.exits(1).says(&["belongs to another user than root"]);
 }
 
 pub fn no_playbook_changes_a_cluster_that_is_adopted_for_reading() {

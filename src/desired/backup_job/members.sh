@@ -5,7 +5,7 @@
 with_login() (
   open_program "$ACTIVE/bin/etcdctl"
   if [ -f "$JOB/login" ]; then IFS= read -r ETCDCTL_USER <"$JOB/login"; export ETCDCTL_USER; fi
-  NO_PROXY='*' exec "$@"
+  NO_PROXY='*' exec "$@" 6<&6
 )
 
 # ctl_at ENDPOINTS ARGUMENT...

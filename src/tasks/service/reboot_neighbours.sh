@@ -2,10 +2,11 @@
 # Asks the members of other clusters on this host, the UNITS, whether their clusters can spare them. If one cannot, the exit
 # status is FIRST + 3 * its place in UNITS + the result of `ask`.
 
-ctl() {
-  NO_PROXY='*' "${program}ctl" --cacert "$active/ssl/ca.pem" --cert "$client.pem" --key "$client-key.pem" \
-    --dial-timeout 5s --command-timeout 8s --endpoints "$@" </dev/null
-}
+ctl() (
+  open_program "${program}ctl"
+  NO_PROXY='*' "$OPENED" --cacert "$active/ssl/ca.pem" --cert "$client.pem" --key "$client-key.pem" \
+    --dial-timeout 5s --command-timeout 8s --endpoints "$@" </dev/null 6<&6
+)
 
 # etcd checks permissions only after a quorum has confirmed a linearizable read.
 serves() {
