@@ -5,6 +5,14 @@ use crate::kubernetes::{DEFINITIONS, Key, Object};
 use common::words::quoted;
 use std::collections::{HashMap, HashSet};
 
+const SCALES_DOWN: &str = "with `whenScaled: Delete`, Kubernetes would delete the claims of further replicas";
+
+/// The number of the replica to which a claim belongs. A StatefulSet names its claims `TEMPLATE-SET-NUMBER`.
+fn replica(claim: Key<'_>, set: Key<'_>) -> Option<i32> {
+    let (name, number) = claim.name.rsplit_once('-').filter(|_| claim.namespace == set.namespace)?;
+    name.strip_suffix(set.name)?.strip_suffix('-').and(number.parse().ok())
+}
+
 /// What the running cluster depends on.
 #[derive(Default)]
 struct Live<'a> {
@@ -14,6 +22,7 @@ struct Live<'a> {
     opaque: HashSet<Option<&'a str>>,
     /// The key of the service at each address.
     addresses: HashMap<&'a str, &'a [u8]>,
+    claims: Vec<Key<'a>>,
     objects: HashMap<&'a str, &'a Object>,
 }
 
@@ -48,7 +57,8 @@ impl Scene<'_> {
             let object = entry.object.as_deref();
             let address = object.and_then(|service| service.address.as_deref()).filter(|address| *address != "None");
             live.addresses.extend(address.map(|address| (address, key.as_slice())));
-            let Some(Key { kind: CLAIMS | VOLUMES, namespace, .. }) = self.registry.read(key) else { continue };
+            let Some(key @ Key { kind: CLAIMS | VOLUMES, namespace, .. }) = self.registry.read(key) else { continue };
+            live.claims.extend((key.kind == CLAIMS).then_some(key));
             let around = namespace.and_then(|name| self.now.get(&self.registry.key_of("namespaces", name)));
             let mut generation: Vec<_> =
                 around.map(|entry| entry.object.as_deref()).into_iter().chain([object]).collect();
@@ -99,7 +109,7 @@ impl Scene<'_> {
             (_, Some((then, now)))
                 if then.keeps_claims.is_some_and(|kept| kept < now.keeps_claims.unwrap_or(i32::MAX)) =>
             {
-                "with `whenScaled: Delete`, Kubernetes would delete the claims of further replicas"
+                SCALES_DOWN
             }
             _ if !is_same && now.is_some_and(|now| live.holders.contains(now.uid.as_str())) => {
                 "it was made anew, and Kubernetes would delete its claims with their volumes"
@@ -129,6 +139,9 @@ impl Scene<'_> {
             return Some(format!(
                 "Kubernetes would delete the data, since the claim {claim} is gone; put that back first"
             ));
+        }
+        if object.keeps_claims.is_some_and(|kept| live.claims.iter().any(|claim| replica(*claim, key) >= Some(kept))) {
+            return Some(SCALES_DOWN.to_owned());
         }
         if let Some(address) = &object.address
             && live.addresses.get(address.as_str()).is_some_and(|other| *other != self.backup[place].0)

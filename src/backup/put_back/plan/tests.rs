@@ -203,6 +203,11 @@ fn nothing_is_written_that_would_cost_live_data() {
             vec![changed("x.io/tenants/a new"), entry("namespaces/shop n new"), entry(CLAIM)],
             "its claims",
         ),
+        (
+            with(entry("statefulsets/shop/db"), |set| set.keeps_claims = Some(2)),
+            vec![entry("persistentvolumeclaims/shop/data-db-2 claim")],
+            "whenScaled",
+        ),
         (entry("ranges/serviceips"), vec![changed("ranges/serviceips")], "in use"),
         (at(entry("services/specs/shop/a")), vec![at(entry("services/specs/other/b"))], "`10.0.0.9`"),
         (entry(DEFINITION), vec![newer.clone()], "lacks a version"),
