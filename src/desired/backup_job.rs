@@ -1,7 +1,7 @@
 //! The files with which a member takes backups by itself.
 
 use super::config::own_address;
-use crate::host::{ENTER, HostLayout, MARK, OPEN_PROGRAM, RECEIVE, with_parameters};
+use crate::host::{ENTER, HostLayout, MARK, OPEN_ETCDCTL, RECEIVE, with_parameters};
 use crate::inventory::{BackupSettings, Host, Inventory, Place};
 use sha2::{Digest as _, Sha256};
 use ssh::quote;
@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 
 /// The job's script, without its parameters.
 const SCRIPT: [&str; 8] = [
-    OPEN_PROGRAM,
+    OPEN_ETCDCTL,
     ENTER,
     include_str!("backup_job/folder.sh"),
     include_str!("backup_job/members.sh"),

@@ -40,7 +40,7 @@ serves() {
   set -- "$1" "$OPENED" --endpoints "$ENDPOINT"
   case $ENDPOINT in https:*) set -- "$@" --cacert active/ssl/ca.pem --cert "$pair.pem" --key "$pair-key.pem";; esac
   # etcd asks for the user only after a quorum has confirmed the read.
-  case $(open_program active/bin/etcdctl; timeout "$@" endpoint health 2>&1 6<&6) in
+  case $(open_etcdctl active/bin; timeout "$@" endpoint health 2>&1 6<&6) in
     *CORRUPT*) false;; *'is healthy'*|*'Active Alarm(s): NOSPACE'*|*'etcdserver: user name is empty'*) :;; *) false;;
   esac
 }

@@ -9,8 +9,8 @@ use std::fmt::Display;
 pub const ENTER: &str = include_str!("enter.sh");
 /// `v KEY VALUE`, `is_numbered FILE` and `exposed_part PATH`: for names and paths that another user may have chosen.
 pub const UNTRUSTED: &str = include_str!("untrusted.sh");
-/// `open_program PATH`: before root runs a program that etcd-ha has installed.
-pub const OPEN_PROGRAM: &str = include_str!("open_program.sh");
+/// `open_etcdctl FOLDER`: before root runs an etcdctl that etcd-ha has installed.
+pub const OPEN_ETCDCTL: &str = include_str!("open_etcdctl.sh");
 /// `as_user USER COMMAND...`: a command with the user's rights.
 pub const AS_USER: &str = include_str!("as_user.sh");
 /// Sets `from` to the address from which the user connected.
@@ -44,7 +44,7 @@ pub fn with_parameters(parameters: &[(&str, &dyn Display)], text: &str) -> Strin
 #[must_use]
 pub fn member_script(host: &Host, endpoint: &str, parameters: &[(&str, &dyn Display)], text: &str) -> String {
     let text =
-        ["cd \"$CONFIG\"\n", LISTENS, OPEN_PROGRAM, MEMBER, RETIRE, LAYOUT1, include_str!("layout1_keep.sh"), text]
+        ["cd \"$CONFIG\"\n", LISTENS, OPEN_ETCDCTL, MEMBER, RETIRE, LAYOUT1, include_str!("layout1_keep.sh"), text]
             .concat();
     with_member(host, endpoint, &with_parameters(parameters, &text))
 }
@@ -54,7 +54,7 @@ pub fn member_script(host: &Host, endpoint: &str, parameters: &[(&str, &dyn Disp
 /// A start may take `longest` seconds as long as it makes progress: `busy` units of [`WORK`] within two seconds.
 #[must_use]
 pub fn rollback_script(host: &Host, endpoint: &str, longest: u64, busy: u64) -> String {
-    let text = [LISTENS, OPEN_PROGRAM, MEMBER, WORK, include_str!("rollback.sh")].concat();
+    let text = [LISTENS, OPEN_ETCDCTL, MEMBER, WORK, include_str!("rollback.sh")].concat();
     with_member(host, endpoint, &with_parameters(&[("LONGEST", &longest), ("BUSY", &busy)], &text))
 }
 

@@ -3,7 +3,7 @@
 use super::hosts::Hosts;
 use crate::desired::config::{advertised_url, own_address};
 use crate::fleet::{Fleet, TaskError};
-use crate::host::{Generation, HostFacts, OPEN_PROGRAM, Stream, UNTRUSTED, with_parameters};
+use crate::host::{Generation, HostFacts, OPEN_ETCDCTL, Stream, UNTRUSTED, with_parameters};
 use crate::inventory::Host;
 use crate::report::one_line;
 use common::error::{Error, ExitStatus, Explain};
@@ -183,7 +183,7 @@ export NO_PROXY='*'
     if is_foreign {
         text += &with_parameters(&[("ETCDCTL", &etcdctl)], &[UNTRUSTED, include_str!("foreign_etcdctl.sh")].concat());
     } else {
-        let _ = writeln!(text, "{OPEN_PROGRAM}open_program {}", quote(etcdctl));
+        let _ = writeln!(text, "{OPEN_ETCDCTL}open_etcdctl {}", quote(etcdctl.trim_end_matches("/etcdctl")));
     }
     for (name, value) in variables {
         let _ = writeln!(text, "export {name}={}", quote(value));
@@ -327,7 +327,7 @@ mod tests {
         for words in [
             "head -c 3 >&3\nhead -c 5 >&4\nhead -c 10 >&5\n",
             "export ETCDCTL_CACERT=/ca\n",
-            "open_program /opt/etcd/releases/3.5.16/etcdctl\n",
+            "open_etcdctl /opt/etcd/releases/3.5.16\n",
         ] {
             assert!(text.contains(words), "{words:?} in {text}");
         }

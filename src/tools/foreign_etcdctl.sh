@@ -1,11 +1,11 @@
 # shellcheck shell=sh disable=SC2034,SC2086
 # Prepares an etcdctl that etcd-ha did not install, and that may come from a container. Sets `as` to the words before it, which take
 # root's rights away.
-# No distribution assigns this ID. Other processes of the same user could read the key.
 exposed=$(exposed_part "$ETCDCTL")
 if [ -n "$exposed" ]; then
   printf 'another user can change %s, and would get the credentials; give it to root alone\n' "$exposed" >&2; exit 1
 fi
+# No distribution assigns this ID. Other processes of the same user could read the key.
 unused=65529
 as="setpriv --reuid $unused --regid $unused --clear-groups --no-new-privs"
 chown $unused /proc/self/fd/3 /proc/self/fd/4 /proc/self/fd/5 3<&3 4<&4 5<&5

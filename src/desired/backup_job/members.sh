@@ -3,7 +3,7 @@
 
 # with_login COMMAND...: etcdctl takes a password only in an argument, which all users can read, or in its environment.
 with_login() (
-  open_program "$ACTIVE/bin/etcdctl"
+  open_etcdctl "$ACTIVE/bin"
   if [ -f "$JOB/login" ]; then IFS= read -r ETCDCTL_USER <"$JOB/login"; export ETCDCTL_USER; fi
   NO_PROXY='*' exec "$@" 6<&6
 )

@@ -2,7 +2,7 @@
 
 use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
-use crate::host::{OPEN_PROGRAM, Script, with_parameters};
+use crate::host::{OPEN_ETCDCTL, Script, with_parameters};
 use crate::tasks::check::surroundings::unlisted_mounts;
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::{Decision, HostTask, TaskContext};
@@ -72,7 +72,7 @@ impl HostTask for Reboot {
         if !units.is_empty() && needed(node).is_none() {
             text += &with_parameters(
                 &[("UNITS", &units), ("FIRST", &FIRST_OBJECTION)],
-                &[OPEN_PROGRAM, include_str!("reboot_neighbours.sh")].concat(),
+                &[OPEN_ETCDCTL, include_str!("reboot_neighbours.sh")].concat(),
             );
         }
         (!text.is_empty()).then_some(text)

@@ -3,7 +3,7 @@
 # status is FIRST + 3 * its place in UNITS + the result of `ask`.
 
 ctl() (
-  open_program "${program}ctl"
+  open_etcdctl "${program%/*}"
   NO_PROXY='*' "$OPENED" --cacert "$active/ssl/ca.pem" --cert "$client.pem" --key "$client-key.pem" \
     --dial-timeout 5s --command-timeout 8s --endpoints "$@" </dev/null 6<&6
 )
