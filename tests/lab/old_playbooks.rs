@@ -28,7 +28,8 @@ pub fn an_extended_deploy_playbook_founds_and_changes_a_cluster() {
     let members = Members::of(&site, 3);
     for host in 1..=3 {
         let etcdctl = members.etcdctl_line(host);
-        let leads = format!("{etcdctl} endpoint status | cut -d, -f5 >/srv/leads; rm /srv/before");
+        let leads =
+            format!("{etcdctl} endpoint status | grep -ow -e true -e false | head -n 1 >/srv/leads; rm /srv/before");
         let serves = format!("{etcdctl} endpoint health && rm /srv/after");
         site.lab.read(
             &node(host),

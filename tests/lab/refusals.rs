@@ -2,6 +2,7 @@
 
 use crate::members::{Members, node};
 use crate::site::{Inventory, Ran, Site};
+use crate::versions::minor_before;
 use common::testing::in_time;
 use std::fs;
 
@@ -284,8 +285,7 @@ fn impossible_changes_are_refused(site: &Site) {
         change(&mut inventory);
         site.write(&inventory);
     };
-    let minor = site.version.parse::<semver::Version>().unwrap().minor;
-    with(&|inventory| inventory.version = format!("3.{}.30", minor - 1));
+    with(&|inventory| inventory.version = minor_before(&site.version));
     refused(site, 4, &["going down to"]);
     with(&|inventory| inventory.hosts[1].2 = "paths: { data: /data }".to_owned());
     refused(site, 4, &["its member was set up with data dir `/var/lib/etcd`, the inventory says `/data`"]);

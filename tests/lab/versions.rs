@@ -39,3 +39,8 @@ pub fn late_3_5() -> String {
     }
     newest
 }
+
+/// A release of the minor version before this one. It need not be at hand.
+pub fn minor_before(version: &str) -> String {
+    format!("3.{}.30", version.parse::<semver::Version>().unwrap().minor - 1)
+}

@@ -5,7 +5,7 @@ use super::results::{Result, store};
 use crate::PARTS;
 use crate::members::{Members, node};
 use crate::site::{Ran, Site, differences};
-use crate::versions::{late_3_5, version_of};
+use crate::versions::{late_3_5, minor_before};
 use common::testing::is_timed;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -402,7 +402,7 @@ impl Walk {
         if text.contains("$NEWEST") {
             text = text.replace("$NEWEST", &late_3_5());
         }
-        text.replace("$OLD", &version_of("bookworm")).replace("$VERSION", &self.site.version)
+        text.replace("$OLD", &minor_before(&self.site.version)).replace("$VERSION", &self.site.version)
     }
 
     /// Removes what differs between labs and runs.
