@@ -7,6 +7,7 @@ export PATH := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin:$(PATH)
 
 ROOT = [ "$$(id -u)" = 0 ] || { echo "make $@ needs root for the lab's hosts; \`cargo test\` runs all that needs none" >&2; exit 1; }
 
+IMAGES = { tests/lab/lab rootfs && tests/lab/lab rootfs clients && tests/lab/lab releases; }
 BUILD_TESTS = cargo test --locked --no-run --message-format json-render-diagnostics
 # For long runs of the simulation. At a lower level, it would share the generic code of dependencies that are not optimized.
 OPTIMIZED = --no-default-features --config profile.test.package.etcd-ha.opt-level=2 --config profile.test.package.etcd-ha.debug-assertions=false
@@ -24,14 +25,17 @@ test: export PROPTEST_RNG_SEED ?= 1
 test: ## the quick tier, or the tests of any tier with T=NAME in their names; lab tests need root
 	@# The runner reports what it has to leave out for lack of these.
 	-@tests/lab/install-needs lab build test
-	-@[ "$$(id -u)" != 0 ] || { tests/lab/lab rootfs && tests/lab/lab rootfs clients && tests/lab/lab releases; } >/dev/null
-	@[ "$$(id -u)" != 0 ] || echo "the lab runs etcd $$(tests/lab/releases --default)"
-	@built=$$($(BUILD_TESTS) --lib --bins --test '*') && \
-	  $(if $(filter-out quick,$(TIER)),built+=$$'\n'$$($(BUILD_TESTS) $(OPTIMIZED) --test sim) &&) \
+	@# The lab's images are made during the build, which leaves a core idle at times.
+	@[ "$$(id -u)" != 0 ] || { $(IMAGES) >/dev/null && echo "the lab runs etcd $$(tests/lab/releases --default)"; } & \
+	  trap wait EXIT; built=$$($(BUILD_TESTS) --lib --bins --test '*') && \
+	  $(if $(filter-out quick,$(TIER)),built+=$$'\n'$$($(BUILD_TESTS) $(OPTIMIZED) --test sim) &&) wait && \
 	  "$$(sed -n '/"name":"runner"/s/.*"executable":"\([^"]*\)".*/\1/p' <<<"$$built")" $(T) <<<"$$built"
 
 test-full: ## all tests; PART=2/4 runs the second quarter of them (root)
 	@$(ROOT)
+	@tests/lab/install-needs build
+	@# Beside running labs, its build would outlast a test's deadline.
+	@tests/lab/programs s3s-fs >/dev/null
 	@$(MAKE) --no-print-directory test TIER=full
 
 bench-limits: ## the tests with time limits, one at a time and with those limits; for an idle machine (root)
