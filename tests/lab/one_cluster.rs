@@ -147,7 +147,7 @@ pub fn the_mark_of_a_retired_member_lasts_as_long_as_its_data() {
     assert!(written.contains("Retired by"), "{written}");
     // As a package would have it.
     site.lab.read("node02", "printf '[Service]\\nExecStart=/bin/true\\n' >/lib/systemd/system/etcd.service");
-    site.run("destroy --yes-destroy lab").exits(0);
+    site.run("destroy --yes-destroy lab --no-snapshot").exits(0);
     assert_eq!(mark(), written);
     site.run("destroy --yes-destroy lab --data --no-snapshot").exits(0);
     assert_eq!(mark(), "");
