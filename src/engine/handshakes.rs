@@ -45,6 +45,16 @@ impl<W: World> Steps<'_, W> {
         self.handshakes.borrow_mut().insert(host.name.clone(), before);
     }
 
+    /// Rolls back the first of these members that refuses connections since an interrupted run changed it.
+    pub async fn check_interrupted_turns(&self, hosts: &[&Host]) -> Option<Failure> {
+        for host in hosts {
+            if let Err(failure) = self.require_handshakes(host).await {
+                return Some(self.roll_back_if_needed(host, failure).await);
+            }
+        }
+        None
+    }
+
     /// Tests them again, now that the member is healthy.
     pub async fn require_handshakes(&self, host: &Host) -> Result<(), Failure> {
         let remembered = self.handshakes.borrow_mut().remove(&host.name);

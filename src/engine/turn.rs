@@ -144,6 +144,12 @@ impl<W: World> Engine<'_, W> {
                 }
                 break;
             }
+            if last.is_none()
+                && let Some(failure) = steps.check_interrupted_turns(&idle).await
+            {
+                run.failures.push(failure);
+                break;
+            }
             let Some(next) = ordered.next() else { break };
             let is_quorum = together.len() >= quorum(members.voters());
             if !together.is_empty() && (is_quorum || !down(&next.name)) {
