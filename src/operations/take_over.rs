@@ -6,12 +6,13 @@ use super::pass::{Pass, Step};
 use super::request::{Data, Intent, TakeOver};
 use super::restore::{pass_for, refused};
 use crate::cluster::restore::{Action, Restore};
-use crate::cluster::{Cluster, Restriction, member_version};
+use crate::cluster::{Change, Cluster, Restriction, member_version};
 use crate::diagnosis::certificates::expired_source;
 use crate::diagnosis::survivors::survivors;
 use crate::host::{HostFacts, HostLayout, USER};
 use crate::inventory::Host;
-use crate::playbook::Playbook;
+use crate::playbook::{Playbook, Tasks};
+use crate::tasks::HostTaskKind;
 use common::words::quoted;
 use etcd::version;
 use semver::Version;
@@ -27,6 +28,20 @@ pub(super) fn found<'c>(cluster: &'c Cluster<'_>) -> Vec<(&'c Host, &'c HostFact
 /// Whether a version lacks the calls that a rolling change needs: for a hash, and to move the leadership.
 fn needs_outage(version: &Version) -> bool {
     version::is_old(version) && version.minor < 3
+}
+
+/// The changes that a playbook is for. They are refused even if none is due, so that its exit code does not suggest that it works.
+fn purposes(playbook: &Playbook) -> impl Iterator<Item = Change> {
+    let tasks = playbook.plays.iter().flat_map(|play| match &play.tasks {
+        Tasks::Hosts { tasks, .. } => tasks.as_slice(),
+        Tasks::Controller(_) => &[],
+    });
+    tasks.filter_map(|named| match named.task {
+        HostTaskKind::Start(_) => Some(Change::Start),
+        HostTaskKind::ActivatePrevious(_) => Some(Change::RollBack),
+        HostTaskKind::Reboot(_) => Some(Change::Reboot),
+        _ => None,
+    })
 }
 
 impl Decision<'_> {
@@ -46,6 +61,9 @@ impl Decision<'_> {
             }
         };
         match &request.intent {
+            Intent::Playbook(playbook) if purposes(playbook).any(|change| !restriction.allows(change, None)) => {
+                Err(restriction.into())
+            }
             Intent::Playbook(_) | Intent::Maintain | Intent::PutBack(_) => Ok(Some(restriction)),
             _ if restriction == Restriction::ReadOnly => Err(restriction.into()),
             // These finish or undo the move of an old cluster's data.

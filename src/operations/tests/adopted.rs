@@ -138,3 +138,13 @@ fn the_title_of_a_playbook_allows_nothing() {
         }
     }
 }
+
+#[test]
+fn a_command_is_refused_on_a_read_only_cluster_even_with_nothing_to_do() {
+    let mut scene = found(TLS);
+    scene.inventory.hosts.iter_mut().for_each(|host| host.adopted.as_mut().unwrap().read_only = true);
+    for name in ["start", "rollback", "reboot-if-required"] {
+        let intent = Intent::Playbook(Playbook::built_in(name).unwrap());
+        assert_eq!(said(&scene, intent), "the cluster is adopted for reading only", "{name}");
+    }
+}
