@@ -126,6 +126,7 @@ fn main() -> ExitCode {
         harm::a_password_that_fails_costs_neither_data_nor_service,
         harm::root_runs_no_etcdctl_that_another_user_has_put_in_its_place,
         harm::no_playbook_changes_a_cluster_that_is_adopted_for_reading,
+        harm::a_restore_says_that_it_turns_authentication_off,
         harm::every_command_takes_releases_from_the_variable,
         control_plane::keys_are_put_back_beside_other_writes,
         control_plane::no_change_of_members_cuts_a_client_off,
