@@ -54,6 +54,7 @@ pub fn a_recovery_loses_no_write_of_a_quorum_that_came_back() {
 pub fn a_password_that_fails_costs_neither_data_nor_service() {
     let site = Site::deployed();
     let members = Members::of(&site, 3);
+    site.run("backup --to open").exits(0);
     for words in ["user add root:first", "user grant-role root root", "put key 1", "auth enable"] {
         members.etcdctl(1, words);
     }
@@ -86,6 +87,8 @@ pub fn a_password_that_fails_costs_neither_data_nor_service() {
     site.lab.read("node01", "systemctl start etcd");
 
     site.write_file("password", "second\n");
+    let open = crate::site::files_below(&site.path("open")).remove(0);
+    site.run(&format!("restore {} --dry-run", open.display())).exits(0).says(&["this turns authentication off"]);
     let ran = site.run("restore latest --yes-restore lab").says(&["deletes the users `app`"]);
     assert!(ran.position("earlier passwords of `root`") < ran.position("stop_for_swap"), "{}", ran.report());
     let get = format!("{} --user root:first get key --print-value-only", members.etcdctl_line(1));
