@@ -90,7 +90,7 @@ pub fn can_bump_revision(version: &Version) -> bool {
     matches!((version.minor, version.patch), (4, 27..) | (5, 10..) | (6.., _))
 }
 
-/// Whether authentication also covers the member list and the renewal of leases (changelogs of 3.4 to 3.6).
+/// Whether authentication also covers the member list and the renewal of leases (notes on Patroni 4.1.1).
 #[must_use]
 pub fn wants_login_for_leases(version: &Version) -> bool {
     matches!((version.minor, version.patch), (4, 42..) | (5, 28..) | (6, 9..) | (7.., _))
