@@ -8,14 +8,13 @@ use common::units::disk_time;
 use etcd::client::{MemberAddress, MemberClient};
 use pki::{Member, Pki, Settings};
 use release::Arch;
-use std::fs::Permissions;
 use std::net::TcpListener;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, absolute};
 use std::process::Stdio;
 use std::time::Duration;
 use storage::StorageError;
 use time::OffsetDateTime;
+use tokio::io::AsyncWriteExt as _;
 use tokio::process::{Child, Command};
 
 const LOOPBACK: &str = "127.0.0.1";
@@ -53,7 +52,8 @@ impl Backups<'_> {
         };
         let member = Member { name: "drill".to_owned(), names: Vec::new() };
         let pki = Pki::load_or_issue(&settings, "drill", &[member], None, OffsetDateTime::now_utc())?;
-        let (mut etcd, port) = start(&self.scratch(), &pki, &archive.path, &opened.path).map_err(StorageError::Io)?;
+        let (mut etcd, port) =
+            start(&self.scratch(), &pki, &archive.path, &opened.path).await.map_err(StorageError::Io)?;
         let input = etcd.stdin.take();
         let asked = self.waiting("waiting for the private etcd", ask(&pki, port, revision));
         let served = tokio::select! {
@@ -79,14 +79,10 @@ impl Backups<'_> {
     }
 }
 
-/// Starts the script in a new folder. Returns it with etcd's client port.
-fn start(parent: &Path, pki: &Pki, archive: &Path, snapshot: &Path) -> std::io::Result<(Child, u16)> {
-    let work =
-        tempfile::Builder::new().prefix("drill-").permissions(Permissions::from_mode(0o700)).tempdir_in(parent)?;
+/// Starts the script, which makes its own folder below `parent`. Returns it with etcd's client port.
+async fn start(parent: &Path, pki: &Pki, archive: &Path, snapshot: &Path) -> std::io::Result<(Child, u16)> {
     let own = pki.member("drill").ok_or(std::io::ErrorKind::NotFound)?.server;
-    for (name, text) in [("ca.pem", pki.ca_pem()), ("cert.pem", &own.certificate), ("key.pem", own.key.expose())] {
-        std::fs::write(work.path().join(name), text)?;
-    }
+    let files = [("ca.pem", pki.ca_pem()), ("cert.pem", &own.certificate), ("key.pem", own.key.expose())];
     let free = [TcpListener::bind((LOOPBACK, 0))?, TcpListener::bind((LOOPBACK, 0))?];
     let (client, peer) = (free[0].local_addr()?, free[1].local_addr()?);
     drop(free);
@@ -94,7 +90,8 @@ fn start(parent: &Path, pki: &Pki, archive: &Path, snapshot: &Path) -> std::io::
         &[
             ("ARCHIVE", &absolute(archive)?.display()),
             ("SNAPSHOT", &absolute(snapshot)?.display()),
-            ("WORK", &work.keep().display()),
+            ("WORK", &absolute(parent)?.join(format!("drill-{:016x}", rand::random::<u64>())).display()),
+            ("FILES", &files.map(|(name, text)| format!("{}:{name}", text.len())).join(" ")),
             ("CLIENT", &format!("https://{client}")),
             ("PEER", &format!("https://{peer}")),
             ("TOKEN", &rand::random::<u64>()),
@@ -104,7 +101,12 @@ fn start(parent: &Path, pki: &Pki, archive: &Path, snapshot: &Path) -> std::io::
     let mut command = Command::new("sh");
     // etcd would take options from the environment. Ctrl-C must not end the script before it has cleaned up.
     command.args(["-c", &text]).env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path))).process_group(0);
-    Ok((command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?, client.port()))
+    let mut script = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+    let input = script.stdin.as_mut().ok_or(std::io::ErrorKind::BrokenPipe)?;
+    for (_, text) in files {
+        input.write_all(text.as_bytes()).await?;
+    }
+    Ok((script, client.port()))
 }
 
 /// Waits until etcd serves. Returns its hash at once, before a lease can expire, and its number of keys at a revision.
@@ -119,4 +121,25 @@ async fn ask(pki: &Pki, port: u16, revision: i64) -> Result<(u32, u64), TaskErro
     };
     let served = async { Ok((member.hash_kv(0).await?.hash, member.count_keys(revision).await?)) };
     served.await.map_err(|source| TaskError::Member { member: address.name, source })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_controller_that_dies_at_any_point_of_its_input_leaves_no_folder() {
+        let parent = tempfile::tempdir().unwrap();
+        let work = parent.path().join("drill");
+        let parameters = with_parameters(&[("WORK", &work.display()), ("FILES", &"2:a 2:b"), ("ARCHIVE", &"none")], "");
+        for input in ["", "a", "aab", "aabb"] {
+            let ran = common::testing::sh(
+                &[&parameters, "exec >&2\n", include_str!("drill.sh")].concat(),
+                input.as_bytes(),
+                None,
+            );
+            assert!(ran.status != 0 && !work.exists(), "{input:?}: {}", ran.stderr);
+            assert_eq!(ran.stderr.contains("tar"), input.len() == 4, "{input:?}: {}", ran.stderr);
+        }
+    }
 }

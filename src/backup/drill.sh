@@ -1,10 +1,14 @@
 # shellcheck shell=sh disable=SC2164
-# Restores SNAPSHOT in the temporary folder WORK, and serves it on loopback until the input ends. That also happens if the
-# controller is killed. Prints the last message if something fails.
+# Restores SNAPSHOT in the new folder WORK, and serves it on loopback until the input ends. That also happens if the controller is
+# killed, so only this script makes and deletes the folder. The input begins with FILES, `size:name` each. Prints the last message if
+# something fails.
 set -eu
+umask 077
+trap 'tail -n 1 "$WORK/log" & wait $! || :; cd /; rm -rf "$WORK"' EXIT
+mkdir "$WORK"
 cd "$WORK"
-trap 'tail -n 1 log & wait $! || :; cd /; rm -rf "$WORK"' EXIT
 exec 2>log 3<&0
+for file in $FILES; do dd bs=1 count="${file%:*}" of="${file#*:}"; [ "$(wc -c <"${file#*:}")" = "${file%:*}" ]; done
 tar -xzf "$ARCHIVE" --strip-components=1 --no-same-owner
 tool=./etcdutl
 if [ ! -e "$tool" ]; then tool=./etcdctl; fi
