@@ -44,7 +44,7 @@ pub struct PutBack {
     pub plan: Plan,
     /// The revision with which the backup was compared.
     pub revision: i64,
-    pub(crate) writes: Arc<Writes>,
+    pub writes: Arc<Writes>,
 }
 
 impl PutBack {

@@ -44,4 +44,4 @@ pub(crate) use snapshot::{Taken, main_cluster, on_disk};
 pub use v2_keys::V2Keys;
 pub use verdict::Depth;
 pub use why::{Journal, last_said, why};
-pub(crate) use writes::{Put, Writes};
+pub use writes::{Put, Writes};

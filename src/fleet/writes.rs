@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 use tokio::sync::watch;
 
 #[derive(Debug)]
-pub(crate) struct Put {
+pub struct Put {
     pub key: Vec<u8>,
     /// The place of the value in the file of values.
     pub offset: u64,
@@ -21,7 +21,7 @@ pub(crate) struct Put {
 }
 
 #[derive(Debug)]
-pub(crate) struct Writes {
+pub struct Writes {
     pub values: File,
     pub transactions: Vec<Vec<Put>>,
     /// Ends the work between two transactions.
@@ -51,7 +51,7 @@ impl Writes {
     }
 
     /// Sends the transactions to the host's member, each only while the run has its lock.
-    pub async fn send(&self, fleet: &Fleet, host: &Host, progress: impl Fn(String)) -> Result<(), TaskError> {
+    pub(crate) async fn send(&self, fleet: &Fleet, host: &Host, progress: impl Fn(String)) -> Result<(), TaskError> {
         let (mut overtaken, all) = (Vec::new(), self.transactions.len());
         for (number, puts) in (1..).zip(&self.transactions) {
             if *self.stop.borrow() {

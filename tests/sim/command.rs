@@ -3,9 +3,11 @@
 use crate::host_files::{MAX_HOSTS, address, name, place};
 use crate::random::Random;
 use crate::site::Site;
+use etcd_ha::backup::{Selection, Wanted};
 use etcd_ha::desired::upgrade::Choice;
 use etcd_ha::host::Stage;
 use etcd_ha::inventory::{Inventory, with_host, without_host};
+use etcd_ha::kubernetes::Registry;
 use etcd_ha::operations::CertificateAction;
 use etcd_ha::operations::{Data, Intent, NamedHost, Request, TakeOver};
 use etcd_ha::playbook::Playbook;
@@ -23,6 +25,8 @@ pub enum Command {
     },
     Playbook(&'static str),
     Repair,
+    /// One key of the newest backup.
+    PutBack,
     Certificates(CertificateAction),
     /// All members, or this one.
     Stop(Option<usize>),
@@ -65,6 +69,13 @@ impl Command {
             },
             Self::Playbook(name) => Intent::Playbook(playbook(name)),
             Self::Repair => Intent::Repair,
+            Self::PutBack => Intent::PutBack(Wanted {
+                backup: "latest".to_owned(),
+                selection: Selection { prefix: b"key".to_vec(), namespace: None, registry: Registry::default() },
+                overwrite: false,
+                other_cluster: false,
+                other_encryption: false,
+            }),
             Self::Certificates(action) => Intent::Certificates { action, allow_outage: false },
             Self::Stop(_) => Intent::Stop,
             Self::Destroy { data } => Intent::Destroy { data },
@@ -155,6 +166,7 @@ impl Command {
                 of_backup(backup.clone(), false),
                 of_backup(backup, true),
                 recover,
+                Self::PutBack,
             ],
         };
         let command = choices.swap_remove(random.below(choices.len()));

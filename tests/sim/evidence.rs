@@ -6,11 +6,13 @@ use crate::host_files::{address, place};
 use crate::machine::Data;
 use crate::site::Site;
 use etcd::wal::Wal;
-use etcd_ha::fleet::TaskError;
+use etcd_ha::backup::{Fate, Plan, PutBack};
+use etcd_ha::fleet::{Put, TaskError, Writes};
 use etcd_ha::host::OtherHost;
 use etcd_ha::inventory::Inventory;
 use etcd_ha::operations::{self, Evidence, Need, Origin, Scope, Snapshot};
-use std::sync::Arc;
+use std::fs::File;
+use std::sync::{Arc, OnceLock};
 
 /// Only one run exists at a time, so the hosts need no lock.
 impl operations::Site for Sim<'_> {
@@ -74,7 +76,7 @@ impl operations::Site for Sim<'_> {
             Need::Hash(bumped) => _ = evidence.hashes.insert(bumped, 0),
             Need::Quorum => evidence.in_quorum = Some(Vec::new()),
             Need::Auth => evidence.auth = Some(None),
-            Need::PutBack { .. } => evidence.put_back = Some(None),
+            Need::PutBack { .. } => evidence.put_back = Some(Some(Arc::new(self.plan_put_back()))),
             Need::V2Keys => evidence.v2_keys = Some(None),
             Need::Backup => evidence.has_backup = Some(!self.site.borrow().backups.is_empty()),
             Need::NewerBackup(host, revision) => {
@@ -98,6 +100,16 @@ impl Sim<'_> {
     fn content(&self, place: usize) -> Option<Content> {
         let site = self.site.borrow();
         site.content_of(site.machines[place].disk.data.as_ref().filter(|_| self.reached(place))?)
+    }
+
+    /// The plan that writes one key. The simulation has no values.
+    fn plan_put_back(&self) -> PutBack {
+        let key = b"key".to_vec();
+        let put = Put { key: key.clone(), offset: 0, size: 0, expected: 0, other: None };
+        let (values, stop) = (File::open("/dev/null").unwrap(), self.stop.subscribe());
+        let writes = Arc::new(Writes { values, transactions: vec![vec![put]], stop, overtaken: OnceLock::new() });
+        let plan = Plan { keys: vec![(key, Fate::PutBack)], transactions: vec![vec![0]], warnings: Vec::new() };
+        PutBack { plan, revision: 1, writes }
     }
 
     async fn open(&self, origin: &Origin) -> Result<Snapshot, TaskError> {

@@ -64,6 +64,11 @@ impl Runner {
                     "a member does not serve",
                 )
             }
+            Command::PutBack => {
+                let cluster = after.controller.keys_written.ok_or("no cluster has the keys")?;
+                require(!before.is_restoring(&change.hosts), "a restore is about to replace the keys")?;
+                require(after.endpoints(cluster).any(|host| change.hosts.contains(&host)), "no client sees the keys")
+            }
             Command::Certificates(action) => {
                 // There was no rotation to end.
                 let is_idle = *action != CertificateAction::Rotate && before.folder.stage().is_none();

@@ -100,6 +100,8 @@ pub struct Controller {
     pub advice: String,
     /// The number of changes that it made.
     pub changes: usize,
+    /// The cluster that has acknowledged the keys of a put-back.
+    pub keys_written: Option<usize>,
 }
 
 impl Site {

@@ -168,6 +168,13 @@ impl World for Sim<'_> {
                     return Err(self.lost(0, "there is no quorum"));
                 }
             }
+            ControllerTaskKind::WriteKeys(_) => {
+                let live = self.live_cluster().await;
+                self.call(5).await;
+                let mut site = self.site.borrow_mut();
+                site.controller.keys_written = live.filter(|live| site.replicate(*live, 1));
+                site.controller.keys_written.ok_or_else(|| self.lost(0, "there is no quorum"))?;
+            }
             ControllerTaskKind::LeaveCluster(_) => {
                 let host = cluster.leaving().expect("the task needs it");
                 if let Some(id) = cluster.node(host).listed().required()? {
