@@ -1,7 +1,7 @@
 //! The files with which a member takes backups by itself.
 
 use super::config::own_address;
-use crate::host::{ENTER, HostLayout, MARK, OPEN_ETCDCTL, RECEIVE, with_parameters};
+use crate::host::{ENTER, HostLayout, MARK, OPEN_ETCDCTL, RECEIVE, run_own, with_parameters};
 use crate::inventory::{BackupSettings, Host, Inventory, Place};
 use sha2::{Digest as _, Sha256};
 use ssh::quote;
@@ -125,8 +125,9 @@ impl BackupJob {
             &self.senders.values().map(String::as_str).chain(SCRIPT).collect::<String>(),
         );
         let head = format!("{MARK}\n[Unit]\nDescription=backup of etcd cluster {cluster}\n");
+        let run = run_own(&job, "run.sh", "");
         let service =
-            format!("{head}\n[Service]\nType=oneshot\nExecStart=/bin/sh {job}/run.sh\nTimeoutStartSec=2h\nNice=10\n");
+            format!("{head}\n[Service]\nType=oneshot\nExecStart=/bin/sh -c '{run}'\nTimeoutStartSec=2h\nNice=10\n");
         let timer =
             format!("{head}\n[Timer]\nOnCalendar={schedule}\nAccuracySec=1s\n\n[Install]\nWantedBy=timers.target\n");
         let own = [("run.sh", format!("{MARK}\n{script}")), ("unit.service", service), ("unit.timer", timer)];

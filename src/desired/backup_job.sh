@@ -7,6 +7,12 @@ export LC_ALL=C
 
 fail() { printf '%s\n' "$1" >&2; exit 1; }
 
+# The job works on its open folder, whose path another user may be able to replace.
+enter "$JOB"
+require_own
+exec 8<.
+JOB=/proc/$$/fd/8
+
 # note NAME TEXT: for `etcd-ha status`, and for the next run.
 note() { printf '%s\n' "$2" >"$JOB/.new-$$"; mv "$JOB/.new-$$" "$JOB/.$1"; }
 

@@ -2,7 +2,7 @@
 
 use super::config::{listening, settings_in, value_of, values};
 use super::served::served;
-use super::unit::{extra_lines, unit};
+use super::unit::{extra_lines, unit_on};
 use crate::host::{HostFacts, is_ours};
 use crate::inventory::{Hardening, Host, Metrics, Tls};
 use std::collections::BTreeSet;
@@ -34,8 +34,10 @@ pub fn as_deployed(host: &Host, facts: &HostFacts) -> Option<Host> {
     if host.peer_address.is_none() && listen != listening(host, facts) {
         deployed.listen = listen;
     }
-    let has_unit =
-        |hardening: &Hardening| facts.unit_text == Some(unit(&Host { hardening: *hardening, ..deployed.clone() }));
+    let as_written = HostFacts { unit_text: facts.unit_text.clone(), ..HostFacts::default() };
+    let has_unit = |hardening: &Hardening| {
+        facts.unit_text == Some(unit_on(&Host { hardening: *hardening, ..deployed.clone() }, &as_written))
+    };
     deployed.hardening = [Hardening::Full, Hardening::Minimal].into_iter().find(has_unit).unwrap_or(host.hardening);
     Some(deployed)
 }
@@ -69,6 +71,7 @@ pub fn like_others(host: &Host, others: &[(&Host, Host)]) -> Host {
 mod tests {
     use super::*;
     use crate::desired::config::environment;
+    use crate::desired::unit::unit;
     use crate::inventory::Inventory;
     use etcd::identity::ClusterId;
 

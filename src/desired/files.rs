@@ -4,7 +4,7 @@ use super::certificates::CertificateFile;
 use super::config::{self, REVOCATIONS};
 use super::membership::{Membership, join_file};
 use super::sha256::sha256;
-use super::unit::unit;
+use super::unit::unit_on;
 use crate::host::{FileKind, FileState, Generation, HostFacts};
 use crate::inventory::{Host, Inventory};
 use etcd::client::Listed;
@@ -49,7 +49,7 @@ impl Desired {
         let environment =
             config::environment(host, facts, &archive.version, &inventory.cluster, membership.cluster_id());
         let environment = config::with_revocations(environment, host, !pki.revocations().der.is_empty());
-        let unit = unit(host);
+        let unit = unit_on(host, facts);
         let digest = config::digest(&archive.sha256, &environment, &unit, &trust.collect::<String>());
         let environment = config::with_digest(&environment, &digest);
         let mut all = Sha256::new();

@@ -1,6 +1,6 @@
 //! A member's systemd unit.
 
-use crate::host::{HostLayout, MARK, USER};
+use crate::host::{HostFacts, HostLayout, MARK, USER, enter_own};
 use crate::inventory::{Hardening, Host};
 
 /// The limit of open files. Every client connection is one.
@@ -9,12 +9,33 @@ pub const OPEN_FILES: u64 = 65_536;
 /// The line of a unit before those of the inventory.
 const EXTRA: &str = "# From the inventory's `unit`.\n";
 
-/// The unit file of a member.
+/// The first line of the settings that keep root from reading another user's files.
+const EXPOSED: &str =
+    "# Another user can replace the config folder, and with it the environment of the commands that root runs.\n";
+
+/// The unit file for a host with these facts. Once a unit distrusts the path of its config folder, it keeps doing so.
 #[must_use]
-pub fn unit(host: &Host) -> String {
+pub fn unit_on(host: &Host, facts: &HostFacts) -> String {
     if let Some(kept) = &host.kept_unit {
         return kept.clone();
     }
+    let text = unit(host);
+    if !facts.config_is_exposed && !facts.unit_text.as_deref().is_some_and(|deployed| deployed.contains(EXPOSED)) {
+        return text;
+    }
+    let (layout, config) = (HostLayout::of(host), &host.paths.config);
+    let (enter, copy) = (enter_own(config, "active/etcd.conf"), format!("/run/etcd-ha-{}.conf", host.service));
+    let (last_file, join) = (format!("EnvironmentFile=-{}\n", layout.fence_file()), layout.join_file());
+    let settings = format!(include_str!("exposed.conf"), enter = enter, copy = copy, config = config);
+    text.replace(&last_file, &[&last_file, EXPOSED, &settings].concat()).replace(
+        &format!("[ ! -e {join} ] || {{ rm {join} && sync {config}; }}"),
+        &format!("[ ! -e {join} ] || {{ {enter} && rm join && sync .; }}"),
+    )
+}
+
+/// The unit file of a member whose config folder only root can replace.
+#[must_use]
+pub fn unit(host: &Host) -> String {
     let (layout, paths) = (HostLayout::of(host), &host.paths);
     let data: Vec<&str> = [&paths.data].into_iter().chain(&paths.wal).map(String::as_str).collect();
     let mut mount_points: Vec<&str> = data.iter().flat_map(|path| parents(path)).collect();

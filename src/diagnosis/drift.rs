@@ -74,7 +74,7 @@ pub fn drift(inventory: &Inventory, host: &Host, pki: Option<&Pki>, facts: &Host
     let options: Vec<String> = changes.into_iter().map(|change| change.name).collect();
     add_if(!options.is_empty(), "options", &format!("options {}", options.join(", ")));
     let has_old_unit = is_old && facts.unit_text.as_deref().is_some_and(is_ours);
-    add_if(!has_old_unit && facts.unit_text.as_deref() != Some(&unit::unit(host)), "unit", "the unit file");
+    add_if(!has_old_unit && facts.unit_text.as_deref() != Some(&unit::unit_on(host, facts)), "unit", "the unit file");
     add_if(!unit.drop_ins.is_empty(), "drop_ins", &format!("drop-ins of the unit ({})", unit.drop_ins));
     if let Some(pki) = pki {
         let has = |file: &CertificateFile| facts.generation().is_some_and(|active| file.is_in(active));

@@ -4,7 +4,7 @@ use super::{Fleet, TaskError};
 use crate::cluster::bootstrap::Found;
 use crate::cluster::left_out::left_out;
 use crate::cluster::strays::{live_cluster, strays};
-use crate::host::{HostFacts, OtherHost, Script, with_parameters};
+use crate::host::{ENTER, HostFacts, OtherHost, Script, with_parameters};
 use crate::inventory::Host;
 use etcd::client::{CallError, MemberAddress, Report};
 use etcd::identity::ClusterId;
@@ -66,7 +66,7 @@ impl Fleet {
     pub(crate) async fn write_left_out(&self, host: &Host, list: &[OtherHost]) -> Result<(), TaskError> {
         let text = with_parameters(
             &[("CONFIG", &host.paths.config), ("LIST", &OtherHost::lines(list))],
-            "cd \"$CONFIG\"\nprintf %s \"$LIST\" >.left-out.new\nsync .left-out.new\nmv -T .left-out.new left-out\nsync .\n",
+            &[ENTER, include_str!("left_out.sh")].concat(),
         );
         let connection = self.connection(host).await?;
         self.note_begin(host, &connection).await?;

@@ -46,3 +46,8 @@ read_file() (
   here=$(pwd -P)
   [ -f "$path" ] && { [ "$(readlink /proc/self/fd/0)" = "${here%/}/${path#./}" ] && cat; } <"$path"
 )
+
+# require_own: exits unless no other user can change the working folder. One who can change a folder above may have replaced it.
+require_own() {
+  only_ours . || { echo "another user than root can change $(pwd -P); give that folder back to root, and check its files" >&2; exit 1; }
+}

@@ -92,6 +92,8 @@ pub struct HostFacts {
     pub closed_parent: Option<String>,
     /// A folder above the releases or the configuration that another user than root can change.
     pub exposed: Option<String>,
+    /// Whether that folder is above the configuration.
+    pub config_is_exposed: bool,
     /// The free space, by path of the inventory.
     pub space: BTreeMap<String, Space>,
     /// Paths of the inventory that are not writable.

@@ -9,7 +9,7 @@ is_layout1() {
 # found FUNCTION LINK FOLDER UNIT PROGRAM: calls FUNCTION LINK GENERATION FOLDER UNIT RELEASE CERTIFICATES.
 found() {
   # The link is relative to the config folder, also in `.previous`.
-  certificates=$CONFIG/$(readlink "$3/ssl" || echo ssl)
+  certificates=$top/$(readlink "$3/ssl" || echo ssl)
   started_with=$(sed -n 's/^HA_GENERATION=\([0-9a-f]*\)$/\1/p' "$3/etcd.conf" | tail -n 1)
   content=$({ cat "$3/etcd.conf" "$certificates/server.pem" "$certificates/peer.pem" "$4" 2>/dev/null || :; } | sha256sum | head -c 8)
   release=$(readlink "$5") || release=
@@ -19,19 +19,20 @@ found() {
   "$1" "$2" "${started_with:-0}-found$content" "$3" "$4" "$release" "$certificates"
 }
 
-# each_found FUNCTION: `found` for the files from before the last change, and for the active ones. Sets `program`.
+# each_found FUNCTION [FOLDER]: `found` for the files from before the last change, and for the active ones. Sets `program`.
 each_found() {
+  top=${2:-$CONFIG}
   # `target` is where an interrupted rollback leads. After a finished one, `newer` marks the files that it left.
-  if [ -s "$CONFIG/.previous/target/etcd.conf" ]; then
-    found "$1" previous "$CONFIG/.previous/target" "$CONFIG/.previous/target/etcd.service" "$CONFIG/.previous/target/binary"
-  elif [ -s "$CONFIG/.previous/etcd.conf" ] && [ ! -e "$CONFIG/.previous/newer" ]; then
-    found "$1" previous "$CONFIG/.previous" "$CONFIG/.previous/etcd.service" "$CONFIG/.previous/binary"
+  if [ -s "$top/.previous/target/etcd.conf" ]; then
+    found "$1" previous "$top/.previous/target" "$top/.previous/target/etcd.service" "$top/.previous/target/binary"
+  elif [ -s "$top/.previous/etcd.conf" ] && [ ! -e "$top/.previous/newer" ]; then
+    found "$1" previous "$top/.previous" "$top/.previous/etcd.service" "$top/.previous/binary"
   fi
   found_unit='' program=$BIN/etcd
   if grep -qxF "EnvironmentFile=$CONFIG/etcd.conf" "$UNIT_FILE" 2>/dev/null; then
     found_unit=$UNIT_FILE program=$(sed -n 's/^ExecStart=//p' "$UNIT_FILE")
   fi
-  found "$1" active "$CONFIG" "$found_unit" "$program"
+  found "$1" active "$top" "$found_unit" "$program"
 }
 
 # found_join: prints the content of `join`, and fails if the member has been in its cluster.

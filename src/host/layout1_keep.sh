@@ -19,11 +19,12 @@ keep_generation() {
 # keep_found: makes generations of the files of layout 1. The old paths become links into `active`, so the process and its unit
 # notice nothing, and a rollback can return to that unit. It can be interrupted anywhere: `etcd.conf` changes last.
 keep_found() {
+  require_own
   # The rollback timer of layout 1 would replace the links.
   (TIMER=etcd-ha-way-back; stop_timer)
   if [ ! -d generations ]; then mkdir -m 755 generations; fi
   if found_join >.join.new; then sync .join.new; mv -T .join.new join; else rm -f .join.new; fi
-  each_found keep_generation
+  each_found keep_generation .
   sync .
   if [ -L "$program" ]; then (
     cd "${program%/*}" || exit 1

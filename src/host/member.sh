@@ -162,7 +162,7 @@ stop_timer() {
 start_timer() {
   systemctl reset-failed "$TIMER.service" 2>/dev/null || :
   systemd-run --quiet --unit="$TIMER" --description='rolls back the last change of etcd' --on-active="$1" --on-unit-inactive=30 \
-    --timer-property=AccuracySec=1s --property=Type=oneshot --property=TimeoutStartSec=180 /bin/sh "$CONFIG/rollback.sh"
+    --timer-property=AccuracySec=1s --property=Type=oneshot --property=TimeoutStartSec=180 /bin/sh -c "$RUN_ROLLBACK"
 }
 
 # renew_timer SECONDS: starts the timer of a change that an earlier run activated again, since it is about to expire.
@@ -174,6 +174,7 @@ renew_timer() {
 
 # confirm: the member is healthy with its last change.
 confirm() {
+  require_own
   if [ -L newer ]; then
     rm -f newer
   elif [ -L fallback ]; then

@@ -173,6 +173,7 @@ impl HostFacts {
                 "without-wal" => facts.without_wal = true,
                 "without-database" => facts.without_database = true,
                 "exposed" => facts.exposed = Some(value.to_owned()),
+                "exposed-config" => (facts.exposed, facts.config_is_exposed) = (Some(value.to_owned()), true),
                 "closed" => facts.closed_parent = Some(value.to_owned()),
                 "not-owned" => facts.not_owned = Some(value.to_owned()),
                 "space-of" => layout.push(value.to_owned()),

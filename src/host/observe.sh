@@ -121,8 +121,8 @@ END
     v journal "$(journalctl -u "$UNIT" -n 400 -o cat --no-pager -q 2>/dev/null | grep -v -e '^[[:space:]]' -e '^{"level":"info"' | tail -n 80 | base64 -w 0)"
   fi
 fi
-for p in "${INSTALL%/*}" "${CONFIG%/*}"; do
-  case $p in /etc|/opt) ;; *) p=$(exposed_part "$p"); if [ -n "$p" ]; then v exposed "$p"; fi;; esac
+for entry in "exposed:${INSTALL%/*}" "exposed-config:${CONFIG%/*}"; do
+  case ${entry#*:} in /etc|/opt) ;; *) p=$(exposed_part "${entry#*:}"); if [ -n "$p" ]; then v "${entry%%:*}" "$p"; fi;; esac
 done
 set --
 for p in "$INSTALL" "$CONFIG" "$DATA" "$BIN" "${WAL%/*}"; do

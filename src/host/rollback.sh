@@ -2,7 +2,8 @@
 # Returns to the generation before the last change, unless the member became healthy with it. The host's timer runs this,
 # and so does the controller, with the argument `now`.
 set -u
-cd "$CONFIG" || exit 1
+enter "$CONFIG"
+require_own
 now=${1:-}
 fallback=fallback
 if [ -L newer ]; then fallback=newer; fi

@@ -1,11 +1,11 @@
 //! Shell scripts with parameters, and the functions that they share.
 
-use super::layout::{HostLayout, LAYOUT1_MARK};
+use super::layout::{GENERATION, HostLayout, LAYOUT1_MARK};
 use crate::inventory::Host;
 use ssh::quote;
 use std::fmt::Display;
 
-/// `enter PATH [MODE]` and `only_ours PATH`: safe work in folders that other users control.
+/// `enter PATH [MODE]`, `only_ours PATH` and `require_own`: safe work in folders that other users control.
 pub const ENTER: &str = include_str!("enter.sh");
 /// `v KEY VALUE`, `is_numbered FILE` and `exposed_part PATH`: for names and paths that another user may have chosen.
 pub const UNTRUSTED: &str = include_str!("untrusted.sh");
@@ -39,13 +39,29 @@ pub fn with_parameters(parameters: &[(&str, &dyn Display)], text: &str) -> Strin
     parameters.iter().map(assign).collect::<String>() + text
 }
 
+/// A command for units and timers: changes into `folder`, and fails unless only root can change it and etcd-ha wrote `file` there.
+/// It has no character that systemd would replace, and a path of the inventory needs no quotes.
+#[must_use]
+pub fn enter_own(folder: &str, file: &str) -> String {
+    let is_own = format!("[ -O . ] && [ -O {file} ] && find . -maxdepth 0 ! -perm /022 | grep -q .");
+    format!("cd -P {folder} && {is_own} && grep -q -e Written.by.etcd-ha -e {GENERATION} {file}")
+}
+
+/// A command that runs one of our scripts under that condition.
+#[must_use]
+pub fn run_own(folder: &str, script: &str, arguments: &str) -> String {
+    let refusal = format!("echo {folder}/{script} is missing, or another user than root can change it >&2; exit 1");
+    format!("{} || {{ {refusal}; }}; exec /bin/sh ./{script} {arguments}", enter_own(folder, script))
+        .trim_end()
+        .to_owned()
+}
+
 /// A script that works on a member: in the folder with its generations, and with the functions of `member.sh`. `endpoint`
 /// is the member's client URL. A host with layout 1 gets its generations first.
 #[must_use]
 pub fn member_script(host: &Host, endpoint: &str, parameters: &[(&str, &dyn Display)], text: &str) -> String {
-    let text =
-        ["cd \"$CONFIG\"\n", LISTENS, OPEN_ETCDCTL, MEMBER, RETIRE, LAYOUT1, include_str!("layout1_keep.sh"), text]
-            .concat();
+    let functions = [ENTER, LISTENS, OPEN_ETCDCTL, MEMBER, RETIRE, LAYOUT1].concat();
+    let text = [&functions, "enter \"$CONFIG\"\n", include_str!("layout1_keep.sh"), text].concat();
     with_member(host, endpoint, &with_parameters(parameters, &text))
 }
 
@@ -54,20 +70,21 @@ pub fn member_script(host: &Host, endpoint: &str, parameters: &[(&str, &dyn Disp
 /// A start may take `longest` seconds as long as it makes progress: `busy` units of [`WORK`] within two seconds.
 #[must_use]
 pub fn rollback_script(host: &Host, endpoint: &str, longest: u64, busy: u64) -> String {
-    let text = [LISTENS, OPEN_ETCDCTL, MEMBER, WORK, include_str!("rollback.sh")].concat();
+    let text = [ENTER, LISTENS, OPEN_ETCDCTL, MEMBER, WORK, include_str!("rollback.sh")].concat();
     with_member(host, endpoint, &with_parameters(&[("LONGEST", &longest), ("BUSY", &busy)], &text))
 }
 
 /// Adds the parameters of `member.sh`.
 fn with_member(host: &Host, endpoint: &str, text: &str) -> String {
     let layout = HostLayout::of(host);
-    let parameters: [(&str, &dyn Display); 8] = [
+    let parameters: [(&str, &dyn Display); 9] = [
         ("CONFIG", &layout.paths.config),
         ("BIN", &layout.paths.bin),
         ("LAYOUT1_MARK", &LAYOUT1_MARK),
         ("UNIT", &layout.unit),
         ("UNIT_FILE", &layout.unit_file()),
         ("TIMER", &layout.timer()),
+        ("RUN_ROLLBACK", &run_own(&layout.paths.config, "rollback.sh", "")),
         ("ENDPOINT", &endpoint),
         ("PEER_PORT", &host.peer_port),
     ];

@@ -3,12 +3,11 @@
 use crate::cluster::{Change, HostNode, Needs, Reason};
 use crate::desired::{BackupJob, JobFiles};
 use crate::fleet::TaskError;
-use crate::host::{BackupTimer, Script, with_parameters};
+use crate::host::{BackupTimer, ENTER, Script, run_own, with_parameters};
 use crate::tasks::{Decision, HostTask, TaskContext};
 use bytes::Bytes;
 use common::error::{ExitStatus, line};
 use serde::Deserialize;
-use ssh::quote;
 use std::time::Duration;
 use zeroize::Zeroizing;
 
@@ -71,7 +70,7 @@ impl ScheduleBackups {
         let input = Zeroizing::new(files.values().map(|text| text.as_bytes()).collect::<Vec<_>>().concat());
         let text = with_parameters(
             &[("JOB", &layout.backup_folder()), ("NAME", &layout.backup_unit()), ("FILES", &list)],
-            include_str!("schedule_backups.sh"),
+            &[ENTER, include_str!("schedule_backups.sh")].concat(),
         );
         let script = Script::new("set up the backup timer", &text);
         context.run(if files.is_empty() { script } else { script.with_bytes(Bytes::from_owner(input)) }).await
@@ -86,8 +85,9 @@ fn is_denied(node: &HostNode<'_>) -> bool {
 /// Tries the job, and returns why it fails.
 async fn trial(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<Option<String>, TaskError> {
     context.progress("trying the backup job");
+    let job = node.layout().backup_folder();
     let text = with_parameters(
-        &[("JOB", &node.layout().backup_folder()), ("LIMIT", &LIMIT.as_secs())],
+        &[("JOB", &job), ("RUN", &run_own(&job, "run.sh", "trial")), ("LIMIT", &LIMIT.as_secs())],
         include_str!("try_backup_job.sh"),
     );
     let answer = context.connection.run(Script::new("try the backup job", &text).extend_limit(LIMIT)).await?;
@@ -100,7 +100,7 @@ impl HostTask for ScheduleBackups {
     }
 
     fn probe(&self, node: &HostNode<'_>) -> Option<String> {
-        self.installed(node).map(|_| format!("sh {}/run.sh denied", quote(&node.layout().backup_folder())))
+        self.installed(node).map(|_| run_own(&node.layout().backup_folder(), "run.sh", "denied"))
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {

@@ -7,13 +7,15 @@ if [ -z "$FILES" ]; then
   systemctl reset-failed "$NAME.service" 2>/dev/null || :
   rm -f "$units.service" "$units.timer"
   systemctl daemon-reload
-  rm -rf "$JOB"
+  enter "${JOB%/*}"
+  rm -rf "${JOB##*/}"
   exit
 fi
 umask 077
-rm -rf "$JOB/.incoming"
-mkdir -p "$JOB/.incoming"
-cd "$JOB"
+enter "$JOB" 700
+require_own
+rm -rf .incoming
+mkdir .incoming
 for file in $FILES; do
   head -c "${file%:*}" >".incoming/${file#*:}"
   if [ "$(stat -c %s ".incoming/${file#*:}")" != "${file%:*}" ]; then echo "the files arrived incomplete" >&2; exit 1; fi

@@ -151,7 +151,7 @@ pub(super) fn notes(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     }
     if let Some(folder) = &facts.exposed {
         let message = format!(
-            "another user can change `{folder}`, and so replace programs that root runs: give that folder to root alone, or choose other `paths`"
+            "another user can change `{folder}`, and so replace etcd or its configuration: give that folder to root alone, or choose other `paths`"
         );
         note(Subject::Foreign, message);
     }

@@ -1,5 +1,6 @@
 # shellcheck shell=sh disable=SC2164,SC2154
 # Activates a staged generation. In a member's turn, the host rolls back to the previous one, unless the member becomes healthy.
+require_own
 if [ ! -e "generations/$GENERATION/etcd.conf" ]; then echo "generation $GENERATION is not staged" >&2; exit 1; fi
 umask 022
 if [ -n "$TIMEOUT$UNCONFIRMED" ]; then stop_timer; fi

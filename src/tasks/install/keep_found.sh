@@ -1,14 +1,19 @@
 # shellcheck shell=sh disable=SC2164,SC2154
 # Keeps the unit, the drop-ins and the program of a member that others have set up, as the active generation. The member and its own
 # files are not touched.
+require_own
 stop_timer
 umask 022
 if [ -n "$PID" ]; then
   new=generations/.incoming.found release=$RELEASES/$VERSION+found
-  rm -rf "$new" "$RELEASES/.incoming.found"
-  mkdir "$new" "$new/drop-ins" "$RELEASES/.incoming.found"
+  rm -rf "$new"
+  mkdir "$new" "$new/drop-ins"
   (
-    cd "$RELEASES/.incoming.found"
+    enter "$RELEASES"
+    require_own
+    rm -rf .incoming.found
+    mkdir .incoming.found
+    cd .incoming.found
     # A package upgrade may have replaced the file.
     cat "/proc/$PID/exe" >etcd
     chmod 755 etcd
@@ -16,9 +21,10 @@ if [ -n "$PID" ]; then
     ln -s "$OURS/etcdctl" etcdctl
     { echo found; stat -c '%n %s %Y %a' etcd; } >.archive
     sync etcd .archive
+    cd -P ..
+    rm -rf "${release##*/}"
+    mv -T .incoming.found "${release##*/}"
   )
-  rm -rf "$release"
-  mv -T "$RELEASES/.incoming.found" "$release"
   ln -s "$release" "$new/bin"
   printf '%s' "$ENVIRONMENT" >"$new/etcd.conf"
   cp -a "generations/$STAGED/ssl" "$new"

@@ -1,6 +1,6 @@
 //! The script that stages a release, wherever its binaries come from.
 
-use crate::host::{AS_USER, with_parameters};
+use crate::host::{AS_USER, ENTER, with_parameters};
 use crate::inventory::Host;
 use release::Archive;
 
@@ -30,6 +30,6 @@ pub(super) fn with_source(host: &Host, archive: &Archive, name: &str, source: &s
             ("SECONDS_AT_MOST", &LIMIT),
             ("KEPT", &KEPT),
         ],
-        &[AS_USER, source, include_str!("stage_release.sh")].concat(),
+        &[AS_USER, ENTER, source, include_str!("stage_release.sh")].concat(),
     )
 }

@@ -25,6 +25,8 @@ printf '%s\n' "$DATA" | while IFS= read -r path; do
   rm -rf "$TRASH"
   sync .
 done
-printf '%s\n' "$FILES" | while IFS= read -r path; do if [ -n "$path" ]; then rm -rf "$path"; fi; done
+printf '%s\n' "$FILES" | while IFS= read -r path; do
+  if [ -n "$path" ] && [ -d "${path%/*}" ]; then enter "${path%/*}"; rm -rf "./${path##*/}"; fi
+done
 printf '%s\n' "$FOLDERS" | while IFS= read -r path; do if [ -n "$path" ]; then rmdir "$path" 2>/dev/null || :; fi; done
 case $FILES in *"$RETIRED"*) rmdir "$UNIT_FILE.d" 2>/dev/null || :; systemctl daemon-reload;; esac

@@ -3,5 +3,5 @@
 stop_timer
 if [ -e rollback.sh ]; then
   systemctl reset-failed "$TIMER-now.service" 2>/dev/null || :
-  systemd-run --quiet --wait --unit="$TIMER-now" --property=Type=oneshot /bin/sh "$CONFIG/rollback.sh" now
+  systemd-run --quiet --wait --unit="$TIMER-now" --property=Type=oneshot /bin/sh -c "$RUN_ROLLBACK now"
 fi

@@ -1,11 +1,12 @@
 # shellcheck shell=sh disable=SC2164
 # Writes a generation from stdin. FILES has one line per file: size, mode, owner, name. The folder gets its final name once it is
 # complete.
-cd "$CONFIG/generations"
+enter "$CONFIG/generations"
+require_own
 rm -rf .incoming.*
 umask 077
 new=$(mktemp -d .incoming.XXXXXX)
-trap 'rm -rf "$CONFIG/generations/$new"' EXIT
+trap 'rm -rf "$new"' EXIT
 mkdir "$new/ssl"
 while read -r size mode owner name <&3; do
   if [ -z "$name" ]; then continue; fi

@@ -1,6 +1,7 @@
 # shellcheck shell=sh disable=SC2086,SC2164
 # Stages a release. `obtain` puts its binaries into "$tmp/new/$TOP", and checks them. The folder gets its final name once they run.
-cd "$RELEASES"
+enter "$RELEASES"
+require_own
 now=$(date +%s)
 for old in .incoming.*; do
   # Interrupted uploads. Folders of running uploads are younger.
@@ -8,7 +9,7 @@ for old in .incoming.*; do
 done
 umask 077
 tmp=$(mktemp -d .incoming.XXXXXX)
-trap 'rm -rf "$RELEASES/$tmp"' EXIT
+trap 'enter "$RELEASES"; rm -rf "$tmp"' EXIT
 mkdir "$tmp/new"
 obtain
 cd "$tmp/new/$TOP"
@@ -27,7 +28,7 @@ case $said in
 esac
 { echo "$SHA256"; stat -c '%n %s %Y %a' etcd etcdctl etcdutl 2>/dev/null || :; } >.archive
 sync $BINARIES .archive
-cd "$RELEASES"
+cd -P ../../..
 if [ -e "$NAME" ]; then
   # A running binary can be moved, but not overwritten.
   mv -T "$NAME" "$tmp/old"

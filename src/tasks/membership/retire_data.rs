@@ -6,7 +6,7 @@ use crate::cluster::left_out::host_of;
 use crate::cluster::strays::strays;
 use crate::cluster::{Change, HostNode, MemberState};
 use crate::fleet::TaskError;
-use crate::host::{ENTER, HostLayout, OLD_DATA, OtherHost, Script};
+use crate::host::{HostLayout, OLD_DATA, OtherHost, Script};
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::service::stop::LIMIT;
 use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
@@ -71,7 +71,7 @@ impl HostTask for RetireData {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let wal = node.host.paths.wal.as_deref().unwrap_or_default();
-        let text = [ENTER, include_str!("retire_data.sh")].concat();
+        let text = include_str!("retire_data.sh");
         let rest_of =
             if node.has_rest() && node.facts.without_wal { HostLayout::of(node.host).wal } else { String::new() };
         let members = node.cluster.members.iter().filter(|_| node.cluster.leaving().is_some());
@@ -83,7 +83,7 @@ impl HostTask for RetireData {
             ("REST_OF", &rest_of),
             ("SUCCESSORS", &OtherHost::lines(&staying)),
         ];
-        let script = parameters(node.host, &own, &text);
+        let script = parameters(node.host, &own, text);
         context.run(Script::new("move the old data aside", &script).extend_limit(LIMIT)).await
     }
 }

@@ -14,7 +14,7 @@ elif [ -e "$UNIT_FILE" ]; then
   systemctl reset-failed "$UNIT" 2>/dev/null || :
 fi
 # An old copy of the inventory still names this host, and must not lead to a second cluster.
-if [ -n "$SUCCESSORS" ] && [ -d "$CONFIG" ]; then printf %s "$SUCCESSORS" >"$CONFIG/successors"; rm -f "$CONFIG/left-out"; sync "$CONFIG/successors"; fi
+if [ -n "$SUCCESSORS" ] && only_ours .; then printf %s "$SUCCESSORS" >successors; rm -f left-out; sync successors; fi
 now=$(date -u +%Y%m%dT%H%M%SZ)
 # The write-ahead log first: without it, etcd does not start.
 if [ -n "$WAL" ] && [ -d "$WAL" ]; then enter "$WAL"; if [ -e wal ]; then mv -T wal "$OLD$now"; sync .; fi; fi

@@ -2,8 +2,7 @@
 # Keeps a member from starting, also at a boot, and from taking backups. Its data stays where it is.
 stop_timer
 if [ ! -e "$RETIRED" ]; then
-  printf %s "$SUCCESSORS" >successors
-  sync successors
+  if only_ours .; then printf %s "$SUCCESSORS" >successors; sync successors; fi
   retire "$CAUSE"
 fi
 if [ -e "${UNIT_FILE%/*}/$BACKUP.timer" ]; then systemctl disable --quiet --now "$BACKUP.timer"; fi

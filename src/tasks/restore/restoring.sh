@@ -3,6 +3,7 @@
 #
 # etcd's user controls the data folders, so everything in there is done with its rights.
 
+require_own
 as_etcd() { as_user "$ACCOUNT" "$@"; }
 
 # Makes the previous restore the last one again, if the next one has no stage.

@@ -1,0 +1,8 @@
+# shellcheck shell=sh
+# Replaces the list of the hosts that were left out.
+enter "$CONFIG"
+require_own
+printf %s "$LIST" >.left-out.new
+sync .left-out.new
+mv -T .left-out.new left-out
+sync .
