@@ -148,6 +148,37 @@ pub fn root_runs_no_etcdctl_that_another_user_has_put_in_its_place() {
     etcdctl.exits(1).says(&["belongs to another user than root"]);
 }
 
+pub fn root_takes_nothing_from_a_config_folder_that_another_user_has_replaced() {
+    let site = Site::up(1).with_release();
+    let on_host = |script: &str| site.lab.read("node01", script);
+    let sections = "paths: { config: /app/etcd/config }\nbackup: { schedule: '2099-01-01' }\n".into();
+    site.write(&Inventory { sections, ..site.inventory(1..=1) });
+    on_host("mkdir /app");
+    site.run("deploy").exits(0);
+    on_host("chown ops /app");
+    site.run("deploy").exits(0).says(&["another user can change `/app`", "restart"]);
+    site.run("deploy").exits(0).is_unchanged(1);
+    on_host("systemctl start etcd-ha-backup; ls /var/backups/etcd/*.db");
+
+    // The owner of /app puts a copy in the folder's place, with a script and a `PATH` of its own.
+    on_host(
+        "cd /app; mv etcd real; cp -a real etcd; mkdir own; printf '#!/bin/sh\\nid -u >>/tmp/ran\\n' >own/systemctl; \
+         chmod 755 own/systemctl; echo PATH=/app/own:/usr/bin >>etcd/config/active/etcd.conf; \
+         sed -i '1a id -u >>/tmp/ran' etcd/config/backup-job/run.sh; chown -R ops etcd own",
+    );
+    on_host("systemctl start etcd-ha-backup || :; systemctl restart etcd || :");
+    site.run("rollback").says(&["another user"]);
+    assert_eq!(on_host("cat /tmp/ran 2>/dev/null || :"), "");
+    let journal = on_host("journalctl -o cat -u etcd -u etcd-ha-backup");
+    assert!(journal.contains("etcd is not started: /app/etcd/config is missing, or another user"), "{journal}");
+    assert!(journal.contains("backup-job/run.sh is missing, or another user"), "{journal}");
+
+    on_host("cd /app; rm -r etcd; mv real etcd");
+    site.run("start").exits(0).is_healthy(1);
+    site.run("backup").exits(0);
+    site.run("restore latest --yes-restore lab").exits(0).is_healthy(1);
+}
+
 pub fn no_playbook_changes_a_cluster_that_is_adopted_for_reading() {
     let site = Site::up(1).with_release();
     site.run("deploy").exits(0);

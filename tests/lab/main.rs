@@ -125,6 +125,7 @@ fn main() -> ExitCode {
         harm::a_recovery_loses_no_write_of_a_quorum_that_came_back,
         harm::a_password_that_fails_costs_neither_data_nor_service,
         harm::root_runs_no_etcdctl_that_another_user_has_put_in_its_place,
+        harm::root_takes_nothing_from_a_config_folder_that_another_user_has_replaced,
         harm::no_playbook_changes_a_cluster_that_is_adopted_for_reading,
         harm::a_restore_says_that_it_turns_authentication_off,
         harm::every_command_takes_releases_from_the_variable,
