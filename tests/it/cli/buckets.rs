@@ -220,11 +220,9 @@ fn upload_as_member(desk: &Desk, shell: &str, variables: &str) -> Result<(), Str
     let files = BackupJob::load(&inventory.backup).unwrap().files(&inventory, &inventory.hosts[0]);
     files.iter().for_each(|(name, text)| desk.write(name, text));
     let functions = files["run.sh"].split_once("\ncase ${1:-} in").unwrap().0;
-    let folder = desk.path("");
-    let text = format!(
-        "{functions}\nexport no_proxy=127.0.0.1 {variables}; JOB='{}'; at_target 1 put f \"$JOB/file\"",
-        folder.display()
-    );
+    let on_host = functions.lines().find(|line| line.starts_with("JOB=")).unwrap();
+    let functions = functions.replacen(on_host, &format!("JOB='{}'", desk.path("").display()), 1);
+    let text = format!("{functions}\nexport no_proxy=127.0.0.1 {variables}; at_target 1 put f \"$JOB/file\"");
     let ran = run_in(shell, &text, b"", None);
     if ran.status == 0 { Ok(()) } else { Err(ran.stderr) }
 }
