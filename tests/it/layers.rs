@@ -83,6 +83,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "pki",
             "report",
             "storage",
+            "testing",
             "units",
             "words",
         ],
