@@ -1,26 +1,30 @@
 //! The order in which a rolling play takes members.
 
-use crate::cluster::health::ClusterHealth;
+use crate::cluster::Change;
+use crate::cluster::health::{ClusterHealth, HealthIssue};
 
 /// Sorts `hosts`: members that are down come first, since a change cannot hurt them. Members that run but are not
 /// healthy come next: they may only wait for the ones that are down. Then come new members, which etcd adds only while the
 /// others are healthy, the followers in the inventory's order, and the leader last, so that leadership moves at most once.
+///
+/// A learner that gets no vote in its turn helps no other member. It follows the followers, so that a refusal comes first.
 #[must_use]
-pub(super) fn order(hosts: &[String], cluster: &ClusterHealth, down: impl Fn(&str) -> bool) -> Vec<String> {
+pub(super) fn order(due: &[(String, Change)], cluster: &ClusterHealth, down: impl Fn(&str) -> bool) -> Vec<String> {
     let leader = cluster.leader();
-    let rank = |host: &String| {
+    let rank = |(host, change): &&(String, Change)| {
         let Some(member) = cluster.members.iter().find(|member| &member.probe.host == host) else { return 0 };
         match member.serves() {
             false if member.id.is_none() && !cluster.list().is_empty() => 2,
             false if down(host) => 0,
+            false if member.issue == Some(HealthIssue::Learner) && change.takes_down() => 4,
             false => 1,
-            true if member.id.is_some() && member.id == leader => 4,
+            true if member.id.is_some() && member.id == leader => 5,
             true => 3,
         }
     };
-    let mut sorted = hosts.to_vec();
+    let mut sorted: Vec<_> = due.iter().collect();
     sorted.sort_by_key(rank);
-    sorted
+    sorted.into_iter().map(|(host, _)| host.clone()).collect()
 }
 
 #[cfg(test)]
@@ -29,6 +33,16 @@ mod tests {
     use crate::cluster::testing::State::{self, *};
     use crate::cluster::testing::{cluster, name};
     use proptest::prelude::*;
+
+    fn order(hosts: &[String], cluster: &ClusterHealth, down: impl Fn(&str) -> bool) -> Vec<String> {
+        super::order(&hosts.iter().map(|host| (host.clone(), Change::Activate)).collect::<Vec<_>>(), cluster, down)
+    }
+
+    #[test]
+    fn a_learner_that_only_restarts_follows_the_followers() {
+        let due = [1, 2, 3].map(|place| (name(place), Change::Reboot));
+        assert_eq!(super::order(&due, &cluster(&[Leads, Learner, Follows]), |_| false), [3, 2, 1].map(name));
+    }
 
     #[test]
     fn the_broken_first_and_the_leader_last() {

@@ -110,9 +110,9 @@ impl<W: World> Engine<'_, W> {
             };
             let processes = steps.processes(&cluster);
             let down = |host: &str| processes.get(host).is_some_and(Process::is_down);
-            let names: Vec<String> =
-                play.hosts.iter().filter(|host| due.contains_key(&host.name)).map(|host| host.name.clone()).collect();
-            let order = order(&names, &members, down);
+            let changes: Vec<(String, Change)> =
+                play.hosts.iter().filter_map(|host| Some((host.name.clone(), *due.get(&host.name)?))).collect();
+            let order = order(&changes, &members, down);
             run.turns.due(&order);
             if last.is_none() {
                 steps.record.warn("controller", self.world.ending_clients().await);
