@@ -56,7 +56,8 @@ survey() {
 
 # A member that was restored or forced into a new cluster by hand agrees with itself. The members of the last run decide.
 refuse_stray() {
-  recorded=$(sed -n 's/^HA_CLUSTER_ID=//p' "$ACTIVE/etcd.conf")
+  # It becomes part of a program, and another user may have replaced the file.
+  recorded=$(sed -n 's/^HA_CLUSTER_ID=\([0-9a-f]*\)$/\1/p' "$ACTIVE/etcd.conf" | head -n 1)
   all=0 with=0 apart=0
   former=$(sed -n "s/^$recorded //p" "$JOB/.members" 2>/dev/null) || :
   set -f
