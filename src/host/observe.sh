@@ -121,7 +121,9 @@ END
     v journal "$(journalctl -u "$UNIT" -n 400 -o cat --no-pager -q 2>/dev/null | grep -v -e '^[[:space:]]' -e '^{"level":"info"' | tail -n 80 | base64 -w 0)"
   fi
 fi
-for entry in "exposed:${INSTALL%/*}" "exposed-config:${CONFIG%/*}"; do
+for entry in "exposed:$INSTALL" "exposed-config:$CONFIG"; do
+  # A link leads through other folders than those of its own path.
+  if [ ! -L "${entry#*:}" ]; then entry=${entry%/*}; fi
   case ${entry#*:} in /etc|/opt) ;; *) p=$(exposed_part "${entry#*:}"); if [ -n "$p" ]; then v "${entry%%:*}" "$p"; fi;; esac
 done
 set --
