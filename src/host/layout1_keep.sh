@@ -27,7 +27,7 @@ keep_found() {
   each_found keep_generation .
   sync .
   if [ -L "$program" ]; then (
-    cd "${program%/*}" || exit 1
+    enter "${program%/*}"
     for name in etcd etcdctl etcdutl; do if [ -L "$name" ]; then link "$name" "$CONFIG/active/bin/$name"; fi; done
     sync .
   ); fi

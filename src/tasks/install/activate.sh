@@ -3,6 +3,8 @@
 require_own
 if [ ! -e "generations/$GENERATION/etcd.conf" ]; then echo "generation $GENERATION is not staged" >&2; exit 1; fi
 umask 022
+# Before any change, since it may refuse.
+(enter "$BIN" 755)
 if [ -n "$TIMEOUT$UNCONFIRMED" ]; then stop_timer; fi
 if [ -n "$TIMEOUT" ]; then
   if [ "$FALLBACK" = fallback ] && [ -L newer ]; then
@@ -31,15 +33,20 @@ install_unit "$ENABLED"
 # Users' scripts and playbooks know these paths.
 for name in etcd.conf ssl; do if [ ! -e "$name" ] && [ ! -L "$name" ]; then ln -s "active/$name" "$name"; fi; done
 if [ ! -s layout ]; then echo "$LAYOUT" >layout; fi
-mkdir -p "$BIN"
-for name in $BINARIES; do
-  # An older release may lack one of the programs.
-  if [ ! -e "active/bin/$name" ]; then
-    rm -f "$BIN/$name"
-  elif [ "$(readlink "$BIN/$name")" != "$CONFIG/active/bin/$name" ]; then
-    ln -sfn "$CONFIG/active/bin/$name" "$BIN/.$name.new"
-    mv -T "$BIN/.$name.new" "$BIN/$name"
-  fi
-done
+(
+  programs=$(echo active/bin/*)
+  enter "$BIN"
+  for program in $BINARIES; do
+    case " $programs " in
+      *" active/bin/$program "*)
+        if [ "$(readlink "$program")" != "$CONFIG/active/bin/$program" ]; then
+          ln -sfn "$CONFIG/active/bin/$program" ".$program.new"
+          mv -T ".$program.new" "$program"
+        fi;;
+      # An older release may lack one of the programs.
+      *) rm -f "$program";;
+    esac
+  done
+)
 prune
 sync .

@@ -2,6 +2,7 @@
 # obtain: receives the binaries from another host at ADDRESS, and checks their digests.
 #
 # Anyone may connect. Only the first connection that begins with SHA256 counts, and only as many bytes as the binaries have.
+# The listener inherits the working folder, whose path another user may be able to replace.
 obtain() {
   mkdir "$tmp/new/$TOP"
   receive='
@@ -9,10 +10,10 @@ obtain() {
     for part; do head -c "${part#*:}" >"${part%:*}"; done
     mkdir ../../ended'
   timeout $((3 * LONGEST)) systemd-socket-activate --accept --inetd -l "$ADDRESS" \
-    /bin/sh -c "$receive" sh "$RELEASES/$tmp" "$SHA256" "$TOP" $SIZES </dev/null >/dev/null 2>&1 &
+    /bin/sh -c "$receive" sh "$tmp" "$SHA256" "$TOP" $SIZES </dev/null >/dev/null 2>&1 &
   listener=$!
   # The member needs the port.
-  trap 'kill "$listener" 2>/dev/null || :; wait "$listener" || :; rm -rf "$RELEASES/$tmp"' EXIT
+  trap 'kill "$listener" 2>/dev/null || :; wait "$listener" || :; rm -rf "$tmp"' EXIT
   round=0
   until [ -d "$tmp/begun" ]; do
     round=$((round + 1))
@@ -31,6 +32,6 @@ obtain() {
   done
   kill "$listener"
   wait "$listener" || :
-  trap 'rm -rf "$RELEASES/$tmp"' EXIT
+  trap 'enter "$RELEASES"; rm -rf "$tmp"' EXIT
   printf '%s\n' "$DIGESTS" | (cd "$tmp/new/$TOP" && sha256sum -c >&2)
 }
