@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # Replaces the list of the hosts that were left out.
-enter "$CONFIG"
+enter_config "$CONFIG"
 require_own
 printf %s "$LIST" >.left-out.new
 sync .left-out.new

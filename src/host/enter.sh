@@ -49,5 +49,11 @@ read_file() (
 
 # require_own: exits unless no other user can change the working folder. One who can change a folder above may have replaced it.
 require_own() {
-  only_ours . || { echo "another user than root can change $(pwd -P); give that folder back to root, and check its files" >&2; exit 1; }
+  only_ours . || { echo "another user than root can change $(pwd -P); check its files, then run \`chown root\` and \`chmod go-w\` on that folder" >&2; exit 1; }
+}
+
+# enter_config PATH: like `enter`, but it also follows another user's link to a folder that only root can change, and that has our files.
+enter_config() {
+  if cd -P "$1" 2>/dev/null && { [ "$(pwd -P)" = "$1" ] || { only_ours . && grep -qs 'Written by etcd-ha' etcd.conf; }; }; then return; fi
+  enter "$1"
 }

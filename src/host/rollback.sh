@@ -2,7 +2,7 @@
 # Returns to the generation before the last change, unless the member became healthy with it. The host's timer runs this,
 # and so does the controller, with the argument `now`.
 set -u
-enter "$CONFIG"
+enter_config "$CONFIG"
 require_own
 now=${1:-}
 fallback=fallback

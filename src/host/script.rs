@@ -61,7 +61,7 @@ pub fn run_own(folder: &str, script: &str, arguments: &str) -> String {
 #[must_use]
 pub fn member_script(host: &Host, endpoint: &str, parameters: &[(&str, &dyn Display)], text: &str) -> String {
     let functions = [ENTER, LISTENS, OPEN_ETCDCTL, MEMBER, RETIRE, LAYOUT1].concat();
-    let text = [&functions, "enter \"$CONFIG\"\n", include_str!("layout1_keep.sh"), text].concat();
+    let text = [&functions, "enter_config \"$CONFIG\"\n", include_str!("layout1_keep.sh"), text].concat();
     with_member(host, endpoint, &with_parameters(parameters, &text))
 }
 
@@ -97,6 +97,30 @@ mod tests {
     use common::testing::shells;
     use std::fs::{Permissions, create_dir_all, set_permissions};
     use std::os::unix::fs::{PermissionsExt as _, symlink};
+
+    #[test]
+    fn another_users_link_leads_only_to_a_config_folder_of_ours() {
+        let folder = tempfile::tempdir().unwrap();
+        let top = folder.path().canonicalize().unwrap();
+        create_dir_all(top.join("app")).unwrap();
+        set_permissions(top.join("app"), Permissions::from_mode(0o777)).unwrap();
+        for (name, text, mode, is_entered) in [
+            ("ours", crate::host::MARK, 0o755, true),
+            ("other", "", 0o755, false),
+            ("open", crate::host::MARK, 0o777, false),
+        ] {
+            create_dir_all(top.join(name)).unwrap();
+            std::fs::write(top.join(name).join("etcd.conf"), text).unwrap();
+            set_permissions(top.join(name), Permissions::from_mode(mode)).unwrap();
+            symlink(top.join(name), top.join("app").join(name)).unwrap();
+            for shell in shells(&common::testing::SHELLS) {
+                let script = format!("set -eu\n{ENTER}enter_config \"$1\"");
+                let mut command = common::testing::command(shell);
+                let ran = command.args(["-c", &script, "sh"]).arg(top.join("app").join(name)).output().unwrap();
+                assert_eq!(ran.status.success(), is_entered, "{shell} {name}: {ran:?}");
+            }
+        }
+    }
 
     #[test]
     fn enter_follows_links_only_where_no_other_user_can_create_them() {

@@ -1,6 +1,8 @@
 # shellcheck shell=sh disable=SC2164,SC2153,SC2154
 # Stops the member permanently, and deletes its files. UNITS, DATA, FILES and FOLDERS have one path per line. A folder comes after
 # the folders in it.
+# `enter` may refuse a folder, and nothing must be gone by then.
+printf '%s\n' "$DATA" "$FILES" | while IFS= read -r path; do if [ -n "$path" ] && [ -d "${path%/*}" ]; then enter "${path%/*}"; fi; done
 systemctl stop "$TIMER.timer" "$TIMER.service" 2>/dev/null || :
 if [ -n "$UNITS" ]; then
   # `sync` first, so that a reboot never starts an incomplete member.
