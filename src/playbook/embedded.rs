@@ -1,46 +1,30 @@
 //! The playbooks in the binary.
 
-const EMBEDDED: &[(&str, &str)] = &[
-    ("certs", include_str!("../../playbooks/certs.yaml")),
-    ("certs-outage", include_str!("../../playbooks/certs-outage.yaml")),
-    ("deploy", include_str!("../../playbooks/deploy.yaml")),
-    ("destroy", include_str!("../../playbooks/destroy.yaml")),
-    ("destroy-data", include_str!("../../playbooks/destroy-data.yaml")),
-    ("drill", include_str!("../../playbooks/drill.yaml")),
-    ("maintain", include_str!("../../playbooks/maintain.yaml")),
-    ("health", include_str!("../../playbooks/health.yaml")),
-    ("reboot", include_str!("../../playbooks/reboot.yaml")),
-    ("reboot-all", include_str!("../../playbooks/reboot-all.yaml")),
-    ("reboot-if-required", include_str!("../../playbooks/reboot-if-required.yaml")),
-    ("remove", include_str!("../../playbooks/remove.yaml")),
-    ("remove-forget", include_str!("../../playbooks/remove-forget.yaml")),
-    ("repair-alarm", include_str!("../../playbooks/repair-alarm.yaml")),
-    ("repair-cancel-join", include_str!("../../playbooks/repair-cancel-join.yaml")),
-    ("repair-certificates", include_str!("../../playbooks/repair-certificates.yaml")),
-    ("repair-files", include_str!("../../playbooks/repair-files.yaml")),
-    ("repair-remove", include_str!("../../playbooks/repair-remove.yaml")),
-    ("repair-remove-wrong", include_str!("../../playbooks/repair-remove-wrong.yaml")),
-    ("replace", include_str!("../../playbooks/replace.yaml")),
-    ("restart", include_str!("../../playbooks/restart.yaml")),
-    ("restore", include_str!("../../playbooks/restore.yaml")),
-    ("restore-cancel", include_str!("../../playbooks/restore-cancel.yaml")),
-    ("restore-discard", include_str!("../../playbooks/restore-discard.yaml")),
-    ("restore-return", include_str!("../../playbooks/restore-return.yaml")),
-    ("restore-undo", include_str!("../../playbooks/restore-undo.yaml")),
-    ("rollback", include_str!("../../playbooks/rollback.yaml")),
-    ("start", include_str!("../../playbooks/start.yaml")),
-    ("stop", include_str!("../../playbooks/stop.yaml")),
-    ("stop-old", include_str!("../../playbooks/stop-old.yaml")),
-    ("stop-some", include_str!("../../playbooks/stop-some.yaml")),
-];
-
-/// The names of the embedded playbooks.
-pub fn names() -> impl Iterator<Item = &'static str> {
-    EMBEDDED.iter().map(|(name, _)| *name)
+/// Pairs each name with the text of its file in a folder.
+macro_rules! embed {
+    ($folder:literal: $($name:literal)*) => { &[$(($name, include_str!(concat!($folder, "/", $name, ".yaml")))),*] };
 }
 
-/// The text of an embedded playbook.
+/// Those that a user would copy.
+const TEMPLATES: &[(&str, &str)] = embed!("../../playbooks":
+    "certs" "deploy" "destroy" "drill" "health" "maintain" "reboot"
+    "remove" "replace" "restart" "restore" "rollback" "start" "stop"
+);
+
+/// The variants and single steps that commands choose. Their names are released, too.
+const STEPS: &[(&str, &str)] = embed!("steps":
+    "certs-outage" "destroy-data" "reboot-all" "reboot-if-required" "remove-forget" "repair-alarm"
+    "repair-cancel-join" "repair-certificates" "repair-files" "repair-remove" "repair-remove-wrong"
+    "restore-cancel" "restore-discard" "restore-return" "restore-undo" "stop-old" "stop-some"
+);
+
+/// The names of the playbooks that serve as templates.
+pub fn names() -> impl Iterator<Item = &'static str> {
+    TEMPLATES.iter().map(|(name, _)| *name)
+}
+
+/// The text of any embedded playbook.
 #[must_use]
 pub fn embedded(name: &str) -> Option<&'static str> {
-    EMBEDDED.iter().find(|(other, _)| *other == name).map(|(_, text)| *text)
+    TEMPLATES.iter().chain(STEPS).find(|(other, _)| *other == name).map(|(_, text)| *text)
 }

@@ -73,16 +73,16 @@ fn files_that_cannot_be_read() {
 
 #[test]
 fn every_playbook_is_embedded_and_valid() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("playbooks");
+    let entries = |folder| std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)).unwrap();
     let mut files = Vec::new();
-    for entry in std::fs::read_dir(folder).unwrap() {
+    for entry in entries("playbooks").chain(entries("src/playbook/steps")) {
         let path = entry.unwrap().path();
         let name = path.file_stem().unwrap().to_str().unwrap().to_owned();
         assert_eq!(path.extension().unwrap(), "yaml");
         let text = std::fs::read_to_string(&path).unwrap();
         assert_eq!(embedded(&name), Some(text.as_str()), "{name} is not embedded as it is");
         assert_eq!(parsed(&text).name, name);
-        files.push(name);
+        files.extend(path.parent().unwrap().ends_with("playbooks").then_some(name));
     }
     files.sort();
     let mut embedded: Vec<&str> = names().collect();
