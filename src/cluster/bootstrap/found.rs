@@ -113,9 +113,10 @@ impl Found {
         runs_ours && facts.unit.ready() && !facts.can_start() && moved(&Self::on(host, facts)).is_empty()
     }
 
-    /// Whether a new member is about to join an existing cluster here. Files beside its folder do not disturb it.
+    /// Whether a new member is about to join an existing cluster here. Files beside its folder do not disturb it, nor does the empty
+    /// database that a failed start has left.
     pub(super) fn joins(&self) -> bool {
-        self.environment.is_some() && self.first_start && self.founding.is_none() && !self.without_wal && !self.has_wal
+        self.environment.is_some() && self.first_start && self.founding.is_none() && !self.has_wal
     }
 
     /// The cluster to which its data belongs or, without data, its configuration.

@@ -232,3 +232,12 @@ fn only_files_of_the_cluster_may_be_deleted() {
     let said = problems(&[swapped], true);
     assert!(said.len() == 1 && said[0].ends_with("its etcd.conf to another"), "{said:?}");
 }
+
+#[test]
+fn the_database_of_a_failed_join_is_no_foreign_data() {
+    let old = |n| member(n, "old", true, true);
+    let failed = Found { data: true, without_wal: true, first_start: true, ..without_data(old(3)) };
+    assert_eq!(membership(&[old(1), old(2), failed.clone()], fresh()), standing("old"));
+    let of_others = Found { environment: None, first_start: false, ..failed };
+    assert_eq!(membership(&[old(1), old(2), of_others], fresh()).unwrap_err()[0].problem, DataProblem::NotEtcd);
+}
