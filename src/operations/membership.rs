@@ -50,12 +50,24 @@ fn after_leaving(inventory: &Inventory, name: &str, new: String) -> Edit {
     }
 }
 
-/// The pass in which a host gets a new member. It may have data of one that was removed.
-fn join(inventory: &Arc<Inventory>, name: &str) -> Result<Pass, Halt> {
-    Ok(Pass::new(Step::Join(name.to_owned()), Playbook::built_in("replace")?, inventory).on(name))
-}
-
 impl Decision<'_> {
+    /// The pass in which a host gets a new member. It may have data of one that was removed.
+    ///
+    /// etcd lets no member join that is older than all others, as after an upgrade that the inventory lacks. It gets their version.
+    fn join(&self, inventory: &Arc<Inventory>, name: &str) -> Result<Pass, Halt> {
+        let desired = &inventory.version;
+        let newer = self.cluster.answering().min().filter(|oldest| oldest.minor > desired.minor);
+        let warning = |version| {
+            format!(
+                "the members run etcd {version}, so `{name}` gets that instead of {desired}; correct `etcd.version`"
+            )
+        };
+        let warnings = newer.iter().map(warning).collect();
+        let inventory = newer.map_or_else(|| inventory.clone(), |version| Arc::new(inventory.at(version)));
+        let pass = Pass::new(Step::Join(name.to_owned()), Playbook::built_in("replace")?, &inventory);
+        Ok(Pass { warnings, ..pass.on(name) })
+    }
+
     pub(super) fn remove(&self, host: &NamedHost, forget: bool) -> Result<Pass, Halt> {
         let (inventory, name) = (&self.request.inventory, &host.name);
         let is_meant = |other: &OtherHost| {
@@ -84,7 +96,7 @@ impl Decision<'_> {
     /// If the old member serves, it leaves last, so that the cluster can spare a member all the time.
     pub(super) fn replace(&self, old: &str, with: Option<&NamedHost>) -> Result<Vec<Pass>, Halt> {
         let inventory = &self.request.inventory;
-        let Some(new) = with else { return Ok(vec![join(inventory, old)?]) };
+        let Some(new) = with else { return Ok(vec![self.join(inventory, old)?]) };
         let (text, is_known) = (inventory.written(), inventory.host(&new.name).is_some());
         if !is_known && new.address.is_none() {
             return Err(Refused::NoAddress(new.name.clone()).into());
@@ -93,7 +105,7 @@ impl Decision<'_> {
         let members = self.cluster.members.as_deref().ok_or_else(|| Refused::NoHost(old.to_owned()))?;
         let order = self.replacement(old, new, members)?.order(inventory, members)?;
         let with_new = match &new.address {
-            _ if order == Order::JoinOnly => return Ok(vec![join(inventory, &new.name)?]),
+            _ if order == Order::JoinOnly => return Ok(vec![self.join(inventory, &new.name)?]),
             Some(address) if !is_known => with_host(text, &new.name, address),
             Some(address) if new.name == old => with_address(text, old, address),
             _ => Some(text.to_owned()),
@@ -115,11 +127,11 @@ impl Decision<'_> {
             let edit =
                 (with_new != text).then(|| Edit { old: text.to_owned(), new: with_new, by_hand, notes: Vec::new() });
             return Ok(vec![
-                Pass { edit, ..join(&both, &new.name)? },
+                Pass { edit, ..self.join(&both, &new.name)? },
                 leave_from(&both, Playbook::built_in("remove")?)?,
             ]);
         }
-        let join = join(&after, &new.name)?;
+        let join = self.join(&after, &new.name)?;
         let prepare = Pass {
             step: Step::Prepare(new.name.clone()),
             playbook: join.playbook.clone().preparation(),

@@ -249,3 +249,15 @@ fn an_upgrade_that_needs_a_newer_patroni_says_so() {
         assert_eq!(format!("{:?}", next.remarks).contains("needs Patroni 4.1.1"), warns, "{version}, {kind}");
     }
 }
+
+#[test]
+fn a_new_member_gets_a_version_that_can_join() {
+    let mut scene = scene(&[Leads, Follows, Down], 3);
+    let runs = scene.cluster().answering().min().unwrap();
+    for (minor, is_kept) in [(runs.minor - 1, false), (runs.minor, true)] {
+        scene.inventory.version = semver::Version::new(3, minor, 1);
+        let pass = decide(&scene, replace("node03", ""), None).0.unwrap().remove(0);
+        let want = if is_kept { &scene.inventory.version } else { &runs };
+        assert_eq!((&pass.scope.inventory.version, pass.warnings.is_empty()), (want, is_kept));
+    }
+}
