@@ -2,18 +2,24 @@
 
 use crate::cluster::Change;
 use crate::cluster::health::{ClusterHealth, HealthIssue};
+use crate::cluster::problem::Problem;
 
 /// Sorts `hosts`: members that are down come first, since a change cannot hurt them. Members that run but are not
 /// healthy come next: they may only wait for the ones that are down. Then come new members, which etcd adds only while the
 /// others are healthy, the followers in the inventory's order, and the leader last, so that leadership moves at most once.
 ///
-/// A learner that gets no vote in its turn helps no other member. It follows the followers, so that a refusal comes first.
+/// A learner that gets no vote in its turn helps no other member. It follows the followers, so that a refusal comes first. A new
+/// member could not reach one that has yet to move, so it goes last then, unless two voters need a third to spare one.
 #[must_use]
 pub(super) fn order(due: &[(String, Change)], cluster: &ClusterHealth, down: impl Fn(&str) -> bool) -> Vec<String> {
     let leader = cluster.leader();
+    let moves =
+        |host: &str| cluster.problems.iter().any(|it| matches!(it, Problem::Moved { name, .. } if name == host));
+    let joins_last = cluster.voters() != 2 && due.iter().any(|(host, _)| moves(host));
     let rank = |(host, change): &&(String, Change)| {
         let Some(member) = cluster.members.iter().find(|member| &member.probe.host == host) else { return 0 };
         match member.serves() {
+            false if joins_last && *change == Change::AddMember && !moves(host) => 6,
             false if member.id.is_none() && !cluster.list().is_empty() => 2,
             false if down(host) => 0,
             false if member.issue == Some(HealthIssue::Learner) && change.takes_down() => 4,
@@ -62,6 +68,20 @@ mod tests {
             let hosts: Vec<String> = (1..=states.len()).map(name).collect();
             let order: String = order(&hosts, &cluster(states), |_| false).iter().map(|host| &host[5..]).collect();
             assert_eq!(order, want, "{states:?}");
+        }
+    }
+
+    #[test]
+    fn members_move_before_a_new_one_joins_unless_they_need_it() {
+        for (states, want) in [(&[Leads, Down][..], [1, 2]), (&[Leads, Down, Follows], [2, 1])] {
+            let mut health = cluster(states);
+            for probe in health.members.iter_mut().filter_map(|member| member.probe.report.as_mut().ok()) {
+                probe.members.as_mut().unwrap().retain(|member| member.name != name(2));
+            }
+            let mut health = ClusterHealth::assess(health.members.into_iter().map(|member| member.probe).collect());
+            health.problems.push(Problem::Moved { name: name(1), known: Vec::new(), desired: String::new() });
+            let due = [(name(1), Change::Activate), (name(2), Change::AddMember)];
+            assert_eq!(super::order(&due, &health, |_| true), want.map(name), "{states:?}");
         }
     }
 
