@@ -226,7 +226,10 @@ impl Decision<'_> {
         }
         let versions = cluster.versions();
         if versions.iter().any(|member| member.version != versions[0].version) {
-            return Err(refused("the members run different versions", deploy));
+            let newest = versions.iter().map(|member| &member.version).max().unwrap_or(&cluster.inventory.version);
+            let hint = format!("complete the upgrade first: `etcd-ha upgrade {newest}`");
+            let is_ahead = *newest > cluster.inventory.version;
+            return Err(refused("the members run different versions", if is_ahead { &hint } else { deploy }));
         }
         let mut inventory = deployed(cluster, None);
         for host in &mut inventory.hosts {

@@ -92,10 +92,16 @@ fn versions(view: &ClusterView) -> Option<Finding> {
             hosts.entry(&report.status.version).or_default().push(&host.name);
         }
     }
-    let next = format!("complete the upgrade to {}:", view.inventory.version);
+    // The inventory gets its version only at the end of an upgrade. Until then, a deploy would revert it.
+    let newest = hosts.keys().filter_map(|version| version.parse::<semver::Version>().ok()).max();
+    let (version, command) = match newest.filter(|newest| *newest > view.inventory.version) {
+        Some(newest) => (newest.clone(), view.run("upgrade", &newest.to_string())),
+        None => (view.inventory.version.clone(), view.deploy()),
+    };
+    let next = format!("complete the upgrade to {version}:");
     (hosts.len() > 1).then(|| {
         Finding::notice("half-way", "the members run different versions: an upgrade is unfinished")
             .because(hosts.iter().map(|(version, hosts)| format!("{version} on {}", hosts.join(", "))))
-            .next([Step::text(next), view.deploy()])
+            .next([Step::text(next), command])
     })
 }
