@@ -2,6 +2,9 @@
 
 use crate::inventory::{Host, Inventory};
 
+/// The cause after an interrupted `certs revoke`.
+pub const HALF_REVOKED: &str = "its member still accepts a certificate that other members refuse as revoked";
+
 /// A remedy that loses nothing. Those that others depend on come first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fix {

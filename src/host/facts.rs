@@ -237,6 +237,13 @@ impl HostFacts {
         self.sources.get(&address).is_none_or(|source| *source == address)
     }
 
+    /// Whether the member accepts a certificate that another member's list has revoked.
+    #[must_use]
+    pub fn lacks_revocations_of(&self, other: &Self) -> bool {
+        let is_comparable = self.trusted_ca().is_some() && self.trusted_ca() == other.trusted_ca();
+        is_comparable && !other.revoked.is_subset(&self.revoked)
+    }
+
     /// The SHA-256 of the CA certificates that the member trusts, if it has data.
     #[must_use]
     pub fn trusted_ca(&self) -> Option<&str> {

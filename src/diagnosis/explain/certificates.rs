@@ -2,6 +2,7 @@
 
 use super::finding::{Finding, Severity, Step};
 use super::view::ClusterView;
+use crate::diagnosis::advice::HALF_REVOKED;
 use crate::diagnosis::certificates::{PortProblem, PortReport, next_steps};
 use crate::inventory::Host;
 use pki::ServedFlaw;
@@ -41,6 +42,13 @@ pub(super) fn served(view: &ClusterView, host: &Host) -> Option<Finding> {
     let next = view.remedy_for_files(host).unwrap_or_else(|| steps.chain([view.deploy()]).collect());
     let finding = Finding::fault("certificate", cause).on(host).because(evidence).next(next);
     Some(Finding { severity, ..finding })
+}
+
+/// The finding if a revocation has not reached the member.
+pub(super) fn half_revoked(view: &ClusterView, host: &Host) -> Option<Finding> {
+    let facts = &view.host(host)?.facts;
+    let lacks_some = view.hosts.iter().flatten().any(|other| facts.lacks_revocations_of(&other.facts));
+    lacks_some.then(|| Finding::fault("half-revoked", HALF_REVOKED).on(host).next(view.remedy_or_repair(host)))
 }
 
 fn ports<'a>(view: &'a ClusterView, host: &'a Host) -> impl Iterator<Item = &'a PortReport> {

@@ -44,6 +44,7 @@ pub fn explain(view: &ClusterView) -> Explanation {
         // A fault may also be the cause of a wrong certificate.
         if !is_faulty {
             findings.extend(certificates::served(view, host));
+            findings.extend(certificates::half_revoked(view, host));
         }
     }
     findings.extend(cluster::problems(view));

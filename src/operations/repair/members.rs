@@ -9,7 +9,7 @@ use crate::cluster::strays::{forced_out, strays};
 use crate::cluster::{Cluster, Fact, HostNode, MemberState, Reason};
 use crate::desired::config::{peer_url, peer_url_in};
 use crate::desired::have_expired;
-use crate::diagnosis::advice::{Finding, Fix};
+use crate::diagnosis::advice::{Finding, Fix, HALF_REVOKED};
 use crate::diagnosis::starts_as_desired;
 use crate::fleet::crash_cause;
 use crate::host::{Generation, HostFacts, HostLayout};
@@ -19,6 +19,7 @@ use common::error::Explain as _;
 use etcd::client::CallError;
 
 pub(super) const APPLIES_CHANGES: &str = "loses nothing, but applies the pending changes of the inventory";
+const REVOKE_AGAIN: &str = "run `etcd-ha certs revoke` again, with the PKI folder that has the revocation";
 const NETWORK: &str = "check the network between it and the other hosts: `etcd-ha check`, `etcd-ha explain`";
 
 /// Why the host needs a new member, if it does.
@@ -86,6 +87,9 @@ pub(super) fn finding(cluster: &Cluster<'_>, members: &ClusterHealth, host: &Hos
         match issue {
             None if facts.unit.enabled != "enabled" => {
                 Finding::on(host, "a reboot would not start its member").run([Fix::Start]).outside(logs)
+            }
+            None if cluster.observed().any(|(_, other)| facts.lacks_revocations_of(other)) => {
+                Finding::on(host, HALF_REVOKED).run([Fix::RestoreFiles]).outside(REVOKE_AGAIN)
             }
             None | Some(HealthIssue::Alarm(_)) => return None,
             Some(issue @ HealthIssue::Unreachable(CallError::Tls(_))) => {

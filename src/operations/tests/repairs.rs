@@ -61,6 +61,12 @@ fn what_loses_nothing_runs_and_the_rest_is_advice() {
             "choice: `etcd-ha deploy -i prod.yaml`",
         ),
         ("a healthy cluster", with(&[Leads, Follows, Follows]), &[][..], "Play"),
+        (
+            "half a revocation",
+            with(&[Leads, Follows, Follows]).facts(|facts| _ = facts.revoked.insert("1f".to_owned())),
+            &[],
+            r#"Repair(RestoreFiles, ["node02", "node03"])"#,
+        ),
         ("a stopped member", first_down().facts(stop), &[], r#"Repair(Start, ["node01"])"#),
         ("it did not start", first_down().facts(stop), &[(Fix::Start, "node01")], "by hand: `etcd-ha explain`"),
         ("a lost disk", first_down().facts(lose_data), &[], r#"Repair(Rebuild, ["node01"])"#),
