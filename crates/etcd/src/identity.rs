@@ -4,7 +4,8 @@
 //! of its members (etcd, `server/etcdserver/api/membership`). It writes both to the beginning of every WAL file, so they
 //! can be read from the data directory of a stopped member.
 
-use crate::wal::record::{Content, Next, next};
+use crate::wal::record::{Content, ENTRY, Entry, METADATA, Metadata, Next, encode, next};
+use prost::Message as _;
 use sha1::{Digest, Sha1};
 use std::fmt;
 
@@ -67,6 +68,16 @@ pub struct WalHead {
     /// Whether an entry has a later term than the bootstrap (term 1). In that case the cluster once had a leader, and
     /// may hold data.
     pub had_leader: bool,
+}
+
+impl WalHead {
+    /// Bytes that [`read_wal_head`] reads as this head, for models of a host. etcd could not start with them.
+    #[must_use]
+    pub fn to_bytes(self) -> Vec<u8> {
+        let metadata = Metadata { member: self.member.0, cluster: self.cluster.0 };
+        let entry = Entry { term: 1 + u64::from(self.had_leader), ..Entry::default() };
+        [encode(METADATA, 0, metadata.encode_to_vec()), encode(ENTRY, 0, entry.encode_to_vec())].concat()
+    }
 }
 
 /// Parses the first bytes of a WAL file. Returns `None` if they are not from a WAL file, or too few.

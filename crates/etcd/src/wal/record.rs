@@ -6,7 +6,7 @@
 use prost::Message;
 
 /// The types of records.
-const METADATA: u64 = 1;
+pub(crate) const METADATA: u64 = 1;
 pub(crate) const ENTRY: u64 = 2;
 const STATE: u64 = 3;
 /// The type of the first record, which has the checksum of the file before.
@@ -127,8 +127,12 @@ pub(crate) fn next(bytes: &[u8]) -> Next {
 
 /// Encodes a record of type [`STATE`] that follows a record with this checksum.
 pub(crate) fn state_record(checksum: u32, state: &HardState) -> Vec<u8> {
-    let data = state.encode_to_vec();
-    let record = Record { kind: STATE, checksum: crc32c::crc32c_append(checksum, &data), data }.encode_to_vec();
+    encode(STATE, checksum, state.encode_to_vec())
+}
+
+/// Encodes a record of any type that follows a record with this checksum.
+pub(crate) fn encode(kind: u64, checksum: u32, data: Vec<u8>) -> Vec<u8> {
+    let record = Record { kind, checksum: crc32c::crc32c_append(checksum, &data), data }.encode_to_vec();
     let padding = record.len().next_multiple_of(8) - record.len();
     let header = record.len() as u64 | if padding > 0 { (0x80 | padding as u64) << 56 } else { 0 };
     [&header.to_le_bytes()[..], &record, &[0; 8][..padding]].concat()
