@@ -22,7 +22,7 @@ pub(super) struct Repair {
     operation: Operation,
     #[command(flatten)]
     provisioning: Provisioning,
-    /// Show the findings and the first step, without changing anything.
+    /// Show the findings and the steps, without changing anything.
     #[arg(long)]
     dry_run: bool,
     /// Do not ask for confirmation.

@@ -1,36 +1,36 @@
-//! Predicts the state of a host after a change, so that a plan can show the steps that follow.
+//! Predicts the state of a host after a change that succeeds.
 
 use super::{Change, HostNode};
 use crate::desired::Desired;
 use crate::desired::config::options_in;
-use crate::host::{BINARIES, FileKind, FileState, HostFacts, HostLayout, Process, UnitState, digest_of};
+use crate::host::{
+    BINARIES, FOUND, FileKind, FileState, HostFacts, HostLayout, Process, Release, UnitState, digest_of,
+};
 
 /// The predicted facts about the node's host after `change`.
 #[must_use]
 pub fn after(node: &HostNode<'_>, change: Change) -> HostFacts {
     let mut facts = node.facts.clone();
-    match change {
-        Change::Activate => {
-            if let Ok(desired) = node.desired() {
-                activate(&mut facts, node, desired);
-            }
+    match (change, node.desired()) {
+        (Change::Stage, Ok(desired)) => {
+            let release = Release { archive_sha256: desired.archive.sha256.clone(), whole: true };
+            facts.releases.insert(desired.release_name(node.facts), release);
         }
-        Change::RollBack => {
+        (Change::Activate, Ok(desired)) => activate(&mut facts, node, desired),
+        (Change::RollBack, _) => {
             let before = facts.unconfirmed().map(str::to_owned).or_else(|| facts.previous.take());
             facts.active = before.or(facts.active);
             (facts.fallback, facts.newer, facts.previous) = (None, None, None);
         }
-        Change::Start | Change::Restart | Change::Reboot | Change::Crash => start(&mut facts, &node.layout()),
-        Change::Stop => {
-            facts.unit = UnitState { active: "inactive".into(), sub: "dead".into(), main_pid: 0, ..facts.unit };
-            facts.process = None;
+        (Change::Confirm, _) => (facts.fallback, facts.newer, facts.rolled_back) = (None, None, None),
+        (Change::Start | Change::Restart | Change::Reboot | Change::Crash, _) => start(&mut facts, &node.layout()),
+        (Change::Stop | Change::RemoveMember, _) => stop(&mut facts),
+        (Change::Retire | Change::DeleteData, _) => {
+            stop(&mut facts);
+            (facts.data, facts.damaged, facts.without_wal, facts.without_database) = (None, None, false, false);
+            (facts.unit.enabled, facts.old_data) = ("disabled".into(), true);
         }
-        Change::Fetch | Change::Harmless | Change::Stage | Change::MoveLeadership => {}
-        Change::Confirm | Change::AllowWrites | Change::WriteKeys => {}
-        Change::DeleteData | Change::DiscardOld | Change::Downgrade | Change::Compact | Change::Defragment => {}
-        // The data is aside, so the mark no longer concerns it.
-        Change::Retire => facts.retired = None,
-        Change::RemoveMember | Change::AddMember | Change::MoveMember | Change::Promote => {}
+        _ => {}
     }
     facts
 }
@@ -42,10 +42,11 @@ fn activate(facts: &mut HostFacts, node: &HostNode<'_>, desired: &Desired) {
     facts.files.extend(generation.files.get("etcd.service").map(|unit| (layout.unit_file(), unit.clone())));
     facts.generations.insert(name.clone(), generation);
     if node.starts_first() {
-        facts.join = Some(desired.join.clone());
-        facts.retired = None;
+        (facts.join, facts.retired, facts.successors) = (Some(desired.join.clone()), None, Vec::new());
     }
     facts.previous = facts.active.replace(name);
+    let used = [&facts.active, &facts.fallback, &facts.newer, &facts.previous];
+    facts.generations.retain(|name, _| name == FOUND || used.iter().any(|used| used.as_ref() == Some(name)));
     facts.environment = Some(desired.environment.clone());
     facts.unit_text = Some(desired.unit.clone());
     for binary in BINARIES {
@@ -53,10 +54,26 @@ fn activate(facts: &mut HostFacts, node: &HostNode<'_>, desired: &Desired) {
         let link = FileState { kind, mode: 0o777, owner: "root:root".into() };
         facts.files.insert(format!("{}/{binary}", paths.bin), link);
     }
+    // Nothing is known against the new ones.
+    facts.certificates.clear();
     facts.unit.enabled = "enabled".into();
-    facts.found = false;
+    if facts.unit.load != "masked" {
+        facts.unit.load = "loaded".into();
+    }
+    (facts.found, facts.destroyed) = (false, false);
 }
 
+fn stop(facts: &mut HostFacts) {
+    let unit = std::mem::take(&mut facts.unit);
+    facts.unit = UnitState { active: "inactive".into(), sub: "dead".into(), main_pid: 0, restarts: 0, ..unit };
+    if facts.process.take().is_some() {
+        facts.listening.clear();
+    }
+    facts.work = None;
+    facts.journal.clear();
+}
+
+/// The unit is ready, with the active files.
 fn start(facts: &mut HostFacts, layout: &HostLayout) {
     facts.unit = UnitState {
         load: "loaded".into(),
@@ -73,4 +90,6 @@ fn start(facts: &mut HostFacts, layout: &HostLayout) {
         generation: facts.active.as_deref().map(|active| digest_of(active).to_owned()),
         variables: options_in(facts.environment.as_deref().unwrap_or_default()),
     });
+    facts.work = None;
+    facts.journal.clear();
 }

@@ -17,6 +17,8 @@ pub enum Change {
     Confirm,
     /// Disarms the alarm of a full database.
     AllowWrites,
+    /// Disarms the alarm of members with different data.
+    DisarmCorrupt,
     /// Writes keys of the clients.
     WriteKeys,
     MoveLeadership,
@@ -95,6 +97,7 @@ impl Change {
                 return None;
             }
             Self::Retire | Self::DeleteData | Self::DiscardOld | Self::Downgrade | Self::WriteKeys => return None,
+            Self::DisarmCorrupt => return None,
         })
     }
 
@@ -105,6 +108,7 @@ impl Change {
                 Risk::None
             }
             Self::MoveLeadership | Self::MoveMember | Self::Start | Self::Confirm | Self::AllowWrites => Risk::None,
+            Self::DisarmCorrupt => Risk::None,
             Self::Restart | Self::Reboot | Self::Crash | Self::Stop => Risk::Vote,
             Self::RemoveMember | Self::AddMember | Self::Promote => Risk::List,
             Self::Retire => Risk::RemovedData,

@@ -292,6 +292,17 @@ impl ClusterHealth {
         leaders.all(|other| other == leader).then_some(leader)
     }
 
+    /// The healthy voter, other than the one on `host`, that has applied most. A full database does not matter. Of equals,
+    /// the one with the lowest ID.
+    #[must_use]
+    pub fn successor(&self, host: &str) -> Option<(String, MemberId)> {
+        let others = self.members.iter().filter(|member| member.probe.host != host && member.serves());
+        let reports =
+            others.filter_map(|member| Some((&member.probe.host, &member.probe.report.as_ref().ok()?.status)));
+        let best = reports.max_by_key(|(_, status)| (status.applied_index, std::cmp::Reverse(status.member)));
+        best.map(|(host, status)| (host.clone(), status.member))
+    }
+
     /// The last line of `health`.
     #[must_use]
     pub fn summary(&self) -> String {

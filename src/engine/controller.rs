@@ -3,7 +3,7 @@
 use super::failure::Failure;
 use super::step::{Steps, did_not_take};
 use super::world::World;
-use crate::cluster::{Change, Risk};
+use crate::cluster::Risk;
 use crate::fleet::TaskError;
 use crate::tasks::{ControllerTaskKind, Decision, Summary};
 use tokio::time::Instant;
@@ -20,20 +20,14 @@ impl<W: World> Steps<'_, W> {
     }
 
     async fn work_on_controller(&self, task: &ControllerTaskKind) -> Result<Vec<Summary>, TaskError> {
-        let (world, dry) = (self.engine.world, self.engine.dry);
-        // Members that a plan would start or change cannot be asked how they are afterwards.
-        if dry && task.needs().members && !self.record.plan.borrow().is_empty() {
-            return Ok(Vec::new());
-        }
+        let world = self.engine.world;
         let mut cluster = world.observe(None, task.needs(), None).await?;
         let mut task = world.informed(task).await?;
         self.record.warn("controller", task.warnings(&cluster));
         let mut decided = task.check(&cluster)?;
-        while let Decision::Wait(waiting) = decided {
-            if dry {
-                return Ok(Vec::new());
-            }
-            self.wait_on_controller(&task, waiting, |task, cluster| task.check(cluster)).await?;
+        let mut goes_on = true;
+        while goes_on && let Decision::Wait(waiting) = decided {
+            goes_on = self.wait_on_controller(&task, waiting, |task, cluster| task.check(cluster)).await?;
             // The task may have changes to make after the wait.
             cluster = world.observe(None, task.needs(), None).await?;
             task = world.informed(&task).await?;
@@ -41,31 +35,21 @@ impl<W: World> Steps<'_, W> {
         }
         self.engine.require_allowed(&decided, None)?;
         let task = &task;
-        let parts = match decided {
-            Decision::Probe if !dry => {
-                world.apply_on_controller(task, &cluster).await?;
-                return Ok(Vec::new());
-            }
-            Decision::Do(change, parts) if dry => {
-                self.record.pending("controller", task.name(), change, &parts);
-                if change == Change::Fetch {
-                    world.apply_on_controller(task, &cluster).await?;
-                }
-                return Ok(parts);
-            }
-            Decision::Do(change, parts) => {
-                // Unless a member leaves, the change concerns all of them, and the gate's answer is the same for each.
-                let host = cluster.leaving().or(cluster.inventory.hosts.first());
-                if let Some(host) = host.filter(|_| change.risk() != Risk::None) {
-                    self.pass_gate(host, change).await?;
-                }
-                parts
-            }
-            Decision::Nothing | Decision::Probe | Decision::Wait(_) => return Ok(Vec::new()),
+        let (change, parts) = match decided {
+            Decision::Do(change, parts) => (change, parts),
+            Decision::Probe => return world.apply_on_controller(task, &cluster).await.map(|()| Vec::new()),
+            Decision::Nothing | Decision::Wait(_) => return Ok(Vec::new()),
         };
+        // Unless a member leaves, the change concerns all of them, and the gate's answer is the same for each.
+        let host = cluster.leaving().or(cluster.inventory.hosts.first());
+        if let Some(host) = host.filter(|_| change.risk() != Risk::None) {
+            self.pass_gate(host, change).await?;
+        }
         world.apply_on_controller(task, &cluster).await?;
+        self.record.changed("controller", task.name(), change, &parts);
+        self.record.count_votes(&cluster, host, change);
         let cluster = world.observe(None, task.needs(), Some(Instant::now())).await?;
-        match task.verify(&cluster)? {
+        match world.verify_on_controller(task, &cluster)? {
             Decision::Do(_, left) => return Err(did_not_take(&left)),
             Decision::Nothing | Decision::Probe => {}
             Decision::Wait(waiting) => {

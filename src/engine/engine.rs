@@ -6,7 +6,7 @@ use crate::fleet::TaskError;
 use crate::host::HostFacts;
 use crate::inventory::Inventory;
 use crate::playbook::Playbook;
-use crate::report::Reporter;
+use crate::report::Event;
 use crate::tasks::Decision;
 use common::error::Explain as _;
 use futures::future::LocalBoxFuture;
@@ -20,7 +20,7 @@ pub struct Engine<'a, W> {
     /// The inventory.
     pub inventory: &'a Inventory,
     /// Receives the events of the run.
-    pub reporter: &'a Reporter,
+    pub report: &'a dyn Fn(Event),
     /// How long a member may take to become healthy.
     pub health_timeout: Duration,
     /// Decides whether a member may be taken down: [`crate::cluster::gate::gate`]. The simulation replaces it with broken
@@ -32,8 +32,6 @@ pub struct Engine<'a, W> {
     pub restriction: Option<&'a Restriction>,
     /// The playbook to run.
     pub playbook: &'a Playbook,
-    /// Whether to plan only. Nothing is changed.
-    pub dry: bool,
     /// The maximum number of hosts that a parallel play works on at once.
     pub forks: usize,
     /// The hosts that may be changed; empty means all. The other hosts are only observed.

@@ -24,6 +24,9 @@ impl<W: World> Steps<'_, W> {
             let members = self.engine.world.observe(None, needs, None).await?.members;
             let members = members.ok_or_else(|| TaskError::unobserved(host))?;
             let Some(reason) = why_not_pause(&members, &host.name) else { return Ok(()) };
+            if self.skip_wait().await {
+                return Ok(());
+            }
             let waiting = Waiting { reason, observed_in: ObservedIn::Cluster, exit: ExitStatus::Refused };
             self.pause(PAUSE, limit, &waiting).await?;
         }

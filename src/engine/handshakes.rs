@@ -30,8 +30,7 @@ impl<W: World> Steps<'_, W> {
     pub async fn remember_handshakes(&self, node: &HostNode<'_>, change: Change) {
         let HostNode { host, facts, .. } = *node;
         let applies_files = change.activates() || (change == Change::Restart && facts.unconfirmed().is_some());
-        if self.engine.dry || !self.rolling.get() || !applies_files || self.handshakes.borrow().contains_key(&host.name)
-        {
+        if !self.rolling.get() || !applies_files || self.handshakes.borrow().contains_key(&host.name) {
             return;
         }
         // Calls to another address are not the same calls.

@@ -1,4 +1,4 @@
-//! Runs playbooks, and plans what a run would change.
+//! Runs playbooks, on hosts or on the model of a preview.
 //!
 //! Only the engine uses concurrency, waits and cancellation. The order of members and the gate are pure functions.
 
@@ -12,6 +12,7 @@ mod order;
 mod others;
 mod outage;
 mod plan;
+mod preview;
 mod progress;
 mod record;
 mod rollback;
@@ -27,5 +28,6 @@ mod world;
 pub use engine::{Ask, Between, Engine};
 pub use failure::{Failure, PlanError};
 pub use plan::{Pending, Plan, Rolling};
+pub use preview::Preview;
 pub use run::{Run, Turns};
 pub use world::World;

@@ -66,7 +66,7 @@ impl<W: World> Steps<'_, W> {
                 members.and_then(|members| members.member(host)).is_none_or(|member| member.probe.report.is_ok())
             };
             let silent: BTreeSet<String> = self.served.borrow().iter().filter(|host| !answers(host)).cloned().collect();
-            if self.are_up(&silent).await? {
+            if self.are_up(&silent).await? || self.skip_wait().await {
                 break;
             }
             let reason = "systemd is starting other members again".to_owned();

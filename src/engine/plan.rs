@@ -1,9 +1,7 @@
-//! The plan: what a run would change, found by the same checks as in a real run.
+//! The changes of a run. Those of a preview are the plan.
 
 use crate::cluster::Change;
-use crate::inventory::Inventory;
 use crate::tasks::Summary;
-use std::collections::BTreeSet;
 
 /// All pending changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -34,37 +32,32 @@ pub struct Pending {
 pub struct Rolling {
     /// The host.
     pub host: String,
-    /// The gate's current answer: the margin, what it would wait for, or why it would refuse.
+    /// The gate's answer: the margin, what it would wait for, or why it would refuse.
     pub gate: String,
     /// Whether that answer lets the turn begin.
     pub is_open: bool,
 }
 
 impl Plan {
-    /// The changes that lead hosts which are as one inventory says to a later version. The checks cannot tell them yet: they judge
-    /// the members by the version that they run now.
-    #[must_use]
-    pub fn of_upgrade(before: &Inventory, after: &Inventory) -> Self {
-        let mut pending = Vec::new();
-        for (old, new) in before.hosts.iter().zip(&after.hosts) {
-            let mut add = |change, text: String| {
-                pending.push(Pending {
-                    host: new.name.clone(),
-                    task: String::new(),
-                    change,
-                    summary: Summary::new(text),
-                });
-            };
-            add(Change::Stage, format!("upload and unpack etcd {}", after.version));
-            for name in old.settings.keys().chain(new.settings.keys()).collect::<BTreeSet<_>>() {
-                let [old, new] = [old, new].map(|host| host.settings.get(name).map_or("default", String::as_str));
-                if old != new {
-                    add(Change::Activate, format!("{name}: {old} → {new}"));
-                }
+    /// Adds changes. A preview does not see the effect of those that touch no member, and may find them again.
+    pub(super) fn add(&mut self, changes: impl IntoIterator<Item = Pending>) {
+        for change in changes {
+            if !self.repeats(&change) {
+                self.pending.push(change);
             }
-            add(Change::Restart, "restart etcd, one member at a time".to_owned());
         }
-        Self { pending, ..Self::default() }
+    }
+
+    /// Whether the plan has this change already, and once is enough.
+    #[must_use]
+    pub fn repeats(&self, change: &Pending) -> bool {
+        matches!(change.change, Change::Harmless | Change::Stage) && self.pending.contains(change)
+    }
+
+    /// Whether a member joins or moves.
+    #[must_use]
+    pub fn changes_endpoints(&self) -> bool {
+        self.pending.iter().any(|one| matches!(one.change, Change::AddMember | Change::Promote | Change::MoveMember))
     }
 
     /// Whether there is nothing to do.

@@ -2,9 +2,10 @@
 
 use super::failure::Failure;
 use super::plan::{Pending, Plan};
-use crate::cluster::Change;
+use crate::cluster::{Change, Cluster};
 use crate::fleet::TaskError;
-use crate::report::{Event, Outcome, Reporter};
+use crate::inventory::Host;
+use crate::report::{Event, Outcome};
 use crate::tasks::Summary;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -12,33 +13,29 @@ use tokio::time::Instant;
 
 /// Reports and counts events.
 pub(super) struct Record<'a> {
-    reporter: &'a Reporter,
-    dry: bool,
+    report: &'a dyn Fn(Event),
+    /// The changes that were made.
     pub plan: RefCell<Plan>,
     /// The number of changes that were made.
     pub changes: Cell<usize>,
-    /// Whether a member has joined or moved, or would.
-    pub changes_endpoints: Cell<bool>,
     /// The members that a rolling play is changing: when their turn began, and what was changed.
     turns: RefCell<BTreeMap<String, (Instant, Vec<Change>)>>,
     warned: RefCell<Vec<(String, String)>>,
 }
 
 impl<'a> Record<'a> {
-    pub fn new(reporter: &'a Reporter, dry: bool) -> Self {
+    pub fn new(report: &'a dyn Fn(Event)) -> Self {
         Self {
-            reporter,
-            dry,
+            report,
             plan: RefCell::default(),
             changes: Cell::default(),
-            changes_endpoints: Cell::default(),
             turns: RefCell::default(),
             warned: RefCell::default(),
         }
     }
 
     pub fn started(&self, host: &str, task: &str) -> Instant {
-        self.reporter.emit(Event::TaskStarted { host: host.to_owned(), task: task.to_owned() });
+        (self.report)(Event::TaskStarted { host: host.to_owned(), task: task.to_owned() });
         Instant::now()
     }
 
@@ -53,33 +50,35 @@ impl<'a> Record<'a> {
                 Outcome::Failed { error: common::error::line(error), hint: common::error::Explain::hint(error) }
             }
         };
-        let event = Event::TaskFinished {
-            host: host.to_owned(),
-            task: task.to_owned(),
-            outcome,
-            seconds: begun.elapsed().as_secs_f64(),
-        };
-        // A dry run reports failures only. The plan shows the rest.
-        if !self.dry || result.is_err() {
-            self.reporter.emit(event);
-        }
+        let seconds = begun.elapsed().as_secs_f64();
+        (self.report)(Event::TaskFinished { host: host.to_owned(), task: task.to_owned(), outcome, seconds });
     }
 
     pub fn turn_begins(&self, host: &str) {
         self.turns.borrow_mut().insert(host.to_owned(), (Instant::now(), Vec::new()));
     }
 
-    /// Notes a change in a member's turn.
-    pub fn changed(&self, host: &str, change: Change) {
-        self.note_endpoints(change);
+    /// Notes a change that was made.
+    pub fn changed(&self, host: &str, task: &str, change: Change, parts: &[Summary]) {
         if let (Some((_, changes)), Some(_)) = (self.turns.borrow_mut().get_mut(host), change.done()) {
             changes.push(change);
         }
+        let pending = |summary| Pending { host: host.to_owned(), task: task.to_owned(), change, summary };
+        self.plan.borrow_mut().add(parts.iter().cloned().map(pending));
     }
 
-    fn note_endpoints(&self, change: Change) {
-        let does = matches!(change, Change::AddMember | Change::Promote | Change::MoveMember);
-        self.changes_endpoints.update(|before| before || does);
+    /// Notes the number of voters after a change of this cluster's member list.
+    pub fn count_votes(&self, cluster: &Cluster<'_>, host: Option<&Host>, change: Change) {
+        let Some(members) = cluster.members.as_deref() else { return };
+        let votes = host.and_then(|host| members.member(&host.name)).is_some_and(|member| members.votes(member));
+        let after = match change {
+            Change::Promote => members.voters() + 1,
+            Change::RemoveMember if votes => members.voters().saturating_sub(1),
+            _ => return,
+        };
+        let all = &mut self.plan.borrow_mut().votes;
+        all.extend(all.is_empty().then_some(members.voters()));
+        all.push(after);
     }
 
     /// Reports a turn after which the member is as it should be, unless nothing was changed.
@@ -100,7 +99,7 @@ impl<'a> Record<'a> {
     fn turn_finished(&self, host: &str, changes: &[&str], begun: Instant) {
         let changes = changes.iter().map(|&change| change.to_owned()).collect();
         let seconds = begun.elapsed().as_secs_f64();
-        self.reporter.emit(Event::TurnFinished { host: host.to_owned(), changes, seconds });
+        (self.report)(Event::TurnFinished { host: host.to_owned(), changes, seconds });
     }
 
     /// Reports a failure that does not belong to a task.
@@ -114,27 +113,14 @@ impl<'a> Record<'a> {
             let said = (host.to_owned(), message);
             let mut warned = self.warned.borrow_mut();
             if !warned.contains(&said) {
-                self.reporter.emit(Event::Warning { host: Some(said.0.clone()), message: said.1.clone() });
+                (self.report)(Event::Warning { host: Some(said.0.clone()), message: said.1.clone() });
                 warned.push(said);
             }
         }
     }
 
-    /// Adds changes to the plan. A change that a later play finds again counts once.
-    pub fn pending(&self, host: &str, task: &str, change: Change, parts: &[Summary]) {
-        self.note_endpoints(change);
-        let mut plan = self.plan.borrow_mut();
-        for summary in parts {
-            let same = |old: &Pending| old.host == host && old.task == task && old.summary.text == summary.text;
-            if !plan.pending.iter().any(same) {
-                let (host, task, summary) = (host.to_owned(), task.to_owned(), summary.clone());
-                plan.pending.push(Pending { host, task, change, summary });
-            }
-        }
-    }
-
     pub fn progress(&self, host: &str, task: &str, message: &str) {
-        self.reporter.emit(Event::TaskProgress {
+        (self.report)(Event::TaskProgress {
             host: host.to_owned(),
             task: task.to_owned(),
             message: message.to_owned(),

@@ -45,7 +45,7 @@ impl<W: World> Steps<'_, W> {
     /// Handles a failure: if the member's last change may have caused it, and is not confirmed yet, rolls the change back.
     /// Returns the failure that the run ends with.
     pub async fn roll_back_if_needed(&self, host: &Host, failure: Failure) -> Failure {
-        if self.engine.dry || self.without_quorum.get() || !self.may_be_caused_by_the_change(&failure.source) {
+        if self.without_quorum.get() || !self.may_be_caused_by_the_change(&failure.source) {
             return failure;
         }
         match self.start_rollback(host, failure).await {

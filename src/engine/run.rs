@@ -28,7 +28,7 @@ pub struct Run {
     pub plays_left: usize,
     /// The turns of rolling plays.
     pub turns: Turns,
-    /// The pending changes, if this was a dry run.
+    /// The changes that were made, on the hosts or in the model of a preview.
     pub plan: Plan,
     /// The number of changes that were made.
     pub changes: usize,
@@ -36,8 +36,6 @@ pub struct Run {
     pub touched: bool,
     /// Whether the run set up a new cluster.
     pub founded: bool,
-    /// Whether a member has joined or moved, or would.
-    pub changes_endpoints: bool,
     /// The number of passes with a version that began.
     pub passes: usize,
     /// The versions of all passes, also of those that did not begin.
@@ -47,12 +45,11 @@ pub struct Run {
 impl Run {
     /// Adds the result of the next pass.
     pub fn add(&mut self, next: Self) {
-        let changes_endpoints = self.changes_endpoints || next.changes_endpoints;
         let Self { changes, touched, founded, passes, versions, mut plan, .. } = std::mem::take(self);
-        plan.pending.extend(next.plan.pending);
+        plan.add(next.plan.pending);
         plan.rolling.extend(next.plan.rolling);
         let (changes, touched, founded) = (changes + next.changes, touched || next.touched, founded || next.founded);
-        *self = Self { changes, touched, founded, changes_endpoints, passes, versions, plan, ..next };
+        *self = Self { changes, touched, founded, passes, versions, plan, ..next };
     }
 
     /// The exit status of the most serious failure.
@@ -110,9 +107,7 @@ impl<W: World> Engine<'_, W> {
         let steps = Steps::new(self);
         let (mut run, mut gone) = (Run::default(), None);
         for (number, (play, hosts)) in self.playbook.plays.iter().zip(&hosts_of).enumerate() {
-            if !self.dry {
-                self.reporter.emit(started(play, hosts));
-            }
+            (self.report)(started(play, hosts));
             if number == 0 {
                 // The tasks report what cannot be observed.
                 let cluster = self.world.observe(None, Needs::default(), None).await.ok();
@@ -140,7 +135,6 @@ impl<W: World> Engine<'_, W> {
         let place = |failure: &Failure| self.inventory.hosts.iter().position(|host| host.name == failure.host);
         run.failures.sort_by_key(place);
         run.changes = steps.record.changes.get();
-        run.changes_endpoints = steps.record.changes_endpoints.get();
         run.touched = steps.touched.get();
         run.plan = steps.record.plan.into_inner();
         Ok(run)
@@ -218,7 +212,7 @@ impl<W: World> Engine<'_, W> {
                 }
                 let started = steps.started.take();
                 // Members that were started may need those that failed.
-                if run.failures.is_empty() && !steps.stopped() && !self.dry {
+                if run.failures.is_empty() && !steps.stopped() {
                     run.failures.extend(steps.come_up(started).await);
                 }
             }

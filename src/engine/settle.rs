@@ -55,6 +55,9 @@ impl<W: World> Steps<'_, W> {
             let coming = worth_waiting(units, hosts.len());
             let Some(first) = coming.first() else { return };
             let reason = format!("etcd is starting or stopping on {}", coming.join(", "));
+            if self.skip_wait().await {
+                return;
+            }
             self.record.progress(first, "gate", &format!("waiting: {reason}"));
             let waiting = Waiting { reason, observed_in: ObservedIn::Host, exit: ExitStatus::Refused };
             if self.pause(PAUSE, limit, &waiting).await.is_err() {

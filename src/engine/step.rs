@@ -5,7 +5,7 @@ use super::failure::Failure;
 use super::record::Record;
 use super::world::World;
 use crate::cluster::handshakes::Handshakes;
-use crate::cluster::{Change, Cluster, Disruption, HostNode, Risk, Turn, after};
+use crate::cluster::{Change, Cluster, Disruption, HostNode, Risk, Turn};
 use crate::fleet::TaskError;
 use crate::host::HostFacts;
 use crate::inventory::Host;
@@ -29,8 +29,6 @@ type Done = Vec<(String, HostTaskKind)>;
 pub(super) struct Steps<'a, W> {
     pub engine: &'a Engine<'a, W>,
     pub record: Record<'a>,
-    /// What a plan foresees of the hosts that it would change.
-    foreseen: RefCell<BTreeMap<String, Arc<HostFacts>>>,
     /// Tasks that put files beside the active ones. They are verified before anything else is done on the host.
     staged: RefCell<Done>,
     /// Tasks that started members outside of a turn.
@@ -99,8 +97,7 @@ impl<'a, W: World> Steps<'a, W> {
     pub fn new(engine: &'a Engine<'a, W>) -> Self {
         Self {
             engine,
-            record: Record::new(engine.reporter, engine.dry),
-            foreseen: RefCell::default(),
+            record: Record::new(engine.report),
             staged: RefCell::default(),
             started: RefCell::default(),
             rolling: Cell::default(),
@@ -131,10 +128,7 @@ impl<'a, W: World> Steps<'a, W> {
         since: Option<Instant>,
     ) -> Result<Observed<'a>, TaskError> {
         self.watch_others().await?;
-        let mut cluster = self.engine.world.observe(Some(host), task.needs(), since).await?;
-        for (host, facts) in &*self.foreseen.borrow() {
-            cluster.facts.replace(host, facts.clone());
-        }
+        let cluster = self.engine.world.observe(Some(host), task.needs(), since).await?;
         let facts = cluster.facts.of(&host.name).required()?.clone();
         let turn = self.rolling.get().then(|| Turn {
             patience: self.patience(),
@@ -228,68 +222,45 @@ impl<'a, W: World> Steps<'a, W> {
     }
 
     async fn work(&self, host: &Host, task: &HostTaskKind) -> Result<Vec<Summary>, TaskError> {
-        // A plan waits for nothing, and may have only foreseen the member.
-        if self.engine.dry && matches!(task, HostTaskKind::WaitHealthy(_)) {
-            return Ok(Vec::new());
-        }
         let mut observed = self.observe(host, task, None).await?;
         self.record.warn(&host.name, task.warnings(&observed.node(host)));
         let mut decided = task.check(&observed.node(host))?;
-        while let Decision::Wait(waiting) = decided {
-            if self.engine.dry {
-                return Ok(Vec::new());
-            }
-            self.wait_on_host(host, task, waiting, |task, node| task.check(node)).await?;
+        let mut goes_on = true;
+        while goes_on && let Decision::Wait(waiting) = decided {
+            goes_on = self.wait_on_host(host, task, waiting, |task, node| task.check(node)).await?;
             // The task may have changes to make after the wait.
             observed = self.observe(host, task, None).await?;
             decided = task.check(&observed.node(host))?;
         }
         let node = observed.node(host);
         self.engine.require_allowed(&decided, Some(node.facts))?;
-        if let Decision::Do(change, _) = &decided {
-            self.remember_handshakes(&node, *change).await;
-        }
-        match decided {
-            Decision::Nothing | Decision::Probe | Decision::Wait(_) => Ok(Vec::new()),
-            Decision::Do(change, parts) if self.engine.dry => {
-                if change.takes_down() || change.pauses() {
-                    self.move_leadership(host, change).await?;
-                }
-                self.record.pending(&host.name, task.name(), change, &parts);
-                self.foreseen.borrow_mut().insert(host.name.clone(), Arc::new(after(&node, change)));
-                Ok(parts)
+        let Decision::Do(change, parts) = decided else { return Ok(Vec::new()) };
+        self.remember_handshakes(&node, change).await;
+        if change.takes_down() && !self.is_outage(change) {
+            if !self.take_down(host, task, change, &node).await? {
+                return Ok(Vec::new());
             }
-            Decision::Do(change, parts) if change.takes_down() && !self.is_outage(change) => {
-                let taken_down = self.take_down(host, task, change, &node).await?;
-                if taken_down {
-                    self.record.changed(&host.name, change);
-                }
-                Ok(if taken_down { parts } else { Vec::new() })
+        } else if change.pauses() {
+            let _alone = self.disrupting.lock().await;
+            self.pass_gate_as_follower(host, change).await?;
+            self.apply(host, task, change, &node).await?;
+        } else {
+            if change.risk() != Risk::None && !self.is_outage(change) {
+                self.pass_gate(host, change).await?;
             }
-            Decision::Do(change, parts) if change.pauses() => {
-                let _alone = self.disrupting.lock().await;
-                self.pass_gate_as_follower(host, change).await?;
-                self.apply(host, task, change, &node).await?;
-                self.record.changed(&host.name, change);
-                Ok(parts)
+            if self.rolling.get() && change.activates() {
+                self.armed.set(true);
             }
-            Decision::Do(change, parts) => {
-                if change.risk() != Risk::None && !self.is_outage(change) {
-                    self.pass_gate(host, change).await?;
+            match self.apply(host, task, change, &node).await {
+                Err(error) if error.is_connection_lost() && change == Change::Stage && !self.stopped() => {
+                    self.once_more(host, task, error).await?;
                 }
-                if self.rolling.get() && change.activates() {
-                    self.armed.set(true);
-                }
-                match self.apply(host, task, change, &node).await {
-                    Err(error) if error.is_connection_lost() && change == Change::Stage && !self.stopped() => {
-                        self.once_more(host, task, error).await?;
-                    }
-                    applied => applied?,
-                }
-                self.record.changed(&host.name, change);
-                Ok(parts)
+                applied => applied?,
             }
         }
+        self.record.changed(&host.name, task.name(), change, &parts);
+        self.record.count_votes(&observed.cluster, Some(host), change);
+        Ok(parts)
     }
 
     /// Whether the change stops or deletes the cluster on purpose. A rolling play never does.
@@ -342,15 +313,11 @@ impl<'a, W: World> Steps<'a, W> {
         let observed = self.observe(host, &task, None).await?;
         let node = observed.node(host);
         let Decision::Do(change, parts) = task.check(&node)? else { return Ok(()) };
-        if self.engine.dry {
-            self.record.pending(&host.name, task.name(), change, &parts);
-            return Ok(());
-        }
         let begun = self.record.started(&host.name, task.name());
         match self.apply(host, &task, change, &node).await {
             Ok(()) => {
                 self.record.finished(&host.name, task.name(), begun, Ok(&parts));
-                self.record.changed(&host.name, change);
+                self.record.changed(&host.name, task.name(), change, &parts);
             }
             Err(error) if error.is_of_lock() => return Err(error),
             Err(error) => {
@@ -411,7 +378,7 @@ impl<'a, W: World> Steps<'a, W> {
     #[boxed(?Send)]
     pub async fn verify(&self, host: &Host, task: &HostTaskKind) -> Result<(), TaskError> {
         let observed = self.observe(host, task, None).await?;
-        match task.verify(&observed.node(host))? {
+        match self.engine.world.verify(task, &observed.node(host))? {
             Decision::Nothing | Decision::Probe => Ok(()),
             Decision::Do(_, left) => Err(did_not_take(&left)),
             Decision::Wait(waiting) => {
@@ -419,7 +386,7 @@ impl<'a, W: World> Steps<'a, W> {
                     Decision::Do(_, left) => Err(did_not_take(&left)),
                     decided => Ok(decided),
                 };
-                self.wait_on_host(host, task, waiting, end).await
+                self.wait_on_host(host, task, waiting, end).await.map(drop)
             }
         }
     }

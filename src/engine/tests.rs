@@ -1,6 +1,6 @@
 //! The engine with one member whose behaviour is written beforehand.
 
-use super::{Engine, Run, World};
+use super::{Engine, Preview, Run, World};
 use crate::cluster::gate::gate;
 use crate::cluster::health::ClusterHealth;
 use crate::cluster::testing::State::{self, *};
@@ -10,7 +10,6 @@ use crate::fleet::TaskError;
 use crate::host::{HostFacts, digest_of};
 use crate::inventory::Host;
 use crate::playbook::Playbook;
-use crate::report::Reporter;
 use crate::tasks::tests::scene::{Scene, crash, starting, stop};
 use crate::tasks::{ControllerTaskKind, HostTaskKind};
 use common::error::{ExitStatus, Explain as _};
@@ -29,7 +28,6 @@ const REMOVED: &str =
 /// A cluster of which only `node01` is changed.
 struct Bench {
     scene: Scene,
-    reporter: Reporter,
     stop: watch::Sender<bool>,
     /// The facts about `node01`.
     facts: RefCell<HostFacts>,
@@ -49,7 +47,6 @@ impl Bench {
         let facts = (*scene.facts["node01"]).clone();
         Self {
             scene,
-            reporter: Reporter::new(Vec::new()),
             stop: watch::Sender::new(false),
             facts: RefCell::new(facts),
             members: RefCell::new(Arc::new(cluster(&HEALTHY))),
@@ -77,16 +74,23 @@ impl Bench {
         let text =
             format!("name: test\nplays:\n  - name: Play\n    mode: {mode}\n    hosts: node01\n    tasks: [{tasks}]\n");
         let playbook = Playbook::parse("test.yaml", &text).unwrap();
+        if dry {
+            self.run_in(&Preview { world: self, foreseen: &RefCell::default() }, &playbook).await
+        } else {
+            self.run_in(self, &playbook).await
+        }
+    }
+
+    async fn run_in(&self, world: &impl World, playbook: &Playbook) -> Run {
         let engine = Engine {
-            world: self,
+            world,
             inventory: &self.scene.inventory,
-            reporter: &self.reporter,
+            report: &drop,
             health_timeout: Duration::from_secs(60),
             gate,
             restriction: None,
             outage: false,
-            playbook: &playbook,
-            dry,
+            playbook,
             forks: 1,
             limit: &[],
             ask: None,

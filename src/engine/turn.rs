@@ -8,7 +8,7 @@ use super::run::Run;
 use super::step::Steps;
 use super::world::World;
 use crate::cluster::gate::{Gate, GateInput, Margin, Process};
-use crate::cluster::health::{ClusterHealth, quorum};
+use crate::cluster::health::quorum;
 use crate::cluster::space::{quota_in_file, quota_in_settings};
 use crate::cluster::{Change, Cluster, Needs};
 use crate::fleet::TaskError;
@@ -42,9 +42,7 @@ impl<W: World> Engine<'_, W> {
         hooks: &Hooks,
         run: &mut Run,
     ) {
-        if !self.dry {
-            steps.settle().await;
-        }
+        steps.settle().await;
         let play = RollingPlay { hosts, tasks, hooks };
         let mut together = Vec::new();
         let idle = self.turns(steps, &play, &mut together, run).await;
@@ -73,13 +71,6 @@ impl<W: World> Engine<'_, W> {
         run: &mut Run,
     ) -> Vec<&'h Host> {
         let mut waiting: Vec<&Host> = play.hosts.to_vec();
-        // The plan of a new cluster has no members to order, and no gate to ask.
-        if self.dry && run.founded {
-            let cluster = self.world.observe(None, Needs::default(), None).await;
-            if cluster.is_ok_and(|cluster| cluster.members.is_none()) {
-                return waiting;
-            }
-        }
         let mut idle: Vec<&Host> = Vec::new();
         let mut last: Option<&Host> = None;
         let mut is_settled = false;
@@ -119,31 +110,6 @@ impl<W: World> Engine<'_, W> {
             }
             let mut ordered =
                 order.iter().filter_map(|name| play.hosts.iter().find(|host| &host.name == name).copied());
-            if self.dry {
-                steps.record.plan.borrow_mut().votes = votes(members.voters(), order.iter().map(|host| due[host]));
-                let mut health = ClusterHealth::clone(&members);
-                for host in ordered {
-                    let quota = quota(&cluster, host, due[&host.name]);
-                    let input = GateInput { change: due[&host.name], health: &health, processes: &processes, quota };
-                    let answer = (self.gate)(&input, &host.name);
-                    let is_open = matches!(answer, Gate::Go(_));
-                    let gate = match answer {
-                        Gate::Go(margin) => margin.to_string(),
-                        Gate::Wait(reason) => format!("would wait: {reason}"),
-                        Gate::Refuse { reason, .. } => format!("would be refused: {reason}"),
-                    };
-                    // Its turn repairs it before the next one.
-                    let member = health.members.iter_mut().find(|member| member.probe.host == host.name);
-                    if let Some(member) = member.filter(|_| down(&host.name)) {
-                        member.issue = None;
-                    }
-                    steps.record.plan.borrow_mut().rolling.push(Rolling { host: host.name.clone(), gate, is_open });
-                    for tasks in [&play.hooks.before, play.tasks, &play.hooks.after] {
-                        run.failures.extend(self.host(steps, host, tasks).await);
-                    }
-                }
-                break;
-            }
             if last.is_none()
                 && let Some(failure) = steps.check_interrupted_turns(&idle).await
             {
@@ -232,7 +198,16 @@ impl<W: World> Engine<'_, W> {
         next: &Host,
         change: Change,
     ) -> Result<Option<Margin>, TaskError> {
-        let margin = steps.pass_gate(next, change).await?;
+        let answer = steps.ask_gate(next, change).await;
+        let gate = match &answer {
+            Ok((margin, None)) => margin.to_string(),
+            Ok((_, Some(reason))) => format!("would wait: {reason}"),
+            Err(TaskError::Gate { reason, .. }) => format!("would be refused: {reason}"),
+            Err(error) => error.to_string(),
+        };
+        let is_open = matches!(answer, Ok((_, None)));
+        steps.record.plan.borrow_mut().rolling.push(Rolling { host: next.name.clone(), gate, is_open });
+        let (margin, _) = answer?;
         if let (Some(ask), Some(last)) = (self.ask, last) {
             if !ask(Between { done: last.name.clone(), next: next.name.clone(), margin }).await {
                 return Ok(None);
@@ -242,20 +217,6 @@ impl<W: World> Engine<'_, W> {
         }
         Ok(Some(margin))
     }
-}
-
-/// The number of voters now, and after each of these changes. A member that is removed joins again.
-fn votes(now: usize, changes: impl Iterator<Item = Change>) -> Vec<usize> {
-    let mut votes = vec![now];
-    for change in changes {
-        let last = votes.last().copied().unwrap_or_default();
-        match change {
-            Change::AddMember | Change::Promote => votes.push(last + 1),
-            Change::RemoveMember => votes.extend([last.saturating_sub(1), last]),
-            _ => {}
-        }
-    }
-    if votes.len() > 1 { votes } else { Vec::new() }
 }
 
 /// The quota of the member's database after its next start, in bytes. `None` if that is unknown.
@@ -296,8 +257,7 @@ impl<W: World> Steps<'_, W> {
     /// Ends a member's turn: waits until the member is healthy, then confirms its change. If it does not become healthy, rolls
     /// the change back.
     async fn end_turn(&self, host: &Host) -> Option<Failure> {
-        let up = if self.engine.dry { Ok(()) } else { self.wait_until_up(host).await };
-        let ended = match up {
+        let ended = match self.wait_until_up(host).await {
             Ok(()) => self.confirm(host).await,
             failed => failed,
         };
@@ -342,9 +302,20 @@ impl<W: World> Steps<'_, W> {
     }
 
     /// Waits until the gate allows the change, and returns the quorum margin.
-    #[boxed(?Send)]
     pub async fn pass_gate(&self, host: &Host, change: Change) -> Result<Margin, TaskError> {
+        let (margin, missing) = self.ask_gate(host, change).await?;
+        let rolling = &mut self.record.plan.borrow_mut().rolling;
+        if let Some(reason) = missing.filter(|_| rolling.iter().all(|turn| turn.host != host.name)) {
+            rolling.push(Rolling { host: host.name.clone(), gate: format!("would wait: {reason}"), is_open: false });
+        }
+        Ok(margin)
+    }
+
+    /// Waits until the gate allows the change. Returns the margin, and what is still missing if the world has skipped the wait.
+    #[boxed(?Send)]
+    async fn ask_gate(&self, host: &Host, change: Change) -> Result<(Margin, Option<String>), TaskError> {
         let (world, limit) = (self.engine.world, Instant::now() + self.engine.health_timeout);
+        let mut is_skipped = false;
         loop {
             let needs = Needs { members: true, hashes: true, ..Needs::default() };
             let cluster = world.observe(None, needs, Some(Instant::now())).await?;
@@ -359,9 +330,13 @@ impl<W: World> Steps<'_, W> {
             {
                 Gate::Go(margin) => {
                     self.remember_serving(host, &members);
-                    return Ok(margin);
+                    return Ok((margin, None));
                 }
                 Gate::Refuse { reason, fix } => return Err(TaskError::Gate { change, reason, fix }),
+                Gate::Wait(reason) if is_skipped => {
+                    return Ok((Margin { voters: members.voters(), healthy: members.voters() }, Some(reason)));
+                }
+                Gate::Wait(_) if self.skip_wait().await => is_skipped = true,
                 Gate::Wait(reason) => {
                     self.record.progress(&host.name, "gate", &format!("waiting before it is changed: {reason}"));
                     let waiting = Waiting { reason, observed_in: ObservedIn::Cluster, exit: ExitStatus::Refused };

@@ -21,14 +21,17 @@ const FRESH: Duration = Duration::from_millis(80);
 const HOST_PAUSE: Duration = Duration::from_millis(1500);
 
 impl<W: World> Steps<'_, W> {
-    /// Waits for a task on a host, by the answer of `decide`.
+    /// Waits for a task on a host, by the answer of `decide`. Returns false if the world has skipped the wait.
     pub async fn wait_on_host(
         &self,
         host: &Host,
         task: &HostTaskKind,
         mut waiting: Waiting,
         decide: impl Fn(&HostTaskKind, &HostNode<'_>) -> Result<Decision, TaskError>,
-    ) -> Result<(), TaskError> {
+    ) -> Result<bool, TaskError> {
+        if self.skip_wait().await {
+            return Ok(false);
+        }
         let (mut limit, patience) = (self.limit(), self.engine.health_timeout);
         // The time limit moves on while the start makes progress, up to a maximum.
         let (mut progress, longest) = (Progress::default(), limit + patience * (LONGEST - 1));
@@ -60,7 +63,7 @@ impl<W: World> Steps<'_, W> {
             }
             match decide(task, &observed.node(host))? {
                 Decision::Wait(next) => waiting = next,
-                Decision::Nothing | Decision::Probe | Decision::Do(..) => return Ok(()),
+                Decision::Nothing | Decision::Probe | Decision::Do(..) => return Ok(true),
             }
         }
     }
@@ -103,13 +106,16 @@ impl<W: World> Steps<'_, W> {
         }
     }
 
-    /// Waits for a task on the controller, by the answer of `decide`.
+    /// Waits for a task on the controller, by the answer of `decide`. Returns false if the world has skipped the wait.
     pub async fn wait_on_controller(
         &self,
         task: &ControllerTaskKind,
         mut waiting: Waiting,
         decide: fn(&ControllerTaskKind, &Cluster<'_>) -> Result<Decision, TaskError>,
-    ) -> Result<(), TaskError> {
+    ) -> Result<bool, TaskError> {
+        if self.skip_wait().await {
+            return Ok(false);
+        }
         let (world, limit) = (self.engine.world, self.limit());
         let mut hosts_seen = Instant::now();
         loop {
@@ -124,9 +130,16 @@ impl<W: World> Steps<'_, W> {
             let cluster = world.observe(None, task.needs(), Some(Instant::now())).await?;
             match decide(task, &cluster)? {
                 Decision::Wait(next) => waiting = next,
-                Decision::Nothing | Decision::Probe | Decision::Do(..) => return Ok(()),
+                Decision::Nothing | Decision::Probe | Decision::Do(..) => return Ok(true),
             }
         }
+    }
+
+    /// Whether the world has brought about all that comes by itself. A restarted member is steady then.
+    pub async fn skip_wait(&self) -> bool {
+        let is_skipped = self.engine.world.skip_wait().await;
+        self.disrupted.update(|member| member.filter(|_| !is_skipped));
+        is_skipped
     }
 
     /// The end of a wait that begins now. In a turn, all waits share one time limit, which starts with the restart.

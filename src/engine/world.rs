@@ -1,14 +1,14 @@
 //! The interface between the engine and the cluster.
 //!
-//! The engine uses nothing else. The same engine, with the same checks, therefore runs against real hosts ([`Fleet`])
-//! and against a simulated cluster with injected faults.
+//! The engine uses nothing else. The same engine, with the same checks, therefore runs against real hosts ([`Fleet`]),
+//! against the model of a preview, and against a simulated cluster with injected faults.
 
 use crate::cluster::handshakes::Handshakes;
 use crate::cluster::{Cluster, HostNode, Needs};
 use crate::fleet::{Fleet, TaskError, Why};
 use crate::host::{HostFacts, Script};
 use crate::inventory::Host;
-use crate::tasks::{Compact, ControllerTaskKind, HostTaskKind, TaskContext, roll_back};
+use crate::tasks::{Compact, ControllerTaskKind, Decision, HostTaskKind, TaskContext, roll_back};
 use std::cell::Cell;
 use std::future::Future;
 use std::sync::Arc;
@@ -55,6 +55,21 @@ pub trait World {
         task: &ControllerTaskKind,
         cluster: &Cluster<'_>,
     ) -> impl Future<Output = Result<(), TaskError>>;
+
+    /// What is left of a task after its change.
+    fn verify(&self, task: &HostTaskKind, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        task.verify(node)
+    }
+
+    /// What is left of a task on the controller after its change.
+    fn verify_on_controller(&self, task: &ControllerTaskKind, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        task.verify(cluster)
+    }
+
+    /// Brings about at once all that comes by itself, if this world can. The engine then does not wait.
+    fn skip_wait(&self) -> impl Future<Output = bool> {
+        std::future::ready(false)
+    }
 
     /// Has a host return to the files from before its last change, and start its member with them.
     fn roll_back(&self, host: &Host) -> impl Future<Output = Result<(), TaskError>>;

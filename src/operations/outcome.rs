@@ -1,7 +1,7 @@
 //! How a run ends.
 
 use super::evidence::Origin;
-use super::pass::Pass;
+use super::pass::{Pass, Step};
 use crate::engine::{Plan, PlanError, Run};
 use crate::fleet::TaskError;
 use common::error::{Error, ExitStatus, Explain};
@@ -13,7 +13,7 @@ pub struct Outcome {
     pub run: Run,
     /// Whether nothing was changed on purpose.
     pub dry: bool,
-    /// The passes that began or, in a dry run, all of them.
+    /// The passes that began.
     pub passes: Vec<Planned>,
     /// Why the inventory's file lacks the last pass.
     pub not_recorded: Option<Error>,
@@ -24,8 +24,23 @@ pub struct Outcome {
 #[derive(Debug)]
 pub struct Planned {
     pub pass: Pass,
-    /// Its changes, in a dry run. `None` if they depend on the version that an earlier pass installs.
-    pub plan: Option<Plan>,
+    /// Its changes.
+    pub plan: Plan,
+}
+
+impl Outcome {
+    /// Whether this preview has all steps of the run. It lacks those that depend on new keys, copied data or a repaired member.
+    #[must_use]
+    pub fn is_whole(&self) -> bool {
+        self.copy.is_none() && self.passes.iter().all(|planned| planned.pass.step.can_be_foreseen())
+    }
+
+    /// Whether this preview has failed so that no run follows. A repair does what it can, even if that will not be enough.
+    #[must_use]
+    pub fn is_final(&self) -> bool {
+        let repairs = self.passes.iter().any(|planned| matches!(planned.pass.step, Step::Repair(..)));
+        self.run.exit() != ExitStatus::Done && (!repairs || self.run.exit() == ExitStatus::Interrupted)
+    }
 }
 
 /// Why a run changed nothing.

@@ -83,6 +83,13 @@ pub struct Edit {
 }
 
 impl Step {
+    /// Whether a preview can tell the cluster afterwards. It makes no keys and copies no data. Nor can it know what a member will
+    /// answer that a repair brings back, or whether etcd raises an alarm again.
+    pub(super) fn can_be_foreseen(&self) -> bool {
+        let is_open = matches!(self, Self::Repair(fix, _) if *fix <= Fix::Wait || *fix == Fix::Disarm);
+        !is_open && !matches!(self, Self::ChangePki(_) | Self::StopOld | Self::Restore { .. })
+    }
+
     /// Whether it is a remedy that changes something.
     pub(super) fn repairs(&self) -> bool {
         matches!(self, Self::Repair(fix, _) if *fix != Fix::Wait)

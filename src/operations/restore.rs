@@ -292,13 +292,9 @@ impl Decision<'_> {
                 self.remarks.extend(lowers.then(|| Remark::Warning(LOWERS.to_owned())));
                 swap_back(record)
             }
-            // The exact steps depend on a copy of the old data, which a dry run must not make.
-            Undo::Restore { record, .. } if self.request.dry_run => {
+            Undo::Restore { record, inventory, holders } => {
                 let note = "The data from before is restored like a backup, so the revision rises.\n";
                 self.remarks.push(Remark::Note(note.to_owned()));
-                swap_back(record)
-            }
-            Undo::Restore { record, inventory, holders } => {
                 let (source, former) = (record.to_string(), Arc::from(inventory));
                 let file = self.evidence.snapshot(Origin::Before(record.into(), holders))?;
                 let mut restore = self.restore_of(file, &former, false, without)?;

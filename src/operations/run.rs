@@ -6,11 +6,13 @@ use super::outcome::{NotStarted, Outcome, Planned};
 use super::pass::{Pass, Scope, Step};
 use super::request::{Intent, Request};
 use super::site::{Site, User};
+use crate::cluster::Foreseen;
 use crate::cluster::gate::GateFn;
-use crate::engine::{Ask, Engine, Failure, Run, World as _};
+use crate::engine::{Ask, Engine, Failure, Preview, Run, Turns, World};
 use crate::fleet::TaskError;
 use crate::report::{self, Event, Reporter};
 use common::error::{ExitStatus, Explain as _, line};
+use std::cell::RefCell;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -63,6 +65,8 @@ struct Runner<'a, S, U> {
     evidence: Evidence,
     consent: Consent,
     told: Vec<Remark>,
+    /// The model of the current preview.
+    foreseen: RefCell<Foreseen>,
 }
 
 /// Runs a request. The hosts stay locked over all passes, and until the site is closed.
@@ -83,6 +87,7 @@ pub async fn run(
         evidence: Evidence::default(),
         consent: Consent::All,
         told: Vec::new(),
+        foreseen: RefCell::default(),
     };
     if request.dry_run {
         return runner.passes(true).await;
@@ -92,11 +97,11 @@ pub async fn run(
         let preview = runner.passes(true).await?;
         runner.consent = match &preview.copy {
             Some(origin) => runner.accept(origin).await?,
-            None if runner.has_failed_remedy(&preview) => Consent::Steps(Vec::new()),
             None if !user.confirm(&preview).await? => return Ok(preview),
             None => Consent::Steps(agreed(preview)),
         };
         runner.evidence.forget_members();
+        runner.foreseen.take();
     }
     runner.site.enter(&Scope::of(&request.inventory)).await.map_err(NotStarted::NotLocked)?;
     runner.site.lock().await.map_err(NotStarted::NotLocked)?;
@@ -134,15 +139,11 @@ impl<S: Site, U: User> Runner<'_, S, U> {
             outcome.run.versions.truncate(outcome.run.passes);
             outcome.run.versions.extend(passes.iter().filter_map(Pass::version).cloned());
             for pass in passes {
-                if outcome.dry && pass.version().is_some() && outcome.run.passes > 0 {
-                    outcome.passes.push(Planned { pass, plan: None });
-                    continue;
-                }
-                let decides_again = pass.decides_again && !outcome.dry;
+                let (decides_again, is_foreseen) = (pass.decides_again, pass.step.can_be_foreseen());
                 if !self.pass(pass, outcome).await? {
                     return Ok(());
                 }
-                if decides_again {
+                if decides_again && (is_foreseen || !outcome.dry) {
                     continue 'decide;
                 }
             }
@@ -154,7 +155,9 @@ impl<S: Site, U: User> Runner<'_, S, U> {
     async fn decide(&mut self, request: &Request, outcome: &mut Outcome) -> Result<Vec<Pass>, Ended> {
         self.site.enter(&Scope::of(&request.inventory)).await?;
         loop {
-            let cluster = self.site.world().observe(None, self.evidence.needs, None).await?;
+            // Outside of a preview, nothing is foreseen.
+            let world = Preview { world: self.site.world(), foreseen: &self.foreseen };
+            let cluster = world.observe(None, self.evidence.needs, None).await?;
             let Next { passes, remarks } = (self.settings.next_pass)(request, &cluster, &self.evidence);
             drop(cluster);
             for remark in remarks {
@@ -206,6 +209,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
         if !outcome.dry && self.lacks_consent(&pass) {
             let mut preview = Outcome { dry: true, ..Outcome::default() };
             self.play(pass.clone(), &mut preview).await?;
+            self.foreseen.take();
             if self.has_failed_remedy(&preview) {
                 self.evidence.done.push(pass.step);
                 return Ok(true);
@@ -224,7 +228,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
         if let Some(version) = pass.version() {
             outcome.run.passes += 1;
             let (pass, passes) = (outcome.run.passes, outcome.run.versions.len());
-            if passes > 1 {
+            if passes > 1 && !outcome.dry {
                 self.emit(Event::PassStarted { pass, passes, version: version.to_string() });
             }
         }
@@ -233,10 +237,10 @@ impl<S: Site, U: User> Runner<'_, S, U> {
             self.site.begin(&pass).await;
         }
         self.play(pass.clone(), outcome).await?;
-        if matches!(pass.step, Step::Repair(..)) && !outcome.dry && self.may_go_on(&outcome.run) {
+        if matches!(pass.step, Step::Repair(..)) && self.may_go_on(&outcome.run) {
             // The next decision is about all hosts, and about what this pass has done to the others.
             self.site.enter(&Scope::of(&self.request.inventory)).await?;
-            for host in &self.request.inventory.hosts {
+            for host in self.request.inventory.hosts.iter().filter(|_| !outcome.dry) {
                 self.site.world().forget(host, true).await;
             }
         } else if !outcome.run.failures.is_empty() || outcome.run.stopped_in.is_some() {
@@ -263,26 +267,47 @@ impl<S: Site, U: User> Runner<'_, S, U> {
 
     /// Has the engine run the pass's playbook, and adds the result.
     async fn play(&self, pass: Pass, outcome: &mut Outcome) -> Result<(), NotStarted> {
-        let Settings { reporter, health_timeout, forks, ask, ref stop, gate, .. } = *self.settings;
+        let mut run = if outcome.dry {
+            let world = Preview { world: self.site.world(), foreseen: &self.foreseen };
+            let report = |event| Preview::<S::World>::reports(&event).then(|| self.emit(event)).unwrap_or_default();
+            Run {
+                changes: 0,
+                touched: false,
+                turns: Turns::default(),
+                ..self.play_in(&world, &pass, &report, None).await?
+            }
+        } else {
+            self.play_in(self.site.world(), &pass, &|event| self.emit(event), self.settings.ask).await?
+        };
+        run.plan.pending.retain(|change| !outcome.run.plan.repeats(change));
+        outcome.passes.push(Planned { plan: run.plan.clone(), pass });
+        outcome.run.add(run);
+        Ok(())
+    }
+
+    async fn play_in(
+        &self,
+        world: &impl World,
+        pass: &Pass,
+        report: &dyn Fn(Event),
+        ask: Option<&Ask>,
+    ) -> Result<Run, NotStarted> {
+        let Settings { health_timeout, forks, ref stop, gate, .. } = *self.settings;
         let engine = Engine {
-            world: self.site.world(),
+            world,
             inventory: &pass.scope.inventory,
-            reporter,
+            report,
             health_timeout,
             gate,
             outage: pass.outage,
             restriction: pass.restriction.as_ref(),
             playbook: &pass.playbook,
-            dry: outcome.dry,
             forks,
             limit: &pass.limit,
             ask,
             stop: stop.clone(),
         };
-        let run = engine.run().await.map_err(NotStarted::Playbook)?;
-        outcome.passes.push(Planned { plan: Some(run.plan.clone()), pass });
-        outcome.run.add(run);
-        Ok(())
+        engine.run().await.map_err(NotStarted::Playbook)
     }
 
     fn emit(&self, event: Event) {

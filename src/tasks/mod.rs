@@ -33,7 +33,6 @@ pub use install::rollback::{BUSY, GRACE, roll_back, rolled_back};
 pub(crate) use membership::remove_member::unusable;
 pub(crate) use restore::discard_old_data::DiscardOldData;
 pub(crate) use service::compact::Compact;
-pub use service::move_leadership::successor;
 pub(crate) use service::wait_healthy::was_turned_away;
 pub use task::{Mode, TaskContext};
 

@@ -2,6 +2,7 @@
 
 use crate::machine::{Data, Disk, Machine, Phase, Stage};
 use crate::site::Site;
+use etcd::identity::WalHead;
 use etcd_ha::desired::config::fence_address;
 use etcd_ha::host::{
     BINARIES, DataDir, FileKind, FileState, HostFacts, HostLayout, InstalledFile, InstalledFiles, InstalledKind,
@@ -157,30 +158,5 @@ fn files(facts: &mut HostFacts, disk: &Disk, host: &Host) {
 
 /// The head of a WAL file: its metadata and, if there ever was a leader, an entry of term 2.
 fn wal(data: &Data) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    let mut metadata = vec![0x08];
-    varint(&mut metadata, data.member.0);
-    metadata.push(0x10);
-    varint(&mut metadata, data.cluster.0);
-    record(&mut bytes, 1, &metadata);
-    if data.had_leader {
-        record(&mut bytes, 2, &[0x10, 2]);
-    }
-    bytes
-}
-
-fn record(bytes: &mut Vec<u8>, kind: u8, data: &[u8]) {
-    let mut record = vec![0x08, kind, 0x1a];
-    varint(&mut record, data.len() as u64);
-    record.extend_from_slice(data);
-    bytes.extend_from_slice(&(record.len() as u64).to_le_bytes());
-    bytes.extend_from_slice(&record);
-}
-
-fn varint(bytes: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        bytes.push((value & 0x7f) as u8 | 0x80);
-        value >>= 7;
-    }
-    bytes.push(value as u8);
+    WalHead { member: data.member, cluster: data.cluster, had_leader: data.had_leader }.to_bytes()
 }

@@ -14,7 +14,7 @@ use etcd_ha::engine::World;
 use etcd_ha::fleet::TaskError;
 use etcd_ha::host::{HostFacts, OtherHost};
 use etcd_ha::inventory::Host;
-use etcd_ha::tasks::{ControllerTaskKind, HostTaskKind, successor};
+use etcd_ha::tasks::{ControllerTaskKind, HostTaskKind};
 use std::collections::BTreeSet;
 use tokio::time::Instant;
 
@@ -86,7 +86,7 @@ impl World for Sim<'_> {
         self.call(1).await;
         self.site.borrow_mut().controller.changes += 1;
         if let HostTaskKind::MoveLeadership(_) = task {
-            let members = node.cluster.members.as_deref().and_then(|members| successor(members, &node.host.name));
+            let members = node.cluster.members.as_deref().and_then(|members| members.successor(&node.host.name));
             let Some((_, id)) = members else { return Ok(false) };
             self.connect(place).await?;
             let moved = self.site.borrow_mut().move_leader(place, id);

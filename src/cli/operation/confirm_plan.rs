@@ -4,7 +4,6 @@ use crate::cli::operation::execution::{Dialogue, Execution};
 use crate::cli::operation::plan_text;
 use crate::cli::operation::run_options::Confirmation;
 use crate::cli::terminal::confirm::{answer, is_yes, name_question};
-use common::error::ExitStatus;
 use etcd_ha::operations::{NotStarted, Outcome, Step};
 
 impl Confirmation {
@@ -29,7 +28,7 @@ impl Confirmation {
         let Execution { context, reporter, request, .. } = dialogue.execution;
         // What can be reached is destroyed, even if a host is down.
         let destroys = matches!(self, Self::Destroy { .. });
-        if !destroys && preview.run.exit() != ExitStatus::Done {
+        if !destroys && preview.is_final() {
             return Ok(false);
         }
         if !self.concerns(preview) {

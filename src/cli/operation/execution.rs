@@ -100,7 +100,9 @@ impl Execution<'_> {
         };
         let run = &outcome.run;
         let mut exit = match run.exit() {
-            ExitStatus::Done if self.options.detailed_exitcode && !run.plan.is_empty() => ExitStatus::Pending,
+            ExitStatus::Done if self.options.detailed_exitcode && outcome.dry && !run.plan.is_empty() => {
+                ExitStatus::Pending
+            }
             exit => exit,
         };
         if outcome.dry {
@@ -145,10 +147,9 @@ impl Execution<'_> {
             |planned: &Planned| matches!(planned.pass.step, Step::Leave(_)) || planned.pass.leaves_hosts_out();
         let clients = pki::Connected::all(&inventory.pki).unwrap_or_default();
         // Another port or protocol changes the endpoints, too.
-        let deploys = matches!(self.request.intent, Intent::Deploy { .. })
-            && (outcome.run.changes > 0 || !outcome.run.plan.is_empty());
+        let deploys = matches!(self.request.intent, Intent::Deploy { .. }) && !outcome.run.plan.is_empty();
         let is_stale = deploys && clients.iter().any(|client| !endpoints::stale(client, &inventory.hosts).is_empty());
-        let is_due = outcome.run.changes_endpoints || is_stale || outcome.passes.iter().any(removes);
+        let is_due = outcome.run.plan.changes_endpoints() || is_stale || outcome.passes.iter().any(removes);
         let Some(last) = outcome.passes.last().filter(|_| is_due) else { return Vec::new() };
         // The inventory may have hosts that have not joined yet.
         let mut hosts = last.pass.scope.staying();
@@ -181,7 +182,7 @@ impl Execution<'_> {
     /// Prints the plan of a dry run on stdout. In JSON, events have reported it already.
     pub fn print_plan(&self, outcome: &Outcome) -> Result<(), Error> {
         let run = &outcome.run;
-        if !self.request.dry_run || !run.failures.is_empty() || run.plan.is_empty() || self.context.is_json() {
+        if !self.request.dry_run || (run.plan.is_empty() && run.plan.rolling.is_empty()) || self.context.is_json() {
             return Ok(());
         }
         let full = self.context.global.detail() >= Detail::Tasks;

@@ -46,14 +46,15 @@ pub(crate) fn all_passes(outcome: &Outcome, style: Style, full: bool) -> String 
     let (mut parts, mut before) = (Vec::new(), None);
     for Planned { pass, plan: own } in &outcome.passes {
         let inventory = &*pass.scope.inventory;
-        match (own, before.replace(inventory)) {
-            (Some(own), _) if own.is_empty() => {}
-            (Some(own), _) => parts.push(plan(own, inventory, style, full)),
-            (None, before) => {
-                let expected = plan(&Plan::of_upgrade(before.unwrap_or(inventory), inventory), inventory, style, full);
-                parts.push(format!("Then, to {}:\n\n{expected}", inventory.version));
-            }
+        let is_next_version = before.replace(&inventory.version).is_some_and(|before| *before != inventory.version);
+        let is_later = is_next_version && outcome.run.versions.len() > 1;
+        let lead = if is_later { format!("Then, to {}:\n\n", inventory.version) } else { String::new() };
+        if !own.is_empty() || !own.rolling.is_empty() {
+            parts.push(lead + &plan(own, inventory, style, full));
         }
+    }
+    if !outcome.is_whole() && outcome.passes.last().is_some_and(|last| last.pass.decides_again) {
+        parts.push("Further steps may follow. They depend on the result of these.\n".to_owned());
     }
     route(&outcome.run.versions) + &parts.join("\n")
 }

@@ -101,6 +101,31 @@ impl ClusterHealth {
         self.judged()
     }
 
+    /// The findings that this health shows.
+    #[must_use]
+    pub fn findings(&self) -> Findings {
+        let mut findings = Findings { not_compared: self.not_compared.clone(), ..Findings::default() };
+        for member in &self.members {
+            // Only a comparison changes what the member itself says.
+            let agrees = member.issue != Some(HealthIssue::Diverged);
+            findings.agrees.extend(member.id.filter(|_| member.issue != member.probe.issue()).map(|id| (id, agrees)));
+        }
+        for problem in &self.problems {
+            match problem {
+                Problem::AtQuota(host) => findings.at_quota.push(host.clone()),
+                Problem::FilesGone(host) => findings.files_gone.push(host.clone()),
+                Problem::Rival(host, cluster) => findings.rivals.push((host.clone(), *cluster)),
+                Problem::Data(_) => {
+                    let is_suspect = |member: &&MemberHealth| self.undecided().is_some() || !member.serves();
+                    let suspects = self.members.iter().filter(is_suspect).filter_map(|member| member.id);
+                    findings.contradiction = Some((problem.clone(), suspects.collect()));
+                }
+                _ => {}
+            }
+        }
+        findings
+    }
+
     pub(super) fn judged(mut self) -> Self {
         let is_split = self.problems.iter().any(Problem::splits_data) || self.with_wrong_data().next().is_some();
         self.verdict = if self.healthy() == self.members.len() && self.unknown_serving() == self.problems.len() {

@@ -3,7 +3,7 @@
 use crate::cluster::{Change, Cluster, Fact, Needs};
 use crate::fleet::{Fleet, TaskError};
 use crate::inventory::Host;
-use crate::tasks::{ControllerTask, Decision, successor};
+use crate::tasks::{ControllerTask, Decision};
 use common::error::ExitStatus;
 use etcd::identity::MemberId;
 use serde::Deserialize;
@@ -83,7 +83,7 @@ impl ControllerTask for LeaveCluster {
 pub(crate) async fn remove(cluster: &Cluster<'_>, fleet: &Fleet, host: &Host, id: MemberId) -> Result<(), TaskError> {
     if let Some(members) = cluster.members.as_deref()
         && members.leader() == Some(id)
-        && let Some((_, next)) = successor(members, &host.name)
+        && let Some((_, next)) = members.successor(&host.name)
     {
         fleet.change_member(host, async |leader| leader.move_leader(next).await).await?;
     }

@@ -26,7 +26,7 @@ impl ControllerTask for DisarmCorrupt {
         if cluster.members.as_deref().and_then(ClusterHealth::refuses_writes) != Some(CORRUPT) {
             return Ok(Decision::Nothing);
         }
-        Ok(Decision::one(Change::Harmless, "disarm the alarm CORRUPT, once all members have the same data"))
+        Ok(Decision::one(Change::DisarmCorrupt, "disarm the alarm CORRUPT, once all members have the same data"))
     }
 
     async fn apply(&self, _cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {

@@ -1,0 +1,272 @@
+//! The model of a preview: what the changes so far would have done to the observed cluster.
+//!
+//! The model is optimistic. Each change succeeds, a member that is starting comes up, and members that run reach each other.
+
+use super::after::after;
+use super::bootstrap::{membership, membership_of_some};
+use super::health::{ClusterHealth, MemberProbe, quorum};
+use super::problem::Problem;
+use super::{Change, Cluster, HostNode, MemberState};
+use crate::desired::config::{client_url, peer_url};
+use crate::desired::{Founding, Membership};
+use crate::host::{DataDir, HostFacts, OtherHost, UnitState};
+use crate::inventory::Host;
+use etcd::client::{CORRUPT, CallError, Listed, NOSPACE, Report, Status};
+use etcd::identity::{ClusterId, MemberId, WalHead, member_id, read_wal_head};
+use semver::Version;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The differences between the model and the observed cluster. They last over all passes, whose inventories have other hosts.
+#[derive(Debug, Clone, Default)]
+pub struct Foreseen {
+    facts: BTreeMap<OtherHost, Arc<HostFacts>>,
+    /// The hosts whose member was started or stopped. What such a member has answered no longer counts.
+    restarted: BTreeSet<OtherHost>,
+    defragmented: BTreeSet<OtherHost>,
+    disarmed: Vec<&'static str>,
+    /// The member list, from the first change of a member or the first wait on.
+    list: Option<Vec<Listed>>,
+    leader: Option<MemberId>,
+}
+
+fn wal(facts: &HostFacts) -> Option<WalHead> {
+    read_wal_head(&facts.data.as_ref()?.wal)
+}
+
+impl Foreseen {
+    /// Whether the model has the members as they were observed.
+    #[must_use]
+    pub fn has_observed_members(&self) -> bool {
+        self.list.is_none()
+    }
+
+    /// Lets time pass: members catch up, elect a leader, and finish their start.
+    pub fn wait(&mut self, cluster: &Cluster<'_>) {
+        let Some(members) = cluster.members.as_deref().filter(|members| !members.list().is_empty()) else {
+            // Without an answer, the hosts with data are the members.
+            let has_data = |(host, facts)| Some(Listed { id: wal(facts)?.member, ..listed(host) });
+            self.list = Some(cluster.observed().filter_map(has_data).collect());
+            return;
+        };
+        (self.list, self.leader) = (Some(members.list().to_vec()), members.leader());
+    }
+
+    /// Adds a change of a host or its member.
+    pub fn change_host(&mut self, node: &HostNode<'_>, change: Change) {
+        let (host, key, mut facts) = (node.host, OtherHost::of(node.host), after(node, change));
+        if !matches!(change, Change::Harmless | Change::Stage | Change::Confirm) {
+            self.change_cluster(node.cluster, Some(host), change);
+        }
+        let starts = facts.unit.ready() && facts.unit.main_pid != node.facts.unit.main_pid;
+        if starts && !facts.has_wal() {
+            facts.data = self.first_start(node).map(|head| DataDir { wal: head.to_bytes(), raft_snapshot: 0 });
+        }
+        // New certificates are all that a member needs that runs, but cannot be asked.
+        let is_silent = node.member().is_none_or(|member| member.probe.report.is_err());
+        if facts.unit.main_pid != node.facts.unit.main_pid || (change == Change::Activate && is_silent) {
+            self.restarted.insert(key.clone());
+        }
+        facts.join = facts.join.filter(|_| !starts);
+        self.facts.insert(key, Arc::new(facts));
+    }
+
+    /// Adds a change of the members as a whole, or that of the member list for the member on `host`.
+    pub fn change_cluster(&mut self, cluster: &Cluster<'_>, host: Option<&Host>, change: Change) {
+        if matches!(change, Change::Fetch | Change::Harmless | Change::WriteKeys) {
+            return;
+        }
+        self.wait(cluster);
+        let id = host.and_then(|host| cluster.node(host).listed().required().ok().flatten());
+        let list = self.list.get_or_insert_default();
+        match (change, host, list.iter_mut().find(|member| Some(member.id) == id)) {
+            (Change::RemoveMember, ..) => list.retain(|member| Some(member.id) != id),
+            (Change::AddMember, Some(host), _) => {
+                let new = member_id(&[peer_url(host)], &format!("{list:?}"));
+                list.retain(|member| Some(member.id) != id);
+                list.push(Listed {
+                    id: new,
+                    name: String::new(),
+                    client_urls: Vec::new(),
+                    learner: true,
+                    ..listed(host)
+                });
+                list.sort_by_key(|member| member.id);
+            }
+            (Change::Promote, _, Some(member)) => member.learner = false,
+            (Change::MoveMember, Some(host), Some(member)) => member.peer_urls = vec![peer_url(host)],
+            (Change::MoveLeadership, Some(host), _) => {
+                self.leader = cluster.members.as_deref().and_then(|all| all.successor(&host.name)).map(|(_, id)| id);
+            }
+            (Change::Defragment, Some(host), _) => _ = self.defragmented.insert(OtherHost::of(host)),
+            (Change::AllowWrites, ..) => self.disarmed.push(NOSPACE),
+            (Change::DisarmCorrupt, ..) => self.disarmed.push(CORRUPT),
+            _ => {}
+        }
+    }
+
+    /// The data that a member gets with its first start, after which the member list has its name.
+    fn first_start(&mut self, node: &HostNode<'_>) -> Option<WalHead> {
+        let membership = node.cluster.membership.as_ref()?.as_ref().ok()?;
+        let (list, own) = (self.list.as_mut()?, listed(node.host));
+        let member = match (node.member_state(), membership) {
+            (MemberState::Added(id), _) => id,
+            (_, Membership::Founding(founding)) => founding.member_id(&node.host.name)?,
+            _ => return None,
+        };
+        if let Membership::Founding(founding) = membership {
+            let founder = |host: &Host| Some(Listed { id: founding.member_id(&host.name)?, ..listed(host) });
+            *list = node.cluster.inventory.hosts.iter().filter_map(founder).collect();
+        }
+        let entry = list.iter_mut().find(|listed| listed.id == member)?;
+        (entry.name, entry.client_urls) = (own.name, own.client_urls);
+        Some(WalHead { member, cluster: membership.cluster_id(), had_leader: true })
+    }
+
+    /// Has the members that are starting come up, once they and the others are a quorum. Returns all hosts with a new process.
+    fn come_up(&self, cluster: &mut Cluster<'_>, list: &[Listed]) -> BTreeSet<OtherHost> {
+        let runs = |facts: &HostFacts| facts.has_data() && (facts.unit.ready() || facts.unit.comes_up());
+        let running: Vec<_> = cluster.observed().filter(|(_, facts)| runs(facts)).collect();
+        let has_quorum = running.len() >= quorum(list.iter().filter(|member| !member.learner).count());
+        let starting = running.into_iter().filter(|(_, facts)| has_quorum && !facts.unit.ready());
+        let ready = |(host, facts): (&Host, &HostFacts)| {
+            let unit = UnitState {
+                active: "active".into(),
+                sub: "running".into(),
+                main_pid: facts.unit.main_pid.max(1),
+                ..facts.unit.clone()
+            };
+            (OtherHost::of(host), Arc::new(HostFacts { unit, join: None, ..facts.clone() }))
+        };
+        let ready: BTreeMap<_, _> = starting.map(ready).collect();
+        ready.iter().for_each(|(host, facts)| cluster.facts.replace(&host.name, facts.clone()));
+        self.restarted.iter().cloned().chain(ready.into_keys()).collect()
+    }
+
+    /// What the member on a host answers, before the members have agreed on anything.
+    fn answer(&self, cluster: &Cluster<'_>, host: &Host, is_new: bool) -> Result<Report, CallError> {
+        let down = || CallError::Tcp("connection refused".to_owned());
+        let observed = cluster.members.as_deref().and_then(|members| members.member(&host.name));
+        let mut report = match cluster.node(host).facts().required() {
+            Ok(facts) if is_new => {
+                let head = wal(facts).filter(|_| facts.unit.ready()).ok_or_else(down)?;
+                let version = facts.active_version().unwrap_or_else(|| cluster.inventory.version.clone());
+                let sizes = observed.and_then(|member| member.probe.report.as_ref().ok()).map(|old| &old.status);
+                new_report(head.member, head.cluster, &version, sizes)
+            }
+            _ => observed.map_or_else(|| Err(down()), |member| member.probe.report.clone())?,
+        };
+        if self.defragmented.contains(&OtherHost::of(host)) {
+            // Only a try tells how small it gets.
+            (report.status.db_size, report.status.db_in_use) = (0, 0);
+        }
+        Ok(report)
+    }
+
+    fn members(&self, cluster: &Cluster<'_>, list: &[Listed], new: &BTreeSet<OtherHost>) -> ClusterHealth {
+        let observed = cluster.members.as_deref();
+        let is_listed = |report: &Report| list.iter().any(|member| member.id == report.status.member);
+        let was_listed =
+            |report: &Report| observed.is_none_or(|all| all.listed().any(|it| it.id == report.status.member));
+        let probe = |host: &Host| {
+            let is_new = new.contains(&OtherHost::of(host));
+            let report = self.answer(cluster, host, is_new).and_then(|report| {
+                let is_removed = !is_listed(&report) && (is_new || was_listed(&report));
+                if is_removed { Err(CallError::Tcp("connection refused".to_owned())) } else { Ok(report) }
+            });
+            // One that has no leader while the others have one is cut off from them.
+            let is_led = report.as_ref().is_ok_and(|report| report.status.leader.is_some());
+            (MemberProbe::new(host, report), is_new || is_led || observed.is_none_or(|all| !all.has_quorum()))
+        };
+        let mut probes: Vec<_> = cluster.inventory.hosts.iter().map(probe).collect();
+        let mut outside: BTreeMap<MemberId, Option<String>> = BTreeMap::new();
+        for problem in observed.iter().flat_map(|all| &all.problems) {
+            if let Problem::UnknownMember { id, failure, .. } = problem {
+                outside.insert(*id, failure.clone());
+            }
+        }
+        let following =
+            probes.iter().filter(|(_, follows)| *follows).filter_map(|(probe, _)| probe.report.as_ref().ok());
+        let serving = outside.iter().filter(|(_, failure)| failure.is_none()).map(|(id, _)| *id);
+        let mut voting: Vec<MemberId> = following.map(|report| report.status.member).chain(serving).collect();
+        voting.retain(|id| list.iter().any(|member| member.id == *id && !member.learner));
+        let has_quorum = voting.len() >= quorum(list.iter().filter(|member| !member.learner).count());
+        let leader = self.leader.filter(|id| voting.contains(id)).or(voting.first().copied()).filter(|_| has_quorum);
+        let mut alarms: Vec<_> = observed.iter().flat_map(|all| all.alarms()).cloned().collect();
+        alarms.retain(|alarm| !self.disarmed.contains(&alarm.kind.as_str()));
+        let front = observed.map_or(0, ClusterHealth::front);
+        for report in
+            probes.iter_mut().filter(|(_, follows)| *follows).filter_map(|(probe, _)| probe.report.as_mut().ok())
+        {
+            let status = &mut report.status;
+            status.learner = list.iter().any(|member| member.id == status.member && member.learner);
+            (status.leader, status.raft_index, status.applied_index) = (leader, front, front);
+            (report.members, report.alarms, report.read) = (Ok(list.to_vec()), Ok(alarms.clone()), Ok(()));
+        }
+        let mut health = ClusterHealth::assess(probes.into_iter().map(|(probe, _)| probe).collect());
+        if let Some(host) = cluster.local.leaving {
+            health = health.after_leaving(host);
+        }
+        let mut findings = observed.map(ClusterHealth::findings).unwrap_or_default();
+        self.restarted.iter().chain(&self.defragmented).for_each(|host| findings.forget(&host.name));
+        findings.rivals.retain(|(rival, _)| self.restarted.iter().all(|host| host.address != rival.address));
+        health.with_unknown(&outside).with_findings(&findings)
+    }
+}
+
+impl Cluster<'_> {
+    /// The cluster after the foreseen changes.
+    #[must_use]
+    pub fn after(mut self, foreseen: &Foreseen) -> Self {
+        for host in &self.inventory.hosts {
+            if let Some(facts) = foreseen.facts.get(&OtherHost::of(host)) {
+                self.facts.replace(&host.name, facts.clone());
+            }
+        }
+        let Some(list) = &foreseen.list else { return self };
+        let new = foreseen.come_up(&mut self, list);
+        // During a restore, the hosts have data of two clusters.
+        if self.local.restore.is_none() && !matches!(self.membership, Some(Ok(Membership::Founding(_)))) {
+            let (found, fresh) = (self.found(), Founding::of(self.inventory, String::new()));
+            let has_all = found.len() == self.inventory.hosts.len();
+            self.membership = if has_all { Some(membership(&found, fresh)) } else { membership_of_some(&found, fresh) };
+        }
+        if !list.is_empty() {
+            self.members = Some(Arc::new(foreseen.members(&self, list, &new)));
+        }
+        if self.answering().count() == list.len() {
+            let lowest = self.answering().min().map(|version| Version::new(version.major, version.minor, 0));
+            self.agreed_version = lowest.filter(|_| self.has_other_minors());
+        }
+        self
+    }
+}
+
+/// The entry of a voter on the host, without its ID.
+fn listed(host: &Host) -> Listed {
+    let (peer_urls, client_urls) = (vec![peer_url(host)], vec![client_url(host)]);
+    Listed { id: MemberId(0), name: host.name.clone(), peer_urls, client_urls, learner: false }
+}
+
+/// The answer of a member that has just started, with the sizes of its database from `before`.
+fn new_report(member: MemberId, cluster: ClusterId, version: &Version, before: Option<&Status>) -> Report {
+    let (db_size, db_in_use) = before.map_or((0, 0), |status| (status.db_size, status.db_in_use));
+    let status = Status {
+        member,
+        cluster,
+        version: version.to_string(),
+        storage: None,
+        downgrade: None,
+        leader: None,
+        term: 0,
+        raft_index: 0,
+        applied_index: 0,
+        learner: false,
+        db_size,
+        db_in_use,
+        db_quota: None,
+        errors: Vec::new(),
+    };
+    Report { status, members: Ok(Vec::new()), alarms: Ok(Vec::new()), read: Ok(()), round_trip: Duration::ZERO }
+}
