@@ -150,7 +150,7 @@ pub fn members_are_restarted_stopped_started_and_rolled_back() {
         .exits(0)
         .says(&["start etcd, which is down", "one member at a time: node02, "])
         .never_says(&["would be refused"]);
-    let plan = site.run("restart --dry-run --limit node03").exits(0);
+    let plan = site.run("restart --dry-run --limit node03").exits(4);
     assert!(plan.contains("would be refused: `node02` is already down"), "{plan:?}");
     site.run("stop --limit node01").exits(4).says(&[
         "not stopped: `node02` is already down, and the quorum would be lost",
