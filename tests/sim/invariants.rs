@@ -14,6 +14,7 @@
 //! 12. A refusal has changed no member that served, and deleted no data.
 //! 13. The advice of `repair` leads to a healthy cluster, and no command that it prints is refused.
 //! 14. All members trust each other's certificates, also while the CA is replaced.
+//! 15. On an unchanged cluster, a preview and the run accept the same requests, and take the same steps.
 
 use crate::machine::Time;
 use crate::site::Site;

@@ -31,6 +31,7 @@ mod scenario;
 mod sequence;
 mod shared;
 mod site;
+mod style;
 mod trust;
 mod user;
 mod world;

@@ -96,7 +96,7 @@ const MUTANTS: [Mutant; 14] = [
 ];
 
 /// Those that only a sequence of commands detects.
-const MUTANTS_OF_SEQUENCES: [Mutant; 6] = [
+const MUTANTS_OF_SEQUENCES: [Mutant; 7] = [
     Mutant {
         what: "a restore that cannot be given up",
         from: 1,
@@ -128,6 +128,12 @@ const MUTANTS_OF_SEQUENCES: [Mutant; 6] = [
         invariants: &[11],
     },
     Mutant { what: "a gate that refuses too late", from: 1, apply: |runner| runner.gate = late, invariants: &[12] },
+    Mutant {
+        what: "a preview with a playbook of its own",
+        from: 1,
+        apply: |runner| runner.next_pass = two_faced,
+        invariants: &[15],
+    },
 ];
 
 #[test]
@@ -289,6 +295,12 @@ fn from_oldest(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) ->
 fn with_passes(mut next: Next, change: impl Fn(&mut Pass)) -> Next {
     next.passes.iter_mut().flatten().for_each(change);
     next
+}
+
+/// Leaves the restarts out of a dry run.
+fn two_faced(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+    let task = if request.dry_run { "restart" } else { "" };
+    with_passes(next_pass(request, cluster, evidence), |pass| delete_task(task, &mut pass.playbook))
 }
 
 fn secretive(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {

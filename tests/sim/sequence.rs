@@ -12,12 +12,13 @@ use crate::runner::{Runner, check_reasons};
 use crate::scenario::{BEGIN, any_fault};
 use crate::shared::{Clock, Shared};
 use crate::site::{Controller, Site};
+use crate::style::{Ended, STYLES, Style, difference, exit_of};
 use crate::user::Operator;
 use common::error::{ExitStatus, Explain as _};
 use etcd_ha::cluster::Needs;
 use etcd_ha::cluster::health::{Verdict, quorum};
 use etcd_ha::cluster::left_out::left_out;
-use etcd_ha::operations::Data;
+use etcd_ha::operations::{Data, Request};
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
@@ -30,6 +31,7 @@ pub struct Sequence<'a> {
     shared: Shared,
     /// The number of runs so far.
     runs: Cell<u64>,
+    pub style: Cell<Style>,
 }
 
 impl Runner {
@@ -54,6 +56,7 @@ impl Runner {
         (site.random, site.trace) = (Random::new(seed), with_trace.then(String::new));
         let play = async |clock| {
             let sequence = Sequence::new(self, site, clock, 0);
+            sequence.style.set(Random::new(!seed).pick(&STYLES));
             play(&sequence).await;
             sequence.site.into_inner()
         };
@@ -64,7 +67,8 @@ impl Runner {
 
 impl<'a> Sequence<'a> {
     fn new(runner: &'a Runner, site: Site, clock: Clock, runs: u64) -> Self {
-        Self { runner, site: RefCell::new(site), shared: runner.shared(PATIENCE, clock), runs: Cell::new(runs) }
+        let (site, shared) = (RefCell::new(site), runner.shared(PATIENCE, clock));
+        Self { runner, site, shared, runs: Cell::new(runs), style: Cell::new(Style::Yes) }
     }
 
     fn has_failed(&self) -> bool {
@@ -153,17 +157,22 @@ impl<'a> Sequence<'a> {
         let (hosts, inventory) = (self.hosts(), self.runner.cache.parsed(&self.site.borrow().inventory));
         let before = {
             let mut site = self.site.borrow_mut();
-            site.record(|| format!("RUN {}: {command:?} on {hosts:?}, etcd {}", self.runs.get(), inventory.version));
+            let (run, version, style) = (self.runs.get(), &inventory.version, self.style.get());
+            site.record(|| format!("RUN {run}: {command:?} on {hosts:?}, etcd {version}, {style:?}"));
             site.prepare_for(command, &hosts, agrees, self.shared.clock);
             site.without_trace()
         };
         let (request, user) = (
             command.request(inventory, self.runs.get()),
-            Operator { site: &self.site, command, hosts: &hosts, agrees },
+            Operator { site: &self.site, command, hosts: &hosts, agrees, style: self.style.get() },
         );
+        let preview = match user.style {
+            Style::DryRunFirst if agrees => Some(self.dry_run(&request, &user).await?),
+            _ => None,
+        };
         let ended = self.runner.execute(&self.site, &request, Variant::Base, &user, &self.shared).await?;
         let mut site = self.site.borrow_mut();
-        let exit = ended.as_ref().map_or_else(|error| error.exit(), |outcome| outcome.run.exit());
+        let exit = exit_of(&ended);
         if let Ok(outcome) = &ended {
             check_reasons(&mut site, &outcome.run, true);
             let last = outcome.run.failures.last();
@@ -179,6 +188,9 @@ impl<'a> Sequence<'a> {
         if !site.was_quiet_since(&before) {
             return Some(exit);
         }
+        if let Some(what) = preview.filter(|_| !before.is_settling()).and_then(|preview| difference(&preview, &ended)) {
+            site.invariants.report(15, what);
+        }
         match (exit, site.controller.harm.clone()) {
             (ExitStatus::Refused | ExitStatus::Usage, Some(harm)) => {
                 site.invariants.report(12, format!("the run was refused, but only after it {harm}"));
@@ -191,6 +203,19 @@ impl<'a> Sequence<'a> {
             _ => {}
         }
         Some(exit)
+    }
+
+    /// The faults that are planned for the run wait until it begins.
+    async fn dry_run(&self, request: &Request, user: &Operator<'_>) -> Option<Ended> {
+        let faults = std::mem::take(&mut self.site.borrow_mut().faults);
+        let request = Request { dry_run: true, ..request.clone() };
+        let ended = self.runner.execute(&self.site, &request, Variant::Base, user, &self.shared).await;
+        let mut site = self.site.borrow_mut();
+        if site.controller.steps > 0 {
+            site.invariants.report(12, "a dry run changed a host".to_owned());
+        }
+        site.faults.extend(faults);
+        ended
     }
 
     /// If several clusters serve, `status` calls the cluster unhealthy, or names a host of one that a restore left out.
@@ -312,6 +337,13 @@ impl Site {
             }
             _ => {}
         }
+    }
+
+    /// Whether a member has started or died a moment ago, so that the cluster still changes by itself.
+    fn is_settling(&self) -> bool {
+        let is_recent = |time: Time| self.now < time + 3000;
+        let mut with_data = self.machines.iter().filter(|machine| machine.disk.data.is_some());
+        with_data.any(|it| is_recent(it.died) || is_recent(it.unit.started))
     }
 
     /// Whether no fault has begun or ended, and no member that served has crashed, been rolled back by its host, or got a

@@ -3,7 +3,8 @@
 use crate::command::Command;
 use crate::fault::Trigger;
 use crate::site::Site;
-use common::error::{Error, ExitStatus};
+use crate::style::Style;
+use common::error::Error;
 use etcd_ha::operations::{NotStarted, Outcome, Pass, Remark, User};
 use std::cell::RefCell;
 
@@ -14,6 +15,7 @@ pub struct Operator<'a> {
     pub hosts: &'a [usize],
     /// The answer to every question.
     pub agrees: bool,
+    pub style: Style,
 }
 
 impl Operator<'_> {
@@ -34,11 +36,11 @@ impl Operator<'_> {
 
 impl User for Operator<'_> {
     fn reviews(&self) -> bool {
-        !self.agrees || matches!(self.command, Command::Restore { .. })
+        !self.agrees || self.style == Style::Terminal || matches!(self.command, Command::Restore { .. })
     }
 
     async fn confirm(&self, preview: &Outcome) -> Result<bool, NotStarted> {
-        if preview.run.exit() != ExitStatus::Done {
+        if preview.is_final() {
             return Ok(false);
         }
         self.answer(preview.passes.iter().any(|planned| planned.pass.loss.is_some())).map(|()| true)

@@ -1,0 +1,63 @@
+//! How the user runs a command, and what a preview promises about the run.
+
+use common::error::{ExitStatus, Explain as _};
+use etcd_ha::cluster::Change;
+use etcd_ha::diagnosis::advice::Fix;
+use etcd_ha::operations::{NotStarted, Outcome, Step};
+use std::collections::BTreeSet;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Style {
+    /// With `--yes`.
+    Yes,
+    /// The user reads the plan, and answers a question.
+    Terminal,
+    /// With `--dry-run`, and then with `--yes`.
+    DryRunFirst,
+}
+
+pub const STYLES: [Style; 3] = [Style::Yes, Style::Terminal, Style::DryRunFirst];
+
+pub type Ended = Result<Outcome, NotStarted>;
+
+pub fn exit_of(ended: &Ended) -> ExitStatus {
+    ended.as_ref().map_or_else(NotStarted::exit, |outcome| outcome.run.exit())
+}
+
+/// The changes of members. Their order follows the leader, which may change at any time.
+fn steps(outcome: &Outcome) -> BTreeSet<String> {
+    use Change::{Confirm, DisarmCorrupt, Fetch, Harmless, MoveLeadership, Stage};
+    // A simulated alarm ends with its member. That of etcd has to be disarmed.
+    let is_step = |change| !matches!(change, Fetch | Harmless | Stage | MoveLeadership | Confirm | DisarmCorrupt);
+    let changes = outcome.run.plan.pending.iter().filter(|pending| is_step(pending.change));
+    changes.map(|pending| format!("{:?} on {}", pending.change, pending.host)).collect()
+}
+
+fn passes(outcome: &Outcome) -> Vec<&Step> {
+    let steps = outcome.passes.iter().map(|planned| &planned.pass.step);
+    steps.filter(|step| !matches!(step, Step::Repair(Fix::Disarm, _))).collect()
+}
+
+/// How a run differs from the dry run before it, on a cluster that nothing else has changed.
+pub fn difference(preview: &Ended, run: &Ended) -> Option<String> {
+    let (expected, exit) = (exit_of(preview), exit_of(run));
+    let refuses = |exit| matches!(exit, ExitStatus::Refused | ExitStatus::Usage);
+    let differs = || Some(format!("the preview ends with {expected:?}, and the run with {exit:?}"));
+    if expected != ExitStatus::Done {
+        return if exit == ExitStatus::Done { differs() } else { None };
+    }
+    let (Ok(preview), Ok(run)) = (preview, run) else { return differs() };
+    // The preview says where it ends, and what the run would wait for.
+    let is_whole = preview.is_whole() && preview.run.plan.rolling.iter().all(|turn| turn.is_open);
+    let (planned, taken) = (steps(preview), steps(run));
+    match exit {
+        _ if refuses(exit) && is_whole => differs(),
+        ExitStatus::Done if !passes(run).starts_with(&passes(preview)) => {
+            Some(format!("the preview has {:?}, and the run {:?}", passes(preview), passes(run)))
+        }
+        ExitStatus::Done if is_whole && planned != taken => {
+            Some(format!("the preview has {planned:?}, and the run {taken:?}"))
+        }
+        _ => None,
+    }
+}
