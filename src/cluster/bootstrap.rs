@@ -3,7 +3,7 @@
 //! A wrong answer loses data silently. An old data directory with the same token joins as a healthy member with other
 //! data, and members that lost their disks could form an empty cluster. Anything unclear is therefore refused.
 
-use super::strays::{live_cluster, strays};
+use self::strays::{live_cluster, strays};
 use crate::desired::{Founding, Membership};
 use crate::host::HostFacts;
 use etcd::identity::{WalHead, read_wal_head};
@@ -11,6 +11,7 @@ use etcd::identity::{WalHead, read_wal_head};
 mod error;
 mod found;
 mod owner;
+pub mod strays;
 
 pub use error::{BootstrapError, Damage, DataProblem, STALE_INVENTORY};
 pub use found::Found;

@@ -22,7 +22,6 @@ mod restore_progress;
 mod restriction;
 pub mod space;
 mod state;
-pub mod strays;
 mod trust;
 mod versions;
 

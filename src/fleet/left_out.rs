@@ -2,8 +2,8 @@
 
 use super::{Fleet, TaskError};
 use crate::cluster::bootstrap::Found;
+use crate::cluster::bootstrap::strays::{live_cluster, strays};
 use crate::cluster::left_out::left_out;
-use crate::cluster::strays::{live_cluster, strays};
 use crate::host::{ENTER, HostFacts, OtherHost, Script, with_parameters};
 use crate::inventory::Host;
 use etcd::client::{CallError, MemberAddress, Report};

@@ -2,9 +2,9 @@
 
 use super::verdict::PAUSE;
 use super::{Depth, Fleet, TaskError};
+use crate::cluster::bootstrap::strays::set_apart;
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberProbe};
 use crate::cluster::restore::Restore;
-use crate::cluster::strays::set_apart;
 use crate::desired::config::{fence_address, ways_to};
 use crate::host::Connection;
 use crate::inventory::Host;

@@ -4,7 +4,7 @@
 
 use super::error::{BootstrapError, DataProblem};
 use super::found::{Found, moved};
-use crate::cluster::strays::live_cluster;
+use super::strays::live_cluster;
 
 /// Why not everything on the hosts belongs to the cluster with this name. With `data`, this includes the data
 /// directories.

@@ -21,9 +21,11 @@ fn who_runs_a_version() {
 }
 
 use super::*;
+use crate::cluster::problem::Problem;
 use crate::cluster::testing::State::{self, *};
 use crate::cluster::testing::{cluster, id, probes};
 use proptest::prelude::*;
+use semver::Version;
 
 /// The lines that `health` prints.
 fn printed(states: &[State]) -> Vec<String> {

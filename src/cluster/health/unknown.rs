@@ -1,6 +1,7 @@
 //! Members that the inventory lacks. They vote, so the quorum may need them.
 
-use super::{ClusterHealth, Problem};
+use super::ClusterHealth;
+use crate::cluster::problem::Problem;
 use etcd::client::{Listed, MemberUrl};
 use etcd::identity::MemberId;
 use std::collections::BTreeMap;

@@ -1,21 +1,12 @@
 //! Decides whether a cluster is healthy: it accepts writes, and its members agree.
 
-use super::{ClusterHealth, HealthIssue, MemberHealth, Problem};
+use super::{ClusterHealth, HealthIssue, MemberHealth, MemberProbe, Verdict};
 use crate::cluster::compare::Comparison;
+use crate::cluster::problem::Problem;
 use crate::host::OtherHost;
 use etcd::client::{CORRUPT, NOSPACE};
 use etcd::identity::{ClusterId, MemberId};
 use std::collections::{BTreeMap, BTreeSet};
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
-    /// The cluster accepts writes, and all its members serve the same data.
-    Healthy,
-    /// There is a quorum, but also a problem.
-    Degraded,
-    /// There is no quorum, or clients get different data from different members.
-    Unhealthy,
-}
 
 /// What the members' usual answers do not show. It takes longer to find, so a run keeps it.
 #[derive(Debug, Clone, Default)]
@@ -71,6 +62,12 @@ impl Findings {
 }
 
 impl ClusterHealth {
+    /// Combines the answers of all members.
+    #[must_use]
+    pub fn assess(probes: Vec<MemberProbe>) -> Self {
+        Self::of(probes).with_findings(&Findings::default())
+    }
+
     /// The health with these findings instead of any earlier ones.
     #[must_use]
     pub fn with_findings(mut self, findings: &Findings) -> Self {

@@ -5,7 +5,7 @@ use super::finding::{Finding, Step};
 use super::rejoin::{replace, replace_lost};
 use super::view::{ClusterView, HostView};
 use crate::cluster::bootstrap::Found;
-use crate::cluster::strays::forced_out;
+use crate::cluster::bootstrap::strays::forced_out;
 use crate::diagnosis::starts_as_desired;
 use crate::fleet::Why;
 use crate::host::{Holder, USER};

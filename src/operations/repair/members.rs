@@ -1,11 +1,11 @@
 //! What is wrong with the member on one host.
 
 use super::deployed::is_pending;
+use crate::cluster::bootstrap::strays::{forced_out, strays};
 use crate::cluster::bootstrap::{DataProblem, Found, moved};
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 use crate::cluster::left_out::retirement;
 use crate::cluster::problem::Problem;
-use crate::cluster::strays::{forced_out, strays};
 use crate::cluster::{Cluster, Fact, HostNode, MemberState, Reason};
 use crate::desired::config::{peer_url, peer_url_in};
 use crate::desired::have_expired;

@@ -1,9 +1,9 @@
 //! `retire_data`: moves the data of a member aside that was removed from the cluster. etcd never uses it again.
 
 use crate::cluster::bootstrap::Found;
+use crate::cluster::bootstrap::strays::strays;
 use crate::cluster::health::ClusterHealth;
 use crate::cluster::left_out::host_of;
-use crate::cluster::strays::strays;
 use crate::cluster::{Change, HostNode, MemberState};
 use crate::fleet::TaskError;
 use crate::host::{HostLayout, OLD_DATA, OtherHost, Script};

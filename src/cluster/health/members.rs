@@ -1,6 +1,7 @@
 //! The health of members and of the cluster.
 
-use super::problem::Problem;
+use super::issue::HealthIssue;
+use crate::cluster::problem::Problem;
 use crate::desired::config::{client_url, peer_url};
 use crate::inventory::Host;
 use etcd::client::{Alarm, CallError, Listed, Report};
@@ -8,13 +9,15 @@ use etcd::identity::MemberId;
 use semver::Version;
 use std::collections::{BTreeMap, BTreeSet};
 
-mod issue;
-mod unknown;
-mod verdict;
-
-pub use issue::HealthIssue;
-pub use unknown::UnknownHost;
-pub use verdict::{Findings, Verdict};
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Verdict {
+    /// The cluster accepts writes, and all its members serve the same data.
+    Healthy,
+    /// There is a quorum, but also a problem.
+    Degraded,
+    /// There is no quorum, or clients get different data from different members.
+    Unhealthy,
+}
 
 /// The answer of one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -113,9 +116,8 @@ fn complete_lists(probes: &mut [MemberProbe]) {
 }
 
 impl ClusterHealth {
-    /// Combines the answers of all members.
-    #[must_use]
-    pub fn assess(mut probes: Vec<MemberProbe>) -> Self {
+    /// The members and their problems, without a verdict yet.
+    pub(super) fn of(mut probes: Vec<MemberProbe>) -> Self {
         complete_lists(&mut probes);
         let mut problems = Vec::new();
         let reports: Vec<(&MemberProbe, &Report)> =
@@ -172,7 +174,6 @@ impl ClusterHealth {
             members.map(|(id, probe)| MemberHealth { id, issue: probe.issue(), probe }).collect();
         members.sort_by_key(|member| (member.id.is_none(), member.id));
         Self { members, problems, not_compared: Vec::new(), verdict: Verdict::Unhealthy }
-            .with_findings(&Findings::default())
     }
 
     /// The health of the others, if the member on `host` has left the cluster.
@@ -331,6 +332,3 @@ impl ClusterHealth {
         causes.join("; ")
     }
 }
-
-#[cfg(test)]
-mod tests;

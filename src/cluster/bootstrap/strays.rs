@@ -2,8 +2,8 @@
 //!
 //! The majority decides, never the order of the inventory. Hosts that a restore left out have no say.
 
-use super::bootstrap::Found;
-use super::health::{ClusterHealth, MemberProbe, quorum};
+use super::found::Found;
+use crate::cluster::health::{ClusterHealth, MemberProbe, quorum};
 use etcd::client::{CallError, Report};
 use etcd::identity::ClusterId;
 use std::collections::BTreeMap;

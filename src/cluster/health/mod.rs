@@ -1,0 +1,14 @@
+//! The health of the members, and the verdict on the cluster.
+
+mod issue;
+mod members;
+mod unknown;
+mod verdict;
+
+#[cfg(test)]
+mod tests;
+
+pub use issue::HealthIssue;
+pub use members::{ClusterHealth, MemberHealth, MemberProbe, Verdict, quorum};
+pub use unknown::UnknownHost;
+pub use verdict::Findings;
