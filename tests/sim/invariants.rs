@@ -15,6 +15,8 @@
 //! 13. The advice of `repair` leads to a healthy cluster, and no command that it prints is refused.
 //! 14. All members trust each other's certificates, also while the CA is replaced.
 //! 15. On an unchanged cluster, a preview and the run accept the same requests, and take the same steps.
+//! 16. The exit code of `deploy` and `repair` agrees with `status` right afterwards.
+//! 17. No choice that replaces the data is offered while a client can write.
 
 use crate::machine::Time;
 use crate::site::Site;

@@ -21,6 +21,7 @@ mod machine;
 mod member_list;
 mod mutants;
 mod observe;
+mod promises;
 mod raft;
 mod random;
 mod repairs;

@@ -5,14 +5,17 @@ use crate::runner::Runner;
 use crate::scenario::{PlaybookKind, playbook};
 use crate::shared::Decided;
 use crate::{Play, search};
+use common::error::ExitStatus;
 use etcd_ha::cluster::bootstrap::{Found, membership};
 use etcd_ha::cluster::gate::{Gate, GateInput, MAX_LAG, Margin, gate};
 use etcd_ha::cluster::health::quorum;
 use etcd_ha::cluster::{Change, Cluster};
 use etcd_ha::desired::Founding;
 use etcd_ha::desired::config::{CLUSTER_ID, value_of};
+use etcd_ha::diagnosis::advice::Fix;
+use etcd_ha::fleet::TaskError;
 use etcd_ha::host::HostFacts;
-use etcd_ha::operations::{CertificateAction, Data, Evidence, Intent, Next, Pass, Request, Step, next_pass};
+use etcd_ha::operations::{CertificateAction, Data, Evidence, Halt, Intent, Next, Pass, Request, Step, next_pass};
 use etcd_ha::playbook::{Playbook, Tasks};
 use std::sync::{Arc, OnceLock};
 
@@ -144,6 +147,37 @@ fn every_mutant_is_detected_by_its_invariant() {
 #[test]
 fn every_mutant_is_detected_by_a_sequence_of_commands() {
     detect(Runner::run_sequence, MUTANTS_OF_SEQUENCES);
+}
+
+#[test]
+fn wrong_advice_of_a_repair_is_detected() {
+    let mutant = |what, apply, invariants| Mutant { what, from: 1, apply, invariants };
+    detect(
+        Runner::run_repair,
+        [
+            mutant("a repair that is never content", |runner| runner.next_pass = gloomy, &[16]),
+            mutant("a repair that offers a recovery too soon", |runner| runner.next_pass = rash, &[17]),
+        ],
+    );
+}
+
+/// The decision, with this hint in place of a repair's pass that `is_replaced` selects.
+fn giving_up(mut next: Next, request: &Request, is_replaced: fn(&Pass) -> bool, hint: &str) -> Next {
+    if matches!(request.intent, Intent::Repair) && next.passes.iter().flatten().any(is_replaced) {
+        next.passes = Err(Halt::Refused(TaskError::problem(ExitStatus::Unhealthy, "it needs a person", hint)));
+    }
+    next
+}
+
+fn gloomy(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+    let is_last = |pass: &Pass| pass.step == Step::Play;
+    giving_up(next_pass(request, cluster, evidence), request, is_last, "look at it")
+}
+
+fn rash(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+    let is_start =
+        |pass: &Pass| matches!(pass.step, Step::Repair(Fix::Start, _)) && pass.scope.inventory.hosts.len() > 1;
+    giving_up(next_pass(request, cluster, evidence), request, is_start, "choice: `etcd-ha recover -i prod.yaml`")
 }
 
 #[test]

@@ -171,9 +171,21 @@ impl<'a> Sequence<'a> {
             _ => None,
         };
         let ended = self.runner.execute(&self.site, &request, Variant::Base, &user, &self.shared).await?;
-        let mut site = self.site.borrow_mut();
         let exit = exit_of(&ended);
-        if let Ok(outcome) = &ended {
+        let is_quiet = self.judge(command, &before, preview.as_ref(), &ended, agrees);
+        let ends_healthy = matches!(command, Command::Deploy { .. } | Command::Repair);
+        if is_quiet && ends_healthy && (exit == ExitStatus::Done || !self.site.borrow().is_settling()) {
+            let verdict = self.status().await;
+            self.site.borrow_mut().check_exit(command, exit, verdict);
+        }
+        Some(exit)
+    }
+
+    /// Checks how a run has ended. Returns whether nothing else has changed the cluster meanwhile.
+    fn judge(&self, command: &Command, before: &Site, preview: Option<&Ended>, ended: &Ended, agrees: bool) -> bool {
+        let (hosts, exit) = (self.hosts(), exit_of(ended));
+        let mut site = self.site.borrow_mut();
+        if let Ok(outcome) = ended {
             check_reasons(&mut site, &outcome.run, true);
             let last = outcome.run.failures.last();
             site.controller.advice = last
@@ -185,10 +197,13 @@ impl<'a> Sequence<'a> {
         if !agrees && site.controller.steps > 0 {
             site.invariants.report(12, "the run changed a host, although the user said no".to_owned());
         }
-        if !site.was_quiet_since(&before) {
-            return Some(exit);
+        if !site.was_quiet_since(before) {
+            return false;
         }
-        if let Some(what) = preview.filter(|_| !before.is_settling()).and_then(|preview| difference(&preview, &ended)) {
+        if !site.is_settling() {
+            site.check_choices(&hosts);
+        }
+        if let Some(what) = preview.filter(|_| !before.is_settling()).and_then(|preview| difference(preview, ended)) {
             site.invariants.report(15, what);
         }
         match (exit, site.controller.harm.clone()) {
@@ -196,13 +211,23 @@ impl<'a> Sequence<'a> {
                 site.invariants.report(12, format!("the run was refused, but only after it {harm}"));
             }
             (ExitStatus::Done, _) => {
-                if let Err(why) = self.runner.fulfils(command, &before, &site) {
+                if let Err(why) = self.runner.fulfils(command, before, &site) {
                     site.invariants.report(8, format!("{command:?} reported success, but {why}"));
                 }
             }
             _ => {}
         }
-        Some(exit)
+        true
+    }
+
+    /// The verdict of `status`, if the members can be asked.
+    async fn status(&self) -> Option<Verdict> {
+        let advice = std::mem::take(&mut self.site.borrow_mut().controller).advice;
+        let inventory = self.runner.cache.parsed(&self.site.borrow().inventory);
+        let sim = Sim::new(&self.site, &self.runner.cache, &inventory, Variant::Base, 0, &self.shared);
+        let cluster = sim.state(None, Needs { hashes: true, ..Needs::default() }, None).await.ok();
+        self.site.borrow_mut().controller.advice = advice;
+        cluster?.members.map(|members| members.verdict)
     }
 
     /// The faults that are planned for the run wait until it begins.
