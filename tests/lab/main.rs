@@ -110,6 +110,8 @@ fn main() -> ExitCode {
         soak::a_killed_restore_undo_or_recovery_loses_only_what_it_must,
         repair::what_repair_says_leads_to_a_healthy_cluster,
         repair::repair_leaves_the_pending_changes_of_the_inventory_to_deploy,
+        repair::previews_accept_a_stopped_member_without_data,
+        repair::the_files_of_a_failed_join_block_no_command,
         adoption::a_hand_made_cluster_is_taken_over,
         adoption::a_kubespray_cluster_is_taken_over_with_its_ca_and_grows,
         adoption::a_configuration_file_with_a_password_is_taken_over,

@@ -5,6 +5,7 @@
 
 use crate::members::{Members, node};
 use crate::site::{Site, shell};
+use crate::terminal::Terminal;
 use crate::waiting::eventually;
 use crate::writer::connect;
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType};
@@ -305,6 +306,32 @@ pub fn repair_leaves_the_pending_changes_of_the_inventory_to_deploy() {
     site.run("repair --yes").exits(0).is_healthy(3);
     assert_eq!(site.pids()[..2], pids[..2]);
     members.assert_variable("ETCD_HEARTBEAT_INTERVAL", None);
+    members.assert_healthy();
+}
+
+pub fn previews_accept_a_stopped_member_without_data() {
+    let site = Site::deployed();
+    site.lab.read("node03", "systemctl stop etcd; rm -rf /var/lib/etcd/*");
+    for words in ["repair --dry-run", "replace node03 --dry-run"] {
+        site.run(words).exits(0).says(&["remove its member from the cluster", "add a member to the cluster"]);
+    }
+    let mut terminal = Terminal::open(&site, "etcd-ha repair -i lab.yaml");
+    terminal.wait_for("Continue? [Y/n]", 1);
+    terminal.press("y\n");
+    let (code, screen) = terminal.end();
+    assert_eq!(code, Some(0), "{screen}");
+    Members::of(&site, 3).assert_healthy();
+}
+
+pub fn the_files_of_a_failed_join_block_no_command() {
+    let site = Site::deployed();
+    let members = Members::of(&site, 3);
+    // etcd creates its database, and then finds no peer.
+    let rule = "uidrange $(id -u etcd)-$(id -u etcd) ipproto 6 dport 2380 blackhole";
+    site.lab.read("node03", &format!("systemctl stop etcd; rm -rf /var/lib/etcd/*; ip rule add {rule}"));
+    assert_ne!(site.run("replace node03 --health-timeout 10").code, Some(0));
+    site.lab.read("node03", &format!("systemctl stop etcd; ip rule del {rule}; test -e /var/lib/etcd/member/snap/db"));
+    site.run("deploy").exits(0).is_healthy(3);
     members.assert_healthy();
 }
 
