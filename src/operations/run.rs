@@ -269,7 +269,11 @@ impl<S: Site, U: User> Runner<'_, S, U> {
     async fn play(&self, pass: Pass, outcome: &mut Outcome) -> Result<(), NotStarted> {
         let mut run = if outcome.dry {
             let world = Preview { world: self.site.world(), foreseen: &self.foreseen };
-            let report = |event| Preview::<S::World>::reports(&event).then(|| self.emit(event)).unwrap_or_default();
+            let report = |event| {
+                if Preview::<S::World>::reports(&event) {
+                    self.emit(event);
+                }
+            };
             Run {
                 changes: 0,
                 touched: false,
