@@ -18,9 +18,9 @@ const STEPS: &[(&str, &str)] = embed!("steps":
     "restore-cancel" "restore-discard" "restore-return" "restore-undo" "stop-old" "stop-some"
 );
 
-/// The names of the playbooks that serve as templates.
+/// The names of the embedded playbooks, the templates first.
 pub fn names() -> impl Iterator<Item = &'static str> {
-    TEMPLATES.iter().map(|(name, _)| *name)
+    TEMPLATES.iter().chain(STEPS).map(|(name, _)| *name)
 }
 
 /// The text of any embedded playbook.

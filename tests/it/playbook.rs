@@ -82,7 +82,7 @@ fn every_playbook_is_embedded_and_valid() {
         let text = std::fs::read_to_string(&path).unwrap();
         assert_eq!(embedded(&name), Some(text.as_str()), "{name} is not embedded as it is");
         assert_eq!(parsed(&text).name, name);
-        files.extend(path.parent().unwrap().ends_with("playbooks").then_some(name));
+        files.push(name);
     }
     files.sort();
     let mut embedded: Vec<&str> = names().collect();
