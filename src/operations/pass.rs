@@ -86,8 +86,11 @@ impl Step {
     /// Whether a preview can tell the cluster afterwards. It makes no keys and copies no data. Nor can it know what a member will
     /// answer that a repair brings back, or whether etcd raises an alarm again.
     pub(super) fn can_be_foreseen(&self) -> bool {
-        let is_open = matches!(self, Self::Repair(fix, _) if *fix <= Fix::Wait || *fix == Fix::Disarm);
-        !is_open && !matches!(self, Self::ChangePki(_) | Self::StopOld | Self::Restore { .. })
+        match self {
+            Self::Repair(fix, _) => matches!(fix, Fix::CancelJoin | Fix::Remove | Fix::Rebuild | Fix::FreeSpace),
+            Self::ChangePki(_) | Self::StopOld | Self::Restore { .. } => false,
+            _ => true,
+        }
     }
 
     /// Whether it is a remedy that changes something.
