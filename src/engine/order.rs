@@ -4,7 +4,7 @@ use crate::cluster::Change;
 use crate::cluster::health::{ClusterHealth, HealthIssue};
 use crate::cluster::problem::Problem;
 
-/// Sorts `hosts`: members that are down come first, since a change cannot hurt them. Members that run but are not
+/// Sorts the hosts in `due`: members that are down come first, since a change cannot hurt them. Members that run but are not
 /// healthy come next: they may only wait for the ones that are down. Then come new members, which etcd adds only while the
 /// others are healthy, the followers in the inventory's order, and the leader last, so that leadership moves at most once.
 ///

@@ -10,8 +10,8 @@ pub enum Decision {
     Nothing,
     /// Something has to happen first, without a change by the task.
     Wait(Waiting),
-    /// The answer needs an expensive probe. `apply` makes it and fails if the result is bad. It changes nothing, and plans
-    /// omit it.
+    /// The answer needs an expensive probe. `apply` makes it and fails if the result is bad. It changes nothing. A preview
+    /// makes only those that ask the members.
     Probe,
     /// A change is needed.
     Do(Change, Vec<Summary>),

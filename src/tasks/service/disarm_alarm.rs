@@ -40,7 +40,6 @@ fn require_room(cluster: &Cluster<'_>) -> Result<(), TaskError> {
 }
 
 impl ControllerTask for DisarmAlarm {
-    /// A plan cannot tell how much space earlier tasks free. It skips tasks that need the members' answers after a change.
     fn needs(&self) -> Needs {
         Needs { members: self.in_force, ..Needs::default() }
     }
