@@ -11,13 +11,13 @@ use crate::random::Random;
 use crate::runner::{Runner, check_reasons};
 use crate::scenario::{BEGIN, any_fault};
 use crate::shared::{Clock, Shared};
-use crate::site::{Controller, Site};
+use crate::site::Site;
 use crate::style::{Ended, STYLES, Style, difference, exit_of};
 use crate::user::Operator;
 use common::error::{ExitStatus, Explain as _};
-use etcd_ha::cluster::Needs;
 use etcd_ha::cluster::health::{Verdict, quorum};
 use etcd_ha::cluster::left_out::left_out;
+use etcd_ha::cluster::{Cluster, Needs};
 use etcd_ha::operations::{Data, Request};
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub struct Sequence<'a> {
     shared: Shared,
     /// The number of runs so far.
     runs: Cell<u64>,
-    pub style: Cell<Style>,
+    style: Style,
 }
 
 impl Runner {
@@ -55,8 +55,7 @@ impl Runner {
         site.inventory = inventory_text(hosts, Variant::Base);
         (site.random, site.trace) = (Random::new(seed), with_trace.then(String::new));
         let play = async |clock| {
-            let sequence = Sequence::new(self, site, clock, 0);
-            sequence.style.set(Random::new(!seed).pick(&STYLES));
+            let sequence = Sequence { style: Random::new(!seed).pick(&STYLES), ..Sequence::new(self, site, clock, 0) };
             play(&sequence).await;
             sequence.site.into_inner()
         };
@@ -65,10 +64,15 @@ impl Runner {
     }
 }
 
+/// The verdict, if the members can be asked.
+fn verdict_of(cluster: &Cluster<'_>) -> Option<Verdict> {
+    cluster.members.as_ref().map(|members| members.verdict)
+}
+
 impl<'a> Sequence<'a> {
     fn new(runner: &'a Runner, site: Site, clock: Clock, runs: u64) -> Self {
         let (site, shared) = (RefCell::new(site), runner.shared(PATIENCE, clock));
-        Self { runner, site, shared, runs: Cell::new(runs), style: Cell::new(Style::Yes) }
+        Self { runner, site, shared, runs: Cell::new(runs), style: Style::Yes }
     }
 
     fn has_failed(&self) -> bool {
@@ -157,14 +161,14 @@ impl<'a> Sequence<'a> {
         let (hosts, inventory) = (self.hosts(), self.runner.cache.parsed(&self.site.borrow().inventory));
         let before = {
             let mut site = self.site.borrow_mut();
-            let (run, version, style) = (self.runs.get(), &inventory.version, self.style.get());
+            let (run, version, style) = (self.runs.get(), &inventory.version, self.style);
             site.record(|| format!("RUN {run}: {command:?} on {hosts:?}, etcd {version}, {style:?}"));
             site.prepare_for(command, &hosts, agrees, self.shared.clock);
             site.without_trace()
         };
         let (request, user) = (
             command.request(inventory, self.runs.get()),
-            Operator { site: &self.site, command, hosts: &hosts, agrees, style: self.style.get() },
+            Operator { site: &self.site, command, hosts: &hosts, agrees, style: self.style },
         );
         let preview = match user.style {
             Style::DryRunFirst if agrees => Some(self.dry_run(&request, &user).await?),
@@ -175,7 +179,8 @@ impl<'a> Sequence<'a> {
         let is_quiet = self.judge(command, &before, preview.as_ref(), &ended, agrees);
         let ends_healthy = matches!(command, Command::Deploy { .. } | Command::Repair);
         if is_quiet && ends_healthy && (exit == ExitStatus::Done || !self.site.borrow().is_settling()) {
-            let verdict = self.status().await;
+            let needs = Needs { hashes: true, ..Needs::default() };
+            let verdict = self.status(needs, verdict_of).await.flatten();
             self.site.borrow_mut().check_exit(command, exit, verdict);
         }
         Some(exit)
@@ -220,14 +225,14 @@ impl<'a> Sequence<'a> {
         true
     }
 
-    /// The verdict of `status`, if the members can be asked.
-    async fn status(&self) -> Option<Verdict> {
+    /// Observes the cluster as `status` does, outside of any run. The advice of the last run stays.
+    async fn status<T>(&self, needs: Needs, read: impl FnOnce(&Cluster<'_>) -> T) -> Option<T> {
         let advice = std::mem::take(&mut self.site.borrow_mut().controller).advice;
         let inventory = self.runner.cache.parsed(&self.site.borrow().inventory);
         let sim = Sim::new(&self.site, &self.runner.cache, &inventory, Variant::Base, 0, &self.shared);
-        let cluster = sim.state(None, Needs { hashes: true, ..Needs::default() }, None).await.ok();
+        let cluster = sim.state(None, needs, None).await.ok();
         self.site.borrow_mut().controller.advice = advice;
-        cluster?.members.map(|members| members.verdict)
+        cluster.as_ref().map(read)
     }
 
     /// The faults that are planned for the run wait until it begins.
@@ -253,17 +258,17 @@ impl<'a> Sequence<'a> {
         if endpoints.len() < 2 || self.has_failed() {
             return;
         }
-        self.site.borrow_mut().controller = Controller::default();
-        let inventory = self.runner.cache.parsed(&self.site.borrow().inventory);
-        let sim = Sim::new(&self.site, &self.runner.cache, &inventory, Variant::Base, 0, &self.shared);
-        let cluster = sim.state(None, Needs::default(), None).await.expect("it needs no host");
-        let named = left_out(&inventory, cluster.observed().map(|(_, facts)| facts));
+        let read = |cluster: &Cluster<'_>| {
+            (left_out(cluster.inventory, cluster.observed().map(|(_, facts)| facts)), verdict_of(cluster))
+        };
+        let (named, verdict) = self.status(Needs::default(), read).await.expect("it needs no host");
+        let hosts = self.hosts();
         let mut site = self.site.borrow_mut();
         // The documented limit: the list is gone once no host of the inventory has it.
-        let outside = (0..MAX_HOSTS).filter(|place| !places(&inventory).contains(place));
+        let outside = (0..MAX_HOSTS).filter(|place| !hosts.contains(place));
         let mut named = named.iter().chain(outside.flat_map(|place| &site.machines[place].disk.left_out));
         let names_one = named.any(|host| endpoints.concat().contains(&place(&host.address)));
-        if !names_one && cluster.members.is_some_and(|members| members.verdict != Verdict::Unhealthy) {
+        if !names_one && verdict.is_some_and(|verdict| verdict != Verdict::Unhealthy) {
             let what = format!("clusters serve on {endpoints:?}, and `status` does not say so");
             site.invariants.report(10, what);
         }
