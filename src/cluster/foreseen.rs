@@ -3,7 +3,7 @@
 //! The model is optimistic. Each change succeeds, a member that is starting comes up, and members that run reach each other.
 
 use super::after::after;
-use super::bootstrap::{membership, membership_of_some};
+use super::bootstrap::{Found, membership, membership_of_some};
 use super::health::{ClusterHealth, MemberProbe, quorum};
 use super::problem::Problem;
 use super::{Change, Cluster, HostNode, MemberState};
@@ -45,9 +45,13 @@ impl Foreseen {
     /// Lets time pass: members catch up, elect a leader, and finish their start.
     pub fn wait(&mut self, cluster: &Cluster<'_>) {
         let Some(members) = cluster.members.as_deref().filter(|members| !members.list().is_empty()) else {
-            // Without an answer, the hosts with data are the members.
-            let has_data = |(host, facts)| Some(Listed { id: wal(facts)?.member, ..listed(host) });
-            self.list = Some(cluster.observed().filter_map(has_data).collect());
+            // Without an answer, the members are on the hosts that have data or have lost it.
+            let member = |(host, facts)| {
+                let found = Found::on(host, facts);
+                let lost = || (found.is_lost() && !found.retired).then(|| member_id(&[peer_url(host)], "lost"));
+                Some(Listed { id: found.wal.map(|wal| wal.member).or_else(lost)?, ..listed(host) })
+            };
+            self.list = Some(cluster.observed().filter_map(member).collect());
             return;
         };
         (self.list, self.leader) = (Some(members.list().to_vec()), members.leader());
