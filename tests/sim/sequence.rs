@@ -372,8 +372,8 @@ impl Site {
     /// Whether a member has started or died a moment ago, so that the cluster still changes by itself.
     fn is_settling(&self) -> bool {
         let is_recent = |time: Time| self.now < time + 3000;
-        let mut with_data = self.machines.iter().filter(|machine| machine.disk.data.is_some());
-        with_data.any(|it| is_recent(it.died) || is_recent(it.unit.started))
+        let mut able = self.machines.iter().filter(|it| it.disk.data.is_some() || it.disk.join.is_some());
+        able.any(|it| is_recent(it.died) || is_recent(it.unit.started))
     }
 
     /// Whether no fault has begun or ended, and no member that served has crashed, been rolled back by its host, or got a
