@@ -3,16 +3,30 @@
 use crate::command::Command;
 use crate::site::Site;
 use common::error::ExitStatus;
+use etcd_ha::cluster::Cluster;
 use etcd_ha::cluster::health::Verdict;
+use etcd_ha::cluster::problem::Problem;
 
 /// The beginnings of the printed choices that replace the cluster's data.
 const LOSSY: [&str; 2] = ["choice: `etcd-ha recover ", "choice: `etcd-ha restore "];
 
+/// Whether `status` finds nothing wrong with what the command is responsible for. It reports an unfinished restore beside its
+/// verdict, and a repair leaves the hosts that are no members to `deploy`.
+pub fn is_in_order(cluster: &Cluster<'_>, command: &Command) -> bool {
+    let Some(health) = cluster.members.as_deref().filter(|_| cluster.unfinished_restore().is_none()) else {
+        return false;
+    };
+    let lacks_only_new_members = health.verdict == Verdict::Degraded
+        && health.problems.iter().all(|problem| matches!(problem, Problem::NoMember { .. }))
+        && health.members.iter().all(|member| member.id.is_none() || member.issue.is_none());
+    health.verdict == Verdict::Healthy || (matches!(command, Command::Repair) && lacks_only_new_members)
+}
+
 impl Site {
-    /// Checks the exit code of a command that is about the whole cluster against the verdict of `status` right afterwards.
-    pub fn check_exit(&mut self, command: &Command, exit: ExitStatus, verdict: Option<Verdict>) {
-        let is_healthy = verdict == Some(Verdict::Healthy);
-        if matches!((exit, is_healthy), (ExitStatus::Done, false) | (ExitStatus::Unhealthy, true)) {
+    /// Checks the exit code of a command that is about the whole cluster against `status` right afterwards.
+    pub fn check_exit(&mut self, command: &Command, exit: ExitStatus, is_in_order: bool, verdict: Option<Verdict>) {
+        let is_healthy = is_in_order && verdict == Some(Verdict::Healthy);
+        if (exit == ExitStatus::Done && !is_in_order) || (exit == ExitStatus::Unhealthy && is_healthy) {
             self.invariants.report(16, format!("{command:?} ends with {exit:?}, and `status` says {verdict:?}"));
         }
     }

@@ -7,6 +7,7 @@ use crate::fault::{Fault, Trigger};
 use crate::host_files::{MAX_HOSTS, Variant, inventory_text, place};
 use crate::invariants::Violation;
 use crate::machine::Time;
+use crate::promises::is_in_order;
 use crate::random::Random;
 use crate::runner::{Runner, check_reasons};
 use crate::scenario::{BEGIN, any_fault};
@@ -180,8 +181,9 @@ impl<'a> Sequence<'a> {
         let ends_healthy = matches!(command, Command::Deploy { .. } | Command::Repair);
         if is_quiet && ends_healthy && (exit == ExitStatus::Done || !self.site.borrow().is_settling()) {
             let needs = Needs { hashes: true, ..Needs::default() };
-            let verdict = self.status(needs, verdict_of).await.flatten();
-            self.site.borrow_mut().check_exit(command, exit, verdict);
+            let read = |cluster: &Cluster<'_>| (is_in_order(cluster, command), verdict_of(cluster));
+            let (is_in_order, verdict) = self.status(needs, read).await.unwrap_or_default();
+            self.site.borrow_mut().check_exit(command, exit, is_in_order, verdict);
         }
         Some(exit)
     }
