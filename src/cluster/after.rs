@@ -23,7 +23,12 @@ pub fn after(node: &HostNode<'_>, change: Change) -> HostFacts {
             (facts.fallback, facts.newer, facts.previous) = (None, None, None);
         }
         (Change::Confirm, _) => (facts.fallback, facts.newer, facts.rolled_back) = (None, None, None),
-        (Change::Start | Change::Restart | Change::Reboot | Change::Crash, _) => start(&mut facts, &node.layout()),
+        (Change::Start, _) => start(&mut facts, &node.layout()),
+        (Change::Restart | Change::Reboot | Change::Crash, _) => {
+            start(&mut facts, &node.layout());
+            // Only a start enables the unit.
+            facts.unit.enabled.clone_from(&node.facts.unit.enabled);
+        }
         (Change::Stop | Change::RemoveMember, _) => stop(&mut facts),
         (Change::Retire | Change::DeleteData, _) => {
             stop(&mut facts);
