@@ -40,9 +40,11 @@ pub fn recognized(host: &Host, mut facts: HostFacts) -> HostFacts {
     let has_unit = facts.unit.load == "loaded" && !facts.unit_text.as_deref().is_some_and(is_ours);
     // After `destroy`, a package's unit is there again, and nothing is left to return to.
     let is_destroyed = facts.active.is_some() && !facts.generations.contains_key(FOUND) && facts.started.is_none();
-    facts.found = adopted.read_only || (has_unit && !is_destroyed);
+    facts.has_foreign_unit = adopted.read_only || (has_unit && !is_destroyed);
     for name in ["ca", "server", "peer"] {
-        if let Some(source) = facts.sources_of_certificates.get(&format!("{name}.pem")).filter(|_| facts.found) {
+        if let Some(source) =
+            facts.sources_of_certificates.get(&format!("{name}.pem")).filter(|_| facts.has_foreign_unit)
+        {
             facts.certificates.insert(name.to_owned(), source.certificates.clone());
         }
     }

@@ -65,7 +65,7 @@ fn activate(facts: &mut HostFacts, node: &HostNode<'_>, desired: &Desired) {
     if facts.unit.load != "masked" {
         facts.unit.load = "loaded".into();
     }
-    (facts.found, facts.destroyed) = (false, false);
+    (facts.has_foreign_unit, facts.destroyed) = (false, false);
 }
 
 fn stop(facts: &mut HostFacts) {

@@ -76,7 +76,7 @@ pub fn own_address(host: &Host) -> MemberAddress {
 fn own_port(host: &Host) -> MemberAddress {
     match host.listen.first() {
         _ if host.is_private() => port_at(host, LOOPBACK),
-        _ if host.adopted.is_some() || host.tls.files.is_some() => client_address(host),
+        _ if host.may_lack_loopback() => client_address(host),
         Some(first) if host.local_plaintext => port_at(host, &first.to_string()),
         None if host.local_plaintext => client_address(host),
         _ => port_at(host, LOOPBACK),
@@ -88,7 +88,7 @@ fn own_port(host: &Host) -> MemberAddress {
 pub fn ways_to(host: &Host, direct: bool) -> Vec<MemberAddress> {
     let first = if direct { client_address(host) } else { own_port(host) };
     let mut ways = vec![first.clone(), simplest(host, first)];
-    if !direct && (host.adopted.is_some() || host.tls.files.is_some()) {
+    if !direct && host.may_lack_loopback() {
         let local = port_at(host, LOOPBACK);
         ways.push(if host.local_plaintext { local.plain() } else { simplest(host, local) });
     }
@@ -152,7 +152,7 @@ pub fn environment(host: &Host, facts: &HostFacts, version: &Version, cluster: &
     // `local` has the schemes for clients on the host itself.
     let with_local = |schemes: &[&str], local: &[&str], port: u16| {
         let loopback = [Ipv4Addr::LOCALHOST.into()];
-        let has_local = listen.iter().any(IpAddr::is_unspecified) || (host.adopted.is_some() && listen == loopback);
+        let has_local = listen.iter().any(IpAddr::is_unspecified) || listen == loopback;
         let all = urls(&listen, schemes, port);
         if has_local && local == schemes { all } else { format!("{all},{}", urls(&loopback, local, port)) }
     };

@@ -3,7 +3,7 @@
 use super::config::{listening, settings_in, value_of, values};
 use super::served::served;
 use super::unit::{extra_lines, unit_on};
-use crate::host::{HostFacts, is_ours};
+use crate::host::{HostFacts, Installation, is_ours};
 use crate::inventory::{Hardening, Host, Metrics, Tls};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -11,7 +11,8 @@ use std::net::SocketAddr;
 /// The host with the settings, listeners and hardening that its files have. `None` if it has no environment file of this layout.
 #[must_use]
 pub fn as_deployed(host: &Host, facts: &HostFacts) -> Option<Host> {
-    let environment = facts.environment.as_deref().filter(|text| is_ours(text) && !facts.has_layout1())?;
+    let environment =
+        facts.environment.as_deref().filter(|text| is_ours(text) && facts.installation() != Installation::Layout1)?;
     let urls = |variable: &str| -> Vec<(&str, SocketAddr)> {
         let urls = value_of(environment, variable).unwrap_or_default().split(',');
         urls.filter_map(|url| url.split_once("://").and_then(|(scheme, rest)| Some((scheme, rest.parse().ok()?))))

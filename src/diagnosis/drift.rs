@@ -1,7 +1,7 @@
 //! The differences between a host and the inventory, as far as they can be told without the release.
 
 use crate::desired::{CertificateFile, config, unit};
-use crate::host::{HostFacts, HostLayout, is_ours};
+use crate::host::{HostFacts, HostLayout, Installation, is_ours};
 use crate::inventory::{Host, Inventory};
 use etcd::identity::ClusterId;
 use pki::Pki;
@@ -39,7 +39,7 @@ pub fn starts_as_desired(inventory: &Inventory, host: &Host, facts: &HostFacts) 
 #[must_use]
 pub fn drift(inventory: &Inventory, host: &Host, pki: Option<&Pki>, facts: &HostFacts) -> Vec<Drift> {
     let layout = HostLayout::of(host);
-    if facts.found {
+    if facts.installation().is_foreign() {
         let drift = Drift {
             kind: "not_taken_over",
             message: "the unit that others set up; `deploy --take-over` replaces it".to_owned(),
@@ -66,7 +66,7 @@ pub fn drift(inventory: &Inventory, host: &Host, pki: Option<&Pki>, facts: &Host
     let environment = config::environment(host, facts, desired, &inventory.cluster, ClusterId(0));
     let is_revoked = !pki.map_or(&facts.revoked, |pki| &pki.revocations().serials).is_empty();
     let environment = config::with_revocations(environment, host, is_revoked);
-    let is_old = facts.has_layout1();
+    let is_old = facts.installation() == Installation::Layout1;
     add_if(is_old, "layout", "the files of an older etcd-ha (host layout 1)");
     // The other paths and the other unit belong to that layout.
     let moved = active.replace(&format!("={}/ssl/", host.paths.config), &format!("={}", layout.certificate("")));

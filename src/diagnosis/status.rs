@@ -188,7 +188,7 @@ pub(super) const ADOPT: &str = "`etcd-ha adopt` writes an inventory for it";
 pub(super) fn is_foreign(facts: &HostFacts) -> bool {
     let has_unit = facts.unit.ready() && facts.running_generation().is_none();
     let has_ports = facts.other_etcd.is_some() && !facts.listening.is_empty();
-    !facts.found && facts.environment.is_none() && (has_unit || has_ports)
+    !facts.installation().is_foreign() && facts.environment.is_none() && (has_unit || has_ports)
 }
 
 /// The facts about the hosts, and the verdict that follows from them and from the members' answers.
@@ -397,7 +397,7 @@ fn state(host: &Host, facts: &Facts, health: Option<&ClusterHealth>) -> (MemberS
     let (unit, name) = (&facts.unit, HostLayout::of(host).unit);
     let is_unlisted = |problem: &Problem| matches!(problem, Problem::NoMember { host: name } if *name == host.name);
     let found = Found::on(host, facts);
-    let (state, cause) = if facts.found && unit.load != "loaded" {
+    let (state, cause) = if facts.installation().is_foreign() && unit.load != "loaded" {
         (MemberState::Stopped, format!("no process uses {}", host.paths.data))
     } else if unit.load == "not-found" || unit.load.is_empty() {
         (MemberState::NotDeployed, format!("there is no unit {name} on the host"))

@@ -18,7 +18,7 @@ fn affects_tls(node: &HostNode<'_>) -> bool {
     };
     let is_of_tls =
         |name: &str| ["cert", "cipher", "crl", "tls", "peer-", "ca-file"].iter().any(|part| name.contains(part));
-    facts.found
+    facts.installation().is_foreign()
         || facts.unconfirmed().is_some()
         || active.release_folder() != Some(&desired.release_folder(node.host, facts))
         || !desired.certificates.iter().all(|file| file.is_in(active))
@@ -34,8 +34,8 @@ impl<W: World> Steps<'_, W> {
             return;
         }
         // Calls to another address are not the same calls.
-        let moves =
-            !facts.found && facts.environment.as_deref().and_then(peer_url_in).is_some_and(|url| url != peer_url(host));
+        let moves = !facts.installation().is_foreign()
+            && facts.environment.as_deref().and_then(peer_url_in).is_some_and(|url| url != peer_url(host));
         let before = match change {
             Change::Activate if !affects_tls(node) => None,
             _ if moves || self.without_quorum.get() || !facts.unit.ready() => Some(Handshakes::new()),

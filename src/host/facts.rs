@@ -1,7 +1,7 @@
 //! The facts about a host that one observation collects.
 
 use super::backup_timer::BackupTimer;
-use super::layout::{FOUND, LAYOUT1_MARK};
+use super::layout::FOUND;
 use super::other_host::OtherHost;
 use super::restore::{HostRestore, UnreadRestore};
 use super::started::{CertificateSource, Started};
@@ -55,8 +55,8 @@ pub struct HostFacts {
     pub process: Option<Process>,
     /// Another etcd, if the unit has no process. While its process is starting: another etcd that uses its data.
     pub other_etcd: Option<OtherEtcd>,
-    /// Whether the next start of an adopted member is not by our unit.
-    pub found: bool,
+    /// Whether the next start of an adopted member is not by our unit. Decisions use [`Self::installation`].
+    pub has_foreign_unit: bool,
     /// How the process of an adopted member was started, unless our unit did that.
     pub started: Option<Started>,
     /// The certificates and keys that are managed elsewhere, by their names in a generation. Missing files are left out.
@@ -308,18 +308,6 @@ impl HostFacts {
     #[must_use]
     pub fn running_generation(&self) -> Option<&str> {
         self.process.as_ref()?.generation.as_deref()
-    }
-
-    /// Whether the process is that of an adopted member, and our unit did not start it.
-    #[must_use]
-    pub fn runs_as_found(&self) -> bool {
-        self.running_generation() == Some(digest_of(FOUND))
-    }
-
-    /// Whether the next start uses files that were written for layout 1.
-    #[must_use]
-    pub fn has_layout1(&self) -> bool {
-        self.environment.as_deref().is_some_and(|text| text.starts_with(LAYOUT1_MARK))
     }
 
     /// The active generation.

@@ -13,6 +13,7 @@ mod error;
 mod facts;
 mod framing;
 mod held;
+mod installation;
 mod installed;
 mod installer;
 mod journal;
@@ -42,6 +43,7 @@ pub use facts::{
     digest_of,
 };
 pub use held::Held;
+pub use installation::Installation;
 pub use installed::{InstalledFile, InstalledFiles, InstalledKind};
 pub use installer::install_hint;
 pub use journal::{Begin, Entry, Journal, PATIENCE, Part};

@@ -151,6 +151,12 @@ impl Inventory {
 }
 
 impl Host {
+    /// Whether the member may not listen on 127.0.0.1, or its certificate may not name that, since others have set it up.
+    #[must_use]
+    pub fn may_lack_loopback(&self) -> bool {
+        self.adopted.is_some() || self.tls.files.is_some()
+    }
+
     /// The address at which the other members reach this one.
     #[must_use]
     pub fn peer_address(&self) -> &str {

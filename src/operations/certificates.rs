@@ -13,7 +13,7 @@ use crate::cluster::{Fact, LocalPki};
 use crate::desired::config::{peer_url, peer_url_in};
 use crate::desired::sha256;
 use crate::fleet::TaskError;
-use crate::host::HostFacts;
+use crate::host::{HostFacts, Installation};
 use crate::inventory::{ClientCertificates, Inventory, without_certificates};
 use crate::playbook::Playbook;
 use crate::tasks::{ChangePki, ControllerTaskKind, Issued, no_other_list, require_tls_fit, same_trust};
@@ -237,7 +237,7 @@ impl Decision<'_> {
             // A newer etcd-ha may have another unit, which would need a restart.
             let staged = facts.generation().and_then(|active| active.sha256("etcd.service"));
             host.kept_unit = facts.unit_text.clone().filter(|text| staged == Some(&sha256(text)));
-            if facts.has_layout1() {
+            if facts.installation() == Installation::Layout1 {
                 return Err(refused(format!("`{}` has to move to the present host layout", host.name), deploy));
             }
             if facts.environment.as_deref().and_then(peer_url_in).is_some_and(|url| url != peer_url(host)) {

@@ -9,7 +9,7 @@ use crate::cluster::restore::{Action, Restore};
 use crate::cluster::{Change, Cluster, Restriction, member_version};
 use crate::diagnosis::certificates::expired_source;
 use crate::diagnosis::survivors::survivors;
-use crate::host::{HostFacts, HostLayout, USER};
+use crate::host::{HostFacts, HostLayout, Installation, USER};
 use crate::inventory::Host;
 use crate::playbook::{Playbook, Tasks};
 use crate::tasks::HostTaskKind;
@@ -22,7 +22,7 @@ const OUTAGE: &str = "This stops all members until their data is moved.";
 
 /// The hosts whose members are not taken over.
 pub(super) fn found<'c>(cluster: &'c Cluster<'_>) -> Vec<(&'c Host, &'c HostFacts)> {
-    cluster.observed().filter(|(_, facts)| facts.found).collect()
+    cluster.observed().filter(|(_, facts)| facts.installation().is_foreign()).collect()
 }
 
 /// Whether a version lacks the calls that a rolling change needs: for a hash, and to move the leadership.
@@ -160,7 +160,8 @@ impl Decision<'_> {
                 ),
             ));
         }
-        let is_missing = |host: &&Host| !cluster.node(host).facts().is_known_and(|facts| facts.found);
+        let is_missing =
+            |host: &&Host| !cluster.node(host).facts().is_known_and(|facts| facts.installation().is_foreign());
         let outside = cluster.nodes().find(|node| node.host().is_none()).map(|node| node.to_string());
         if let Some(name) = inventory.hosts.iter().find(is_missing).map(|host| host.name.clone()).or(outside) {
             let hint = "the inventory has to have exactly the members of the cluster, and each host has to answer";
@@ -179,7 +180,7 @@ impl Decision<'_> {
 /// Fails unless our unit can take the place of the member's, and the host can bring that back.
 fn require_replaceable(host: &Host, facts: &HostFacts, now: OffsetDateTime) -> Result<(), Halt> {
     let (layout, name) = (HostLayout::of(host), &host.name);
-    if !facts.runs_as_found() && facts.active.is_none() {
+    if facts.installation() == (Installation::Foreign { runs: false }) && facts.active.is_none() {
         let hint = format!(
             "a takeover reads its options from its process: `etcd-ha exec {name} -- systemctl start {}`",
             layout.unit

@@ -45,7 +45,10 @@ impl Decision<'_> {
     /// What the host's member serves. `None` if it has none.
     fn serves(&self, host: &Host) -> Option<Tls> {
         let facts = self.cluster.node(host).facts().required().ok().filter(|facts| facts.has_wal() && !facts.fenced)?;
-        served(&present_options(facts).filter(|_| facts.environment.is_some() || facts.found)?, &host.tls)
+        served(
+            &present_options(facts).filter(|_| facts.environment.is_some() || facts.installation().is_foreign())?,
+            &host.tls,
+        )
     }
 
     /// The version of the members or, if etcd-ha does not install that, the nearest one that it does.
@@ -95,7 +98,7 @@ impl Decision<'_> {
             Ok((Arc::new(inventory), warnings))
         };
         let mut passes = Vec::new();
-        if self.cluster.observed().any(|(_, facts)| facts.found || facts.runs_as_found()) {
+        if self.cluster.observed().any(|(_, facts)| facts.installation().awaits_takeover()) {
             let as_found = |host: &Host, now: &Tls| Tls { clients: now.clients, peers: now.peers, ..host.tls.clone() };
             passes.push((Step::TakeOver, with_tls(&as_found)?, "not all members are taken over yet"));
         }

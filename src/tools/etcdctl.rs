@@ -132,7 +132,11 @@ impl Unsuitable {
 fn active_etcdctl(facts: &HostFacts, allow_down: bool) -> Result<String, Unsuitable> {
     let ours = facts.generation().and_then(Generation::release_folder).map(|release| format!("{release}/etcdctl"));
     let found = facts.started.as_ref().and_then(|process| process.etcdctl.clone());
-    let etcdctl = found.or(ours).ok_or(if facts.found { Unsuitable::NoEtcdctl } else { Unsuitable::NoRelease })?;
+    let etcdctl = found.or(ours).ok_or(if facts.installation().is_foreign() {
+        Unsuitable::NoEtcdctl
+    } else {
+        Unsuitable::NoRelease
+    })?;
     if !allow_down && !facts.unit.runs() {
         return Err(Unsuitable::Down(one_line(&facts.unit.describe())));
     }

@@ -65,7 +65,7 @@ impl Found {
             host: host.name.clone(),
             data_dir: host.paths.data.clone(),
             client_url: advertised_url(host),
-            adopted: host.adopted.filter(|_| facts.found).map(|adopted| adopted.cluster_id),
+            adopted: host.adopted.filter(|_| facts.installation().is_foreign()).map(|adopted| adopted.cluster_id),
             wal_dir: HostLayout::of(host).wal,
             data: facts.data.is_some(),
             runs: facts.unit.runs(),

@@ -95,7 +95,7 @@ fn concerns_healthy(why: &Why, host: &Host) -> bool {
 /// A fault that the host shows, regardless of the member's answer.
 fn host_fault(view: &ClusterView, host: &Host, found: &HostView, why: Option<&Why>) -> Option<Finding> {
     let (facts, unit) = (&*found.facts, &found.facts.unit);
-    if facts.found && unit.is_down() && disk::full(view, host, found).is_none() {
+    if facts.installation().is_foreign() && unit.is_down() && disk::full(view, host, found).is_none() {
         return Some(not_taken_over(view, host, found));
     }
     if let Some(finding) = not_startable(view, host, found).or_else(|| disk::full(view, host, found)) {

@@ -1,7 +1,7 @@
 //! The scripts for layout 1, in a real shell and a temporary folder.
 
 use super::*;
-use crate::host::member_script;
+use crate::host::{Installation, member_script};
 use crate::inventory::{Host, Inventory};
 use common::testing::{SHELLS, command, run_in, shells};
 use std::path::Path;
@@ -74,7 +74,7 @@ fn the_facts_stay_the_same_wherever_the_move_is_interrupted() {
     for shell in shells(&SHELLS) {
         let old = OldHost::with("");
         let found = old.facts(shell);
-        assert!(found.has_layout1() && !found.has_leftovers() && found.join.is_none());
+        assert!(found.installation() == Installation::Layout1 && !found.has_leftovers() && found.join.is_none());
         assert_eq!(found.active_version().unwrap().to_string(), "3.5.30");
         assert_eq!(found.version_of(found.previous.as_ref().unwrap()).unwrap().to_string(), "3.5.16");
         let found = generations_of(found);

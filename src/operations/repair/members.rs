@@ -12,7 +12,7 @@ use crate::desired::have_expired;
 use crate::diagnosis::advice::{Finding, Fix, HALF_REVOKED};
 use crate::diagnosis::starts_as_desired;
 use crate::fleet::crash_cause;
-use crate::host::{Generation, HostFacts, HostLayout};
+use crate::host::{Generation, HostFacts, HostLayout, Installation};
 use crate::inventory::Host;
 use crate::tasks::unusable;
 use common::error::Explain as _;
@@ -144,7 +144,7 @@ fn has_release(host: &Host, facts: &HostFacts) -> bool {
     let folder = facts.generation().and_then(Generation::release_folder);
     let is_elsewhere = folder.is_some_and(|folder| !folder.starts_with(&format!("{}/releases/", host.paths.install)));
     let release = facts.generation().and_then(|generation| facts.releases.get(generation.release()?));
-    facts.has_layout1() || is_elsewhere || release.is_some_and(|release| release.whole)
+    facts.installation() == Installation::Layout1 || is_elsewhere || release.is_some_and(|release| release.whole)
 }
 
 /// A fault of the host that no change of the member repairs.

@@ -1,7 +1,7 @@
 //! What is on a host that etcd-ha did not set up: another etcd, packages, units, files, links and listeners.
 
 use super::objection::{Objection, Subject};
-use crate::host::{BINARIES, FOUND, FileKind, HostFacts, HostLayout, USER, is_ours};
+use crate::host::{BINARIES, FOUND, FileKind, HostFacts, HostLayout, Installation, USER, is_ours};
 use crate::inventory::Host;
 
 /// What uses the host already: another etcd, or a package that manages one. Everything else that is foreign there belongs to it.
@@ -59,7 +59,10 @@ pub(super) fn later_package(facts: &HostFacts) -> Option<String> {
 /// A package of the distribution that would change the member.
 fn package(host: &Host, facts: &HostFacts) -> Option<Objection> {
     let was_taken_over = host.adopted.is_some() && facts.active.is_some();
-    let package = facts.packages.first().filter(|_| !has_our_unit(facts) && !facts.found && !was_taken_over)?;
+    let package = facts
+        .packages
+        .first()
+        .filter(|_| !has_our_unit(facts) && !facts.installation().is_foreign() && !was_taken_over)?;
     let message = format!(
         "its package `{}` also manages etcd: an upgrade of it could restart the member, and its removal delete `{}` or the \
          user `{USER}`",
@@ -84,7 +87,7 @@ pub(crate) fn foreign(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     };
     let unit_file = layout.unit_file();
     match facts.unit.fragment.as_str() {
-        _ if !facts.unit.runs() || facts.found => {}
+        _ if !facts.unit.runs() || facts.installation().is_foreign() => {}
         // Our unit file was deleted after the start. A deploy writes it again.
         "" if facts.running_generation().is_some() => {}
         "" => found(Subject::Foreign, "another etcd runs there, whose unit file is gone".to_owned()),
@@ -92,7 +95,7 @@ pub(crate) fn foreign(host: &Host, facts: &HostFacts) -> Vec<Objection> {
         fragment => found(Subject::Foreign, format!("another etcd runs there, from `{fragment}`")),
     }
     let texts = [(&unit_file, &facts.unit_text), (&layout.environment_file(), &facts.environment)];
-    for (path, text) in texts.into_iter().skip(usize::from(facts.found)) {
+    for (path, text) in texts.into_iter().skip(usize::from(facts.installation().is_foreign())) {
         if text.as_ref().is_some_and(|text| !is_ours(text)) {
             found(Subject::Foreign, format!("`{path}` is there and was not written by etcd-ha"));
         }
@@ -116,7 +119,8 @@ pub(crate) fn foreign(host: &Host, facts: &HostFacts) -> Vec<Objection> {
         match facts.files.get(&path).map(|state| &state.kind) {
             None => {}
             Some(FileKind::Link { target }) if ours(target) => {}
-            Some(FileKind::Link { target }) if facts.has_layout1() && target.starts_with(&releases) => {}
+            Some(FileKind::Link { target })
+                if facts.installation() == Installation::Layout1 && target.starts_with(&releases) => {}
             Some(_) => {
                 let message = format!("`{path}` is there and does not belong to a release of etcd-ha");
                 found(Subject::Foreign, message);

@@ -10,7 +10,7 @@ use crate::cluster::health::HealthIssue;
 use crate::cluster::{Change, HostNode, MemberState, Needs};
 use crate::desired::{Desired, Founding, Membership, sha256};
 use crate::fleet::TaskError;
-use crate::host::{BINARIES, Generation, LAYOUT, Script};
+use crate::host::{BINARIES, Generation, Installation, LAYOUT, Script};
 use crate::tasks::{Decision, HostTask, Summary, TaskContext, TextDiff};
 use serde::Deserialize;
 use std::fmt::Display;
@@ -58,16 +58,13 @@ fn may_start(node: &HostNode<'_>, desired: &Desired) -> bool {
 fn changes(node: &HostNode<'_>, desired: &Desired) -> Vec<Summary> {
     let (facts, layout) = (node.facts, node.layout());
     let active = facts.generation();
-    let mut changes = Vec::new();
-    if facts.found {
-        changes.push(Summary::new(keep_found::SUMMARY));
-    }
-    if facts.has_layout1() {
-        changes.push(Summary::new(format!(
-            "move to host layout {}, and keep the old files for a rollback",
-            LAYOUT.version
-        )));
-    }
+    let mut changes = match facts.installation() {
+        Installation::Foreign { .. } => vec![Summary::new(keep_found::SUMMARY)],
+        Installation::Layout1 => {
+            vec![Summary::new(format!("move to host layout {}, and keep the old files for a rollback", LAYOUT.version))]
+        }
+        _ => Vec::new(),
+    };
     let release = desired.release_folder(node.host, facts);
     if active.and_then(Generation::release_folder) != Some(&release) {
         changes.push(Summary::new(format!("use the release in {release}")));
@@ -115,7 +112,8 @@ impl HostTask for Activate {
             return Ok(Decision::Nothing);
         }
         // With the same generation there is nothing to roll back.
-        let same = !facts.found && facts.active.as_ref() == Some(&desired.generation_on(node.host, facts));
+        let same = !facts.installation().is_foreign()
+            && facts.active.as_ref() == Some(&desired.generation_on(node.host, facts));
         Ok(Decision::all(if same { Change::Harmless } else { Change::Activate }, changes(node, desired)))
     }
 
@@ -123,7 +121,7 @@ impl HostTask for Activate {
         let desired = node.desired()?;
         let generation = desired.generation_on(node.host, node.facts);
         let join = Some(desired.join.as_str()).filter(|_| node.starts_first());
-        let found = if node.facts.found { keep_found::script(node)? } else { String::new() };
+        let found = if node.facts.installation().is_foreign() { keep_found::script(node)? } else { String::new() };
         let text = after(&found, node, &generation, "fallback", join);
         context.run(Script::new("activate the staged files", &text).extend_limit(super::rollback::LIMIT)).await
     }

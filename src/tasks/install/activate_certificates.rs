@@ -35,7 +35,7 @@ impl HostTask for ActivateCertificates {
         let (facts, desired) = (node.facts, node.desired()?);
         // A change that is not confirmed keeps its rollback timer until the member's turn.
         let is_free = self.stopped && !facts.unit.runs();
-        let is_settled = facts.has_wal() && (is_free || facts.kept().is_none()) && !facts.found;
+        let is_settled = facts.has_wal() && (is_free || facts.kept().is_none()) && !facts.installation().is_foreign();
         let is_due = facts.generation().is_some_and(|active| {
             (is_free || (differs_only_in_leaves(node, desired, active) && !needs_turn(node)))
                 && !desired.certificates.iter().all(|file| file.is_in(active))

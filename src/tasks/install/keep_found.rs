@@ -7,7 +7,7 @@ use crate::cluster::{Change, HostNode, Needs, member_version};
 use crate::desired::config::found_environment;
 use crate::desired::unit::give_data;
 use crate::fleet::TaskError;
-use crate::host::{FOUND, MARK, Script, USER, with_parameters};
+use crate::host::{FOUND, Installation, MARK, Script, USER, with_parameters};
 use crate::tasks::{Decision, HostTask, TaskContext};
 use serde::Deserialize;
 
@@ -20,7 +20,8 @@ pub(super) const SUMMARY: &str = "take the member over, and keep its unit and pr
 
 /// The options of a member that runs as it was found, as an environment file.
 pub(super) fn environment(node: &HostNode<'_>) -> Option<String> {
-    let variables = node.facts.process_variables().filter(|_| node.facts.found && node.facts.runs_as_found())?;
+    let variables =
+        node.facts.process_variables().filter(|_| node.facts.installation() == Installation::Foreign { runs: true })?;
     Some(found_environment(node.host, variables, &node.cluster.inventory.cluster))
 }
 
@@ -59,9 +60,11 @@ impl HostTask for KeepFound {
     /// The old unit may have changed since an earlier run.
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         node.desired()?;
-        // A process that is ending cannot be read.
-        let lasts = node.facts.runs_as_found() && !node.facts.unit.is_stopping();
-        let is_due = node.facts.found && (lasts || node.facts.active.as_deref() != Some(FOUND));
+        let is_due = match node.facts.installation() {
+            // A process that is ending cannot be read.
+            Installation::Foreign { runs: true } if !node.facts.unit.is_stopping() => true,
+            other => other.is_foreign() && node.facts.active.as_deref() != Some(FOUND),
+        };
         Ok(if is_due { Decision::one(Change::Stage, SUMMARY) } else { Decision::Nothing })
     }
 

@@ -5,7 +5,7 @@ use super::wait_healthy::{crashed, readiness};
 use crate::cluster::{Change, HostNode};
 use crate::desired::config::{additional, options_in, runs_with_others};
 use crate::fleet::TaskError;
-use crate::host::Script;
+use crate::host::{Installation, Script};
 use crate::tasks::install::rollback::{parameters, renewed};
 use crate::tasks::membership::hold_clients;
 use crate::tasks::{Decision, HostTask, TaskContext};
@@ -33,9 +33,8 @@ pub(crate) fn outdated(node: &HostNode<'_>) -> Option<&'static str> {
     let options = options_in(facts.environment.as_deref().unwrap_or_default());
     // Drop-ins of the unit may add options.
     let altered = || runs_with_others(&process.variables, &options, !facts.unit.drop_ins.is_empty());
-    match facts.running_generation() {
-        _ if facts.found && facts.runs_as_found() => None,
-        _ if facts.runs_as_found() => Some("its process was not started by our unit"),
+    match facts.running_generation().filter(|_| facts.installation() != Installation::TakingOver) {
+        _ if facts.installation() == (Installation::Foreign { runs: true }) => None,
         None => Some("its process was not started by our unit"),
         Some(_) if !facts.runs_active() && altered() => Some("its configuration was changed"),
         Some(_) if !facts.runs_active() => Some("its binary, unit or CA was changed"),
@@ -50,7 +49,11 @@ pub(crate) fn outdated(node: &HostNode<'_>) -> Option<&'static str> {
 fn inherited(node: &HostNode<'_>) -> Option<String> {
     let (facts, process) = (node.facts, node.facts.process.as_ref()?);
     let own = options_in(facts.environment.as_deref().unwrap_or_default());
-    if facts.found || !facts.unit.drop_ins.is_empty() || !facts.runs_active() || !own.is_subset(&process.variables) {
+    if facts.installation().is_foreign()
+        || !facts.unit.drop_ins.is_empty()
+        || !facts.runs_active()
+        || !own.is_subset(&process.variables)
+    {
         return None;
     }
     let variable = additional(&process.variables, &own).next()?;

@@ -47,8 +47,11 @@ impl HostTask for Start {
             fit(node)?;
         }
         let mut changes = Vec::new();
-        let has_unit =
-            if node.facts.found { node.facts.active.is_some() && !self.new } else { node.facts.unit_text.is_some() };
+        let has_unit = if node.facts.installation().is_foreign() {
+            node.facts.active.is_some() && !self.new
+        } else {
+            node.facts.unit_text.is_some()
+        };
         if unit.enabled != "enabled" && has_unit {
             changes.push(Summary::new(format!("enable {}, so that a reboot starts it", node.layout().unit)));
         }
@@ -116,11 +119,11 @@ pub(crate) fn fit(node: &HostNode<'_>) -> Result<(), TaskError> {
         return Err(vec![problem].into());
     }
     require_not_retired(node)?;
-    if node.facts.found && node.facts.active.is_none() && node.facts.unit.is_down() {
+    if node.facts.installation().is_foreign() && node.facts.active.is_none() && node.facts.unit.is_down() {
         let hint = format!("`etcd-ha exec {} -- systemctl start {}` starts it", node.host.name, node.layout().unit);
         return Err(TaskError::problem(ExitStatus::Refused, "its member is down, and is not taken over", hint));
     }
-    if !node.facts.found && (node.facts.unit_text.is_none() || node.facts.environment.is_none()) {
+    if !node.facts.installation().is_foreign() && (node.facts.unit_text.is_none() || node.facts.environment.is_none()) {
         return Err(TaskError::problem(ExitStatus::Failed, "no member is set up on it", "`etcd-ha deploy` sets it up"));
     }
     Ok(())

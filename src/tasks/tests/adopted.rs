@@ -3,7 +3,7 @@
 use super::scene::{CLUSTER, Scene, stop};
 use super::{Case, case, changes, fails, nothing};
 use crate::cluster::adopted::recognized;
-use crate::host::{FOUND, HostFacts, Started};
+use crate::host::{FOUND, HostFacts, Installation, Started};
 use crate::inventory::Adopted;
 use std::sync::Arc;
 
@@ -70,8 +70,8 @@ pub(super) fn cases() -> Vec<Case> {
 fn only_data_of_the_adopted_cluster_is_recognized() {
     let mut scene = found("--name=a");
     let (host, facts) = (&mut scene.inventory.hosts[0], &scene.facts["node01"]);
-    assert!(facts.found && facts.runs_as_found());
+    assert_eq!(facts.installation(), Installation::Foreign { runs: true });
     host.adopted = Some(Adopted { cluster_id: etcd::identity::ClusterId(1), read_only: false });
-    let other = recognized(host, HostFacts { found: false, process: None, ..HostFacts::clone(facts) });
-    assert!(!other.found && !other.runs_as_found() && other.started.is_none());
+    let other = recognized(host, HostFacts { has_foreign_unit: false, process: None, ..HostFacts::clone(facts) });
+    assert!(!other.installation().awaits_takeover() && other.started.is_none());
 }

@@ -138,7 +138,7 @@ fn no_advice_is_a_command_that_adopted_members_refuse() {
     {
         let mut disabled = runs();
         let facts = Arc::make_mut(&mut disabled.facts);
-        (facts.found, facts.unit.enabled) = (is_found, "disabled".to_owned());
+        (facts.has_foreign_unit, facts.unit.enabled) = (is_found, "disabled".to_owned());
         let said = text(&explain(&view(&[Leads, Follows, Follows], vec![Ok(runs()), Ok(runs()), Ok(disabled)])));
         assert!(said.contains(command) && said.matches("etcd-ha ").count() == 1, "{said}");
     }
