@@ -4,7 +4,7 @@ use super::manifest::{Manifest, Proof};
 use super::session::{Backups, Opened};
 use crate::desired::config::peer_url;
 use crate::fleet::TaskError;
-use crate::inventory::Inventory;
+use crate::inventory::{Host, Inventory};
 use common::error::ExitStatus;
 use etcd::snapshot::Auth;
 use semver::Version;
@@ -25,10 +25,13 @@ pub(super) fn foreign(
     inventory: &Inventory,
     cas: &BTreeSet<String>,
 ) -> Option<String> {
+    // A move to TLS changes the scheme.
+    let place = |url: &str| url.split_once("://").map(|(_, place)| place.to_owned());
+    let was_member = |host: &Host| peer_urls.iter().any(|url| place(url) == place(&peer_url(host)));
     match manifest {
         Some(manifest) if manifest.cluster != inventory.cluster => Some(format!("its name is `{}`", manifest.cluster)),
         Some(manifest) if manifest.ca.as_ref().is_some_and(|ca| cas.contains(ca)) => None,
-        _ if inventory.hosts.iter().any(|host| peer_urls.contains(&peer_url(host))) => None,
+        _ if inventory.hosts.iter().any(was_member) => None,
         _ => Some(format!("its members are {}", peer_urls.join(", "))),
     }
 }
@@ -95,5 +98,7 @@ mod tests {
                 "{what}"
             );
         }
+        let before_tls = ["http://10.0.0.1:2380".to_owned()];
+        assert_eq!(foreign(None, &before_tls, &inventory, &BTreeSet::new()), None);
     }
 }
