@@ -6,6 +6,7 @@
 use super::latency::{self, Latency};
 use super::names::{MISRESOLVED_HINT, misresolved};
 use crate::desired::config::listening_for_peers;
+use crate::desired::config::peer_url;
 use crate::fleet::{Fleet, TaskError};
 use crate::host::{Connection, Held, HostError, HostFacts, LISTENS, Script, with_parameters};
 use crate::inventory::Host;
@@ -174,7 +175,15 @@ pub async fn probe_peers(fleet: &Fleet) -> Reach {
         reach.hint = Some(MISRESOLVED_HINT.to_owned());
     }
     match peers.iter().find(|probe| probe.state.problem().is_some()) {
-        None => reach.warnings.extend(closed_client_ports(&hosts, &clients)),
+        None => {
+            for (to, host) in hosts.iter().enumerate() {
+                if let Some(warning) = closed_client_port(&hosts, to, &clients)
+                    && !keeps_clients_out(fleet, host).await
+                {
+                    reach.warnings.push(warning);
+                }
+            }
+        }
         Some(probe) => {
             let commands = firewall_commands(hosts[probe.to].peer_port);
             let closed = format!(
@@ -186,20 +195,27 @@ pub async fn probe_peers(fleet: &Fleet) -> Reach {
     reach
 }
 
-/// A warning for each host whose client port another one does not reach. The controller would not notice: it goes through SSH.
-fn closed_client_ports(hosts: &[&Host], probes: &[PortProbe]) -> Vec<String> {
-    let warning = |(to, host): (usize, &&Host)| {
-        let is_closed = |probe: &&PortProbe| probe.to == to && probe.from != to && probe.state.problem().is_some();
-        let from = &hosts[probes.iter().find(is_closed)?.from].name;
-        Some(format!(
-            "host `{from}` does not reach the client port of `{}`. Clients may not either, and each member takes its own \
-             scheduled backups. On `{}`, run {}",
-            host.name,
-            host.name,
-            firewall_commands(host.client_port)
-        ))
+/// Whether other hosts are not meant to reach the member's client port: it is private, a restore has fenced it, or it is a learner.
+async fn keeps_clients_out(fleet: &Fleet, host: &Host) -> bool {
+    let Ok(facts) = fleet.facts(host).await else { return true };
+    let is_learner = async {
+        let members = fleet.standing_cluster(None).await;
+        members.is_ok_and(|members| {
+            members.list().iter().any(|member| member.learner && member.peer_urls.contains(&peer_url(host)))
+        })
     };
-    hosts.iter().enumerate().filter(|(_, host)| !host.is_private()).filter_map(warning).collect()
+    host.is_private() || facts.fenced || (facts.unit.runs() && is_learner.await)
+}
+
+/// The warning if another host does not reach this one's client port. The controller would not notice: it goes through SSH.
+fn closed_client_port(hosts: &[&Host], to: usize, probes: &[PortProbe]) -> Option<String> {
+    let is_closed = |probe: &&PortProbe| probe.to == to && probe.from != to && probe.state.problem().is_some();
+    let (from, Host { name, client_port, .. }) = (&hosts[probes.iter().find(is_closed)?.from].name, hosts[to]);
+    Some(format!(
+        "host `{from}` does not reach the client port of `{name}`. Clients may not either, and each member takes its own \
+         scheduled backups. On `{name}`, run {}",
+        firewall_commands(*client_port)
+    ))
 }
 
 /// Whether the host can resolve a name. An address needs no resolving.
