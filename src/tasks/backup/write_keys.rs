@@ -35,7 +35,7 @@ impl ControllerTask for WriteKeys {
             .any(|(host, database)| database.refuses_writes || database.size + bytes > database.quota.min(next(host)))
         {
             let problem = format!("the database has no room for {} more", human_bytes(bytes));
-            let hint = "`etcd-ha usage` shows what fills it, and `etcd-ha maintain` frees space";
+            let hint = "`etcd-ha usage` shows what fills it, and the commands that free space";
             return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
         }
         serving(cluster)?;
