@@ -106,6 +106,12 @@ pub fn peer_url(host: &Host) -> String {
     format!("{}://{}:{}", peer_scheme(host), url_host(host.peer_address()), host.peer_port)
 }
 
+/// The peer address in the host's active files, unless that is a name.
+#[must_use]
+pub fn former_address(facts: &HostFacts) -> Option<IpAddr> {
+    peer_url_in(facts.environment.as_deref()?)?.parse::<etcd::client::MemberUrl>().ok()?.host().parse().ok()
+}
+
 fn peer_scheme(host: &Host) -> &'static str {
     if host.tls.peers == PeerScheme::Http { "http" } else { "https" }
 }

@@ -237,6 +237,12 @@ impl HostFacts {
         self.sources.get(&address).is_none_or(|source| *source == address)
     }
 
+    /// Whether the host no longer has the address that its member is configured for. False if that is not known, as without `ip`.
+    #[must_use]
+    pub fn has_lost_address(&self, former: IpAddr) -> bool {
+        !self.sources.is_empty() && self.sources.get(&former) != Some(&former)
+    }
+
     /// Whether the member accepts a certificate that another member's list has revoked.
     #[must_use]
     pub fn lacks_revocations_of(&self, other: &Self) -> bool {

@@ -7,7 +7,7 @@
 use crate::cluster::bootstrap::has_member;
 use crate::cluster::health::ClusterHealth;
 use crate::cluster::{Change, HostNode};
-use crate::desired::config::peer_url_in;
+use crate::desired::config::former_address;
 use crate::fleet::TaskError;
 use crate::host::{FORMER_ROUTES, HostFacts, Script};
 use crate::inventory::Host;
@@ -15,7 +15,6 @@ use crate::tasks::service::start::start;
 use crate::tasks::service::wait_healthy::readiness;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
-use etcd::client::MemberUrl;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -44,12 +43,8 @@ struct Moving {
 
 impl Moving {
     fn of(host: &Host, facts: &HostFacts) -> Option<Self> {
-        let url = peer_url_in(facts.environment.as_deref()?)?;
-        let former = url.parse::<MemberUrl>().ok()?.host().parse().ok()?;
-        let new = host.peer_address().parse().ok()?;
-        // Without a route to it, its own address is not known. Without `ip`, none is.
-        let lost = !facts.sources.is_empty() && facts.sources.get(&former) != Some(&former);
-        (former != new).then_some(Self { former, new, lost })
+        let (former, new) = (former_address(facts)?, host.peer_address().parse().ok()?);
+        (former != new).then(|| Self { former, new, lost: facts.has_lost_address(former) })
     }
 }
 
