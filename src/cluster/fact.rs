@@ -63,6 +63,7 @@ impl<T> Fact<T> {
 }
 
 /// The facts about the hosts, by name.
+#[derive(Clone)]
 pub struct Facts<'a> {
     observed: BTreeMap<&'a str, Arc<HostFacts>>,
     /// Why other hosts could not be observed, as far as that was tried.

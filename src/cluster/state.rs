@@ -42,6 +42,7 @@ pub struct Needs {
 }
 
 /// The observed state of a cluster.
+#[derive(Clone)]
 pub struct Cluster<'a> {
     pub inventory: &'a Inventory,
     pub facts: Facts<'a>,
@@ -59,6 +60,7 @@ pub struct Cluster<'a> {
 }
 
 /// What is on the controller. A [`Fact`] is unknown unless [`Needs`] requests it.
+#[derive(Clone)]
 pub struct Local<'a> {
     pub pki: Fact<LocalPki>,
     /// The architectures for which the release has to be fetched.
@@ -86,7 +88,7 @@ pub struct Local<'a> {
 }
 
 /// The certificates on the controller.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct LocalPki {
     /// The certificates to issue, one phrase each.
     pub issue: Vec<String>,

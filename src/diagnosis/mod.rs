@@ -1,16 +1,18 @@
 //! The state of hosts and members, for users who examine a cluster. In each module, one function gathers the facts, and
 //! pure functions judge them.
 
-pub mod advice;
 mod backups;
 pub mod certificates;
 pub mod check;
+pub mod command;
 mod drift;
 pub mod explain;
+pub mod finding;
 pub mod logs;
 mod status;
 pub mod survivors;
 pub mod undo;
+mod unfinished;
 pub mod usage;
 
 #[cfg(test)]

@@ -2,9 +2,10 @@
 
 use super::backups::BackupStatus;
 use super::drift::{Drift, drift};
+use super::finding::Finding;
+use super::unfinished::{left_out_hosts, rotation};
 use crate::cluster::bootstrap::Found;
 use crate::cluster::health::{ClusterHealth, HealthIssue, Verdict, quorum};
-use crate::cluster::left_out::left_out;
 use crate::cluster::problem::Problem;
 use crate::cluster::restore::LastRestore;
 use crate::cluster::space::quota_in_use;
@@ -154,7 +155,7 @@ pub async fn gather(fleet: &Fleet, limit: Duration) -> ClusterStatus {
     let clients = pki::Connected::all(&fleet.inventory.pki).unwrap_or_default();
     status.problems.extend(endpoints::warnings(&clients, &fleet.inventory));
     status.rotation = pki::Stage::read(&fleet.inventory.pki).ok().flatten();
-    status.problems.extend(status.rotation.map(|stage| rotation_notice(stage, &fleet.inventory)).or(lost));
+    status.problems.extend(status.rotation.map(|stage| in_one_line(&rotation(stage), &fleet.inventory)).or(lost));
     status.problems.extend(fleet.inventory.hosts.iter().zip(&facts).find_map(|(host, facts)| {
         let expired = ExpiredCa::on(host, facts.as_deref().ok()?, status.at)?;
         Some(format!("{expired}; {}", expired.hint()?))
@@ -169,16 +170,8 @@ pub async fn gather(fleet: &Fleet, limit: Duration) -> ClusterStatus {
     status
 }
 
-/// The state of a CA rotation, and the command that goes on with it.
-fn rotation_notice(stage: pki::Stage, inventory: &Inventory) -> String {
-    let (state, flag) = match stage {
-        pki::Stage::Trust => ("not all members may trust the new CA yet", ""),
-        pki::Stage::Clients => ("members trust the old and the new CA, and clients need their new files", " --finish"),
-        pki::Stage::Switch | pki::Stage::Drop => ("members may still trust the old CA", " --finish"),
-        pki::Stage::Abort => ("members may still trust the new CA", " --abort"),
-    };
-    let file = inventory.shell_path();
-    format!("a rotation of the CA is under way: {state}; next is `etcd-ha certs rotate-ca -i {file}{flag}`")
+fn in_one_line(finding: &Finding, inventory: &Inventory) -> String {
+    finding.lines(&inventory.shell_path()).join("; ")
 }
 
 /// What to do about an etcd that others have set up.
@@ -258,9 +251,8 @@ impl ClusterStatus {
         problems.extend(restore.map(|restore| restore.to_string()));
         let observed =
             || inventory.hosts.iter().zip(hosts).filter_map(|(host, facts)| Some((host, facts.as_deref().ok()?)));
-        problems.extend(left_out(inventory, observed().map(|(_, facts)| facts)).iter().map(|host| {
-            format!("{} may still have the data from before a restore; `etcd-ha remove {host}` retires it", host.name)
-        }));
+        let left_out = left_out_hosts(inventory, observed().map(|(_, facts)| facts));
+        problems.extend(left_out.iter().map(|finding| in_one_line(finding, inventory)));
         let backups = backups(inventory, observed(), at);
         problems.extend(backups.iter().flat_map(|backups| backups.problems.clone()));
         let leader = health.and_then(ClusterHealth::leader);

@@ -98,7 +98,7 @@ pub struct Snapshot {
 }
 
 /// What a run has done and found out so far.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Evidence {
     /// The passes that are complete.
     pub done: Vec<Step>,

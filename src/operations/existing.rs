@@ -1,7 +1,9 @@
 //! Points to the backups of a cluster that has no data, or may have lost it.
 
 use crate::backup::{Backups, Stored};
-use crate::diagnosis::explain::{ClusterView, Finding, Severity, Step};
+use crate::diagnosis::command::{Command, Source};
+use crate::diagnosis::explain::ClusterView;
+use crate::diagnosis::finding::{Finding, Remedy};
 use crate::fleet::Fleet;
 use crate::report::{cluster_folder, one_line, state_folder};
 use time::OffsetDateTime;
@@ -20,8 +22,8 @@ fn list_command(fleet: &Fleet) -> String {
     format!("etcd-ha backup list -i {}", fleet.inventory.shell_path())
 }
 
-fn restore_command(fleet: &Fleet, backup: &Stored) -> String {
-    format!("etcd-ha restore -i {} {}", fleet.inventory.shell_path(), ssh::quote(&one_line(&backup.to_string())))
+fn restore(backup: &Stored) -> Command {
+    Command::Restore(Source::Backup(one_line(&backup.to_string())), Vec::new())
 }
 
 /// The warning of a run that creates a cluster.
@@ -30,7 +32,7 @@ pub(super) async fn warning(fleet: &Fleet) -> Option<String> {
         Ok(backup) => format!(
             "a new cluster starts empty, but backups exist, such as {}; `{}` restores it, and `{}` shows all",
             backup.summary(),
-            restore_command(fleet, &backup),
+            restore(&backup).line(&fleet.inventory.shell_path()),
             list_command(fleet)
         ),
         Err(problem) => format!("a new cluster starts empty, and {problem}; try `{}`", list_command(fleet)),
@@ -43,18 +45,14 @@ pub async fn finding(fleet: &Fleet, view: &ClusterView) -> Option<Finding> {
     if serves && view.revision != Some(1) {
         return None;
     }
-    let mut next = vec![Step::Command(list_command(fleet))];
-    let (kind, cause, evidence) = match search(fleet, OffsetDateTime::now_utc()).await? {
+    let list = Remedy::Shell(list_command(fleet));
+    match search(fleet, OffsetDateTime::now_utc()).await? {
         Ok(backup) => {
-            next.push(Step::Text(
-                "if no member has the data any more, restore a backup; that also sets up empty hosts:".to_owned(),
-            ));
-            next.push(Step::Command(restore_command(fleet, &backup)));
             let cause = if serves { "the cluster is empty, but backups exist" } else { "backups exist" };
-            ("backups-exist", cause.to_owned(), vec![format!("there is {}", backup.summary())])
+            let lead = "if no member has the data any more, restore a backup; that also sets up empty hosts:";
+            let notice = Finding::notice("backups-exist", cause).because([format!("there is {}", backup.summary())]);
+            Some(notice.next([list, Remedy::run(lead, restore(&backup))]))
         }
-        Err(_) if serves => return None,
-        Err(problem) => ("backups-unknown", problem, Vec::new()),
-    };
-    Some(Finding { host: None, kind, cause, evidence, next, severity: Severity::Notice })
+        Err(problem) => (!serves).then(|| Finding::notice("backups-unknown", problem).next([list])),
+    }
 }

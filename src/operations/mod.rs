@@ -1,6 +1,7 @@
 //! Every change of a cluster: a [`Request`] says what the user wants, [`next_pass`] decides how to get there, and [`run`] holds the
 //! locks and has the engine run each pass.
 
+mod advice;
 mod certificates;
 mod clients;
 mod deploy;
@@ -27,13 +28,13 @@ mod take_over;
 mod tests;
 mod transitions;
 
+pub use advice::{advise, request_for};
 pub use evidence::{Evidence, Halt, Need, Origin, Snapshot};
 pub use next_pass::{Next, NextPassFn, Remark, next_pass};
 pub use outcome::{NotStarted, Outcome, Planned};
 pub use pass::{Edit, Pass, Scope, Step};
 pub use remote::Finished;
 pub(crate) use remote::Remote;
-pub(crate) use repair::advise;
 pub use request::{CertificateAction, Data, Intent, NamedHost, Request, TakeOver};
 pub use run::{Settings, run};
 pub use site::{Site, User};

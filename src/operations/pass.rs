@@ -2,7 +2,7 @@
 
 use crate::cluster::Restriction;
 use crate::cluster::restore::{Action, Restore};
-use crate::diagnosis::advice::Fix;
+use crate::diagnosis::finding::Fix;
 use crate::inventory::{Host, Inventory};
 use crate::playbook::Playbook;
 use crate::tasks::ChangePki;

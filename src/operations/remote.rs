@@ -1,16 +1,16 @@
 //! Real hosts as the site of a run.
 
+use super::advice::advise;
 use super::evidence::{Evidence, Need, Origin, Snapshot};
 use super::existing;
 use super::outcome::Outcome;
 use super::pass::{Pass, Scope, Step};
 use super::probe::Probe;
-use super::repair::advise;
 use super::request::{Intent, Request};
 use super::site::Site;
 use crate::backup::{Backups, Notice, Opened};
 use crate::cluster::health::{ClusterHealth, Verdict};
-use crate::diagnosis::advice::Finding;
+use crate::diagnosis::finding::Finding;
 use crate::engine::Failure;
 use crate::fleet::{Depth, Fleet, FleetOptions, TaskError};
 use crate::host::OtherHost;
@@ -139,7 +139,7 @@ impl<'a> Remote<'a> {
             Ok(health) if health.verdict != Verdict::Healthy && health.reports().next().is_some() => {
                 let mut stop = self.stop.clone();
                 tokio::select! {
-                    findings = advise(self) => findings,
+                    findings = advise(self, |findings| findings) => findings.unwrap_or_default(),
                     Ok(_) = stop.wait_for(|stop| *stop) => Vec::new(),
                 }
             }

@@ -25,6 +25,15 @@ pub(super) fn found<'c>(cluster: &'c Cluster<'_>) -> Vec<(&'c Host, &'c HostFact
     cluster.observed().filter(|(_, facts)| facts.installation().is_foreign()).collect()
 }
 
+/// What limits the changes of the cluster, if something else manages its members.
+pub(super) fn restriction(cluster: &Cluster<'_>) -> Option<Restriction> {
+    if cluster.inventory.adopted().is_some_and(|adopted| adopted.read_only) {
+        return Some(Restriction::ReadOnly);
+    }
+    let hosts: Vec<String> = found(cluster).iter().map(|(host, _)| host.name.clone()).collect();
+    (!hosts.is_empty()).then(|| Restriction::NotTakenOver { hosts, file: cluster.inventory.shell_path() })
+}
+
 /// Whether a version lacks the calls that a rolling change needs: for a hash, and to move the leadership.
 fn needs_outage(version: &Version) -> bool {
     version::is_old(version) && version.minor < 3
@@ -50,16 +59,7 @@ impl Decision<'_> {
     pub(super) fn require_managed(&mut self) -> Result<Option<Restriction>, Halt> {
         let (request, found) = (self.request, found(self.cluster));
         let file = request.inventory.shell_path();
-        let restriction = if request.inventory.adopted().is_some_and(|adopted| adopted.read_only) {
-            Restriction::ReadOnly
-        } else if found.is_empty() {
-            return Ok(None);
-        } else {
-            Restriction::NotTakenOver {
-                hosts: found.iter().map(|(host, _)| host.name.clone()).collect(),
-                file: file.clone(),
-            }
-        };
+        let Some(restriction) = restriction(self.cluster) else { return Ok(None) };
         match &request.intent {
             Intent::Playbook(playbook) if purposes(playbook).any(|change| !restriction.allows(change, None)) => {
                 Err(restriction.into())

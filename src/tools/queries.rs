@@ -4,7 +4,7 @@ use super::hosts::Hosts;
 use crate::cluster::health::ClusterHealth;
 use crate::diagnosis::certificates::{PortReport, served};
 use crate::diagnosis::check::{Report, check};
-use crate::diagnosis::explain::{self, Explanation};
+use crate::diagnosis::explain::{self, ClusterView, Explanation};
 use crate::diagnosis::{ClusterStatus, assess, gather};
 use crate::fleet::{Depth, Note, TaskError};
 use crate::host::{LockHolder, RunName};
@@ -49,13 +49,15 @@ impl Hosts {
 
     #[boxed(?Send)]
     pub async fn explain(&self) -> Result<Explanation, TaskError> {
-        let mut scene = explain::observe(&self.fleet).await?;
-        if scene.hosts.iter().any(Result::is_ok) && !explain::explain(&scene).is_healthy() {
-            let mut site = Remote::new(self.fleet.clone(), None, &drop, watch::channel(false).1);
-            scene.advice = advise(&mut site).await;
-        }
-        let backups = existing::finding(&self.fleet, &scene).await;
-        Ok(explain::explain(&scene).with(backups, &scene))
+        let view = explain::observe(&self.fleet).await?;
+        let backups = existing::finding(&self.fleet, &view).await;
+        let complete = |advice| {
+            let findings = explain::explain(&ClusterView { advice, ..view.clone() }).findings;
+            findings.into_iter().chain(backups.clone()).collect()
+        };
+        let mut site = Remote::new(self.fleet.clone(), None, &drop, watch::channel(false).1);
+        let advised = if view.hosts.iter().any(Result::is_ok) { advise(&mut site, complete).await } else { None };
+        Ok(Explanation::of(&view, advised.unwrap_or_else(|| complete(Vec::new()))))
     }
 
     /// Tests whether these hosts can run etcd. `disk` is the duration of the disk measurement.

@@ -25,7 +25,7 @@ pub fn hosts_that_a_recovery_leaves_out_are_disabled_found_and_retired() {
     assert_eq!(terminal.end().0, Some(4));
     site.run(&format!("{RECOVER} --without node02,node03 --from node01")).exits(0).is_healthy(1);
     assert_eq!(site.lab.read("node02", "systemctl is-enabled etcd || :"), "disabled");
-    site.run("status --strict").exits(3).says(&["lab: healthy", "`etcd-ha remove node03="]);
+    site.run("status --strict").exits(3).says(&["lab: healthy", "`etcd-ha remove -i lab.yaml node03="]);
     site.run("remove node03").exits(4).says(&["`--forget`"]);
     site.run("destroy --dry-run").exits(0).says(&["nothing looks for it after this; `etcd-ha remove node03="]);
 

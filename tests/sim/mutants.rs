@@ -12,7 +12,7 @@ use etcd_ha::cluster::health::quorum;
 use etcd_ha::cluster::{Change, Cluster};
 use etcd_ha::desired::Founding;
 use etcd_ha::desired::config::{CLUSTER_ID, value_of};
-use etcd_ha::diagnosis::advice::Fix;
+use etcd_ha::diagnosis::finding::Fix;
 use etcd_ha::fleet::TaskError;
 use etcd_ha::host::HostFacts;
 use etcd_ha::operations::{CertificateAction, Data, Evidence, Halt, Intent, Next, Pass, Request, Step, next_pass};

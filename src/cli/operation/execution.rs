@@ -9,7 +9,7 @@ use crate::cli::terminal::confirm::name_question;
 use common::error::{self, Error, ExitStatus, Explain};
 use etcd_ha::cluster::endpoints;
 use etcd_ha::cluster::health::Verdict;
-use etcd_ha::diagnosis::advice;
+use etcd_ha::diagnosis::finding::after_refusal;
 use etcd_ha::operations::Intent;
 use etcd_ha::operations::Planned;
 use etcd_ha::operations::{Edit, Finished, NotStarted, Outcome, Pass, Remark, Request, Step, User};
@@ -135,7 +135,7 @@ impl Execution<'_> {
         if run.exit() == ExitStatus::Done && !run.founded {
             notes.extend(self.notes_on_endpoints(outcome, finished));
         }
-        notes.extend(advice::lines(&finished.findings, inventory));
+        notes.extend(after_refusal(&finished.findings, &inventory.shell_path()));
         notes.extend(finished.snapshot.as_ref().map(|path| format!("snapshot from before: {}", path.display())));
         Conclusion { exit, message, notes }
     }

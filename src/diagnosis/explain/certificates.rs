@@ -1,9 +1,8 @@
 //! The certificates that the members' ports serve.
 
-use super::finding::{Finding, Severity, Step};
 use super::view::ClusterView;
-use crate::diagnosis::advice::HALF_REVOKED;
 use crate::diagnosis::certificates::{PortProblem, PortReport, next_steps};
+use crate::diagnosis::finding::{Finding, Severity};
 use crate::inventory::Host;
 use pki::ServedFlaw;
 
@@ -38,17 +37,9 @@ pub(super) fn served(view: &ClusterView, host: &Host) -> Option<Finding> {
     let evidence = wrong
         .iter()
         .flat_map(|(port, problems)| problems.iter().map(|problem| format!("{} port: {problem}", port.role)));
-    let steps = next_steps(&problems).into_iter().map(|step| Step::text(step.replace("`etcd-ha deploy`", "deploy")));
-    let next = view.remedy_for_files(host).unwrap_or_else(|| steps.chain([view.deploy()]).collect());
+    let next = view.remedy_or_deploy(host, &next_steps(&problems).join("; "));
     let finding = Finding::fault("certificate", cause).on(host).because(evidence).next(next);
     Some(Finding { severity, ..finding })
-}
-
-/// The finding if a revocation has not reached the member.
-pub(super) fn half_revoked(view: &ClusterView, host: &Host) -> Option<Finding> {
-    let facts = &view.host(host)?.facts;
-    let lacks_some = view.hosts.iter().flatten().any(|other| facts.lacks_revocations_of(&other.facts));
-    lacks_some.then(|| Finding::fault("half-revoked", HALF_REVOKED).on(host).next(view.remedy_or_repair(host)))
 }
 
 fn ports<'a>(view: &'a ClusterView, host: &'a Host) -> impl Iterator<Item = &'a PortReport> {

@@ -1,8 +1,8 @@
 //! Client certificates that expire soon or have expired. Open connections survive the expiry, so the client fails only
 //! after a member restarts.
 
-use super::finding::{Finding, Severity, Step};
 use super::view::ClusterView;
+use crate::diagnosis::finding::{Finding, Remedy, Severity};
 use crate::report;
 use etcd::journal::expired_client;
 use std::collections::BTreeMap;
@@ -22,8 +22,8 @@ pub(super) fn findings(view: &ClusterView) -> Vec<Finding> {
         // An expired certificate is harmless if no program uses it.
         let severity = if evidence.is_empty() { Severity::Notice } else { Severity::Fault };
         let finding = Finding::notice("client-certificate", format!("{client}: {effect}")).because(evidence).next([
-            Step::text("issue a new one, and install it in the program that uses it:"),
-            view.run("certs issue", &client.flags()),
+            Remedy::text("issue a new one, and install it in the program that uses it:"),
+            view.line("certs issue", &client.flags()),
         ]);
         Finding { severity, ..finding }
     });
@@ -32,8 +32,10 @@ pub(super) fn findings(view: &ClusterView) -> Vec<Finding> {
         // This is only a notice, since the certificate may have been replaced in the meantime.
         let cause = "the members refuse a client whose certificate has expired; a restart ends its open connections";
         findings.push(Finding::notice("client-refused", cause).because(refused).next([
-            Step::text("install a new certificate in the program at that address; this lists those in the PKI folder:"),
-            view.run("certs show", ""),
+            Remedy::text(
+                "install a new certificate in the program at that address; this lists those in the PKI folder:",
+            ),
+            view.line("certs show", ""),
         ]));
     }
     findings

@@ -1,7 +1,6 @@
 //! Findings about the cluster as a whole.
 
 use super::data;
-use super::finding::{Finding, Severity, Step};
 use super::view::{ClusterView, has_no_unit};
 use crate::cluster::bootstrap::STALE_INVENTORY;
 use crate::cluster::health::{Verdict, quorum};
@@ -9,7 +8,9 @@ use crate::cluster::left_out::outside;
 use crate::cluster::problem::Problem;
 use crate::cluster::restore::LastRestore;
 use crate::cluster::space::{has_room, setting_for};
-use crate::diagnosis::advice::{self, Topic};
+use crate::diagnosis::command::Command;
+use crate::diagnosis::finding::Topic;
+use crate::diagnosis::finding::{Finding, Remedy, Severity};
 use crate::diagnosis::status::quota;
 use crate::inventory::Host;
 use crate::probe::NARROW_HINT;
@@ -39,7 +40,7 @@ pub(super) fn not_deployed(view: &ClusterView) -> Option<Finding> {
         .iter()
         .all(|found| found.as_ref().is_ok_and(|found| has_no_unit(&found.facts) && found.facts.data.is_none()));
     let cause = "nothing is deployed: no host has a member or data";
-    is_empty.then(|| Finding::fault("not-deployed", cause).next([view.deploy()]))
+    is_empty.then(|| Finding::fault("not-deployed", cause).next([view.deploy("")]))
 }
 
 /// The finding if hosts were removed from the cluster, and no other has a member.
@@ -56,7 +57,7 @@ pub(super) fn moved_away(view: &ClusterView) -> Option<Finding> {
     Some(
         Finding::fault("removed", "the inventory's hosts were removed from the cluster")
             .because(evidence)
-            .next([Step::text(STALE_INVENTORY)]),
+            .next([Remedy::text(STALE_INVENTORY)]),
     )
 }
 
@@ -65,8 +66,8 @@ pub(super) fn running(view: &ClusterView) -> Option<Finding> {
     let holder = view.running.as_ref()?;
     let cause = "another run is changing the cluster, and may cause the problems below";
     Some(Finding::notice("run-at-work", cause).because([holder.to_string()]).next([
-        Step::text("wait until it ends, then run `etcd-ha explain` again; this shows whether it still runs:"),
-        view.run("lock status", ""),
+        Remedy::text("wait until it ends, then run `etcd-ha explain` again; this shows whether it still runs:"),
+        view.line("lock status", ""),
     ]))
 }
 
@@ -83,20 +84,20 @@ pub(super) fn no_quorum(view: &ClusterView, faulty: &[&str]) -> Option<Finding> 
     let mut next = Vec::new();
     if let Some((probe, _)) = view.health.reports().next() {
         let (host, cluster) = (&probe.host, &view.inventory.cluster);
-        next.push(Step::text(format!("first save a snapshot of {host}, into a file on that host:")));
-        next.push(view.run("etcdctl", &format!("--on {host} snapshot save /var/tmp/{cluster}.db")));
+        next.push(Remedy::text(format!("first save a snapshot of {host}, into a file on that host:")));
+        next.push(view.line("etcdctl", &format!("--on {host} snapshot save /var/tmp/{cluster}.db")));
     }
     let keep = if able.is_empty() { String::new() } else { format!("do not restart {}, and ", able.join(", ")) };
-    next.push(Step::text(format!(
+    next.push(Remedy::text(format!(
         "repair {} of these members, as described below: {}; {keep}leave every data dir as it is",
         needed - able.len(),
         faulty.join(", ")
     )));
     if let Some(choices) = view.remedies(Topic::Quorum) {
-        next.push(Step::text("only if they are gone for good:"));
+        next.push(Remedy::text("only if they are gone for good:"));
         next.extend(choices);
     } else if view.advice.is_empty() {
-        next.extend([Step::text("if they are gone for good, this lists the choices:"), view.repair()]);
+        next.push(Remedy::run("if they are gone for good, this lists the choices:", Command::Repair));
     }
     let cause = format!("there is no quorum: {} of {voters} members can vote, {needed} are needed", able.len());
     let effect = "the cluster serves no requests except serializable reads and snapshots";
@@ -114,8 +115,8 @@ pub(super) fn unreachable(view: &ClusterView) -> Option<Finding> {
     let hints: BTreeSet<&String> = errors.iter().filter_map(|error| error.hint.as_ref()).collect();
     let finding = Finding::fault("unreachable", cause)
         .because(errors.iter().map(|error| error.why.clone()))
-        .next([Step::text("first check what they share: this machine's network, VPN, jump host and SSH key")]);
-    Some(finding.next(hints.into_iter().map(Step::text)))
+        .next([Remedy::text("first check what they share: this machine's network, VPN, jump host and SSH key")]);
+    Some(finding.next(hints.into_iter().map(Remedy::text)))
 }
 
 /// The finding if only small packets pass between some hosts.
@@ -123,7 +124,7 @@ fn narrow(view: &ClusterView) -> Option<Finding> {
     let lost = view.narrow.iter().map(|(from, to)| format!("{from} connects to {to}, but large packets do not arrive"));
     let lost: Vec<String> = lost.collect();
     let cause = "large values do not reach all members: only small packets pass between their hosts";
-    (!lost.is_empty()).then(|| Finding::fault("mtu", cause).because(lost).next([Step::text(NARROW_HINT)]))
+    (!lost.is_empty()).then(|| Finding::fault("mtu", cause).because(lost).next([Remedy::text(NARROW_HINT)]))
 }
 
 /// The findings about alarms, learners, member lists and the network.
@@ -138,7 +139,7 @@ pub(super) fn problems(view: &ClusterView) -> Vec<Finding> {
     findings.extend(narrow(view));
     findings.extend(learners(view));
     let problems = view.health.problems.iter();
-    findings.extend(problems.filter_map(|one| Some(problem(view, one)?.because([one.to_string()]))));
+    findings.extend(problems.filter_map(|one| problem(view, one)));
     findings
 }
 
@@ -147,9 +148,8 @@ fn problem(view: &ClusterView, problem: &Problem) -> Option<Finding> {
         Problem::UnknownMember { name, .. } => {
             let next = "add its host to the inventory, or remove all members that the inventory lacks:";
             let name = if name.is_empty() { "a member without a name" } else { name };
-            Finding::fault("stranger", format!("the cluster has {name}, which is not in the inventory")).next(
-                view.remedies(Topic::Outsider).unwrap_or_else(|| vec![Step::text(next), view.run("deploy", "--prune")]),
-            )
+            Finding::fault("stranger", format!("the cluster has {name}, which is not in the inventory"))
+                .next(view.remedies(Topic::Outsider).unwrap_or_else(|| vec![Remedy::run(next, Command::Prune)]))
         }
         Problem::NoMember { host } => {
             let is_ready = |host: &Host| view.host(host).is_some_and(|found| found.facts.unit.ready());
@@ -163,35 +163,20 @@ fn problem(view: &ClusterView, problem: &Problem) -> Option<Finding> {
         }
         // The finding about the host has the next step.
         Problem::Moved { name, .. } if view.lacks_unit(name) => return None,
-        Problem::Moved { name, .. } => {
-            let cause = format!("the cluster has another peer URL for {name} than the inventory");
-            let next = [
-                Step::text(
-                    "if the inventory is right, deploy tells the others, and restarts the member; else correct its `address`:",
-                ),
-                view.deploy(),
-            ];
-            Finding::fault("moved", cause).next(next)
-        }
+        Problem::Moved { .. } | Problem::Rival(..) => return Finding::of_problem(problem),
         Problem::Clusters(..) => data::undecided(view, "two-clusters", "the members belong to different clusters"),
         Problem::Data(_) if view.health.undecided() == Some(problem) => {
             data::undecided(view, "different-data", "the members have different data, and no majority agrees")
-        }
-        Problem::Rival(host, _) => {
-            Finding::fault("two-clusters", format!("{} serves the data from before a restore", host.name)).next([
-                Step::text("clients that reach it use another cluster. Stop it for good; its data stays on the host:"),
-                view.run("remove", &host.to_string()),
-            ])
         }
         Problem::FilesGone(host) => data::files_gone(view, host),
         // The alarm or the member has a finding of its own.
         Problem::Alarm(_) | Problem::AtQuota(_) | Problem::Data(_) => return None,
         Problem::Lists | Problem::Leaders => {
             let cause = "the members disagree; if this lasts longer than a few seconds, they cannot reach each other";
-            Finding::fault("disagreement", cause).next([view.run("check", "")])
+            Finding::fault("disagreement", cause).next([view.line("check", "")])
         }
     };
-    Some(finding)
+    Some(finding.because([problem.to_string()]))
 }
 
 /// One finding per kind of alarm.
@@ -229,19 +214,23 @@ fn no_space(view: &ClusterView, hosts: &BTreeSet<String>) -> Finding {
             human_bytes(quota)
         ));
     }
-    let repair = view.repair();
+    // Unlike a repair, it works on members that something else manages.
+    let command = if view.hosts.iter().flatten().any(|host| host.facts.installation().is_foreign()) {
+        Command::Maintain
+    } else {
+        Command::Repair
+    };
     let next = if full || evidence.is_empty() {
+        let raise = format!(
+            "or write `{}` into the inventory's `etcd.settings`; deploy then raises the quota and disarms the alarm:",
+            setting_for(largest)
+        );
         vec![
-            Step::text("compact the history, defragment the members, and then disarm the alarm:"),
-            repair,
-            Step::text(format!(
-                "or write `{}` into the inventory's `etcd.settings`; deploy then raises the quota and disarms the alarm:",
-                setting_for(largest)
-            )),
-            view.run("deploy", ""),
+            Remedy::run("compact the history, defragment the members, and then disarm the alarm:", command),
+            Remedy::run(raise, Command::DEPLOY),
         ]
     } else {
-        vec![Step::text("there is free space again; disarm the alarm to allow writes:"), repair]
+        vec![Remedy::run("there is free space again; disarm the alarm to allow writes:", command)]
     };
     let has = if full { "has" } else { "had" };
     Finding::fault("nospace", format!("the database {has} reached its quota, and the cluster refuses writes"))
@@ -256,7 +245,7 @@ fn learners(view: &ClusterView) -> Vec<Finding> {
     let finding = |(id, name): (_, &String)| {
         Finding::fault("learner", format!("{name} is a learner and has no vote yet"))
             .because([format!("the cluster lists {id} as a learner")])
-            .next([Step::text("repair gives it one, once it has caught up:"), view.repair()])
+            .next([Remedy::run("repair gives it one, once it has caught up:", Command::Repair)])
     };
     learners.into_iter().map(finding).collect()
 }
@@ -264,8 +253,8 @@ fn learners(view: &ClusterView) -> Vec<Finding> {
 /// The finding for an unfinished restore, which explains everything else.
 pub(super) fn restoring(view: &ClusterView) -> Option<Finding> {
     let restore = LastRestore::on(view.hosts.iter().flatten().map(|host| &*host.facts))?.unfinished()?;
-    let obstacles = view.advice.iter().filter(|finding| finding.topic == Topic::Host).map(advice::Finding::headline);
-    let next = view.remedies(Topic::Restore).unwrap_or_else(|| vec![view.repair()]);
+    let obstacles = view.advice.iter().filter(|finding| finding.topic == Topic::Host).map(Finding::headline);
+    let next = view.remedies(Topic::Restore).unwrap_or_else(|| vec![Remedy::REPAIR]);
     Some(
         Finding::fault("restoring", restore.to_string())
             .because(obstacles)
@@ -278,13 +267,13 @@ pub(super) fn restoring(view: &ClusterView) -> Option<Finding> {
 pub(super) fn backups(view: &ClusterView) -> Option<Finding> {
     let backups = view.backups.as_ref().filter(|backups| backups.overdue || !backups.problems.is_empty())?;
     let evidence = backups.problems.iter().cloned().chain([backups.line()]);
-    let next = Step::text("remove the cause; until then, `etcd-ha backup` takes a backup from this machine");
+    let next = Remedy::text("remove the cause; until then, `etcd-ha backup` takes a backup from this machine");
     Some(Finding::fault("backups", "scheduled backups fail or are overdue").because(evidence).next([next]))
 }
 
 /// The finding for a cluster that is not healthy, if nothing else explains it.
 pub(super) fn unexplained(view: &ClusterView, findings: &[Finding]) -> Option<Finding> {
     let is_explained = findings.iter().any(|finding| finding.severity == Severity::Fault);
-    let finding = || Finding::fault("unknown", view.health.summary()).next([view.run("status", "")]);
+    let finding = || Finding::fault("unknown", view.health.summary()).next([view.line("status", "")]);
     (view.health.verdict != Verdict::Healthy && !is_explained).then(finding)
 }

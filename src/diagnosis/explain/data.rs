@@ -1,11 +1,12 @@
 //! Findings about members whose data differs.
 
-use super::finding::{Finding, Step};
 use super::rejoin::replace;
 use super::view::ClusterView;
 use crate::cluster::health::HealthIssue;
 use crate::cluster::problem::Problem;
-use crate::diagnosis::advice::Topic;
+use crate::diagnosis::command::Command;
+use crate::diagnosis::finding::Topic;
+use crate::diagnosis::finding::{Finding, Remedy};
 use crate::inventory::Host;
 
 /// The finding if the majority contradicts the host's member.
@@ -14,18 +15,18 @@ pub(super) fn wrong(view: &ClusterView, host: &Host) -> Option<Finding> {
     let kind = if *issue == HealthIssue::Diverged { "wrong-data" } else { "other-cluster" };
     let evidence = view.health.problems.iter().filter(|problem| matches!(problem, Problem::Data(_)));
     let finding = Finding::fault(kind, issue.to_string()).on(host).because(evidence.map(Problem::to_string));
-    Some(finding.next([Step::text("keep clients away from it")]).next(replace(view, host)))
+    Some(finding.next([Remedy::text("keep clients away from it")]).next(replace(view, host)))
 }
 
 /// The finding if only the user can say which data is right.
 pub(super) fn undecided(view: &ClusterView, kind: &'static str, cause: &str) -> Finding {
     Finding::fault(kind, cause)
         .next([
-            Step::text("stop all writes, delete nothing, and find out which member has the right data:"),
+            Remedy::text("stop all writes, delete nothing, and find out which member has the right data:"),
             view.ctl("endpoint status -w table"),
-            Step::text("members that are down may make a majority, so start them first"),
+            Remedy::text("members that are down may make a majority, so start them first"),
         ])
-        .next(view.remedies(Topic::Quorum).unwrap_or_else(|| vec![view.repair()]))
+        .next(view.remedies(Topic::Quorum).unwrap_or_else(|| vec![Remedy::REPAIR]))
 }
 
 /// The finding for the alarm CORRUPT.
@@ -36,17 +37,17 @@ pub(super) fn corrupt(view: &ClusterView) -> Finding {
     } else {
         "keep every data dir, and repair the other members, so that all can be compared"
     };
-    let next = view.remedies(Topic::Alarm).unwrap_or_else(|| vec![Step::text(otherwise)]);
+    let next = view.remedies(Topic::Alarm).unwrap_or_else(|| vec![Remedy::text(otherwise)]);
     Finding::fault("corrupt", "etcd has found damaged data; the cluster refuses writes").next(next)
 }
 
 /// The finding for a member that serves from deleted files.
 pub(super) fn files_gone(view: &ClusterView, host: &str) -> Finding {
     let next = if view.health.voters() > 1 {
-        [Step::text("do not stop it; have the others send their data:"), view.repair()]
+        vec![Remedy::run("do not stop it; have the others send their data:", Command::Repair)]
     } else {
-        [
-            Step::text("do not stop it: its process has the only copy. Save the keys before you restore a backup:"),
+        vec![
+            Remedy::text("do not stop it: its process has the only copy. Save the keys before you restore a backup:"),
             view.ctl("get '' --from-key -w json"),
         ]
     };

@@ -1,7 +1,7 @@
 //! Disks that are full.
 
-use super::finding::{Finding, Step};
 use super::view::{ClusterView, HostView};
+use crate::diagnosis::finding::{Finding, Remedy};
 use crate::host::Space;
 use crate::inventory::Host;
 use crate::report::human_bytes;
@@ -32,13 +32,13 @@ pub(super) fn full(view: &ClusterView, host: &Host, found: &HostView) -> Option<
 }
 
 /// The steps that make room on the disk.
-pub(super) fn make_room(view: &ClusterView, host: &Host, found: &HostView) -> Vec<Step> {
+pub(super) fn make_room(view: &ClusterView, host: &Host, found: &HostView) -> Vec<Remedy> {
     let data = &host.paths.data;
     // Other programs may share the disk.
     let mount = found.facts.space.get(data).map_or(data, |space| &space.mount);
     let depth = if mount == data { 1 } else { 2 };
     vec![
-        Step::text(format!(
+        Remedy::text(format!(
             "free some space there, but keep {data}/member; etcd then starts again by itself. This shows what uses the space:"
         )),
         view.exec(host, &format!("du -xh --max-depth={depth} {}", ssh::quote(mount))),

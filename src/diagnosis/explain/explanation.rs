@@ -1,23 +1,36 @@
 //! Combines the findings about hosts with those about the cluster.
 
-use super::adopted::without_refused;
-use super::finding::{Explanation, Finding};
 use super::member::{Diagnosis, diagnose, unexplained};
+use super::shown::Explanation;
 use super::view::ClusterView;
 use super::{certificates, clients, cluster, data, notices};
 use crate::cluster::health::quorum;
+use crate::diagnosis::finding::Finding;
 use crate::inventory::Host;
 
 /// Explains why a cluster is not healthy.
 #[must_use]
 pub fn explain(view: &ClusterView) -> Explanation {
-    if let Some(finding) = cluster::restoring(view) {
-        let findings = cluster::running(view).into_iter().chain([finding]).collect();
-        return Explanation { summary: cluster::summary(view, false), findings };
+    let findings = root_causes(view).unwrap_or_else(|| findings(view));
+    let running = cluster::running(view).filter(|_| !findings.is_empty());
+    Explanation::of(view, running.into_iter().chain(findings).collect())
+}
+
+impl Explanation {
+    #[must_use]
+    pub fn of(view: &ClusterView, findings: Vec<Finding>) -> Self {
+        Self { summary: cluster::summary(view, findings.is_empty()), findings, file: view.inventory.shell_path() }
     }
-    if let Some(finding) = cluster::not_deployed(view).or_else(|| cluster::moved_away(view)) {
-        return Explanation { summary: cluster::summary(view, false), findings: vec![finding] };
-    }
+}
+
+/// The findings from which all others would follow, if there are such.
+fn root_causes(view: &ClusterView) -> Option<Vec<Finding>> {
+    let one = cluster::restoring(view).or_else(|| cluster::not_deployed(view)).or_else(|| cluster::moved_away(view));
+    let moves = view.complete_advice().filter(|finding| finding.kind == "moved" && finding.host().is_some());
+    Some(one.map_or_else(|| moves.collect(), |one| vec![one])).filter(|findings| !findings.is_empty())
+}
+
+fn findings(view: &ClusterView) -> Vec<Finding> {
     let members: Vec<(&Host, Diagnosis)> =
         view.hosts().map(|(host, found)| (host, diagnose(view, host, found))).collect();
     let faulty: Vec<&str> = members
@@ -44,7 +57,7 @@ pub fn explain(view: &ClusterView) -> Explanation {
         // A fault may also be the cause of a wrong certificate.
         if !is_faulty {
             findings.extend(certificates::served(view, host));
-            findings.extend(certificates::half_revoked(view, host));
+            findings.extend(view.complete_advice().filter(|finding| finding.host() == Some(&host.name)));
         }
     }
     findings.extend(cluster::problems(view));
@@ -54,20 +67,6 @@ pub fn explain(view: &ClusterView) -> Explanation {
     findings.extend(clients::findings(view));
     let notices = notices::findings(view, &findings);
     findings.extend(notices);
-    let mut findings: Vec<Finding> = findings.into_iter().map(|finding| without_refused(view, finding)).collect();
     findings.sort_by_key(|finding| finding.severity);
-    let summary = cluster::summary(view, findings.is_empty());
-    if !findings.is_empty() {
-        findings.splice(0..0, cluster::running(view));
-    }
-    Explanation { summary, findings }
-}
-
-impl Explanation {
-    /// The same with one more finding, if there is one.
-    #[must_use]
-    pub fn with(mut self, finding: Option<Finding>, view: &ClusterView) -> Self {
-        self.findings.extend(finding.map(|finding| without_refused(view, finding)));
-        Self { summary: cluster::summary(view, self.findings.is_empty()), ..self }
-    }
+    findings
 }

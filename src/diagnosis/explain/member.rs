@@ -1,13 +1,13 @@
 //! Diagnoses one member by itself.
 
 use super::disk;
-use super::finding::{Finding, Step};
 use super::view::{ClusterView, HostView, Unreachable, has_no_unit};
 use super::{certificates, data, rejoin, remedy};
 use crate::cluster::bootstrap::Found;
 use crate::cluster::health::HealthIssue;
 use crate::cluster::left_out::retirement;
 use crate::diagnosis::drift::drift;
+use crate::diagnosis::finding::{Finding, Remedy};
 use crate::fleet::{Why, last_said, why};
 use crate::host::{HostFacts, HostLayout, JournalLine, OtherEtcd};
 use crate::inventory::Host;
@@ -48,7 +48,7 @@ pub(super) fn diagnose(view: &ClusterView, host: &Host, found: &Result<HostView,
         return Diagnosis::Faulty(finding);
     }
     if let Some((cause, step)) = retirement(host, &found.facts) {
-        return Diagnosis::Faulty(Finding::fault("retired", cause).on(host).next([Step::text(step)]));
+        return Diagnosis::Faulty(Finding::fault("retired", cause).on(host).next([Remedy::text(step)]));
     }
     let why = relevant_message(view, host, &found.facts);
     if let Some(finding) = host_fault(view, host, found, why.as_ref()) {
@@ -124,13 +124,13 @@ fn not_taken_over(view: &ClusterView, host: &Host, found: &HostView) -> Finding 
     if found.facts.unit.load != "loaded" {
         let next =
             "start it with what set it up; for a pod, `crictl ps -a` and the journal of the kubelet say why it is down";
-        return finding.because([format!("no process uses {}", host.paths.data)]).next([Step::text(next)]);
+        return finding.because([format!("no process uses {}", host.paths.data)]).next([Remedy::text(next)]);
     }
     let start = view.exec(host, &format!("systemctl restart {}", HostLayout::of(host).unit));
     finding
         .because([found.unit_state()])
         .because(last_message(found))
-        .next([Step::text("remove the cause, then start it:"), start])
+        .next([Remedy::text("remove the cause, then start it:"), start])
 }
 
 /// The most relevant message about the member in all journals, unless its cause is gone.
@@ -166,7 +166,7 @@ fn loading(host: &Host, found: &HostView) -> Finding {
         .on(host)
         .because([found.unit_state() + &age])
         .because(last_message(found))
-        .next([Step::text(
+        .next([Remedy::text(
             "wait: with a large database, etcd takes minutes to start. Other commands wait while it makes progress, up to \
              ten times `--health-timeout`",
         )])
@@ -181,8 +181,8 @@ fn data_in_use(view: &ClusterView, host: &Host, found: &HostView, other: &OtherE
     Finding::fault("data-in-use", format!("another etcd uses its data: {whose}"))
         .on(host)
         .because([found.unit_state()])
-        .next([Step::text("stop that etcd, unless something needs it:"), view.exec(host, &stop)])
-        .next(found.facts.unit.stopped().then(|| view.repair()))
+        .next([Remedy::text("stop that etcd, unless something needs it:"), view.exec(host, &stop)])
+        .next(found.facts.unit.stopped().then_some(Remedy::REPAIR))
 }
 
 fn last_message(found: &HostView) -> Option<String> {
@@ -197,22 +197,21 @@ fn unreachable(host: &Host, error: &Unreachable) -> Finding {
     Finding::fault("unreachable", "the host cannot be reached over SSH")
         .on(host)
         .because([error.why.clone()])
-        .next([Step::text(hint), Step::text("when the host boots, its member starts by itself and keeps its data")])
+        .next([Remedy::text(hint), Remedy::text("when the host boots, its member starts by itself and keeps its data")])
 }
 
 /// The finding if systemd cannot start the unit at all.
 fn not_startable(view: &ClusterView, host: &Host, found: &HostView) -> Option<Finding> {
     let (facts, unit) = (&*found.facts, &found.facts.unit);
     let name = HostLayout::of(host).unit;
-    let start = || view.repair();
     let finding = if !facts.booted_by_systemd {
         Finding::fault("no-systemd", "the host was not booted with systemd")
             .because(["there is no /run/systemd/system".to_owned()])
-            .next([Step::text("run etcd on another host")])
+            .next([Remedy::text("run etcd on another host")])
     } else if unit.load == "masked" {
         Finding::fault("masked", format!("{name} is masked, so nothing can start it"))
             .because([format!("systemd says: {} {}", unit.load, unit.describe())])
-            .next([view.exec(host, &format!("systemctl unmask {name}")), start()])
+            .next([view.exec(host, &format!("systemctl unmask {name}")), Remedy::REPAIR])
     } else if has_no_unit(facts) {
         Finding::fault("not-set-up", "no member is deployed on this host")
             .because([format!("there is no {name}")])
@@ -221,18 +220,18 @@ fn not_startable(view: &ClusterView, host: &Host, found: &HostView) -> Option<Fi
         Finding::fault("replaced", "a drop-in has systemd start another program instead of the member's")
             .because([format!("{drop_in} has `ExecStart=`")])
             .next([
-                Step::text("delete these lines, or the whole file, then start the member:"),
+                Remedy::text("delete these lines, or the whole file, then start the member:"),
                 view.exec(host, "systemctl daemon-reload"),
-                start(),
+                Remedy::REPAIR,
             ])
     } else if unit.load == "bad-setting" || unit.load == "error" {
         let drop_ins = if unit.drop_ins.is_empty() { String::new() } else { format!(", drop-ins {}", unit.drop_ins) };
         Finding::fault("bad-unit", "systemd cannot read the unit or one of its drop-ins")
             .because([format!("systemd says: {}; unit file {}{drop_ins}", unit.load, unit.fragment)])
             .next([
-                Step::text("this shows the invalid line; remove it or the whole drop-in, then start the member:"),
+                Remedy::text("this shows the invalid line; remove it or the whole drop-in, then start the member:"),
                 view.exec(host, &format!("systemd-analyze verify {name}")),
-                start(),
+                Remedy::REPAIR,
             ])
     } else {
         return None;
@@ -285,7 +284,7 @@ fn frozen(view: &ClusterView, host: &Host, found: &HostView, issue: &HealthIssue
         .on(host)
         .because([issue.to_string(), format!("{}, process {pid}", found.unit_state())])
         .next([
-            Step::text("check the state of the process (T: stopped, D: waits for the disk):"),
+            Remedy::text("check the state of the process (T: stopped, D: waits for the disk):"),
             view.exec(host, &format!("cat /proc/{pid}/status")),
         ])
         .next(view.remedy_or_repair(host))
@@ -304,7 +303,7 @@ pub(super) fn unexplained(view: &ClusterView, host: &Host) -> Option<Finding> {
 
 /// The finding if nothing explains the problem. It shows the member's last message.
 fn unknown(view: &ClusterView, host: &Host, found: &HostView, cause: &str, unit: String) -> Finding {
-    let next = [view.run("logs", &host.name), view.run("plan", "")];
+    let next = [view.line("logs", &host.name), view.line("plan", "")];
     Finding::fault("unknown", cause)
         .on(host)
         .because(last_message(found))

@@ -1,8 +1,10 @@
 //! Notices: conditions that do no harm yet.
 
 use super::disk::{DISK_FULL, usage};
-use super::finding::{Finding, Step};
 use super::view::{ClusterView, HostView};
+use crate::diagnosis::command::Command;
+use crate::diagnosis::finding::{Finding, Remedy};
+use crate::diagnosis::unfinished::{left_out_hosts, rotation};
 use crate::inventory::Host;
 use crate::report::whole_seconds;
 use etcd::journal::summary;
@@ -21,13 +23,13 @@ const LATE_WITHIN: f64 = 900.0;
 
 /// The notices, except those that the given findings already contain.
 pub(super) fn findings(view: &ClusterView, others: &[Finding]) -> Vec<Finding> {
-    let mut notices: Vec<Finding> = versions(view).into_iter().collect();
+    let mut notices: Vec<Finding> = versions(view).into_iter().chain(view.rotation.map(rotation)).collect();
+    notices.extend(left_out_hosts(&view.inventory, view.hosts.iter().flatten().map(|host| &*host.facts)));
     for (host, found) in view.hosts() {
         let Ok(found) = found else { continue };
-        let is_full = others.iter().any(|other| other.kind == DISK_FULL && other.host.as_ref() == Some(&host.name));
+        let is_full = others.iter().any(|other| other.kind == DISK_FULL && other.host() == Some(&host.name));
         let space = if is_full { None } else { little_space(view, host, found) };
-        let of_host =
-            [clock(view, host, found), space, not_enabled(view, found), rolled_back(view, found), slow(found)];
+        let of_host = [clock(view, host, found), space, not_enabled(found), rolled_back(view, found), slow(found)];
         notices.extend(of_host.into_iter().flatten().map(|notice| notice.on(host)));
     }
     notices
@@ -51,11 +53,11 @@ fn little_space(view: &ClusterView, host: &Host, found: &HostView) -> Option<Fin
     Some(notice.because(usage(host, found)).next([view.exec(host, &format!("df -h {}", host.paths.data))]))
 }
 
-fn not_enabled(view: &ClusterView, found: &HostView) -> Option<Finding> {
+fn not_enabled(found: &HostView) -> Option<Finding> {
     let unit = &found.facts.unit;
     let notice = Finding::notice("not-enabled", "etcd runs, but a reboot would not start it");
     (unit.ready() && !matches!(unit.enabled.as_str(), "enabled" | ""))
-        .then(|| notice.because([format!("the unit is {}", unit.enabled)]).next([view.repair()]))
+        .then(|| notice.because([format!("the unit is {}", unit.enabled)]).next([Remedy::REPAIR]))
 }
 
 fn rolled_back(view: &ClusterView, found: &HostView) -> Option<Finding> {
@@ -66,7 +68,7 @@ fn rolled_back(view: &ClusterView, found: &HostView) -> Option<Finding> {
         "the member was started with it and failed"
     };
     let cause = "the host rolled back its last change, because the member did not become healthy with it";
-    Some(Finding::notice("rolled-back", cause).because([evidence.to_owned()]).next([view.run("plan", "")]))
+    Some(Finding::notice("rolled-back", cause).because([evidence.to_owned()]).next([view.line("plan", "")]))
 }
 
 fn slow(found: &HostView) -> Option<Finding> {
@@ -79,7 +81,7 @@ fn slow(found: &HostView) -> Option<Finding> {
         late.len(),
         whole_seconds(*last)
     )]);
-    Some(notice.next([Step::text(
+    Some(notice.next([Remedy::text(
         "check what else uses that host's disk and CPU; `etcd_disk_wal_fsync_duration_seconds` should stay below 10 ms",
     )]))
 }
@@ -94,14 +96,14 @@ fn versions(view: &ClusterView) -> Option<Finding> {
     }
     // The inventory gets its version only at the end of an upgrade. Until then, a deploy would revert it.
     let newest = hosts.keys().filter_map(|version| version.parse::<semver::Version>().ok()).max();
-    let (version, command) = match newest.filter(|newest| *newest > view.inventory.version) {
-        Some(newest) => (newest.clone(), view.run("upgrade", &newest.to_string())),
-        None => (view.inventory.version.clone(), view.deploy()),
+    let lead = |version: &semver::Version| format!("complete the upgrade to {version}:");
+    let next = match newest.filter(|newest| *newest > view.inventory.version) {
+        Some(newest) => Remedy::run(lead(&newest), Command::Upgrade(newest)),
+        None => view.deploy(&lead(&view.inventory.version)),
     };
-    let next = format!("complete the upgrade to {version}:");
     (hosts.len() > 1).then(|| {
         Finding::notice("half-way", "the members run different versions: an upgrade is unfinished")
             .because(hosts.iter().map(|(version, hosts)| format!("{version} on {}", hosts.join(", "))))
-            .next([Step::text(next), command])
+            .next([next])
     })
 }

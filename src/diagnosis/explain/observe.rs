@@ -47,16 +47,14 @@ pub async fn observe(fleet: &Fleet) -> Result<ClusterView, TaskError> {
         None => None,
     };
     Ok(ClusterView {
-        inventory: fleet.inventory.clone(),
-        health,
-        hosts: views,
         ports: ports.unwrap_or_default(),
         clients: fleet.controller.expiring_clients().await,
         revision,
         narrow,
         running,
         backups,
-        advice: Vec::new(),
+        rotation: pki::Stage::read(&fleet.inventory.pki).ok().flatten(),
+        ..ClusterView::new(fleet.inventory.clone(), health, views)
     })
 }
 

@@ -1,9 +1,10 @@
 //! The steps with which a member joins the cluster again.
 
-use super::finding::{Finding, Step};
 use super::view::{ClusterView, HostView};
 use crate::cluster::bootstrap::{Damage, Found};
 use crate::cluster::{MemberState, member_state};
+use crate::diagnosis::command::Command;
+use crate::diagnosis::finding::{Finding, Remedy};
 use crate::host::{DataFile, HostLayout};
 use crate::inventory::Host;
 use etcd::identity::MemberId;
@@ -14,7 +15,7 @@ pub(super) fn data_lost(view: &ClusterView, host: &Host, found: &HostView) -> Fi
         let advice = "take the host out of the inventory, or give the cluster a new member there:";
         return Finding::fault("removed", "it was removed from the cluster")
             .on(host)
-            .next([Step::text(advice), view.run("replace", &host.name)]);
+            .next([Remedy::run(advice, Command::Replace(host.name.clone()))]);
     }
     let (data, wal) = (&host.paths.data, HostLayout::of(host).wal);
     let broken = |kind, cause: String, evidence: &str| {
@@ -45,29 +46,29 @@ pub(super) fn added(view: &ClusterView, host: &Host, found: &HostView, id: Membe
 }
 
 /// Replaces a member whose data is gone or too old.
-pub(super) fn replace_lost(view: &ClusterView, host: &Host) -> Vec<Step> {
+pub(super) fn replace_lost(view: &ClusterView, host: &Host) -> Vec<Remedy> {
     let data = &host.paths.data;
     let mount = format!("if the data is on a disk that is not mounted, mount it at {data}, and etcd starts by itself");
-    [Step::text(mount)].into_iter().chain(replace(view, host)).collect()
+    [Remedy::text(mount)].into_iter().chain(replace(view, host)).collect()
 }
 
 /// Sets up a host on which nothing is deployed.
-pub(super) fn set_up(view: &ClusterView, host: &Host, found: &HostView) -> Vec<Step> {
+pub(super) fn set_up(view: &ClusterView, host: &Host, found: &HostView) -> Vec<Remedy> {
     match member_state(host, &found.facts, &view.health) {
         MemberState::Lost { learner: false, .. } => {
-            let lost = Step::text("the cluster expects its member, which has lost everything");
+            let lost = Remedy::text("the cluster expects its member, which has lost everything");
             [lost].into_iter().chain(replace(view, host)).collect()
         }
-        _ => view.remedy(host).unwrap_or_else(|| vec![view.deploy()]),
+        _ => view.remedy(host).unwrap_or_else(|| vec![view.deploy("")]),
     }
 }
 
 /// Replaces a member by a new one, which needs the others.
-pub(super) fn replace(view: &ClusterView, host: &Host) -> Vec<Step> {
+pub(super) fn replace(view: &ClusterView, host: &Host) -> Vec<Remedy> {
     if view.advice_on(host).is_none() {
-        return vec![view.repair()];
+        return vec![Remedy::REPAIR];
     }
     let others_first =
         "leave every data dir as it is: the member can get its data from the others only once they serve";
-    view.remedy(host).unwrap_or_else(|| vec![Step::text(others_first)])
+    view.remedy(host).unwrap_or_else(|| vec![Remedy::text(others_first)])
 }

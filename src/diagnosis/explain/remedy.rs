@@ -1,11 +1,12 @@
 //! The findings for known log messages, with the commands that fix the cause on the given host.
 
 use super::disk::{make_room, usage};
-use super::finding::{Finding, Step};
 use super::rejoin::{replace, replace_lost};
 use super::view::{ClusterView, HostView};
 use crate::cluster::bootstrap::Found;
 use crate::cluster::bootstrap::strays::forced_out;
+use crate::diagnosis::command::Command;
+use crate::diagnosis::finding::{Finding, Remedy};
 use crate::diagnosis::starts_as_desired;
 use crate::fleet::Why;
 use crate::host::{Holder, USER};
@@ -71,15 +72,14 @@ fn other_program(found: &HostView) -> Option<&Holder> {
 }
 
 /// The steps that fix the cause, and a more specific description than the signature's, if there is one.
-fn remedy(view: &ClusterView, host: &Host, found: &HostView, why: &Why) -> (Option<String>, Vec<Step>) {
+fn remedy(view: &ClusterView, host: &Host, found: &HostView, why: &Why) -> (Option<String>, Vec<Remedy>) {
     let signature = why.told.signature;
     let data = &host.paths.data;
-    let deploy = |advice: &str| vec![Step::text(advice.replace("`etcd-ha deploy`", "deploy")), view.deploy()];
-    let new_files = |advice: &str| view.remedy_or_deploy(host, &advice.replace("`etcd-ha deploy`", "deploy"));
+    let new_files = |advice: &str| view.remedy_or_deploy(host, advice);
     match signature.name {
         "port-taken" => {
             let mut next =
-                vec![Step::text("stop that program or its unit, or choose other ports; etcd then starts by itself")];
+                vec![Remedy::text("stop that program or its unit, or choose other ports; etcd then starts by itself")];
             let holder = other_program(found);
             next.extend(holder.map(|holder| view.exec(host, &format!("cat /proc/{}/cgroup", holder.pid))));
             (holder.map(|holder| format!("another program listens on its port {}", holder.port)), next)
@@ -92,19 +92,22 @@ fn remedy(view: &ClusterView, host: &Host, found: &HostView, why: &Why) -> (Opti
         "removed" => {
             let cause = "it was removed from the cluster, but still has its old data";
             let rejoin = || {
-                [vec![Step::text("remove the host from the inventory if it is no longer wanted")], replace(view, host)]
+                [
+                    vec![Remedy::text("remove the host from the inventory if it is no longer wanted")],
+                    replace(view, host),
+                ]
             };
             let found: Vec<_> =
                 view.hosts().filter_map(|(host, found)| Some(Found::on(host, &found.as_ref().ok()?.facts))).collect();
             let forced = forced_out(&found, &view.health);
-            (Some(cause.to_owned()), forced.map_or_else(|| rejoin().concat(), |advice| vec![Step::text(advice)]))
+            (Some(cause.to_owned()), forced.map_or_else(|| rejoin().concat(), |advice| vec![Remedy::text(advice)]))
         }
         "other-cluster" => {
             let advice =
                 "leave every data dir as it is, and check the addresses in the inventory. This compares the hosts:";
             (
                 Some(format!("its data in {data} belongs to another cluster than that of its peers")),
-                vec![Step::text(advice), view.run("plan", "")],
+                vec![Remedy::text(advice), view.line("plan", "")],
             )
         }
         "broken-db" | "broken-wal" | "db-missing" => (None, replace(view, host)),
@@ -116,13 +119,14 @@ fn remedy(view: &ClusterView, host: &Host, found: &HostView, why: &Why) -> (Opti
             } else {
                 format!("if {} connects from {from} on purpose, add that to its `extra_names`, then:", host.name)
             };
-            (Some(cause), deploy(&advice))
+            (Some(cause), vec![view.deploy(&advice)])
         }
         "expired" | "told-expired" => {
             let cause = "its certificate has expired or is not valid yet, so the other members refuse it";
             (
                 Some(cause.to_owned()),
-                [vec![Step::text("correct the clock if it is wrong")], new_files("deploy a new certificate:")].concat(),
+                [vec![Remedy::text("correct the clock if it is wrong")], new_files("deploy a new certificate:")]
+                    .concat(),
             )
         }
         _ if is_certificate(why) => (None, new_files(signature.next)),
@@ -132,35 +136,34 @@ fn remedy(view: &ClusterView, host: &Host, found: &HostView, why: &Why) -> (Opti
             (path.map(|path| format!("etcd's user, `{USER}`, may not open {path}")), new_files(signature.next))
         }
         "peer-refuses" | "peer-silent" | "no-answer-of-others" | "no-quorum" | "start-timeout" => {
-            (None, vec![Step::text(signature.next), view.run("check", "")])
+            (None, vec![Remedy::text(signature.next), view.line("check", "")])
         }
         "downgrade" | "downgraded" | "older-version" => {
             let version = &view.inventory.version;
             let advice =
                 format!("set `etcd.version` (now {version}) to at least the version that the others run, then:");
-            (None, deploy(&advice))
+            (None, vec![Remedy::text(advice), view.deploy("")])
         }
         "bad-unit" | "no-user" | "unknown-flag" if !found.facts.unit.drop_ins.is_empty() => {
             let advice = format!("remove the drop-ins that change the unit ({}), then:", found.facts.unit.drop_ins);
-            (None, vec![Step::text(advice), view.exec(host, "systemctl daemon-reload"), view.deploy()])
+            (None, vec![Remedy::text(advice), view.exec(host, "systemctl daemon-reload"), view.deploy("")])
         }
         _ => (None, general(view, host, found, &signature.next.replace("`etcd-ha deploy`", "deploy"))),
     }
 }
 
 /// The signature's own next step, and a deploy or rollback if that can help.
-fn general(view: &ClusterView, host: &Host, found: &HostView, next: &str) -> Vec<Step> {
+fn general(view: &ClusterView, host: &Host, found: &HostView, next: &str) -> Vec<Remedy> {
     if !starts_as_desired(&view.inventory, host, &found.facts) {
         let remedy = view.remedy_or_deploy(host, "deploy also reverts changes that were made on the host:");
-        return [vec![Step::text(next)], remedy].concat();
+        return [vec![Remedy::text(next)], remedy].concat();
     }
-    let mut steps = vec![Step::text(format!(
+    let mut steps = vec![Remedy::text(format!(
         "{next}; the member was started as the inventory says, so deploy changes nothing until the inventory or the host \
          changes"
     ))];
     if found.facts.previous.is_some() {
-        steps.push(Step::text("this restores the files from before the last change:"));
-        steps.push(view.run("rollback", ""));
+        steps.push(Remedy::run("this restores the files from before the last change:", Command::Rollback));
     }
     steps
 }

@@ -1,11 +1,12 @@
 //! Everything that is known about a cluster, and the commands that change it.
 
-use super::finding::Step;
+use crate::cluster::Cluster;
 use crate::cluster::health::{ClusterHealth, MemberHealth};
 use crate::desired::config::peer_url;
 use crate::diagnosis::BackupStatus;
-use crate::diagnosis::advice;
 use crate::diagnosis::certificates::PortReport;
+use crate::diagnosis::command::{Command, command_line};
+use crate::diagnosis::finding::{Finding, Remedy};
 use crate::fleet::Journal;
 use crate::host::{CloseUp, HostFacts, LockHolder};
 use crate::inventory::{Host, Inventory};
@@ -33,7 +34,9 @@ pub struct ClusterView {
     /// The members' backups, if the inventory has a schedule.
     pub backups: Option<BackupStatus>,
     /// What `repair` finds.
-    pub advice: Vec<advice::Finding>,
+    pub advice: Vec<Finding>,
+    /// The stage of the CA rotation that is under way.
+    pub rotation: Option<pki::Stage>,
 }
 
 /// A host that answered.
@@ -59,6 +62,27 @@ pub struct Unreachable {
 }
 
 impl ClusterView {
+    /// The view without journals and ports. `None` if the members were not asked.
+    #[must_use]
+    pub fn of(cluster: &Cluster<'_>) -> Option<Self> {
+        let host = |host: &Host| match cluster.facts.of(&host.name).required() {
+            Ok(facts) => Ok(HostView { facts: facts.clone(), close_up: CloseUp::default() }),
+            Err(why) => Err(Unreachable { why: why.to_string(), hint: None }),
+        };
+        let hosts = cluster.inventory.hosts.iter().map(host).collect();
+        let view = Self::new(Arc::new(cluster.inventory.clone()), cluster.members.clone()?, hosts);
+        Some(Self { rotation: cluster.local.rotation, ..view })
+    }
+
+    pub(super) fn new(
+        inventory: Arc<Inventory>,
+        health: Arc<ClusterHealth>,
+        hosts: Vec<Result<HostView, Unreachable>>,
+    ) -> Self {
+        let (ports, clients, revision, narrow, running, backups, advice, rotation) = Default::default();
+        Self { inventory, health, hosts, ports, clients, revision, narrow, running, backups, advice, rotation }
+    }
+
     /// The facts about a host, if it answered.
     pub(super) fn host(&self, host: &Host) -> Option<&HostView> {
         let (_, found) = self.hosts().find(|(other, _)| other.name == host.name)?;
@@ -108,31 +132,30 @@ impl ClusterView {
         host.and_then(|host| self.host(host)).is_some_and(|found| has_no_unit(&found.facts))
     }
 
-    /// The command `etcd-ha COMMAND -i FILE ARGUMENTS`.
-    pub(super) fn run(&self, command: &str, arguments: &str) -> Step {
-        Step::Command(advice::command_line(&self.inventory, command, arguments))
+    /// The line `etcd-ha COMMAND -i FILE ARGUMENTS`, for a command that is no request.
+    #[must_use]
+    pub fn line(&self, command: &str, arguments: &str) -> Remedy {
+        Remedy::Shell(command_line(&self.inventory.shell_path(), command, arguments))
     }
 
     /// The command that runs `etcdctl` on a member.
-    pub(super) fn ctl(&self, arguments: &str) -> Step {
-        self.run("etcdctl", arguments)
+    pub(super) fn ctl(&self, arguments: &str) -> Remedy {
+        self.line("etcdctl", arguments)
     }
 
     /// The command that runs another command on a host.
-    pub(super) fn exec(&self, host: &Host, command: &str) -> Step {
-        self.run("exec", &format!("{} -- {command}", host.name))
+    pub(super) fn exec(&self, host: &Host, command: &str) -> Remedy {
+        self.line("exec", &format!("{} -- {command}", host.name))
     }
 
     /// The command `deploy`, limited to the hosts that can be reached. It would fail on the others.
-    pub(super) fn deploy(&self) -> Step {
+    pub(super) fn deploy(&self, lead: &str) -> Remedy {
         let reached: Vec<_> = self.hosts().filter_map(|(host, found)| Some((host, found.as_ref().ok()?))).collect();
         // If a host may have lost its data, `deploy` has to observe all hosts.
         let lacks_data = reached.iter().any(|(_, found)| found.facts.data.is_none());
-        if reached.is_empty() || reached.len() == self.hosts.len() || lacks_data {
-            return self.run("deploy", "");
-        }
-        let names: Vec<_> = reached.iter().map(|(host, _)| host.name.as_str()).collect();
-        self.run("deploy", &format!("--limit {}", names.join(",")))
+        let is_limited = reached.len() < self.hosts.len() && !lacks_data;
+        let limit = reached.iter().filter(|_| is_limited).map(|(host, _)| host.name.clone());
+        Remedy::run(lead.replace("`etcd-ha deploy`", "deploy"), Command::Deploy(limit.collect()))
     }
 }
 

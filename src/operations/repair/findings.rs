@@ -6,40 +6,11 @@ use crate::cluster::Cluster;
 use crate::cluster::bootstrap::BootstrapError;
 use crate::cluster::left_out::outside;
 use crate::desired::Membership;
-use crate::diagnosis::advice::{Finding, Fix, Remedy, Topic};
-use crate::engine::World as _;
+use crate::diagnosis::finding::{Finding, Fix, Remedy, Topic};
 use crate::host::HostFacts;
 use crate::operations::evidence::{Evidence, Halt};
 use crate::operations::pass::Step;
-use crate::operations::site::Site;
-use crate::operations::take_over;
 use common::error::Explain as _;
-use std::time::Duration;
-
-/// How long a command may take to find the remedies that it only prints.
-const LIMIT: Duration = Duration::from_secs(20);
-
-/// What a repair would find now. Nothing if that cannot be found out in time.
-pub(crate) async fn advise(site: &mut impl Site) -> Vec<Finding> {
-    let mut evidence = Evidence::default();
-    evidence.needs.hashes = true;
-    let search = async {
-        loop {
-            let cluster = site.world().observe(None, evidence.needs, None).await.ok()?;
-            // No remedy applies to members that something else manages.
-            if !take_over::found(&cluster).is_empty() {
-                return None;
-            }
-            let found = findings(&cluster, &evidence);
-            drop(cluster);
-            match found {
-                Err(Halt::Needs(need)) => site.find_out(need, &mut evidence).await.ok()?,
-                found => return found.ok(),
-            }
-        }
-    };
-    tokio::time::timeout(LIMIT, Box::pin(search)).await.ok().flatten().unwrap_or_default()
-}
 
 /// A wait counts only until something else is tried.
 fn has_tried(evidence: &Evidence, fix: Fix, subject: &str) -> bool {
@@ -101,7 +72,7 @@ pub(in crate::operations) fn findings(cluster: &Cluster<'_>, evidence: &Evidence
 
 fn untried(evidence: &Evidence, mut findings: Vec<Finding>) -> Vec<Finding> {
     for Finding { subject, remedies, .. } in &mut findings {
-        remedies.retain(|remedy| !matches!(remedy, Remedy::Run(fix) if has_tried(evidence, *fix, subject)));
+        remedies.retain(|remedy| !matches!(remedy, Remedy::Repair(fix) if has_tried(evidence, *fix, subject)));
     }
     findings
 }

@@ -7,9 +7,11 @@ use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 use crate::cluster::left_out::retirement;
 use crate::cluster::problem::Problem;
 use crate::cluster::{Cluster, Fact, HostNode, MemberState, Reason};
-use crate::desired::config::{peer_url, peer_url_in};
+use crate::desired::config::{former_address, peer_url, peer_url_in};
 use crate::desired::have_expired;
-use crate::diagnosis::advice::{Finding, Fix, HALF_REVOKED};
+use crate::desired::served::{present_options, served};
+use crate::diagnosis::command::Command;
+use crate::diagnosis::finding::{APPLIES_CHANGES, Finding, Fix};
 use crate::diagnosis::starts_as_desired;
 use crate::fleet::crash_cause;
 use crate::host::{Generation, HostFacts, HostLayout, Installation};
@@ -18,7 +20,6 @@ use crate::tasks::unusable;
 use common::error::Explain as _;
 use etcd::client::CallError;
 
-pub(super) const APPLIES_CHANGES: &str = "loses nothing, but applies the pending changes of the inventory";
 const REVOKE_AGAIN: &str = "run `etcd-ha certs revoke` again, with the PKI folder that has the revocation";
 const NETWORK: &str = "check the network between it and the other hosts: `etcd-ha check`, `etcd-ha explain`";
 
@@ -57,7 +58,7 @@ pub(super) fn finding(cluster: &Cluster<'_>, members: &ClusterHealth, host: &Hos
         return Some(finding);
     }
     if let Some(why) = needs_new_member(&node) {
-        return Some(new_member(&node, members, Finding::on(host, why)));
+        return Some(new_member(&node, members, Finding::of(host, why)));
     }
     if let Some(finding) = retired(host, facts) {
         return Some(finding);
@@ -65,45 +66,50 @@ pub(super) fn finding(cluster: &Cluster<'_>, members: &ClusterHealth, host: &Hos
     let has_only_data =
         |facts: &HostFacts| facts.unit_text.is_none() && facts.releases.is_empty() && !facts.unit.runs();
     if facts.destroyed || cluster.observed().all(|(_, facts)| has_only_data(facts)) {
-        let finding = Finding::on(host, "only its data is left, as after `etcd-ha destroy`");
-        return Some(finding.choose("deploy", "sets the cluster up again with that data"));
+        let finding = Finding::of(host, "only its data is left, as after `etcd-ha destroy`");
+        return Some(finding.choose(Command::DEPLOY, "sets the cluster up again with that data"));
     }
     let issue = node.member().and_then(|member| member.issue.as_ref());
     let has_files = facts.unit_text.is_some() && facts.environment.is_some() && has_release(host, facts);
     let logs = format!("`etcd-ha explain` and `etcd-ha logs {}` may show the cause", host.name);
     Some(if !has_files && node.member().is_some_and(MemberHealth::serves) {
-        let finding = Finding::on(host, "its member serves, but the files for its next start are missing");
-        finding.choose("deploy", APPLIES_CHANGES)
+        let finding =
+            Finding::fault("files-missing", "its member serves, but the files for its next start are missing");
+        finding.on(host).choose(Command::DEPLOY, APPLIES_CHANGES)
     } else if !has_files {
-        Finding::on(host, "its unit, configuration or release is missing").run([Fix::RestoreFiles]).outside(logs)
+        Finding::of(host, "its unit, configuration or release is missing").run([Fix::RestoreFiles]).outside(logs)
     } else if have_expired(facts, cluster.local.begun) {
         // A member that was restarted with them does not get as far as a handshake.
-        Finding::on(host, "its certificates have expired").run([Fix::RestoreFiles]).outside(logs)
+        Finding::of(host, "its certificates have expired").run([Fix::RestoreFiles]).outside(logs)
     } else if facts.unit.fails_to_start() {
         crashing(cluster, host, facts, logs)
     } else if facts.unit.stopped() {
-        Finding::on(host, "its member is stopped").run([Fix::Start]).outside(logs)
+        Finding::of(host, "its member is stopped").run([Fix::Start]).outside(logs)
     } else {
         match issue {
             None if facts.unit.enabled != "enabled" => {
-                Finding::on(host, "a reboot would not start its member").run([Fix::Start]).outside(logs)
+                Finding::of(host, "a reboot would not start its member").run([Fix::Start]).outside(logs)
             }
-            None if cluster.observed().any(|(_, other)| facts.lacks_revocations_of(other)) => {
-                Finding::on(host, HALF_REVOKED).run([Fix::RestoreFiles]).outside(REVOKE_AGAIN)
-            }
+            None if cluster.observed().any(|(_, other)| facts.lacks_revocations_of(other)) => Finding::fault(
+                "half-revoked",
+                "its member still accepts a certificate that other members refuse as revoked",
+            )
+            .on(host)
+            .run([Fix::RestoreFiles])
+            .outside(REVOKE_AGAIN),
             None | Some(HealthIssue::Alarm(_)) => return None,
             Some(issue @ HealthIssue::Unreachable(CallError::Tls(_))) => {
-                Finding::on(host, format!("its certificates are not accepted: {issue}"))
+                Finding::of(host, format!("its certificates are not accepted: {issue}"))
                     .run([Fix::RestoreFiles])
                     .outside(logs)
             }
             Some(HealthIssue::Unreachable(CallError::Timeout { .. })) if facts.unit.ready() => {
                 let restart =
                     format!("`etcd-ha exec {} -- systemctl restart {}` needs no quorum", host.name, host.service);
-                Finding::on(host, "its member runs, but does not answer").run([Fix::Restart]).outside(restart)
+                Finding::of(host, "its member runs, but does not answer").run([Fix::Restart]).outside(restart)
             }
             Some(issue) => {
-                Finding::on(host, format!("its member does not serve: {issue}")).run([Fix::Wait]).outside(NETWORK)
+                Finding::of(host, format!("its member does not serve: {issue}")).run([Fix::Wait]).outside(NETWORK)
             }
         }
     })
@@ -111,7 +117,7 @@ pub(super) fn finding(cluster: &Cluster<'_>, members: &ClusterHealth, host: &Hos
 
 /// The finding if the member must not start again. No repair overrides that.
 pub(super) fn retired(host: &Host, facts: &HostFacts) -> Option<Finding> {
-    retirement(host, facts).map(|(cause, step)| Finding::on(host, cause).outside(step))
+    retirement(host, facts).map(|(cause, step)| Finding::of(host, cause).outside(step))
 }
 
 /// What keeps a restore from finishing on the host. Its member cannot be asked meanwhile.
@@ -123,11 +129,11 @@ pub(super) fn obstacle(cluster: &Cluster<'_>, host: &Host) -> Option<Finding> {
     let others_are_ready = cluster.observed().any(|(_, other)| other.unit.ready());
     match blocked(host, facts) {
         None if facts.unit.keeps_crashing() => Some(
-            Finding::on(host, "its member does not stay up")
+            Finding::of(host, "its member does not stay up")
                 .outside(format!("`etcd-ha logs {}` may show the cause", host.name)),
         ),
         None if facts.unit.runs() && !facts.unit.ready() && others_are_ready => {
-            Some(Finding::on(host, "its member is not ready").outside(NETWORK))
+            Some(Finding::of(host, "its member is not ready").outside(NETWORK))
         }
         finding => finding,
     }
@@ -136,7 +142,7 @@ pub(super) fn obstacle(cluster: &Cluster<'_>, host: &Host) -> Option<Finding> {
 fn unreachable(host: &Host, why: &Reason) -> Finding {
     let step = "bring the host back. If it is gone for good, `etcd-ha replace HOST --with NAME=ADDRESS` moves its member to a new one \
                 while the others have a quorum";
-    Finding::on(host, format!("the host cannot be reached: {why}")).outside(step)
+    Finding::of(host, format!("the host cannot be reached: {why}")).outside(step)
 }
 
 /// A release in another folder than the inventory's is not observed.
@@ -164,12 +170,12 @@ fn blocked(host: &Host, facts: &HostFacts) -> Option<Finding> {
         let cause = crash_cause(facts).filter(|cause| cause.name == "not-mounted")?;
         (cause.cause.to_owned(), cause.next.to_owned())
     };
-    Some(Finding::on(host, cause).outside(step))
+    Some(Finding::of(host, cause).outside(step))
 }
 
 fn crashing(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts, logs: String) -> Finding {
     let finding = match crash_cause(facts).filter(|_| facts.unconfirmed().is_none()) {
-        Some(cause) => Finding::on(host, format!("its member does not stay up: {}", cause.cause))
+        Some(cause) => Finding::of(host, format!("its member does not stay up: {}", cause.cause))
             .run([Fix::RestoreFiles])
             .outside(cause.next),
         None => {
@@ -178,27 +184,33 @@ fn crashing(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts, logs: String)
             } else {
                 [Fix::RestoreFiles, Fix::Wait]
             };
-            Finding::on(host, "its member does not stay up").run(fixes).outside(logs)
+            Finding::of(host, "its member does not stay up").run(fixes).outside(logs)
         }
     };
     if starts_as_desired(cluster.inventory, host, facts) {
         finding
     } else {
-        finding.choose(format!("deploy --limit {}", host.name), APPLIES_CHANGES)
+        finding.choose(Command::Deploy(vec![host.name.clone()]), APPLIES_CHANGES)
     }
 }
 
 /// The finding if the inventory has another name, address, port or data folder for the member. It would look lost.
 pub(super) fn moves(host: &Host, facts: &HostFacts) -> Option<Finding> {
+    // Another protocol is a pending change like any other.
+    let tls =
+        present_options(facts).and_then(|options| served(&options, &host.tls)).unwrap_or_else(|| host.tls.clone());
+    let host = &Host { tls, ..host.clone() };
     let found = Found::on(host, facts);
     let was = peer_url_in(found.environment.as_deref().filter(|_| !found.first_start)?);
     let peer = was.filter(|was| *was != peer_url(host));
     let peer = peer.map(|was| DataProblem::Moved { what: "peer URL", was: was.to_owned(), now: peer_url(host) });
     let problems: Vec<DataProblem> = moved(&found).into_iter().map(|error| error.problem).chain(peer).collect();
     let of_data = problems.iter().find(|problem| problem.moves_data());
-    let finding = Finding::on(host, of_data.or(problems.first())?.to_string());
-    let finding = finding.outside("take that change of the inventory back");
-    Some(if of_data.is_some() { finding } else { finding.choose("deploy", APPLIES_CHANGES) })
+    let finding = Finding::fault("moved", of_data.or(problems.first())?.to_string()).on(host);
+    // The inventory is right if the host has no other address any more.
+    let is_right = of_data.is_none() && former_address(facts).is_some_and(|former| facts.has_lost_address(former));
+    let finding = if is_right { finding } else { finding.outside("take that change of the inventory back") };
+    Some(if of_data.is_some() { finding } else { finding.choose(Command::DEPLOY, APPLIES_CHANGES) })
 }
 
 /// The finding if the host has data that no command moves aside.
@@ -207,7 +219,7 @@ fn unclear_data(cluster: &Cluster<'_>, host: &Host) -> Option<Finding> {
     let errors = cluster.membership.as_ref()?.as_ref().err()?;
     let mut own = errors.iter().filter(|error| error.host == host.name);
     let error = own.find(|error| matches!(error.problem, Foreign(_) | SameMember { .. } | Unrecorded { .. }))?;
-    Some(Finding::on(host, format!("its data dir {}", error.problem)).outside(error.hint()?))
+    Some(Finding::of(host, format!("its data dir {}", error.problem)).outside(error.hint()?))
 }
 
 /// Adds how the host gets a new member. That loses nothing only if a majority has all data without it.
@@ -217,7 +229,8 @@ fn new_member(node: &HostNode<'_>, members: &ClusterHealth, finding: Finding) ->
         return finding;
     }
     let replace = |finding: Finding| {
-        finding.choose(format!("replace {name}"), "loses the writes that this host has and the serving members lack")
+        finding
+            .choose(Command::Replace(name.clone()), "loses the writes that this host has and the serving members lack")
     };
     // The only member may have been forced into a cluster of its own, with older data.
     let is_removed =

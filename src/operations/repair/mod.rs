@@ -7,6 +7,4 @@ mod passes;
 mod quorum;
 
 pub(super) use deployed::{deployed, is_pending};
-pub(crate) use findings::advise;
-#[cfg(test)]
 pub(super) use findings::findings;

@@ -2,9 +2,10 @@
 
 use super::deployed::{deployed, is_pending};
 use super::findings::findings;
-use crate::diagnosis::advice::{Finding, Fix};
+use crate::diagnosis::finding::{Finding, Fix};
 use crate::fleet::TaskError;
 use crate::inventory::Host;
+use crate::operations::advice::drop_refused;
 use crate::operations::evidence::Halt;
 use crate::operations::membership::leave;
 use crate::operations::next_pass::{Decision, Remark};
@@ -16,8 +17,11 @@ use std::sync::Arc;
 
 impl Decision<'_> {
     pub(in crate::operations) fn repair(&mut self) -> Result<Pass, Halt> {
-        let findings = findings(self.cluster, self.evidence)?;
-        let text = |finding: &Finding| finding.text(self.cluster.inventory);
+        let mut findings = findings(self.cluster, self.evidence)?;
+        for finding in findings.iter_mut().filter(|finding| finding.fix().is_none()) {
+            drop_refused(finding, self.cluster, self.evidence)?;
+        }
+        let text = |finding: &Finding| finding.text(&self.cluster.inventory.shell_path());
         let Some(fix) = findings.iter().filter_map(Finding::fix).min() else {
             if findings.is_empty() {
                 let pending = self.cluster.inventory.hosts.iter().filter(|host| is_pending(self.cluster, host));

@@ -1,55 +1,54 @@
 //! What is wrong with the cluster as a whole.
 
-use super::members::{APPLIES_CHANGES, needs_new_member};
+use super::members::needs_new_member;
 use crate::cluster::health::{ClusterHealth, MemberHealth, quorum};
-use crate::cluster::problem::Problem;
 use crate::cluster::restore::Unfinished;
 use crate::cluster::{Cluster, HostNode};
-use crate::diagnosis::advice::{Finding, Fix, Topic};
+use crate::diagnosis::command::{Command, Source};
+use crate::diagnosis::finding::{Finding, Fix, Topic};
 use crate::diagnosis::survivors::{best, survivors};
-use crate::diagnosis::undo::undo;
 use crate::host::OtherHost;
 use crate::inventory::Host;
 use crate::operations::evidence::{CHECK_CREDENTIALS, Evidence, Halt};
 use etcd::client::CORRUPT;
 
-/// The flag that leaves out the hosts that do not answer. `None` if no restore can begin: none answers, or the member of a silent host
-/// answers the others.
-fn without(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Option<String>, Halt> {
+/// The hosts that do not answer, which a restore has to leave out. `None` if the member of one answers the others: a restore would
+/// refuse that only after it has opened its snapshot.
+fn silent(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Option<Vec<String>>, Halt> {
     let hosts = cluster.inventory.hosts.iter().filter(|host| !cluster.node(host).is_observed());
     let silent: Vec<OtherHost> = hosts.map(OtherHost::of).collect();
-    let names: Vec<&str> = silent.iter().map(|host| host.name.as_str()).collect();
-    let flag = if silent.is_empty() { String::new() } else { format!(" --without {}", names.join(",")) };
-    Ok((silent.len() < cluster.inventory.hosts.len() && evidence.answering(&silent)?.is_empty()).then_some(flag))
+    Ok(evidence.answering(&silent)?.is_empty().then(|| silent.iter().map(|host| host.name.clone()).collect()))
 }
 
 /// Adds the restore of the newest backup, if there is one.
-fn or_restore(finding: Finding, without: &str, evidence: &Evidence) -> Result<Finding, Halt> {
+fn or_restore(finding: Finding, without: Vec<String>, evidence: &Evidence) -> Result<Finding, Halt> {
     Ok(if evidence.has_backup()? {
-        finding.choose(format!("restore latest --again{without}"), "loses the writes since that backup")
+        finding.choose(Command::Restore(Source::Latest, without), "loses the writes since that backup")
     } else {
-        finding.outside(format!("no backup was found; if you have one elsewhere, run `etcd-ha restore FILE{without}`"))
+        let (name, arguments) = Command::Restore(Source::Backup("FILE".to_owned()), without).words();
+        finding.outside(format!("no backup was found; if you have one elsewhere, run `etcd-ha {name} {arguments}`"))
     })
 }
 
 /// Hosts that have lost everything look like new ones.
 pub(super) fn without_data(evidence: &Evidence) -> Result<Finding, Halt> {
-    let finding = or_restore(Finding::new(Topic::Quorum, "no host has the data of a cluster"), "", evidence)?;
-    Ok(finding.choose("deploy", "loses all data that the cluster had: it starts empty"))
+    let finding = or_restore(Finding::new(Topic::Quorum, "no host has the data of a cluster"), Vec::new(), evidence)?;
+    Ok(finding.choose(Command::DEPLOY, "loses all data that the cluster had: it starts empty"))
 }
 
 /// Only the user knows whether the restore is still wanted.
 pub(super) fn restoring(cluster: &Cluster<'_>, unfinished: &Unfinished, evidence: &Evidence) -> Result<Finding, Halt> {
     let mut finding = Finding::new(Topic::Restore, unfinished.to_string());
-    let (Some(without), Some(last)) = (without(cluster, evidence)?, cluster.last_restore()) else { return Ok(finding) };
-    let can_go_on = !last.is_stranded() && cluster.has_all_restored_data(last.record);
-    if can_go_on && !unfinished.undoing {
-        finding = finding.choose(format!("restore --continue{without}"), "loses the writes since its backup");
+    let Some(without) = silent(cluster, evidence)? else { return Ok(finding) };
+    if cluster.last_restore().is_some_and(|last| !last.is_stranded() && cluster.has_all_restored_data(last.record)) {
+        if !unfinished.undoing {
+            finding = finding
+                .choose(Command::Restore(Source::Interrupted, without.clone()), "loses the writes since its backup");
+        }
+        finding =
+            finding.choose(Command::Restore(Source::Before, without.clone()), "loses the writes since that restore");
     }
-    if can_go_on && undo(cluster, false).is_ok() {
-        finding = finding.choose(format!("restore --undo{without}"), "loses the writes since that restore");
-    }
-    or_restore(finding, &without, evidence)
+    or_restore(finding, without, evidence)
 }
 
 /// The number of hosts that are known to have a member with usable data.
@@ -85,18 +84,18 @@ pub(super) fn beyond_repair(
             ),
         },
     );
-    let Some(without) = without(cluster, evidence)? else { return Ok(finding) };
+    let Some(without) = silent(cluster, evidence)? else { return Ok(finding) };
+    let recover = |from: Option<&String>| Command::Restore(Source::Survivor(from.cloned()), without.clone());
     let survivors = survivors(cluster, evidence.logs()?);
     let mut intact = survivors.iter().filter(|survivor| survivor.damage.is_none()).peekable();
     if intact.peek().is_some() && best(cluster, &survivors, 0, None).is_ok() {
-        finding = finding.choose(format!("recover{without}"), "loses the writes that only the lost members had");
+        finding = finding.choose(recover(None), "loses the writes that only the lost members had");
     } else {
         for name in intact.map(|survivor| &survivor.host.name) {
-            finding = finding
-                .choose(format!("recover --from {name}{without}"), format!("loses the writes that {name} lacks"));
+            finding = finding.choose(recover(Some(name)), format!("loses the writes that {name} lacks"));
         }
     }
-    or_restore(finding, &without, evidence)
+    or_restore(finding, without, evidence)
 }
 
 /// The findings on members that the inventory lacks, on rivals and on alarms.
@@ -113,22 +112,11 @@ pub(super) fn others(members: &ClusterHealth) -> Vec<Finding> {
         if can_decide {
             finding = finding
                 .run(never_started.then_some(Fix::CancelJoin))
-                .choose(format!("remove {host}"), "loses that member's vote");
+                .choose(Command::Remove(host.to_string()), "loses that member's vote");
         }
         findings.push(finding.outside("if the member is wanted, add its host to the inventory"));
     }
-    for problem in &members.problems {
-        let finding = Finding::new(Topic::Other, problem.to_string());
-        findings.push(match problem {
-            Problem::Rival(host, _) => {
-                finding.choose(format!("remove {host}"), "loses the writes that went to that cluster")
-            }
-            Problem::Moved { .. } => finding
-                .outside("if this inventory is an old copy, get the current one")
-                .choose("deploy", APPLIES_CHANGES),
-            _ => continue,
-        });
-    }
+    findings.extend(members.problems.iter().filter_map(Finding::of_problem));
     if let Some(alarm) = members.refuses_writes() {
         let finding = Finding::new(Topic::Alarm, format!("the cluster refuses writes ({alarm})"));
         let mut voters = members.members.iter().filter(|member| members.votes(member));

@@ -148,3 +148,21 @@ fn a_command_is_refused_on_a_read_only_cluster_even_with_nothing_to_do() {
         assert_eq!(said(&scene, intent), "the cluster is adopted for reading only", "{name}");
     }
 }
+
+#[test]
+fn no_advice_is_a_command_that_adopted_members_refuse() {
+    let disabled = || {
+        let scene = found(TLS).facts(|facts| facts.unit.enabled = "disabled".to_owned());
+        scene.facts_of_all(|facts| facts.booted_by_systemd = true)
+    };
+    let mut read_only = disabled();
+    read_only.inventory.hosts.iter_mut().flat_map(|host| &mut host.adopted).for_each(|it| it.read_only = true);
+    for (scene, step, commands) in [
+        (disabled(), "etcd-ha deploy -i prod.yaml --take-over", 1),
+        (disabled().facts(|facts| facts.closed_parent = Some("/srv".to_owned())), "correct it by hand, since", 0),
+        (read_only, "correct it with what set it up", 0),
+    ] {
+        let said = super::repairs::explained(&scene);
+        assert!(said.contains(step) && said.matches(" -i prod.yaml").count() == commands, "{said}");
+    }
+}

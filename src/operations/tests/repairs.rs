@@ -4,8 +4,8 @@ use super::*;
 use crate::cluster::health::{ClusterHealth, HealthIssue};
 use crate::cluster::testing::State::{Alarm, Learner, NoLeader};
 use crate::cluster::testing::probes;
-use crate::diagnosis::advice::{self, Finding, Fix};
-use crate::diagnosis::explain::{ClusterView, HostView, Unreachable, explain};
+use crate::diagnosis::explain::{ClusterView, Explanation, explain};
+use crate::diagnosis::finding::{Finding, Fix, after_refusal};
 use crate::inventory::Host;
 use crate::report::Style;
 use common::error::Explain as _;
@@ -170,19 +170,69 @@ fn a_pending_host_does_not_block_maintenance() {
     assert_eq!(decide(&scene, Intent::Maintain, None).0.unwrap()[0].scope.inventory.hosts.len(), 2);
 }
 
-/// The findings of a repair that has tried nothing yet.
-fn found(scene: &Scene, has_backup: bool) -> Vec<Finding> {
+fn evidence(scene: &Scene, has_backup: bool) -> Evidence {
     let mut evidence = Evidence { logs: Some(scene.wals.clone()), has_backup: Some(has_backup), ..Evidence::default() };
     evidence.needs.hashes = true;
     evidence.answers.extend(scene.inventory.hosts.iter().map(|host| (OtherHost::of(host), None)));
-    repair::findings(&scene.cluster(), &evidence).unwrap()
+    evidence
+}
+
+/// The findings of a repair that has tried nothing yet.
+fn found(scene: &Scene, has_backup: bool) -> Vec<Finding> {
+    advice::advice(&scene.cluster(), &evidence(scene, has_backup), |findings| findings).unwrap()
+}
+
+/// What `explain` prints.
+pub(super) fn explained(scene: &Scene) -> String {
+    let view = ClusterView::of(&scene.cluster()).unwrap();
+    let complete = |advice| explain(&ClusterView { advice, ..view.clone() }).findings;
+    let findings = advice::advice(&scene.cluster(), &evidence(scene, true), complete).unwrap();
+    Explanation::of(&view, findings).text(200, Style::new(false))
+}
+
+#[test]
+fn an_address_that_a_host_has_lost_is_not_to_be_taken_back() {
+    let mut scene = Scene::deployed().members(&[Down, Down, Down]).facts_of_all(stop);
+    for host in &mut scene.inventory.hosts {
+        host.address = host.address.replace("10.19.0.", "10.20.0.");
+        let address = host.address.parse().unwrap();
+        Arc::make_mut(scene.facts.get_mut(&host.name).unwrap()).sources = [(address, address)].into();
+    }
+    for said in [next(&scene, &[]), explained(&scene)] {
+        assert!(!said.contains("take that change") && !said.contains("correct"), "{said}");
+        assert_eq!(said.matches("etcd-ha ").count(), said.matches("etcd-ha deploy -i prod.yaml").count(), "{said}");
+        assert!(said.contains("etcd-ha deploy"), "{said}");
+    }
+}
+
+#[test]
+fn explain_knows_what_repair_finds_on_members_that_serve() {
+    let serving = || Scene::deployed().members(&[Leads, Follows, Follows]);
+    let half_revoked = serving().facts(|facts| _ = facts.revoked.insert("1f".to_owned()));
+    for (scene, cause, command) in [
+        (half_revoked, "node02: its member still accepts", "etcd-ha repair"),
+        (serving().facts(|facts| facts.releases.clear()), "node01: its member serves, but", "etcd-ha deploy"),
+        (serving().facts(|facts| facts.unit.enabled = "disabled".into()), "a reboot would not", "etcd-ha repair"),
+    ] {
+        let said = explained(&scene);
+        assert!(said.contains(cause) && said.contains(command), "{said}");
+    }
+}
+
+#[test]
+fn no_restore_is_a_choice_while_the_member_of_a_silent_host_answers() {
+    let scene = Scene::deployed().members(&[Down, Down, NoLeader]).facts(lose_data).unobserved("node02");
+    let mut evidence = evidence(&scene, true);
+    evidence.refusing.push(OtherHost::of(&scene.inventory.hosts[1]));
+    let said = after_refusal(&advice::advice(&scene.cluster(), &evidence, |findings| findings).unwrap(), "prod.yaml");
+    assert!(said.iter().all(|line| !line.contains("choice: ")), "{said:?}");
 }
 
 #[test]
 fn a_restore_is_a_choice_only_if_there_is_a_backup() {
     let scene = Scene::deployed().members(&[Down, Down, Down]).facts_of_all(lose_data);
     for has_backup in [true, false] {
-        let said = advice::lines(&found(&scene, has_backup), &scene.inventory).join("\n");
+        let said = after_refusal(&found(&scene, has_backup), "prod.yaml").join("\n");
         assert_eq!(
             (said.contains(" latest "), said.contains("no backup was found")),
             (has_backup, !has_backup),
@@ -205,26 +255,10 @@ fn explain_prints_the_remedies_of_repair_for_any_two_faults() {
             scene = fault.map_or_else(|| scene.clone().unobserved(host), |fault| on(scene.clone(), host, fault));
         }
         let advice = found(&scene, true);
-        let known: String = advice.iter().map(|finding| finding.text(&scene.inventory)).collect();
+        let known: String = advice.iter().map(|finding| finding.text("prod.yaml")).collect();
         let known = known
             + if advice.iter().any(|finding| finding.fix().is_some()) { "`etcd-ha repair -i prod.yaml`" } else { "" };
-        let host = |host: &Host| match scene.facts.get(&host.name) {
-            Some(facts) => Ok(HostView { facts: facts.clone(), close_up: Default::default() }),
-            None => Err(Unreachable { why: "no route".to_owned(), hint: None }),
-        };
-        let said = explain(&ClusterView {
-            inventory: Arc::new(scene.inventory.clone()),
-            health: scene.members.clone().unwrap(),
-            hosts: scene.inventory.hosts.iter().map(host).collect(),
-            ports: Vec::new(),
-            clients: Vec::new(),
-            revision: None,
-            narrow: Vec::new(),
-            running: None,
-            backups: None,
-            advice,
-        });
-        let said = said.text(200, Style::new(false));
+        let said = explained(&scene);
         let commands =
             said.lines().filter_map(|line| Some(&line[line.find("  etcd-ha ").or(line.find(": etcd-ha "))? + 2..]));
         let changing: Vec<&str> = commands.filter(|command| !command.contains(" snapshot save ")).collect();

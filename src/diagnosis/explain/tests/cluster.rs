@@ -4,8 +4,9 @@ use super::scenes::{crashing, kinds, runs, text, unit, unreachable, view};
 use crate::cluster::health::ClusterHealth;
 use crate::cluster::testing::State::*;
 use crate::cluster::testing::{cluster, probes};
-use crate::diagnosis::advice::{Finding, Topic};
-use crate::diagnosis::explain::{ClusterView, HostView, Step, explain};
+use crate::diagnosis::command::{Command, Source};
+use crate::diagnosis::explain::{ClusterView, HostView, explain};
+use crate::diagnosis::finding::{Finding, Topic};
 use crate::host::{HostFacts, LockHolder, RunName, Space, UnitState};
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,7 +51,8 @@ fn a_run_that_changes_the_cluster_comes_first() {
 #[test]
 fn two_of_three_hosts_are_unreachable() {
     let mut view = view(&[NoLeader, Down, Down], vec![Ok(runs()), unreachable(2), unreachable(3)]);
-    view.advice = vec![Finding::new(Topic::Quorum, "").choose("recover --without node02,node03", "loses some writes")];
+    let recover = Command::Restore(Source::Survivor(None), vec!["node02".to_owned(), "node03".to_owned()]);
+    view.advice = vec![Finding::new(Topic::Quorum, "").choose(recover, "loses some writes")];
     let explanation = explain(&view);
     assert_eq!(kinds(&explanation), [("", "no-quorum"), ("node02", "unreachable"), ("node03", "unreachable")]);
     let begin = "cluster prod is unhealthy: 0 of 3 members healthy, quorum is 2
@@ -130,7 +132,7 @@ fn an_unknown_member_and_a_learner() {
     view.health = Arc::new(cluster(&[Leads, Follows, Learner]));
     let explanation = explain(&view);
     assert_eq!(explanation.findings[0].cause, "node03 is a learner and has no vote yet");
-    assert_eq!(explanation.findings[0].next[1], Step::Command("etcd-ha repair -i prod.yaml".to_owned()));
+    assert_eq!(explanation.findings[0].remedies[0].command(), Some(&Command::Repair));
 }
 
 #[test]

@@ -4,8 +4,8 @@ use super::scenes::{INVENTORY, advised, crashing, kinds, runs, says, text, unit,
 use crate::cluster::testing::State::*;
 use crate::cluster::testing::inventory;
 use crate::desired::{config, unit};
-use crate::diagnosis::advice::Fix;
 use crate::diagnosis::explain::explain;
+use crate::diagnosis::finding::Fix;
 use crate::host::{FileKind, FileState, Generation, Holder};
 use crate::inventory::Host;
 use etcd::identity::ClusterId;
@@ -129,17 +129,4 @@ fn a_closed_port_is_not_the_cause_of_a_crash() {
     let explanation = explain(&view(&[Leads, Follows, Down], vec![Ok(peer), Ok(runs()), Ok(host)]));
     assert_eq!(kinds(&explanation), [("node03", "unknown")]);
     assert!(text(&explanation).contains("there is no journal of it"), "{}", text(&explanation));
-}
-
-#[test]
-fn no_advice_is_a_command_that_adopted_members_refuse() {
-    for (is_found, command) in
-        [(false, "etcd-ha repair -i prod.yaml"), (true, "etcd-ha deploy -i prod.yaml --take-over")]
-    {
-        let mut disabled = runs();
-        let facts = Arc::make_mut(&mut disabled.facts);
-        (facts.has_foreign_unit, facts.unit.enabled) = (is_found, "disabled".to_owned());
-        let said = text(&explain(&view(&[Leads, Follows, Follows], vec![Ok(runs()), Ok(runs()), Ok(disabled)])));
-        assert!(said.contains(command) && said.matches("etcd-ha ").count() == 1, "{said}");
-    }
 }

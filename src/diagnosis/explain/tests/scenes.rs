@@ -2,8 +2,8 @@
 
 use crate::cluster::testing::State;
 use crate::cluster::testing::{cluster, inventory};
-use crate::diagnosis::advice::{Finding, Fix};
 use crate::diagnosis::explain::{ClusterView, Explanation, HostView, Unreachable};
+use crate::diagnosis::finding::{Finding, Fix};
 use crate::host::{CloseUp, DataDir, HostFacts, JournalLine, Space, UnitState};
 use crate::report::Style;
 use std::sync::Arc;
@@ -67,19 +67,7 @@ pub fn says(mut host: HostView, lines: &[(f64, &str)]) -> HostView {
 pub fn view(states: &[State], hosts: Vec<Result<HostView, Unreachable>>) -> ClusterView {
     let inventory = Arc::new(inventory(INVENTORY));
     let health = Arc::new(cluster(states));
-    let (ports, clients, narrow) = (Vec::new(), Vec::new(), Vec::new());
-    ClusterView {
-        inventory,
-        health,
-        hosts,
-        ports,
-        clients,
-        revision: Some(812),
-        narrow,
-        running: None,
-        backups: None,
-        advice: Vec::new(),
-    }
+    ClusterView { revision: Some(812), ..ClusterView::new(inventory, health, hosts) }
 }
 
 pub fn unreachable(host: u32) -> Result<HostView, Unreachable> {
@@ -95,11 +83,11 @@ pub fn text(explanation: &Explanation) -> String {
 
 pub fn kinds(explanation: &Explanation) -> Vec<(&str, &str)> {
     let findings = explanation.findings.iter();
-    findings.map(|finding| (finding.host.as_deref().unwrap_or_default(), finding.kind)).collect()
+    findings.map(|finding| (finding.host().unwrap_or_default(), finding.kind)).collect()
 }
 
 /// The same view after `repair` has found this for a host.
 pub fn advised(mut view: ClusterView, host: &str, fix: Option<Fix>) -> ClusterView {
-    view.advice.push(Finding::on(view.inventory.host(host).unwrap(), "a cause").run(fix));
+    view.advice.push(Finding::of(view.inventory.host(host).unwrap(), "a cause").run(fix));
     view
 }

@@ -1,0 +1,95 @@
+//! The commands that advice can name, if they change the cluster.
+
+use crate::host::OtherHost;
+use semver::Version;
+
+/// A request without its inventory. Hosts are given by their names.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Command {
+    /// On these hosts or, without any, on all.
+    Deploy(Vec<String>),
+    Prune,
+    TakeOver,
+    Upgrade(Version),
+    Repair,
+    Maintain,
+    Rollback,
+    /// The host as `NAME=ADDRESS`.
+    Remove(String),
+    Replace(String),
+    /// Without the hosts that are gone.
+    Restore(Source, Vec<String>),
+    /// Goes on with the rotation of the CA that is at this stage.
+    Rotate(pki::Stage),
+}
+
+/// The data that a restore puts in place.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Source {
+    /// The newest backup, even if it was restored before.
+    Latest,
+    /// The backup with this name.
+    Backup(String),
+    /// That of the interrupted restore.
+    Interrupted,
+    /// That from before the last restore.
+    Before,
+    /// That of the best survivor, or of this one.
+    Survivor(Option<String>),
+}
+
+impl Command {
+    pub const DEPLOY: Self = Self::Deploy(Vec::new());
+
+    #[must_use]
+    pub fn remove(host: &OtherHost) -> Self {
+        Self::Remove(host.to_string())
+    }
+
+    /// The subcommand, and its arguments for a shell.
+    #[must_use]
+    pub fn words(&self) -> (&'static str, String) {
+        let list = |flag: &str, hosts: &[String]| match hosts {
+            [] => String::new(),
+            _ => format!(" {flag} {}", hosts.join(",")),
+        };
+        let (name, arguments) = match self {
+            Self::Deploy(limit) => ("deploy", list("--limit", limit)),
+            Self::Prune => ("deploy", "--prune".to_owned()),
+            Self::TakeOver => ("deploy", "--take-over".to_owned()),
+            Self::Upgrade(version) => ("upgrade", version.to_string()),
+            Self::Repair => ("repair", String::new()),
+            Self::Maintain => ("maintain", String::new()),
+            Self::Rollback => ("rollback", String::new()),
+            Self::Remove(host) => ("remove", host.clone()),
+            Self::Replace(host) => ("replace", host.clone()),
+            Self::Restore(source, without) => {
+                let (name, arguments) = match source {
+                    Source::Latest => ("restore", "latest --again".to_owned()),
+                    Source::Backup(name) => ("restore", ssh::quote(name)),
+                    Source::Interrupted => ("restore", "--continue".to_owned()),
+                    Source::Before => ("restore", "--undo".to_owned()),
+                    Source::Survivor(from) => ("recover", list("--from", from.as_slice())),
+                };
+                (name, arguments + &list("--without", without))
+            }
+            Self::Rotate(pki::Stage::Trust) => ("certs rotate-ca", String::new()),
+            Self::Rotate(pki::Stage::Abort) => ("certs rotate-ca", "--abort".to_owned()),
+            Self::Rotate(_) => ("certs rotate-ca", "--finish".to_owned()),
+        };
+        (name, arguments.trim_start().to_owned())
+    }
+
+    /// `file` is the inventory's path, quoted for a shell.
+    #[must_use]
+    pub fn line(&self, file: &str) -> String {
+        let (name, arguments) = self.words();
+        command_line(file, name, &arguments)
+    }
+}
+
+/// The command `etcd-ha NAME -i FILE ARGUMENTS`. The name may have several words.
+#[must_use]
+pub fn command_line(file: &str, name: &str, arguments: &str) -> String {
+    format!("etcd-ha {name} -i {file} {arguments}").trim_end().to_owned()
+}

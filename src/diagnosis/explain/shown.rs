@@ -1,0 +1,96 @@
+//! The findings of `explain`, as text and as JSON.
+
+use crate::diagnosis::finding::{Finding, Remedy, Severity};
+use crate::report::{self, Style, one_line, wrap};
+use serde_json::json;
+
+/// Why a cluster is not healthy.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Explanation {
+    /// The state of the cluster in one line.
+    pub summary: String,
+    /// The findings, the most important first.
+    pub findings: Vec<Finding>,
+    /// The inventory's path, quoted for a shell.
+    pub(super) file: String,
+}
+
+impl Explanation {
+    /// Whether there is no fault.
+    #[must_use]
+    pub fn is_healthy(&self) -> bool {
+        self.findings.iter().all(|finding| finding.severity == Severity::Notice)
+    }
+
+    /// Renders text that is wrapped at `columns`. Commands are not wrapped, so that they can be copied.
+    #[must_use]
+    pub fn text(&self, columns: usize, style: Style) -> String {
+        let summary = if self.is_healthy() { style.good(&self.summary) } else { style.bad(&self.summary) };
+        let mut text = summary + "\n";
+        for (number, finding) in (1..).zip(&self.findings) {
+            text.push('\n');
+            text += &self.render(finding, number, columns, style);
+        }
+        text
+    }
+
+    /// Renders one JSON line per finding, then one for the cluster.
+    #[must_use]
+    pub fn json(&self) -> String {
+        let findings = self.findings.iter().map(|finding| {
+            let next =
+                self.steps(finding).map(|(is_command, text)| json!({ (if is_command { "type" } else { "do" }): text }));
+            json!({
+                "v": 1,
+                "host": finding.host(),
+                "kind": finding.kind,
+                "fault": finding.severity == Severity::Fault,
+                "cause": one_line(&finding.cause),
+                "because": finding.evidence.iter().map(|evidence| one_line(evidence)).collect::<Vec<_>>(),
+                "next": next.collect::<Vec<_>>(),
+            })
+        });
+        let cluster =
+            json!({ "v": 1, "cluster": self.summary, "well": self.is_healthy(), "findings": self.findings.len() });
+        findings.chain([cluster]).map(|line| report::json(&line)).collect()
+    }
+
+    /// The instructions and the command lines of a finding. The flag marks a command line.
+    fn steps<'a>(&'a self, finding: &'a Finding) -> impl Iterator<Item = (bool, String)> + 'a {
+        finding.remedies.iter().flat_map(|remedy| {
+            let command = remedy.command().map(|command| (true, command.line(&self.file)));
+            let lead = match remedy {
+                Remedy::Repair(fix) => (false, format!("repair will {}:", fix.describe())),
+                Remedy::Choose(_, loss) => (false, format!("a choice that {loss}:")),
+                Remedy::Run(_, text) | Remedy::Outside(text) => (false, text.clone()),
+                Remedy::Shell(line) => (true, line.clone()),
+            };
+            [lead].into_iter().filter(|(_, text)| !text.is_empty()).chain(command)
+        })
+    }
+
+    fn render(&self, finding: &Finding, number: usize, columns: usize, style: Style) -> String {
+        let notice = if finding.severity == Severity::Notice { "notice: " } else { "" };
+        let headline = indented(&format!("{number}. "), &format!("{notice}{}", one_line(&finding.headline())), columns);
+        let mut lines: Vec<String> = headline.into_iter().map(|line| style.bold(line)).collect();
+        lines.extend(finding.evidence.iter().flat_map(|text| indented("   because: ", &one_line(text), columns)));
+        let mut lead = "   do: ";
+        for (is_command, text) in self.steps(finding) {
+            if is_command {
+                lines.push(format!("{lead}{}", style.bold(text)));
+            } else {
+                lines.extend(indented(lead, &one_line(&text), columns));
+            }
+            lead = "       ";
+        }
+        lines.join("\n") + "\n"
+    }
+}
+
+/// Wraps `text` after `lead`, and indents the following lines by its width.
+fn indented(lead: &str, text: &str, columns: usize) -> Vec<String> {
+    let indent = " ".repeat(lead.len());
+    let lines = wrap(text, columns.saturating_sub(lead.len()).max(20));
+    let place = |(index, line): (usize, String)| format!("{}{line}", if index == 0 { lead } else { &indent });
+    lines.into_iter().enumerate().map(place).collect()
+}

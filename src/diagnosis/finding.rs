@@ -1,0 +1,251 @@
+//! What is wrong with a cluster, and what helps. `repair` runs these remedies; `status`, `explain` and refusals print them.
+
+use super::command::Command;
+use crate::cluster::problem::Problem;
+use crate::inventory::Host;
+
+/// The loss of the choice `deploy`.
+pub const APPLIES_CHANGES: &str = "loses nothing, but applies the pending changes of the inventory";
+
+/// A remedy that loses nothing. Those that others depend on come first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fix {
+    RenewCertificates,
+    Start,
+    RollBack,
+    RestoreFiles,
+    Restart,
+    Wait,
+    /// Removes a member that the inventory lacks and that never started.
+    CancelJoin,
+    Remove,
+    Disarm,
+    Rebuild,
+    FreeSpace,
+}
+
+impl Fix {
+    #[must_use]
+    pub fn describe(self) -> &'static str {
+        match self {
+            Self::RenewCertificates => "renew the certificates",
+            Self::Start => "start it",
+            Self::RollBack => "roll that change back",
+            Self::RestoreFiles => "give it its files again",
+            Self::Restart => "restart it",
+            Self::Wait => "wait for it",
+            Self::CancelJoin => "take it off the member list",
+            Self::Remove => "remove it, and put its data aside; a new member follows once all other voters serve",
+            Self::FreeSpace => "compact and defragment the database, and disarm the alarm if that makes room",
+            Self::Disarm => "disarm the alarm",
+            Self::Rebuild => "give the host a member with the data of the others; old data is kept aside",
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Remedy {
+    /// What `repair` does.
+    Repair(Fix),
+    /// A command that loses nothing, and the words that lead up to it, if any.
+    Run(Command, String),
+    /// A command that may lose data or service, and what it loses.
+    Choose(Command, String),
+    /// What a person has to do.
+    Outside(String),
+    /// A command line with which a person looks at the cluster, or works on a host.
+    Shell(String),
+}
+
+impl Remedy {
+    pub const REPAIR: Self = Self::Run(Command::Repair, String::new());
+
+    #[must_use]
+    pub fn text(step: impl Into<String>) -> Self {
+        Self::Outside(step.into())
+    }
+
+    #[must_use]
+    pub fn run(lead: impl Into<String>, command: Command) -> Self {
+        Self::Run(command, lead.into())
+    }
+
+    /// The command with which etcd-ha changes the cluster, if the remedy is one.
+    #[must_use]
+    pub fn command(&self) -> Option<&Command> {
+        match self {
+            Self::Repair(_) => Some(&Command::Repair),
+            Self::Run(command, _) | Self::Choose(command, _) => Some(command),
+            Self::Outside(_) | Self::Shell(_) => None,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Severity {
+    /// Something does not work, or will not work after the next restart.
+    Fault,
+    /// Everything works, but the user should know.
+    Notice,
+}
+
+/// What a finding is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Topic {
+    /// A host of the inventory, or its member.
+    Host,
+    /// A member that the inventory lacks.
+    Outsider,
+    /// There is no quorum, no majority agrees, or no host has data.
+    Quorum,
+    Restore,
+    Alarm,
+    Other,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Finding {
+    pub topic: Topic,
+    /// The host or, as `NAME=ADDRESS`, the member. Empty if it concerns the whole cluster.
+    pub subject: String,
+    /// The name for programs. Empty if `explain` names the cause more precisely, by the journals.
+    pub kind: &'static str,
+    pub severity: Severity,
+    pub cause: String,
+    /// One sentence each.
+    pub evidence: Vec<String>,
+    /// The one that loses least comes first. None if only the remedy of another finding helps.
+    pub remedies: Vec<Remedy>,
+}
+
+impl Finding {
+    #[must_use]
+    pub fn new(topic: Topic, cause: impl Into<String>) -> Self {
+        let (subject, evidence, remedies) = Default::default();
+        Self { topic, subject, kind: "", severity: Severity::Fault, cause: cause.into(), evidence, remedies }
+    }
+
+    #[must_use]
+    pub fn fault(kind: &'static str, cause: impl Into<String>) -> Self {
+        Self { kind, ..Self::new(Topic::Other, cause) }
+    }
+
+    #[must_use]
+    pub fn notice(kind: &'static str, cause: impl Into<String>) -> Self {
+        Self { severity: Severity::Notice, ..Self::fault(kind, cause) }
+    }
+
+    /// A fault of a host that has no name for programs.
+    #[must_use]
+    pub fn of(host: &Host, cause: impl Into<String>) -> Self {
+        Self::fault("", cause).on(host)
+    }
+
+    /// The finding for a problem that only the user can decide on, if it is such a one.
+    #[must_use]
+    pub fn of_problem(problem: &Problem) -> Option<Self> {
+        let fault = |kind| Self::fault(kind, problem.to_string());
+        match problem {
+            Problem::Rival(host, _) => {
+                Some(fault("two-clusters").choose(Command::remove(host), "loses the writes that went to that cluster"))
+            }
+            Problem::Moved { .. } => Some(
+                fault("moved")
+                    .outside("if this inventory is an old copy, get the current one")
+                    .choose(Command::DEPLOY, APPLIES_CHANGES),
+            ),
+            _ => None,
+        }
+    }
+
+    #[must_use]
+    pub fn on(self, host: &Host) -> Self {
+        Self { topic: Topic::Host, subject: host.name.clone(), ..self }
+    }
+
+    #[must_use]
+    pub fn because(mut self, evidence: impl IntoIterator<Item = String>) -> Self {
+        self.evidence.extend(evidence);
+        self
+    }
+
+    #[must_use]
+    pub fn next(mut self, remedies: impl IntoIterator<Item = Remedy>) -> Self {
+        self.remedies.extend(remedies);
+        self
+    }
+
+    #[must_use]
+    pub fn run(self, fixes: impl IntoIterator<Item = Fix>) -> Self {
+        self.next(fixes.into_iter().map(Remedy::Repair))
+    }
+
+    #[must_use]
+    pub fn choose(self, command: Command, loss: impl Into<String>) -> Self {
+        self.next([Remedy::Choose(command, loss.into())])
+    }
+
+    #[must_use]
+    pub fn outside(self, step: impl Into<String>) -> Self {
+        self.next([Remedy::text(step)])
+    }
+
+    #[must_use]
+    pub fn host(&self) -> Option<&str> {
+        (self.topic == Topic::Host).then_some(&self.subject)
+    }
+
+    /// The first remedy that needs no decision.
+    #[must_use]
+    pub fn fix(&self) -> Option<Fix> {
+        self.remedies.iter().find_map(|remedy| if let Remedy::Repair(fix) = remedy { Some(*fix) } else { None })
+    }
+
+    /// The remedies that a user can follow now. Beside a fix, the steps of a person only say where to look if it fails.
+    pub fn steps(&self) -> impl Iterator<Item = &Remedy> {
+        self.remedies.iter().filter(|remedy| match remedy {
+            Remedy::Repair(fix) => Some(*fix) == self.fix() && *fix != Fix::Wait,
+            Remedy::Outside(_) => self.fix().is_none(),
+            _ => true,
+        })
+    }
+
+    #[must_use]
+    pub fn headline(&self) -> String {
+        if self.subject.is_empty() { self.cause.clone() } else { format!("{}: {}", self.subject, self.cause) }
+    }
+
+    /// The cause, and then what `repair` does or else what the user can do. `file` is the inventory's path, quoted for a shell.
+    #[must_use]
+    pub fn lines(&self, file: &str) -> Vec<String> {
+        let fix = self.fix().map(Remedy::Repair);
+        let remedies = if fix.is_some() { fix.as_slice() } else { &self.remedies };
+        let steps = remedies.iter().map(|remedy| match remedy {
+            Remedy::Repair(fix) => format!("repair: {}", fix.describe()),
+            Remedy::Run(command, _) => format!("next is `{}`", command.line(file)),
+            Remedy::Choose(command, loss) => format!("choice: `{}` {loss}", command.line(file)),
+            Remedy::Outside(step) => format!("by hand: {step}"),
+            Remedy::Shell(line) => format!("by hand: `{line}`"),
+        });
+        [self.headline()].into_iter().chain(steps).collect()
+    }
+
+    /// Whole lines, with indented remedies.
+    #[must_use]
+    pub fn text(&self, file: &str) -> String {
+        self.lines(file).join("\n    ") + "\n"
+    }
+}
+
+/// The lines after a refusal. The refusal's own hint weighs the choices for a single host.
+#[must_use]
+pub fn after_refusal(findings: &[Finding], file: &str) -> Vec<String> {
+    let mut text = String::new();
+    for mut finding in findings.iter().cloned() {
+        finding.remedies.retain(|remedy| finding.topic != Topic::Host || !matches!(remedy, Remedy::Choose(..)));
+        text += &finding.text(file);
+    }
+    let repair =
+        format!("`{}` does all that loses nothing, and lists the choices for the rest", Command::Repair.line(file));
+    text.lines().map(str::to_owned).chain((!findings.is_empty()).then_some(repair)).collect()
+}

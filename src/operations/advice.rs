@@ -1,0 +1,160 @@
+//! Advice that runs: a finding keeps only the commands that [`next_pass`] accepts for the observed cluster.
+
+use super::evidence::{Evidence, Halt, Need};
+use super::next_pass::next_pass;
+use super::repair::findings;
+use super::request::{CertificateAction, Data, Intent, Request, TakeOver};
+use super::site::Site;
+use super::take_over::restriction;
+use crate::backup::LATEST;
+use crate::cluster::{Cluster, Restriction};
+use crate::desired::upgrade::Choice;
+use crate::diagnosis::command::{Command, Source};
+use crate::diagnosis::finding::{Finding, Remedy};
+use crate::engine::World as _;
+use crate::fleet::TaskError;
+use crate::host::OtherHost;
+use crate::inventory::Inventory;
+use crate::playbook::Playbook;
+use common::error::{ExitStatus, Explain as _, line};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a command may take to find the remedies that it only prints.
+const LIMIT: Duration = Duration::from_secs(20);
+
+/// The request that the command line makes of a printed command.
+///
+/// # Errors
+/// The command names a host in a way that the command line rejects.
+pub fn request_for(command: &Command, inventory: &Inventory) -> Result<Request, Halt> {
+    let (mut inventory, mut limit) = (inventory.clone(), Vec::new());
+    let deploy = |prune, take_over| -> Result<Intent, Halt> {
+        Ok(Intent::Deploy { playbook: Playbook::built_in("deploy")?, upgrade: Choice::default(), prune, take_over })
+    };
+    let intent = match command.clone() {
+        Command::Deploy(hosts) => {
+            limit = hosts;
+            deploy(false, TakeOver::No)?
+        }
+        Command::Prune => deploy(true, TakeOver::No)?,
+        Command::TakeOver => deploy(false, TakeOver::Rolling)?,
+        Command::Upgrade(version) => {
+            inventory = inventory.at(version);
+            deploy(false, TakeOver::No)?
+        }
+        Command::Repair => Intent::Repair,
+        Command::Maintain => Intent::Maintain,
+        Command::Rollback => Intent::Playbook(Playbook::built_in("rollback")?),
+        Command::Remove(host) => {
+            let host = host.parse().map_err(|problem: String| TaskError::problem(ExitStatus::Usage, problem, ""))?;
+            Intent::Remove { host, forget: false }
+        }
+        Command::Replace(host) => {
+            limit.push(host.clone());
+            Intent::Replace { host, with: None }
+        }
+        Command::Restore(source, without) => {
+            let backup = |name, again| Data::Backup { name, again, other_cluster: false };
+            let data = match source {
+                Source::Latest => backup(Some(LATEST.to_owned()), true),
+                Source::Backup(name) => backup(Some(name), false),
+                Source::Interrupted => backup(None, false),
+                Source::Before => Data::Before { allow_outage: false },
+                Source::Survivor(from) => Data::Survivor { from },
+            };
+            Intent::Restore {
+                data,
+                without: inventory.hosts.extract_if(.., |host| without.contains(&host.name)).collect(),
+            }
+        }
+        Command::Rotate(stage) => {
+            let action = match stage {
+                pki::Stage::Trust => CertificateAction::Rotate,
+                pki::Stage::Abort => CertificateAction::Abort,
+                _ => CertificateAction::Finish,
+            };
+            Intent::Certificates { action, allow_outage: false }
+        }
+    };
+    Ok(Request { inventory: Arc::new(inventory), limit, intent, cuts_off_clients: false, dry_run: false, nonce: 0 })
+}
+
+/// Why the command would be refused now. A decision that gets as far as a snapshot or the clients counts as accepted, since that
+/// takes too long to find out. So does a repair that only lists its choices.
+fn refusal(command: &Command, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Option<TaskError>, Halt> {
+    let passes = request_for(command, cluster.inventory).and_then(|request| {
+        if request.inventory.hosts.is_empty() {
+            return Err(TaskError::problem(ExitStatus::Usage, "no host answers", "bring one back").into());
+        }
+        let mut evidence = evidence.clone();
+        let facts = |name: &str| cluster.facts.of(name).required().ok().cloned();
+        evidence.hosts.extend(cluster.inventory.hosts.iter().map(|host| (OtherHost::of(host), facts(&host.name))));
+        next_pass(&request, &Cluster { inventory: &request.inventory, ..cluster.clone() }, &evidence).passes
+    });
+    match passes {
+        Err(Halt::Needs(
+            need @ (Need::Observation(_) | Need::Answers(_) | Need::Logs | Need::Quorum | Need::Backup),
+        )) => Err(Halt::Needs(need)),
+        Err(Halt::Refused(error)) if *command != Command::Repair || error.exit() != ExitStatus::Unhealthy => {
+            Ok(Some(error))
+        }
+        _ => Ok(None),
+    }
+}
+
+/// Takes the commands that would be refused out of a finding. If none is left, the finding says why.
+pub(super) fn drop_refused(finding: &mut Finding, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), Halt> {
+    let mut refused = None;
+    for remedy in std::mem::take(&mut finding.remedies) {
+        let command = remedy.command();
+        match command.zip(command.map(|command| refusal(command, cluster, evidence)).transpose()?.flatten()) {
+            Some((command, error)) => _ = refused.get_or_insert((command.words().0, error)),
+            None => finding.remedies.push(remedy),
+        }
+    }
+    let Some((name, error)) = refused.filter(|_| finding.remedies.iter().all(|remedy| remedy.command().is_none()))
+    else {
+        return Ok(());
+    };
+    finding.remedies.push(match restriction(cluster) {
+        Some(Restriction::ReadOnly) => Remedy::text("etcd-ha only reads this cluster: correct it with what set it up"),
+        Some(_) if refusal(&Command::TakeOver, cluster, evidence)?.is_none() => {
+            Remedy::run("correct it by hand, or take the members over first:", Command::TakeOver)
+        }
+        Some(_) => Remedy::text("correct it by hand, since etcd-ha has not taken the members over"),
+        None => Remedy::text(format!("`{name}` helps, but not yet: {}", line(&error))),
+    });
+    Ok(())
+}
+
+/// The findings that `complete` makes of those of a repair, without the commands that would be refused.
+pub(super) fn advice(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    complete: impl Fn(Vec<Finding>) -> Vec<Finding>,
+) -> Result<Vec<Finding>, Halt> {
+    // No remedy of a repair applies to members that something else manages.
+    let of_repair = if restriction(cluster).is_some() { Vec::new() } else { findings(cluster, evidence)? };
+    let mut findings = complete(of_repair);
+    findings.iter_mut().try_for_each(|finding| drop_refused(finding, cluster, evidence))?;
+    Ok(findings)
+}
+
+/// Observes the site, and returns the findings that `complete` makes of those of a repair. `None` if that takes too long.
+pub async fn advise(site: &mut impl Site, complete: impl Fn(Vec<Finding>) -> Vec<Finding>) -> Option<Vec<Finding>> {
+    let mut evidence = Evidence::default();
+    evidence.needs.hashes = true;
+    let search = async {
+        loop {
+            let cluster = site.world().observe(None, evidence.needs, None).await.ok()?;
+            let found = advice(&cluster, &evidence, &complete);
+            drop(cluster);
+            match found {
+                Err(Halt::Needs(need)) => site.find_out(need, &mut evidence).await.ok()?,
+                found => return found.ok(),
+            }
+        }
+    };
+    tokio::time::timeout(LIMIT, Box::pin(search)).await.ok().flatten()
+}
