@@ -2,9 +2,9 @@
 
 use super::manifest::{Manifest, Proof};
 use super::session::{Backups, Opened};
-use crate::desired::config::peer_url;
+use crate::desired::config::{has_place_of, peer_url};
 use crate::fleet::TaskError;
-use crate::inventory::{Host, Inventory};
+use crate::inventory::Inventory;
 use common::error::ExitStatus;
 use etcd::snapshot::Auth;
 use semver::Version;
@@ -25,13 +25,10 @@ pub(super) fn foreign(
     inventory: &Inventory,
     cas: &BTreeSet<String>,
 ) -> Option<String> {
-    // A move to TLS changes the scheme.
-    let place = |url: &str| url.split_once("://").map(|(_, place)| place.to_owned());
-    let was_member = |host: &Host| peer_urls.iter().any(|url| place(url) == place(&peer_url(host)));
     match manifest {
         Some(manifest) if manifest.cluster != inventory.cluster => Some(format!("its name is `{}`", manifest.cluster)),
         Some(manifest) if manifest.ca.as_ref().is_some_and(|ca| cas.contains(ca)) => None,
-        _ if inventory.hosts.iter().any(was_member) => None,
+        _ if inventory.hosts.iter().any(|host| has_place_of(peer_urls, &peer_url(host))) => None,
         _ => Some(format!("its members are {}", peer_urls.join(", "))),
     }
 }

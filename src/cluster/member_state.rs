@@ -5,7 +5,7 @@ use super::health::{ClusterHealth, HealthIssue};
 use super::problem::Problem;
 use super::{Cluster, HostNode};
 use crate::desired::Membership;
-use crate::desired::config::peer_url;
+use crate::desired::config::{has_place_of, peer_url};
 use crate::host::HostFacts;
 use crate::inventory::Host;
 use etcd::client::Listed;
@@ -44,7 +44,7 @@ pub(super) fn entry<'m>(
     }
     let answer = members.member(&host.name).and_then(|member| member.probe.report.as_ref().ok());
     let url = peer_url(host);
-    let by_url = list.iter().find(|member| member.peer_urls.contains(&url));
+    let by_url = list.iter().find(|member| has_place_of(&member.peer_urls, &url));
     let strays = members.member(&host.name).is_some_and(|member| matches!(member.issue, Some(HealthIssue::Stray(_))));
     let own = answer.map(|report| report.status.member).or(wal);
     let listed = match own {

@@ -112,6 +112,12 @@ pub fn former_address(facts: &HostFacts) -> Option<IpAddr> {
     peer_url_in(facts.environment.as_deref()?)?.parse::<etcd::client::MemberUrl>().ok()?.host().parse().ok()
 }
 
+/// Whether one of the URLs has the address and the port of `url`. A move to TLS changes only the scheme.
+#[must_use]
+pub fn has_place_of(urls: &[String], url: &str) -> bool {
+    urls.iter().any(|other| other.rsplit("://").next() == url.rsplit("://").next())
+}
+
 fn peer_scheme(host: &Host) -> &'static str {
     if host.tls.peers == PeerScheme::Http { "http" } else { "https" }
 }

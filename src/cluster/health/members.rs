@@ -2,7 +2,7 @@
 
 use super::issue::HealthIssue;
 use crate::cluster::problem::Problem;
-use crate::desired::config::{client_url, peer_url};
+use crate::desired::config::{client_url, has_place_of, peer_url};
 use crate::inventory::Host;
 use etcd::client::{Alarm, CallError, Listed, Report};
 use etcd::identity::MemberId;
@@ -143,8 +143,9 @@ impl ClusterHealth {
         }
         // Names are not unique, so compare IDs if they are known. A member that was added has no name before its first start.
         let own = |probe: &MemberProbe| probe.report.as_ref().ok().map(|report| report.status.member);
-        let awaited =
-            |probe: &MemberProbe, member: &Listed| member.name.is_empty() && member.peer_urls.contains(&probe.peer_url);
+        let awaited = |probe: &MemberProbe, member: &Listed| {
+            member.name.is_empty() && has_place_of(&member.peer_urls, &probe.peer_url)
+        };
         let is = |probe: &MemberProbe, member: &Listed| {
             own(probe).map_or(probe.host == member.name || awaited(probe, member), |id| id == member.id)
         };
@@ -156,7 +157,7 @@ impl ClusterHealth {
                     name,
                     failure: Some("its state is unknown".to_owned()),
                 }),
-                Some(probe) if !member.peer_urls.contains(&probe.peer_url) => problems.push(Problem::Moved {
+                Some(probe) if !has_place_of(&member.peer_urls, &probe.peer_url) => problems.push(Problem::Moved {
                     name,
                     known: member.peer_urls.clone(),
                     desired: probe.peer_url.clone(),
