@@ -1,7 +1,7 @@
 //! What is on a host that etcd-ha did not set up: another etcd, packages, units, files, links and listeners.
 
 use super::objection::{Objection, Subject};
-use crate::host::{BINARIES, FOUND, FileKind, HostFacts, HostLayout, Installation, USER, is_ours};
+use crate::host::{BINARIES, FOUND, FileKind, HostFacts, HostLayout, USER, is_ours};
 use crate::inventory::Host;
 
 /// What uses the host already: another etcd, or a package that manages one. Everything else that is foreign there belongs to it.
@@ -118,9 +118,8 @@ pub(crate) fn foreign(host: &Host, facts: &HostFacts) -> Vec<Objection> {
         let ours = |target: &str| ours.iter().flatten().any(|folder| target.starts_with(&format!("{folder}/active/")));
         match facts.files.get(&path).map(|state| &state.kind) {
             None => {}
-            Some(FileKind::Link { target }) if ours(target) => {}
-            Some(FileKind::Link { target })
-                if facts.installation() == Installation::Layout1 && target.starts_with(&releases) => {}
+            // Layout 1 links to the release itself.
+            Some(FileKind::Link { target }) if ours(target) || target.starts_with(&releases) => {}
             Some(_) => {
                 let message = format!("`{path}` is there and does not belong to a release of etcd-ha");
                 found(Subject::Foreign, message);
