@@ -61,6 +61,7 @@ fn activate(facts: &mut HostFacts, node: &HostNode<'_>, desired: &Desired) {
     }
     // Nothing is known against the new ones.
     facts.certificates.clear();
+    facts.revoked = desired.revoked();
     facts.unit.enabled = "enabled".into();
     if facts.unit.load != "masked" {
         facts.unit.load = "loaded".into();

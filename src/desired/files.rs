@@ -133,6 +133,13 @@ impl Desired {
         Generation { files: files.into_iter().chain(certificates).collect() }
     }
 
+    /// The serial numbers in the revocation list.
+    #[must_use]
+    pub fn revoked(&self) -> std::collections::BTreeSet<String> {
+        let list = self.certificates.iter().find(|file| file.name == "crl.der");
+        list.and_then(|list| pki::revoked_serials(&list.content)).unwrap_or_default()
+    }
+
     #[must_use]
     pub fn has_ca(&self, generation: &Generation) -> bool {
         self.certificates.iter().filter(|file| file.is_ca()).all(|file| file.is_in(generation))
