@@ -22,6 +22,8 @@ pub enum Fix {
     Disarm,
     Rebuild,
     FreeSpace,
+    /// Restarts members that serve, so it needs all others.
+    Revoke,
 }
 
 impl Fix {
@@ -33,6 +35,7 @@ impl Fix {
             Self::RollBack => "roll that change back",
             Self::RestoreFiles => "give it its files again",
             Self::Restart => "restart it",
+            Self::Revoke => "restart it with the revocation list",
             Self::Wait => "wait for it",
             Self::CancelJoin => "take it off the member list",
             Self::Remove => "remove it, and put its data aside; a new member follows once all other voters serve",

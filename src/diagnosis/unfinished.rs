@@ -14,8 +14,9 @@ pub(super) fn rotation(stage: Stage) -> Finding {
         Stage::Switch | Stage::Drop => "members may still trust the old CA",
         Stage::Abort => "members may still trust the new CA",
     };
+    let lead = if stage == Stage::Clients { "once all clients use their new files:" } else { "go on with it:" };
     Finding::notice("rotation", format!("a rotation of the CA is under way: {state}"))
-        .next([Remedy::run("this goes on with the rotation:", Command::Rotate(stage))])
+        .next([Remedy::run(lead, Command::Rotate(stage))])
 }
 
 /// A notice for each host that a restore has left out, by the lists on these hosts.

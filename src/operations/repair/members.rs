@@ -8,8 +8,8 @@ use crate::cluster::left_out::retirement;
 use crate::cluster::problem::Problem;
 use crate::cluster::{Cluster, Fact, HostNode, MemberState, Reason};
 use crate::desired::config::{former_address, peer_url, peer_url_in};
+use crate::desired::deployed::as_deployed;
 use crate::desired::have_expired;
-use crate::desired::served::{present_options, served};
 use crate::diagnosis::command::Command;
 use crate::diagnosis::finding::{APPLIES_CHANGES, Finding, Fix};
 use crate::diagnosis::starts_as_desired;
@@ -95,7 +95,7 @@ pub(super) fn finding(cluster: &Cluster<'_>, members: &ClusterHealth, host: &Hos
                 "its member still accepts a certificate that other members refuse as revoked",
             )
             .on(host)
-            .run([Fix::RestoreFiles])
+            .run([Fix::Revoke])
             .outside(REVOKE_AGAIN),
             None | Some(HealthIssue::Alarm(_)) => return None,
             Some(issue @ HealthIssue::Unreachable(CallError::Tls(_))) => {
@@ -197,9 +197,7 @@ fn crashing(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts, logs: String)
 /// The finding if the inventory has another name, address, port or data folder for the member. It would look lost.
 pub(super) fn moves(host: &Host, facts: &HostFacts) -> Option<Finding> {
     // Another protocol is a pending change like any other.
-    let tls =
-        present_options(facts).and_then(|options| served(&options, &host.tls)).unwrap_or_else(|| host.tls.clone());
-    let host = &Host { tls, ..host.clone() };
+    let host = &Host { tls: as_deployed(host, facts).map_or_else(|| host.tls.clone(), |was| was.tls), ..host.clone() };
     let found = Found::on(host, facts);
     let was = peer_url_in(found.environment.as_deref().filter(|_| !found.first_start)?);
     let peer = was.filter(|was| *was != peer_url(host));

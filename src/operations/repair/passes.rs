@@ -59,7 +59,7 @@ impl Decision<'_> {
     fn pass_for(&self, fix: Fix, mut subjects: Vec<String>) -> Result<Pass, Halt> {
         let version = |host: &String| deployed(self.cluster, Some(host)).version;
         match (fix, subjects.first().map(version)) {
-            (Fix::RestoreFiles, first) => subjects.retain(|host| Some(version(host)) == first),
+            (Fix::RestoreFiles | Fix::Revoke, first) => subjects.retain(|host| Some(version(host)) == first),
             (Fix::Start | Fix::Wait, _) => {}
             _ => subjects.truncate(1),
         }
@@ -69,7 +69,7 @@ impl Decision<'_> {
             Fix::RenewCertificates => "repair-certificates",
             Fix::Start => "start",
             Fix::RollBack => "rollback",
-            Fix::RestoreFiles => "repair-files",
+            Fix::RestoreFiles | Fix::Revoke => "repair-files",
             Fix::Restart => "restart",
             Fix::Wait => "health",
             Fix::CancelJoin => "repair-cancel-join",

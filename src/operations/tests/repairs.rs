@@ -65,7 +65,7 @@ fn what_loses_nothing_runs_and_the_rest_is_advice() {
             "half a revocation",
             with(&[Leads, Follows, Follows]).facts(|facts| _ = facts.revoked.insert("1f".to_owned())),
             &[],
-            r#"Repair(RestoreFiles, ["node02", "node03"])"#,
+            r#"Repair(Revoke, ["node02", "node03"])"#,
         ),
         ("a stopped member", first_down().facts(stop), &[], r#"Repair(Start, ["node01"])"#),
         ("it did not start", first_down().facts(stop), &[(Fix::Start, "node01")], "by hand: `etcd-ha explain`"),
