@@ -46,19 +46,19 @@ fn try_adopt(site: &Site, flags: &str) -> Ran {
 
 /// Adopts the cluster, and has the inventory use the lab's releases.
 #[track_caller]
-fn adopt(site: &Site, flags: &str) -> Ran {
+pub fn adopt(site: &Site, flags: &str) -> Ran {
     let ran = try_adopt(site, flags).exits(0);
     eprintln!("{}\n{}", ran.report(), inventory(site));
     edit(site, "hosts:\n", &format!("release: {{ url: \"{}\" }}\nhosts:\n", release_url(&releases())));
     ran
 }
 
-fn inventory(site: &Site) -> String {
+pub fn inventory(site: &Site) -> String {
     fs::read_to_string(site.path("lab.yaml")).unwrap()
 }
 
 #[track_caller]
-fn edit(site: &Site, old: &str, new: &str) {
+pub fn edit(site: &Site, old: &str, new: &str) {
     let text = inventory(site);
     assert!(text.contains(old), "no {old:?} in\n{text}");
     site.write_file("lab.yaml", &text.replacen(old, new, 1));

@@ -24,7 +24,7 @@ pub fn environment(site: &Site, host: usize, interval: u32, [token, cluster_id, 
 }
 
 /// Gives a running cluster layout 1, with a heartbeat interval of 120 and, before its last change, 110.
-fn install(site: &Site) {
+pub fn install(site: &Site) {
     for host in 1..=3 {
         let file =
             |interval| environment(site, host, interval, ["lab-0123456789abcdef", "$id", &format!("{interval:032}")]);

@@ -19,6 +19,7 @@ mod certs;
 mod change;
 mod check;
 mod clients;
+mod combinations;
 mod connecting;
 mod control_plane;
 mod ctl;
@@ -109,6 +110,7 @@ fn main() -> ExitCode {
         soak::the_same_command_finishes_a_killed_run_without_data_loss,
         soak::a_killed_restore_undo_or_recovery_loses_only_what_it_must,
         repair::what_repair_says_leads_to_a_healthy_cluster,
+        combinations::the_advice_leads_any_cluster_and_any_user_to_health,
         repair::repair_leaves_the_pending_changes_of_the_inventory_to_deploy,
         repair::previews_accept_a_stopped_member_without_data,
         repair::the_files_of_a_failed_join_block_no_command,

@@ -18,6 +18,8 @@ pub struct Members<'a> {
     pub config: &'static str,
     /// The PKI folder on the controller.
     pub pki: PathBuf,
+    /// The protocol with which the checks call them.
+    pub scheme: &'static str,
 }
 
 impl<'a> Members<'a> {
@@ -29,11 +31,12 @@ impl<'a> Members<'a> {
             bin: "/usr/local/bin",
             config: "/etc/etcd",
             pki: site.path("lab.pki"),
+            scheme: "https",
         }
     }
 
     pub fn endpoint(&self, host: usize) -> String {
-        format!("https://{}:2379", self.site.lab.address(host))
+        format!("{}://{}:2379", self.scheme, self.site.lab.address(host))
     }
 
     fn endpoints(&self) -> String {
@@ -43,6 +46,9 @@ impl<'a> Members<'a> {
     /// The etcdctl command line for a host's shell, with the host's certificate.
     fn etcdctl_with(&self, endpoints: &str) -> String {
         let Self { bin, config, .. } = self;
+        if self.scheme == "http" {
+            return format!("{bin}/etcdctl --endpoints {endpoints}");
+        }
         format!(
             "{bin}/etcdctl --endpoints {endpoints} --cacert {config}/active/ssl/ca.pem \
              --cert {config}/active/ssl/server.pem --key {config}/active/ssl/server-key.pem"
@@ -94,7 +100,8 @@ impl<'a> Members<'a> {
         for line in list.lines() {
             let fields: Vec<_> = line.split(", ").collect();
             assert!(fields[1] == "started" && fields[5] == "false", "not a started voter: {line}");
-            assert!(fields[4].starts_with("https://") && !fields[4].contains("http://"), "{line}");
+            let has_only_tls = fields[4].starts_with("https://") && !fields[4].contains("http://");
+            assert!(has_only_tls || self.scheme == "http", "{line}");
             names.insert(fields[2].to_owned());
         }
         assert_eq!(names, self.hosts.iter().map(|&host| node(host)).collect(), "unexpected members");

@@ -25,7 +25,7 @@ const PLAYS: [&str; 7] = [
     "1:restored-by-hand@1",
 ];
 
-enum Fault {
+pub enum Fault {
     /// A script on the host, in which `$CTL` is its etcdctl.
     Script(&'static str),
     /// A script in the data directory, while the member is stopped.
@@ -41,7 +41,7 @@ enum Fault {
 
 use Fault::{Data, Killed, Lab, Other, Outside, Script};
 
-const FAULTS: [(&str, Fault); 31] = [
+pub const FAULTS: [(&str, Fault); 31] = [
     ("stopped", Script("systemctl stop etcd")),
     ("killed", Script("systemctl kill -s KILL etcd")),
     ("frozen", Script("systemctl kill -s STOP etcd")),
@@ -172,7 +172,7 @@ fn add_member(site: &Site, host: usize, flags: &str) {
 
 impl Fault {
     /// An earlier fault may have left nothing to break. Returns whether a restore has run to its end.
-    fn set(&self, members: &Members<'_>, host: usize) -> bool {
+    pub fn set(&self, members: &Members<'_>, host: usize) -> bool {
         let (site, name) = (members.site, node(host));
         match self {
             Script(script) | Outside(script, _) => {
@@ -193,7 +193,7 @@ impl Fault {
     }
 
     /// Ends the fault, if that takes a person.
-    fn end(&self, site: &Site, host: usize) -> bool {
+    pub fn end(&self, site: &Site, host: usize) -> bool {
         match self {
             Outside(_, script) => _ = site.lab.exec(&node(host), script),
             Lab(_, verb) => _ = site.lab.command().args([*verb, &node(host)]).output(),

@@ -43,6 +43,18 @@ impl Terminal {
         self.keys.as_mut().unwrap().write_all(keys.as_bytes()).unwrap();
     }
 
+    /// Answers each question that ends with one of these words, until the command ends.
+    pub fn answer(mut self, answers: &[(&str, &str)]) -> (Option<i32>, String) {
+        let mut byte = [0];
+        while self.child.stdout.as_mut().unwrap().read(&mut byte).unwrap() > 0 {
+            self.screen.extend(byte);
+            if let Some((_, keys)) = answers.iter().find(|(question, _)| self.screen.ends_with(question.as_bytes())) {
+                self.press(keys);
+            }
+        }
+        self.end()
+    }
+
     /// Waits for the end. Returns the exit code and all output.
     pub fn end(mut self) -> (Option<i32>, String) {
         self.child.stdout.take().unwrap().read_to_end(&mut self.screen).unwrap();

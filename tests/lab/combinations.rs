@@ -1,0 +1,166 @@
+//! Varies the cluster, the work that is half done, the fault and the user, who then does only what the program says.
+//!
+//! `ETCD_HA_COMBINATIONS=N` plays that many random combinations of `ETCD_HA_COMBINATIONS_SEED`. `ETCD_HA_COMBINATIONS_PLAY` plays
+//! those that it lists, in the form of [`PLAYS`].
+
+mod cluster;
+mod user;
+
+use crate::members::node;
+use crate::repair::FAULTS;
+use crate::versions::default_version;
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
+use std::panic::catch_unwind;
+use std::sync::Mutex;
+
+const MAX_COMMANDS: usize = 3;
+/// The number of random combinations that run at once.
+const LABS: usize = 4;
+
+/// A version of `default` is the lab's.
+const PLAYS: [&str; 6] = [
+    "default,http,open,ours,move-to-tls,terminal,repair,data-gone@2",
+    "default,tls,password,taken-over,rotation,dry-run,explain,stopped@1",
+    "default,tls,certificate,layout-1,upgrade,yes,explain,host-wiped@3",
+    "default,both,open,ours,revocation,terminal,explain,power-off@3",
+    "default,both,certificate,taken-over,restore,terminal,repair,frozen@1",
+    "default,http,password,ours,nothing,dry-run,repair,option-appended@2",
+];
+
+/// The values of each word of a combination, after the version.
+const DIMENSIONS: [&[&str]; 6] = [
+    &["http", "both", "tls"],
+    &["open", "certificate", "password"],
+    &["ours", "taken-over", "layout-1"],
+    &["nothing", "upgrade", "rotation", "revocation", "restore", "move-to-tls"],
+    &["yes", "terminal", "dry-run"],
+    &["repair", "explain"],
+];
+
+/// The faults that need the certificates or the files of a plain cluster with TLS, or are half-done work themselves.
+const LEFT_OUT: [&str; 8] = [
+    "certificates-deleted",
+    "certificates-expired",
+    "alarm-nospace",
+    "alarm-corrupt",
+    "learner-added",
+    "voter-added",
+    "restart-killed",
+    "restore-killed",
+];
+
+#[derive(Debug, Clone, Copy)]
+pub struct Combination<'a> {
+    version: &'a str,
+    protocols: &'a str,
+    authentication: &'a str,
+    origin: &'a str,
+    half_done: &'a str,
+    style: &'a str,
+    adviser: &'a str,
+    fault: &'a str,
+    host: usize,
+}
+
+impl<'a> Combination<'a> {
+    fn read(text: &'a str) -> Self {
+        let words: Vec<&str> = text.split([',', '@']).collect();
+        let [version, protocols, authentication, origin, half_done, style, adviser, fault, host] = words[..] else {
+            panic!("`{text}` is not of the form `{}`", PLAYS[0]);
+        };
+        for (word, values) in words[1..].iter().zip(DIMENSIONS) {
+            assert!(values.contains(word), "`{word}` is none of {values:?}");
+        }
+        let host = host.parse().unwrap();
+        Self { version, protocols, authentication, origin, half_done, style, adviser, fault, host }
+    }
+
+    fn can_exist(&self) -> bool {
+        let needs = |protocols: &[&str]| protocols.contains(&self.protocols);
+        // The first release had only TLS, and its certificates change only after the move to the present layout.
+        let is_of_first = needs(&["tls"]) && !["rotation", "revocation"].contains(&self.half_done);
+        (self.origin != "layout-1" || is_of_first)
+            && (self.authentication != "certificate" || needs(&["both", "tls"]))
+            && (!["rotation", "revocation"].contains(&self.half_done) || needs(&["both", "tls"]))
+            && (self.half_done != "move-to-tls" || needs(&["http"]))
+    }
+}
+
+/// Returns the number of commands that it took until the cluster was healthy.
+fn play(text: &str) -> usize {
+    let combination = Combination::read(text);
+    let site = combination.deploy();
+    let members = combination.members(&site);
+    members.etcdctl(1, "put key the-truth");
+    site.run("backup").exits(0);
+    members.etcdctl(1, "put late kept");
+    // A linearizable read waits until the member has it, so that any survivor does.
+    (1..=3).for_each(|host| assert_eq!(members.etcdctl(host, "get late --print-value-only"), "kept"));
+    combination.leave_half_done(&site);
+    let (_, fault) = FAULTS.iter().find(|(name, _)| *name == combination.fault).expect("a known fault");
+    fault.set(&members, combination.host);
+
+    let mut user = user::User::new(&site, combination);
+    let mut is_outside = true;
+    while let Some(advice) = user.advice() {
+        // A run that only names a fault which a person then ends does not count.
+        if is_outside && advice.names(&node(combination.host)) && fault.end(&site, combination.host) {
+            is_outside = false;
+            user.wait_for_hosts();
+        } else {
+            user.follow(&advice);
+        }
+        assert!(user.commands.len() <= MAX_COMMANDS, "not healthy after {:#?}\n{}", user.commands, advice.text);
+    }
+    let (commands, may_lose) = (user.commands.len(), user.has_restored() || combination.half_done == "restore");
+    user.finish();
+    let mut members = combination.members(&site);
+    members.hosts.retain(|host| crate::adoption::inventory(&site).contains(&node(*host)));
+    members.assert_healthy();
+    let value = |key: &str| members.etcdctl(members.hosts[0], &format!("get {key} --print-value-only"));
+    assert!(may_lose || value("late") == "kept", "an acknowledged write is lost");
+    assert_eq!(value("key"), "the-truth");
+    commands
+}
+
+/// `LAB_VERSION` pins the version.
+fn random_plays(rounds: usize, seed: u64) -> Vec<String> {
+    let mut chance = StdRng::seed_from_u64(seed);
+    let versions =
+        if std::env::var_os("LAB_VERSION").is_some() { vec![default_version()] } else { cluster::versions() };
+    let faults: Vec<&str> = FAULTS.iter().map(|(name, _)| *name).filter(|name| !LEFT_OUT.contains(name)).collect();
+    let mut next = || {
+        let version = &versions[chance.random_range(0..versions.len())];
+        let words = DIMENSIONS.map(|values| values[chance.random_range(0..values.len())]).join(",");
+        format!("{version},{words},{}@{}", faults[chance.random_range(0..faults.len())], chance.random_range(1..=3))
+    };
+    std::iter::repeat_with(&mut next).filter(|text| Combination::read(text).can_exist()).take(rounds).collect()
+}
+
+pub fn the_advice_leads_any_cluster_and_any_user_to_health() {
+    let number = |name| std::env::var(name).ok().map(|value| value.parse::<u64>().unwrap());
+    let (plays, labs) = match (std::env::var("ETCD_HA_COMBINATIONS_PLAY"), number("ETCD_HA_COMBINATIONS")) {
+        (Ok(plays), _) => (plays.split(' ').map(str::to_owned).collect(), LABS),
+        (_, Some(rounds)) => (random_plays(rounds as usize, number("ETCD_HA_COMBINATIONS_SEED").unwrap_or(1)), LABS),
+        _ => (PLAYS.map(str::to_owned).to_vec(), 1),
+    };
+    let (queue, failed) = (Mutex::new(plays.iter()), Mutex::new(Vec::new()));
+    let next = || queue.lock().unwrap().next();
+    std::thread::scope(|scope| {
+        for _ in 0..labs {
+            scope.spawn(|| {
+                while let Some(text) = next() {
+                    if let Ok(commands) = catch_unwind(|| play(text)) {
+                        eprintln!("{text}: healthy after {commands} commands");
+                    } else {
+                        eprintln!("{text}: FAILED");
+                        failed.lock().unwrap().push(text);
+                    }
+                }
+            });
+        }
+    });
+    let failed = failed.into_inner().unwrap();
+    assert!(failed.is_empty(), "{} of {} failed: {failed:#?}", failed.len(), plays.len());
+}

@@ -1,0 +1,134 @@
+//! The user of a combination, who types only the commands that `repair` or `explain` print.
+
+use super::Combination;
+use crate::site::Site;
+use crate::terminal::Terminal;
+use crate::waiting::eventually;
+use serde_json::Value;
+use std::time::Duration;
+
+const REPAIR: &str = "repair -i lab.yaml";
+/// The commands that change the cluster.
+const CHANGING: [&str; 10] = [
+    "repair",
+    "deploy",
+    "upgrade",
+    "rollback",
+    "remove",
+    "replace",
+    "restore",
+    "recover",
+    "maintain",
+    "certs rotate-ca",
+];
+
+pub struct User<'a> {
+    site: &'a Site,
+    combination: Combination<'a>,
+    /// The commands that have run, except for a repair that only listed its choices.
+    pub commands: Vec<String>,
+    /// What `repair` has printed for a person, if that was the last command.
+    choices: Option<String>,
+}
+
+pub struct Advice {
+    pub text: String,
+    /// The first command that changes the cluster, without `etcd-ha`.
+    command: Option<String>,
+}
+
+impl Advice {
+    pub fn names(&self, host: &str) -> bool {
+        self.text.contains(&format!("{host}: ")) || self.text.contains(&format!("\"host\":\"{host}\""))
+    }
+}
+
+impl<'a> User<'a> {
+    pub fn new(site: &'a Site, combination: Combination<'a>) -> Self {
+        Self { site, combination, commands: Vec::new(), choices: None }
+    }
+
+    /// What `explain` says about faults, or else about notices.
+    fn explained(&self, faults: bool) -> (Option<i32>, Advice) {
+        let ran = self.site.run("explain --output json");
+        let findings = ran.stdout.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+        let findings: Vec<Value> = findings.filter(|finding| finding["fault"] == faults).collect();
+        let lines = findings.iter().flat_map(|finding| finding["next"].as_array().unwrap());
+        let lines = lines.filter_map(|step| step["type"].as_str()?.strip_prefix("etcd-ha "));
+        let lines: Vec<&str> = lines.filter(|line| CHANGING.iter().any(|name| line.starts_with(name))).collect();
+        // A repair loses nothing, so it comes before any choice.
+        let command = lines.iter().find(|line| **line == REPAIR).or(lines.first()).map(|line| (*line).to_owned());
+        let text = findings.iter().map(|finding| format!("{finding}\n")).collect::<String>() + &ran.stderr;
+        (ran.code, Advice { text, command })
+    }
+
+    /// `None` if the cluster is healthy.
+    pub fn advice(&mut self) -> Option<Advice> {
+        if let Some(text) = self.choices.take() {
+            let command = text.split("choice: `etcd-ha ").nth(1).and_then(|rest| rest.split('`').next());
+            return Some(Advice { command: command.map(str::to_owned), text });
+        }
+        let (code, advice) = self.explained(true);
+        if code == Some(0) && self.site.run("status").code == Some(0) {
+            return None;
+        }
+        let asks_repair = self.combination.adviser == "repair";
+        Some(if asks_repair { Advice { text: String::new(), command: Some(REPAIR.to_owned()) } } else { advice })
+    }
+
+    pub fn follow(&mut self, advice: &Advice) {
+        let command = advice.command.as_deref();
+        let command = command.unwrap_or_else(|| panic!("no command after {:#?}:\n{}", self.commands, advice.text));
+        let (code, output) = self.run(command);
+        assert!(!matches!(code, Some(2 | 4)), "`{command}` is refused:\n{output}\nThe advice was:\n{}", advice.text);
+        self.choices = output.split("Choose a step").nth(1).map(str::to_owned);
+        if self.choices.is_none() || output.contains("repair: ") {
+            self.commands.push(format!("{command}: {code:?}\n{output}"));
+        }
+    }
+
+    /// Returns the exit code and the output.
+    fn run(&self, command: &str) -> (Option<i32>, String) {
+        let consent = match command.split(' ').next() {
+            Some("restore" | "recover") => "--yes-restore lab",
+            _ if command.ends_with("--finish") => "--yes",
+            _ => "",
+        };
+        if self.combination.style == "terminal" {
+            let terminal = Terminal::open(self.site, &format!("etcd-ha {command}"));
+            let (code, screen) = terminal.answer(&[("[Y/n] ", "y\n"), ("[y/N] ", "y\n"), (", to continue: ", "lab\n")]);
+            // The terminal has broken long lines.
+            return (code, screen.split_whitespace().collect::<Vec<_>>().join(" "));
+        }
+        if self.combination.style == "dry-run" {
+            let preview = self.site.run_printed_line(&format!("{command} --dry-run"));
+            if preview.code != Some(0) && command != REPAIR {
+                return (preview.code, preview.report());
+            }
+        }
+        let ran = self.site.run_printed_line(&format!("{command} {consent}"));
+        (ran.code, ran.report())
+    }
+
+    pub fn has_restored(&self) -> bool {
+        self.commands.iter().any(|command| command.starts_with("restore"))
+    }
+
+    /// Waits until a host that a person has brought back answers.
+    pub fn wait_for_hosts(&self) {
+        let answer = || self.site.run_with("exec -i lab.yaml -- true").code == Some(0);
+        eventually("all hosts answer", Duration::from_secs(60), answer);
+    }
+
+    /// Completes the work that was half done, as the notices say, and then applies the inventory.
+    pub fn finish(&mut self) {
+        // A rotation takes two commands.
+        for _ in 0..2 {
+            let Some(command) = self.explained(false).1.command else { break };
+            let (code, output) = self.run(&command);
+            assert_eq!(code, Some(0), "`{command}` after {:#?}:\n{output}", self.commands);
+        }
+        self.site.run("deploy").exits(0);
+        self.site.run("explain").exits(0).never_says(&["unfinished", "under way"]);
+    }
+}
