@@ -6,6 +6,7 @@ use crate::host_files::MAX_HOSTS;
 use crate::machine::Machine;
 use crate::member_list::ListChange;
 use crate::site::Site;
+use etcd_ha::inventory::PeerScheme;
 use etcd_ha::operations::Data;
 
 /// A host that no inventory has.
@@ -36,8 +37,8 @@ pub const BREAKAGES: [(&str, Breakage); 24] = [
     ("database-damaged", Damage(damage_database)),
     ("old-copy", Damage(put_old_copy)),
     ("corrupt-alarm", Damage(|site, host| site.machines[host].alarm = true)),
-    ("learner-added", Damage(|site, _| by_hand(site, ListChange::Add(SPARE), false))),
-    ("voter-added", Damage(|site, _| by_hand(site, ListChange::Add(SPARE), true))),
+    ("learner-added", Damage(|site, _| by_hand(site, ListChange::Add(SPARE, PeerScheme::Https), false))),
+    ("voter-added", Damage(|site, _| by_hand(site, ListChange::Add(SPARE, PeerScheme::Https), true))),
     ("member-removed", Damage(remove_member)),
     ("power-off", Outside(Fault::PowerOff)),
     ("ssh-cut", Outside(Fault::CutOff)),

@@ -1,10 +1,13 @@
 //! The commands of a sequence, and how the user chooses the next one.
 
+use crate::folder::Folder;
 use crate::host_files::{MAX_HOSTS, address, name, place};
 use crate::random::Random;
 use crate::site::Site;
+use crate::trust::onwards;
 use etcd_ha::backup::{Selection, Wanted};
 use etcd_ha::desired::upgrade::Choice;
+use etcd_ha::diagnosis::command::Command as Printed;
 use etcd_ha::host::Stage;
 use etcd_ha::inventory::{Inventory, with_host, without_host};
 use etcd_ha::kubernetes::Registry;
@@ -23,6 +26,9 @@ pub enum Command {
     Deploy {
         prune: bool,
     },
+    /// A deploy on these hosts only.
+    DeployOn(Vec<usize>),
+    Upgrade(String),
     Playbook(&'static str),
     Repair,
     /// One key of the newest backup.
@@ -58,13 +64,14 @@ impl Command {
         let named = |place: usize| NamedHost { name: name(place), address: Some(address(place)) };
         let limit = match self {
             Self::Stop(Some(host)) | Self::Replace { host, with: None } => vec![name(*host)],
+            Self::DeployOn(hosts) => hosts.iter().copied().map(name).collect(),
             _ => Vec::new(),
         };
         let intent = match self.clone() {
-            Self::Deploy { prune } => Intent::Deploy {
+            Self::Deploy { .. } | Self::DeployOn(_) | Self::Upgrade(_) => Intent::Deploy {
                 playbook: playbook("deploy"),
                 upgrade: Choice::default(),
-                prune,
+                prune: matches!(self, Self::Deploy { prune: true }),
                 take_over: TakeOver::No,
             },
             Self::Playbook(name) => Intent::Playbook(playbook(name)),
@@ -90,6 +97,14 @@ impl Command {
         Request { inventory, limit, intent, cuts_off_clients: false, dry_run: false, nonce }
     }
 
+    /// The command as the user reads it from the screen.
+    pub fn printed(command: &Printed) -> Self {
+        match command {
+            Printed::Rotate(stage) => Self::Certificates(onwards(Folder::Rotating(*stage)).expect("it is under way")),
+            _ => Self::read(command.line("prod.yaml").trim_start_matches("etcd-ha ")),
+        }
+    }
+
     /// Reads the arguments of a command that the program has printed.
     pub fn read(arguments: &str) -> Self {
         let mut words: Vec<&str> = arguments.split(' ').collect();
@@ -102,6 +117,11 @@ impl Command {
         let without = value("--without").iter().flat_map(|hosts| hosts.split(',')).map(host).collect();
         let data = match words[..] {
             ["deploy"] => return Self::Deploy { prune: false },
+            ["deploy", "--prune"] => return Self::Deploy { prune: true },
+            ["deploy", "--limit", hosts] => return Self::DeployOn(hosts.split(',').map(host).collect()),
+            ["upgrade", version] => return Self::Upgrade(version.to_owned()),
+            ["repair"] => return Self::Repair,
+            ["rollback"] => return Self::Playbook("rollback"),
             ["remove", word] => return Self::Remove { host: host(word), forget: false },
             ["replace", word] => return Self::Replace { host: host(word), with: None },
             ["recover", ..] => Data::Survivor { from: value("--from").map(str::to_owned) },

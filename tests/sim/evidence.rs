@@ -2,9 +2,11 @@
 
 use crate::clients::Content;
 use crate::controller::Sim;
-use crate::host_files::{address, place};
+use crate::host_files::place;
 use crate::machine::Data;
+use crate::member_list::Member;
 use crate::site::Site;
+use etcd::snapshot::Auth;
 use etcd::wal::Wal;
 use etcd_ha::backup::{Fate, Plan, PutBack};
 use etcd_ha::fleet::{Put, TaskError, Writes};
@@ -37,7 +39,7 @@ impl operations::Site for Sim<'_> {
     }
 
     async fn find_out(&mut self, need: Need, evidence: &mut Evidence) -> Result<(), TaskError> {
-        // No simulated client has endpoints of its own, and no member has users, so these take no time.
+        // No simulated client has endpoints of its own, and no member refuses a login, so these take no time.
         if !matches!(need, Need::Clients | Need::Connections(_) | Need::Quorum | Need::Auth) {
             self.call(20).await;
         }
@@ -75,7 +77,7 @@ impl operations::Site for Sim<'_> {
             Need::Proof => evidence.proven = true,
             Need::Hash(bumped) => _ = evidence.hashes.insert(bumped, 0),
             Need::Quorum => evidence.in_quorum = Some(Vec::new()),
-            Need::Auth => evidence.auth = Some(None),
+            Need::Auth => evidence.auth = Some(Some(self.site.borrow().auth())),
             Need::PutBack { .. } => evidence.put_back = Some(Some(Arc::new(self.plan_put_back()))),
             Need::V2Keys => evidence.v2_keys = Some(None),
             Need::Backup => evidence.has_backup = Some(!self.site.borrow().backups.is_empty()),
@@ -141,6 +143,11 @@ impl Sim<'_> {
 }
 
 impl Site {
+    fn auth(&self) -> Auth {
+        let users = self.has_users.then(|| ("root".to_owned(), vec!["root".to_owned()]));
+        Auth { is_enabled: self.has_users, users: users.into_iter().collect(), ..Auth::default() }
+    }
+
     pub fn snapshot(&self, content: Content) -> Snapshot {
         let (cluster, revision) = (&self.clusters[content.cluster], self.revision(content));
         Snapshot {
@@ -150,7 +157,8 @@ impl Site {
             revision,
             newest: revision,
             version: Some(semver::Version::new(3, cluster.minor.max(5), 0)),
-            peer_urls: cluster.members.iter().map(|member| format!("https://{}:2380", address(member.place))).collect(),
+            peer_urls: cluster.members.iter().map(Member::peer_url).collect(),
+            auth: self.auth(),
             ..Snapshot::default()
         }
     }

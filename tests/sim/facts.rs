@@ -38,6 +38,7 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
         rolled_back: disk.rolled_back.as_ref().map(|digest| format!("0 {digest} failed")),
         unit_text: disk.unit.as_ref().map(|text| text.text.clone()),
         environment: disk.files().map(|files| files.environment.text.clone()),
+        revoked: disk.files().map(|files| files.revoked.clone()).unwrap_or_default(),
         join: disk.join.clone(),
         data: disk.data.as_ref().map(|data| DataDir { wal: wal(data), raft_snapshot: data.raft_snapshot }),
         releases: disk

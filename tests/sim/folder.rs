@@ -3,7 +3,7 @@
 use crate::host_files::{MAX_HOSTS, Variant, address, name};
 use etcd_ha::desired::sha256;
 use etcd_ha::tasks::ChangePki;
-use pki::{KeyAlgorithm, Member, Pki, Settings, Stage, Subject, Trusted};
+use pki::{ClientRequest, KeyAlgorithm, Member, Pki, Settings, Stage, Subject, Trusted};
 use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
 use std::process::Command;
@@ -17,6 +17,8 @@ pub enum Folder {
     /// No rotation has begun.
     #[default]
     First,
+    /// The same after a client was revoked.
+    Revoked,
     Rotating(Stage),
     Aborted,
     Rotated,
@@ -48,7 +50,8 @@ fn folders() -> &'static Folders {
     static FOLDERS: OnceLock<Folders> = OnceLock::new();
     FOLDERS.get_or_init(|| {
         let (place, now) = (tempfile::tempdir().unwrap(), OffsetDateTime::now_utc());
-        let [rotated, aborted] = ["rotated", "aborted"].map(|name| settings(&place.path().join(name)));
+        let [rotated, aborted, revoked] =
+            ["rotated", "aborted", "revoked"].map(|name| settings(&place.path().join(name)));
         let load = |settings: &Settings, domain: &str| {
             let member = |place| Member { name: name(place), names: vec![address(place), name(place) + domain] };
             let members: Vec<Member> = (0..MAX_HOSTS).map(member).collect();
@@ -57,11 +60,18 @@ fn folders() -> &'static Folders {
         let write = |settings: &Settings| Some(load(settings, "")).filter(|pki| pki.persist().is_ok()).unwrap();
         let (first, other_leaves) = (write(&rotated), load(&rotated, ".example.net"));
         assert_eq!(first.ca_pem(), other_leaves.ca_pem());
+        let copy = |to: &Settings| {
+            assert!(Command::new("cp").arg("-a").args([&rotated.dir, &to.dir]).status().unwrap().success())
+        };
+        copy(&revoked);
+        let client = ClientRequest { name: "app".parse().unwrap(), common_name: None, lifetime: None, replace: false };
+        pki::issue_client(&revoked, &client, None, now).unwrap();
+        pki::revoke(&revoked, &client.name, false, None, now).unwrap();
         let ca = first.ca_pem();
         let trusted = Trusted { files: [sha256(ca)].into(), clients: ca.to_owned(), ..Trusted::default() };
         pki::begin_rotation(&rotated, "prod", &trusted, None, now).unwrap();
-        assert!(Command::new("cp").arg("-a").args([&rotated.dir, &aborted.dir]).status().unwrap().success());
-        let mut pkis = HashMap::from([(Folder::First, first)]);
+        copy(&aborted);
+        let mut pkis = HashMap::from([(Folder::First, first), (Folder::Revoked, write(&revoked))]);
         let onwards = [Stage::Trust, Stage::Clients, Stage::Switch, Stage::Drop];
         let ways = [(&rotated, &onwards[..], Folder::Rotated), (&aborted, &[Stage::Abort], Folder::Aborted)];
         for (settings, stages, end) in ways {
@@ -82,7 +92,7 @@ impl Folder {
     }
 
     pub fn former_cas(self) -> BTreeSet<String> {
-        if self == Self::First { BTreeSet::new() } else { folders().former_cas.clone() }
+        if matches!(self, Self::First | Self::Revoked) { BTreeSet::new() } else { folders().former_cas.clone() }
     }
 
     pub fn stage(self) -> Option<Stage> {
@@ -92,6 +102,7 @@ impl Folder {
     pub fn after(self, change: &ChangePki) -> Self {
         match (change, self) {
             (ChangePki::Enter(stage), _) => Self::Rotating(*stage),
+            (ChangePki::Revoke(_), Self::First | Self::Revoked) => Self::Revoked,
             (ChangePki::EndRotation, Self::Rotating(Stage::Abort)) => Self::Aborted,
             (ChangePki::EndRotation, _) => Self::Rotated,
             _ => panic!("the simulation does not know what {change:?} does"),

@@ -30,8 +30,10 @@ impl Runner {
         let change = Change { before, after, hosts: places(&inventory) };
         let (was, is) = (|host: usize| &before.machines[host], |host: usize| &after.machines[host]);
         match command {
-            Command::Deploy { prune } => {
-                for host in &inventory.hosts {
+            Command::Deploy { .. } | Command::DeployOn(_) | Command::Upgrade(_) => {
+                let is_left_out = |host| matches!(command, Command::DeployOn(hosts) if !hosts.contains(&host));
+                let prune = matches!(command, Command::Deploy { prune: true });
+                for host in inventory.hosts.iter().filter(|host| !is_left_out(place(&host.address))) {
                     let why = self.why_not_deployed(after, &inventory, host, Variant::Base);
                     why.map_or(Ok(()), |why| Err(format!("{} {why}", host.name)))?;
                 }
@@ -69,6 +71,10 @@ impl Runner {
                 require(!before.is_restoring(&change.hosts), "a restore is about to replace the keys")?;
                 require(after.endpoints(cluster).any(|host| change.hosts.contains(&host)), "no client sees the keys")
             }
+            Command::Certificates(CertificateAction::Revoke(_)) => change.all("accepts the certificate", |host| {
+                let runs_files = is(host).runs() == is(host).disk.active_digest().as_deref();
+                runs_files && is(host).disk.files().is_some_and(|files| !files.revoked.is_empty())
+            }),
             Command::Certificates(action) => {
                 // There was no rotation to end.
                 let is_idle = *action != CertificateAction::Rotate && before.folder.stage().is_none();

@@ -6,7 +6,7 @@ use etcd::client::Listed;
 use etcd::identity::{ClusterId, MemberId};
 use etcd_ha::desired::config::{options_in, value_of};
 use etcd_ha::desired::{Desired, Membership};
-use etcd_ha::host::{GENERATION, Generation, HostFacts};
+use etcd_ha::host::{FileKind, GENERATION, Generation, HostFacts, LAYOUT1_MARK, MARK};
 use etcd_ha::inventory::{Host, Inventory};
 use release::{Arch, Archive, Binary};
 use semver::Version;
@@ -61,6 +61,24 @@ pub struct HostFiles {
     /// The same files as facts about the host.
     pub generation: Generation,
     pub trust: Trust,
+    /// The serial numbers in its revocation list.
+    pub revoked: BTreeSet<String>,
+}
+
+impl HostFiles {
+    /// The files with the same options that the first release wrote, and the name of their generation.
+    pub fn of_layout1(&self) -> (String, Self) {
+        let (digest, own) = ("1".repeat(32), self.environment.digest.as_deref().expect("it is ours"));
+        let old = |new: &Text| {
+            Text::new(&new.text.replace(MARK, LAYOUT1_MARK).replace("/etcd/active/", "/etcd/").replace(own, &digest))
+        };
+        let mut files = Self { environment: old(&self.environment), unit: old(&self.unit), ..self.clone() };
+        for (name, text) in [("etcd.conf", &files.environment), ("etcd.service", &files.unit)] {
+            let file = files.generation.files.get_mut(name).expect("every generation has it");
+            file.kind = FileKind::File { sha256: text.sha256.clone() };
+        }
+        (digest + "-0", files)
+    }
 }
 
 /// An unpacked release.
@@ -89,6 +107,8 @@ struct Key {
     place: usize,
     version: Version,
     settings: BTreeMap<String, String>,
+    /// The protocols, and whether the cluster is adopted.
+    kind: String,
     other_leaves: bool,
     folder: Folder,
     cluster: ClusterId,
@@ -139,6 +159,7 @@ impl Cache {
             place: place(&host.address),
             version: inventory.version.clone(),
             settings: host.settings.clone(),
+            kind: format!("{:?} {:?}", host.tls, host.adopted),
             other_leaves: variant == Variant::Leaves,
             folder,
             cluster: membership.cluster_id(),
@@ -164,6 +185,7 @@ impl Cache {
                 unit: Text::new(&desired.unit),
                 generation: desired.as_generation(&format!("/opt/etcd/releases/{version}")),
                 trust: Trust::of_files(desired),
+                revoked: desired.revoked(),
                 release: Arc::new(Release {
                     version,
                     minor: desired.archive.version.minor,

@@ -12,7 +12,7 @@
 //! 10. At most one cluster serves, or `status` says so.
 //! 11. The revision never falls for a client, unless the user was warned.
 //! 12. A refusal has changed no member that served, and deleted no data.
-//! 13. The advice of `repair` leads to a healthy cluster, and no command that it prints is refused.
+//! 13. The advice of `repair` or `explain` leads to a healthy cluster, and no printed command is refused.
 //! 14. All members trust each other's certificates, also while the CA is replaced.
 //! 15. On an unchanged cluster, a preview and the run accept the same requests, and take the same steps.
 //! 16. The exit code of `deploy` and `repair` agrees with `status` right afterwards.

@@ -4,7 +4,7 @@ use crate::host_files::{HostFiles, Release, Text};
 use crate::restoring::Restores;
 use crate::trust::Cas;
 use etcd::identity::{ClusterId, MemberId};
-use etcd_ha::host::{HostFacts, OtherHost, digest_of};
+use etcd_ha::host::{FOUND, HostFacts, OtherHost, digest_of};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -250,6 +250,6 @@ impl Disk {
 
     pub fn prune(&mut self) {
         let links = [&self.active, &self.fallback, &self.newer, &self.previous].map(Clone::clone);
-        self.generations.retain(|name, _| links.iter().flatten().any(|link| link == name));
+        self.generations.retain(|name, _| name == FOUND || links.iter().flatten().any(|link| link == name));
     }
 }

@@ -7,6 +7,8 @@
 mod act;
 mod breakage;
 mod clients;
+mod combination;
+mod combinations;
 mod command;
 mod controller;
 mod evidence;
@@ -122,6 +124,16 @@ fn no_history_of_faults_is_beyond_the_advice_of_repair() {
 #[test]
 fn no_history_of_a_rotation_splits_the_members() {
     check("no_history_of_a_rotation", Runner::run_rotation, |histories| histories.div_ceil(20));
+}
+
+/// The number of combinations among so many histories.
+fn combinations(histories: u64) -> u64 {
+    histories.div_ceil(40)
+}
+
+#[test]
+fn no_history_of_any_cluster_and_user_is_beyond_the_advice() {
+    check("no_history_of_any", Runner::run_combination, combinations);
 }
 
 // The 20,000 histories of CI include all pairs.

@@ -8,6 +8,7 @@ use etcd::client::{Listed, MemberUrl};
 use etcd::identity::{ClusterId, MemberId};
 use etcd_ha::cluster::health::quorum;
 use etcd_ha::desired::Founding;
+use etcd_ha::inventory::PeerScheme;
 use std::cell::OnceCell;
 
 /// The shared state of a cluster.
@@ -43,6 +44,8 @@ pub struct Member {
     /// The founders of a cluster know each other's names. Others publish theirs with their client URLs.
     name: String,
     pub learner: bool,
+    /// The protocol of its peer URL.
+    peers: PeerScheme,
     /// Whether it has published its client URLs.
     pub published: bool,
     /// The end of the log that it last confirmed to the leader, after the term of that confirmation.
@@ -50,8 +53,12 @@ pub struct Member {
 }
 
 impl Member {
-    pub fn new(id: MemberId, place: usize, learner: bool, name: String) -> Self {
-        Self { id, place, name, learner, published: false, confirmed: (0, 0) }
+    pub fn new(id: MemberId, place: usize, peers: PeerScheme, learner: bool, name: String) -> Self {
+        Self { id, place, name, learner, peers, published: false, confirmed: (0, 0) }
+    }
+
+    pub fn peer_url(&self) -> String {
+        format!("{}://{}:2380", if self.peers == PeerScheme::Http { "http" } else { "https" }, address(self.place))
     }
 }
 
@@ -97,7 +104,9 @@ impl Cluster {
 #[derive(Debug, Clone, Copy)]
 pub enum ListChange {
     /// A new member for the host at this place.
-    Add(usize),
+    Add(usize, PeerScheme),
+    /// Another protocol for its peer URL.
+    Move(MemberId, PeerScheme),
     Promote(MemberId),
     Remove(MemberId),
 }
@@ -149,7 +158,8 @@ impl Site {
         let (voters, learners) = (cluster.voters(), cluster.members.iter().filter(|member| member.learner).count());
         let connected = voters.iter().filter(|place| active(place)).count();
         match change {
-            ListChange::Add(place) => {
+            ListChange::Move(..) => {}
+            ListChange::Add(place, _) => {
                 if cluster.at(place).is_some() {
                     return Err("etcdserver: Peer URLs already exists");
                 }
@@ -189,11 +199,20 @@ impl Site {
         let cluster = &mut self.clusters[index];
         cluster.listed = OnceCell::new();
         match change {
-            ListChange::Add(place) => {
+            ListChange::Move(id, peers) => {
+                cluster.members.iter_mut().filter(|member| member.id == id).for_each(|member| member.peers = peers);
+            }
+            ListChange::Add(place, peers) => {
                 self.machines[place].served = false;
                 self.clients.abandoned.remove(&place);
                 cluster.next += 1;
-                cluster.members.push(Member::new(MemberId(cluster.next), place, !self.votes_at_once, String::new()));
+                cluster.members.push(Member::new(
+                    MemberId(cluster.next),
+                    place,
+                    peers,
+                    !self.votes_at_once,
+                    String::new(),
+                ));
             }
             ListChange::Promote(id) => {
                 cluster.members.iter_mut().filter(|member| member.id == id).for_each(|member| member.learner = false);
@@ -214,8 +233,9 @@ impl Site {
 /// The members of a new cluster.
 pub fn founders(founding: &Founding) -> Vec<Member> {
     let member = |(name, url): &(String, String)| {
-        let place = place(url.parse::<MemberUrl>().ok()?.host());
-        Some(Member::new(founding.member_id(name)?, place, false, name.clone()))
+        let url = url.parse::<MemberUrl>().ok()?;
+        let peers = if url.has_tls() { PeerScheme::Https } else { PeerScheme::Http };
+        Some(Member::new(founding.member_id(name)?, place(url.host()), peers, false, name.clone()))
     };
     founding.peers.iter().filter_map(member).collect()
 }
@@ -229,7 +249,7 @@ pub fn listed(cluster: &Cluster) -> Vec<Listed> {
         .map(|member| Listed {
             id: member.id,
             name: if member.published { name(member.place) } else { member.name.clone() },
-            peer_urls: vec![url(member.place, 2380)],
+            peer_urls: vec![member.peer_url()],
             client_urls: member.published.then(|| url(member.place, 2379)).into_iter().collect(),
             learner: member.learner,
         })

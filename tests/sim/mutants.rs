@@ -12,7 +12,8 @@ use etcd_ha::cluster::health::quorum;
 use etcd_ha::cluster::{Change, Cluster};
 use etcd_ha::desired::Founding;
 use etcd_ha::desired::config::{CLUSTER_ID, value_of};
-use etcd_ha::diagnosis::finding::Fix;
+use etcd_ha::diagnosis::command::Command;
+use etcd_ha::diagnosis::finding::{Finding, Fix, Remedy};
 use etcd_ha::fleet::TaskError;
 use etcd_ha::host::HostFacts;
 use etcd_ha::operations::{CertificateAction, Data, Evidence, Halt, Intent, Next, Pass, Request, Step, next_pass};
@@ -159,6 +160,20 @@ fn wrong_advice_of_a_repair_is_detected() {
             mutant("a repair that offers a recovery too soon", |runner| runner.next_pass = rash, &[17]),
         ],
     );
+}
+
+#[test]
+fn a_printed_command_that_is_refused_is_detected() {
+    fn only_deploy(finding: &mut Finding) {
+        finding.remedies = vec![Remedy::run("", Command::DEPLOY)];
+    }
+    let violation = search(Runner::run_combination, 1, MAX_HISTORIES, || {
+        let mut runner = Runner::new();
+        runner.print = only_deploy;
+        runner
+    });
+    let (seed, violation) = violation.expect("no history detected it");
+    assert_eq!(violation.invariant, 13, "seed {seed}: {violation:?}");
 }
 
 /// The decision, with this hint in place of a repair's pass that `is_replaced` selects.

@@ -148,6 +148,7 @@ impl Sim<'_> {
                 LocalPki {
                     ca: folder.pki(self.variant).ca_pem().to_owned(),
                     former_cas: folder.former_cas(),
+                    revoked: folder.pki(self.variant).revocations().serials.clone(),
                     is_rotating: folder.stage().is_some(),
                     ..LocalPki::default()
                 },

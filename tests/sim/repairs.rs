@@ -15,7 +15,7 @@ use common::error::ExitStatus;
 const SIZES: [usize; 3] = [1, 3, 5];
 /// The seeds up to this one are all ordered pairs, on one host and on two. Later seeds have three faults.
 pub const PAIRS: u64 = (SIZES.len() * 2 * BREAKAGES.len() * BREAKAGES.len()) as u64;
-const MAX_COMMANDS: usize = 3;
+pub const MAX_COMMANDS: usize = 3;
 
 /// The number of members, and the faults with their hosts.
 fn choose(seed: u64, random: &mut Random) -> (usize, Vec<(usize, usize)>) {
@@ -33,6 +33,9 @@ impl Runner {
         let mut random = Random::new(seed);
         let (size, faults) = choose(seed, &mut random);
         self.on_cluster(size, random.next(), with_trace, async |sequence| {
+            sequence.pause(1000).await;
+            let hosts = sequence.hosts();
+            sequence.site.borrow_mut().take_backup(&hosts);
             let outside = sequence.break_cluster(&faults).await;
             sequence.follow_advice(outside).await;
         })
@@ -41,11 +44,8 @@ impl Runner {
 
 impl Sequence<'_> {
     /// Returns the faults that only a person can end, with their hosts.
-    async fn break_cluster(&self, faults: &[(usize, usize)]) -> Vec<(usize, Fault)> {
+    pub async fn break_cluster(&self, faults: &[(usize, usize)]) -> Vec<(usize, Fault)> {
         let mut outside = Vec::new();
-        self.pause(1000).await;
-        let hosts = self.hosts();
-        self.site.borrow_mut().take_backup(&hosts);
         for &(number, host) in faults {
             let (what, breakage) = BREAKAGES[number];
             self.pause(1000).await;
@@ -74,7 +74,7 @@ impl Sequence<'_> {
         outside
     }
 
-    async fn follow_advice(&self, mut outside: Vec<(usize, Fault)>) {
+    pub async fn follow_advice(&self, mut outside: Vec<(usize, Fault)>) {
         let (mut command, mut commands, mut had_extra_round) = (Command::Repair, 0, false);
         let had_outside = !outside.is_empty();
         while commands < MAX_COMMANDS {
@@ -103,7 +103,7 @@ impl Sequence<'_> {
 
 impl Site {
     /// Ends the faults on the hosts that the advice names. Returns whether there were any.
-    fn do_by_hand(&mut self, advice: &str, outside: &mut Vec<(usize, Fault)>) -> bool {
+    pub fn do_by_hand(&mut self, advice: &str, outside: &mut Vec<(usize, Fault)>) -> bool {
         let is_named = |(host, _): &mut (usize, Fault)| {
             let host = name(*host);
             advice.lines().any(|line| line.starts_with(&host) || line.contains(&format!("does not reach `{host}`")))

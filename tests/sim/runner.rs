@@ -14,6 +14,7 @@ use etcd_ha::cluster::bootstrap::membership;
 use etcd_ha::cluster::gate::{GateFn, gate};
 use etcd_ha::desired::Membership;
 use etcd_ha::desired::config::{CLUSTER_ID, value_of};
+use etcd_ha::diagnosis::finding::Finding;
 use etcd_ha::engine::Run;
 use etcd_ha::inventory::{Host, Inventory};
 use etcd_ha::operations::{self, Intent, NextPassFn, NotStarted, Outcome, Request, Settings, User, next_pass};
@@ -49,6 +50,8 @@ pub struct Runner {
     pub decide: DecideMembership,
     /// Changes the facts about a host before tasks see them.
     pub show: ShowFacts,
+    /// Changes a finding before `explain` prints it.
+    pub print: fn(&mut Finding),
     pub playbooks: fn(PlaybookKind) -> &'static Playbook,
 }
 
@@ -65,6 +68,7 @@ impl Runner {
             next_pass,
             decide: membership,
             show: |facts| facts,
+            print: |_| {},
             playbooks: playbook,
         }
     }

@@ -12,14 +12,17 @@ use crate::random::Random;
 use crate::runner::{Runner, check_reasons};
 use crate::scenario::{BEGIN, any_fault};
 use crate::shared::{Clock, Shared};
-use crate::site::Site;
+use crate::site::{Controller, Site};
 use crate::style::{Ended, STYLES, Style, difference, exit_of};
 use crate::user::Operator;
 use common::error::{ExitStatus, Explain as _};
 use etcd_ha::cluster::health::{Verdict, quorum};
 use etcd_ha::cluster::left_out::left_out;
 use etcd_ha::cluster::{Cluster, Needs};
-use etcd_ha::operations::{Data, Request};
+use etcd_ha::diagnosis::explain::{ClusterView, explain};
+use etcd_ha::diagnosis::finding::Finding;
+use etcd_ha::inventory::with_version;
+use etcd_ha::operations::{Data, Request, advise};
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
@@ -55,8 +58,17 @@ impl Runner {
         site.add_hosts(MAX_HOSTS);
         site.inventory = inventory_text(hosts, Variant::Base);
         (site.random, site.trace) = (Random::new(seed), with_trace.then(String::new));
+        self.on_site(site, Random::new(!seed).pick(&STYLES), play)
+    }
+
+    pub fn on_site(
+        &self,
+        site: Site,
+        style: Style,
+        play: impl AsyncFnOnce(&Sequence<'_>),
+    ) -> (Option<Violation>, String) {
         let play = async |clock| {
-            let sequence = Sequence { style: Random::new(!seed).pick(&STYLES), ..Sequence::new(self, site, clock, 0) };
+            let sequence = Sequence { style, ..Sequence::new(self, site, clock, 0) };
             play(&sequence).await;
             sequence.site.into_inner()
         };
@@ -155,6 +167,19 @@ impl<'a> Sequence<'a> {
 
     /// Runs the program once, and checks what its exit status promises. `None` if it was killed.
     pub async fn run(&self, command: &Command, agrees: bool) -> Option<ExitStatus> {
+        let Command::Upgrade(version) = command else { return self.run_as_it_is(command, agrees).await };
+        // The inventory's file gets the version only at the end.
+        let old = self.site.borrow().inventory.clone();
+        self.site.borrow_mut().inventory =
+            with_version(&old, &version.parse().expect("a version")).expect("it has one");
+        let exit = self.run_as_it_is(&Command::Deploy { prune: false }, agrees).await;
+        if exit != Some(ExitStatus::Done) {
+            self.site.borrow_mut().inventory = old;
+        }
+        exit
+    }
+
+    async fn run_as_it_is(&self, command: &Command, agrees: bool) -> Option<ExitStatus> {
         if self.has_failed() {
             return None;
         }
@@ -235,6 +260,21 @@ impl<'a> Sequence<'a> {
         let cluster = sim.state(None, needs, None).await.ok();
         self.site.borrow_mut().controller.advice = advice;
         cluster.as_ref().map(read)
+    }
+
+    /// The findings of `explain`, which has no journals here.
+    pub async fn explain(&self) -> Vec<Finding> {
+        self.site.borrow_mut().controller = Controller::default();
+        let inventory = self.runner.cache.parsed(&self.site.borrow().inventory);
+        let mut sim = Sim::new(&self.site, &self.runner.cache, &inventory, Variant::Base, 0, &self.shared);
+        let cluster = sim.state(None, Needs { members: true, ..Needs::default() }, None).await;
+        let view = ClusterView::of(&cluster.expect("it needs no host")).expect("the members were asked");
+        let complete = |advice| explain(&ClusterView { advice, ..view.clone() }).findings;
+        let mut findings = advise(&mut sim, complete).await.expect("no simulated host hangs");
+        findings.iter_mut().for_each(self.runner.print);
+        let text = || findings.iter().map(|finding| finding.text("prod.yaml")).collect::<String>();
+        self.site.borrow_mut().record(|| format!("EXPLAIN\n{}", text()));
+        findings
     }
 
     /// The faults that are planned for the run wait until it begins.

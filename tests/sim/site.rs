@@ -61,6 +61,8 @@ pub struct Site {
     pub guard: bool,
     /// Whether members join with a vote, and not as learners.
     pub votes_at_once: bool,
+    /// Whether the cluster has authentication.
+    pub has_users: bool,
     pub invariants: Invariants,
     pub clients: Clients,
     /// The text of the user's inventory, in a sequence.
@@ -121,6 +123,7 @@ impl Site {
             bad: None,
             guard: true,
             votes_at_once: false,
+            has_users: false,
             invariants: Invariants::default(),
             clients: Clients::default(),
             inventory: String::new(),

@@ -49,10 +49,11 @@ impl Trust {
 
     pub fn of_files(desired: &Desired) -> Self {
         let text = |name: &str| {
-            let file = desired.certificates.iter().find(|file| file.name == name).expect("every member has it");
-            String::from_utf8(file.content.to_vec()).unwrap()
+            let file = desired.certificates.iter().find(|file| file.name == name)?;
+            Some(String::from_utf8(file.content.to_vec()).unwrap())
         };
-        Self::of(&text("ca.pem"), &text("peer.pem"))
+        // A member without TLS takes part in no rotation.
+        text("ca.pem").zip(text("peer.pem")).map_or(Self { cas: OLD, issuer: OLD }, |(ca, own)| Self::of(&ca, &own))
     }
 
     fn accepts(self, other: Self) -> bool {
@@ -114,9 +115,11 @@ impl Runner {
 }
 
 /// The command that goes on with the rotation.
-fn onwards(folder: Folder) -> Option<CertificateAction> {
+pub fn onwards(folder: Folder) -> Option<CertificateAction> {
     match folder {
-        Folder::First | Folder::Aborted | Folder::Rotating(Stage::Trust) => Some(CertificateAction::Rotate),
+        Folder::First | Folder::Revoked | Folder::Aborted | Folder::Rotating(Stage::Trust) => {
+            Some(CertificateAction::Rotate)
+        }
         Folder::Rotating(Stage::Abort) => Some(CertificateAction::Abort),
         Folder::Rotating(_) => Some(CertificateAction::Finish),
         Folder::Rotated => None,

@@ -105,9 +105,10 @@ impl World for Sim<'_> {
         let change = match (task, node.member_state()) {
             (HostTaskKind::AddMember(_), MemberState::Lost { id, learner: true }) => {
                 self.change_list(&node.host.name, ListChange::Remove(id)).await?;
-                Some(ListChange::Add(place))
+                Some(ListChange::Add(place, node.host.tls.peers))
             }
-            (HostTaskKind::AddMember(_), _) => Some(ListChange::Add(place)),
+            (HostTaskKind::AddMember(_), _) => Some(ListChange::Add(place, node.host.tls.peers)),
+            (HostTaskKind::MoveMember(_), MemberState::Voter(id)) => Some(ListChange::Move(id, node.host.tls.peers)),
             (HostTaskKind::PromoteMember(_), MemberState::Learner(id)) => Some(ListChange::Promote(id)),
             (
                 HostTaskKind::RemoveMember(_),

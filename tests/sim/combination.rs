@@ -1,0 +1,117 @@
+//! The kind of cluster and of user in a history, and the work that is half done when the fault comes.
+
+use crate::random::Random;
+use crate::style::{STYLES, Style};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Protocols {
+    Http,
+    Both,
+    Tls,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Authentication {
+    Off,
+    Certificates,
+    Passwords,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    Ours,
+    TakenOver,
+    Layout1,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HalfDone {
+    Nothing,
+    Upgrade,
+    Rotation,
+    Revocation,
+    Restore,
+    MoveToTls,
+}
+
+/// The command whose advice the user follows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Adviser {
+    Repair,
+    Explain,
+}
+
+/// Each version, and the one to which it is upgraded.
+const VERSIONS: [(&str, &str); 3] = [("3.5.30", "3.6.14"), ("3.6.14", "3.7.1"), ("3.7.0", "3.7.1")];
+
+#[derive(Debug, Clone, Copy)]
+pub struct Combination {
+    pub versions: (&'static str, &'static str),
+    pub protocols: Protocols,
+    pub authentication: Authentication,
+    pub origin: Origin,
+    pub half_done: HalfDone,
+    pub style: Style,
+    pub adviser: Adviser,
+}
+
+impl Combination {
+    pub fn choose(random: &mut Random) -> Self {
+        use HalfDone::{MoveToTls, Nothing, Restore, Revocation, Rotation, Upgrade};
+        let mut any = || Self {
+            versions: random.pick(&VERSIONS),
+            protocols: random.pick(&[Protocols::Http, Protocols::Both, Protocols::Tls]),
+            authentication: random.pick(&[
+                Authentication::Off,
+                Authentication::Certificates,
+                Authentication::Passwords,
+            ]),
+            origin: random.pick(&[Origin::Ours, Origin::TakenOver, Origin::Layout1]),
+            half_done: random.pick(&[Nothing, Upgrade, Rotation, Revocation, Restore, MoveToTls]),
+            style: random.pick(&STYLES),
+            adviser: random.pick(&[Adviser::Repair, Adviser::Explain]),
+        };
+        std::iter::repeat_with(&mut any).find(Self::can_exist).expect("it never ends")
+    }
+
+    fn can_exist(&self) -> bool {
+        let changes_certificates = matches!(self.half_done, HalfDone::Rotation | HalfDone::Revocation);
+        let needs_tls = changes_certificates || self.authentication == Authentication::Certificates;
+        let has_tls = self.protocols != Protocols::Http;
+        // The first release had only TLS, and its certificates change only after the move to the present layout.
+        let is_of_first = self.protocols == Protocols::Tls && !changes_certificates;
+        (has_tls || !needs_tls)
+            && (!has_tls || self.half_done != HalfDone::MoveToTls)
+            && (is_of_first || self.origin != Origin::Layout1)
+    }
+
+    /// The inventory's sections, apart from the version and the hosts.
+    pub fn sections(&self) -> String {
+        let tls = match self.protocols {
+            Protocols::Http => "tls: { clients: http, peers: http }\n",
+            Protocols::Both => "tls: { clients: both }\n",
+            Protocols::Tls => "",
+        };
+        let has_password = self.authentication == Authentication::Passwords;
+        tls.to_owned() + if has_password { "auth: { user: root, password: { file: password } }\n" } else { "" }
+    }
+
+    fn values(&self) -> [String; 7] {
+        let Self { versions, protocols, authentication, origin, half_done, style, adviser } = self;
+        let values: [&dyn std::fmt::Debug; 7] =
+            [versions, protocols, authentication, origin, half_done, style, adviser];
+        std::array::from_fn(|dimension| format!("{dimension}:{:?}", values[dimension]))
+    }
+}
+
+#[test]
+fn the_histories_of_ci_have_all_pairs_of_values() {
+    use std::collections::BTreeSet;
+    let pairs = |histories: u64| -> BTreeSet<(String, String)> {
+        let values = (1..=histories).map(|seed| Combination::choose(&mut Random::new(seed)).values());
+        values.flat_map(|values| (0..49).map(move |n| (values[n / 7].clone(), values[n % 7].clone()))).collect()
+    };
+    let all = pairs(10_000);
+    assert_eq!(all.iter().filter(|(one, other)| one == other).count(), 23, "a value never occurs");
+    assert_eq!(pairs(crate::combinations(20_000)), all);
+}

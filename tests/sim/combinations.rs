@@ -1,0 +1,177 @@
+//! Sets up any kind of cluster, interrupts a command, adds a fault, and then does only what `repair` or `explain` says.
+
+use crate::act::REBOOT_TIME;
+use crate::breakage::{BREAKAGES, Breakage};
+use crate::combination::{Adviser, Authentication, Combination, HalfDone, Origin};
+use crate::command::Command;
+use crate::fault::{Fault, Trigger};
+use crate::host_files::{MAX_HOSTS, Variant, inventory_text};
+use crate::invariants::Violation;
+use crate::random::Random;
+use crate::repairs::MAX_COMMANDS;
+use crate::runner::Runner;
+use crate::sequence::Sequence;
+use crate::site::Site;
+use crate::trust::onwards;
+use common::error::ExitStatus;
+use etcd_ha::diagnosis::command::Command as Printed;
+use etcd_ha::diagnosis::finding::{Finding, Remedy, Severity};
+use etcd_ha::host::FOUND;
+use etcd_ha::operations::{CertificateAction, Data};
+
+const HOSTS: usize = 3;
+const DEPLOY: Command = Command::Deploy { prune: false };
+
+impl Runner {
+    pub fn run_combination(&self, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
+        let mut random = Random::new(seed);
+        let combination = Combination::choose(&mut random);
+        let mut site = Site::new(MAX_HOSTS, Random::new(random.next()));
+        let text = inventory_text(HOSTS, Variant::Base).replace("3.5.30", combination.versions.0);
+        site.inventory = text.replace("hosts:", &(combination.sections() + "hosts:"));
+        site.has_users = combination.authentication != Authentication::Off;
+        site.trace = with_trace.then(|| format!("{combination:?}\n"));
+        self.on_site(site, combination.style, async |sequence| sequence.combine(combination, &mut random).await)
+    }
+}
+
+/// The command that a user types first. A repair loses nothing, so it comes before any choice.
+fn first_command(findings: &[Finding], severity: Severity) -> Option<Printed> {
+    let remedies = findings.iter().filter(|finding| finding.severity == severity).flat_map(|finding| &finding.remedies);
+    remedies.filter_map(Remedy::command).min_by_key(|command| **command != Printed::Repair).cloned()
+}
+
+impl Sequence<'_> {
+    async fn combine(&self, combination: Combination, random: &mut Random) {
+        self.succeed(&DEPLOY).await;
+        match combination.origin {
+            Origin::Ours => {}
+            Origin::TakenOver => self.adopt().await,
+            Origin::Layout1 => (0..HOSTS).for_each(|host| self.site.borrow_mut().give_layout1(host)),
+        }
+        self.pause(5000).await;
+        let hosts = self.hosts();
+        self.site.borrow_mut().take_backup(&hosts);
+        self.interrupt(combination, random).await;
+        // The killed commands of a repair would be a second piece of half-done work.
+        let faults: Vec<usize> =
+            (0..BREAKAGES.len()).filter(|n| !matches!(BREAKAGES[*n].1, Breakage::Killed(..))).collect();
+        let outside = self.break_cluster(&[(random.pick(&faults), random.below(HOSTS))]).await;
+        match combination.adviser {
+            Adviser::Repair => self.follow_advice(outside).await,
+            Adviser::Explain => self.follow_explain(outside).await,
+        }
+        self.site.borrow_mut().end_all_faults();
+        self.pause(30_000).await;
+        self.finish().await;
+    }
+
+    async fn succeed(&self, command: &Command) {
+        if self.run(command, true).await.is_some_and(|exit| exit != ExitStatus::Done) {
+            self.site.borrow_mut().invariants.report(5, format!("without any fault, {command:?} fails"));
+        }
+    }
+
+    /// Leaves the hosts and the inventory as a takeover does.
+    async fn adopt(&self) {
+        {
+            let Site { inventory, clusters, machines, .. } = &mut *self.site.borrow_mut();
+            let adopted = format!("adopted: {{ cluster_id: \"{}\" }}\nhosts:", clusters[0].id);
+            *inventory = inventory.replace("hosts:", &adopted);
+            for machine in &mut machines[..HOSTS] {
+                let files = machine.disk.files().expect("it is deployed").clone();
+                machine.disk.generations.insert(FOUND.to_owned(), files);
+                machine.facts = None;
+            }
+        }
+        self.succeed(&DEPLOY).await;
+    }
+
+    /// Kills a command at any step.
+    async fn interrupt(&self, combination: Combination, random: &mut Random) {
+        let before = self.site.borrow().inventory.clone();
+        let edit = |old: &str, new: &str| self.site.borrow_mut().inventory = before.replace(old, new);
+        let command = match combination.half_done {
+            HalfDone::Nothing => return,
+            HalfDone::Upgrade => Command::Upgrade(combination.versions.1.to_owned()),
+            HalfDone::Rotation => Command::Certificates(CertificateAction::Rotate),
+            HalfDone::Revocation => Command::Certificates(CertificateAction::Revoke("app".parse().expect("a name"))),
+            HalfDone::Restore => {
+                let data = Data::Backup { name: Some("latest".to_owned()), again: true, other_cluster: false };
+                Command::Restore { data, without: Vec::new() }
+            }
+            HalfDone::MoveToTls => {
+                edit("{ clients: http, peers: http }", "{ clients: both }");
+                DEPLOY
+            }
+        };
+        let steps = if combination.half_done == HalfDone::MoveToTls { 70 } else { 35 };
+        self.site.borrow_mut().faults = vec![(Trigger::Step(1 + random.below(steps)), Fault::Killed)];
+        self.run(&command, true).await;
+        self.site.borrow_mut().faults.clear();
+        self.pause(random.pick(&[3000, 3 * REBOOT_TIME])).await;
+    }
+
+    async fn follow_explain(&self, mut outside: Vec<(usize, Fault)>) {
+        let mut commands = 0;
+        loop {
+            let findings = self.explain().await;
+            let faults = findings.iter().filter(|finding| finding.severity == Severity::Fault);
+            let advice: String =
+                faults.map(|finding| finding.text("prod.yaml") + &finding.evidence.join("\n") + "\n").collect();
+            if advice.is_empty() {
+                return;
+            }
+            if !self.site.borrow_mut().do_by_hand(&advice, &mut outside) {
+                commands += 1;
+                let Some(printed) = first_command(&findings, Severity::Fault).filter(|_| commands <= MAX_COMMANDS)
+                else {
+                    return self.site.borrow_mut().invariants.report(13, format!("`explain` ends with: {advice}"));
+                };
+                match self.run(&Command::printed(&printed), true).await {
+                    Some(ExitStatus::Refused | ExitStatus::Usage) => {
+                        return self
+                            .site
+                            .borrow_mut()
+                            .invariants
+                            .report(13, format!("the printed {printed:?} is refused"));
+                    }
+                    None => return,
+                    Some(_) => {}
+                }
+                // Its error may name a fault that shows only once a restore begins.
+                let error = self.site.borrow().controller.advice.clone();
+                if self.site.borrow_mut().do_by_hand(&error, &mut outside) {
+                    commands -= 1;
+                }
+            }
+            self.pause(10_000).await;
+        }
+    }
+
+    /// Completes the half-done work as the notices say. After that, the inventory can be applied.
+    async fn finish(&self) {
+        self.succeed(&Command::Repair).await;
+        for _ in 0..MAX_COMMANDS {
+            let Some(printed) = first_command(&self.explain().await, Severity::Notice) else { break };
+            self.succeed(&Command::printed(&printed)).await;
+        }
+        self.succeed(&DEPLOY).await;
+        let folder = self.site.borrow().folder;
+        if folder.stage().is_some() {
+            self.site.borrow_mut().invariants.report(13, format!("`explain` does not lead to {:?}", onwards(folder)));
+        }
+    }
+}
+
+impl Site {
+    /// Replaces the member's files and its process by those of the first release.
+    fn give_layout1(&mut self, place: usize) {
+        let machine = &mut self.machines[place];
+        let (name, files) = machine.disk.files().expect("it is deployed").of_layout1();
+        machine.process.iter_mut().for_each(|process| process.environment = files.environment.clone());
+        (machine.disk.active, machine.disk.generations) = (Some(name.clone()), [(name, files)].into());
+        machine.install_unit();
+        self.clear_facts(place);
+    }
+}
