@@ -162,4 +162,37 @@ mod tests {
         }
         assert!(count > 40, "{count}");
     }
+
+    #[test]
+    fn printed_commands_are_valid() {
+        use etcd_ha::diagnosis::command::{Command, Source};
+        let (host, hosts) = (|| "node01".to_owned(), || vec!["node02".to_owned(), "node03".to_owned()]);
+        let sources = [
+            Source::Latest,
+            Source::Backup("a.db".to_owned()),
+            Source::Interrupted,
+            Source::Before,
+            Source::Survivor(None),
+            Source::Survivor(Some(host())),
+        ];
+        let commands = [
+            Command::DEPLOY,
+            Command::Deploy(hosts()),
+            Command::Prune,
+            Command::TakeOver,
+            Command::Upgrade(semver::Version::new(3, 6, 14)),
+            Command::Repair,
+            Command::Maintain,
+            Command::Rollback,
+            Command::Remove("node04=10.0.0.4".to_owned()),
+            Command::Replace(host()),
+        ];
+        let rotations = [pki::Stage::Trust, pki::Stage::Clients, pki::Stage::Abort].map(Command::Rotate);
+        for command in
+            commands.into_iter().chain(rotations).chain(sources.map(|source| Command::Restore(source, hosts())))
+        {
+            let line = command.line("prod.yaml");
+            parser().try_get_matches_from(line.split(' ')).unwrap_or_else(|error| panic!("{line}\n{error}"));
+        }
+    }
 }

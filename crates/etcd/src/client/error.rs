@@ -41,12 +41,6 @@ impl CallError {
         }
     }
 
-    /// Whether the member has not reached the requested revision yet.
-    #[must_use]
-    pub fn is_future_revision(&self) -> bool {
-        self.is_refused_with("required revision is a future revision")
-    }
-
     #[must_use]
     pub fn is_downgrade_in_process(&self) -> bool {
         self.is_refused_with("cluster has a downgrade job in progress")
