@@ -155,7 +155,7 @@ impl Evidence {
 
     /// Requires that the members were compared by hash and, with `members`, that they can be asked.
     pub(super) fn require_hashes(&self, members: bool) -> Result<(), Halt> {
-        let needs = Needs { hashes: true, members, ..self.needs };
+        let needs = Needs { hashes: true, members: members || self.needs.members, ..self.needs };
         or_ask((needs == self.needs).then_some(()), || Need::Observation(needs))
     }
 
