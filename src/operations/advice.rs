@@ -84,9 +84,6 @@ pub fn request_for(command: &Command, inventory: &Inventory) -> Result<Request, 
 /// takes too long to find out. So does a repair that only lists its choices.
 fn refusal(command: &Command, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Option<TaskError>, Halt> {
     let passes = request_for(command, cluster.inventory).and_then(|request| {
-        if request.inventory.hosts.is_empty() {
-            return Err(TaskError::problem(ExitStatus::Usage, "no host answers", "bring one back").into());
-        }
         let mut evidence = evidence.clone();
         let facts = |name: &str| cluster.facts.of(name).required().ok().cloned();
         evidence.hosts.extend(cluster.inventory.hosts.iter().map(|host| (OtherHost::of(host), facts(&host.name))));
@@ -117,13 +114,16 @@ pub(super) fn drop_refused(finding: &mut Finding, cluster: &Cluster<'_>, evidenc
     else {
         return Ok(());
     };
+    let with_hint = |error: TaskError| [line(&error)].into_iter().chain(error.hint()).collect::<Vec<_>>().join("; ");
     finding.remedies.push(match restriction(cluster) {
         Some(Restriction::ReadOnly) => Remedy::text("etcd-ha only reads this cluster: correct it with what set it up"),
-        Some(_) if refusal(&Command::TakeOver, cluster, evidence)?.is_none() => {
-            Remedy::run("correct it by hand, or take the members over first:", Command::TakeOver)
-        }
-        Some(_) => Remedy::text("correct it by hand, since etcd-ha has not taken the members over"),
-        None => Remedy::text(format!("`{name}` helps, but not yet: {}", line(&error))),
+        Some(_) => match refusal(&Command::TakeOver, cluster, evidence)? {
+            None => Remedy::run("correct it by hand, or take the members over first:", Command::TakeOver),
+            Some(error) => {
+                Remedy::text(format!("correct it by hand, since a takeover is refused: {}", with_hint(error)))
+            }
+        },
+        None => Remedy::text(format!("`{name}` would help, but is refused: {}", with_hint(error))),
     });
     Ok(())
 }

@@ -4,7 +4,9 @@ use super::hosts::Hosts;
 use crate::cluster::health::ClusterHealth;
 use crate::diagnosis::certificates::{PortReport, served};
 use crate::diagnosis::check::{Report, check};
+use crate::diagnosis::command::Command;
 use crate::diagnosis::explain::{self, ClusterView, Explanation};
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::{ClusterStatus, assess, gather};
 use crate::fleet::{Depth, Note, TaskError};
 use crate::host::{LockHolder, RunName};
@@ -57,7 +59,14 @@ impl Hosts {
         };
         let mut site = Remote::new(self.fleet.clone(), None, &drop, watch::channel(false).1);
         let advised = if view.hosts.iter().any(Result::is_ok) { advise(&mut site, complete).await } else { None };
-        Ok(Explanation::of(&view, advised.unwrap_or_else(|| complete(Vec::new()))))
+        let unchecked = || {
+            let mut findings: Vec<Finding> = complete(Vec::new());
+            for finding in findings.iter_mut().filter(|_| view.has_foreign_members()) {
+                finding.remedies.retain(|remedy| remedy.command().is_none_or(|command| *command == Command::Maintain));
+            }
+            findings
+        };
+        Ok(Explanation::of(&view, advised.unwrap_or_else(unchecked)))
     }
 
     /// Tests whether these hosts can run etcd. `disk` is the duration of the disk measurement.

@@ -215,11 +215,7 @@ fn no_space(view: &ClusterView, hosts: &BTreeSet<String>) -> Finding {
         ));
     }
     // Unlike a repair, it works on members that something else manages.
-    let command = if view.hosts.iter().flatten().any(|host| host.facts.installation().is_foreign()) {
-        Command::Maintain
-    } else {
-        Command::Repair
-    };
+    let command = if view.has_foreign_members() { Command::Maintain } else { Command::Repair };
     let next = if full || evidence.is_empty() {
         let raise = format!(
             "or write `{}` into the inventory's `etcd.settings`; deploy then raises the quota and disarms the alarm:",

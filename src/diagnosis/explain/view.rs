@@ -104,6 +104,12 @@ impl ClusterView {
         self.health.member(&host.name)
     }
 
+    /// Whether something else manages members, so that most commands are refused.
+    #[must_use]
+    pub fn has_foreign_members(&self) -> bool {
+        self.hosts.iter().flatten().any(|host| host.facts.installation().is_foreign())
+    }
+
     pub(super) fn has_quorum(&self) -> bool {
         self.health.has_undisputed_quorum()
     }

@@ -12,12 +12,13 @@ use crate::inventory::Host;
 use crate::operations::evidence::{CHECK_CREDENTIALS, Evidence, Halt};
 use etcd::client::CORRUPT;
 
-/// The hosts that do not answer, which a restore has to leave out. `None` if the member of one answers the others: a restore would
+/// The hosts that do not answer, which a restore has to leave out. `None` if none answers, or the member of one answers the others: a restore would
 /// refuse that only after it has opened its snapshot.
 fn silent(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Option<Vec<String>>, Halt> {
     let hosts = cluster.inventory.hosts.iter().filter(|host| !cluster.node(host).is_observed());
     let silent: Vec<OtherHost> = hosts.map(OtherHost::of).collect();
-    Ok(evidence.answering(&silent)?.is_empty().then(|| silent.iter().map(|host| host.name.clone()).collect()))
+    let can_restore = silent.len() < cluster.inventory.hosts.len() && evidence.answering(&silent)?.is_empty();
+    Ok(can_restore.then(|| silent.iter().map(|host| host.name.clone()).collect()))
 }
 
 /// Adds the restore of the newest backup, if there is one.

@@ -159,7 +159,7 @@ fn no_advice_is_a_command_that_adopted_members_refuse() {
     read_only.inventory.hosts.iter_mut().flat_map(|host| &mut host.adopted).for_each(|it| it.read_only = true);
     for (scene, step, commands) in [
         (disabled(), "etcd-ha deploy -i prod.yaml --take-over", 1),
-        (disabled().facts(|facts| facts.closed_parent = Some("/srv".to_owned())), "correct it by hand, since", 0),
+        (disabled().facts(|facts| facts.closed_parent = Some("/srv".to_owned())), "chmod o+x /srv", 0),
         (read_only, "correct it with what set it up", 0),
     ] {
         let said = super::repairs::explained(&scene);
