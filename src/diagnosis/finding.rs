@@ -4,6 +4,9 @@ use super::command::Command;
 use crate::cluster::problem::Problem;
 use crate::inventory::Host;
 
+/// The kind of a finding if the inventory has another address, port or folder for a member.
+pub const MOVED: &str = "moved";
+
 /// The loss of the choice `deploy`.
 pub const APPLIES_CHANGES: &str = "loses nothing, but applies the pending changes of the inventory";
 
@@ -153,7 +156,7 @@ impl Finding {
                 Some(fault("two-clusters").choose(Command::remove(host), "loses the writes that went to that cluster"))
             }
             Problem::Moved { .. } => Some(
-                fault("moved")
+                fault(MOVED)
                     .outside("if this inventory is an old copy, get the current one")
                     .choose(Command::DEPLOY, APPLIES_CHANGES),
             ),

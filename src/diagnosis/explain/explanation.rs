@@ -5,13 +5,15 @@ use super::shown::Explanation;
 use super::view::ClusterView;
 use super::{certificates, clients, cluster, data, notices};
 use crate::cluster::health::quorum;
-use crate::diagnosis::finding::Finding;
+use crate::diagnosis::finding::{Finding, MOVED, Severity};
 use crate::inventory::Host;
 
 /// Explains why a cluster is not healthy.
 #[must_use]
 pub fn explain(view: &ClusterView) -> Explanation {
-    let findings = root_causes(view).unwrap_or_else(|| findings(view));
+    // All others would follow from one of these.
+    let root = cluster::restoring(view).or_else(|| cluster::not_deployed(view)).or_else(|| cluster::moved_away(view));
+    let findings = root.map_or_else(|| findings(view), |root| vec![root]);
     let running = cluster::running(view).filter(|_| !findings.is_empty());
     Explanation::of(view, running.into_iter().chain(findings).collect())
 }
@@ -21,13 +23,6 @@ impl Explanation {
     pub fn of(view: &ClusterView, findings: Vec<Finding>) -> Self {
         Self { summary: cluster::summary(view, findings.is_empty()), findings, file: view.inventory.shell_path() }
     }
-}
-
-/// The findings from which all others would follow, if there are such.
-fn root_causes(view: &ClusterView) -> Option<Vec<Finding>> {
-    let one = cluster::restoring(view).or_else(|| cluster::not_deployed(view)).or_else(|| cluster::moved_away(view));
-    let moves = view.complete_advice().filter(|finding| finding.kind == "moved" && finding.host().is_some());
-    Some(one.map_or_else(|| moves.collect(), |one| vec![one])).filter(|findings| !findings.is_empty())
 }
 
 fn findings(view: &ClusterView) -> Vec<Finding> {
@@ -57,7 +52,10 @@ fn findings(view: &ClusterView) -> Vec<Finding> {
         // A fault may also be the cause of a wrong certificate.
         if !is_faulty {
             findings.extend(certificates::served(view, host));
-            findings.extend(view.complete_advice().filter(|finding| finding.host() == Some(&host.name)));
+            // A pending move harms no member that serves.
+            let severity = |finding: &Finding| if finding.kind == MOVED { Severity::Notice } else { finding.severity };
+            findings
+                .extend(view.complete_advice(host).map(|finding| Finding { severity: severity(&finding), ..finding }));
         }
     }
     findings.extend(cluster::problems(view));

@@ -7,7 +7,7 @@ use crate::cluster::bootstrap::Found;
 use crate::cluster::health::HealthIssue;
 use crate::cluster::left_out::retirement;
 use crate::diagnosis::drift::drift;
-use crate::diagnosis::finding::{Finding, Remedy};
+use crate::diagnosis::finding::{Finding, MOVED, Remedy};
 use crate::fleet::{Why, last_said, why};
 use crate::host::{HostFacts, HostLayout, JournalLine, OtherEtcd};
 use crate::inventory::Host;
@@ -44,7 +44,9 @@ pub(super) fn diagnose(view: &ClusterView, host: &Host, found: &Result<HostView,
         Ok(found) => found,
         Err(error) => return Diagnosis::Faulty(unreachable(host, error)),
     };
-    if let Some(finding) = data::wrong(view, host) {
+    let fails = view.member(host).is_some_and(|member| member.issue.is_some());
+    let moved = || view.complete_advice(host).filter(|finding| fails && finding.kind == MOVED);
+    if let Some(finding) = data::wrong(view, host).or_else(moved) {
         return Diagnosis::Faulty(finding);
     }
     if let Some((cause, step)) = retirement(host, &found.facts) {

@@ -35,9 +35,9 @@ impl ClusterView {
         steps(self.advice.iter().filter(|finding| finding.topic == topic))
     }
 
-    /// The findings of `repair` to which the journals add nothing.
-    pub(super) fn complete_advice(&self) -> impl Iterator<Item = Finding> {
-        let complete = self.advice.iter().filter(|finding| !finding.kind.is_empty());
+    /// The finding of `repair` on a host, if the journals add nothing to it.
+    pub(super) fn complete_advice(&self, host: &Host) -> Option<Finding> {
+        let complete = self.advice_on(host).filter(|finding| !finding.kind.is_empty());
         complete.map(|finding| Finding { remedies: finding.steps().cloned().collect(), ..finding.clone() })
     }
 }

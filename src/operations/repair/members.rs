@@ -11,7 +11,7 @@ use crate::desired::config::{former_address, peer_url, peer_url_in};
 use crate::desired::deployed::as_deployed;
 use crate::desired::have_expired;
 use crate::diagnosis::command::Command;
-use crate::diagnosis::finding::{APPLIES_CHANGES, Finding, Fix};
+use crate::diagnosis::finding::{APPLIES_CHANGES, Finding, Fix, MOVED};
 use crate::diagnosis::starts_as_desired;
 use crate::fleet::crash_cause;
 use crate::host::{Generation, HostFacts, HostLayout, Installation};
@@ -204,7 +204,7 @@ pub(super) fn moves(host: &Host, facts: &HostFacts) -> Option<Finding> {
     let peer = peer.map(|was| DataProblem::Moved { what: "peer URL", was: was.to_owned(), now: peer_url(host) });
     let problems: Vec<DataProblem> = moved(&found).into_iter().map(|error| error.problem).chain(peer).collect();
     let of_data = problems.iter().find(|problem| problem.moves_data());
-    let finding = Finding::fault("moved", of_data.or(problems.first())?.to_string()).on(host);
+    let finding = Finding::fault(MOVED, of_data.or(problems.first())?.to_string()).on(host);
     // The inventory is right if the host has no other address any more.
     let is_right = of_data.is_none() && former_address(facts).is_some_and(|former| facts.has_lost_address(former));
     let finding = if is_right { finding } else { finding.outside("take that change of the inventory back") };

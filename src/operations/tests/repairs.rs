@@ -206,6 +206,14 @@ fn an_address_that_a_host_has_lost_is_not_to_be_taken_back() {
 }
 
 #[test]
+fn a_pending_move_hides_no_fault_of_another_host() {
+    let mut scene = Scene::deployed().members(&[Leads, Follows, Down]).unobserved("node03");
+    scene.inventory.hosts[0].paths.data.push('2');
+    let said = explained(&scene);
+    assert!(said.contains("1. node03: the host cannot be reached") && said.contains("2. notice: node01: "), "{said}");
+}
+
+#[test]
 fn explain_knows_what_repair_finds_on_members_that_serve() {
     let serving = || Scene::deployed().members(&[Leads, Follows, Follows]);
     let half_revoked = serving().facts(|facts| _ = facts.revoked.insert("1f".to_owned()));
