@@ -70,6 +70,10 @@ pub fn member_state(host: &Host, facts: &HostFacts, members: &ClusterHealth) -> 
                 MemberState::Voter(id)
             }
         }
+        // It could never start, since it was added with the protocol from before or after a move to TLS.
+        Some((None, Some(member))) if member.name.is_empty() && !member.peer_urls.contains(&peer_url(host)) => {
+            MemberState::Lost { id: member.id, learner: member.learner }
+        }
         // A member publishes its client URLs when it is ready for the first time. Before that, it may be writing its first data.
         Some((None, Some(member))) if member.client_urls.is_empty() || (facts.unit.runs() && is_intact) => {
             MemberState::Added(member.id)

@@ -1,8 +1,7 @@
 //! The order in which a rolling play takes members.
 
 use crate::cluster::Change;
-use crate::cluster::health::{ClusterHealth, HealthIssue};
-use crate::cluster::problem::Problem;
+use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 
 /// Sorts the hosts in `due`: members that are down come first, since a change cannot hurt them. Members that run but are not
 /// healthy come next: they may only wait for the ones that are down. Then come new members, which etcd adds only while the
@@ -13,8 +12,12 @@ use crate::cluster::problem::Problem;
 #[must_use]
 pub(super) fn order(due: &[(String, Change)], cluster: &ClusterHealth, down: impl Fn(&str) -> bool) -> Vec<String> {
     let leader = cluster.leader();
-    let moves =
-        |host: &str| cluster.problems.iter().any(|it| matches!(it, Problem::Moved { name, .. } if name == host));
+    let moves = |host: &str| {
+        let listed = |own: &MemberHealth| cluster.list().iter().find(|listed| Some(listed.id) == own.id);
+        cluster
+            .member(host)
+            .is_some_and(|own| listed(own).is_some_and(|it| !it.peer_urls.contains(&own.probe.peer_url)))
+    };
     let joins_last = cluster.voters() != 2 && due.iter().any(|(host, _)| moves(host));
     let rank = |(host, change): &&(String, Change)| {
         let Some(member) = cluster.members.iter().find(|member| &member.probe.host == host) else { return 0 };
@@ -79,7 +82,7 @@ mod tests {
                 probe.members.as_mut().unwrap().retain(|member| member.name != name(2));
             }
             let mut health = ClusterHealth::assess(health.members.into_iter().map(|member| member.probe).collect());
-            health.problems.push(Problem::Moved { name: name(1), known: Vec::new(), desired: String::new() });
+            health.members.iter_mut().filter(|it| it.probe.host == name(1)).for_each(|it| it.probe.peer_url.push('0'));
             let due = [(name(1), Change::Activate), (name(2), Change::AddMember)];
             assert_eq!(super::order(&due, &health, |_| true), want.map(name), "{states:?}");
         }

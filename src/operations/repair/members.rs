@@ -7,8 +7,7 @@ use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 use crate::cluster::left_out::retirement;
 use crate::cluster::problem::Problem;
 use crate::cluster::{Cluster, Fact, HostNode, MemberState, Reason};
-use crate::desired::config::{former_address, peer_url, peer_url_in};
-use crate::desired::deployed::as_deployed;
+use crate::desired::config::{former_address, has_place_of, peer_url, peer_url_in};
 use crate::desired::have_expired;
 use crate::diagnosis::command::Command;
 use crate::diagnosis::finding::{APPLIES_CHANGES, Finding, Fix, MOVED};
@@ -19,6 +18,7 @@ use crate::inventory::Host;
 use crate::tasks::unusable;
 use common::error::Explain as _;
 use etcd::client::CallError;
+use std::slice;
 
 const REVOKE_AGAIN: &str = "run `etcd-ha certs revoke` again, with the PKI folder that has the revocation";
 const NETWORK: &str = "check the network between it and the other hosts: `etcd-ha check`, `etcd-ha explain`";
@@ -196,13 +196,15 @@ fn crashing(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts, logs: String)
 
 /// The finding if the inventory has another name, address, port or data folder for the member. It would look lost.
 pub(super) fn moves(host: &Host, facts: &HostFacts) -> Option<Finding> {
-    // Another protocol is a pending change like any other.
-    let host = &Host { tls: as_deployed(host, facts).map_or_else(|| host.tls.clone(), |was| was.tls), ..host.clone() };
     let found = Found::on(host, facts);
     let was = peer_url_in(found.environment.as_deref().filter(|_| !found.first_start)?);
     let peer = was.filter(|was| *was != peer_url(host));
     let peer = peer.map(|was| DataProblem::Moved { what: "peer URL", was: was.to_owned(), now: peer_url(host) });
-    let problems: Vec<DataProblem> = moved(&found).into_iter().map(|error| error.problem).chain(peer).collect();
+    let mut problems: Vec<DataProblem> = moved(&found).into_iter().map(|error| error.problem).chain(peer).collect();
+    // Another protocol is a pending change like any other.
+    problems.retain(
+        |problem| !matches!(problem, DataProblem::Moved { was, now, .. } if has_place_of(slice::from_ref(was), now)),
+    );
     let of_data = problems.iter().find(|problem| problem.moves_data());
     let finding = Finding::fault(MOVED, of_data.or(problems.first())?.to_string()).on(host);
     // The inventory is right if the host has no other address any more.
