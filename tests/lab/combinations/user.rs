@@ -77,8 +77,11 @@ impl<'a> User<'a> {
     }
 
     pub fn follow(&mut self, advice: &Advice) {
-        let command = advice.command.as_deref();
-        let command = command.unwrap_or_else(|| panic!("no command after {:#?}:\n{}", self.commands, advice.text));
+        let Some(command) = advice.command.as_deref() else {
+            // systemd starts a killed member again, so that needs no command.
+            assert_eq!(self.combination.fault, "killed", "no command after {:#?}:\n{}", self.commands, advice.text);
+            return self.site.wait_until_healthy();
+        };
         let (code, output) = self.run(command);
         assert!(!matches!(code, Some(2 | 4)), "`{command}` is refused:\n{output}\nThe advice was:\n{}", advice.text);
         self.choices = output.split("Choose a step").nth(1).map(str::to_owned);
