@@ -117,8 +117,9 @@ impl Combination<'_> {
 /// Makes the cluster one that a person has set up, adopts it, and takes it over into the default folders.
 fn take_over(site: &Site) {
     (1..=3).for_each(|host| _ = site.lab.read(&node(host), BY_HAND));
+    let has_ca = !inventory(site).contains("clients: http");
     shell(&site.path(""), "rm -rf lab.yaml lab.pki state");
-    adopt(site, "--take-ca-key");
+    adopt(site, if has_ca { "--take-ca-key" } else { "" });
     let text = inventory(site).replace("/etc/etcd-ha", "/etc/etcd").replace("/opt/etcd-ha", "/opt/etcd");
     site.write_file("lab.yaml", &text);
     site.run("deploy --take-over").exits(0).is_healthy(3);

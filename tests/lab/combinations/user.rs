@@ -78,9 +78,13 @@ impl<'a> User<'a> {
 
     pub fn follow(&mut self, advice: &Advice) {
         let Some(command) = advice.command.as_deref() else {
-            // systemd starts a killed member again, so that needs no command.
-            assert_eq!(self.combination.fault, "killed", "no command after {:#?}:\n{}", self.commands, advice.text);
-            return self.site.wait_until_healthy();
+            // The advice is to wait, or systemd is about to start the member again.
+            let has_changed = || {
+                let (code, now) = self.explained(true);
+                code == Some(0) || now.command.is_some()
+            };
+            assert_eq!(self.combination.adviser, "explain", "no command after {:#?}:\n{}", self.commands, advice.text);
+            return eventually(&format!("this ends by itself: {}", advice.text), Duration::from_secs(60), has_changed);
         };
         let (code, output) = self.run(command);
         assert!(!matches!(code, Some(2 | 4)), "`{command}` is refused:\n{output}\nThe advice was:\n{}", advice.text);
