@@ -107,13 +107,12 @@ impl<'a> User<'a> {
             // The terminal has broken long lines.
             return (code, screen.split_whitespace().collect::<Vec<_>>().join(" "));
         }
-        if self.combination.style == "dry-run" {
-            let preview = self.site.run_printed_line(&format!("{command} --dry-run"));
-            if preview.code != Some(0) && command != REPAIR {
-                return (preview.code, preview.report());
-            }
-        }
+        let preview = self.combination.style == "dry-run";
+        let preview = preview.then(|| self.site.run_printed_line(&format!("{command} --dry-run")));
         let ran = self.site.run_printed_line(&format!("{command} {consent}"));
+        if let Some(preview) = preview.filter(|_| ran.code == Some(0)) {
+            preview.exits(0);
+        }
         (ran.code, ran.report())
     }
 
