@@ -130,8 +130,14 @@ impl Foreseen {
 
     /// Has the members that are starting come up, once they and the others are a quorum. Returns all hosts with a new process.
     fn come_up(&self, cluster: &mut Cluster<'_>, list: &[Listed]) -> BTreeSet<OtherHost> {
-        let runs = |facts: &HostFacts| facts.has_data() && (facts.unit.ready() || facts.unit.comes_up());
-        let running: Vec<_> = cluster.observed().filter(|(_, facts)| runs(facts)).collect();
+        // One that crashes at every start has a process now and then.
+        let lacks_quorum = !cluster.members.as_deref().is_some_and(ClusterHealth::has_quorum);
+        let starts = |host: &Host, facts: &HostFacts| {
+            facts.unit.comes_up() && !Found::on(host, facts).is_lost() && (lacks_quorum || !facts.unit.fails_to_start())
+        };
+        let runs =
+            |(host, facts): &(&Host, &HostFacts)| facts.has_data() && (facts.unit.ready() || starts(host, facts));
+        let running: Vec<_> = cluster.observed().filter(runs).collect();
         let has_quorum = running.len() >= quorum(list.iter().filter(|member| !member.learner).count());
         let starting = running.into_iter().filter(|(_, facts)| has_quorum && !facts.unit.ready());
         let ready = |(host, facts): (&Host, &HostFacts)| {

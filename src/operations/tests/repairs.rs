@@ -244,6 +244,20 @@ fn a_repair_of_hosts_with_only_their_data_ends() {
 }
 
 #[test]
+fn a_preview_brings_no_member_up_that_is_about_to_crash_again() {
+    for (restarts, is_log_zeroed, comes_up) in [(0, false, true), (3, false, false), (0, true, false)] {
+        let mut scene = Scene::deployed().members(&[Down, Leads, Follows]);
+        let facts = Arc::make_mut(scene.facts.get_mut("node01").unwrap());
+        (facts.unit.active, facts.unit.sub, facts.unit.restarts) = ("activating".into(), "start".into(), restarts);
+        facts.data.iter_mut().filter(|_| is_log_zeroed).for_each(|data| data.wal.fill(0));
+        let mut foreseen = crate::cluster::Foreseen::default();
+        foreseen.wait(&scene.cluster());
+        let is_ready = scene.cluster().after(&foreseen).facts.of("node01").is_known_and(|facts| facts.unit.ready());
+        assert_eq!(is_ready, comes_up, "{restarts} restarts, zeroed: {is_log_zeroed}");
+    }
+}
+
+#[test]
 fn a_restore_is_a_choice_only_if_there_is_a_backup() {
     let scene = Scene::deployed().members(&[Down, Down, Down]).facts_of_all(lose_data);
     for has_backup in [true, false] {
