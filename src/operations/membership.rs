@@ -51,12 +51,17 @@ fn after_leaving(inventory: &Inventory, name: &str, new: String) -> Edit {
 }
 
 impl Decision<'_> {
+    /// The version of the members, if the inventory's is too old to join them.
+    pub(super) fn joinable_version(&self, inventory: &Inventory) -> Option<semver::Version> {
+        self.cluster.answering().min().filter(|oldest| oldest.minor > inventory.version.minor)
+    }
+
     /// The pass in which a host gets a new member. It may have data of one that was removed.
     ///
     /// etcd lets no member join that is older than all others, as after an upgrade that the inventory lacks. It gets their version.
     fn join(&self, inventory: &Arc<Inventory>, name: &str) -> Result<Pass, Halt> {
         let desired = &inventory.version;
-        let newer = self.cluster.answering().min().filter(|oldest| oldest.minor > desired.minor);
+        let newer = self.joinable_version(inventory);
         let warning = |version| {
             format!(
                 "the members run etcd {version}, so `{name}` gets that instead of {desired}; correct `etcd.version`"

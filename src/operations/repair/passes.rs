@@ -64,7 +64,10 @@ impl Decision<'_> {
             _ => subjects.truncate(1),
         }
         let first = subjects.first().map_or("", String::as_str);
-        let inventory = Arc::new(deployed(self.cluster, Some(first)));
+        let inventory = deployed(self.cluster, Some(first));
+        // The others may have finished an upgrade without the old member.
+        let joinable = self.joinable_version(&inventory).filter(|_| fix == Fix::Rebuild);
+        let inventory = Arc::new(joinable.map_or_else(|| inventory.clone(), |version| inventory.at(version)));
         let playbook = Playbook::built_in(match fix {
             Fix::RenewCertificates => "repair-certificates",
             Fix::Start => "start",
