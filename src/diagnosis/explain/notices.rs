@@ -86,7 +86,7 @@ fn slow(found: &HostView) -> Option<Finding> {
     )]))
 }
 
-/// The notice if an unfinished upgrade left members with different versions.
+/// The notice if an unfinished upgrade left members with different versions, or the inventory with the old one.
 fn versions(view: &ClusterView) -> Option<Finding> {
     let mut hosts: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for host in &view.inventory.hosts {
@@ -97,13 +97,16 @@ fn versions(view: &ClusterView) -> Option<Finding> {
     // The inventory gets its version only at the end of an upgrade. Until then, a deploy would revert it.
     let newest = hosts.keys().filter_map(|version| version.parse::<semver::Version>().ok()).max();
     let lead = |version: &semver::Version| format!("complete the upgrade to {version}:");
-    let next = match newest.filter(|newest| *newest > view.inventory.version) {
+    let ahead = newest.filter(|newest| *newest > view.inventory.version);
+    let cause = match hosts.len() {
+        0 | 1 if ahead.is_none() => return None,
+        1 => "the members run a newer version than the inventory has: an upgrade is unfinished, or this is an old copy",
+        _ => "the members run different versions: an upgrade is unfinished",
+    };
+    let next = match ahead {
         Some(newest) => Remedy::run(lead(&newest), Command::Upgrade(newest)),
         None => view.deploy(&lead(&view.inventory.version)),
     };
-    (hosts.len() > 1).then(|| {
-        Finding::notice("half-way", "the members run different versions: an upgrade is unfinished")
-            .because(hosts.iter().map(|(version, hosts)| format!("{version} on {}", hosts.join(", "))))
-            .next([next])
-    })
+    let evidence = hosts.iter().map(|(version, hosts)| format!("{version} on {}", hosts.join(", ")));
+    Some(Finding::notice("half-way", cause).because(evidence).next([next]))
 }
