@@ -263,6 +263,8 @@ impl Site {
         };
         let (environment, release) = (&files.environment, &files.release);
         if !machine.disk.releases.contains_key(&release.version) || files.generation.release().is_none() {
+            // systemd has forked, so this counts as a start.
+            machine.unit.started = self.now;
             return self.fail(place, 203, "etcd.service: Failed at step EXEC");
         }
         if self.guard && machine.disk.data.is_none() && machine.disk.join.is_none() {
