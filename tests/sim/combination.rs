@@ -108,8 +108,12 @@ impl Combination {
 fn the_histories_of_ci_have_all_pairs_of_values() {
     use std::collections::BTreeSet;
     let pairs = |histories: u64| -> BTreeSet<(String, String)> {
-        let values = (1..=histories).map(|seed| Combination::choose(&mut Random::new(seed)).values());
-        values.flat_map(|values| (0..49).map(move |n| (values[n / 7].clone(), values[n % 7].clone()))).collect()
+        let values: BTreeSet<_> =
+            (1..=histories).map(|seed| Combination::choose(&mut Random::new(seed)).values()).collect();
+        values
+            .into_iter()
+            .flat_map(|values| (0..49).map(move |n| (values[n / 7].clone(), values[n % 7].clone())))
+            .collect()
     };
     let all = pairs(10_000);
     assert_eq!(all.iter().filter(|(one, other)| one == other).count(), 23, "a value never occurs");
