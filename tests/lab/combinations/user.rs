@@ -39,7 +39,8 @@ pub struct Advice {
 
 impl Advice {
     pub fn names(&self, host: &str) -> bool {
-        self.text.contains(&format!("{host}: ")) || self.text.contains(&format!("\"host\":\"{host}\""))
+        let mentions = [format!("{host}: "), format!("\"host\":\"{host}\""), format!("does not reach `{host}`")];
+        mentions.iter().any(|words| self.text.contains(words))
     }
 }
 
@@ -68,7 +69,9 @@ impl<'a> User<'a> {
             let command = text.split("choice: `etcd-ha ").nth(1).and_then(|rest| rest.split('`').next());
             return Some(Advice { command: command.map(str::to_owned), text });
         }
-        let (code, advice) = self.explained(true);
+        let (code, mut advice) = self.explained(true);
+        // The last error may name a fault that shows only once a restore begins.
+        advice.text += self.commands.last().map_or("", String::as_str);
         if code == Some(0) && self.site.run("status").code == Some(0) {
             return None;
         }
