@@ -165,4 +165,11 @@ fn no_advice_is_a_command_that_adopted_members_refuse() {
         let said = super::repairs::explained(&scene);
         assert!(said.contains(step) && said.matches(" -i prod.yaml").count() == commands, "{said}");
     }
+    let ours = Scene::deployed().facts(|facts| facts.unit.enabled = "disabled".to_owned());
+    for (scene, command) in
+        [(ours, "etcd-ha repair -i prod.yaml"), (disabled(), "etcd-ha deploy -i prod.yaml --take-over")]
+    {
+        let said = super::repairs::explained(&scene);
+        assert!(said.contains(command) && said.matches("etcd-ha ").count() == 1, "{said}");
+    }
 }
