@@ -24,10 +24,7 @@ use std::time::Duration;
 const LIMIT: Duration = Duration::from_secs(20);
 
 /// The request that the command line makes of a printed command.
-///
-/// # Errors
-/// The command names a host in a way that the command line rejects.
-pub fn request_for(command: &Command, inventory: &Inventory) -> Result<Request, Halt> {
+fn request_for(command: &Command, inventory: &Inventory) -> Result<Request, Halt> {
     let (mut inventory, mut limit) = (inventory.clone(), Vec::new());
     let deploy = |prune, take_over| -> Result<Intent, Halt> {
         Ok(Intent::Deploy { playbook: Playbook::built_in("deploy")?, upgrade: Choice::default(), prune, take_over })
@@ -104,10 +101,12 @@ fn refusal(command: &Command, cluster: &Cluster<'_>, evidence: &Evidence) -> Res
 pub(super) fn drop_refused(finding: &mut Finding, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), Halt> {
     let mut refused = None;
     for remedy in std::mem::take(&mut finding.remedies) {
-        let command = remedy.command();
-        match command.zip(command.map(|command| refusal(command, cluster, evidence)).transpose()?.flatten()) {
-            Some((command, error)) => _ = refused.get_or_insert((command.words().0, error)),
-            None => finding.remedies.push(remedy),
+        if let Some(command) = remedy.command()
+            && let Some(error) = refusal(command, cluster, evidence)?
+        {
+            refused.get_or_insert((command.words().0, error));
+        } else {
+            finding.remedies.push(remedy);
         }
     }
     let Some((name, error)) = refused.filter(|_| finding.remedies.iter().all(|remedy| remedy.command().is_none()))

@@ -28,7 +28,7 @@ mod take_over;
 mod tests;
 mod transitions;
 
-pub use advice::{advise, request_for};
+pub use advice::advise;
 pub use evidence::{Evidence, Halt, Need, Origin, Snapshot};
 pub use next_pass::{Next, NextPassFn, Remark, next_pass};
 pub use outcome::{NotStarted, Outcome, Planned};

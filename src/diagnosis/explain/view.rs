@@ -139,8 +139,7 @@ impl ClusterView {
     }
 
     /// The line `etcd-ha COMMAND -i FILE ARGUMENTS`, for a command that is no request.
-    #[must_use]
-    pub fn line(&self, command: &str, arguments: &str) -> Remedy {
+    pub(super) fn line(&self, command: &str, arguments: &str) -> Remedy {
         Remedy::Shell(command_line(&self.inventory.shell_path(), command, arguments))
     }
 
