@@ -184,15 +184,14 @@ pub fn explain_names_the_cause_of_each_fault_and_its_remedy() {
 
     remove_and_add_member(&site);
 
-    // This comes last, since it loses what the member writes to that disk.
+    // This comes last, since it loses what the member writes to that disk. With holes in its database, the member would not start.
     let full = "systemctl stop etcd; mv /var/lib/etcd/member /root/member; size=$(du -sk /root/member | cut -f 1); \
-         mount -t tmpfs -o size=$((size + 150000))k tmpfs /var/lib/etcd; cp -a /root/member /var/lib/etcd/; \
+         mount -t tmpfs -o size=$((size + 150000))k tmpfs /var/lib/etcd; \
+         cp -a --sparse=never /root/member /var/lib/etcd/; \
          chown -R etcd:etcd /var/lib/etcd; cat /dev/zero >/var/lib/etcd/fill 2>/dev/null; systemctl start --no-block etcd";
     let _ = site.lab.exec("node03", full);
     wait_for_cause(&site, "node03: the disk with its data is full", "du -xh --max-depth=1 /var/lib/etcd");
-    // Since 3.6, the database grows at the start, which fails on this disk.
-    let exit = if site.version.starts_with("3.5.") { 0 } else { 3 };
-    site.run("status").exits(exit).says(&["node03: ", " are free on the disk with its data (/var/lib/etcd)"]);
+    site.run("status").exits(0).says(&["node03: ", " are free on the disk with its data (/var/lib/etcd)"]);
     heal_and_wait(&site, &Heal::Script("rm /var/lib/etcd/fill"));
 }
 
