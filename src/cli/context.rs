@@ -65,7 +65,7 @@ impl Context {
             .map(|state| run_log_path(&state, cluster, command, now, std::process::id()));
         let log = path.clone().ok_or(ReportError::NoStateFolder).and_then(RunLog::create);
         let screen: Box<dyn Sink> = if self.is_json() {
-            Box::new(JsonLines::stdout())
+            Box::new(JsonLines::new(std::io::stdout()))
         } else {
             self.around.display(self.story(self.global.detail(), log.as_ref().ok().and(path)), self.global.plain)
         };

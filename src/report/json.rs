@@ -1,11 +1,11 @@
 //! Events as JSON lines, for programs and for the run log.
 
 use super::encoder::Encoder;
-use super::{Event, ReportError, Sink};
+use super::{Event, ReportError, Sink, output};
 use common::error::paints;
 use serde::Serialize;
 use std::fmt::Write as _;
-use std::io::{self, Write};
+use std::io::Write;
 use time::format_description::BorrowedFormatItem;
 use time::macros::format_description;
 use time::{OffsetDateTime, UtcOffset};
@@ -73,14 +73,6 @@ pub struct JsonLines<W> {
     encoder: Encoder,
 }
 
-impl JsonLines<io::Stdout> {
-    /// On stdout.
-    #[must_use]
-    pub fn stdout() -> Self {
-        Self::new(io::stdout())
-    }
-}
-
 impl<W: Write> JsonLines<W> {
     /// On any writer.
     pub fn new(out: W) -> Self {
@@ -93,16 +85,11 @@ impl<W: Write + Send> Sink for JsonLines<W> {
         let Some(out) = &mut self.out else {
             return Ok(());
         };
-        let written = out.write_all(json_lines(&mut self.encoder, at, event).as_bytes());
-        match written.and_then(|()| out.flush()) {
-            Ok(()) => Ok(()),
+        if !output::write(out, "stdout", json_lines(&mut self.encoder, at, event).as_bytes())? {
             // The reader has ended, as with `| head -1`. The run continues.
-            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
-                self.out = None;
-                Ok(())
-            }
-            Err(source) => Err(ReportError::Stream { stream: "stdout", source }),
+            self.out = None;
         }
+        Ok(())
     }
 }
 

@@ -1,7 +1,6 @@
 //! Writes data to stdout and errors to stderr.
 
 use super::ReportError;
-use std::fmt;
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -15,12 +14,6 @@ pub struct Output {
 }
 
 type Stream = Arc<Mutex<dyn Write + Send>>;
-
-impl fmt::Debug for Output {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Output").finish_non_exhaustive()
-    }
-}
 
 impl Output {
     #[must_use]
@@ -47,11 +40,7 @@ impl Output {
     ///
     /// Stdout cannot be written.
     pub fn pass(&self, bytes: &[u8]) -> Result<bool, ReportError> {
-        match write(&self.stdout, bytes) {
-            Ok(()) => Ok(true),
-            Err(source) if source.kind() == io::ErrorKind::BrokenPipe => Ok(false),
-            Err(source) => Err(ReportError::Stream { stream: "stdout", source }),
-        }
+        write(&mut *self.stdout.lock().unwrap_or_else(PoisonError::into_inner), "stdout", bytes)
     }
 
     /// Writes to stderr. Ignores failures, because they could not be reported.
@@ -65,12 +54,15 @@ impl Output {
     }
 
     pub fn err_bytes(&self, bytes: &[u8]) {
-        let _ = write(&self.stderr, bytes);
+        let _ = write(&mut *self.stderr.lock().unwrap_or_else(PoisonError::into_inner), "stderr", bytes);
     }
 }
 
-fn write(stream: &Mutex<dyn Write + Send>, bytes: &[u8]) -> io::Result<()> {
-    let mut stream = stream.lock().unwrap_or_else(PoisonError::into_inner);
-    stream.write_all(bytes)?;
-    stream.flush()
+/// Writes to `out`, whose name is `stream`, and flushes it. Returns false if its reader has ended, as with `| head -1`.
+pub(super) fn write(out: &mut dyn Write, stream: &'static str, bytes: &[u8]) -> Result<bool, ReportError> {
+    match out.write_all(bytes).and_then(|()| out.flush()) {
+        Ok(()) => Ok(true),
+        Err(source) if source.kind() == io::ErrorKind::BrokenPipe => Ok(false),
+        Err(source) => Err(ReportError::Stream { stream, source }),
+    }
 }

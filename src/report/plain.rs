@@ -1,8 +1,8 @@
 //! The display in logs and pipes: the lines of the run, and a sign of life when nothing else is written.
 
 use super::live::Live;
-use super::{Event, ReportError, Sink, Story};
-use std::io::{self, Write};
+use super::{Event, ReportError, Sink, Story, output};
+use std::io::Write;
 use time::{Duration, OffsetDateTime};
 
 /// After this time without a line, one says what the run is doing. CI systems end jobs that stay silent for long.
@@ -30,12 +30,10 @@ impl<W: Write> Plain<W> {
         }
         self.last = Some(at);
         let text = format!("{}\n", lines.join("\n"));
-        let Err(source) = out.write_all(text.as_bytes()).and_then(|()| out.flush()) else { return Ok(()) };
-        self.out = None;
-        match source.kind() {
-            io::ErrorKind::BrokenPipe => Ok(()),
-            _ => Err(ReportError::Stream { stream: "stderr", source }),
+        if !output::write(out, "stderr", text.as_bytes())? {
+            self.out = None;
         }
+        Ok(())
     }
 }
 

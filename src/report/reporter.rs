@@ -164,12 +164,12 @@ fn serve(inbox: &Receiver<Message>, waiting: &AtomicUsize, mut sinks: Sinks) {
         match inbox.recv_timeout(next.saturating_duration_since(Instant::now())) {
             Ok(Message::Event(at, event)) => {
                 waiting.fetch_sub(1, Ordering::Relaxed);
-                sinks.event(at, &event);
+                sinks.each(at, matches!(*event, Event::RunFinished { .. }), |sink| sink.event(at, &event));
             }
             // The caller may have reached its time limit.
             Ok(Message::Flush(done)) => _ = done.send(()),
             Ok(Message::Hold(done, until)) => {
-                sinks.hold();
+                sinks.sinks.iter_mut().flatten().for_each(|sink| sink.hold());
                 let _ = done.send(());
                 let _ = until.recv();
             }
@@ -177,11 +177,12 @@ fn serve(inbox: &Receiver<Message>, waiting: &AtomicUsize, mut sinks: Sinks) {
             Err(RecvTimeoutError::Timeout) => {}
         }
         if Instant::now() >= next {
-            sinks.tick(OffsetDateTime::now_utc());
+            let now = OffsetDateTime::now_utc();
+            sinks.each(now, false, |sink| sink.tick(now));
             next = Instant::now() + TICK;
         }
     }
-    sinks.finish();
+    sinks.sinks.iter_mut().flatten().for_each(|sink| sink.finish());
 }
 
 /// The sinks that have not failed.
@@ -195,37 +196,19 @@ impl Sinks {
         Self { sinks: sinks.into_iter().map(Some).collect(), ended: false }
     }
 
-    fn event(&mut self, at: OffsetDateTime, event: &Event) {
+    /// Calls every sink, unless the run has ended. `is_last` ends it.
+    fn each(&mut self, at: OffsetDateTime, is_last: bool, work: impl Fn(&mut dyn Sink) -> Result<(), ReportError>) {
         if self.ended {
             return;
         }
-        self.ended = matches!(event, Event::RunFinished { .. });
+        self.ended = is_last;
         // The sinks after the failed one get the warning before the event, so that the last event of a run stays the last.
         for index in 0..self.sinks.len() {
-            if let Some(warning) = self.call(index, |sink| sink.event(at, event)) {
+            if let Some(warning) = self.call(index, &work) {
                 let first = if self.ended { index + 1 } else { 0 };
                 self.warn(at, warning, first);
             }
         }
-    }
-
-    fn tick(&mut self, now: OffsetDateTime) {
-        if self.ended {
-            return;
-        }
-        for index in 0..self.sinks.len() {
-            if let Some(warning) = self.call(index, |sink| sink.tick(now)) {
-                self.warn(now, warning, 0);
-            }
-        }
-    }
-
-    fn hold(&mut self) {
-        self.sinks.iter_mut().flatten().for_each(|sink| sink.hold());
-    }
-
-    fn finish(&mut self) {
-        self.sinks.iter_mut().flatten().for_each(|sink| sink.finish());
     }
 
     /// Calls a sink. If it fails, removes it and returns the warning.
