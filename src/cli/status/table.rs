@@ -4,7 +4,7 @@ use etcd::client::Status;
 use etcd_ha::cluster::health::{HealthIssue, Verdict};
 use etcd_ha::cluster::space::has_room;
 use etcd_ha::diagnosis::{BackupStatus, ClusterStatus, MemberState, MemberStatus};
-use etcd_ha::report::{Style, human_seconds, pad, visible, width, without_host, wrap};
+use etcd_ha::report::{Style, human_seconds, table, visible, without_host, wrap};
 use time::OffsetDateTime;
 
 /// Certificates that expire within this number of days are reported. `deploy` renews them in the same period.
@@ -13,8 +13,11 @@ const EXPIRES_SOON: i64 = 30;
 /// Less free space is reported, because a member preallocates files of 64 MB.
 const LOW_SPACE: u64 = 64 << 20;
 
+/// Colours a text.
+type Paint = fn(Style, String) -> String;
+
 /// The text of a cell and the function that colours it.
-type Cell = (String, fn(Style, &str) -> String);
+type Cell = (String, Paint);
 
 /// When a column is shown.
 #[derive(Clone, Copy, PartialEq)]
@@ -53,13 +56,13 @@ const COLUMNS: [Column; 19] = [
 
 /// Formats the status for a terminal with this number of columns.
 pub(super) fn of(status: &ClusterStatus, wide: bool, style: Style, columns: usize) -> String {
-    let paint: fn(Style, &str) -> String = match status.verdict {
-        Some(Verdict::Healthy) => good,
-        Some(Verdict::Degraded) | None => warn,
-        Some(Verdict::Unhealthy) => bad,
+    let paint: Paint = match status.verdict {
+        Some(Verdict::Healthy) => Style::good,
+        Some(Verdict::Degraded) | None => Style::warn,
+        Some(Verdict::Unhealthy) => Style::bad,
     };
     let mut text = String::new();
-    for (index, line) in wrap(&status.head(), columns).iter().enumerate() {
+    for (index, line) in wrap(&status.head(), columns).into_iter().enumerate() {
         text += if index > 0 { "  " } else { "" };
         text += &paint(style, line);
         text.push('\n');
@@ -68,24 +71,12 @@ pub(super) fn of(status: &ClusterStatus, wide: bool, style: Style, columns: usiz
     let shown = if wide { Shown::Wide } else { Shown::Narrow };
     let columns_shown: Vec<&Column> =
         COLUMNS.iter().filter(|(_, when, _)| *when == Shown::Always || *when == shown).collect();
-    let mut rows: Vec<Vec<Cell>> =
-        vec![columns_shown.iter().map(|(title, ..)| ((*title).to_owned(), dim as _)).collect()];
-    rows.extend(
-        status.members.iter().map(|member| columns_shown.iter().map(|(.., cell)| cell(member, status.at)).collect()),
-    );
-    let widths: Vec<usize> = (0..columns_shown.len())
-        .map(|column| rows.iter().map(|row| width(&row[column].0)).max().unwrap_or_default())
-        .collect();
-    for row in &rows {
-        let last = row.len() - 1;
-        let cells = row.iter().zip(&widths).enumerate().map(|(column, ((cell, paint), width))| {
-            let filled = if column == last { cell.clone() } else { pad(cell, *width) };
-            // Colour only the text, not the padding.
-            filled.replacen(cell.as_str(), &paint(style, cell), usize::from(!cell.is_empty()))
-        });
-        text += cells.collect::<Vec<_>>().join("  ").trim_end();
-        text.push('\n');
+    let mut rows: Vec<Vec<String>> = vec![columns_shown.iter().map(|(title, ..)| style.dim(title)).collect()];
+    for member in &status.members {
+        let cells = columns_shown.iter().map(|(.., cell)| cell(member, status.at));
+        rows.push(cells.map(|(cell, paint)| paint(style, cell)).collect());
     }
+    text += &table(&rows);
     let mut notes = notes(status);
     notes.extend(status.backups.as_ref().map(BackupStatus::line));
     if !notes.is_empty() {
@@ -101,24 +92,8 @@ pub(super) fn of(status: &ClusterStatus, wide: bool, style: Style, columns: usiz
     text
 }
 
-fn good(style: Style, text: &str) -> String {
-    style.good(text)
-}
-
-fn warn(style: Style, text: &str) -> String {
-    style.warn(text)
-}
-
-fn bad(style: Style, text: &str) -> String {
-    style.bad(text)
-}
-
-fn dim(style: Style, text: &str) -> String {
-    style.dim(text)
-}
-
-fn plain(_: Style, text: &str) -> String {
-    text.to_owned()
+fn plain(_: Style, text: String) -> String {
+    text
 }
 
 fn name(member: &MemberStatus) -> String {
@@ -130,14 +105,14 @@ fn name(member: &MemberStatus) -> String {
 }
 
 fn state(member: &MemberStatus) -> Cell {
-    let paint: fn(Style, &str) -> String = match member.state {
-        MemberState::Healthy => good,
+    let paint: Paint = match member.state {
+        MemberState::Healthy => Style::good,
         MemberState::Unhealthy(HealthIssue::Learner)
         | MemberState::Starting
         | MemberState::NotDeployed
         | MemberState::NotInInventory
-        | MemberState::NotAsked => warn,
-        _ => bad,
+        | MemberState::NotAsked => Style::warn,
+        _ => Style::bad,
     };
     let name = visible(member.state.name());
     (progress(member).map_or_else(|| name.clone(), |done| format!("{name}, {done} %")), paint)
@@ -154,8 +129,8 @@ fn certificates(member: &MemberStatus, now: OffsetDateTime) -> Cell {
     match &member.ends {
         None => unknown(),
         Some((_, end)) => match (*end - now).whole_seconds() {
-            ..0 => ("expired".to_owned(), bad),
-            seconds if seconds < EXPIRES_SOON * 86_400 => (left(seconds), warn),
+            ..0 => ("expired".to_owned(), Style::bad),
+            seconds if seconds < EXPIRES_SOON * 86_400 => (left(seconds), Style::warn),
             seconds => (left(seconds), plain),
         },
     }
@@ -173,7 +148,7 @@ fn drift(member: &MemberStatus) -> Cell {
     match member.drift.as_deref() {
         None => unknown(),
         Some([]) => ("no".to_owned(), plain),
-        Some(_) => ("yes".to_owned(), warn),
+        Some(_) => ("yes".to_owned(), Style::warn),
     }
 }
 
@@ -189,7 +164,7 @@ fn some<T: ToString>(value: Option<T>) -> Cell {
 fn size(member: &MemberStatus) -> Cell {
     let Some(report) = &member.report else { return unknown() };
     let size = report.status.db_size;
-    let paint: fn(Style, &str) -> String = if size / 4 >= member.quota / 5 { warn } else { plain };
+    let paint: Paint = if size / 4 >= member.quota / 5 { Style::warn } else { plain };
     (format!("{} of {}", bytes(size), bytes(member.quota)), paint)
 }
 
@@ -212,12 +187,12 @@ fn bytes(bytes: u64) -> String {
 fn disk(member: &MemberStatus) -> Cell {
     match &member.free {
         None => unknown(),
-        Some((free, _)) => (bytes(*free), if *free < LOW_SPACE { bad } else { plain }),
+        Some((free, _)) => (bytes(*free), if *free < LOW_SPACE { Style::bad } else { plain }),
     }
 }
 
 fn alarms(member: &MemberStatus) -> Cell {
-    if member.alarms.is_empty() { unknown() } else { (member.alarms.join(","), bad) }
+    if member.alarms.is_empty() { unknown() } else { (member.alarms.join(","), Style::bad) }
 }
 
 /// A value from the member's own answer.
@@ -277,6 +252,7 @@ mod tests {
     use etcd::client::Report;
     use etcd::identity::{ClusterId, MemberId};
     use etcd_ha::diagnosis::Drift;
+    use etcd_ha::report::width;
     use time::macros::datetime;
 
     const NOW: OffsetDateTime = datetime!(2026-11-26 10:14:30 UTC);
