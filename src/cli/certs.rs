@@ -5,7 +5,6 @@ mod change;
 pub(super) mod export;
 mod export_password;
 pub(super) mod issue;
-mod refused;
 mod renew;
 mod revoke;
 mod rotate_ca;

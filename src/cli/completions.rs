@@ -4,12 +4,13 @@
 //! program then prints candidates instead of running the command. This way, it can complete the inventory's host names.
 
 use crate::cli::context::Context;
+use crate::cli::failure::IoFailure;
 use crate::cli::flags::target::Target;
 use crate::cli::topics;
 use clap::{Arg, Args, Command, ValueEnum};
 use clap_complete::engine::{ArgValueCandidates, CompletionCandidate};
 use clap_complete::env::Shells;
-use common::error::{Error, ExitStatus, Explain};
+use common::error::{Error, ExitStatus};
 use etcd_ha::playbook;
 use etcd_ha::report::Output;
 use std::ffi::{OsStr, OsString};
@@ -42,12 +43,6 @@ enum Shell {
     Fish,
 }
 
-#[derive(Debug, thiserror::Error)]
-#[error("cannot write the script")]
-struct NoScript(#[source] std::io::Error);
-
-impl Explain for NoScript {}
-
 impl Completions {
     pub(super) fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let name = match self.shell {
@@ -57,7 +52,8 @@ impl Completions {
         };
         let mut script = Vec::new();
         if let Some(shell) = Shells::builtins().completer(name) {
-            shell.write_registration(VARIABLE, "etcd-ha", "etcd-ha", "etcd-ha", &mut script).map_err(NoScript)?;
+            let failed = |source| IoFailure::new("cannot write the script", source);
+            shell.write_registration(VARIABLE, "etcd-ha", "etcd-ha", "etcd-ha", &mut script).map_err(failed)?;
         }
         context.output.out(&String::from_utf8_lossy(&script))?;
         Ok(ExitStatus::Done)

@@ -1,13 +1,14 @@
 //! `etcd-ha destroy`
 
 use crate::cli::context::Context;
+use crate::cli::failure::usage;
 use crate::cli::flags::common::RollingArgs;
 use crate::cli::flags::provisioning::SnapshotArgs;
 use crate::cli::operation::Operation;
 use crate::cli::operation::run_options::{Confirmation, RunOptions};
 use crate::cli::terminal::confirm::require_name;
 use clap::Args;
-use common::error::{Error, ExitStatus, Explain};
+use common::error::{Error, ExitStatus};
 use etcd_ha::inventory::Inventory;
 use etcd_ha::operations::Intent;
 use etcd_ha::report::{cluster_folder, state_folder};
@@ -31,24 +32,11 @@ pub(super) struct Destroy {
     dry_run: bool,
 }
 
-#[derive(Debug, thiserror::Error)]
-#[error("`destroy` is for the whole cluster, and `--limit` names some of its hosts")]
-struct Limited;
-
-impl Explain for Limited {
-    fn hint(&self) -> Option<String> {
-        Some("`etcd-ha remove HOST` removes a single member".to_owned())
-    }
-
-    fn exit(&self) -> ExitStatus {
-        ExitStatus::Usage
-    }
-}
-
 impl Destroy {
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
         if !self.operation.limit.is_empty() {
-            return Err(Limited.into());
+            let problem = "`destroy` is for the whole cluster, and `--limit` names some of its hosts";
+            return Err(usage(problem, "`etcd-ha remove HOST` removes a single member"));
         }
         let inventory = self.operation.target.load()?;
         let cluster = &inventory.cluster;

@@ -1,9 +1,10 @@
 //! `etcd-ha help`
 
 use crate::cli::context::{Context, print_clap};
+use crate::cli::failure::usage;
 use crate::cli::topics;
 use clap::{Args, Command};
-use common::error::{Error, ExitStatus, Explain};
+use common::error::{Error, ExitStatus};
 use common::words::{nearest, quoted};
 
 /// Explain a subcommand, or one of: inventory, playbook, exit-codes, environment.
@@ -14,43 +15,25 @@ pub(super) struct Help {
     topic: Vec<String>,
 }
 
-#[derive(Debug, thiserror::Error)]
-#[error("there is no {what} {}{}", quoted(word), if parent.is_empty() { String::new() } else { format!(" of `{parent}`") })]
-pub(super) struct UnknownCommand {
-    what: &'static str,
-    word: String,
-    /// The words before the unknown one.
-    parent: String,
-    similar: Option<String>,
-}
-
-impl Explain for UnknownCommand {
-    fn hint(&self) -> Option<String> {
-        Some(match &self.similar {
-            Some(similar) => format!("did you mean `{similar}`?"),
-            None if self.parent.is_empty() => {
-                format!("the topics are {}; `etcd-ha help` lists the subcommands", topics::NAMES.join(", "))
-            }
-            None => format!("`etcd-ha {} --help` lists them", self.parent),
-        })
-    }
-
-    fn exit(&self) -> ExitStatus {
-        ExitStatus::Usage
-    }
-}
-
 /// Finds a subcommand by its words. `topics` are other names that the first word could mean.
-pub(super) fn find<'a>(root: &'a Command, words: &[String], topics: &[&str]) -> Result<&'a Command, UnknownCommand> {
+pub(super) fn find<'a>(root: &'a Command, words: &[String], topics: &[&str]) -> Result<&'a Command, Error> {
     let mut command = root;
     for (depth, word) in words.iter().enumerate() {
         let topics = if depth == 0 { topics } else { &[] };
-        command = command.find_subcommand(word).ok_or_else(|| UnknownCommand {
-            what: if topics.is_empty() { "subcommand" } else { "subcommand and no topic" },
-            word: word.clone(),
-            parent: words[..depth].join(" "),
-            similar: nearest(word, command.get_subcommands().map(Command::get_name).chain(topics.iter().copied()))
-                .map(str::to_owned),
+        command = command.find_subcommand(word).ok_or_else(|| {
+            let what = if topics.is_empty() { "subcommand" } else { "subcommand and no topic" };
+            // The words before the unknown one.
+            let parent = words[..depth].join(" ");
+            let of = if parent.is_empty() { String::new() } else { format!(" of `{parent}`") };
+            let names = command.get_subcommands().map(Command::get_name).chain(topics.iter().copied());
+            let hint = match nearest(word, names) {
+                Some(similar) => format!("did you mean `{similar}`?"),
+                None if parent.is_empty() => {
+                    format!("the topics are {}; `etcd-ha help` lists the subcommands", topics::NAMES.join(", "))
+                }
+                None => format!("`etcd-ha {parent} --help` lists them"),
+            };
+            usage(format!("there is no {what} {}{of}", quoted(word)), hint)
         })?;
     }
     Ok(command)

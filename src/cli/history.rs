@@ -4,13 +4,14 @@ mod local;
 mod replay;
 
 use crate::cli::context::Context;
+use crate::cli::failure::usage;
 use crate::cli::query::{Patience, Query};
 use crate::cli::terminal::times;
 use clap::{Args, ValueEnum};
-use common::error::{self, Error, ExitStatus, Explain as _};
+use common::error::{self, Error, ExitStatus};
 use etcd_ha::fleet::{Note, host_log_file};
 use etcd_ha::report::{ReportError, cluster_folder, json, one_line, state_folder, table};
-use local::{Log, LogError, Summary};
+use local::{Log, Summary};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -66,9 +67,8 @@ impl History {
             context.output.out(&text)?;
             return Ok(exit);
         }
-        let answers = self
-            .query
-            .ask(&context, inventory, Patience::of(CONNECT), |hosts, _| async move { hosts.history().await })?;
+        let answers =
+            self.query.ask(&context, inventory, Patience::of(CONNECT), async |hosts, _| hosts.history().await)?;
         let (mut records, mut errors) = (Vec::new(), Vec::new());
         let mut exit = ExitStatus::Done;
         for (host, answer) in answers {
@@ -103,17 +103,19 @@ impl History {
     }
 
     /// The output of `show` or `--local`, and the exit status. The list has a row also for a log that cannot be read.
-    fn read_logs(&self, context: &Context, folder: PathBuf) -> Result<(String, ExitStatus), LogError> {
+    fn read_logs(&self, context: &Context, folder: PathBuf) -> Result<(String, ExitStatus), Error> {
         let logs = local::list(&folder)?;
         if self.action.is_some() {
             let number = self.number.unwrap_or(logs.len().max(1));
-            let log = number.checked_sub(1).and_then(|index| logs.get(index)).ok_or(LogError::NoSuchRun { number })?;
+            let log = number.checked_sub(1).and_then(|index| logs.get(index)).ok_or_else(|| {
+                usage(format!("there is no run {number} on this machine"), "`etcd-ha history --local` lists the runs")
+            })?;
             return Ok((replay::replay(context, number, log)?, ExitStatus::Done));
         }
         let (mut runs, mut exit) = (Vec::new(), ExitStatus::Done);
         for log in logs {
             let summary = log.summary().unwrap_or_else(|error| {
-                context.output.warn(&error::line(&error));
+                context.output.warn(&error.line());
                 exit = exit.max(error.exit());
                 Summary::default()
             });

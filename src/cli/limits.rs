@@ -1,6 +1,7 @@
 //! The resource limits of this process.
 
-use common::error::{ExitStatus, Explain};
+use crate::cli::failure::usage;
+use common::error::Error;
 use etcd_ha::report::count;
 use rlimit::Resource;
 
@@ -15,30 +16,14 @@ pub(super) fn disable_core_files() {
 /// The descriptors that a run needs in addition to one connection per host.
 const BASE_DESCRIPTORS: u64 = 64;
 
-/// The hard limit allows too few open files.
-#[derive(Debug, thiserror::Error)]
-#[error("a run on {} takes {needed} open files, and this process may have {limit}", count(*hosts, "host"))]
-pub(super) struct TooFewDescriptors {
-    hosts: usize,
-    needed: u64,
-    limit: u64,
-}
-
-impl Explain for TooFewDescriptors {
-    fn hint(&self) -> Option<String> {
-        Some(format!("raise the hard limit (`ulimit -H -n {}`, LimitNOFILE= of a service)", self.needed))
-    }
-
-    fn exit(&self) -> ExitStatus {
-        ExitStatus::Usage
-    }
-}
-
 /// Raises the soft limit of open files, usually 1024, so that every host can have a connection at the same time.
-pub(super) fn allow_connections(hosts: usize) -> Result<(), TooFewDescriptors> {
+pub(super) fn allow_connections(hosts: usize) -> Result<(), Error> {
     let needed = hosts as u64 + BASE_DESCRIPTORS;
     match rlimit::increase_nofile_limit(needed) {
-        Ok(limit) if limit < needed => Err(TooFewDescriptors { hosts, needed, limit }),
+        Ok(limit) if limit < needed => Err(usage(
+            format!("a run on {} takes {needed} open files, and this process may have {limit}", count(hosts, "host")),
+            format!("raise the hard limit (`ulimit -H -n {needed}`, LimitNOFILE= of a service)"),
+        )),
         // A system that reports no limit may have none.
         Ok(_) | Err(_) => Ok(()),
     }

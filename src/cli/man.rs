@@ -1,9 +1,10 @@
 //! `etcd-ha man`
 
 use crate::cli::context::Context;
+use crate::cli::failure::IoFailure;
 use crate::cli::help::find;
 use clap::{Args, Command};
-use common::error::{Error, ExitStatus, Explain};
+use common::error::{Error, ExitStatus};
 use std::path::PathBuf;
 
 /// The footer of every page.
@@ -21,16 +22,6 @@ pub(super) struct Man {
     dir: Option<PathBuf>,
 }
 
-#[derive(Debug, thiserror::Error)]
-enum ManError {
-    #[error("cannot make a manual page")]
-    Render(#[source] std::io::Error),
-    #[error("cannot write `{}`", path.display())]
-    Write { path: PathBuf, source: std::io::Error },
-}
-
-impl Explain for ManError {}
-
 impl Man {
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let mut parser = (context.parser)();
@@ -39,11 +30,11 @@ impl Man {
             context.output.out(&page(find(&parser, &self.command, &[])?)?)?;
             return Ok(ExitStatus::Done);
         };
-        std::fs::create_dir_all(&dir).map_err(|source| ManError::Write { path: dir.clone(), source })?;
+        std::fs::create_dir_all(&dir).map_err(|source| IoFailure::writing(&dir, source))?;
         let (mut commands, mut paths) = (vec![&parser], Vec::new());
         while let Some(command) = commands.pop() {
             let path = dir.join(format!("{}.1", title(command)));
-            std::fs::write(&path, page(command)?).map_err(|source| ManError::Write { path: path.clone(), source })?;
+            std::fs::write(&path, page(command)?).map_err(|source| IoFailure::writing(&path, source))?;
             paths.push(format!("{}\n", path.display()));
             commands.extend(command.get_subcommands());
         }
@@ -59,7 +50,7 @@ fn title(command: &Command) -> &str {
 }
 
 /// The page of a command, as roff.
-fn page(command: &Command) -> Result<String, ManError> {
+fn page(command: &Command) -> Result<String, IoFailure> {
     let page = clap_mangen::Man::new(command.clone());
     let mut text = Vec::new();
     let rendered = page
@@ -72,7 +63,7 @@ fn page(command: &Command) -> Result<String, ManError> {
             true => page.render_subcommands_section(&mut text),
             false => Ok(()),
         });
-    rendered.map_err(ManError::Render)?;
+    rendered.map_err(|source| IoFailure::new("cannot make a manual page", source))?;
     // Without the quotes, the source would be read as the date.
     let head = format!(".TH \"{}\" 1 \"\" \"{SOURCE}\" \"etcd-ha manual\"", title(command));
     let text = String::from_utf8_lossy(&text);

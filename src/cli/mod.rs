@@ -15,6 +15,7 @@ mod drill;
 mod etcdctl;
 mod exec;
 mod explain;
+mod failure;
 mod flags;
 mod health;
 mod help;

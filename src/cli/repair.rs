@@ -1,13 +1,13 @@
 //! `etcd-ha repair`
 
 use crate::cli::context::Context;
+use crate::cli::failure::usage;
 use crate::cli::flags::common::RollingArgs;
 use crate::cli::flags::provisioning::Provisioning;
 use crate::cli::operation::Operation;
 use crate::cli::operation::run_options::{Confirmation, RunOptions};
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::fleet::TaskError;
 use etcd_ha::operations::Intent;
 
 /// Do all that loses nothing, until the cluster is healthy.
@@ -35,7 +35,7 @@ impl Repair {
         if !self.operation.limit.is_empty() {
             let hint =
                 "leave out `--limit`; `etcd-ha start --limit HOST` and `etcd-ha replace HOST` work on one member";
-            return Err(TaskError::problem(ExitStatus::Usage, "`repair` works on the whole cluster", hint).into());
+            return Err(usage("`repair` works on the whole cluster", hint));
         }
         let options = RunOptions {
             rolling: RollingArgs { dry_run: self.dry_run, ..RollingArgs::default() },

@@ -6,7 +6,8 @@ use crate::cli::operation::Operation;
 use crate::cli::operation::run_options::RunOptions;
 use crate::cli::terminal::confirm::confirm_stop;
 use clap::Args;
-use common::error::{Error, ExitStatus, Explain};
+use common::error::{Error, ExitStatus};
+use etcd_ha::fleet::TaskError;
 use etcd_ha::operations::Intent;
 
 /// Stop the whole cluster, or with `--limit` one member that the others can spare.
@@ -19,28 +20,16 @@ pub(super) struct Stop {
     yes: bool,
 }
 
-/// `--limit` names more than one host.
-#[derive(Debug, thiserror::Error)]
-#[error("`stop --limit` stops one member, not {}; nothing was changed", .0.join(", "))]
-struct SeveralMembers(Vec<String>);
-
-impl Explain for SeveralMembers {
-    fn hint(&self) -> Option<String> {
-        Some("while one member is down, the others have to run; `etcd-ha stop` stops the whole cluster".to_owned())
-    }
-
-    fn exit(&self) -> ExitStatus {
-        ExitStatus::Refused
-    }
-}
-
 impl Stop {
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.operation.target.load()?;
         let hosts = select_hosts(&inventory, &self.operation.limit)?;
         let whole_cluster = self.operation.limit.is_empty();
         if !whole_cluster && hosts.len() > 1 {
-            return Err(SeveralMembers(hosts.into_iter().map(|host| host.name).collect()).into());
+            let names: Vec<String> = hosts.into_iter().map(|host| host.name).collect();
+            let problem = format!("`stop --limit` stops one member, not {}; nothing was changed", names.join(", "));
+            let hint = "while one member is down, the others have to run; `etcd-ha stop` stops the whole cluster";
+            return Err(TaskError::problem(ExitStatus::Refused, problem, hint).into());
         }
         if whole_cluster && !self.yes && !confirm_stop(&context, hosts.len(), &inventory.cluster)? {
             context.output.err("That is not the cluster's name; nothing was changed.\n");

@@ -4,6 +4,7 @@ use super::escapes::escape;
 use super::selection::{Keys, by_group, described};
 use crate::cli::backups::{Identity, tell};
 use crate::cli::context::Context;
+use crate::cli::failure::usage;
 use crate::cli::flags::common::FORKS;
 use crate::cli::query::{Patience, Query};
 use crate::cli::terminal::confirm::{confirm, require_terminal};
@@ -12,7 +13,6 @@ use common::error::{Error, ExitStatus};
 use data_encoding::BASE64;
 use etcd_ha::backup::{self, Fate, Plan, Selection, Wanted};
 use etcd_ha::cluster::gate::gate;
-use etcd_ha::fleet::TaskError;
 use etcd_ha::operations::{Intent, NotStarted, Outcome, Pass, Remark, Request, Settings, User, next_pass};
 use etcd_ha::report::{Detail, Event, Output, ReportError, Reporter, Sink, count, json, visible};
 use serde_json::json;
@@ -66,7 +66,7 @@ impl PutBack {
         let (inventory, selection) = (self.identity.applied_to(self.query.target.load()?), self.keys.selection()?);
         if selection.prefix.is_empty() && selection.namespace.is_none() {
             let hint = "name the keys to put back; `etcd-ha restore` returns to all data of a backup";
-            return Err(TaskError::problem(ExitStatus::Usage, "the prefix is empty", hint).into());
+            return Err(usage("the prefix is empty", hint));
         }
         let asks = !self.yes && !self.dry_run && (self.overwrite || context.may_ask(false));
         if asks {
@@ -92,7 +92,7 @@ impl PutBack {
             context,
             inventory,
             patience,
-            |hosts, stop| async move {
+            async |hosts, stop| {
                 let user = Reviewer { context, selection, asks, stop: stop.clone(), shown: OnceCell::new() };
                 let settings = Settings {
                     reporter,

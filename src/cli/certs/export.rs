@@ -1,8 +1,8 @@
 //! `etcd-ha certs export`: a client's certificate, key and CA in one file.
 
 use crate::cli::certs::export_password::ExportPassword;
-use crate::cli::certs::refused::Refused;
 use crate::cli::context::Context;
+use crate::cli::failure::usage;
 use crate::cli::flags::common::OutputFormat;
 use crate::cli::flags::target::Target;
 use clap::{Args, ValueEnum};
@@ -55,21 +55,30 @@ pub(crate) fn client_certificate(
     Ok(client)
 }
 
+fn exists(path: &Path) -> Error {
+    let hint = "nothing was overwritten; `--force` does so, `--to` names another file";
+    usage(format!("`{}` is there already", path.display()), hint)
+}
+
 impl Export {
     pub(super) fn run(self, context: &Context) -> Result<ExitStatus, Error> {
         let (format, suffix) = match self.format {
-            Format::Pem if self.password.is_given() => return Err(Refused::PasswordForPem.into()),
+            Format::Pem if self.password.is_given() => {
+                let hint = "the key in a PEM file is not encrypted, because few programs could read it";
+                return Err(usage("a password needs `--format pkcs12`", hint));
+            }
             Format::Pem => ("pem", "pem"),
             Format::Pkcs12 => ("pkcs12", "p12"),
         };
         let to = self.to.unwrap_or_else(|| PathBuf::from(format!("{}.{suffix}", self.name)));
         let to_stdout = to == Path::new("-");
         if to_stdout && context.around.stdout_tty {
-            return Err(Refused::Terminal.into());
+            let hint = "name a file with `--to`, or send the output into a file or a pipe";
+            return Err(usage("a private key is not written to a terminal", hint));
         }
         // Before the user types a password.
         if !to_stdout && !self.force && to.symlink_metadata().is_ok() {
-            return Err(Refused::Exists(to).into());
+            return Err(exists(&to));
         }
         let inventory = self.target.load()?;
         let client = client_certificate(context, &inventory, &self.name)?;
@@ -82,9 +91,7 @@ impl Export {
             return Ok(ExitStatus::Done);
         }
         pki::write_private_file(&to, &bundle, self.force).map_err(|error| match error {
-            PkiError::Write { path, source } if source.kind() == io::ErrorKind::AlreadyExists => {
-                Error::from(Refused::Exists(path))
-            }
+            PkiError::Write { path, source } if source.kind() == io::ErrorKind::AlreadyExists => exists(&path),
             other => other.into(),
         })?;
         let encrypted = self.format == Format::Pkcs12 && !self.password.no_export_pass;

@@ -1,7 +1,7 @@
 //! The flags for the password of a PKCS#12 file.
 
-use crate::cli::certs::refused::Refused;
 use crate::cli::context::Context;
+use crate::cli::failure::usage;
 use crate::cli::terminal::secret::Flags;
 use clap::Args;
 use common::error::Error;
@@ -51,6 +51,9 @@ impl ExportPassword {
         }
         let password = FLAGS.asked(context)?;
         let again = Flags { question: "The same password again: ", ..FLAGS }.asked(context)?;
-        if password == again { Ok(password) } else { Err(Refused::PasswordsDiffer.into()) }
+        if password != again {
+            return Err(usage("the two passwords differ", "nothing was written; run the same command again"));
+        }
+        Ok(password)
     }
 }

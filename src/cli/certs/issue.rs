@@ -1,7 +1,7 @@
 //! `etcd-ha certs issue`: a client certificate for an application.
 
-use crate::cli::certs::refused::Refused;
 use crate::cli::context::Context;
+use crate::cli::failure::usage;
 use crate::cli::flags::ca_passphrase::CaPassphrase;
 use crate::cli::flags::common::OutputFormat;
 use crate::cli::flags::target::Target;
@@ -95,11 +95,16 @@ pub(crate) fn issue(
     passphrase: &CaPassphrase,
 ) -> Result<IssuedClient, Error> {
     if request.name.is_admin() {
-        return Err(Refused::Admin.into());
+        let hint = "`etcd-ha deploy` issues and renews it; `etcd-ha certs export` exports it";
+        return Err(usage("`admin` is the name of the administrator's own certificate", hint));
     }
     let common_name = request.common_name.clone().unwrap_or_else(|| request.name.to_string());
     if inventory.hosts.iter().any(|host| host.name == common_name) {
-        return Err(Refused::NamedLikeAHost(common_name).into());
+        return Err(usage(
+            format!("`{common_name}` is the name of a host, so it cannot be a client's common name"),
+            "give another one with `--cn`: with etcd's authentication on, some clients without a password are taken for \
+             the user that is named like a host",
+        ));
     }
     let now = OffsetDateTime::now_utc();
     let issue = |passphrase: Option<&Passphrase>| pki::issue_client(&inventory.pki, request, passphrase, now);

@@ -5,8 +5,9 @@ use crate::cli::context::Context;
 use crate::cli::flags::common::OutputFormat;
 use crate::cli::flags::target::Target;
 use clap::{Args, ValueEnum};
-use common::error::{Error, ExitStatus, Explain};
+use common::error::{Error, ExitStatus};
 use etcd_ha::desired::config::endpoints;
+use etcd_ha::fleet::TaskError;
 use etcd_ha::inventory::Inventory;
 use etcd_ha::report::{cluster_folder, state_folder};
 use pki::{self, ClientFiles, ClientName};
@@ -50,16 +51,6 @@ enum Syntax {
     Csh,
 }
 
-#[derive(Debug, thiserror::Error)]
-#[error("there is no folder to keep the client certificate in")]
-struct NoFolder;
-
-impl Explain for NoFolder {
-    fn hint(&self) -> Option<String> {
-        Some("set `XDG_STATE_HOME` or `HOME` to an absolute path".to_owned())
-    }
-}
-
 impl Shell {
     pub(crate) fn run(self, context: Context) -> Result<ExitStatus, Error> {
         if !self.unset {
@@ -75,7 +66,10 @@ impl Shell {
 
     fn set(self, context: &Context) -> Result<ExitStatus, Error> {
         let inventory = self.target.load()?;
-        let state = state_folder(|name| std::env::var_os(name)).ok_or(NoFolder)?;
+        let state = state_folder(|name| std::env::var_os(name)).ok_or_else(|| {
+            let problem = "there is no folder to keep the client certificate in";
+            TaskError::problem(ExitStatus::Failed, problem, "set `XDG_STATE_HOME` or `HOME` to an absolute path")
+        })?;
         let only_ca = inventory.only_ca().map(|ca| std::path::absolute(&ca).unwrap_or(ca));
         let client = inventory.serves_https() && only_ca.is_none();
         let client = client.then(|| client_certificate(context, &inventory, &self.name)).transpose()?;

@@ -2,9 +2,10 @@
 
 use crate::cli::flags::common::release_version;
 use clap::Args;
-use common::error::{ExitStatus, Explain};
+use common::error::{Error, ExitStatus};
 use common::words::Finding;
 use etcd_ha::desired::upgrade::{Choice, OnePass, check_stopovers};
+use etcd_ha::fleet::TaskError;
 use etcd_ha::inventory::Inventory;
 use semver::Version;
 
@@ -22,25 +23,12 @@ pub(crate) struct UpgradeArgs {
     pub allow_downgrade: bool,
 }
 
-/// The stopovers do not fit the desired version.
-#[derive(Debug, thiserror::Error)]
-#[error("{}", .0.message)]
-pub(crate) struct InvalidStopover(Finding);
-
-impl Explain for InvalidStopover {
-    fn hint(&self) -> Option<String> {
-        self.0.help.clone()
-    }
-
-    fn exit(&self) -> ExitStatus {
-        ExitStatus::Usage
-    }
-}
-
 impl UpgradeArgs {
     /// The user's choices. Fails if they do not fit the inventory's version.
-    pub fn choice(&self, inventory: &Inventory) -> Result<Choice, InvalidStopover> {
-        check_stopovers(&self.via, &inventory.version).map_err(InvalidStopover)?;
+    pub fn choice(&self, inventory: &Inventory) -> Result<Choice, Error> {
+        if let Err(Finding { message, help }) = check_stopovers(&self.via, &inventory.version) {
+            return Err(TaskError::Problems { problems: vec![message], hint: help, exit: ExitStatus::Usage }.into());
+        }
         let fixed = inventory.release.fixed_by().map(OnePass::FixedRelease);
         let one_pass = if self.one_pass { Some(OnePass::Asked) } else { fixed };
         Ok(Choice { via: self.via.clone(), one_pass, downgrade: self.allow_downgrade })

@@ -1,7 +1,8 @@
 //! The run logs on this machine. A log may come from a run that was killed, or from another release.
 
+use crate::cli::failure::IoFailure;
 use crate::cli::terminal::times;
-use common::error::{ExitStatus, Explain, NewerFormat, StoredFormat};
+use common::error::{Error, StoredFormat};
 use etcd_ha::report::{cut, human_seconds, one_line};
 use rustix::process::{Pid, test_kill_process};
 use serde_json::{Value, json};
@@ -19,30 +20,6 @@ const MAX_SIZE: u64 = 256 << 20;
 const MAX_LINE: u64 = 4 << 20;
 /// The maximum width of a name or a message from a log, in columns.
 const MAX_WIDTH: usize = 400;
-
-#[derive(Debug, thiserror::Error)]
-pub(super) enum LogError {
-    #[error("cannot read `{}`", path.display())]
-    Read { path: PathBuf, source: io::Error },
-    #[error("there is no run {number} on this machine")]
-    NoSuchRun { number: usize },
-    #[error(transparent)]
-    Newer(#[from] NewerFormat),
-}
-
-impl Explain for LogError {
-    fn hint(&self) -> Option<String> {
-        matches!(self, Self::NoSuchRun { .. }).then(|| "`etcd-ha history --local` lists the runs".to_owned())
-    }
-
-    fn exit(&self) -> ExitStatus {
-        match self {
-            Self::Read { .. } => ExitStatus::Failed,
-            Self::NoSuchRun { .. } => ExitStatus::Usage,
-            Self::Newer(newer) => newer.exit(),
-        }
-    }
-}
 
 /// A log, and what its name says.
 #[derive(Debug)]
@@ -69,15 +46,19 @@ pub(super) struct Summary {
 }
 
 /// The logs in a folder, the oldest first.
-pub(super) fn list(folder: &Path) -> Result<Vec<Log>, LogError> {
+pub(super) fn list(folder: &Path) -> Result<Vec<Log>, Error> {
     let entries = match fs::read_dir(folder) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(source) => return Err(LogError::Read { path: folder.to_owned(), source }),
+        Err(source) => return Err(cannot_read(folder, source).into()),
     };
     let mut logs: Vec<Log> = entries.flatten().filter_map(|entry| Log::at(entry.path())).collect();
     logs.sort_by(|a, b| (a.time, &a.path).cmp(&(b.time, &b.path)));
     Ok(logs)
+}
+
+fn cannot_read(path: &Path, source: io::Error) -> IoFailure {
+    IoFailure::new(format!("cannot read `{}`", path.display()), source)
 }
 
 impl Log {
@@ -92,8 +73,8 @@ impl Log {
     }
 
     /// Passes every event and its time to `take`. Returns the number of lines that are not events.
-    pub fn read(&self, mut take: impl FnMut(OffsetDateTime, Value)) -> Result<usize, LogError> {
-        let failed = |source| LogError::Read { path: self.path.clone(), source };
+    pub fn read(&self, mut take: impl FnMut(OffsetDateTime, Value)) -> Result<usize, Error> {
+        let failed = |source| cannot_read(&self.path, source);
         let mut file = BufReader::new(File::open(&self.path).map_err(failed)?.take(MAX_SIZE));
         let (mut line, mut unreadable) = (Vec::new(), 0);
         while (&mut file).take(MAX_LINE).read_until(b'\n', &mut line).map_err(failed)? > 0 {
@@ -108,7 +89,7 @@ impl Log {
         Ok(unreadable)
     }
 
-    pub fn summary(&self) -> Result<Summary, LogError> {
+    pub fn summary(&self) -> Result<Summary, Error> {
         let mut summary = Summary::default();
         summary.unreadable = self.read(|time, event| {
             let text = |name: &str| event[name].as_str().map(|text| cut(&one_line(text), MAX_WIDTH, "…"));

@@ -1,12 +1,13 @@
 //! `etcd-ha history show`: prints a run from its log.
 
 use crate::cli::context::Context;
-use crate::cli::history::local::{Log, LogError};
+use crate::cli::history::local::Log;
 use crate::cli::terminal::times;
+use common::error::Error;
 use etcd_ha::report::{Event, Story, count, json};
 
 /// The lines that the run printed, or its events as JSON.
-pub(super) fn replay(context: &Context, number: usize, log: &Log) -> Result<String, LogError> {
+pub(super) fn replay(context: &Context, number: usize, log: &Log) -> Result<String, Error> {
     let mut text = String::new();
     if context.is_json() {
         log.read(|_, event| text += &json(&event))?;

@@ -2,8 +2,9 @@
 
 use crate::cli::context::Context;
 use clap::Args;
-use common::error::{Error, ExitStatus, Explain};
+use common::error::{Error, ExitStatus};
 use common::words::nearest;
+use etcd_ha::fleet::TaskError;
 use etcd_ha::playbook::{embedded, names};
 
 /// Print a built-in playbook, as a template for your own.
@@ -13,29 +14,19 @@ pub(crate) struct Show {
     name: Option<String>,
 }
 
-#[derive(Debug, thiserror::Error)]
-#[error("there is no playbook `{name}`; there are: {}", names().collect::<Vec<_>>().join(", "))]
-struct UnknownPlaybook {
-    name: String,
-}
-
-impl Explain for UnknownPlaybook {
-    fn hint(&self) -> Option<String> {
-        nearest(&self.name, names()).map(|near| format!("did you mean `{near}`?"))
-    }
-
-    fn exit(&self) -> ExitStatus {
-        ExitStatus::Usage
-    }
-}
-
 impl Show {
     pub(crate) fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let text = match self.name {
             None => names().map(|name| format!("{name}\n")).collect(),
-            Some(name) => embedded(&name).ok_or(UnknownPlaybook { name })?.to_owned(),
+            Some(name) => embedded(&name).ok_or_else(|| unknown(&name))?.to_owned(),
         };
         context.output.out(&text)?;
         Ok(ExitStatus::Done)
     }
+}
+
+fn unknown(name: &str) -> TaskError {
+    let problem = format!("there is no playbook `{name}`; there are: {}", names().collect::<Vec<_>>().join(", "));
+    let hint = nearest(name, names()).map(|near| format!("did you mean `{near}`?"));
+    TaskError::Problems { problems: vec![problem], hint, exit: ExitStatus::Usage }
 }

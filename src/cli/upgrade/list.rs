@@ -3,11 +3,12 @@
 use crate::cli::context::Context;
 use crate::cli::flags::provisioning::ReleaseSource;
 use crate::cli::query::{Patience, Query};
-use common::error::{Error, ExitStatus, Explain};
+use common::error::{Error, ExitStatus};
 use common::words::Finding;
 use etcd::version;
 use etcd_ha::cluster::member_version;
 use etcd_ha::desired::upgrade::{Choice, OnePass, Runs, Target, targets};
+use etcd_ha::fleet::TaskError;
 use etcd_ha::report::{json, table};
 use release::{Network, OFFICIAL_LIST, published};
 use serde_json::json;
@@ -15,23 +16,6 @@ use std::time::Duration;
 
 /// A closed network should not delay the answer for long.
 const LIMIT: Duration = Duration::from_secs(5);
-
-/// The version that the cluster runs is unknown.
-#[derive(Debug, thiserror::Error)]
-#[error("no member answers, so its version is unknown")]
-struct NoAnswer {
-    path: String,
-}
-
-impl Explain for NoAnswer {
-    fn hint(&self) -> Option<String> {
-        Some(format!("`etcd-ha explain -i {}` says why", self.path))
-    }
-
-    fn exit(&self) -> ExitStatus {
-        ExitStatus::Unhealthy
-    }
-}
 
 /// Lists the versions to which the cluster can go.
 pub(super) fn run(
@@ -44,12 +28,14 @@ pub(super) fn run(
     let (cluster, path) = (inventory.cluster.clone(), inventory.shell_path());
     let list = list.or_else(|| inventory.release.is_official().then(|| OFFICIAL_LIST.to_owned()));
     let one_pass = inventory.release.fixed_by().map(OnePass::FixedRelease);
-    let health =
-        query.ask(context, inventory, Patience::default(), |hosts, _| async move { hosts.members().await })??;
+    let health = query.ask(context, inventory, Patience::default(), async |hosts, _| hosts.members().await)??;
     let hosts = health.members.iter().map(|member| &member.probe.host);
     let members: Vec<Runs> = hosts.filter_map(|host| member_version(host, Some(&health), None)).collect();
     let Some(lowest) = members.iter().map(|member| &member.version).min() else {
-        return Err(NoAnswer { path }.into());
+        let hint = format!("`etcd-ha explain -i {path}` says why");
+        return Err(
+            TaskError::problem(ExitStatus::Unhealthy, "no member answers, so its version is unknown", hint).into()
+        );
     };
     let network = Network { connect_timeout: LIMIT, io_timeout: LIMIT, ..Network::from_env() };
     let new = match list.map(|list| published(&network, &list)) {

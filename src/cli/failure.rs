@@ -1,0 +1,41 @@
+//! Errors that are only shown to the user, so that they need no type of their own.
+
+use common::error::{Error, ExitStatus, Explain};
+use etcd_ha::fleet::TaskError;
+use std::io;
+use std::path::Path;
+
+/// The command cannot work as it was given. `hint` is the next step.
+pub(super) fn usage(problem: impl Into<String>, hint: impl Into<String>) -> Error {
+    TaskError::problem(ExitStatus::Usage, problem, hint).into()
+}
+
+/// What could not be done on this machine, and why.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub(super) struct IoFailure {
+    pub message: String,
+    pub source: io::Error,
+    pub hint: Option<String>,
+    pub exit: ExitStatus,
+}
+
+impl IoFailure {
+    pub fn new(message: impl Into<String>, source: io::Error) -> Self {
+        Self { message: message.into(), source, hint: None, exit: ExitStatus::Failed }
+    }
+
+    pub fn writing(path: &Path, source: io::Error) -> Self {
+        Self::new(format!("cannot write `{}`", path.display()), source)
+    }
+}
+
+impl Explain for IoFailure {
+    fn hint(&self) -> Option<String> {
+        self.hint.clone()
+    }
+
+    fn exit(&self) -> ExitStatus {
+        self.exit
+    }
+}
