@@ -1,12 +1,13 @@
 //! `etcd-ha drill`
 
 use crate::cli::context::Context;
+use crate::cli::failure::IoFailure;
 use crate::cli::flags::common::RollingArgs;
 use crate::cli::operation::Operation;
 use crate::cli::operation::run_options::{Confirmation, RunOptions, playbook};
 use crate::cli::terminal::confirm::require_terminal;
 use clap::Args;
-use common::error::{Error, ExitStatus, Explain};
+use common::error::{Error, ExitStatus};
 use etcd_ha::playbook::Tasks;
 use etcd_ha::report::chart;
 use std::path::PathBuf;
@@ -32,15 +33,6 @@ pub(super) struct Drill {
     yes: bool,
 }
 
-#[derive(Debug, thiserror::Error)]
-#[error("cannot write the chart `{}`", path.display())]
-struct NotWritten {
-    path: PathBuf,
-    source: std::io::Error,
-}
-
-impl Explain for NotWritten {}
-
 impl Drill {
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
         if !self.yes {
@@ -59,9 +51,12 @@ impl Drill {
             confirmation: if self.yes { Confirmation::Never } else { Confirmation::Restarts },
             on_success: Box::new(|summary| {
                 let Some(path) = &self.svg else { return Ok(Vec::new()) };
-                let image =
-                    chart::svg("Longest wait of a client that writes, while a member was killed", &summary.waits);
-                std::fs::write(path, image).map_err(|source| NotWritten { path: path.clone(), source })?;
+                let image = chart::svg(
+                    "Longest wait of a client that writes, while a member was killed",
+                    &summary.finished.waits,
+                );
+                let failed = |source| IoFailure::new(format!("cannot write the chart `{}`", path.display()), source);
+                std::fs::write(path, image).map_err(failed)?;
                 Ok(vec![format!("chart: {}", path.display())])
             }),
             ..RunOptions::new("drill", playbook)

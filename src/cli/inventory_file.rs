@@ -1,46 +1,23 @@
 //! Writes the inventory after a run that changed what it says.
 
-use common::error::{ExitStatus, Explain};
+use crate::cli::failure::IoFailure;
+use common::error::{Error, ExitStatus};
+use etcd_ha::fleet::TaskError;
 use std::io::Write as _;
 use std::os::unix::fs::{MetadataExt as _, chown};
-use std::path::{Path, PathBuf};
-
-/// The run succeeded, but the inventory does not say so.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum NotWritten {
-    #[error("`{}` was edited during the run, so it was not changed", path.display())]
-    Changed { path: PathBuf, by_hand: String },
-    #[error("cannot write `{}`", path.display())]
-    Io {
-        path: PathBuf,
-        by_hand: String,
-        #[source]
-        source: std::io::Error,
-    },
-}
-
-impl Explain for NotWritten {
-    fn hint(&self) -> Option<String> {
-        let (Self::Changed { by_hand, .. } | Self::Io { by_hand, .. }) = self;
-        Some(by_hand.clone())
-    }
-
-    fn exit(&self) -> ExitStatus {
-        ExitStatus::Failed
-    }
-}
+use std::path::Path;
 
 /// Replaces the file atomically, and keeps its owner and mode. Follows links. `by_hand` says what the user has to do instead if
 /// that fails.
 ///
 /// # Errors
 /// The file cannot be written, or its text is no longer `old`.
-pub(crate) fn rewrite(path: &Path, old: &str, new: &str, by_hand: &str) -> Result<(), NotWritten> {
-    let changed = || NotWritten::Changed { path: path.to_owned(), by_hand: by_hand.to_owned() };
-    let failed = |source| NotWritten::Io { path: path.to_owned(), by_hand: by_hand.to_owned(), source };
+pub(crate) fn rewrite(path: &Path, old: &str, new: &str, by_hand: &str) -> Result<(), Error> {
+    let failed = |source| IoFailure { hint: Some(by_hand.to_owned()), ..IoFailure::writing(path, source) };
     let file = path.canonicalize().map_err(failed)?;
     if std::fs::read(&file).map_err(failed)? != old.as_bytes() {
-        return Err(changed());
+        let problem = format!("`{}` was edited during the run, so it was not changed", path.display());
+        return Err(TaskError::problem(ExitStatus::Failed, problem, by_hand).into());
     }
     let meta = std::fs::metadata(&file).map_err(failed)?;
     let folder = file.parent().unwrap_or(Path::new("/"));
@@ -74,7 +51,7 @@ mod tests {
         let error = rewrite(&file, "old", "newer", "write it by hand").unwrap_err();
         assert_eq!(error.exit(), ExitStatus::Failed);
         assert_eq!(
-            (error.to_string(), error.hint().unwrap()),
+            (error.line(), error.hint().unwrap()),
             (
                 format!("`{}` was edited during the run, so it was not changed", file.display()),
                 "write it by hand".to_owned()

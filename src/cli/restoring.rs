@@ -1,6 +1,7 @@
 //! What `restore` and `recover` share.
 
 use crate::cli::context::Context;
+use crate::cli::failure::usage;
 use crate::cli::flags::common::{RollingArgs, select_hosts};
 use crate::cli::flags::provisioning::Provisioning;
 use crate::cli::operation::Operation;
@@ -9,7 +10,6 @@ use crate::cli::terminal::confirm::require_name;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::cluster::restore::{Action, Restore};
-use etcd_ha::fleet::TaskError;
 use etcd_ha::inventory::{Host, Inventory};
 use etcd_ha::operations::{Data, Intent};
 
@@ -39,12 +39,7 @@ impl Restoring {
         inventory.hosts.retain(|host| !self.without.contains(&host.name));
         if !self.operation.limit.is_empty() || inventory.hosts.is_empty() {
             let problem = format!("`{command}` works on all hosts that are left, and needs at least one");
-            return Err(TaskError::problem(
-                ExitStatus::Usage,
-                problem,
-                "leave out `--limit`, or add hosts to the inventory",
-            )
-            .into());
+            return Err(usage(problem, "leave out `--limit`, or add hosts to the inventory"));
         }
         if !self.dry_run {
             require_name(context, command, "--yes-restore", self.yes_restore.as_deref(), &inventory.cluster)?;
@@ -66,7 +61,8 @@ impl Restoring {
     ) -> Result<ExitStatus, Error> {
         let hosts = inventory.hosts.len();
         let on_success = Box::new(move |summary: &RunSummary| {
-            let restore = summary.restore.as_ref().filter(|_| summary.changes > 0);
+            let last = summary.outcome.passes.last().filter(|_| summary.outcome.run.changes > 0);
+            let restore = last.and_then(|planned| planned.pass.scope.restore.as_ref());
             Ok(restore.map(|restore| notes(restore, hosts)).unwrap_or_default())
         });
         let options = RunOptions {

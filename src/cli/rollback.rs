@@ -22,7 +22,7 @@ impl Rollback {
             rolling: self.rolling,
             on_success: Box::new(|summary| {
                 let reminder = "the inventory was not changed: the next `etcd-ha deploy` applies it again";
-                Ok((summary.changes > 0).then(|| reminder.to_owned()).into_iter().collect())
+                Ok((summary.outcome.run.changes > 0).then(|| reminder.to_owned()).into_iter().collect())
             }),
             ..RunOptions::new("rollback", playbook("rollback", None)?)
         };

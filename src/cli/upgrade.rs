@@ -4,11 +4,13 @@ mod list;
 
 use crate::cli::context::Context;
 use crate::cli::deploy::Deploy;
+use crate::cli::failure::usage;
 use crate::cli::flags::common::release_version;
 use crate::cli::inventory_file::rewrite;
 use crate::cli::operation::run_options::{RunOptions, RunSummary};
 use clap::Args;
-use common::error::{Error, ExitStatus, Explain};
+use common::error::{Error, ExitStatus};
+use etcd_ha::fleet::TaskError;
 use etcd_ha::inventory::{Inventory, with_digests, with_version};
 use semver::Version;
 use std::cell::RefCell;
@@ -45,32 +47,6 @@ pub(super) struct Upgrade {
     deploy: Deploy,
 }
 
-/// The version was not written into the inventory.
-#[derive(Debug, thiserror::Error)]
-enum NotWritten {
-    /// The file has no `version` that can be replaced.
-    #[error("cannot write the version into `{}`: it has no `etcd.version` that can be replaced", path.display())]
-    NoPlace { path: PathBuf, version: Version },
-    #[error("not all members are healthy and run etcd {version}, so it is not in `{}`", path.display())]
-    NotAllCurrent { path: PathBuf, version: Version },
-}
-
-impl Explain for NotWritten {
-    fn hint(&self) -> Option<String> {
-        Some(match self {
-            Self::NoPlace { version, .. } => format!("{}, then `etcd-ha deploy`", by_hand(version)),
-            Self::NotAllCurrent { .. } => "`etcd-ha status` shows every member".to_owned(),
-        })
-    }
-
-    fn exit(&self) -> ExitStatus {
-        match self {
-            Self::NoPlace { .. } => ExitStatus::Usage,
-            Self::NotAllCurrent { .. } => ExitStatus::Failed,
-        }
-    }
-}
-
 fn by_hand(version: &Version) -> String {
     format!("write `version: {version}` below `etcd:` by hand")
 }
@@ -98,7 +74,10 @@ impl Upgrade {
         let Some(new) = with_version(&old, &version) else {
             // Report errors in the file first, because they point to a line.
             Inventory::parse(&path, &old)?;
-            return Err(NotWritten::NoPlace { path, version }.into());
+            let path = path.display();
+            let problem =
+                format!("cannot write the version into `{path}`: it has no `etcd.version` that can be replaced");
+            return Err(usage(problem, format!("{}, then `etcd-ha deploy`", by_hand(&version))));
         };
         let inventory = Inventory::parse(&path, &new)?;
         let (operation, options) = self.deploy.into_run("upgrade", &inventory, &context)?;
@@ -121,7 +100,7 @@ impl Rewrite {
         }
         match rewrite(&self.path, &old, &new, &by_hand(version)) {
             Ok(()) => _ = self.text.replace(new),
-            Err(error) => return Some(common::error::line(&error)),
+            Err(error) => return Some(error.line()),
         }
         None
     }
@@ -131,30 +110,31 @@ impl Rewrite {
         let Self { path, version, text } = self;
         let old = &*text.borrow();
         let new = &with_version(old, version).unwrap_or_else(|| old.clone());
+        let file = path.display();
         if !summary.all_current {
             return if summary.limit_current {
                 Ok(vec![format!("the inventory keeps its version until all members run {version}")])
             } else {
-                Err(NotWritten::NotAllCurrent { path: path.clone(), version: version.clone() }.into())
+                let problem = format!("not all members are healthy and run etcd {version}, so it is not in `{file}`");
+                Err(TaskError::problem(ExitStatus::Failed, problem, "`etcd-ha status` shows every member").into())
             };
         }
-        let pinned = with_digests(new, version, &summary.digests);
+        let pinned = with_digests(new, version, &summary.finished.digests);
         // An inventory that uses bare binaries, for example, has no digests.
         let pinned = pinned.filter(|text| text != new && Inventory::parse(path, text).is_ok());
         let text = pinned.as_ref().unwrap_or(new);
         if text == old {
             return Ok(Vec::new());
         }
-        let file = path.display();
         let message = match rewrite(path, old, text, &by_hand(version)) {
             Ok(()) if new == old => format!("wrote the digest of etcd {version}'s archive into {file}"),
             Ok(()) if pinned.is_some() => format!("wrote version {version} and the digest of its archive into {file}"),
             Ok(()) => format!("wrote version {version} into {file}"),
             // Only the digest is missing, and the user did not ask for that.
             Err(error) if new == old => {
-                format!("the archive's digest is not in {file}: {}", common::error::line(&error))
+                format!("the archive's digest is not in {file}: {}", error.line())
             }
-            Err(error) => return Err(error.into()),
+            Err(error) => return Err(error),
         };
         Ok(vec![message])
     }

@@ -165,18 +165,11 @@ impl Execution<'_> {
         notes
     }
 
-    fn summary(&self, outcome: &Outcome, finished: &Finished) -> RunSummary {
+    fn summary<'a>(&self, outcome: &'a Outcome, finished: &'a Finished) -> RunSummary<'a> {
         let Request { inventory, limit, .. } = self.request;
         let current =
             |hosts: &[String]| finished.health.as_ref().is_some_and(|health| health.all_run(&inventory.version, hosts));
-        RunSummary {
-            all_current: current(&[]),
-            limit_current: !limit.is_empty() && current(limit),
-            changes: outcome.run.changes,
-            digests: finished.digests.clone(),
-            waits: finished.waits.clone(),
-            restore: outcome.passes.last().and_then(|planned| planned.pass.scope.restore.clone()),
-        }
+        RunSummary { all_current: current(&[]), limit_current: !limit.is_empty() && current(limit), outcome, finished }
     }
 
     /// Prints the plan of a dry run on stdout. In JSON, events have reported it already.

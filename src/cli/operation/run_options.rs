@@ -4,13 +4,9 @@ use crate::cli::flags::common::RollingArgs;
 use crate::cli::flags::provisioning::Provisioning;
 use common::error::Error;
 use etcd_ha::cluster::SnapshotPlace;
-use etcd_ha::cluster::restore::Restore;
-use etcd_ha::operations::Intent;
+use etcd_ha::operations::{Finished, Intent, Outcome};
 use etcd_ha::playbook::Playbook;
-use etcd_ha::report::Waits;
-use release::Arch;
 use semver::Version;
-use std::collections::BTreeMap;
 use std::path::Path;
 
 /// Runs after a successful run. Returns notes for the user.
@@ -87,16 +83,11 @@ pub(crate) fn playbook(name: &str, file: Option<&Path>) -> Result<Playbook, Erro
 }
 
 /// The result of a successful run.
-pub(crate) struct RunSummary {
+pub(crate) struct RunSummary<'a> {
     /// Whether every member is healthy and runs the inventory's version.
     pub all_current: bool,
     /// The same for the hosts of `--limit`; false without `--limit`.
     pub limit_current: bool,
-    pub changes: usize,
-    /// The digests of the release archives of the inventory's version.
-    pub digests: BTreeMap<Arch, String>,
-    /// What the client of `--probe` noticed.
-    pub waits: Waits,
-    /// The restore that the run worked on.
-    pub restore: Option<Restore>,
+    pub outcome: &'a Outcome,
+    pub finished: &'a Finished,
 }
