@@ -6,9 +6,9 @@ use crate::cli::context::Context;
 use crate::cli::flags::become_password::BecomePassword;
 use crate::cli::flags::login::LoginPassword;
 use crate::cli::flags::target::Target;
-use crate::cli::init::{CannotWrite, write_new};
+use crate::cli::init::{cannot_write, write_new};
 use crate::cli::query::{Patience, Query};
-use crate::cli::terminal::interrupt::stopped;
+use crate::cli::terminal::interrupt::unless_stopped;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::fleet::TaskError;
@@ -110,14 +110,15 @@ impl Adopt {
         };
         let first = search.inventory_of(address)?;
         let (path, pki) = (&search.path, first.pki.dir.clone());
-        let failed = |path: &Path, source| CannotWrite { path: path.to_owned(), source };
         if let Some(taken) = [path, &pki].into_iter().find(|path| path.symlink_metadata().is_ok()) {
-            return Err(failed(taken, ErrorKind::AlreadyExists.into()).into());
+            return Err(cannot_write(taken, ErrorKind::AlreadyExists.into()).into());
         }
         // It gets its name only if all goes well.
         let folder = pki.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        let scratch =
-            tempfile::Builder::new().prefix(".etcd-ha-").tempdir_in(folder).map_err(|error| failed(path, error))?;
+        let scratch = tempfile::Builder::new()
+            .prefix(".etcd-ha-")
+            .tempdir_in(folder)
+            .map_err(|error| cannot_write(path, error))?;
         let new_pki = scratch.path().join("pki");
         let query = Query {
             target: Target::new(None),
@@ -125,14 +126,11 @@ impl Adopt {
             login: self.login,
             command: None,
         };
-        let (search, new_pki) = (&search, &new_pki);
-        let adoption = query.ask(&context, first, Patience::default(), |hosts, stop| async move {
-            tokio::select! {
-                adoption = hosts.adopt(search, new_pki) => adoption,
-                () = stopped(stop) => Err(TaskError::Interrupted.into()),
-            }
-        })??;
-        std::fs::rename(new_pki, &pki).map_err(|error| failed(&pki, error))?;
+        let adoption = query.ask(&context, first, Patience::default(), async |hosts, stop| {
+            unless_stopped(stop, hosts.adopt(&search, &new_pki)).await
+        })?;
+        let adoption = adoption.ok_or(TaskError::Interrupted)??;
+        std::fs::rename(&new_pki, &pki).map_err(|error| cannot_write(&pki, error))?;
         write_new(path, &adoption.text)?;
         if context.is_json() {
             context.output.out(&shown::as_json(&adoption))?;

@@ -7,7 +7,7 @@ use crate::cli::context::Context;
 use crate::cli::flags::common::select_hosts;
 use crate::cli::flags::provisioning::ReleaseSource;
 use crate::cli::query::{Patience, Query};
-use crate::cli::terminal::interrupt::stopped;
+use crate::cli::terminal::interrupt::unless_stopped;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd::version;
@@ -62,17 +62,14 @@ impl Check {
         let (output, interactive) = (context.output.clone(), context.around.stderr_tty);
         // Only JSON has the round trip times.
         let latency = context.is_json();
-        let report = self.query.ask_with_version(&context, inventory, Patience::default(), |all, stop| async move {
+        let report = self.query.ask_with_version(&context, inventory, Patience::default(), async |all, stop| {
             let hosts: Vec<&Host> = hosts.iter().collect();
             let progress = |step: &str| {
                 if interactive {
                     output.err(&format!("{step}\n"));
                 }
             };
-            tokio::select! {
-                report = all.check(&hosts, disk, latency, progress) => Some(report),
-                () = stopped(stop) => None,
-            }
+            unless_stopped(stop, all.check(&hosts, disk, latency, progress)).await
         })?;
         let Some(report) = report else { return Ok(ExitStatus::Interrupted) };
         context.output.out(&if context.is_json() {

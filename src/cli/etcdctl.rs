@@ -2,16 +2,17 @@
 
 use crate::cli::certs::export::client_certificate;
 use crate::cli::context::Context;
+use crate::cli::failure::usage;
 use crate::cli::flags::common::select_hosts;
 use crate::cli::query::{Patience, Query};
-use crate::cli::terminal::interrupt::stopped;
+use crate::cli::terminal::interrupt::unless_stopped;
 use crate::cli::terminal::passthrough::Passthrough;
 use crate::cli::user_name::check_user;
 use clap::Args;
 use common::error::{Error, ExitStatus};
+use common::words::quoted;
 use etcd::client::Access;
 use etcd::etcdctl::{granted_user, replaced_device};
-use etcd_ha::tools::CtlError;
 use pki::{ClientCertificate, ClientName};
 use std::time::Duration;
 use zeroize::Zeroizing;
@@ -53,7 +54,10 @@ impl Etcdctl {
         let inventory = self.query.target.load()?;
         select_hosts(&inventory, self.on.as_slice())?;
         if let Some(path) = replaced_device(&self.arguments) {
-            return Err(CtlError::DeviceLost { path: path.to_owned() }.into());
+            return Err(usage(
+                format!("etcdctl would put its snapshot in the place of the host's {}", quoted(path)),
+                "give it a path for a file on the host; `etcd-ha connect tunnel` and an etcdctl of your own save one here",
+            ));
         }
         if let Some(user) = granted_user(&self.arguments) {
             check_user(&inventory, user)?;
@@ -67,12 +71,10 @@ impl Etcdctl {
             login: None,
         });
         let mut output = Passthrough::new(&context);
-        query.ask(&context, inventory, Patience::of(CONNECT), |hosts, stop| async move {
+        query.ask(&context, inventory, Patience::of(CONNECT), async |hosts, stop| {
             let write = async |said| output.write(said).await;
-            tokio::select! {
-                status = hosts.etcdctl(on.as_deref(), access, &arguments, tokio::io::stdin(), write) => status,
-                () = stopped(stop) => Ok(ExitStatus::Interrupted),
-            }
+            let work = hosts.etcdctl(on.as_deref(), access, &arguments, tokio::io::stdin(), write);
+            unless_stopped(stop, work).await.unwrap_or(Ok(ExitStatus::Interrupted))
         })?
     }
 }

@@ -3,7 +3,7 @@
 use crate::cli::context::Context;
 use crate::cli::flags::common::{FORKS, select_hosts};
 use crate::cli::query::{Patience, Query};
-use crate::cli::terminal::interrupt::stopped;
+use crate::cli::terminal::interrupt::unless_stopped;
 use crate::cli::terminal::passthrough::{Passthrough, write};
 use clap::Args;
 use common::error::{Error, ExitStatus, Explain as _};
@@ -55,7 +55,7 @@ impl Exec {
         let inventory = self.query.target.load()?;
         let hosts = select_hosts(&inventory, &self.hosts)?;
         let (context, command) = (&context, &self.command);
-        self.query.ask(context, inventory, Patience::default(), |all, stop| async move {
+        self.query.ask(context, inventory, Patience::default(), async |all, stop| {
             let labelled = context.is_json() || hosts.len() > 1;
             let limit = self.timeout.map_or(Duration::MAX, Duration::from_secs);
             let all = &all;
@@ -67,10 +67,7 @@ impl Exec {
                 Ok::<_, Error>((host.name.as_str(), status.code()))
             });
             let runs = futures::stream::iter(runs).buffer_unordered(self.forks.into()).try_collect::<Vec<_>>();
-            let codes = tokio::select! {
-                codes = runs => codes?,
-                () = stopped(stop) => return Ok(ExitStatus::Interrupted),
-            };
+            let Some(codes) = unless_stopped(stop, runs).await.transpose()? else { return Ok(ExitStatus::Interrupted) };
             let mut failed: Vec<String> =
                 codes.iter().filter(|(_, code)| *code != 0).map(|(host, code)| format!("{host} ({code})")).collect();
             failed.sort();

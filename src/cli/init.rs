@@ -1,8 +1,9 @@
 //! `etcd-ha init`
 
 use crate::cli::context::Context;
+use crate::cli::failure::IoFailure;
 use clap::Args;
-use common::error::{Error, ExitStatus, Explain};
+use common::error::{Error, ExitStatus};
 use etcd::version;
 use etcd_ha::inventory::{Inventory, SCHEMA_FILE, from_ansible, json_schema, starter, starter_for};
 use std::io::Write as _;
@@ -26,30 +27,6 @@ pub(super) struct Init {
     /// The file to write; by default the cluster's name with `.yaml`. `-` prints to stdout.
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
-}
-
-#[derive(Debug, thiserror::Error)]
-#[error("cannot write `{}`", path.display())]
-pub(super) struct CannotWrite {
-    pub path: PathBuf,
-    #[source]
-    pub source: std::io::Error,
-}
-
-impl Explain for CannotWrite {
-    fn hint(&self) -> Option<String> {
-        match self.source.kind() {
-            std::io::ErrorKind::AlreadyExists => {
-                Some("nothing was overwritten; give another name with --file".to_owned())
-            }
-            std::io::ErrorKind::NotFound => Some("make its folder first".to_owned()),
-            _ => None,
-        }
-    }
-
-    fn exit(&self) -> ExitStatus {
-        ExitStatus::Usage
-    }
 }
 
 impl Init {
@@ -100,8 +77,17 @@ impl Init {
     }
 }
 
-pub(super) fn write_new(path: &Path, text: &str) -> Result<(), CannotWrite> {
-    let failed = |source| CannotWrite { path: path.to_owned(), source };
+pub(super) fn write_new(path: &Path, text: &str) -> Result<(), IoFailure> {
+    let failed = |source| cannot_write(path, source);
     let mut file = std::fs::OpenOptions::new().write(true).create_new(true).open(path).map_err(failed)?;
     file.write_all(text.as_bytes()).map_err(failed)
+}
+
+pub(super) fn cannot_write(path: &Path, source: std::io::Error) -> IoFailure {
+    let hint = match source.kind() {
+        std::io::ErrorKind::AlreadyExists => Some("nothing was overwritten; give another name with --file"),
+        std::io::ErrorKind::NotFound => Some("make its folder first"),
+        _ => None,
+    };
+    IoFailure { hint: hint.map(str::to_owned), exit: ExitStatus::Usage, ..IoFailure::writing(path, source) }
 }

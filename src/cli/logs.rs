@@ -5,7 +5,7 @@ mod printer;
 use crate::cli::context::Context;
 use crate::cli::flags::common::select_hosts;
 use crate::cli::query::{Patience, Query};
-use crate::cli::terminal::interrupt::stopped;
+use crate::cli::terminal::interrupt::unless_stopped;
 use crate::cli::terminal::times;
 use clap::Args;
 use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser, TypedValueParser};
@@ -91,7 +91,7 @@ impl Logs {
             }
         }
         let mut printer = Printer::new(output, renderer, self.level, self.grep.as_deref(), self.raw);
-        self.query.ask(&context, inventory, Patience::default(), |all, stop| async move {
+        self.query.ask(&context, inventory, Patience::default(), async |all, stop| {
             let work = async {
                 // With `-n 0`, one entry is read and hidden, because following starts after a known entry.
                 let shown = (self.lines != Some(0)).then_some(&mut printer);
@@ -103,10 +103,7 @@ impl Logs {
                 let complete = positions.iter().all(|position| position.error.is_none());
                 Ok(if complete { ExitStatus::Done } else { ExitStatus::Failed })
             };
-            tokio::select! {
-                status = work => status,
-                () = stopped(stop) => Ok(ExitStatus::Interrupted),
-            }
+            unless_stopped(stop, work).await.unwrap_or(Ok(ExitStatus::Interrupted))
         })?
     }
 

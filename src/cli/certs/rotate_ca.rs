@@ -2,7 +2,7 @@
 
 use super::change::Change;
 use crate::cli::context::Context;
-use crate::cli::terminal::confirm::confirm_first;
+use crate::cli::terminal::confirm::{ask_first, is_yes};
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::inventory::Inventory;
@@ -31,7 +31,7 @@ impl RotateCa {
                 client_files(&inventory)?.join("\n")
             );
             let instead = "without a terminal, confirm with `--yes` that all clients use their new files";
-            if !confirm_first(context, "certs rotate-ca --finish", instead, &question)? {
+            if !is_yes(&ask_first(context, "certs rotate-ca --finish", instead, &question)?) {
                 context.output.err("Nothing was changed.\n");
                 return Ok(ExitStatus::Interrupted);
             }

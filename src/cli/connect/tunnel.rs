@@ -1,10 +1,11 @@
 //! `etcd-ha connect tunnel`
 
 use crate::cli::context::Context;
+use crate::cli::failure::{IoFailure, usage};
 use crate::cli::query::{Patience, Query};
-use crate::cli::terminal::interrupt::stopped;
+use crate::cli::terminal::interrupt::unless_stopped;
 use clap::Args;
-use common::error::{Error, ExitStatus, Explain};
+use common::error::{Error, ExitStatus};
 use etcd_ha::clients::Forward;
 use etcd_ha::desired::config::client_url;
 use etcd_ha::inventory::{Host, Inventory};
@@ -18,6 +19,8 @@ use tokio::task::JoinSet;
 
 /// The time limit for each connection to a host.
 const CONNECT: Duration = Duration::from_secs(3);
+
+const PORT_HINT: &str = "`--port` chooses the first port; `--port 0` takes any that are free";
 
 /// Forward local ports to the members until Ctrl-C, for tools on this machine.
 #[derive(Debug, Args)]
@@ -41,13 +44,12 @@ impl Tunnel {
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
         let ports = ports(self.port, inventory.hosts.len())?;
-        let context = &context;
-        self.query.ask(context, inventory, Patience::of(CONNECT), |hosts, stop| async move {
+        self.query.ask(&context, inventory, Patience::of(CONNECT), async |hosts, stop| {
             let inventory = hosts.inventory();
             let (mut listeners, mut addresses) = (Vec::new(), Vec::new());
             for port in ports {
                 let address = SocketAddr::new(self.address, port);
-                let failed = |source| TunnelError::Listen { address, source };
+                let failed = |source| cannot_listen(address, source);
                 let listener = TcpListener::bind(address).await.map_err(failed)?;
                 addresses.push(listener.local_addr().map_err(failed)?);
                 listeners.push(listener);
@@ -81,22 +83,31 @@ impl Tunnel {
                 accepting.join_all().await;
                 Ok::<_, Error>(())
             };
-            tokio::select! {
-                served = serve => served?,
-                () = stopped(stop) => {}
-            }
+            unless_stopped(stop, serve).await.transpose()?;
             Ok(ExitStatus::Done)
         })?
     }
 }
 
 /// A port for each member.
-fn ports(first: u16, members: usize) -> Result<Vec<u16>, TunnelError> {
+fn ports(first: u16, members: usize) -> Result<Vec<u16>, Error> {
     if first == 0 {
         return Ok(vec![0; members]);
     }
     let ports: Vec<u16> = (first..=u16::MAX).take(members).collect();
-    if ports.len() == members { Ok(ports) } else { Err(TunnelError::TooHigh { first, members }) }
+    if ports.len() < members {
+        let problem = format!("there are no ports for {members} members from {first} on: 65535 is the highest");
+        return Err(usage(problem, PORT_HINT));
+    }
+    Ok(ports)
+}
+
+fn cannot_listen(address: SocketAddr, source: std::io::Error) -> IoFailure {
+    let hint = match source.kind() {
+        std::io::ErrorKind::AddrNotAvailable => "`--address` takes an address of this machine",
+        _ => PORT_HINT,
+    };
+    IoFailure { hint: Some(hint.to_owned()), ..IoFailure::new(format!("cannot listen on {address}"), source) }
 }
 
 /// A table, and the settings for etcdctl on this machine.
@@ -140,33 +151,6 @@ fn url(inventory: &Inventory, address: &SocketAddr) -> String {
         ip => ip,
     };
     format!("{}://{}", if inventory.serves_https() { "https" } else { "http" }, SocketAddr::new(ip, address.port()))
-}
-
-#[derive(Debug, thiserror::Error)]
-enum TunnelError {
-    #[error("there are no ports for {members} members from {first} on: 65535 is the highest")]
-    TooHigh { first: u16, members: usize },
-    #[error("cannot listen on {address}")]
-    Listen { address: SocketAddr, source: std::io::Error },
-}
-
-impl Explain for TunnelError {
-    fn hint(&self) -> Option<String> {
-        let hint = match self {
-            Self::Listen { source, .. } if source.kind() == std::io::ErrorKind::AddrNotAvailable => {
-                "`--address` takes an address of this machine"
-            }
-            _ => "`--port` chooses the first port; `--port 0` takes any that are free",
-        };
-        Some(hint.to_owned())
-    }
-
-    fn exit(&self) -> ExitStatus {
-        match self {
-            Self::TooHigh { .. } => ExitStatus::Usage,
-            Self::Listen { .. } => ExitStatus::Failed,
-        }
-    }
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 mod shown;
 
 use crate::cli::context::Context;
+use crate::cli::failure::usage;
 use crate::cli::flags::common::select_hosts;
 use crate::cli::flags::login::credentials;
 use crate::cli::flags::target::Target;
@@ -33,25 +34,6 @@ pub(crate) struct Trust {
     limit: Vec<String>,
 }
 
-/// There are new keys, and no terminal to ask for confirmation.
-#[derive(Debug, thiserror::Error)]
-#[error("nothing was written: {} new, and there is no terminal for the question", are(*.0))]
-struct NotAsked(usize);
-
-impl Explain for NotAsked {
-    fn hint(&self) -> Option<String> {
-        Some(
-            "compare the fingerprints with those that the hosts print at their first boot, on the provider's console. Then add \
-             `--yes`, or run the command in a terminal"
-                .to_owned(),
-        )
-    }
-
-    fn exit(&self) -> ExitStatus {
-        ExitStatus::Usage
-    }
-}
-
 /// The totals for all machines.
 #[derive(Default)]
 struct Tally {
@@ -78,7 +60,11 @@ impl Trust {
             return Ok(ExitStatus::Interrupted);
         }
         if tally.not_asked > 0 {
-            return Err(NotAsked(tally.not_asked).into());
+            return Err(usage(
+                format!("nothing was written: {} new, and there is no terminal for the question", are(tally.not_asked)),
+                "compare the fingerprints with those that the hosts print at their first boot, on the provider's console. Then add \
+                 `--yes`, or run the command in a terminal",
+            ));
         }
         let whole = tally.good == tally.all;
         if !context.is_json() {
@@ -93,19 +79,15 @@ impl Trust {
         context: &Context,
         keys: &HostKeys,
         hosts: &[Host],
-        mut stop: watch::Receiver<bool>,
+        stop: watch::Receiver<bool>,
     ) -> Result<Tally, Error> {
         let (machines, mut lost) = keys.machines(hosts).await;
         let mut tally = Tally { all: machines.len() + lost.len(), ..Tally::default() };
         let last = machines.iter().map(|machine| machine.round).max().unwrap_or(0);
         for round in 0..=last {
             let now: Vec<&Machine> = machines.iter().filter(|machine| machine.round == round).collect();
-            let outcomes = tokio::select! {
-                outcomes = keys.fetch(&now) => outcomes,
-                _ = stop.wait_for(|stop| *stop) => {
-                    tally.interrupted = true;
-                    return Ok(tally);
-                }
+            let Some(outcomes) = interrupt::unless_stopped(stop.clone(), keys.fetch(&now)).await else {
+                return Ok(Tally { interrupted: true, ..tally });
             };
             let seen = now.iter().zip(outcomes).map(|(machine, outcome)| Seen {
                 name: machine.name.clone(),

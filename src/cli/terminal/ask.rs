@@ -1,7 +1,9 @@
 //! Questions on the terminal during a run: passphrases, passwords, and the questions of SSH servers.
 
 use crate::cli::context::Context;
-use common::error::{Error, ExitStatus, Explain};
+use crate::cli::failure::IoFailure;
+use crate::cli::terminal::interrupt::Aborted;
+use common::error::Error;
 use etcd_ha::report::{Hold, Output, Reporter};
 use futures::future::BoxFuture;
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
@@ -118,24 +120,6 @@ impl Drop for ResetState<'_> {
     }
 }
 
-/// A question got no answer.
-#[derive(Debug, thiserror::Error)]
-enum NotAnswered {
-    #[error("cannot ask on the terminal")]
-    Terminal(#[from] io::Error),
-    #[error("interrupted")]
-    Interrupted,
-}
-
-impl Explain for NotAnswered {
-    fn exit(&self) -> ExitStatus {
-        match self {
-            Self::Terminal(_) => ExitStatus::Failed,
-            Self::Interrupted => ExitStatus::Interrupted,
-        }
-    }
-}
-
 /// Asks for a secret before a run starts. Returns `None` if the input ends or cannot be read.
 pub(crate) fn secret(output: &Output, question: &str) -> Result<Option<Zeroizing<String>>, Error> {
     let read = async {
@@ -153,13 +137,14 @@ pub(crate) fn secret(output: &Output, question: &str) -> Result<Option<Zeroizing
         output.err("\n");
         Ok::<_, io::Error>(typed)
     };
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(NotAnswered::from)?;
+    let failed = |source| IoFailure::new("cannot ask on the terminal", source);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
     let typed = runtime.block_on(read);
     // The reading thread cannot be cancelled.
     runtime.shutdown_background();
-    match typed.map_err(NotAnswered::from)? {
+    match typed.map_err(failed)? {
         Some(typed) => Ok(typed.ok().flatten()),
-        None => Err(NotAnswered::Interrupted.into()),
+        None => Err(Aborted::Interrupted.into()),
     }
 }
 

@@ -1,41 +1,27 @@
 //! Questions that the user has to agree to.
 
 use crate::cli::context::Context;
-use common::error::{Error, ExitStatus, Explain};
+use crate::cli::failure::usage;
+use crate::cli::terminal::interrupt::unless_stopped;
+use common::error::Error;
 use common::words::quoted;
 use etcd_ha::engine::{Ask, Between};
-use etcd_ha::fleet::TaskError;
 use etcd_ha::report::{Output, Reporter};
 use std::io::BufRead as _;
 use tokio::sync::watch;
 
-/// A command has to ask, and there is no terminal.
-#[derive(Debug, thiserror::Error)]
-#[error("`{what}` asks on the terminal, and there is none")]
-pub(crate) struct NoTerminal {
-    what: &'static str,
-    instead: String,
-}
-
-impl Explain for NoTerminal {
-    fn hint(&self) -> Option<String> {
-        Some(self.instead.clone())
-    }
-
-    fn exit(&self) -> ExitStatus {
-        ExitStatus::Usage
-    }
-}
-
 /// Checks that a user can answer; `instead` says what to do without a terminal.
-pub(crate) fn require_terminal(context: &Context, what: &'static str, instead: &str) -> Result<(), NoTerminal> {
-    if context.is_interactive() { Ok(()) } else { Err(NoTerminal { what, instead: instead.to_owned() }) }
+pub(crate) fn require_terminal(context: &Context, what: &str, instead: &str) -> Result<(), Error> {
+    if context.is_interactive() {
+        return Ok(());
+    }
+    Err(usage(format!("`{what}` asks on the terminal, and there is none"), instead))
 }
 
 /// Checks that `flag` has the cluster's name or, if it is not given, that a user can type the name.
 pub(crate) fn require_name(
     context: &Context,
-    what: &'static str,
+    what: &str,
     flag: &str,
     given: Option<&str>,
     cluster: &str,
@@ -43,38 +29,32 @@ pub(crate) fn require_name(
     match given {
         None => {
             let instead = format!("without a terminal, use `{flag} NAME`; `--dry-run` shows what would happen");
-            Ok(require_terminal(context, what, &instead)?)
+            require_terminal(context, what, &instead)
         }
         Some(name) if name == cluster => Ok(()),
         Some(name) => {
             let (name, cluster) = (quoted(name), quoted(cluster));
             let problem =
                 format!("`{flag}` says {name}, and the cluster of this inventory is {cluster}; nothing was changed");
-            Err(TaskError::problem(ExitStatus::Usage, problem, "is it the right inventory?").into())
+            Err(usage(problem, "is it the right inventory?"))
         }
     }
 }
 
 /// Has the user type the cluster's name before all its members stop. Returns false for any other answer.
-pub(crate) fn confirm_stop(context: &Context, members: usize, cluster: &str) -> Result<bool, NoTerminal> {
-    require_terminal(context, "stop", "without a terminal, use `--yes`")?;
+pub(crate) fn confirm_stop(context: &Context, members: usize, cluster: &str) -> Result<bool, Error> {
     let effect = format!(
         "This stops all {members} members of cluster {cluster}. No client can read or write until `etcd-ha start`."
     );
-    context.output.err(&name_question(&effect, cluster));
-    Ok(read_line().trim() == cluster)
+    let answer = ask_first(context, "stop", "without a terminal, use `--yes`", &name_question(&effect, cluster))?;
+    Ok(answer.trim() == cluster)
 }
 
-/// Asks a question with the answers yes and no before a run begins; `instead` says what to do without a terminal.
-pub(crate) fn confirm_first(
-    context: &Context,
-    what: &'static str,
-    instead: &str,
-    question: &str,
-) -> Result<bool, NoTerminal> {
+/// Asks a question before a run begins, and returns the answer; `instead` says what to do without a terminal.
+pub(crate) fn ask_first(context: &Context, what: &str, instead: &str, question: &str) -> Result<String, Error> {
     require_terminal(context, what, instead)?;
     context.output.err(question);
-    Ok(is_yes(&read_line()))
+    Ok(read_line())
 }
 
 /// The question whose right answer is the cluster's name.
@@ -88,12 +68,9 @@ pub(crate) async fn confirm(output: &Output, question: &str, stop: watch::Receiv
 }
 
 /// Asks a question and returns the answer; `None` after Ctrl-C.
-pub(crate) async fn answer(output: &Output, question: &str, mut stop: watch::Receiver<bool>) -> Option<String> {
+pub(crate) async fn answer(output: &Output, question: &str, stop: watch::Receiver<bool>) -> Option<String> {
     output.err(question);
-    tokio::select! {
-        answer = tokio::task::spawn_blocking(read_line) => answer.ok(),
-        _ = stop.wait_for(|stop| *stop) => None,
-    }
+    unless_stopped(stop, tokio::task::spawn_blocking(read_line)).await?.ok()
 }
 
 /// The engine's callback for `--pause`, which asks before the next member of a rolling play.

@@ -7,7 +7,6 @@
 use crate::cli::terminal::ask::Asker;
 use common::error::{ExitStatus, Explain};
 use etcd_ha::report::{Event, Reporter};
-use std::future::Future;
 use std::process::{Command, Stdio};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
@@ -30,22 +29,20 @@ impl Explain for Aborted {
     }
 }
 
-/// Waits until the user asks to stop.
-pub(crate) async fn stopped(mut stop: watch::Receiver<bool>) {
-    if stop.wait_for(|stop| *stop).await.is_err() {
-        std::future::pending().await
+/// The result of `work`, or `None` as soon as the user asks to stop.
+pub(crate) async fn unless_stopped<T>(mut stop: watch::Receiver<bool>, work: impl Future<Output = T>) -> Option<T> {
+    tokio::select! {
+        done = work => Some(done),
+        Ok(_) = stop.wait_for(|stop| *stop) => None,
     }
 }
 
 /// Runs `work` on a new runtime. The flag that `work` gets is set by the first Ctrl-C.
-pub(crate) fn run<T, F>(
+pub(crate) fn run<T>(
     reporter: Option<&Reporter>,
     asker: Option<&Asker>,
-    work: impl FnOnce(watch::Receiver<bool>) -> F,
-) -> Result<T, Aborted>
-where
-    F: Future<Output = T>,
-{
+    work: impl AsyncFnOnce(watch::Receiver<bool>) -> T,
+) -> Result<T, Aborted> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let interruptible = async {
         let (stop, stopped) = watch::channel(false);
