@@ -7,7 +7,6 @@ use crate::host::{Generation, HostFacts, OPEN_ETCDCTL, Stream, UNTRUSTED, with_p
 use crate::inventory::Host;
 use crate::report::one_line;
 use common::error::{Error, ExitStatus, Explain};
-use common::words::quoted;
 use etcd::client::Access;
 use etcd::etcdctl::{Setup, has_user, variables};
 use futures::stream::{FuturesOrdered, StreamExt as _};
@@ -60,13 +59,18 @@ impl Hosts {
         connection.check_trust().map_err(TaskError::from)?;
         let mut stream = connection.stream("etcdctl", &script).await.map_err(TaskError::from)?;
         let Some(input) = stream.input() else {
-            return Err(CtlError::NoInput { host: host.name.clone() }.into());
+            let problem = format!(
+                "host `{}` lets nobody become root but on a terminal, and etcdctl's input does not go through one",
+                host.name
+            );
+            let hint = "let sudo do without a terminal (`Defaults !requiretty`), or run an etcdctl of your own by \
+                        `etcd-ha connect tunnel`";
+            return Err(TaskError::problem(ExitStatus::Failed, problem, hint).into());
         };
         // Input and output are copied independently. Dropping the set ends the task.
         let mut tasks = JoinSet::new();
         tasks.spawn(send_input(input, access, stdin));
-        let timeout =
-            || CtlError::NotStarted { host: host.name.clone(), message: "it said nothing in time".to_owned() };
+        let timeout = || not_started(host, "it said nothing in time");
         let first =
             tokio::time::timeout(PREPARATION, wait_until_ready(&mut stream, host)).await.map_err(|_| timeout())??;
         if !write(Said::Out(first.into())).await? {
@@ -81,13 +85,13 @@ impl Hosts {
         match stream.status() {
             Some(0) => Ok(ExitStatus::Done),
             Some(code) => Ok(ExitStatus::Command(u8::try_from(code).unwrap_or(u8::MAX))),
-            None => Err(CtlError::NoStatus { host: host.name.clone() }.into()),
+            None => Err(failed(format!("host `{}` did not say how etcdctl ended", host.name), None).into()),
         }
     }
 }
 
 /// Chooses a host, and the path of its etcdctl.
-async fn choose<'a>(fleet: &'a Fleet, on: Option<&str>) -> Result<(&'a Host, String), CtlError> {
+async fn choose<'a>(fleet: &'a Fleet, on: Option<&str>) -> Result<(&'a Host, String), TaskError> {
     let candidates = fleet.inventory.hosts.iter().filter(|host| on.is_none_or(|name| host.name == name));
     let mut answers: FuturesOrdered<_> =
         candidates.map(|host| async move { (host, fleet.facts(host).await) }).collect();
@@ -102,7 +106,9 @@ async fn choose<'a>(fleet: &'a Fleet, on: Option<&str>) -> Result<(&'a Host, Str
             Err(problem) => problems.push(problem),
         }
     }
-    Err(CtlError::Nowhere(problems))
+    let lines: String = problems.iter().map(|(problem, _)| format!("\n    {problem}")).collect();
+    let hint = problems.into_iter().find_map(|(_, hint)| hint);
+    Err(failed(format!("there is no host to run etcdctl on{lines}"), hint))
 }
 
 /// Why etcdctl cannot run on a host.
@@ -230,44 +236,17 @@ async fn wait_until_ready(stream: &mut Stream, host: &Host) -> Result<Vec<u8>, E
         }
     }
     let message = one_line(&String::from_utf8_lossy(&[errors, out].concat()));
-    Err(CtlError::NotStarted { host: host.name.clone(), message }.into())
+    Err(not_started(host, &message).into())
 }
 
-#[derive(Debug, thiserror::Error)]
-pub enum CtlError {
-    #[error("etcdctl would put its snapshot in the place of the host's {}", quoted(.path))]
-    DeviceLost { path: String },
-    #[error("there is no host to run etcdctl on{}", .0.iter().map(|(problem, _)| format!("\n    {problem}")).collect::<String>())]
-    Nowhere(Vec<(String, Option<String>)>),
-    #[error("host `{host}` lets nobody become root but on a terminal, and etcdctl's input does not go through one")]
-    NoInput { host: String },
-    #[error("host `{host}`: etcdctl could not be started: {message}")]
-    NotStarted { host: String, message: String },
-    #[error("host `{host}` did not say how etcdctl ended")]
-    NoStatus { host: String },
+fn not_started(host: &Host, why: &str) -> TaskError {
+    let problem = format!("host `{}`: etcdctl could not be started: {why}", host.name);
+    let hint = "`etcd-ha plan` says what the host lacks; `--on HOST` takes another host";
+    TaskError::problem(ExitStatus::Failed, problem, hint)
 }
 
-impl Explain for CtlError {
-    fn hint(&self) -> Option<String> {
-        match self {
-            Self::DeviceLost { .. } => Some(
-                "give it a path for a file on the host; `etcd-ha connect tunnel` and an etcdctl of your own save one here".to_owned(),
-            ),
-            Self::Nowhere(problems) => problems.iter().find_map(|(_, hint)| hint.clone()),
-            Self::NoInput { .. } => Some(
-                "let sudo do without a terminal (`Defaults !requiretty`), or run an etcdctl of your own by `etcd-ha connect tunnel`"
-                    .to_owned(),
-            ),
-            Self::NotStarted { .. } => {
-                Some("`etcd-ha plan` says what the host lacks; `--on HOST` takes another host".to_owned())
-            }
-            Self::NoStatus { .. } => None,
-        }
-    }
-
-    fn exit(&self) -> ExitStatus {
-        if matches!(self, Self::DeviceLost { .. }) { ExitStatus::Usage } else { ExitStatus::Failed }
-    }
+fn failed(problem: String, hint: Option<String>) -> TaskError {
+    TaskError::Problems { problems: vec![problem], hint, exit: ExitStatus::Failed }
 }
 
 #[cfg(test)]

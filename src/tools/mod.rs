@@ -10,7 +10,6 @@ mod logs;
 mod queries;
 mod usage;
 
-pub use etcdctl::CtlError;
 pub use exec::Status;
 pub use host_keys::{HostKeys, Machine, route};
 pub use hosts::{Hosts, Options};
