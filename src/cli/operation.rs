@@ -15,7 +15,7 @@ use crate::cli::flags::target::Target;
 use crate::cli::limits;
 use crate::cli::operation::execution::{Dialogue, Execution};
 use crate::cli::operation::run_options::{Confirmation, RunOptions};
-use crate::cli::query::{Query, host_options};
+use crate::cli::query::{Patience, Query};
 use crate::cli::terminal::confirm::{pause, require_terminal};
 use crate::cli::terminal::interrupt;
 use crate::cli::timings::report_round_trips;
@@ -29,7 +29,7 @@ use etcd_ha::host::RunName;
 use etcd_ha::inventory::Inventory;
 use etcd_ha::operations::{Intent, Request, Settings, next_pass};
 use etcd_ha::report::{Activity, Event};
-use etcd_ha::tools::{Hosts, Options};
+use etcd_ha::tools::{FleetOptions, Hosts};
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -127,18 +127,15 @@ impl Operation {
         };
         let ca_passphrase = provisioning.map(|provisioning| provisioning.ca_passphrase.clone());
         let (health_timeout, forks) = (Duration::from_secs(self.health_timeout), self.forks.into());
-        let host_options = Options {
-            direct: self.direct,
-            may_borrow: matches!(options.intent, Intent::Certificates { .. }),
-            health_timeout,
-            snapshots,
-            downgrade: upgrade.is_some_and(|upgrade| upgrade.downgrade),
-            forks,
-            run: Some(RunName { id: run_id(), by: user, command: options.command.to_owned() }),
-            bandwidth: provisioning.and_then(|provisioning| provisioning.bandwidth.clone()),
-            passphrase_provider: ca_passphrase.map(|flags| flags.provider(asker.clone(), reporter.clone())),
-            ..host_options(credentials, become_password)
-        };
+        let mut host_options = FleetOptions::new(credentials, become_password, Patience::default().call, forks);
+        host_options.direct = self.direct;
+        host_options.may_borrow = matches!(options.intent, Intent::Certificates { .. });
+        host_options.health_timeout = health_timeout;
+        host_options.snapshots = snapshots;
+        host_options.downgrade = upgrade.is_some_and(|upgrade| upgrade.downgrade);
+        host_options.run = Some(RunName { id: run_id(), by: user, command: options.command.to_owned() });
+        host_options.bandwidth = provisioning.and_then(|provisioning| provisioning.bandwidth.clone());
+        host_options.passphrase_provider = ca_passphrase.map(|flags| flags.provider(asker.clone(), reporter.clone()));
         let (intent, dry_run) = (options.intent.clone(), options.rolling.dry_run);
         let request = Request {
             inventory: inventory.clone(),

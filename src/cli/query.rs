@@ -11,12 +11,10 @@ use crate::cli::timings::report_round_trips;
 use crate::cli::who::{run_id, who};
 use clap::Args;
 use common::error::Error;
-use etcd_ha::cluster::SnapshotPlace;
-use etcd_ha::host::{Password, RunName};
+use etcd_ha::host::RunName;
 use etcd_ha::inventory::Inventory;
 use etcd_ha::report::Reporter;
-use etcd_ha::tools::{Hosts, Options};
-use ssh::Credentials;
+use etcd_ha::tools::{FleetOptions, Hosts};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -60,17 +58,14 @@ impl Patience {
 
 impl Query {
     /// [`Query::ask`] for work that depends on the version: an inventory without one gets that of its cluster.
-    pub fn ask_with_version<T, F>(
+    pub fn ask_with_version<T>(
         self,
         context: &Context,
         inventory: Inventory,
         patience: Patience,
-        work: impl FnOnce(Hosts, watch::Receiver<bool>) -> F,
-    ) -> Result<T, Error>
-    where
-        F: Future<Output = T>,
-    {
-        self.ask(context, inventory, patience, |hosts, stop| async move {
+        work: impl AsyncFnOnce(Hosts, watch::Receiver<bool>) -> T,
+    ) -> Result<T, Error> {
+        self.ask(context, inventory, patience, async |hosts, stop| {
             // The work itself reports a host that hangs.
             let limit = patience.connect.map_or(Duration::MAX, |connect| connect + 2 * patience.call);
             let kept = tokio::time::timeout(limit, hosts.with_kept_version()).await.unwrap_or(Ok(None))?;
@@ -80,31 +75,25 @@ impl Query {
 
     /// Runs `work` with the inventory's hosts, which are not connected yet. The flag that `work` gets is set by the
     /// first Ctrl-C.
-    pub fn ask<T, F>(
+    pub fn ask<T>(
         self,
         context: &Context,
         inventory: Inventory,
         patience: Patience,
-        work: impl FnOnce(Hosts, watch::Receiver<bool>) -> F,
-    ) -> Result<T, Error>
-    where
-        F: Future<Output = T>,
-    {
+        work: impl AsyncFnOnce(Hosts, watch::Receiver<bool>) -> T,
+    ) -> Result<T, Error> {
         self.ask_through(|| context.query_reporter(), context, inventory, patience, work)
     }
 
     /// The same with another reporter.
-    pub fn ask_through<T, F>(
+    pub fn ask_through<T>(
         self,
         reporter: impl FnOnce() -> Reporter,
         context: &Context,
         mut inventory: Inventory,
         patience: Patience,
-        work: impl FnOnce(Hosts, watch::Receiver<bool>) -> F,
-    ) -> Result<T, Error>
-    where
-        F: Future<Output = T>,
-    {
+        work: impl AsyncFnOnce(Hosts, watch::Receiver<bool>) -> T,
+    ) -> Result<T, Error> {
         if let Some(limit) = patience.connect {
             for host in &mut inventory.hosts {
                 host.ssh.connect_timeout = Some(host.ssh.connect_timeout.map_or(limit, |own| own.min(limit)));
@@ -115,40 +104,17 @@ impl Query {
         let reporter = reporter();
         report_round_trips(context, &reporter);
         let (credentials, asker) = credentials(context, self.login.read(context)?, &reporter);
-        let options = Options {
-            direct: patience.direct,
-            may_borrow: true,
-            call_limit: patience.call,
-            health_timeout: patience.call,
-            run: self.command.map(|command| RunName { id: run_id(), by: who(), command: command.to_owned() }),
-            ..host_options(credentials, become_password)
-        };
+        let mut options = FleetOptions::new(credentials, become_password, patience.call, FORKS.into());
+        options.direct = patience.direct;
+        options.may_borrow = true;
+        options.run = self.command.map(|command| RunName { id: run_id(), by: who(), command: command.to_owned() });
         let hosts = Hosts::new(Arc::new(inventory), reporter.clone(), options);
-        let answer = interrupt::run(None, asker.as_deref(), |stop| async {
+        let answer = interrupt::run(None, asker.as_deref(), async |stop| {
             let answer = work(hosts.clone(), stop).await;
             hosts.close().await;
             answer
         });
         reporter.finish();
         Ok(answer?)
-    }
-}
-
-/// Options for hosts that are only queried.
-pub(super) fn host_options(credentials: Credentials, become_password: Option<Arc<Password>>) -> Options {
-    let call_limit = Patience::default().call;
-    Options {
-        direct: false,
-        may_borrow: false,
-        call_limit,
-        health_timeout: call_limit,
-        snapshots: SnapshotPlace::Unwanted,
-        downgrade: false,
-        become_password,
-        credentials,
-        forks: FORKS.into(),
-        run: None,
-        bandwidth: None,
-        passphrase_provider: None,
     }
 }

@@ -33,8 +33,8 @@ pub struct FleetOptions {
     pub restore: Option<Restore>,
     /// The password for sudo or doas on the hosts.
     pub become_password: Option<Arc<Password>>,
-    /// Connects to the hosts.
-    pub connector: Connector,
+    /// Connects to the hosts, so the command line must not get it.
+    pub(crate) connector: Connector,
     /// The maximum number of hosts that are connected to or observed at once.
     pub forks: usize,
     /// This run's name in the hosts' logs.

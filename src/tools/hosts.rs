@@ -3,29 +3,41 @@
 use crate::backup::Notice;
 use crate::cluster::SnapshotPlace;
 use crate::fleet::{Fleet, FleetOptions, TaskError};
-use crate::host::{Password, RunName};
+use crate::host::Password;
 use crate::inventory::Inventory;
 use crate::operations::{self, Finished, NotStarted, Outcome, Remote, Request, Settings, User};
 use crate::report::{Activity, Reporter};
-use pki::PassphraseProvider;
-use ssh::{Bandwidth, Connector, Credentials};
+use ssh::{Connector, Credentials};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What the command line decides of [`FleetOptions`], which describes the fields.
-pub struct Options {
-    pub credentials: Credentials,
-    pub become_password: Option<Arc<Password>>,
-    pub direct: bool,
-    pub may_borrow: bool,
-    pub call_limit: Duration,
-    pub health_timeout: Duration,
-    pub snapshots: SnapshotPlace,
-    pub downgrade: bool,
-    pub forks: usize,
-    pub run: Option<RunName>,
-    pub bandwidth: Option<Bandwidth>,
-    pub passphrase_provider: Option<Arc<dyn PassphraseProvider>>,
+impl FleetOptions {
+    /// Options for hosts that are only queried. `call_limit` is also the time in which a member has to be healthy.
+    #[must_use]
+    pub fn new(
+        credentials: Credentials,
+        become_password: Option<Arc<Password>>,
+        call_limit: Duration,
+        forks: usize,
+    ) -> Self {
+        Self {
+            cache: release::default_cache_dir().unwrap_or_else(|| std::env::temp_dir().join("etcd-ha-cache")),
+            direct: false,
+            may_borrow: false,
+            call_limit,
+            health_timeout: call_limit,
+            snapshots: SnapshotPlace::Unwanted,
+            downgrade: false,
+            leaving: None,
+            restore: None,
+            become_password,
+            connector: Connector::new(credentials),
+            forks,
+            run: None,
+            bandwidth: None,
+            passphrase_provider: None,
+        }
+    }
 }
 
 /// The hosts of an inventory. Clones share their connections.
@@ -37,24 +49,7 @@ pub struct Hosts {
 impl Hosts {
     /// Connects to no host yet.
     #[must_use]
-    pub fn new(inventory: Arc<Inventory>, reporter: Reporter, options: Options) -> Self {
-        let options = FleetOptions {
-            cache: release::default_cache_dir().unwrap_or_else(|| std::env::temp_dir().join("etcd-ha-cache")),
-            direct: options.direct,
-            may_borrow: options.may_borrow,
-            call_limit: options.call_limit,
-            health_timeout: options.health_timeout,
-            snapshots: options.snapshots,
-            downgrade: options.downgrade,
-            leaving: None,
-            restore: None,
-            become_password: options.become_password,
-            connector: Connector::new(options.credentials),
-            forks: options.forks,
-            run: options.run,
-            bandwidth: options.bandwidth,
-            passphrase_provider: options.passphrase_provider,
-        };
+    pub fn new(inventory: Arc<Inventory>, reporter: Reporter, options: FleetOptions) -> Self {
         Self { fleet: Arc::new(Fleet::new(inventory, reporter, options)) }
     }
 

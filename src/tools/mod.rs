@@ -10,8 +10,9 @@ mod logs;
 mod queries;
 mod usage;
 
+pub use crate::fleet::FleetOptions;
 pub use exec::Status;
 pub use host_keys::{HostKeys, Machine, route};
-pub use hosts::{Hosts, Options};
+pub use hosts::Hosts;
 pub use logs::{LogPrinter, Position};
 pub use queries::PerHost;
