@@ -50,7 +50,7 @@ pub(super) fn with_backups<T>(
     inventory: Inventory,
     work: impl AsyncFnOnce(&Backups<'_>) -> Result<T, Error>,
 ) -> Result<T, Error> {
-    query.ask(context, inventory, Patience::default(), |hosts, stop| async move {
+    query.ask(context, inventory, Patience::default(), async |hosts, stop| {
         hosts.with_backups(&|notice| tell(context, notice), stop, work).await
     })?
 }
@@ -63,10 +63,7 @@ pub(super) fn change_backups(
     inventory: Inventory,
     work: impl AsyncFnOnce(&Backups<'_>) -> Result<ExitStatus, Error>,
 ) -> Result<ExitStatus, Error> {
-    Query { command: Some(command), ..query }.ask(
-        context,
-        inventory,
-        Patience::default(),
-        |hosts, stop| async move { hosts.change_backups(&|notice| tell(context, notice), stop, work).await },
-    )?
+    Query { command: Some(command), ..query }.ask(context, inventory, Patience::default(), async |hosts, stop| {
+        hosts.change_backups(&|notice| tell(context, notice), stop, work).await
+    })?
 }

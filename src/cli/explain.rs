@@ -26,9 +26,8 @@ impl Explain {
     pub(super) fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
         let patience = Patience { call: Duration::from_secs(self.timeout), ..Patience::of(CONNECT) };
-        let explanation = self
-            .query
-            .ask_with_version(&context, inventory, patience, |hosts, _| async move { hosts.explain().await })??;
+        let explanation =
+            self.query.ask_with_version(&context, inventory, patience, async |hosts, _| hosts.explain().await)??;
         let columns = context.around.columns.unwrap_or(COLUMNS).clamp(40, 120);
         context.output.out(&if context.is_json() {
             explanation.json()

@@ -30,8 +30,7 @@ impl Health {
         let inventory = self.query.target.load()?;
         let path = inventory.shell_path();
         let patience = Patience { direct: self.direct, ..Patience::of(limit) };
-        let health =
-            self.query.ask(&context, inventory, patience, |hosts, _| async move { hosts.health(limit).await })??;
+        let health = self.query.ask(&context, inventory, patience, async |hosts, _| hosts.health(limit).await)??;
         context.output.out(&match context.global.output {
             OutputFormat::Json => as_json(&health),
             _ => as_text(&health),

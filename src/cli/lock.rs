@@ -58,8 +58,7 @@ impl Lock {
             LockCommand::Status(query) => {
                 let inventory = query.target.load()?;
                 let cluster = inventory.cluster.clone();
-                let answers =
-                    query.ask(&context, inventory, patience, |hosts, _| async move { hosts.lock_holders().await })?;
+                let answers = query.ask(&context, inventory, patience, async |hosts, _| hosts.lock_holders().await)?;
                 print(&context, &cluster, &answers)
             }
             LockCommand::Release(Release { query, yes }) => {
@@ -68,9 +67,8 @@ impl Lock {
                 }
                 let inventory = query.target.load()?;
                 let cluster = inventory.cluster.clone();
-                query.ask(&context, inventory, patience, |hosts, stop| {
-                    let (context, cluster) = (&context, &cluster);
-                    async move { release(context, cluster, &hosts, yes, stop).await }
+                query.ask(&context, inventory, patience, async |hosts, stop| {
+                    release(&context, &cluster, &hosts, yes, stop).await
                 })?
             }
         }

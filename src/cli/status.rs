@@ -12,7 +12,6 @@ use etcd_ha::cluster::health::Verdict;
 use etcd_ha::diagnosis::ClusterStatus;
 use etcd_ha::report::{self, yaml};
 use std::time::Duration;
-use tokio::sync::watch;
 
 /// Show members, versions and problems.
 ///
@@ -55,23 +54,18 @@ impl Status {
             let clear = if again && context.around.stdout_tty { "\x1b[H\x1b[2J" } else { "" };
             context.output.out(&format!("{clear}{text}"))
         };
-        let status = self.query.ask_with_version(
-            &context,
-            inventory,
-            patience,
-            |hosts, mut stop: watch::Receiver<bool>| async move {
-                loop {
-                    let status = hosts.status(limit).await;
-                    show(&status, self.watch.is_some()).await?;
-                    let Some(seconds) = self.watch else { return Ok::<_, Error>(status) };
-                    let pause = tokio::time::timeout(Duration::from_secs(seconds), stop.wait_for(|stop| *stop));
-                    if pause.await.is_ok() {
-                        return Ok(status);
-                    }
-                    hosts.refresh().await;
+        let status = self.query.ask_with_version(&context, inventory, patience, async |hosts, mut stop| {
+            loop {
+                let status = hosts.status(limit).await;
+                show(&status, self.watch.is_some()).await?;
+                let Some(seconds) = self.watch else { return Ok::<_, Error>(status) };
+                let pause = tokio::time::timeout(Duration::from_secs(seconds), stop.wait_for(|stop| *stop));
+                if pause.await.is_ok() {
+                    return Ok(status);
                 }
-            },
-        )??;
+                hosts.refresh().await;
+            }
+        })??;
         if status.verdict == Some(Verdict::Healthy) {
             let fails = self.strict && table::has_warnings(&status);
             return Ok(if fails { ExitStatus::Unhealthy } else { ExitStatus::Done });

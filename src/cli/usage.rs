@@ -27,7 +27,7 @@ impl Usage {
     pub(super) fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.identity.applied_to(self.query.target.load_for([self.backup.as_deref()])?);
         let (file, backup, context) = (inventory.shell_path(), self.backup.as_deref(), &context);
-        let space = self.query.ask(context, inventory, Patience::default(), |hosts, stop| async move {
+        let space = self.query.ask(context, inventory, Patience::default(), async |hosts, stop| {
             hosts.usage(backup, &|notice| tell(context, notice), stop).await
         })??;
         context.output.out(&if context.is_json() {

@@ -33,8 +33,7 @@ impl Verify {
         let limit = Duration::from_secs(self.timeout);
         let inventory = self.query.target.load()?;
         let patience = Patience { call: limit, connect: Some(limit), direct: self.direct };
-        let reports =
-            self.query.ask(context, inventory, patience, |hosts, _| async move { hosts.certificates().await })??;
+        let reports = self.query.ask(context, inventory, patience, async |hosts, _| hosts.certificates().await)??;
         let ports: Vec<_> = reports.iter().map(Port::new).collect();
         context.output.out(&match context.global.output {
             OutputFormat::Json => as_json(&ports),

@@ -20,7 +20,7 @@ pub(super) fn create(context: &Context, inventory: &Inventory, query: Query, use
             &format!("wrote {}: the configuration with the password, and which files to copy\n", login.file.display());
     }
     let query = Query { command: Some("connect"), ..query };
-    let users = query.ask(context, inventory.clone(), Patience::default(), |hosts, _| async move {
+    let users = query.ask(context, inventory.clone(), Patience::default(), async |hosts, _| {
         users::create(&hosts, &user, |warning| context.output.warn(warning)).await
     })??;
     context.output.err(&done);
