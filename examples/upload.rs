@@ -21,7 +21,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
             ..Target::new(host, host)
         };
         let session = connector.connect(&target).await?;
-        let input = Input::File { head: Bytes::new(), path: file.into(), progress: None };
+        let input = Input { head: Bytes::new(), file: Some((file.into(), std::sync::Arc::new(|_| {}))) };
         let output = session.exec("cat >/root/archive", input, &Limits::default()).await?;
         session.close().await;
         if output.success() { Ok(()) } else { Err(format!("{host}: {}", output.status).into()) }

@@ -46,7 +46,7 @@ fn run<T>(work: impl Future<Output = T>) -> T {
 pub fn connect(login: &Login, host: &str) {
     run(async {
         let session = login.session(host).await;
-        let output = session.exec("true", Input::None, &Limits::default()).await.unwrap();
+        let output = session.exec("true", Input::default(), &Limits::default()).await.unwrap();
         assert!(output.success(), "{output:?}");
         session.close().await;
     });
@@ -58,7 +58,7 @@ pub fn upload(login: &Login, hosts: &[String], file: &Path, to: impl Fn(&str) ->
         let command = format!("cat >{}", quote(&to(host).display().to_string()));
         async move {
             let session = login.session(host).await;
-            let input = Input::File { head: Bytes::new(), path: file.to_owned(), progress: None };
+            let input = Input { head: Bytes::new(), file: Some((file.to_owned(), std::sync::Arc::new(|_| {}))) };
             let output = session.exec(&command, input, &Limits::default()).await.unwrap();
             assert!(output.success(), "{output:?}");
             session.close().await;

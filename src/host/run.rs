@@ -156,14 +156,14 @@ impl Connection {
     async fn send(&self, script: &Script<'_>, elevation: &mut Elevation<'_>) -> Result<Output, HostError> {
         let head = Bytes::from(elevation.framed.head.clone());
         let input = match &script.stdin {
-            Stdin::Empty => Input::Bytes(head),
+            Stdin::Empty => Input { head, file: None },
             // The input may contain keys, so no copy is left in memory.
-            Stdin::Bytes(bytes) => Input::Bytes(Bytes::from_owner(Zeroizing::new([&head[..], &bytes[..]].concat()))),
-            Stdin::File { path, progress } => {
-                Input::File { head, path: (*path).to_owned(), progress: Some(progress.clone()) }
+            Stdin::Bytes(bytes) => {
+                Input { head: Bytes::from_owner(Zeroizing::new([&head[..], &bytes[..]].concat())), file: None }
             }
+            Stdin::File { path, progress } => Input { head, file: Some(((*path).to_owned(), progress.clone())) },
         };
-        let limits = Limits { timeout: None, idle: Some(script.limit), max_output: MAX_OUTPUT };
+        let limits = Limits { idle: script.limit, max_output: MAX_OUTPUT };
         let (command, access) = (elevation.framed.command.clone(), elevation.framed.access);
         let mut manner = Manner { terminal: access.terminal, dialogue: None };
         if access.has_dialogue() {

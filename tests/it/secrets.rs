@@ -114,7 +114,7 @@ fn debug_output_contains_no_key() {
     assert_eq!(format!("{:?}", pki.admin().key), "SecretPem(redacted)");
     let ca = std::fs::read_to_string(fixture.settings.dir.join("ca-key.pem")).unwrap();
     assert_clean("debug output", &format!("{pki:?}"), &ca);
-    let input = Input::Bytes(pki.admin().key.expose().to_owned().into());
+    let input = Input { head: pki.admin().key.expose().to_owned().into(), file: None };
     assert_clean("the debug output of a command's input", &format!("{input:?}"), pki.admin().key.expose());
 }
 

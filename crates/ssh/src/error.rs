@@ -93,7 +93,6 @@ pub enum ErrorKind {
     ExecRefused,
     TerminalRefused,
     NulInCommand,
-    CommandTimeout(Duration),
     IdleTimeout(Duration),
     OutputTooLong(usize),
     TunnelRefused {
@@ -219,9 +218,6 @@ impl fmt::Display for SshError {
             ErrorKind::ExecRefused => write!(f, "`{peer}` refused to run the command"),
             ErrorKind::TerminalRefused => write!(f, "`{peer}` provides no terminal"),
             ErrorKind::NulInCommand => write!(f, "the command for `{peer}` contains a NUL byte"),
-            ErrorKind::CommandTimeout(after) => {
-                write!(f, "the command on `{peer}` did not end within {}", seconds(*after))
-            }
             ErrorKind::IdleTimeout(after) => {
                 write!(f, "the command on `{peer}` read no more input and did not end for {}", seconds(*after))
             }

@@ -15,18 +15,16 @@ const MAX_DIALOGUE: usize = 64 << 10;
 /// The limits of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// The time limit for the whole command.
-    pub timeout: Option<Duration>,
     /// The time limit for accepting more input. Output does not count, so that a command cannot extend its time.
-    pub idle: Option<Duration>,
+    pub idle: Duration,
     /// The maximum number of bytes on standard output and standard error.
     pub max_output: usize,
 }
 
 impl Default for Limits {
-    /// No time limits, and 8 MiB of output. A dead connection is detected without time limits.
+    /// An hour, and 8 MiB of output. A dead connection is detected without a time limit.
     fn default() -> Self {
-        Self { timeout: None, idle: None, max_output: 8 << 20 }
+        Self { idle: Duration::from_secs(3600), max_output: 8 << 20 }
     }
 }
 
@@ -110,7 +108,6 @@ impl Session {
         let mut running = self.start(command, terminal).await?;
         let writer = running.writer.clone();
 
-        let start = Instant::now();
         let activity = Activity::start();
         let input =
             source.send(PacedWriter::new(&writer, &self.0.monitor, &activity), self.0.bandwidth.get(), !terminal);
@@ -147,11 +144,10 @@ impl Session {
                     sent.map_err(error)?;
                     is_sent = true;
                 }
-                limit = expired(start, limits.timeout) => return Err(error(ErrorKind::CommandTimeout(limit))),
-                limit = expired(activity.last(), limits.idle) => {
+                () = sleep_until(activity.last() + limits.idle) => {
                     // Input may have been sent since the timer started.
-                    if activity.last() + limit <= Instant::now() {
-                        return Err(error(ErrorKind::IdleTimeout(limit)));
+                    if activity.last() + limits.idle <= Instant::now() {
+                        return Err(error(ErrorKind::IdleTimeout(limits.idle)));
                     }
                 }
             }
@@ -161,16 +157,5 @@ impl Session {
             None if self.0.is_closed() => Err(self.0.lost()),
             None => Err(error(ErrorKind::NoExitStatus)),
         }
-    }
-}
-
-/// Waits until `limit` after `start`, and returns the limit. Waits forever without a limit.
-async fn expired(start: Instant, limit: Option<Duration>) -> Duration {
-    match limit {
-        Some(limit) => {
-            sleep_until(start + limit).await;
-            limit
-        }
-        None => std::future::pending().await,
     }
 }

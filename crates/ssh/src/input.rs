@@ -29,31 +29,17 @@ pub type Progress = Arc<dyn Fn(u64) + Send + Sync>;
 
 /// The standard input of a command. Except on a terminal, the command sees its end.
 #[derive(Clone, Default)]
-pub enum Input {
-    /// Nothing.
-    #[default]
-    None,
-    /// These bytes.
-    Bytes(Bytes),
-    /// `head`, then the contents of a file.
-    File {
-        /// The data before the file, such as the script that reads it.
-        head: Bytes,
-        /// The file.
-        path: PathBuf,
-        /// Called after every packet. It should be fast.
-        progress: Option<Progress>,
-    },
+pub struct Input {
+    /// The data before the file, such as the script that reads it.
+    pub head: Bytes,
+    /// A file whose contents follow, and a function that is called after every packet of it. It should be fast.
+    pub file: Option<(PathBuf, Progress)>,
 }
 
 impl fmt::Debug for Input {
     /// Without the contents, because scripts can contain keys.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::None => f.write_str("None"),
-            Self::Bytes(bytes) => write!(f, "Bytes({})", bytes.len()),
-            Self::File { head, path, .. } => write!(f, "File({} + {})", head.len(), path.display()),
-        }
+        write!(f, "Input({} + {:?})", self.head.len(), self.file.as_ref().map(|(path, _)| path))
     }
 }
 
@@ -75,24 +61,18 @@ impl Activity {
 }
 
 /// An input whose file is open, so that a missing file is found before the command starts.
-#[derive(Default)]
 pub(super) struct Source {
     head: Bytes,
-    file: Option<(File, PathBuf)>,
-    progress: Option<Progress>,
+    file: Option<(File, PathBuf, Progress)>,
 }
 
 impl Source {
-    pub(super) async fn open(input: Input) -> Result<Self, ErrorKind> {
-        let (head, path, progress) = match input {
-            Input::None => return Ok(Self::default()),
-            Input::Bytes(head) => return Ok(Self { head, ..Self::default() }),
-            Input::File { head, path, progress } => (head, path, progress),
-        };
+    pub(super) async fn open(Input { head, file }: Input) -> Result<Self, ErrorKind> {
+        let Some((path, progress)) = file else { return Ok(Self { head, file: None }) };
         match File::open(&path).await {
             Ok(mut file) => {
                 file.set_max_buf_size(CHUNK);
-                Ok(Self { head, file: Some((file, path)), progress })
+                Ok(Self { head, file: Some((file, path, progress)) })
             }
             Err(source) => Err(ErrorKind::File { action: "read", path, source }),
         }
@@ -108,11 +88,10 @@ impl Source {
         bandwidth: Option<&Bandwidth>,
         has_end: bool,
     ) -> Result<(), ErrorKind> {
-        let Self { head, file, progress } = self;
-        if writer.send(head, None, |_| {}).await.is_none() {
+        if writer.send(self.head, None, |_| {}).await.is_none() {
             return Ok(());
         }
-        if let Some((mut file, path)) = file {
+        if let Some((mut file, path, progress)) = self.file {
             let mut sent = 0;
             loop {
                 let mut chunk = BytesMut::with_capacity(CHUNK);
@@ -123,9 +102,7 @@ impl Source {
                 }
                 let report = |length: u64| {
                     sent += length;
-                    if let Some(progress) = &progress {
-                        progress(sent);
-                    }
+                    progress(sent);
                 };
                 if writer.send(chunk.freeze(), bandwidth, report).await.is_none() {
                     return Ok(());

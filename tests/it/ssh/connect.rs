@@ -66,7 +66,7 @@ async fn each_connection_error_has_its_own_message() {
 async fn rejected_connections_are_retried() {
     let turn_away = (3, "Exceeded MaxStartups\r\n");
     let fixture = Fixture::new(Behaviour { turn_away, ..Behaviour::default() }).await;
-    let output = fixture.session().await.exec("echo in", Input::None, &Limits::default()).await.unwrap();
+    let output = fixture.session().await.exec("echo in", Input::default(), &Limits::default()).await.unwrap();
     assert_eq!(output.stdout, b"in\n");
     assert_eq!(fixture.server.seen.connections.load(Ordering::SeqCst), 4);
 }
@@ -96,7 +96,7 @@ async fn text_around_the_login_is_not_output() {
         ..Behaviour::default()
     })
     .await;
-    let output = fixture.session().await.exec("echo out", Input::None, &Limits::default()).await.unwrap();
+    let output = fixture.session().await.exec("echo out", Input::default(), &Limits::default()).await.unwrap();
     assert_eq!((&*output.stdout, &*output.stderr), (&b"out\n"[..], &b""[..]));
 }
 

@@ -38,12 +38,12 @@ async fn status_and_both_outputs() {
         ("exec 2>&-; printf 'no newline'; exit 255", 255, b"no newline", b""),
         ("cat", 0, b"", b""),
     ] {
-        let output = run(&session, command, Input::None).await;
+        let output = run(&session, command, Input::default()).await;
         assert_eq!(output.status, Status::Exited(status), "{command}");
         assert_eq!(output.success(), status == 0, "{command}");
         assert_eq!((&*output.stdout, &*output.stderr), (stdout, stderr), "{command}");
     }
-    let output = run(&session, "test: signal", Input::None).await;
+    let output = run(&session, "test: signal", Input::default()).await;
     assert_eq!(output.status, Status::Signaled("KILL".to_owned()));
     assert!(!output.success());
     let id = fixture.server.seen.client_ids.lock().unwrap().clone();
@@ -56,7 +56,7 @@ async fn large_input_and_output_work() {
     let session = fixture.session().await;
     // More than the window and the pipes hold, in both directions at once.
     let data = Bytes::from(noise(5_000_000));
-    let output = run(&session, "cat", Input::Bytes(data.clone())).await;
+    let output = run(&session, "cat", Input { head: data.clone(), file: None }).await;
     assert!(output.success());
     assert!(output.stdout == data, "{} bytes came back", output.stdout.len());
 }
@@ -72,13 +72,12 @@ async fn a_file_upload_is_complete_and_reports_progress() {
 
     let counts = Arc::new(Mutex::new(Vec::new()));
     let counting = Arc::clone(&counts);
-    let input = || Input::File {
+    let input = || Input {
         head: Bytes::from_static(b"a script\n"),
-        path: path.clone(),
-        progress: Some({
+        file: Some((path.clone(), {
             let counting = Arc::clone(&counting);
             Arc::new(move |bytes| counting.lock().unwrap().push(bytes))
-        }),
+        })),
     };
     let command = "read -r line; echo \"$line\"; sha256sum";
     // Two sessions read the file at once.
@@ -96,14 +95,14 @@ async fn a_file_upload_is_complete_and_reports_progress() {
 async fn an_unreadable_input_file_is_an_error() {
     let fixture = Fixture::new(Behaviour::default()).await;
     let session = fixture.session().await;
-    let input = Input::File { head: Bytes::new(), path: fixture.path("none"), progress: None };
+    let input = Input { head: Bytes::new(), file: Some((fixture.path("none"), Arc::new(|_| {}))) };
     let error = session.exec("cat", input, &Limits::default()).await.unwrap_err();
     assert!(matches!(error.kind, ErrorKind::File { .. }), "{error:?}");
     // A folder can be opened, but not read.
-    let input = Input::File { head: Bytes::new(), path: fixture.folder.path().to_owned(), progress: None };
+    let input = Input { head: Bytes::new(), file: Some((fixture.folder.path().to_owned(), Arc::new(|_| {}))) };
     let error = session.exec("cat", input, &Limits::default()).await.unwrap_err();
     assert!(matches!(error.kind, ErrorKind::File { .. }), "{error:?}");
-    assert_eq!(run(&session, "echo fine", Input::None).await.stdout, b"fine\n");
+    assert_eq!(run(&session, "echo fine", Input::default()).await.stdout, b"fine\n");
     assert_eq!(*fixture.server.seen.commands.lock().unwrap(), ["cat", "echo fine"]);
 }
 
@@ -116,9 +115,9 @@ async fn a_command_that_does_not_read_its_input_ends() {
     std::fs::write(&path, &data).unwrap();
     let started = Instant::now();
     for command in ["test: exit without reading", "exit 3", "head -c 1000 > /dev/null; exit 3"] {
-        let file = Input::File { head: Bytes::new(), path: path.clone(), progress: None };
-        for input in [Input::Bytes(data.clone()), file] {
-            let limits = Limits { timeout: Some(Duration::from_secs(20)), ..Limits::default() };
+        let file = Input { head: Bytes::new(), file: Some((path.clone(), Arc::new(|_| {}))) };
+        for input in [Input { head: data.clone(), file: None }, file] {
+            let limits = Limits { idle: Duration::from_secs(20), ..Limits::default() };
             let output = session.exec(command, input, &limits).await.unwrap();
             assert_eq!(output.status, Status::Exited(3), "{command}");
         }
@@ -130,13 +129,13 @@ async fn a_command_that_does_not_read_its_input_ends() {
 async fn a_missing_exit_status_is_an_error() {
     let fixture = Fixture::new(Behaviour::default()).await;
     let session = fixture.session().await;
-    let error = session.exec("test: no status", Input::None, &Limits::default()).await.unwrap_err();
+    let error = session.exec("test: no status", Input::default(), &Limits::default()).await.unwrap_err();
     assert!(matches!(error.kind, ErrorKind::NoExitStatus), "{error:?}");
-    let error = session.exec("test: refuse", Input::None, &Limits::default()).await.unwrap_err();
+    let error = session.exec("test: refuse", Input::default(), &Limits::default()).await.unwrap_err();
     assert!(matches!(error.kind, ErrorKind::ExecRefused), "{error:?}");
-    let error = session.exec("echo \0", Input::None, &Limits::default()).await.unwrap_err();
+    let error = session.exec("echo \0", Input::default(), &Limits::default()).await.unwrap_err();
     assert!(matches!(error.kind, ErrorKind::NulInCommand), "{error:?}");
-    assert!(run(&session, "exit 0", Input::None).await.success());
+    assert!(run(&session, "exit 0", Input::default()).await.success());
 }
 
 #[tokio::test]
@@ -146,7 +145,7 @@ async fn a_closed_connection_is_an_error() {
     let target = fixture.target_over(&line);
     let session = fixture.connect_to(&target).await.unwrap();
     let limits = Limits::default();
-    let (outcome, ()) = tokio::join!(session.exec("echo begun; sleep 60", Input::None, &limits), async {
+    let (outcome, ()) = tokio::join!(session.exec("echo begun; sleep 60", Input::default(), &limits), async {
         tokio::time::sleep(Duration::from_millis(300)).await;
         line.cut();
     });
@@ -154,7 +153,7 @@ async fn a_closed_connection_is_an_error() {
     assert!(matches!(error.kind, ErrorKind::ConnectionLost(Loss::Closed | Loss::Broken(_))), "{error:?}");
     assert!(session.is_closed());
     for _ in 0..2 {
-        let error = session.exec("exit 0", Input::None, &Limits::default()).await.unwrap_err();
+        let error = session.exec("exit 0", Input::default(), &Limits::default()).await.unwrap_err();
         assert!(matches!(error.kind, ErrorKind::ConnectionLost(_)), "{error:?}");
     }
 }
@@ -176,9 +175,9 @@ async fn a_silent_connection_is_detected() {
         let progress = Arc::clone(&sent);
         let input = if upload {
             let progress: ssh::Progress = Arc::new(move |bytes| progress.store(bytes, Ordering::SeqCst));
-            Input::File { head: Bytes::new(), path: path.clone(), progress: Some(progress) }
+            Input { head: Bytes::new(), file: Some((path.clone(), progress)) }
         } else {
-            Input::None
+            Input::default()
         };
         let limits = Limits::default();
         let (outcome, frozen) = tokio::join!(
@@ -208,32 +207,28 @@ async fn limits_are_enforced() {
     let session = fixture.session().await;
     let started = Instant::now();
 
-    let limits = Limits { timeout: Some(Duration::from_millis(300)), ..Limits::default() };
-    let error = session.exec("test: silence", Input::None, &limits).await.unwrap_err();
-    assert!(matches!(error.kind, ErrorKind::CommandTimeout(_)), "{error:?}");
-    assert!(error.to_string().contains("within 0.3 s"), "{error}");
-
-    let limits = Limits { idle: Some(Duration::from_millis(500)), ..Limits::default() };
-    let error = session.exec("test: silence", Input::None, &limits).await.unwrap_err();
+    let limits = Limits { idle: Duration::from_millis(500), ..Limits::default() };
+    let error = session.exec("test: silence", Input::default(), &limits).await.unwrap_err();
     assert!(matches!(error.kind, ErrorKind::IdleTimeout(_)), "{error:?}");
+    assert!(error.to_string().contains("for 0.5 s"), "{error}");
     // Output does not count, so a command cannot extend its time.
-    let error = session.exec("test: trickle", Input::None, &limits).await.unwrap_err();
+    let error = session.exec("test: trickle", Input::default(), &limits).await.unwrap_err();
     assert!(matches!(error.kind, ErrorKind::IdleTimeout(_)), "{error:?}");
-    let limits = Limits { idle: Some(Duration::from_secs(5)), ..Limits::default() };
-    let output = session.exec("test: trickle", Input::None, &limits).await.unwrap();
+    let limits = Limits { idle: Duration::from_secs(5), ..Limits::default() };
+    let output = session.exec("test: trickle", Input::default(), &limits).await.unwrap();
     assert_eq!(output.stdout, b"........");
 
     let limits = Limits { max_output: 1_000_000, ..Limits::default() };
-    let error = session.exec("test: flood", Input::None, &limits).await.unwrap_err();
+    let error = session.exec("test: flood", Input::default(), &limits).await.unwrap_err();
     assert!(matches!(error.kind, ErrorKind::OutputTooLong(1_000_000)), "{error:?}");
     for (command, fits) in [("head -c 1000000 /dev/zero", true), ("head -c 600000 /dev/zero | tee /dev/stderr", false)]
     {
-        let outcome = session.exec(command, Input::None, &limits).await;
+        let outcome = session.exec(command, Input::default(), &limits).await;
         assert_eq!(outcome.is_ok(), fits, "{command}");
     }
 
     // Commands that exceeded a limit were terminated, and the session still works.
-    assert!(run(&session, "exit 0", Input::None).await.success());
+    assert!(run(&session, "exit 0", Input::default()).await.success());
     assert!(fixture.server.seen.signals.lock().unwrap().len() >= 3);
     in_time(started.elapsed(), 10);
 }
@@ -244,11 +239,11 @@ async fn a_cancelled_command_is_terminated() {
     let session = fixture.session().await;
     for _ in 0..6 {
         let limits = Limits::default();
-        let exec = session.exec("test: silence", Input::None, &limits);
+        let exec = session.exec("test: silence", Input::default(), &limits);
         assert!(tokio::time::timeout(Duration::from_millis(50), exec).await.is_err());
     }
     // There were more commands than sessions, so the cancelled ones have released theirs.
-    assert!(run(&session, "exit 0", Input::None).await.success());
+    assert!(run(&session, "exit 0", Input::default()).await.success());
     assert_eq!(*fixture.server.seen.signals.lock().unwrap(), vec!["TERM"; 6]);
 }
 
@@ -265,7 +260,7 @@ async fn the_number_of_sessions_is_limited() {
         let commands = (0..12).map(|number| {
             let session = session.clone();
             async move {
-                let output = run(&session, &format!("sleep 0.05; echo {number}"), Input::None).await;
+                let output = run(&session, &format!("sleep 0.05; echo {number}"), Input::default()).await;
                 assert_eq!(output.stdout, format!("{number}\n").as_bytes());
             }
         });
@@ -279,7 +274,7 @@ async fn the_number_of_sessions_is_limited() {
 async fn a_server_without_free_sessions_causes_an_error() {
     let fixture = Fixture::new(Behaviour { refuse_sessions: 1000, ..Behaviour::default() }).await;
     let session = fixture.session().await;
-    let error = session.exec("exit 0", Input::None, &Limits::default()).await.unwrap_err();
+    let error = session.exec("exit 0", Input::default(), &Limits::default()).await.unwrap_err();
     assert!(matches!(error.kind, ErrorKind::ChannelRefused(_)), "{error:?}");
     assert!(fixture.server.seen.refused_sessions.load(Ordering::SeqCst) > 3);
 }
@@ -296,12 +291,12 @@ async fn uploads_share_the_bandwidth() {
     let uploads = (0..3).map(|_| async {
         let session = fixture.session().await;
         session.throttle(&bandwidth);
-        let file = Input::File { head: Bytes::from_static(b"head"), path: path.clone(), progress: None };
+        let file = Input { head: Bytes::from_static(b"head"), file: Some((path.clone(), Arc::new(|_| {}))) };
         assert_eq!(run(&session, "wc -c", file).await.stdout.trim_ascii(), (RATE + 4).to_string().as_bytes());
         let took = begun.elapsed().as_secs_f64();
         let script = Instant::now();
         // With the limit, this would take two seconds.
-        assert!(run(&session, "cat >/dev/null", Input::Bytes(vec![0; 2 * RATE].into())).await.success());
+        assert!(run(&session, "cat >/dev/null", Input { head: vec![0; 2 * RATE].into(), file: None }).await.success());
         in_time(script.elapsed(), 1.5);
         took
     });
