@@ -261,6 +261,7 @@ const LIMITED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("strsim", &["tasks", "words"]),
     ("tar", &["etcd", "release"]),
     ("tokio-rustls", &["etcd"]),
+    ("tokio-util", &["etcd"]),
     ("tonic", &["etcd"]),
     ("tower", &["etcd"]),
     ("ureq", &["release", "storage"]),

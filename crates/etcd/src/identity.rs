@@ -10,11 +10,11 @@ use sha1::{Digest, Sha1};
 use std::fmt;
 
 /// A member's ID. It is displayed as etcd does it: in hexadecimal, without leading zeros.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MemberId(pub u64);
 
 /// A cluster's ID. It is displayed as etcd does it: in hexadecimal, without leading zeros.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterId(pub u64);
 
 impl fmt::Display for MemberId {

@@ -6,7 +6,6 @@ use super::pem;
 use super::validity::LAST_MOMENT;
 use super::verify::Verifier;
 use rcgen::{KeyPair, PublicKeyData};
-use std::fmt;
 use time::OffsetDateTime;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::error::X509Error;
@@ -36,12 +35,6 @@ pub(super) struct Authority {
     /// The earliest end of validity in the chain.
     pub(super) not_after: OffsetDateTime,
     pub(super) verifier: Verifier,
-}
-
-impl fmt::Debug for Authority {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Authority").field("not_after", &self.not_after).finish_non_exhaustive()
-    }
 }
 
 impl Authority {

@@ -1,20 +1,21 @@
 //! The connection to a member.
 
 use super::error::{CallError, call_error, transport_error};
-use super::stream::NotifyOnDrop;
 use common::boxed;
 use common::timing::round_trip;
 use etcd_client::{Client, ConnectOptions};
+use futures::TryFutureExt as _;
 use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
 use ssh::Session;
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::sync::watch;
+use tokio_util::io::InspectReader;
+use tokio_util::sync::CancellationToken;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity, Uri};
+use tower::BoxError;
 use zeroize::Zeroizing;
 
 /// A loopback address at which no client looks for a member.
@@ -80,7 +81,7 @@ pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 /// Opens another connection to the same port.
-pub(super) type Opener = Arc<dyn Fn() -> BoxFuture<'static, io::Result<Box<dyn Stream>>> + Send + Sync>;
+pub(super) type Opener = Arc<dyn Fn() -> BoxFuture<'static, Result<Box<dyn Stream>, BoxError>> + Send + Sync>;
 
 #[derive(Clone)]
 pub struct MemberClient {
@@ -92,7 +93,8 @@ pub struct MemberClient {
     pub(super) plain: Option<Opener>,
     /// The time limit of a call.
     pub(super) limit: Duration,
-    closed: watch::Receiver<bool>,
+    /// Cancelled when a stream is dropped, which hyper does as soon as either side closes the connection.
+    closed: CancellationToken,
 }
 
 impl MemberClient {
@@ -108,10 +110,10 @@ impl MemberClient {
         limit: Duration,
     ) -> Result<Self, CallError> {
         let (session, address, port) = (session.clone(), member.address.clone(), member.port);
-        let open = move || {
+        let open: Opener = Arc::new(move || {
             let (session, address) = (session.clone(), address.clone());
-            async move { session.reach(&address, port).await }
-        };
+            Box::pin(async move { Ok(Box::new(session.reach(&address, port).await?) as Box<dyn Stream>) })
+        });
         Self::connect(member, access, limit, open).await
     }
 
@@ -122,38 +124,33 @@ impl MemberClient {
     #[boxed]
     pub async fn direct(member: &MemberAddress, access: &Access, limit: Duration) -> Result<Self, CallError> {
         let (address, port) = (member.address.clone(), member.port);
-        let open = move || {
+        let open: Opener = Arc::new(move || {
             let address = address.clone();
-            async move {
+            Box::pin(async move {
                 let stream = TcpStream::connect((address, port)).await?;
                 stream.set_nodelay(true)?;
-                Ok::<_, io::Error>(stream)
-            }
-        };
+                Ok(Box::new(stream) as Box<dyn Stream>)
+            })
+        });
         Self::connect(member, access, limit, open).await
     }
 
     /// Connects over the stream that `open` returns. The channel calls `open` again when it reconnects.
-    async fn connect<S, E, F>(
+    async fn connect(
         member: &MemberAddress,
         access: &Access,
         limit: Duration,
-        open: impl Fn() -> F + Clone + Send + Sync + 'static,
-    ) -> Result<Self, CallError>
-    where
-        S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-        E: std::error::Error + Send + Sync + 'static,
-        F: Future<Output = Result<S, E>> + Send + 'static,
-    {
-        let again = open.clone();
-        let opener: Opener = Arc::new(move || {
-            let opening = again();
-            Box::pin(async move { Ok(Box::new(opening.await.map_err(io::Error::other)?) as Box<dyn Stream>) })
-        });
-        let (sender, closed) = watch::channel(false);
+        open: Opener,
+    ) -> Result<Self, CallError> {
+        let closed = CancellationToken::new();
+        let (again, on_drop) = (open.clone(), closed.clone());
         let connector = tower::service_fn(move |_: Uri| {
-            let (opening, sender) = (open(), sender.clone());
-            async move { Ok::<_, E>(TokioIo::new(NotifyOnDrop::new(opening.await?, sender))) }
+            let on_drop = on_drop.clone();
+            again().map_ok(|stream| {
+                // The closure only ties the guard to the life of the stream.
+                let guard = on_drop.drop_guard();
+                TokioIo::new(InspectReader::new(stream, move |_| _ = &guard))
+            })
         });
         let endpoint = endpoint(member, access).map_err(|error| transport_error(&error))?;
         let connecting = within(limit, "connect", async {
@@ -161,14 +158,13 @@ impl MemberClient {
         });
         let channel = round_trip(&member.name, "connect to its member").of(connecting).await?;
         let client = log_in(&channel, access.login.as_ref(), limit).await?;
-        let plain = member.server_name.is_none().then_some(opener);
+        let plain = member.server_name.is_none().then_some(open);
         Ok(Self { name: member.name.as_str().into(), client, channel, plain, limit, closed })
     }
 
     /// Waits until the connection is closed. The next call opens a new one first.
     pub async fn closed(&self) {
-        // An error means that the sender was dropped, and with it the connection.
-        let _ = self.closed.clone().wait_for(|closed| *closed).await;
+        self.closed.cancelled().await;
     }
 
     /// Makes a call within the time limit, and records how long it takes.

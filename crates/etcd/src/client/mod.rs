@@ -9,7 +9,6 @@ mod guarded;
 mod member_list;
 mod report;
 mod space;
-mod stream;
 mod version;
 
 pub use auth::Rights;

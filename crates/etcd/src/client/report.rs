@@ -14,7 +14,7 @@ pub const NOSPACE: &str = "NOSPACE";
 /// etcd's name for the alarm of members with different data.
 pub const CORRUPT: &str = "CORRUPT";
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Status {
     pub member: MemberId,
     pub cluster: ClusterId,

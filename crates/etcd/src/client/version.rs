@@ -42,7 +42,7 @@ impl MemberClient {
 }
 
 /// The body of the answer. With HTTP/1.0, it lasts until the connection ends.
-async fn get_plain(open: &Opener) -> std::io::Result<Vec<u8>> {
+async fn get_plain(open: &Opener) -> Result<Vec<u8>, tower::BoxError> {
     let (mut stream, mut answer) = (open().await?, Vec::new());
     stream.write_all(b"GET /version HTTP/1.0\r\n\r\n").await?;
     stream.flush().await?;

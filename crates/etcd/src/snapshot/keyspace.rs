@@ -164,12 +164,7 @@ impl Keyspace {
         self.current_entries(|_, entry, _| visit(decode(entry)?))
     }
 
-    /// What fills the database.
-    pub fn usage(&self) -> Result<Usage, SnapshotError> {
-        Ok(self.usage_by(|_| None::<()>)?.0)
-    }
-
-    /// The same with the size of each group in which `group` puts keys.
+    /// What fills the database, and the size of each group in which `group` puts keys.
     pub fn usage_by<G: Ord>(
         &self,
         group: impl Fn(&[u8]) -> Option<G>,

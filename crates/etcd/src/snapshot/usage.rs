@@ -96,7 +96,7 @@ mod tests {
     fn a_real_snapshot() {
         let file = concat!(env!("CARGO_MANIFEST_DIR"), "/src/snapshot/etcd-3.5.16.db");
         let keyspace = Keyspace::open(file.as_ref()).unwrap();
-        let usage = keyspace.usage().unwrap();
+        let (usage, _) = keyspace.usage_by(|_| None::<()>).unwrap();
         assert_eq!(usage.keys, keyspace.count());
         // Of its five pages, two are meta pages and one has all buckets. `key1` was changed, and `key6` deleted.
         let (put, change, deletion) = (54, 52, 40);
