@@ -1,7 +1,6 @@
 //! An entry in a playbook's list of tasks.
 
-use super::old_names::{self, Parameters, Written};
-use super::{ControllerTaskKind, HostTaskKind, none};
+use super::{ControllerTaskKind, HostTaskKind, none, old_names};
 use serde::Deserialize;
 use std::marker::PhantomData;
 
@@ -28,20 +27,13 @@ impl TaskKind {
     pub fn names() -> impl Iterator<Item = &'static str> {
         HostTaskKind::ABOUT.iter().chain(ControllerTaskKind::ABOUT).map(|(name, _)| *name)
     }
+}
 
-    fn bare<E: serde::de::Error>(name: &str) -> Result<Self, E> {
-        let host = HostTaskKind::bare(name).map(|task| task.map(Self::Host));
-        let task = host.or_else(|| ControllerTaskKind::bare(name).map(|task| task.map(Self::Controller)));
-        task.unwrap_or_else(|| Err(unknown(name)))
-    }
+/// The source of a task's parameters.
+pub(super) trait Parameters<'de> {
+    type Error: serde::de::Error;
 
-    fn read<'de, A: serde::de::MapAccess<'de>>(name: &str, map: &mut A) -> Result<Self, A::Error> {
-        if let Some(task) = HostTaskKind::read(name, map) {
-            return task.map(Self::Host);
-        }
-        let task = ControllerTaskKind::read(name, map).map(|task| task.map(Self::Controller));
-        task.unwrap_or_else(|| Err(unknown(name)))
-    }
+    fn read<T: Deserialize<'de>>(&mut self) -> Result<T, Self::Error>;
 }
 
 /// No parameters: the entry is only a name.
@@ -50,7 +42,7 @@ struct Bare<E>(PhantomData<E>);
 impl<'de, E: serde::de::Error> Parameters<'de> for Bare<E> {
     type Error = E;
 
-    fn read<T: Deserialize<'de>>(self) -> Result<T, E> {
+    fn read<T: Deserialize<'de>>(&mut self) -> Result<T, E> {
         T::deserialize(none())
     }
 }
@@ -61,24 +53,18 @@ struct Value<'m, A>(&'m mut A);
 impl<'de, A: serde::de::MapAccess<'de>> Parameters<'de> for Value<'_, A> {
     type Error = A::Error;
 
-    fn read<T: Deserialize<'de>>(self) -> Result<T, A::Error> {
+    fn read<T: Deserialize<'de>>(&mut self) -> Result<T, A::Error> {
+        // A key without a value is the same as the name alone.
         self.0.next_value::<Option<T>>()?.map_or_else(|| T::deserialize(none()), Ok)
     }
 }
 
-fn split(written: Written) -> (TaskKind, bool) {
-    match written {
-        Written::Host(task, is_old) => (TaskKind::Host(task), is_old),
-        Written::Controller(task, is_old) => (TaskKind::Controller(task), is_old),
-    }
-}
-
-fn bare<E: serde::de::Error>(name: &str) -> Result<(TaskKind, bool), E> {
-    old_names::read(name, Bare(PhantomData)).map_or_else(|| Ok((TaskKind::bare(name)?, false)), |read| read.map(split))
-}
-
-fn read<'de, A: serde::de::MapAccess<'de>>(name: &str, map: &mut A) -> Result<(TaskKind, bool), A::Error> {
-    old_names::read(name, Value(map)).map_or_else(|| Ok((TaskKind::read(name, map)?, false)), |read| read.map(split))
+/// Reads a task, and whether it was written as only the first release has it.
+fn read<'de, P: Parameters<'de>>(name: &str, parameters: &mut P) -> Result<(TaskKind, bool), P::Error> {
+    old_names::read(name, parameters)
+        .or_else(|| Some(HostTaskKind::read(name, parameters)?.map(|task| (TaskKind::Host(task), false))))
+        .or_else(|| Some(ControllerTaskKind::read(name, parameters)?.map(|task| (TaskKind::Controller(task), false))))
+        .unwrap_or_else(|| Err(unknown(name)))
 }
 
 fn unknown<E: serde::de::Error>(name: &str) -> E {
@@ -119,7 +105,7 @@ impl<'de> Deserialize<'de> for Entry {
             }
 
             fn visit_str<E: serde::de::Error>(self, name: &str) -> Result<Entry, E> {
-                let (task, is_old) = bare(name)?;
+                let (task, is_old) = read(name, &mut Bare(PhantomData))?;
                 Ok(Entry { title: None, task, is_old })
             }
 
@@ -129,7 +115,7 @@ impl<'de> Deserialize<'de> for Entry {
                 while let Some(key) = map.next_key::<String>()? {
                     match key.as_str() {
                         "title" => title = Some(map.next_value()?),
-                        name if task.is_none() => task = Some(read(name, &mut map)?),
+                        name if task.is_none() => task = Some(read(name, &mut Value(&mut map))?),
                         name => return Err(A::Error::custom(format_args!("a second task `{name}` in one entry"))),
                     }
                 }

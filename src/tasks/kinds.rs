@@ -30,22 +30,9 @@ macro_rules! tasks {
             }
 
             /// Reads a task's parameters from a playbook. `None` if there is no such task.
-            fn read<'de, A: serde::de::MapAccess<'de>>(name: &str, map: &mut A) -> Option<Result<Self, A::Error>> {
+            fn read<'de, P: entry::Parameters<'de>>(name: &str, parameters: &mut P) -> Option<Result<Self, P::Error>> {
                 match name {
-                    $(stringify!($module) => Some(match map.next_value::<Option<$group::$module::$kind>>() {
-                        Ok(Some(task)) => Ok(Self::$kind(task)),
-                        // A key without a value is the same as the name alone.
-                        Ok(None) => $group::$module::$kind::deserialize(none()).map(Self::$kind),
-                        Err(error) => Err(error),
-                    }),)*
-                    _ => None,
-                }
-            }
-
-            /// A task without parameters.
-            fn bare<E: serde::de::Error>(name: &str) -> Option<Result<Self, E>> {
-                match name {
-                    $(stringify!($module) => Some($group::$module::$kind::deserialize(none()).map(Self::$kind)),)*
+                    $(stringify!($module) => Some(parameters.read().map(Self::$kind)),)*
                     _ => None,
                 }
             }

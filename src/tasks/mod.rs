@@ -38,7 +38,6 @@ pub use task::{Mode, TaskContext};
 
 use crate::cluster::{Cluster, HostNode};
 use crate::fleet::{Fleet, TaskError};
-use serde::Deserialize as _;
 use task::{ControllerTask, HostTask, none};
 
 tasks! {

@@ -2,6 +2,7 @@
 
 use super::backup::schedule_backups::ScheduleBackups;
 use super::backup::snapshot::{Occasion, Snapshot};
+use super::entry::Parameters;
 use super::install::record_cluster::RecordCluster;
 use super::install::stage_config::StageConfig;
 use super::service::hand_over_leadership::HandOverLeadership;
@@ -9,14 +10,11 @@ use super::service::restart::Restart;
 use super::service::revive::Revive;
 use super::service::start::Start;
 use super::upgrade::take_raft_snapshots::TakeRaftSnapshots;
-use super::{ControllerTaskKind, HostTaskKind};
+use super::{ControllerTaskKind, HostTaskKind, TaskKind};
 use serde::Deserialize;
 
 /// A task, and whether it was written as only the first release has it.
-pub(super) enum Written {
-    Host(HostTaskKind, bool),
-    Controller(ControllerTaskKind, bool),
-}
+type Written = (TaskKind, bool);
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -53,16 +51,9 @@ struct WrittenSnapshot {
     always: Option<bool>,
 }
 
-/// The source of a task's parameters.
-pub(super) trait Parameters<'de> {
-    type Error;
-
-    fn read<T: Deserialize<'de>>(self) -> Result<T, Self::Error>;
-}
-
 /// Reads a task whose name or parameters were different in the first release. `None` for all other tasks.
-pub(super) fn read<'de, P: Parameters<'de>>(name: &str, parameters: P) -> Option<Result<Written, P::Error>> {
-    let old = |task| Written::Host(task, true);
+pub(super) fn read<'de, P: Parameters<'de>>(name: &str, parameters: &mut P) -> Option<Result<Written, P::Error>> {
+    let old = |task| (TaskKind::Host(task), true);
     Some(match name {
         "hand_over_leadership" => {
             parameters.read().map(|task: HandOverLeadership| old(HostTaskKind::HandOverLeadership(task)))
@@ -72,14 +63,14 @@ pub(super) fn read<'de, P: Parameters<'de>>(name: &str, parameters: P) -> Option
         "record_cluster" => parameters.read().map(|NoParameters {}| old(HostTaskKind::RecordCluster(RecordCluster))),
         "stage_certificates" => parameters.read().map(|NoParameters {}| old(HostTaskKind::StageConfig(StageConfig {}))),
         "start" => parameters.read().map(|WrittenStart { new, in_force }| {
-            Written::Host(HostTaskKind::Start(Start { new }), in_force.is_some())
+            (TaskKind::Host(HostTaskKind::Start(Start { new })), in_force.is_some())
         }),
         "restart" => parameters.read().map(|WrittenRestart { always, in_force }| {
-            Written::Host(HostTaskKind::Restart(Restart { always }), in_force.is_some())
+            (TaskKind::Host(HostTaskKind::Restart(Restart { always })), in_force.is_some())
         }),
         "snapshot" => parameters.read().map(|WrittenSnapshot { before, always }| {
             let before = before.or(always.map(|always| if always { Occasion::Anything } else { Occasion::Upgrade }));
-            Written::Controller(ControllerTaskKind::Snapshot(Snapshot { before }), always.is_some())
+            (TaskKind::Controller(ControllerTaskKind::Snapshot(Snapshot { before })), always.is_some())
         }),
         _ => return None,
     })
