@@ -8,7 +8,6 @@ use crate::inventory::Inventory;
 use crate::playbook::Playbook;
 use crate::report::Event;
 use crate::tasks::Decision;
-use common::error::Explain as _;
 use futures::future::LocalBoxFuture;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -47,11 +46,7 @@ impl<W> Engine<'_, W> {
     pub(super) fn require_allowed(&self, decided: &Decision, facts: Option<&HostFacts>) -> Result<(), TaskError> {
         match (self.restriction, decided) {
             (Some(restriction), Decision::Do(change, _)) if !restriction.allows(*change, facts) => {
-                Err(TaskError::Problems {
-                    problems: vec![restriction.to_string()],
-                    hint: restriction.hint(),
-                    exit: restriction.exit(),
-                })
+                Err(TaskError::explained(restriction))
             }
             _ => Ok(()),
         }

@@ -120,12 +120,6 @@ impl<'a> Record<'a> {
     }
 
     pub fn progress(&self, host: &str, task: &str, message: &str) {
-        (self.report)(Event::TaskProgress {
-            host: host.to_owned(),
-            task: task.to_owned(),
-            message: message.to_owned(),
-            done: None,
-            total: None,
-        });
+        (self.report)(Event::progress(host, task, message, None, None));
     }
 }

@@ -22,14 +22,6 @@ const STEP: &str = "rollback";
 /// How long a unit may still show an old crash after a new start.
 const SETTLES: Duration = Duration::from_secs(10);
 
-/// The progress of a rollback.
-enum Progress<'h> {
-    /// The rollback has ended with this result.
-    Ended(Failure),
-    /// The host has returned to the files from before.
-    Started(Started<'h>),
-}
-
 /// A member whose host was told to roll back.
 struct Started<'h> {
     host: &'h Host,
@@ -49,8 +41,8 @@ impl<W: World> Steps<'_, W> {
             return failure;
         }
         match self.start_rollback(host, failure).await {
-            Progress::Ended(failure) => failure,
-            Progress::Started(started) => self.end_rollback(started).await,
+            Err(failure) => failure,
+            Ok(started) => self.end_rollback(started).await,
         }
     }
 
@@ -86,8 +78,8 @@ impl<W: World> Steps<'_, W> {
                 }
             };
             match self.start_rollback(host, failure).await {
-                Progress::Ended(failure) => ended.push(failure),
-                Progress::Started(rollback) => started.push(rollback),
+                Err(failure) => ended.push(failure),
+                Ok(rollback) => started.push(rollback),
             }
         }
         for host in play.iter().filter(|host| hosts.iter().all(|changed| changed.name != host.name)) {
@@ -109,25 +101,25 @@ impl<W: World> Steps<'_, W> {
         self.engine.world.facts(host).await.map_or(true, |facts| facts.unconfirmed().is_some())
     }
 
-    /// Tells the host to roll back, if that can help.
-    async fn start_rollback<'h>(&self, host: &'h Host, failure: Failure) -> Progress<'h> {
+    /// Tells the host to roll back, if that can help. Otherwise, returns the failure that the run ends with.
+    async fn start_rollback<'h>(&self, host: &'h Host, failure: Failure) -> Result<Started<'h>, Failure> {
         let stays = |failure: Failure, why: &dyn Fn(Box<TaskError>) -> TaskError| {
-            Progress::Ended(self.record.failed(&failure.host, STEP, why(Box::new(failure.source))))
+            self.record.failed(&failure.host, STEP, why(Box::new(failure.source)))
         };
         self.engine.world.forget(host, true).await;
         let facts = match self.engine.world.facts(host).await {
             Ok(facts) => facts,
             Err(_) if self.armed.get() => {
                 let within = self.patience() + GRACE;
-                return stays(failure, &|cause| TaskError::OutOfReach { cause, within });
+                return Err(stays(failure, &|cause| TaskError::OutOfReach { cause, within }));
             }
-            Err(_) => return Progress::Ended(failure),
+            Err(_) => return Err(failure),
         };
-        let Some(before) = facts.unconfirmed() else { return Progress::Ended(failure) };
+        let Some(before) = facts.unconfirmed() else { return Err(failure) };
         let turned_away = if let TaskError::TurnsAway { host } = &failure.source { Some(host.as_str()) } else { None };
         let seems_healthy = matches!(failure.source, TaskError::TurnsAway { .. } | TaskError::Handshakes(_));
         if !seems_healthy && facts.runs_active() && self.is_healthy(host).await {
-            return Progress::Ended(failure);
+            return Err(failure);
         }
         // Without a quorum, members answer late. Those that are turned away still run the older version, so nothing is agreed on.
         if turned_away.is_none()
@@ -136,11 +128,11 @@ impl<W: World> Steps<'_, W> {
             // The host must not try it by itself, either.
             let confirmed = self.verify_after(host, &HostTaskKind::confirm(true)).await;
             let source = confirmed.err().unwrap_or(failure.source);
-            return stays(Failure { source, ..failure }, &|cause| TaskError::NoWayBack {
+            return Err(stays(Failure { source, ..failure }, &|cause| TaskError::NoWayBack {
                 cause,
                 version: version.clone(),
                 cluster: cluster.clone(),
-            });
+            }));
         }
         // A process that was not restarted keeps running, so the others do not need to spare the member.
         let untried = facts.running_generation() == Some(digest_of(before));
@@ -148,14 +140,14 @@ impl<W: World> Steps<'_, W> {
             && facts.unit.ready()
             && let Some(reason) = self.cannot_spare(host, turned_away).await
         {
-            return stays(failure, &|cause| TaskError::NotSpared { cause, reason: reason.clone() });
+            return Err(stays(failure, &|cause| TaskError::NotSpared { cause, reason: reason.clone() }));
         }
         let begun = self.record.started(&host.name, STEP);
         self.record.progress(&host.name, STEP, "rolling the change back");
         self.rolling_back.update(|members| members + 1);
         let result = self.engine.world.roll_back(host).await;
         self.engine.world.forget(host, true).await;
-        Progress::Started(Started { host, failure, facts, begun, result })
+        Ok(Started { host, failure, facts, begun, result })
     }
 
     /// Applies a task without a report.

@@ -1,9 +1,10 @@
 //! Runs a playbook: one play after the other, on the hosts of each play in its mode.
 
 use super::engine::Engine;
-use super::failure::{Failure, PlanError};
+use super::failure::Failure;
 use super::plan::Plan;
 use super::step::Steps;
+use super::turn::RollingPlay;
 use super::world::World;
 use crate::cluster::{Cluster, Needs};
 use crate::desired::Membership;
@@ -100,7 +101,7 @@ impl<W: World> Engine<'_, W> {
     /// # Errors
     /// The playbook does not fit the inventory. Nothing was changed.
     #[boxed(?Send)]
-    pub async fn run(&self) -> Result<Run, PlanError> {
+    pub async fn run(&self) -> Result<Run, TaskError> {
         let leader = self.leader().await;
         let hosts_of: Vec<Vec<&Host>> =
             self.playbook.plays.iter().map(|play| self.hosts(play, leader.as_deref())).collect::<Result<_, _>>()?;
@@ -113,13 +114,13 @@ impl<W: World> Engine<'_, W> {
                 let cluster = self.world.observe(None, Needs::default(), None).await.ok();
                 let other = cluster.as_ref().filter(|cluster| cluster.local.restore.is_none());
                 if let Some(restore) = other.and_then(Cluster::unfinished_restore) {
-                    return Err(PlanError::Restoring(restore));
+                    return Err(TaskError::explained(&restore));
                 }
                 run.founded = self.founds_cluster(cluster.as_ref())?;
                 gone = cluster.as_ref().and_then(gone_host);
             }
             let hosts: Vec<&Host> = hosts.iter().copied().filter(|host| Some(&host.name) != gone.as_ref()).collect();
-            self.play(&steps, play, &hosts, &mut run).await;
+            steps.play(play, &hosts, &mut run).await;
             if !run.failures.is_empty() || steps.stopped() {
                 run.stopped_in = Some(play.name.clone());
                 run.plays_left = self.playbook.plays.len() - number - 1;
@@ -156,15 +157,18 @@ impl<W: World> Engine<'_, W> {
     }
 
     /// The hosts of a play that may be changed.
-    fn hosts(&self, play: &Play, leader: Option<&str>) -> Result<Vec<&Host>, PlanError> {
+    fn hosts(&self, play: &Play, leader: Option<&str>) -> Result<Vec<&Host>, TaskError> {
         let all = &self.inventory.hosts;
+        let no_leader =
+            || TaskError::problem(ExitStatus::Unhealthy, "the cluster has no leader", "`etcd-ha explain` says why");
         let limited = |host: &&Host| self.limit.is_empty() || self.limit.contains(&host.name);
         match &play.tasks {
             Tasks::Hosts { hosts: Some(names), .. } => names
                 .iter()
                 .map(|name| {
-                    let name = if name == LEADER { leader.ok_or(PlanError::NoLeader)? } else { name };
-                    let unknown = || PlanError::UnknownHost { play: play.name.clone(), host: name.to_owned() };
+                    let name = if name == LEADER { leader.ok_or_else(no_leader)? } else { name };
+                    let unknown =
+                        || misfit(format!("play `{}` is for host `{name}`, which is not in the inventory", play.name));
                     all.iter().find(|host| host.name == name).ok_or_else(unknown)
                 })
                 .filter(|host| host.as_ref().is_err() || host.as_ref().is_ok_and(limited))
@@ -175,45 +179,49 @@ impl<W: World> Engine<'_, W> {
 
     /// Whether the hosts form a new cluster. That fails with `--limit`: without a quorum no member becomes ready, so a new cluster
     /// cannot be set up in parts.
-    fn founds_cluster(&self, cluster: Option<&Cluster<'_>>) -> Result<bool, PlanError> {
+    fn founds_cluster(&self, cluster: Option<&Cluster<'_>>) -> Result<bool, TaskError> {
         let founding = cluster.is_some_and(|cluster| matches!(cluster.membership, Some(Ok(Membership::Founding(_)))));
-        if founding && !self.limit.is_empty() { Err(PlanError::LimitedBootstrap) } else { Ok(founding) }
+        let problem = "the cluster does not stand yet, and cannot be set up on some of its hosts only: without a quorum no member \
+                       becomes ready";
+        if founding && !self.limit.is_empty() { Err(misfit(problem.to_owned())) } else { Ok(founding) }
     }
+}
 
-    async fn play(&self, steps: &Steps<'_, W>, play: &Play, hosts: &[&Host], run: &mut Run) {
+impl<W: World> Steps<'_, W> {
+    async fn play(&self, play: &Play, hosts: &[&Host], run: &mut Run) {
         match &play.tasks {
             Tasks::Controller(tasks) => {
                 for NamedTask { task, .. } in tasks {
-                    run.failures.extend(steps.on_controller(task).await.err());
-                    if !run.failures.is_empty() || steps.stopped() {
+                    run.failures.extend(self.on_controller(task).await.err());
+                    if !run.failures.is_empty() || self.stopped() {
                         return;
                     }
                 }
             }
             Tasks::Hosts { mode: Mode::Rolling, tasks, hooks, .. } => {
-                steps.rolling.set(true);
-                self.rolling(steps, hosts, tasks, hooks, run).await;
-                steps.rolling.set(false);
+                self.rolling.set(true);
+                self.rolling(&RollingPlay { hosts, tasks, hooks }, run).await;
+                self.rolling.set(false);
             }
             Tasks::Hosts { mode, tasks, .. } => {
                 if *mode == Mode::Parallel {
-                    let work = hosts.iter().map(|host| self.host(steps, host, tasks));
-                    let mut work = futures::stream::iter(work).buffer_unordered(self.forks.max(1));
+                    let work = hosts.iter().map(|host| self.host(host, tasks));
+                    let mut work = futures::stream::iter(work).buffer_unordered(self.engine.forks.max(1));
                     while let Some(failure) = work.next().await {
                         run.failures.extend(failure);
                     }
                 } else {
                     for host in hosts {
-                        run.failures.extend(self.host(steps, host, tasks).await);
-                        if !run.failures.is_empty() || steps.stopped() {
+                        run.failures.extend(self.host(host, tasks).await);
+                        if !run.failures.is_empty() || self.stopped() {
                             break;
                         }
                     }
                 }
-                let started = steps.started.take();
+                let started = self.started.take();
                 // Members that were started may need those that failed.
-                if run.failures.is_empty() && !steps.stopped() {
-                    run.failures.extend(steps.come_up(started).await);
+                if run.failures.is_empty() && !self.stopped() {
+                    run.failures.extend(self.come_up(started).await);
                 }
             }
         }
@@ -222,23 +230,23 @@ impl<W: World> Engine<'_, W> {
     /// Runs tasks on one host, up to the first failure. If the member's last change may have caused it, the host returns to the
     /// files from before.
     #[boxed(?Send)]
-    pub(super) async fn host<'p>(
-        &self,
-        steps: &Steps<'p, W>,
-        host: &Host,
-        tasks: &[NamedTask<HostTaskKind>],
-    ) -> Option<Failure> {
+    pub(super) async fn host(&self, host: &Host, tasks: &[NamedTask<HostTaskKind>]) -> Option<Failure> {
         for NamedTask { task, .. } in tasks {
-            if let Err(failure) = steps.on_host(host, task).await {
-                return Some(steps.roll_back_if_needed(host, failure).await);
+            if let Err(failure) = self.on_host(host, task).await {
+                return Some(self.roll_back_if_needed(host, failure).await);
             }
             // A member's turn is never interrupted.
-            if steps.stopped() && !steps.rolling.get() {
+            if self.stopped() && !self.rolling.get() {
                 break;
             }
         }
         None
     }
+}
+
+/// The playbook does not fit the inventory.
+fn misfit(problem: String) -> TaskError {
+    TaskError::Problems { problems: vec![problem], hint: None, exit: ExitStatus::Usage }
 }
 
 fn started(play: &Play, hosts: &[&Host]) -> Event {

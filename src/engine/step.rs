@@ -237,13 +237,13 @@ impl<'a, W: World> Steps<'a, W> {
         let Decision::Do(change, parts) = decided else { return Ok(Vec::new()) };
         self.remember_handshakes(&node, change).await;
         if change.takes_down() && !self.is_outage(change) {
-            if !self.take_down(host, task, change, &node).await? {
+            if !self.take_down(task, change, &node).await? {
                 return Ok(Vec::new());
             }
         } else if change.pauses() {
             let _alone = self.disrupting.lock().await;
             self.pass_gate_as_follower(host, change).await?;
-            self.apply(host, task, change, &node).await?;
+            self.apply(task, change, &node).await?;
         } else {
             if change.risk() != Risk::None && !self.is_outage(change) {
                 self.pass_gate(host, change).await?;
@@ -251,7 +251,7 @@ impl<'a, W: World> Steps<'a, W> {
             if self.rolling.get() && change.activates() {
                 self.armed.set(true);
             }
-            match self.apply(host, task, change, &node).await {
+            match self.apply(task, change, &node).await {
                 Err(error) if error.is_connection_lost() && change == Change::Stage && !self.stopped() => {
                     self.once_more(host, task, error).await?;
                 }
@@ -270,13 +270,8 @@ impl<'a, W: World> Steps<'a, W> {
 
     /// Takes a member down, and usually starts it again: behind the gate, and never two members at once. Returns false if that
     /// is not necessary any more.
-    async fn take_down(
-        &self,
-        host: &Host,
-        task: &HostTaskKind,
-        change: Change,
-        node: &HostNode<'_>,
-    ) -> Result<bool, TaskError> {
+    async fn take_down(&self, task: &HostTaskKind, change: Change, node: &HostNode<'_>) -> Result<bool, TaskError> {
+        let host = node.host;
         let _alone = self.disrupting.lock().await;
         self.move_leadership(host, change).await?;
         // The last check before the member is taken down: the cluster may have changed since the decision.
@@ -290,7 +285,7 @@ impl<'a, W: World> Steps<'a, W> {
             self.armed.set(self.armed.get() || node.facts.unconfirmed().is_some());
             self.disrupted.set(Some(Disrupted::now()));
         }
-        self.apply(host, task, change, node).await?;
+        self.apply(task, change, node).await?;
         if self.rolling.get() && change == Change::Reboot {
             // The time limit for its start begins with the end of the reboot.
             self.disrupted.set(Some(Disrupted::now()));
@@ -314,7 +309,7 @@ impl<'a, W: World> Steps<'a, W> {
         let node = observed.node(host);
         let Decision::Do(change, parts) = task.check(&node)? else { return Ok(()) };
         let begun = self.record.started(&host.name, task.name());
-        match self.apply(host, &task, change, &node).await {
+        match self.apply(&task, change, &node).await {
             Ok(()) => {
                 self.record.finished(&host.name, task.name(), begun, Ok(&parts));
                 self.record.changed(&host.name, task.name(), change, &parts);
@@ -343,18 +338,13 @@ impl<'a, W: World> Steps<'a, W> {
         };
         let node = observed.node(host);
         match task.check(&node)? {
-            Decision::Do(change, _) => self.apply(host, task, change, &node).await,
+            Decision::Do(change, _) => self.apply(task, change, &node).await,
             Decision::Nothing | Decision::Wait(_) | Decision::Probe => Ok(()),
         }
     }
 
-    async fn apply(
-        &self,
-        host: &Host,
-        task: &HostTaskKind,
-        change: Change,
-        node: &HostNode<'_>,
-    ) -> Result<(), TaskError> {
+    async fn apply(&self, task: &HostTaskKind, change: Change, node: &HostNode<'_>) -> Result<(), TaskError> {
+        let host = node.host;
         let applied = self.engine.world.apply(task, node).await;
         if change == Change::Stage && applied.is_ok() {
             self.staged.borrow_mut().push((host.name.clone(), task.clone()));

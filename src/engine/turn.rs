@@ -1,6 +1,6 @@
 //! Rolling plays: one member at a time, each behind the quorum gate, with a rollback.
 
-use super::engine::{Between, Engine};
+use super::engine::Between;
 use super::failure::Failure;
 use super::order::order;
 use super::plan::Rolling;
@@ -28,195 +28,8 @@ const PAUSE: Duration = Duration::from_millis(100);
 #[derive(Clone, Copy)]
 pub(super) struct RollingPlay<'p, 'h> {
     pub hosts: &'p [&'h Host],
-    tasks: &'p [NamedTask<HostTaskKind>],
+    pub tasks: &'p [NamedTask<HostTaskKind>],
     pub hooks: &'p Hooks,
-}
-
-impl<W: World> Engine<'_, W> {
-    /// Takes one host after the other through the gate. The order is planned again after each member.
-    pub(super) async fn rolling(
-        &self,
-        steps: &Steps<'_, W>,
-        hosts: &[&Host],
-        tasks: &[NamedTask<HostTaskKind>],
-        hooks: &Hooks,
-        run: &mut Run,
-    ) {
-        steps.settle().await;
-        let play = RollingPlay { hosts, tasks, hooks };
-        let mut together = Vec::new();
-        let idle = self.turns(steps, &play, &mut together, run).await;
-        // Wait for members that were changed without a quorum, however the turns ended.
-        self.end_together(steps, &play, &mut together, run).await;
-        if !run.failures.is_empty() || steps.stopped() {
-            return;
-        }
-        // These hosts have no pending changes. They come last, since a member that is down would block them.
-        for host in idle {
-            let mut failure = self.host(steps, host, tasks).await;
-            if failure.is_none() {
-                failure = steps.end_turn(host).await;
-            }
-            run.failures.extend(failure);
-        }
-    }
-
-    /// Runs the turns of the hosts that have pending changes, and returns the other hosts. Members that are changed
-    /// without a quorum are not waited for: they are added to `together`.
-    async fn turns<'h>(
-        &self,
-        steps: &Steps<'_, W>,
-        play: &RollingPlay<'_, 'h>,
-        together: &mut Vec<&'h Host>,
-        run: &mut Run,
-    ) -> Vec<&'h Host> {
-        let mut waiting: Vec<&Host> = play.hosts.to_vec();
-        let mut idle: Vec<&Host> = Vec::new();
-        let mut last: Option<&Host> = None;
-        let mut is_settled = false;
-        while !waiting.is_empty() {
-            let mut due = BTreeMap::new();
-            for host in std::mem::take(&mut waiting) {
-                match steps.due_of(host, play.tasks).await {
-                    Ok(Some(change)) => _ = due.insert(host.name.clone(), change),
-                    Ok(None) => idle.push(host),
-                    Err(source) => run.failures.push(steps.record.failed(&host.name, "gate", source)),
-                }
-            }
-            if due.is_empty() || !run.failures.is_empty() || (steps.stopped() && together.is_empty()) {
-                break;
-            }
-            let needs = Needs { members: true, ..Needs::default() };
-            let observed = self.world.observe(None, needs, None).await;
-            let members = observed.and_then(|cluster| {
-                let members = cluster.members.clone().ok_or_else(|| TaskError::unobserved(play.hosts[0]))?;
-                Ok((cluster, members))
-            });
-            let (cluster, members) = match members {
-                Ok(members) => members,
-                Err(source) => {
-                    run.failures.push(steps.record.failed(&play.hosts[0].name, "gate", source));
-                    break;
-                }
-            };
-            let processes = steps.processes(&cluster);
-            let down = |host: &str| processes.get(host).is_some_and(Process::is_down);
-            let changes: Vec<(String, Change)> =
-                play.hosts.iter().filter_map(|host| Some((host.name.clone(), *due.get(&host.name)?))).collect();
-            let order = order(&changes, &members, down);
-            run.turns.due(&order);
-            if last.is_none() {
-                steps.record.warn("controller", self.world.ending_clients().await);
-            }
-            let mut ordered =
-                order.iter().filter_map(|name| play.hosts.iter().find(|host| &host.name == name).copied());
-            if last.is_none()
-                && let Some(failure) = steps.check_interrupted_turns(&idle).await
-            {
-                run.failures.push(failure);
-                break;
-            }
-            let Some(next) = ordered.next() else { break };
-            let is_quorum = together.len() >= quorum(members.voters());
-            if !together.is_empty() && (is_quorum || !down(&next.name)) {
-                // A process that is not ready may be about to crash, and then the changed members get no quorum.
-                if !is_quorum && !is_settled && processes.get(&next.name).is_some_and(|next| !next.unit.ready()) {
-                    steps.settle().await;
-                    is_settled = true;
-                } else {
-                    self.end_together(steps, play, together, run).await;
-                }
-                if !run.failures.is_empty() || steps.stopped() {
-                    break;
-                }
-                waiting = std::iter::once(next).chain(ordered).collect();
-                continue;
-            }
-            // Members that need each other for a quorum share one turn, without a question to the user in between.
-            match self.may_begin(steps, last.filter(|_| together.is_empty()), next, due[&next.name]).await {
-                Ok(Some(margin)) if margin.voters > 1 && !margin.has_quorum() => {
-                    self.turn_without_quorum(steps, play, next, together, run).await;
-                }
-                Ok(Some(_)) => {
-                    let failure = self.turn(steps, play, next).await;
-                    if failure.is_none() {
-                        run.turns.through.push(next.name.clone());
-                    }
-                    run.failures.extend(failure);
-                }
-                Ok(None) => steps.declined.set(true),
-                Err(TaskError::Gate { .. }) if !steps.is_still_due(next, play.tasks).await => idle.push(next),
-                Err(source) => run.failures.push(steps.record.failed(&next.name, "gate", source)),
-            }
-            (last, is_settled) = (Some(next), false);
-            if !run.failures.is_empty() || (steps.stopped() && together.is_empty()) {
-                break;
-            }
-            waiting = ordered.collect();
-        }
-        idle
-    }
-
-    /// Changes a member and waits until it is healthy. A turn that has begun ends with a healthy member or a rollback: a first
-    /// Ctrl-C waits for its end.
-    async fn turn(&self, steps: &Steps<'_, W>, play: &RollingPlay<'_, '_>, host: &Host) -> Option<Failure> {
-        steps.record.turn_begins(&host.name);
-        let mut failure = self.change(steps, play, host).await;
-        if failure.is_none() {
-            failure = steps.end_turn(host).await;
-        }
-        if failure.is_none() {
-            steps.record.turn_ends(&host.name);
-        }
-        steps.disrupted.set(None);
-        steps.armed.set(false);
-        let healthy = failure.as_ref().is_none_or(|failure| matches!(failure.source, TaskError::RolledBack { .. }));
-        let after = if healthy { self.host(steps, host, &play.hooks.after).await } else { None };
-        failure.or(after)
-    }
-
-    /// Runs the tasks of a turn.
-    pub(super) async fn change(
-        &self,
-        steps: &Steps<'_, W>,
-        play: &RollingPlay<'_, '_>,
-        host: &Host,
-    ) -> Option<Failure> {
-        if let Some(Failure { source, .. }) = self.host(steps, host, &play.hooks.before).await {
-            let untouched = TaskError::Untouched { cause: Box::new(source) };
-            return Some(steps.record.failed(&host.name, "before", untouched));
-        }
-        self.host(steps, host, play.tasks).await
-    }
-
-    /// Asks the gate and, if configured, the user whether the next turn may begin. Returns the quorum margin, or `None`
-    /// if the user declined.
-    async fn may_begin(
-        &self,
-        steps: &Steps<'_, W>,
-        last: Option<&Host>,
-        next: &Host,
-        change: Change,
-    ) -> Result<Option<Margin>, TaskError> {
-        let answer = steps.ask_gate(next, change).await;
-        let gate = match &answer {
-            Ok((margin, None)) => margin.to_string(),
-            Ok((_, Some(reason))) => format!("would wait: {reason}"),
-            Err(TaskError::Gate { reason, .. }) => format!("would be refused: {reason}"),
-            Err(error) => error.to_string(),
-        };
-        let is_open = matches!(answer, Ok((_, None)));
-        steps.record.plan.borrow_mut().rolling.push(Rolling { host: next.name.clone(), gate, is_open });
-        let (margin, _) = answer?;
-        if let (Some(ask), Some(last)) = (self.ask, last) {
-            if !ask(Between { done: last.name.clone(), next: next.name.clone(), margin }).await {
-                return Ok(None);
-            }
-            // The answer may have taken a long time.
-            return steps.pass_gate(next, change).await.map(Some);
-        }
-        Ok(Some(margin))
-    }
 }
 
 /// The quota of the member's database after its next start, in bytes. `None` if that is unknown.
@@ -230,6 +43,171 @@ fn quota(cluster: &Cluster<'_>, host: &Host, change: Change) -> Option<u64> {
 }
 
 impl<W: World> Steps<'_, W> {
+    /// Takes one host after the other through the gate. The order is planned again after each member.
+    pub(super) async fn rolling(&self, play: &RollingPlay<'_, '_>, run: &mut Run) {
+        self.settle().await;
+        let mut together = Vec::new();
+        let idle = self.turns(play, &mut together, run).await;
+        // Wait for members that were changed without a quorum, however the turns ended.
+        self.end_together(play, &mut together, run).await;
+        if !run.failures.is_empty() || self.stopped() {
+            return;
+        }
+        // These hosts have no pending changes. They come last, since a member that is down would block them.
+        for host in idle {
+            let mut failure = self.host(host, play.tasks).await;
+            if failure.is_none() {
+                failure = self.end_turn(host).await;
+            }
+            run.failures.extend(failure);
+        }
+    }
+
+    /// Runs the turns of the hosts that have pending changes, and returns the other hosts. Members that are changed
+    /// without a quorum are not waited for: they are added to `together`.
+    async fn turns<'h>(
+        &self,
+        play: &RollingPlay<'_, 'h>,
+        together: &mut Vec<&'h Host>,
+        run: &mut Run,
+    ) -> Vec<&'h Host> {
+        let mut waiting: Vec<&Host> = play.hosts.to_vec();
+        let mut idle: Vec<&Host> = Vec::new();
+        let mut last: Option<&Host> = None;
+        let mut is_settled = false;
+        while !waiting.is_empty() {
+            let mut due = BTreeMap::new();
+            for host in std::mem::take(&mut waiting) {
+                match self.due_of(host, play.tasks).await {
+                    Ok(Some(change)) => _ = due.insert(host.name.clone(), change),
+                    Ok(None) => idle.push(host),
+                    Err(source) => run.failures.push(self.record.failed(&host.name, "gate", source)),
+                }
+            }
+            if due.is_empty() || !run.failures.is_empty() || (self.stopped() && together.is_empty()) {
+                break;
+            }
+            let needs = Needs { members: true, ..Needs::default() };
+            let observed = self.engine.world.observe(None, needs, None).await;
+            let members = observed.and_then(|cluster| {
+                let members = cluster.members.clone().ok_or_else(|| TaskError::unobserved(play.hosts[0]))?;
+                Ok((cluster, members))
+            });
+            let (cluster, members) = match members {
+                Ok(members) => members,
+                Err(source) => {
+                    run.failures.push(self.record.failed(&play.hosts[0].name, "gate", source));
+                    break;
+                }
+            };
+            let processes = self.processes(&cluster);
+            let down = |host: &str| processes.get(host).is_some_and(Process::is_down);
+            let changes: Vec<(String, Change)> =
+                play.hosts.iter().filter_map(|host| Some((host.name.clone(), *due.get(&host.name)?))).collect();
+            let order = order(&changes, &members, down);
+            run.turns.due(&order);
+            if last.is_none() {
+                self.record.warn("controller", self.engine.world.ending_clients().await);
+            }
+            let mut ordered =
+                order.iter().filter_map(|name| play.hosts.iter().find(|host| &host.name == name).copied());
+            if last.is_none()
+                && let Some(failure) = self.check_interrupted_turns(&idle).await
+            {
+                run.failures.push(failure);
+                break;
+            }
+            let Some(next) = ordered.next() else { break };
+            let is_quorum = together.len() >= quorum(members.voters());
+            if !together.is_empty() && (is_quorum || !down(&next.name)) {
+                // A process that is not ready may be about to crash, and then the changed members get no quorum.
+                if !is_quorum && !is_settled && processes.get(&next.name).is_some_and(|next| !next.unit.ready()) {
+                    self.settle().await;
+                    is_settled = true;
+                } else {
+                    self.end_together(play, together, run).await;
+                }
+                if !run.failures.is_empty() || self.stopped() {
+                    break;
+                }
+                waiting = std::iter::once(next).chain(ordered).collect();
+                continue;
+            }
+            // Members that need each other for a quorum share one turn, without a question to the user in between.
+            match self.may_begin(last.filter(|_| together.is_empty()), next, due[&next.name]).await {
+                Ok(Some(margin)) if margin.voters > 1 && !margin.has_quorum() => {
+                    self.turn_without_quorum(play, next, together, run).await;
+                }
+                Ok(Some(_)) => {
+                    let failure = self.turn(play, next).await;
+                    if failure.is_none() {
+                        run.turns.through.push(next.name.clone());
+                    }
+                    run.failures.extend(failure);
+                }
+                Ok(None) => self.declined.set(true),
+                Err(TaskError::Gate { .. }) if !self.is_still_due(next, play.tasks).await => idle.push(next),
+                Err(source) => run.failures.push(self.record.failed(&next.name, "gate", source)),
+            }
+            (last, is_settled) = (Some(next), false);
+            if !run.failures.is_empty() || (self.stopped() && together.is_empty()) {
+                break;
+            }
+            waiting = ordered.collect();
+        }
+        idle
+    }
+
+    /// Changes a member and waits until it is healthy. A turn that has begun ends with a healthy member or a rollback: a first
+    /// Ctrl-C waits for its end.
+    async fn turn(&self, play: &RollingPlay<'_, '_>, host: &Host) -> Option<Failure> {
+        self.record.turn_begins(&host.name);
+        let mut failure = self.change(play, host).await;
+        if failure.is_none() {
+            failure = self.end_turn(host).await;
+        }
+        if failure.is_none() {
+            self.record.turn_ends(&host.name);
+        }
+        self.disrupted.set(None);
+        self.armed.set(false);
+        let healthy = failure.as_ref().is_none_or(|failure| matches!(failure.source, TaskError::RolledBack { .. }));
+        let after = if healthy { self.host(host, &play.hooks.after).await } else { None };
+        failure.or(after)
+    }
+
+    /// Runs the tasks of a turn.
+    pub(super) async fn change(&self, play: &RollingPlay<'_, '_>, host: &Host) -> Option<Failure> {
+        if let Some(Failure { source, .. }) = self.host(host, &play.hooks.before).await {
+            let untouched = TaskError::Untouched { cause: Box::new(source) };
+            return Some(self.record.failed(&host.name, "before", untouched));
+        }
+        self.host(host, play.tasks).await
+    }
+
+    /// Asks the gate and, if configured, the user whether the next turn may begin. Returns the quorum margin, or `None`
+    /// if the user declined.
+    async fn may_begin(&self, last: Option<&Host>, next: &Host, change: Change) -> Result<Option<Margin>, TaskError> {
+        let answer = self.ask_gate(next, change).await;
+        let gate = match &answer {
+            Ok((margin, None)) => margin.to_string(),
+            Ok((_, Some(reason))) => format!("would wait: {reason}"),
+            Err(TaskError::Gate { reason, .. }) => format!("would be refused: {reason}"),
+            Err(error) => error.to_string(),
+        };
+        let is_open = matches!(answer, Ok((_, None)));
+        self.record.plan.borrow_mut().rolling.push(Rolling { host: next.name.clone(), gate, is_open });
+        let (margin, _) = answer?;
+        if let (Some(ask), Some(last)) = (self.engine.ask, last) {
+            if !ask(Between { done: last.name.clone(), next: next.name.clone(), margin }).await {
+                return Ok(None);
+            }
+            // The answer may have taken a long time.
+            return self.pass_gate(next, change).await.map(Some);
+        }
+        Ok(Some(margin))
+    }
+
     /// The change that the tasks would make on the host now. If the host leaves or joins the cluster, or gets other files, it is that.
     async fn due_of(&self, host: &Host, tasks: &[NamedTask<HostTaskKind>]) -> Result<Option<Change>, TaskError> {
         let mut first = None;
