@@ -128,7 +128,7 @@ impl Backups<'_> {
             };
             let problem = with_candidates(&format!("the newest backup {what}; the candidates are:"), &backups, other);
             if refuses {
-                return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+                return Err(TaskError::refused(problem, hint));
             }
             let text = format!("{problem}\n    `latest` takes the first one");
             if matches!(doubt, Doubt::Settled(_)) && !restores { self.step(text) } else { self.warn(text) }

@@ -11,7 +11,6 @@ use crate::fleet::{Put, TaskError, Writes};
 use crate::inventory::Inventory;
 use crate::kubernetes::{self, Group, Object, Registry};
 use common::boxed;
-use common::error::ExitStatus;
 use common::words::quoted;
 use etcd::snapshot::KeyValue;
 use plan::{Entry, Limits, REFERRED, Scene, Terminating};
@@ -131,7 +130,7 @@ fn refusal(terminating: Terminating) -> TaskError {
             "name an earlier one: `etcd-ha backup list` shows them",
         ),
     };
-    TaskError::problem(ExitStatus::Refused, problem, hint)
+    TaskError::refused(problem, hint)
 }
 
 /// Refuses values that the API server may be unable to decrypt. Returns a warning if that cannot be ruled out.
@@ -143,7 +142,7 @@ fn require_readable(scene: &Scene<'_>, plan: &Plan, wanted: &Wanted) -> Result<O
         Some(doubt) if !wanted.other_encryption => {
             let hint = "an API server that cannot read one value lists none of that kind; make sure that its \
                         EncryptionConfiguration has the backup's provider and key, then add `--other-encryption`";
-            Err(TaskError::problem(ExitStatus::Refused, doubt, hint))
+            Err(TaskError::refused(doubt, hint))
         }
         None if wanted.other_cluster && written.iter().any(|(_, key)| key.is_some()) => Ok(Some(
             "the values are encrypted, and another cluster may have another key under the same name".to_owned(),
@@ -169,7 +168,7 @@ impl Backups<'_> {
         if let Some(why) = self.why_foreign(&opened).await?.filter(|_| !other_cluster) {
             let problem = format!("`{}` is a backup of another cluster: {why}", opened.name);
             let hint = "check the file and the inventory; `--other-cluster` puts its keys back nevertheless";
-            return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+            return Err(TaskError::refused(problem, hint));
         }
         self.check_data(&opened).await?;
         let (registry, selected) = (&selection.registry, selection.clone());

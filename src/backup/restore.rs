@@ -5,7 +5,6 @@ use super::session::{Backups, Opened};
 use crate::desired::config::{has_place_of, peer_url};
 use crate::fleet::TaskError;
 use crate::inventory::Inventory;
-use common::error::ExitStatus;
 use etcd::snapshot::Auth;
 use semver::Version;
 use std::collections::BTreeSet;
@@ -15,7 +14,7 @@ pub(crate) fn check_version(name: &str, written: Option<&Version>, desired: &Ver
     let Some(version) = written.filter(|version| *version > desired) else { return Ok(()) };
     let series = format!("{}.{}", version.major, version.minor);
     let problem = format!("`{name}` has data of etcd {series}, which {desired} may not understand");
-    Err(TaskError::problem(ExitStatus::Refused, problem, format!("set `etcd.version` to a release of {series}")))
+    Err(TaskError::refused(problem, format!("set `etcd.version` to a release of {series}")))
 }
 
 /// Why a backup with this manifest and these members is not one of the inventory's cluster, whose CA files have had these digests.
@@ -60,7 +59,7 @@ impl Backups<'_> {
         if let Proof::Damaged { reason } = proof {
             let problem = format!("an earlier verification of `{}` found: {reason}", opened.name);
             let hint = "`etcd-ha backup list` shows the other backups; to restore this one nevertheless, copy it without its manifest";
-            return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+            return Err(TaskError::refused(problem, hint));
         }
         self.step(format!("the backup: {proof}"));
         Ok(())

@@ -120,11 +120,7 @@ impl Backups<'_> {
             logs.extend(self.fleet.wal_in(host, &files.wal).await?.map(|wal| (wal.end.last(), files)));
         }
         let Some((_, files)) = logs.iter().max_by_key(|(last, _)| *last) else {
-            return Err(TaskError::problem(
-                ExitStatus::Refused,
-                "no log from before the restore can be read",
-                "restore a backup",
-            ));
+            return Err(TaskError::refused("no log from before the restore can be read", "restore a backup"));
         };
         self.replay(files).await
     }

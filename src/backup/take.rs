@@ -23,7 +23,7 @@ fn source<'a>(members: &'a ClusterHealth, named: Option<&str>) -> Result<&'a Mem
     let main = main_cluster(members);
     if named.is_none() && main.is_none() && members.reports().next().is_some() {
         let problem = format!("the members belong to several clusters: {}", clusters(members));
-        return Err(TaskError::problem(ExitStatus::Refused, problem, "choose one with `etcd-ha backup --from HOST`"));
+        return Err(TaskError::refused(problem, "choose one with `etcd-ha backup --from HOST`"));
     }
     let usable = candidates.clone().filter_map(|member| {
         let status = &member.probe.report.as_ref().ok()?.status;
@@ -99,7 +99,7 @@ impl Backups<'_> {
         let proof = self.prove_new(&opened, &host.name, &cluster_id, &before).await.map_err(|error| {
             let hint =
                 "that member is stale or damaged; `etcd-ha backup --from HOST` takes the backup from another one";
-            TaskError::problem(ExitStatus::Refused, line(&error), hint)
+            TaskError::refused(line(&error), hint)
         })?;
         if !proof.is_confirmed() {
             self.warn(format!("no member has confirmed the data of {}", host.name));

@@ -29,7 +29,7 @@ impl Stop {
             let names: Vec<String> = hosts.into_iter().map(|host| host.name).collect();
             let problem = format!("`stop --limit` stops one member, not {}; nothing was changed", names.join(", "));
             let hint = "while one member is down, the others have to run; `etcd-ha stop` stops the whole cluster";
-            return Err(TaskError::problem(ExitStatus::Refused, problem, hint).into());
+            return Err(TaskError::refused(problem, hint).into());
         }
         if whole_cluster && !self.yes && !confirm_stop(&context, hosts.len(), &inventory.cluster)? {
             context.output.err("That is not the cluster's name; nothing was changed.\n");

@@ -3,9 +3,8 @@
 use crate::fleet::{Fleet, TaskError};
 use crate::inventory::Inventory;
 use crate::tools::Hosts;
-use common::error::{Error, ExitStatus, Explain};
+use common::error::{Error, ExitStatus};
 use etcd::client::Rights;
-use pki::ClientName;
 use std::path::PathBuf;
 use time::OffsetDateTime;
 
@@ -27,41 +26,6 @@ pub struct Login {
     pub configuration: String,
 }
 
-#[derive(Debug, thiserror::Error)]
-pub enum RoleError {
-    #[error("no member answers")]
-    NoMember,
-    #[error("etcd has a user `{user}` already, and the password is not in {}", file.display())]
-    UnknownPassword { user: String, file: PathBuf },
-    #[error(
-        "the certificate of `{name}` has the common name `{common_name}`; with authentication enabled, etcd refuses it to clients \
-         of its HTTP gateway"
-    )]
-    CommonName { name: ClientName, common_name: String },
-}
-
-impl Explain for RoleError {
-    fn hint(&self) -> Option<String> {
-        Some(match self {
-            Self::NoMember => "`etcd-ha explain` says why".to_owned(),
-            Self::UnknownPassword { user, .. } => {
-                format!("`etcd-ha etcdctl user delete {user}` deletes the user; then run the same command again")
-            }
-            Self::CommonName { name, .. } => format!(
-                "`etcd-ha certs issue --name {name} --cn '' --force` replaces it; copy the new one to the clients, close the old \
-                 connections with `etcd-ha restart`, then run the same command again"
-            ),
-        })
-    }
-
-    fn exit(&self) -> ExitStatus {
-        match self {
-            Self::NoMember => ExitStatus::Unhealthy,
-            _ => ExitStatus::Refused,
-        }
-    }
-}
-
 /// Creates the user and `root` under the hosts' lock. Returns the names of all users.
 pub async fn create(hosts: &Hosts, user: &User, warn: impl Fn(&str)) -> Result<Vec<String>, Error> {
     hosts.fleet.connections.lock_where_possible().await?;
@@ -73,13 +37,19 @@ pub async fn create(hosts: &Hosts, user: &User, warn: impl Fn(&str)) -> Result<V
 async fn create_by(fleet: &Fleet, user: &User, warn: impl Fn(&str)) -> Result<Vec<String>, Error> {
     let health = fleet.standing_cluster(None).await?;
     let answers = |name: &str| health.reports().any(|(probe, _)| probe.host == name);
-    let host = fleet.inventory.hosts.iter().find(|host| answers(&host.name)).ok_or(RoleError::NoMember)?;
+    let host = fleet.inventory.hosts.iter().find(|host| answers(&host.name));
+    let host = host
+        .ok_or_else(|| TaskError::problem(ExitStatus::Unhealthy, "no member answers", "`etcd-ha explain` says why"))?;
     let member = fleet.member(host).await?;
     let failed = |source| TaskError::Member { member: host.name.clone(), source };
     let users = member.users().await.map_err(failed)?;
     if let Some(login) = &user.login {
         if login.is_new && users.contains(&user.name) {
-            return Err(RoleError::UnknownPassword { user: user.name.clone(), file: login.file.clone() }.into());
+            let (user, file) = (&user.name, login.file.display());
+            let problem = format!("etcd has a user `{user}` already, and the password is not in {file}");
+            let hint =
+                format!("`etcd-ha etcdctl user delete {user}` deletes the user; then run the same command again");
+            return Err(TaskError::refused(problem, hint).into());
         }
         // Before the user exists, so that the password is never lost.
         pki::write_private_file(&login.file, login.configuration.as_bytes(), true)?;

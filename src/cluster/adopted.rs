@@ -1,8 +1,8 @@
 //! Members that others have set up, and that an inventory has adopted.
 
+use super::bootstrap::wal_head;
 use crate::host::{FOUND, HostFacts, HostLayout, Process, Started, UnitState, digest_of, is_ours};
 use crate::inventory::Host;
-use etcd::identity::read_wal_head;
 use etcd::options::{Options, environment_name, started};
 
 /// The options of a process, with etcd's defaults for its name and its URLs, and those that something else overrides.
@@ -33,7 +33,7 @@ pub fn options_of(process: &Started) -> Result<(Options, Vec<String>), String> {
 /// Describes an adopted member like one of ours, if its data has the inventory's cluster ID. Any other etcd stays foreign.
 #[must_use]
 pub fn recognized(host: &Host, mut facts: HostFacts) -> HostFacts {
-    let cluster = facts.data.as_ref().and_then(|data| read_wal_head(&data.wal)).map(|wal| wal.cluster);
+    let cluster = wal_head(&facts).map(|wal| wal.cluster);
     let Some(adopted) = host.adopted.filter(|adopted| Some(adopted.cluster_id) == cluster) else {
         return HostFacts { started: None, ..facts };
     };

@@ -21,11 +21,12 @@ pub use owner::of_others;
 /// Whether the host has data of a cluster that had a quorum. The member need not run.
 #[must_use]
 pub fn has_member(facts: &HostFacts) -> bool {
-    facts
-        .data
-        .as_ref()
-        .and_then(|data| read_wal_head(&data.wal))
-        .is_some_and(|wal| wal.had_leader || facts.join.is_none())
+    wal_head(facts).is_some_and(|wal| wal.had_leader || facts.join.is_none())
+}
+
+/// The beginning of the write-ahead log on the host, if it has one that can be read.
+pub(crate) fn wal_head(facts: &HostFacts) -> Option<WalHead> {
+    read_wal_head(&facts.data.as_ref()?.wal)
 }
 
 /// Decides which cluster the members form or belong to.

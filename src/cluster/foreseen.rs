@@ -3,6 +3,7 @@
 //! The model is optimistic. Each change succeeds, a member that is starting comes up, and members that run reach each other.
 
 use super::after::after;
+use super::bootstrap::wal_head;
 use super::bootstrap::{Found, membership, membership_of_some};
 use super::health::{ClusterHealth, MemberProbe, quorum};
 use super::problem::Problem;
@@ -12,7 +13,7 @@ use crate::desired::{Founding, Membership};
 use crate::host::{DataDir, HostFacts, OtherHost, UnitState};
 use crate::inventory::Host;
 use etcd::client::{CORRUPT, CallError, Listed, NOSPACE, Report, Status};
-use etcd::identity::{ClusterId, MemberId, WalHead, member_id, read_wal_head};
+use etcd::identity::{ClusterId, MemberId, WalHead, member_id};
 use semver::Version;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,10 +30,6 @@ pub struct Foreseen {
     /// The member list, from the first change of a member or the first wait on.
     list: Option<Vec<Listed>>,
     leader: Option<MemberId>,
-}
-
-fn wal(facts: &HostFacts) -> Option<WalHead> {
-    read_wal_head(&facts.data.as_ref()?.wal)
 }
 
 impl Foreseen {
@@ -160,7 +157,7 @@ impl Foreseen {
         let observed = cluster.members.as_deref().and_then(|members| members.member(&host.name));
         let mut report = match cluster.node(host).facts().required() {
             Ok(facts) if is_new => {
-                let head = wal(facts).filter(|_| facts.unit.ready()).ok_or_else(down)?;
+                let head = wal_head(facts).filter(|_| facts.unit.ready()).ok_or_else(down)?;
                 let version = facts.active_version().unwrap_or_else(|| cluster.inventory.version.clone());
                 let sizes = observed.and_then(|member| member.probe.report.as_ref().ok()).map(|old| &old.status);
                 new_report(head.member, head.cluster, &version, sizes)
@@ -262,21 +259,6 @@ fn listed(host: &Host) -> Listed {
 /// The answer of a member that has just started, with the sizes of its database from `before`.
 fn new_report(member: MemberId, cluster: ClusterId, version: &Version, before: Option<&Status>) -> Report {
     let (db_size, db_in_use) = before.map_or((0, 0), |status| (status.db_size, status.db_in_use));
-    let status = Status {
-        member,
-        cluster,
-        version: version.to_string(),
-        storage: None,
-        downgrade: None,
-        leader: None,
-        term: 0,
-        raft_index: 0,
-        applied_index: 0,
-        learner: false,
-        db_size,
-        db_in_use,
-        db_quota: None,
-        errors: Vec::new(),
-    };
+    let status = Status { member, cluster, version: version.to_string(), db_size, db_in_use, ..Status::default() };
     Report { status, members: Ok(Vec::new()), alarms: Ok(Vec::new()), read: Ok(()), round_trip: Duration::ZERO }
 }

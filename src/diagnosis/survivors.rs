@@ -7,7 +7,6 @@ use crate::desired::config::{peer_url, peer_url_in};
 use crate::fleet::{TaskError, crash_cause};
 use crate::host::HostFacts;
 use crate::inventory::Host;
-use common::error::ExitStatus;
 use etcd::identity::ClusterId;
 use etcd::wal::{LogPosition, Wal};
 use std::cmp::Reverse;
@@ -56,7 +55,7 @@ pub fn best<'a>(
     gone: usize,
     from: Option<&str>,
 ) -> Result<&'a Host, TaskError> {
-    let refuse = |problem: &str, hint: &str| Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+    let refuse = |problem: &str, hint: &str| Err(TaskError::refused(problem, hint));
     let members = cluster.members.as_deref();
     if members.is_some_and(|members| members.undecided().is_some()) {
         if from.is_none() {

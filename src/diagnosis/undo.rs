@@ -9,7 +9,6 @@ use crate::desired::config::settings_in;
 use crate::fleet::TaskError;
 use crate::host::{HostFacts, HostRestore, RestoreRecord, Stage};
 use crate::inventory::{Host, Inventory};
-use common::error::ExitStatus;
 use data_encoding::BASE64;
 use etcd::version::can_bump_revision;
 use semver::{BuildMetadata, Version};
@@ -74,7 +73,7 @@ pub fn require_hosts(last: &LastRestore<'_>) -> Result<(), TaskError> {
         last.record, last.record.members
     );
     let hint = "bring them back, or begin a new restore on the hosts that are left: `etcd-ha restore FILE`, with the same `--without`";
-    Err(TaskError::problem(ExitStatus::Refused, problem, hint))
+    Err(TaskError::refused(problem, hint))
 }
 
 /// Why the old cluster could not serve again.
@@ -82,7 +81,7 @@ fn outage(cluster: &Cluster<'_>, record: &RestoreRecord, is_done: bool) -> Optio
     if record.serving == 0 {
         let problem = format!("no member served before {record}, so clients would have no cluster");
         let hint = "if the lost hosts are back, put them into the inventory, and add `--allow-outage`";
-        return is_done.then(|| TaskError::problem(ExitStatus::Refused, problem, hint));
+        return is_done.then(|| TaskError::refused(problem, hint));
     }
     let has_old = |&(host, facts): &(&Host, &HostFacts)| {
         to_undo(facts).is_some_and(|own| own.record == *record && own.has_old)
@@ -94,7 +93,7 @@ fn outage(cluster: &Cluster<'_>, record: &RestoreRecord, is_done: bool) -> Optio
     );
     let hint = "put their hosts back into the inventory; or `etcd-ha restore FILE` restores the snapshot from before, which \
                 `etcd-ha backup list` shows";
-    (there < quorum(voters)).then(|| TaskError::problem(ExitStatus::Refused, problem, hint))
+    (there < quorum(voters)).then(|| TaskError::refused(problem, hint))
 }
 
 /// Decides how to undo the last restore.
@@ -102,13 +101,7 @@ fn outage(cluster: &Cluster<'_>, record: &RestoreRecord, is_done: bool) -> Optio
 /// # Errors
 /// There is none, or the cluster would be down afterwards, and `allow_outage` is false.
 pub fn undo(cluster: &Cluster<'_>, allow_outage: bool) -> Result<Undo, TaskError> {
-    let none = || {
-        TaskError::problem(
-            ExitStatus::Refused,
-            "the hosts have no restore to undo",
-            "`etcd-ha restore FILE` begins one",
-        )
-    };
+    let none = || TaskError::refused("the hosts have no restore to undo", "`etcd-ha restore FILE` begins one");
     let last = cluster.last_restore().ok_or_else(none)?;
     let restores = || cluster.observed().filter_map(|(host, facts)| Some((host.name.as_str(), to_undo(facts)?)));
     let record = match (last.record.undoes, last.is_only_staged()) {

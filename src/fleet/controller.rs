@@ -151,14 +151,8 @@ impl Controller {
         }
         let (inventory, reporter, cache) = (self.inventory.clone(), self.reporter.clone(), self.options.cache.clone());
         let fetch = move || {
-            let progress = |progress: release::Progress<'_>| {
-                reporter.emit(Event::TaskProgress {
-                    host: "controller".to_owned(),
-                    task: "fetch_release".to_owned(),
-                    message: progress.message.to_owned(),
-                    done: Some(progress.done),
-                    total: progress.total,
-                });
+            let progress = |release::Progress { message, done, total }: release::Progress<'_>| {
+                reporter.emit(Event::progress("controller", "fetch_release", message, Some(done), total));
             };
             let network = release::Network::from_env();
             release::obtain(&network, &inventory.source(), &inventory.version, arch, &cache, &progress)

@@ -148,6 +148,16 @@ impl TaskError {
         Self::Problems { problems: vec![problem.into()], hint: Some(hint.into()), exit }
     }
 
+    /// A reason to refuse the work, and the next step.
+    pub fn refused(problem: impl Into<String>, hint: impl Into<String>) -> Self {
+        Self::problem(ExitStatus::Refused, problem, hint)
+    }
+
+    /// A problem with the message, the hint and the exit status of another error.
+    pub(crate) fn explained(error: &dyn Explain) -> Self {
+        Self::Problems { problems: vec![common::error::line(error)], hint: error.hint(), exit: error.exit() }
+    }
+
     /// Problems of the members' data, which a change could make worse.
     pub(crate) fn unsound(problems: Vec<String>) -> Self {
         let hint = "stop all writes, keep every data directory as it is, and take a snapshot of each member first: one of \
@@ -158,11 +168,7 @@ impl TaskError {
     /// The restore on the hosts is not the one on which this run has decided.
     #[must_use]
     pub fn overtaken() -> Self {
-        Self::problem(
-            ExitStatus::Refused,
-            "another run has worked on a restore in the meantime",
-            "`etcd-ha history` shows it",
-        )
+        Self::refused("another run has worked on a restore in the meantime", "`etcd-ha history` shows it")
     }
 
     /// The facts about `host` are missing.

@@ -9,6 +9,7 @@ use super::error::TaskError;
 use super::options::FleetOptions;
 use crate::cluster::adopted::recognized;
 use crate::cluster::bootstrap::BootstrapError;
+use crate::cluster::bootstrap::wal_head;
 use crate::cluster::health::{ClusterHealth, Findings};
 use crate::desired::{Desired, Founding, Membership};
 use crate::host::{Connection, DataFile, HostError, HostFacts, HostLayout, OtherHost, observe};
@@ -16,7 +17,7 @@ use crate::inventory::{Host, Inventory};
 use crate::report::{Event, Reporter};
 use common::boxed;
 use etcd::client::MemberClient;
-use etcd::identity::{MemberId, read_wal_head};
+use etcd::identity::MemberId;
 use rand::Rng as _;
 use release::Arch;
 use std::collections::{BTreeMap, BTreeSet};
@@ -99,7 +100,7 @@ pub(super) struct HostState {
 
 /// The member whose data the host has.
 pub(super) fn member_in(facts: &HostFacts) -> Option<MemberId> {
-    Some(read_wal_head(&facts.data.as_ref()?.wal)?.member)
+    Some(wal_head(facts)?.member)
 }
 
 impl Fleet {
@@ -170,8 +171,7 @@ impl Fleet {
 
     /// Reports the progress of a task.
     pub(crate) fn progress(&self, host: &str, task: &str, message: impl Into<String>) {
-        let (host, task) = (host.to_owned(), task.to_owned());
-        self.reporter.emit(Event::TaskProgress { host, task, message: message.into(), done: None, total: None });
+        self.reporter.emit(Event::progress(host, task, &message.into(), None, None));
     }
 
     /// Reports a warning about a host, or about the controller.
@@ -323,7 +323,7 @@ fn without_certificates(host: &Host, facts: &HostFacts) -> TaskError {
             "put certificates on the host and name them in its `certificates`, or set `pki.ca_cert` and `pki.ca_key`",
         ),
     };
-    TaskError::problem(common::error::ExitStatus::Refused, problem, hint)
+    TaskError::refused(problem, hint)
 }
 
 /// The ports of the host's member.

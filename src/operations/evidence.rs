@@ -6,7 +6,7 @@ use crate::cluster::{Cluster, Needs};
 use crate::fleet::{TaskError, V2Keys};
 use crate::host::{HostFacts, OtherHost, RestoreRecord};
 use crate::inventory::Host;
-use common::error::{Explain, line};
+use common::error::Explain;
 use etcd::client::Report;
 use etcd::snapshot::Auth;
 use etcd::wal::Wal;
@@ -30,7 +30,7 @@ pub enum Halt {
 
 impl<E: Explain> From<E> for Halt {
     fn from(error: E) -> Self {
-        Self::Refused(TaskError::Problems { problems: vec![line(&error)], hint: error.hint(), exit: error.exit() })
+        Self::Refused(TaskError::explained(&error))
     }
 }
 

@@ -4,23 +4,21 @@ use super::evidence::Halt;
 use super::pass::{Pass, Step};
 use super::repair::is_pending;
 use super::request::Request;
+use super::restore::refused;
 use crate::cluster::gate::{Gate, GateInput, Process, gate};
 use crate::cluster::problem::Problem;
 use crate::cluster::space::{Database, has_room};
 use crate::cluster::{Change, Cluster};
-use crate::fleet::TaskError;
 use crate::inventory::Inventory;
 use crate::playbook::Playbook;
 use crate::report::human_bytes;
-use common::error::ExitStatus;
 use std::sync::Arc;
 
 /// The only pass. It is refused unless all members are there, since the need of the others is unknown.
 pub(super) fn maintain(request: &Request, cluster: &Cluster<'_>) -> Result<Pass, Halt> {
-    let refuse = |problem: String, hint: &str| Halt::Refused(TaskError::problem(ExitStatus::Refused, problem, hint));
     let explain = "`etcd-ha explain` checks all members, and names what to repair first";
     let Some(health) = cluster.members.as_deref() else {
-        return Err(refuse("no member can be asked for the size of its database".to_owned(), explain));
+        return Err(refused("no member can be asked for the size of its database", explain));
     };
     let processes = cluster.observed().map(|(host, facts)| {
         (host.name.clone(), Process { unit: facts.unit.clone(), stuck: facts.unit.keeps_crashing() })
@@ -32,7 +30,7 @@ pub(super) fn maintain(request: &Request, cluster: &Cluster<'_>) -> Result<Pass,
     health.problems.retain(|problem| !matches!(problem, Problem::NoMember { host } if inventory.host(host).is_none()));
     let input = GateInput { change: Change::Defragment, health: &health, processes: &processes.collect(), quota: None };
     if let Some(Gate::Refuse { reason, fix }) = inventory.hosts.first().map(|host| gate(&input, &host.name)) {
-        return Err(refuse(reason, fix.as_deref().unwrap_or(explain)));
+        return Err(refused(reason, fix.as_deref().unwrap_or(explain)));
     }
     let pass = Pass::new(Step::Play, Playbook::built_in("maintain")?, &Arc::new(inventory)).within(&request.limit);
     Ok(Pass { warnings: warning(cluster).into_iter().collect(), ..pass })

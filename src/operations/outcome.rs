@@ -2,7 +2,7 @@
 
 use super::evidence::Origin;
 use super::pass::{Pass, Step};
-use crate::engine::{Plan, PlanError, Run};
+use crate::engine::{Plan, Run};
 use crate::fleet::TaskError;
 use common::error::{Error, ExitStatus, Explain};
 
@@ -46,32 +46,29 @@ impl Outcome {
 /// Why a run changed nothing.
 #[derive(Debug, thiserror::Error)]
 pub enum NotStarted {
-    #[error(transparent)]
-    Playbook(PlanError),
     #[error("not confirmed")]
     Declined,
     #[error("that is not the cluster's name")]
     OtherName,
     #[error("interrupted")]
     Interrupted,
+    /// The hosts cannot be locked, or the playbook does not fit the inventory.
     #[error(transparent)]
-    NotLocked(TaskError),
+    Failed(TaskError),
 }
 
 impl Explain for NotStarted {
     fn exit(&self) -> ExitStatus {
         match self {
-            Self::Playbook(error) => error.exit(),
             Self::OtherName => ExitStatus::Usage,
             Self::Declined | Self::Interrupted => ExitStatus::Interrupted,
-            Self::NotLocked(error) => error.exit(),
+            Self::Failed(error) => error.exit(),
         }
     }
 
     fn hint(&self) -> Option<String> {
         match self {
-            Self::Playbook(error) => error.hint(),
-            Self::NotLocked(error) => error.hint(),
+            Self::Failed(error) => error.hint(),
             Self::Declined | Self::OtherName | Self::Interrupted => None,
         }
     }

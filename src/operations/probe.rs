@@ -31,33 +31,18 @@ impl Probe {
     /// Stops the client and reports its result.
     pub(super) async fn end(self, reporter: &Reporter) -> Waits {
         let (begun, now) = (Instant::now(), OffsetDateTime::now_utc());
-        let tally = self.writer.stop().await;
-        let waits = tally.as_ref().map(waits).unwrap_or_default();
-        let event = match tally {
-            None => Event::Probed {
-                writes: 0,
-                failed: 0,
-                retried: 0,
-                longest_gap: 0.0,
-                during: None,
-                leader_changes: 0,
-                waits: waits.clone(),
-            },
-            Some(tally) => {
-                let (from, to) = tally.longest_gap();
-                let clock = |instant| now - begun.saturating_duration_since(instant);
-                Event::Probed {
-                    writes: tally.writes,
-                    failed: tally.failed,
-                    retried: tally.retried,
-                    longest_gap: to.saturating_duration_since(from).as_secs_f64(),
-                    during: self.activity.during(clock(from), clock(to)),
-                    leader_changes: tally.leader_changes,
-                    waits: waits.clone(),
-                }
-            }
-        };
-        reporter.emit(event);
+        let tally = self.writer.stop().await.unwrap_or_else(|| Tally::new(begun, 0));
+        let (waits, (from, to)) = (waits(&tally), tally.longest_gap());
+        let clock = |instant| now - begun.saturating_duration_since(instant);
+        reporter.emit(Event::Probed {
+            writes: tally.writes,
+            failed: tally.failed,
+            retried: tally.retried,
+            longest_gap: to.saturating_duration_since(from).as_secs_f64(),
+            during: self.activity.during(clock(from), clock(to)),
+            leader_changes: tally.leader_changes,
+            waits: waits.clone(),
+        });
         waits
     }
 }

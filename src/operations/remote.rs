@@ -164,10 +164,8 @@ impl<'a> Remote<'a> {
     }
 
     fn backups<'f>(&'f self, fleet: &'f Fleet) -> Result<Backups<'f>, TaskError> {
-        let state = state_folder(|name| std::env::var_os(name)).ok_or_else(|| {
-            let error = ReportError::NoStateFolder;
-            TaskError::Problems { problems: vec![line(&error)], hint: error.hint(), exit: error.exit() }
-        })?;
+        let state = state_folder(|name| std::env::var_os(name));
+        let state = state.ok_or_else(|| TaskError::explained(&ReportError::NoStateFolder))?;
         Ok(Backups { fleet, state: cluster_folder(&state, &fleet.inventory.cluster), tell: self.tell })
     }
 

@@ -28,7 +28,7 @@ const LOWERS: &str = "this undo cannot raise the revision, so clients that have 
     Restart them afterwards: for Kubernetes, all API servers, controller managers, schedulers, kubelets and operators";
 
 pub(super) fn refused(problem: impl Into<String>, hint: impl Into<String>) -> Halt {
-    Halt::Refused(TaskError::problem(ExitStatus::Refused, problem, hint))
+    Halt::Refused(TaskError::refused(problem, hint))
 }
 
 impl Origin {

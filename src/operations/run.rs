@@ -32,21 +32,12 @@ pub struct Settings<'a> {
 }
 
 /// Why the passes end early.
+#[derive(Debug, thiserror::Error)]
 enum Ended {
-    NotStarted(NotStarted),
-    Refused(TaskError),
-}
-
-impl From<NotStarted> for Ended {
-    fn from(error: NotStarted) -> Self {
-        Self::NotStarted(error)
-    }
-}
-
-impl From<TaskError> for Ended {
-    fn from(error: TaskError) -> Self {
-        Self::Refused(error)
-    }
+    #[error(transparent)]
+    NotStarted(#[from] NotStarted),
+    #[error(transparent)]
+    Refused(#[from] TaskError),
 }
 
 /// What the user has agreed to.
@@ -103,8 +94,8 @@ pub async fn run(
         runner.evidence.forget_members();
         runner.foreseen.take();
     }
-    runner.site.enter(&Scope::of(&request.inventory)).await.map_err(NotStarted::NotLocked)?;
-    runner.site.lock().await.map_err(NotStarted::NotLocked)?;
+    runner.site.enter(&Scope::of(&request.inventory)).await.map_err(NotStarted::Failed)?;
+    runner.site.lock().await.map_err(NotStarted::Failed)?;
     runner.passes(false).await
 }
 
@@ -120,9 +111,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
         let source = match self.until_fulfilled(&mut outcome).await {
             Ok(()) => return Ok(outcome),
             Err(Ended::NotStarted(error)) if outcome.run.changes == 0 => return Err(error),
-            Err(Ended::NotStarted(error)) => {
-                TaskError::Problems { problems: vec![line(&error)], hint: error.hint(), exit: error.exit() }
-            }
+            Err(Ended::NotStarted(error)) => TaskError::explained(&error),
             Err(Ended::Refused(error)) => error,
         };
         let (host, task) = ("controller".to_owned(), "next_pass".to_owned());
@@ -311,7 +300,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
             ask,
             stop: stop.clone(),
         };
-        engine.run().await.map_err(NotStarted::Playbook)
+        engine.run().await.map_err(NotStarted::Failed)
     }
 
     fn emit(&self, event: Event) {

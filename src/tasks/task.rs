@@ -5,7 +5,6 @@ use crate::cluster::{Cluster, HostNode, Needs};
 use crate::fleet::{Fleet, TaskError};
 use crate::host::{Connection, Script};
 use crate::report::Event;
-use etcd::client::{CallError, MemberClient};
 use std::cell::Cell;
 use std::sync::Arc;
 
@@ -129,21 +128,10 @@ impl TaskContext<'_> {
         Ok(())
     }
 
-    /// Changes the member list through the leader.
-    pub(super) async fn change_list(
-        &self,
-        call: impl AsyncFnOnce(MemberClient) -> Result<(), CallError>,
-    ) -> Result<(), TaskError> {
-        self.fleet.change_list(call).await
-    }
-
     /// A function that reports how many of `total` bytes are uploaded.
     pub(super) fn upload_progress(&self, message: String, total: u64) -> Arc<dyn Fn(u64) + Send + Sync> {
-        let (reporter, host, task) = (self.fleet.reporter.clone(), self.host.to_owned(), self.task.to_owned());
-        Arc::new(move |done| {
-            let (host, task, message) = (host.clone(), task.clone(), message.clone());
-            reporter.emit(Event::TaskProgress { host, task, message, done: Some(done), total: Some(total) });
-        })
+        let (reporter, host, task) = (self.fleet.reporter.clone(), self.host.to_owned(), self.task);
+        Arc::new(move |done| reporter.emit(Event::progress(&host, task, &message, Some(done), Some(total))))
     }
 
     /// Reports progress.

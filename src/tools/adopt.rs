@@ -62,10 +62,6 @@ pub struct Adoption {
     pub changes: Vec<String>,
 }
 
-fn refused(problem: impl Into<String>, hint: impl Into<String>) -> TaskError {
-    TaskError::problem(ExitStatus::Refused, problem, hint)
-}
-
 /// Runs a function of `survey.sh`.
 async fn ask(connection: &Connection, call: &str) -> Result<String, TaskError> {
     let text = with_parameters(&[], &[STARTED, UNTRUSTED, include_str!("adopt/survey.sh"), call, "\n"].concat());
@@ -80,7 +76,7 @@ async fn find(
 ) -> Result<Option<Member>, TaskError> {
     let survey = Survey::read(&ask(connection, "survey").await?);
     let declined = |(name, tool): (&str, &str)| {
-        refused(format!("the etcd on `{ssh}` belongs to {name}"), format!("use {tool} for it"))
+        TaskError::refused(format!("the etcd on `{ssh}` belongs to {name}"), format!("use {tool} for it"))
     };
     let built_in = survey.product();
     let unreadable =
@@ -94,7 +90,10 @@ async fn find(
         return Err(TaskError::problem(ExitStatus::Usage, problem, "choose one with `--client-port PORT`"));
     }
     let Some(mut member) = members.pop() else { return built_in.map_or(Ok(None), |product| Err(declined(product))) };
-    require_adoptable(&member.process, ssh, declined)?;
+    if let Some(product) = member.process.product() {
+        return Err(declined(product));
+    }
+    require_adoptable(&member.process, ssh)?;
     let files = FILE_OPTIONS
         .iter()
         .filter_map(|option| Some(ssh::quote(&format!("{option}={}", member.options.get(*option)?))));
@@ -105,20 +104,13 @@ async fn find(
     Ok(Some(member))
 }
 
-fn require_adoptable(
-    process: &Process,
-    ssh: &str,
-    declined: impl Fn((&str, &str)) -> TaskError,
-) -> Result<(), TaskError> {
-    if let Some(product) = process.product() {
-        return Err(declined(product));
-    }
+fn require_adoptable(process: &Process, ssh: &str) -> Result<(), TaskError> {
     if process.is_ours {
         let hint = "use the inventory and the PKI folder with which it was deployed";
-        return Err(refused(format!("etcd-ha manages the member on `{ssh}` already"), hint));
+        return Err(TaskError::refused(format!("etcd-ha manages the member on `{ssh}` already"), hint));
     }
     if process.data.is_empty() {
-        return Err(refused(
+        return Err(TaskError::refused(
             format!("the member on `{ssh}` has its data only inside its container"),
             "give the container a volume for it",
         ));
@@ -253,15 +245,19 @@ impl Hosts {
             call(&connection, &member, self.fleet.controller.login().await?, self.fleet.options.call_limit).await?;
         if member.process.identity.is_some_and(|identity| identity.member != called.report.status.member) {
             let problem = format!("another member answers at the address that `{}` advertises", member.name());
-            return Err(refused(problem, "its `advertise-client-urls` has to lead to itself"));
+            return Err(TaskError::refused(problem, "its `advertise-client-urls` has to lead to itself"));
         }
         Ok(((member, connection), called))
     }
 }
 
 fn release_of(version: &str) -> Result<Version, TaskError> {
-    let unknown =
-        |_| refused(format!("a member runs etcd {version}, which is no version"), "etcd-ha adopts etcd 3.1 and later");
+    let unknown = |_| {
+        TaskError::refused(
+            format!("a member runs etcd {version}, which is no version"),
+            "etcd-ha adopts etcd 3.1 and later",
+        )
+    };
     Version::parse(version).map(|version| Version::new(version.major, version.minor, version.patch)).map_err(unknown)
 }
 
@@ -269,11 +265,12 @@ fn release_of(version: &str) -> Result<Version, TaskError> {
 fn destination(search: &Search, listed: &Listed) -> Result<String, TaskError> {
     if listed.name.is_empty() {
         let problem = format!("the member {} at {} has never started", listed.id, listed.peer_urls.join(", "));
-        return Err(refused(problem, format!("start it, or remove it with `etcdctl member remove {}`", listed.id)));
+        let hint = format!("start it, or remove it with `etcdctl member remove {}`", listed.id);
+        return Err(TaskError::refused(problem, hint));
     }
     let url = public_url(&listed.client_urls).or_else(|| public_url(&listed.peer_urls));
     search.destinations.get(&listed.name).cloned().or(url.map(|url| url.host().to_owned())).ok_or_else(|| {
-        refused(
+        TaskError::refused(
             format!("the member `{}` has only addresses of its own host", listed.name),
             "etcd-ha manages one member per host",
         )
@@ -323,17 +320,15 @@ async fn take_ca_key(
         [] => "the cluster has no CA".to_owned(),
         paths => format!("no host has an unencrypted key of a valid CA of the cluster in `{}`", paths.join("` or `")),
     };
-    Err(refused(
-        problem,
-        "`--take-ca-key=PATH` names another file on the hosts; the cluster can be adopted without the key",
-    ))
+    let hint = "`--take-ca-key=PATH` names another file on the hosts; the cluster can be adopted without the key";
+    Err(TaskError::refused(problem, hint))
 }
 
 /// The inventory has one `tls` for all hosts.
 fn require_same_tls(members: &[Member]) -> Result<(), TaskError> {
     let tls = |member: &Member| Tls { files: None, ..member.tls(None) };
     match members.windows(2).find(|pair| tls(&pair[0]) != tls(&pair[1])) {
-        Some([one, other]) => Err(refused(
+        Some([one, other]) => Err(TaskError::refused(
             format!("the members `{}` and `{}` differ in their use of TLS", one.name(), other.name()),
             "give all members the same schemes and the same `client-cert-auth` first",
         )),

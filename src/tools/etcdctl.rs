@@ -99,7 +99,7 @@ async fn choose<'a>(fleet: &'a Fleet, on: Option<&str>) -> Result<(&'a Host, Str
     while let Some((host, facts)) = answers.next().await {
         let etcdctl = facts.map_err(|error| (common::error::line(&error), error.hint())).and_then(|facts| {
             let etcdctl = active_etcdctl(&facts, on.is_some());
-            etcdctl.map_err(|why| (format!("host `{}`: {why}", host.name), Some(why.hint().to_owned())))
+            etcdctl.map_err(|(why, hint)| (format!("host `{}`: {why}", host.name), Some(hint.to_owned())))
         });
         match etcdctl {
             Ok(etcdctl) => return Ok((host, etcdctl)),
@@ -111,40 +111,23 @@ async fn choose<'a>(fleet: &'a Fleet, on: Option<&str>) -> Result<(&'a Host, Str
     Err(failed(format!("there is no host to run etcdctl on{lines}"), hint))
 }
 
-/// Why etcdctl cannot run on a host.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-enum Unsuitable {
-    #[error("no release of etcd is active there")]
-    NoRelease,
-    #[error("its member is not taken over, and no etcdctl was found beside it")]
-    NoEtcdctl,
-    #[error("its member does not run: {0}")]
-    Down(String),
-}
-
-impl Unsuitable {
-    fn hint(&self) -> &'static str {
-        match self {
-            Self::NoRelease => "`etcd-ha deploy` brings one",
-            Self::NoEtcdctl => "install one on the host, or run your own with `etcd-ha connect tunnel`",
-            Self::Down(_) => {
-                "`etcd-ha start` starts members; `--on HOST` runs etcdctl on a host whose member does not run"
-            }
-        }
-    }
-}
+/// Why etcdctl cannot run on a host, and the hint.
+type Unsuitable = (String, &'static str);
 
 /// The etcdctl of the active release. `allow_down` accepts a host whose member does not run.
 fn active_etcdctl(facts: &HostFacts, allow_down: bool) -> Result<String, Unsuitable> {
     let ours = facts.generation().and_then(Generation::release_folder).map(|release| format!("{release}/etcdctl"));
     let found = facts.started.as_ref().and_then(|process| process.etcdctl.clone());
-    let etcdctl = found.or(ours).ok_or(if facts.installation().is_foreign() {
-        Unsuitable::NoEtcdctl
-    } else {
-        Unsuitable::NoRelease
-    })?;
+    let Some(etcdctl) = found.or(ours) else {
+        if facts.installation().is_foreign() {
+            let hint = "install one on the host, or run your own with `etcd-ha connect tunnel`";
+            return Err(("its member is not taken over, and no etcdctl was found beside it".to_owned(), hint));
+        }
+        return Err(("no release of etcd is active there".to_owned(), "`etcd-ha deploy` brings one"));
+    };
     if !allow_down && !facts.unit.runs() {
-        return Err(Unsuitable::Down(one_line(&facts.unit.describe())));
+        let hint = "`etcd-ha start` starts members; `--on HOST` runs etcdctl on a host whose member does not run";
+        return Err((format!("its member does not run: {}", one_line(&facts.unit.describe())), hint));
     }
     Ok(etcdctl)
 }
@@ -277,16 +260,18 @@ mod tests {
         };
         let ours = Some("/opt/etcd/releases/3.5.16");
         let etcdctl = || Ok("/opt/etcd/releases/3.5.16/etcdctl".to_owned());
-        let down = || Err(Unsuitable::Down("inactive (dead)".to_owned()));
+        let down = || Err("its member does not run: inactive (dead)".to_owned());
+        let no_release = || Err("no release of etcd is active there".to_owned());
         for (release, pid, allow_down, expected) in [
             (ours, 7, false, etcdctl()),
             (ours, 7, true, etcdctl()),
             (ours, 0, true, etcdctl()),
             (ours, 0, false, down()),
-            (None, 7, true, Err(Unsuitable::NoRelease)),
-            (None, 0, false, Err(Unsuitable::NoRelease)),
+            (None, 7, true, no_release()),
+            (None, 0, false, no_release()),
         ] {
-            assert_eq!(active_etcdctl(&facts(release, pid), allow_down), expected, "{release:?} {pid} {allow_down}");
+            let found = active_etcdctl(&facts(release, pid), allow_down).map_err(|(why, _)| why);
+            assert_eq!(found, expected, "{release:?} {pid} {allow_down}");
         }
     }
 

@@ -9,7 +9,7 @@ use crate::cli::user_name::check_user;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::clients::patroni::{configuration, keys, user};
-use etcd_ha::clients::users::RoleError;
+use etcd_ha::fleet::TaskError;
 use pki::ClientName;
 
 /// Print the section of Patroni's configuration with which it uses the cluster.
@@ -54,7 +54,16 @@ impl Patroni {
             return Ok(ExitStatus::Done);
         }
         if !common_name.is_empty() {
-            return Err(RoleError::CommonName { name: self.name, common_name }.into());
+            let name = &self.name;
+            let problem = format!(
+                "the certificate of `{name}` has the common name `{common_name}`; with authentication enabled, etcd refuses it to \
+                 clients of its HTTP gateway"
+            );
+            let hint = format!(
+                "`etcd-ha certs issue --name {name} --cn '' --force` replaces it; copy the new one to the clients, close the old \
+                 connections with `etcd-ha restart`, then run the same command again"
+            );
+            return Err(TaskError::refused(problem, hint).into());
         }
         let user = user(&inventory, &self.name, keys(&self.namespace, self.scope.as_deref()))?;
         if let Some(warning) = etcd::version::patroni_warning(&inventory.version) {

@@ -1,11 +1,12 @@
 //! What a host shows about the cluster to which its member belongs.
 
 use super::error::{BootstrapError, DATA_DIR, Damage, DataProblem, WAL_DIR};
+use super::wal_head;
 use crate::desired::Founding;
 use crate::desired::config::{CLUSTER, CLUSTER_ID, TOKEN, advertised_url, value_of};
 use crate::host::{HostFacts, HostLayout, is_ours};
 use crate::inventory::Host;
-use etcd::identity::{ClusterId, WalHead, read_wal_head};
+use etcd::identity::{ClusterId, WalHead};
 
 /// A member's state on a host.
 #[derive(Debug, Clone, Default)]
@@ -52,7 +53,7 @@ impl Found {
     /// The member's state on `host`.
     #[must_use]
     pub fn on(host: &Host, facts: &HostFacts) -> Self {
-        let wal = facts.data.as_ref().and_then(|data| read_wal_head(&data.wal));
+        let wal = wal_head(facts);
         let environment = facts.environment.clone().filter(|text| is_ours(text));
         let damage = match wal {
             _ if !facts.has_wal() || environment.is_none() || facts.join.is_some() || facts.unit.ready() => None,

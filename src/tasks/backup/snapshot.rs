@@ -138,7 +138,7 @@ struct Plan<'a> {
 /// The error if a snapshot is required, and not possible.
 fn impossible(why: &str) -> TaskError {
     let hint = "start a member (`etcd-ha start`, `etcd-ha health`), or continue without a snapshot: `--no-snapshot`";
-    TaskError::problem(ExitStatus::Refused, format!("cannot take a snapshot: {why}"), hint)
+    TaskError::refused(format!("cannot take a snapshot: {why}"), hint)
 }
 
 impl Snapshot {
@@ -200,7 +200,7 @@ impl Snapshot {
         if id.is_none() && members.reports().next().is_some() {
             let problem = "cannot take a snapshot: the members belong to several clusters, and none has the most";
             let hint = "save each with `etcd-ha backup --from HOST`, and continue without a snapshot: `--no-snapshot`";
-            return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+            return Err(TaskError::refused(problem, hint));
         }
         let restore = local.restore.filter(|restore| restore.action == Action::Restore);
         let agreed = restore.map_or(&[][..], |restore| &restore.record.former.served);
@@ -280,13 +280,8 @@ impl ControllerTask for Snapshot {
             checked => checked.map(|()| true)?,
         };
         let progress = |done, total| {
-            fleet.reporter.emit(Event::TaskProgress {
-                host: "controller".to_owned(),
-                task: "snapshot".to_owned(),
-                message: format!("taking a snapshot of {}", host.name),
-                done: Some(done),
-                total: Some(total),
-            });
+            let message = format!("taking a snapshot of {}", host.name);
+            fleet.reporter.emit(Event::progress("controller", "snapshot", &message, Some(done), Some(total)));
         };
         let Taken { mut draft, contents, applied } = fleet.take_snapshot(host, plan.folder, &progress).await?;
         let plain = draft.path().to_owned();

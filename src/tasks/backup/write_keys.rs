@@ -36,7 +36,7 @@ impl ControllerTask for WriteKeys {
         {
             let problem = format!("the database has no room for {} more", human_bytes(bytes));
             let hint = "`etcd-ha usage` shows what fills it, and the commands that free space";
-            return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+            return Err(TaskError::refused(problem, hint));
         }
         serving(cluster)?;
         Ok(Decision::one(Change::WriteKeys, format!("write {}", count(self.0.puts().count(), "key"))))

@@ -76,11 +76,7 @@ async fn require_no_v2_keys(cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), 
     }
     let hint = "move their clients to the v3 API, and delete the keys while `enable-v2: true` is in `etcd.settings`; or give them up \
                 with `v2-deprecation: write-only-skip-check` there";
-    Err(TaskError::problem(
-        ExitStatus::Refused,
-        format!("the cluster has {keys}, with which etcd 3.6 does not start"),
-        hint,
-    ))
+    Err(TaskError::refused(format!("the cluster has {keys}, with which etcd 3.6 does not start"), hint))
 }
 
 /// The verdict on the cluster. Warns about members that could not be compared.

@@ -101,7 +101,7 @@ fn intact(node: &HostNode<'_>) -> Result<(), TaskError> {
         "`etcd-ha start --limit {name}` starts it, and `etcd-ha explain` says why it is down. To replace it nevertheless, move \
          its data aside first: `etcd-ha exec {name} -- mv {data}/member {data}/{OLD_DATA}1`"
     );
-    Err(TaskError::problem(ExitStatus::Refused, problem, hint))
+    Err(TaskError::refused(problem, hint))
 }
 
 /// Fails if a new member's data does not fit on the host. The old member's data stays there, too.
@@ -121,7 +121,7 @@ pub(crate) fn require_space(node: &HostNode<'_>, data: u64, what: &str, hint: &s
         if let Some(space) = node.facts.space.get(path).filter(|space| space.free < needed) {
             let (free, needed) = (human_bytes(space.free), human_bytes(needed));
             let problem = format!("{free} are free on {}, and {what} needs {needed}", space.mount);
-            return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+            return Err(TaskError::refused(problem, hint));
         }
     }
     Ok(())

@@ -6,7 +6,6 @@ use crate::desired::served::present_options;
 use crate::fleet::{TaskError, certificate_names};
 use crate::host::HostFacts;
 use crate::inventory::{ClientCertificates, Host, Inventory, PeerScheme, is_extra_name};
-use common::error::ExitStatus;
 use pki::Profile;
 use std::collections::BTreeMap;
 
@@ -156,7 +155,7 @@ fn require_names(
         return Ok(Some(problem));
     }
     let hint = format!("add `extra_names: {lost:?}` to that host; `extra_names: [localhost]` drops them all");
-    Err(TaskError::problem(ExitStatus::Refused, problem, hint))
+    Err(TaskError::refused(problem, hint))
 }
 
 /// Refuses a conflict that the members do not have yet. Returns a warning for each one that they have, since a refusal would
@@ -198,7 +197,7 @@ pub(crate) fn require_tls_fit(
             || known.iter().any(|old| old.hint == new.hint && (joins || old.host == new.host))
     };
     match next.iter().find(|conflict| !is_known(conflict)) {
-        Some(new) => Err(TaskError::problem(ExitStatus::Refused, new.problem.clone(), new.hint)),
+        Some(new) => Err(TaskError::refused(new.problem.clone(), new.hint)),
         None => Ok(next.iter().map(|old| format!("{}; {}", old.problem, old.hint)).chain(lost).collect()),
     }
 }

@@ -7,7 +7,6 @@ use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use crate::host::UNIT;
 use crate::tasks::Mode;
-use common::error::ExitStatus;
 use ssh::quote;
 
 /// The exit status of a probe that found etcd's unit.
@@ -136,7 +135,7 @@ pub(super) fn judge(node: &HostNode<'_>, units: &[Changed]) -> Result<(), TaskEr
         names.join(" "),
         node.layout().unit
     );
-    Err(TaskError::problem(ExitStatus::Refused, problem, INSTEAD))
+    Err(TaskError::refused(problem, INSTEAD))
 }
 
 #[cfg(test)]

@@ -38,7 +38,7 @@ impl HostTask for ActivatePrevious {
             let problem =
                 "before the last change it served peers without TLS, and the other members call it with TLS now";
             let hint = "take other changes back in the inventory, and deploy; `tls.peers` cannot return to `http`";
-            return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+            return Err(TaskError::refused(problem, hint));
         }
         let Some(then) = facts.version_of(previous) else { return Ok(Decision::Nothing) };
         let release = facts.generations.get(previous).and_then(|generation| generation.release());
@@ -50,7 +50,7 @@ impl HostTask for ActivatePrevious {
         if let Some(cluster) = node.cluster.agreed_version.as_ref().filter(|cluster| cluster.minor > then.minor) {
             let hint = "install a newer patch release of the current version instead; only a restore of the snapshot from \
                         before the upgrade leads back, and loses all later writes";
-            return Err(TaskError::problem(ExitStatus::Refused, below_cluster_version(&then, cluster), hint));
+            return Err(TaskError::refused(below_cluster_version(&then, cluster), hint));
         }
         let version = match facts.active_version() {
             Some(now) if now != then => format!("etcd {then} instead of {now}"),
@@ -88,7 +88,7 @@ fn keeps_trust(node: &HostNode<'_>, target: &str) -> Result<(), TaskError> {
     let problem = "its last change was to the CA or the revoked certificates, which a rollback does not undo";
     let hint = "take other changes back in the inventory, and deploy; `etcd-ha certs rotate-ca --abort` ends a rotation, and \
                 `etcd-ha certs issue` gives a revoked client a new certificate";
-    Err(TaskError::problem(ExitStatus::Refused, problem, hint))
+    Err(TaskError::refused(problem, hint))
 }
 
 fn has_tls_for_peers(node: &HostNode<'_>) -> bool {

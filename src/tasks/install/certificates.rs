@@ -8,7 +8,6 @@ use crate::host::{HostFacts, HostLayout};
 use crate::inventory::Host;
 use crate::tasks::check::tls_fit::{Issued, require_tls_fit};
 use crate::tasks::{ControllerTask, Decision, Summary};
-use common::error::ExitStatus;
 use serde::Deserialize;
 
 /// Issue the certificates.
@@ -28,11 +27,7 @@ impl ControllerTask for Certificates {
             && hosts.iter().any(|other| other.tls.has_peer_ca())
         {
             let problem = format!("the peers have a CA of their own, and `{}` has no `certificates` of it", host.name);
-            return Err(TaskError::problem(
-                ExitStatus::Refused,
-                problem,
-                "put them on the host, and name them in the inventory",
-            ));
+            return Err(TaskError::refused(problem, "put them on the host, and name them in the inventory"));
         }
         for host in &cluster.inventory.hosts {
             match cluster.node(host).facts() {
@@ -72,7 +67,7 @@ pub(crate) fn same_trust(host: &Host, facts: &HostFacts, ca_pem: &str, pki: &Loc
             "use the PKI folder in which they were revoked, or copy `{}` from the host into this one",
             HostLayout::of(host).certificate("crl.der")
         );
-        return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+        return Err(TaskError::refused(problem, hint));
     }
     if pki.revoked.is_empty() { Ok(()) } else { no_other_list(host) }
 }
@@ -83,11 +78,7 @@ pub(crate) fn no_other_list(host: &Host) -> Result<(), TaskError> {
         return Ok(());
     };
     let problem = format!("the setting `{option}` of `{}` takes the place of etcd-ha's revocation list", host.name);
-    Err(TaskError::problem(
-        ExitStatus::Refused,
-        problem,
-        "etcd reads one list: remove the setting, or revoke in your own list",
-    ))
+    Err(TaskError::refused(problem, "etcd reads one list: remove the setting, or revoke in your own list"))
 }
 
 /// Refuses a CA that the member on the host does not trust.
@@ -100,7 +91,7 @@ fn same_ca(host: &Host, facts: &HostFacts, ca_pem: &str, pki: &LocalPki) -> Resu
             format!("the member on `{}` has finished the rotation that is under way in the PKI folder", host.name);
         let hint = "this folder is an older copy: use the one that finished it or, if that is lost, move this one away, and run \
                     `etcd-ha certs rotate-ca`";
-        return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+        return Err(TaskError::refused(problem, hint));
     }
     // A renewal or a rotation leads from such a file to the present one.
     let is_former = facts.trusted_ca().is_some_and(|trusted| pki.former_cas.contains(trusted));
@@ -120,16 +111,16 @@ fn same_ca(host: &Host, facts: &HostFacts, ca_pem: &str, pki: &LocalPki) -> Resu
         let problem = format!("`{}` on `{}` has none of the CAs that its member trusts", files.ca, host.name);
         let hint = "put the old and the new CA into that file and deploy; then the new certificates; then the new CA alone. \
              After `etcd-ha certs rotate-ca`, remove `certificates` from the inventory";
-        return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+        return Err(TaskError::refused(problem, hint));
     }
     let Some(trusted) = facts.trusted_ca().filter(|trusted| *trusted != sha256(ca_pem)) else { return Ok(()) };
     let problem = format!("the member on `{}` trusts another CA than the one in the PKI folder", host.name);
     if let Some(folder) = pki.other_cas.get(trusted) {
         let folder = folder.display();
         let hint = format!("`{folder}` has that CA: write `pki: {{ dir: {folder} }}` into the inventory");
-        return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+        return Err(TaskError::refused(problem, hint));
     }
     let hint = "put back the PKI folder with which the cluster was created (`pki.dir`, `pki.ca_cert`); to change to another CA, or if \
                 the folder is lost, run `etcd-ha certs rotate-ca`";
-    Err(TaskError::problem(ExitStatus::Refused, problem, hint))
+    Err(TaskError::refused(problem, hint))
 }

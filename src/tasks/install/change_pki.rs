@@ -4,7 +4,6 @@ use crate::cluster::{Change, Cluster};
 use crate::fleet::{Fleet, TaskError, members_to_certify};
 use crate::inventory::Inventory;
 use crate::tasks::{ControllerTask, Decision};
-use common::error::ExitStatus;
 use pki::{ClientName, Passphrase, Pki, PkiError, Rotation, Stage, Trusted};
 use time::OffsetDateTime;
 
@@ -57,13 +56,12 @@ impl ChangePki {
 /// Refuses a stage that would cut off a member or the backup job.
 fn require_trusted(stage: Stage, rotation: &Rotation, cluster: &Cluster<'_>) -> Result<(), TaskError> {
     let is_new = |certificate: &str| pki::is_issued_by(certificate, &rotation.new);
-    let refuse = |problem: String, hint: &str| Err(TaskError::problem(ExitStatus::Refused, problem, hint));
     if stage == Stage::Abort
         && let Some((host, _)) =
             cluster.observed().find(|(_, facts)| facts.certificates.get("peer").is_some_and(|own| is_new(own)))
     {
         let problem = format!("the member on `{}` has a certificate of the new CA already", host.name);
-        return refuse(problem, "go on with `etcd-ha certs rotate-ca --finish`");
+        return Err(TaskError::refused(problem, "go on with `etcd-ha certs rotate-ca --finish`"));
     }
     let backup = &cluster.inventory.backup;
     if stage == Stage::Switch
@@ -72,7 +70,8 @@ fn require_trusted(stage: Stage, rotation: &Rotation, cluster: &Cluster<'_>) -> 
     {
         let problem =
             format!("`backup.client`, `{}`, is no certificate of the new CA, so backups would stop", file.display());
-        return refuse(problem, "issue one with the same common name (`etcd-ha certs issue`), and name it there");
+        let hint = "issue one with the same common name (`etcd-ha certs issue`), and name it there";
+        return Err(TaskError::refused(problem, hint));
     }
     Ok(())
 }

@@ -27,18 +27,12 @@ pub(super) fn holder(node: &HostNode<'_>, archive: &Archive) -> Option<(Host, St
     })
 }
 
-/// Has a holder send the release to the task's host, which stages it as `name`. Returns whether that worked. After a failure, the
+/// Has a holder send the release to the task's host, which stages it. Returns whether that worked. After a failure, the
 /// run tries no more copies.
-pub(super) async fn copy(
-    holder: &(Host, String),
-    node: &HostNode<'_>,
-    archive: &Archive,
-    name: &str,
-    context: &TaskContext<'_>,
-) -> bool {
+pub(super) async fn copy(holder: &(Host, String), node: &HostNode<'_>, context: &TaskContext<'_>) -> bool {
     // A receiver would not wait for a sender that waits for its turn.
     let Ok(_permit) = context.fleet.copies.acquire().await else { return false };
-    let Err(error) = transfer(holder, node, archive, name, context).await else { return true };
+    let Err(error) = transfer(holder, node, context).await else { return true };
     context.fleet.copies.close();
     let message = format!("the release is uploaded, since the copy from {} failed: {}", holder.0.name, line(&error));
     context.fleet.warn(context.host, message);
@@ -48,13 +42,13 @@ pub(super) async fn copy(
 async fn transfer(
     (from, name_there): &(Host, String),
     node: &HostNode<'_>,
-    archive: &Archive,
-    name: &str,
     context: &TaskContext<'_>,
 ) -> Result<(), TaskError> {
+    let desired = node.desired()?;
+    let (archive, name) = (&desired.archive, desired.release_name(node.facts));
     context.progress(format!("copying etcd {} from {}", archive.version, from.name));
     let sending = send_script(&format!("{}/releases/{name_there}", from.paths.install), node.host, archive);
-    let (what, receiving) = (format!("receive etcd {}", archive.version), receive_script(node, archive, name));
+    let (what, receiving) = (format!("receive etcd {}", archive.version), receive_script(node, archive, &name));
     let sender = context.fleet.connection(from).await?;
     let received = context.run(Script::new(&what, &receiving));
     tokio::pin!(received);

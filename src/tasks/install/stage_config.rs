@@ -8,7 +8,6 @@ use crate::fleet::TaskError;
 use crate::host::{AS_USER, ENTER, Script, USER, with_parameters};
 use crate::tasks::{Decision, HostTask, TaskContext};
 use bytes::Bytes;
-use common::error::ExitStatus;
 use pki::PkiError;
 use serde::Deserialize;
 use zeroize::Zeroizing;
@@ -37,7 +36,7 @@ impl HostTask for StageConfig {
             let problem =
                 "`client-crl-file` or `peer-crl-file` is in PEM, with which etcd 3.6 and later refuse every connection";
             let hint = "convert the list with `openssl crl -outform DER`; earlier versions read that, too";
-            return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+            return Err(TaskError::refused(problem, hint));
         }
         if let Some(ca) = desired.certificates.iter().find(|file| file.name == "ca.pem") {
             let ca = String::from_utf8_lossy(&ca.content);

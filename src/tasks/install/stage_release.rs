@@ -48,37 +48,33 @@ impl HostTask for StageRelease {
         if node.facts.unit.runs() {
             context.progress("waiting until no other host with a running member unpacks the release");
             let _permit = context.fleet.staging.lock().await;
-            return upload(node.host, archive, &name, true, context).await;
+            return upload(node, true, context).await;
         }
         // The others connect to the peer port of a member with data, and systemd may start it at any time.
         if context.connection.session().is_far() && !node.facts.has_data() {
             context.progress("waiting until another host has the release");
             let mut holders = context.fleet.holders.lock().await;
             let Some(holder) = holders.get(&archive.sha256).cloned().or_else(|| holder(node, archive)) else {
-                upload(node.host, archive, &name, false, context).await?;
+                upload(node, false, context).await?;
                 holders.insert(archive.sha256.clone(), (node.host.clone(), name));
                 return Ok(());
             };
             drop(holders);
             // If the fault is not in the copying, it shows again in the upload.
-            if copy(&holder, node, archive, &name, context).await {
+            if copy(&holder, node, context).await {
                 return Ok(());
             }
         }
-        upload(node.host, archive, &name, false, context).await
+        upload(node, false, context).await
     }
 }
 
-async fn upload(
-    host: &Host,
-    archive: &Archive,
-    name: &str,
-    gently: bool,
-    context: &TaskContext<'_>,
-) -> Result<(), TaskError> {
+async fn upload(node: &HostNode<'_>, gently: bool, context: &TaskContext<'_>) -> Result<(), TaskError> {
+    let desired = node.desired()?;
+    let (archive, name) = (&desired.archive, desired.release_name(node.facts));
     let version = &archive.version;
     let progress = context.upload_progress(format!("uploading etcd {version}"), archive.size);
-    let (what, text) = (format!("unpack etcd {version}"), script(host, archive, name, gently));
+    let (what, text) = (format!("unpack etcd {version}"), script(node.host, archive, &name, gently));
     context.run(Script::new(&what, &text).with_file(&archive.path, progress)).await
 }
 

@@ -61,8 +61,8 @@ impl HostTask for AddMember {
         let url = peer_address(node.host)?;
         pass_on_left_out(node, context).await?;
         if let Some(id) = lost_learner(node) {
-            context.change_list(async |leader| leader.remove_member(id).await).await?;
+            context.fleet.change_list(async |leader| leader.remove_member(id).await).await?;
         }
-        context.change_list(async |leader| leader.add_learner(&url).await).await
+        context.fleet.change_list(async |leader| leader.add_learner(&url).await).await
     }
 }

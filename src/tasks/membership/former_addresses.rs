@@ -14,7 +14,6 @@ use crate::inventory::Host;
 use crate::tasks::service::start::start;
 use crate::tasks::service::wait_healthy::readiness;
 use crate::tasks::{Decision, HostTask, TaskContext};
-use common::error::ExitStatus;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -157,7 +156,7 @@ impl HostTask for FormerAddresses {
             return Ok(Decision::one(Change::Harmless, "remove the routes to former addresses"));
         }
         if let Some(problem) = obstacle(node, &routes) {
-            return Err(TaskError::problem(ExitStatus::Refused, problem, BACK));
+            return Err(TaskError::refused(problem, BACK));
         }
         let text = match own {
             Some(own) => format!("use {own}, too, until the others know {}", node.host.peer_address()),
@@ -184,7 +183,7 @@ impl HostTask for FormerAddresses {
             && is_taken(context, own).await
         {
             let problem = format!("the members know only former addresses, and another machine has {own} now");
-            return Err(TaskError::problem(ExitStatus::Refused, problem, BACK));
+            return Err(TaskError::refused(problem, BACK));
         }
         context.run(Script::new("set routes to former addresses", &script(node, &routes))).await?;
         if node.turn.is_none() && !routes.is_empty() && has_member(node.facts) && !node.facts.unit.ready() {

@@ -36,7 +36,7 @@ fn require_reached(cluster: &Cluster<'_>) -> Result<(), TaskError> {
     let problem = format!("`{}` cannot be reached, so it may still serve the data from before a restore", host.name);
     let hint =
         "run this again when it is back; if it is gone for good, take it out of the inventory, and add `--forget`";
-    Err(TaskError::problem(ExitStatus::Refused, problem, hint))
+    Err(TaskError::refused(problem, hint))
 }
 
 impl ControllerTask for LeaveCluster {

@@ -5,7 +5,6 @@ use crate::cluster::{Change, HostNode, MemberState};
 use crate::desired::config::peer_url;
 use crate::fleet::{TaskError, certificate_names};
 use crate::tasks::{Decision, HostTask, TaskContext};
-use common::error::ExitStatus;
 use etcd::client::Listed;
 use serde::Deserialize;
 
@@ -38,18 +37,14 @@ impl HostTask for MoveMember {
         // Up to 3.5.30 and 3.6.11, etcd gives a learner a vote when any member is updated.
         if node.cluster.members.as_deref().is_some_and(|members| members.list().iter().any(|member| member.learner)) {
             let hint = "deploy the new member first, with the old address in the inventory";
-            return Err(TaskError::problem(
-                ExitStatus::Refused,
-                "it cannot move while another member has no vote",
-                hint,
-            ));
+            return Err(TaskError::refused("it cannot move while another member has no vote", hint));
         }
         if let Some(source) = unnamed_source(node) {
             let problem = format!("it connects to the others from {source}, which its new certificate would not name");
             let hint = format!(
                 "add `extra_names: [\"{source}\"]` to the host in the inventory, at least until that address is gone"
             );
-            return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+            return Err(TaskError::refused(problem, hint));
         }
         let (old, new) = (listed.peer_urls.join(", "), peer_url(node.host));
         Ok(Decision::one(Change::MoveMember, format!("tell the others its new address: {new} instead of {old}")))
@@ -58,6 +53,6 @@ impl HostTask for MoveMember {
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let Some(listed) = moved(node) else { return Ok(()) };
         let (id, url) = (listed.id, peer_address(node.host)?);
-        context.change_list(async |leader| leader.move_member(id, &url).await).await
+        context.fleet.change_list(async |leader| leader.move_member(id, &url).await).await
     }
 }

@@ -40,7 +40,7 @@ impl HostTask for PromoteMember {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let MemberState::Learner(id) = node.member_state() else { return Ok(()) };
-        context.change_list(async |leader| leader.promote(id).await).await?;
+        context.fleet.change_list(async |leader| leader.promote(id).await).await?;
         context.run(Script::new("let clients in", &hold_clients::release(node))).await
     }
 }

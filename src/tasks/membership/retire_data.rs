@@ -10,7 +10,6 @@ use crate::host::{HostLayout, OLD_DATA, OtherHost, Script};
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::service::stop::LIMIT;
 use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
-use common::error::ExitStatus;
 use serde::Deserialize;
 use std::fmt::Display;
 
@@ -59,7 +58,7 @@ impl HostTask for RetireData {
         {
             let problem = format!("the etcd there belongs to cluster {there}, not to {here}");
             let hint = "check the host's address; nothing was changed there";
-            return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+            return Err(TaskError::refused(problem, hint));
         }
         // A member that is cut off from the others may have an old member list. After a removal, they may elect a leader first.
         if !node.cluster.members.as_deref().is_some_and(ClusterHealth::has_quorum) {

@@ -7,7 +7,6 @@ use crate::fleet::{Fleet, TaskError};
 use crate::host::{Script, Stage};
 use crate::tasks::decision::Decision;
 use crate::tasks::task::ControllerTask;
-use common::error::ExitStatus;
 use etcd::wal::LogPosition;
 use futures::future::join_all;
 use serde::Deserialize;
@@ -46,8 +45,7 @@ impl ControllerTask for CheckLogs {
             if cluster.restore_reached(Stage::Stopped) {
                 resume_service(cluster, fleet).await?;
             }
-            return Err(TaskError::problem(
-                ExitStatus::Refused,
+            return Err(TaskError::refused(
                 format!("the member on `{}` has taken writes since the copy, which the recovery would lose", host.name),
                 "the members keep their data; to replace the data nevertheless, run `etcd-ha stop` first",
             ));

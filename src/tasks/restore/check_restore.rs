@@ -17,10 +17,6 @@ use serde::Deserialize;
 #[serde(deny_unknown_fields)]
 pub struct CheckRestore {}
 
-fn refused(problem: impl Into<String>, hint: impl Into<String>) -> Result<(), TaskError> {
-    Err(TaskError::problem(ExitStatus::Refused, problem, hint))
-}
-
 /// The request was made before the hosts were locked.
 fn is_current(cluster: &Cluster<'_>, restore: &Restore) -> bool {
     match cluster.last_restore() {
@@ -37,16 +33,12 @@ fn is_current(cluster: &Cluster<'_>, restore: &Restore) -> bool {
 fn check_members(cluster: &Cluster<'_>, restore: &Restore) -> Result<(), TaskError> {
     let Some(members) = &cluster.members else { return Ok(()) };
     if restore.recovers() && members.has_undisputed_quorum() {
-        return refused(
-            "the cluster has a quorum again, and may have newer data",
-            "`etcd-ha restore --undo` takes back what was begun",
-        );
+        let hint = "`etcd-ha restore --undo` takes back what was begun";
+        return Err(TaskError::refused("the cluster has a quorum again, and may have newer data", hint));
     }
     let Some(other) = cluster.nodes().find(|node| node.host().is_none() && node.serves()) else { return Ok(()) };
-    refused(
-        format!("the member {other} is not among the hosts, and would go on serving other data"),
-        format!("add it to the inventory, or remove it first: `etcd-ha remove {other}`"),
-    )
+    let problem = format!("the member {other} is not among the hosts, and would go on serving other data");
+    Err(TaskError::refused(problem, format!("add it to the inventory, or remove it first: `etcd-ha remove {other}`")))
 }
 
 fn check_host(node: &HostNode<'_>, restore: &Restore) -> Result<(), TaskError> {
@@ -92,22 +84,18 @@ impl HostTask for CheckRestore {
                 } else {
                     format!("mount its disks. If they are lost, add `--without {name}`")
                 };
-                refused("it does not have the data from before the restore", hint)?;
+                return Err(TaskError::refused("it does not have the data from before the restore", hint));
             }
         } else if !cluster.restore_reached(Stage::Stopped) {
             check_host(node, restore)?;
         } else if !node.has_restored_data() {
-            refused(
-                "it does not have the restored data",
-                format!(
-                    "mount its disks. If they are lost, add `--without {name}`, or begin anew: `etcd-ha restore FILE --again`"
-                ),
-            )?;
+            let hint = format!(
+                "mount its disks. If they are lost, add `--without {name}`, or begin anew: `etcd-ha restore FILE --again`"
+            );
+            return Err(TaskError::refused("it does not have the restored data", hint));
         } else if restore.record.version != cluster.inventory.version {
-            refused(
-                "the restore began with another version",
-                format!("set `etcd.version` to {} until it is finished", restore.record.version),
-            )?;
+            let hint = format!("set `etcd.version` to {} until it is finished", restore.record.version);
+            return Err(TaskError::refused("the restore began with another version", hint));
         }
         Ok(Decision::Nothing)
     }

@@ -7,7 +7,6 @@ use crate::fleet::TaskError;
 use crate::host::RESTORE_DATA;
 use crate::inventory::Host;
 use crate::tasks::{Decision, HostTask, TaskContext};
-use common::error::ExitStatus;
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -31,7 +30,7 @@ impl HostTask for DiscardOldData {
             return Ok(Decision::Nothing);
         }
         if let Some(problem) = why_keep_old_data(node.member()) {
-            return Err(TaskError::problem(ExitStatus::Refused, problem, Self::hint(node.host)));
+            return Err(TaskError::refused(problem, Self::hint(node.host)));
         }
         let folders = folders(node.host);
         Ok(Decision::one(Change::DiscardOld, format!("delete {folders}: no restore can be undone after that")))

@@ -40,14 +40,9 @@ pub(super) fn cause(restore: &Restore) -> String {
 }
 
 /// Runs a script on hosts that take no part in the restore, under their locks.
-pub(super) async fn on_left_out(
-    cluster: &Cluster<'_>,
-    fleet: &Fleet,
-    hosts: Vec<Host>,
-    script: &str,
-) -> Result<(), TaskError> {
-    let successors = OtherHost::lines(&cluster.inventory.hosts.iter().map(OtherHost::of).collect::<Vec<_>>());
-    let inventory = Inventory { hosts, ..cluster.inventory.clone() };
+pub(super) async fn on_left_out(fleet: &Fleet, hosts: Vec<Host>, script: &str) -> Result<(), TaskError> {
+    let successors = OtherHost::lines(&fleet.inventory.hosts.iter().map(OtherHost::of).collect::<Vec<_>>());
+    let inventory = Inventory { hosts, ..Inventory::clone(&fleet.inventory) };
     let others = Fleet::new(Arc::new(inventory), fleet.reporter.clone(), fleet.options.clone());
     let all = async {
         others.connections.lock().await.map_err(TaskError::Host)?;
@@ -87,6 +82,6 @@ impl ControllerTask for LeaveOut {
         let restore = request(cluster)?;
         let cause = if restore.action == Action::Undo { "an undo".to_owned() } else { cause(restore) };
         let script = with_parameters(&[("CAUSE", &cause)], include_str!("leave_out.sh"));
-        on_left_out(cluster, fleet, restore.to_disable.clone(), &script).await
+        on_left_out(fleet, restore.to_disable.clone(), &script).await
     }
 }

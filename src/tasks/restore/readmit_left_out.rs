@@ -21,7 +21,7 @@ async fn readmit(cluster: &Cluster<'_>, fleet: &Fleet, other: &OtherHost) -> Res
     let script = "if grep -qsF \"$CAUSE\" \"$RETIRED\"; then unretire; fi\n";
     let script = with_parameters(&[("CAUSE", &cause(request(cluster)?))], script);
     let Some(host) = cluster.inventory.hosts.iter().find(|host| host.address == other.address) else {
-        return on_left_out(cluster, fleet, Vec::from_iter(entry_for(cluster.inventory, other)), &script).await;
+        return on_left_out(fleet, Vec::from_iter(entry_for(cluster.inventory, other)), &script).await;
     };
     fleet.connection(host).await?.run(Script::new("allow etcd to start", &parameters(host, &[], &script))).await?;
     fleet.forget(host).await;

@@ -38,7 +38,7 @@ async fn compare(fleet: &Fleet, host: &Host, record: &RestoreRecord) -> Result<b
         "member `{name}` has {keys} keys with hash {hash:08x}, the backup {} with {:08x}",
         record.keys, record.hash
     );
-    Err(TaskError::problem(ExitStatus::Refused, problem, UNSEEN))
+    Err(TaskError::refused(problem, UNSEEN))
 }
 
 impl ControllerTask for VerifyRestore {

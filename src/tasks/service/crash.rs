@@ -5,7 +5,6 @@ use crate::fleet::TaskError;
 use crate::host::Script;
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::{Decision, HostTask, TaskContext};
-use common::error::ExitStatus;
 use serde::Deserialize;
 use std::time::Duration;
 
@@ -22,7 +21,7 @@ impl HostTask for Crash {
         let members = node.cluster.inventory.hosts.len();
         if members < 3 {
             let problem = format!("a cluster of {members} cannot do without a member");
-            return Err(TaskError::problem(ExitStatus::Refused, problem, "three members can spare one"));
+            return Err(TaskError::refused(problem, "three members can spare one"));
         }
         if !node.facts.unit.ready() {
             return Ok(Decision::Nothing);

@@ -6,7 +6,6 @@ use crate::cluster::{Change, HostNode, Needs};
 use crate::fleet::TaskError;
 use crate::report::human_bytes;
 use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
-use common::error::ExitStatus;
 use semver::Version;
 use serde::Deserialize;
 
@@ -26,7 +25,7 @@ fn require_safe_version(node: &HostNode<'_>) -> Result<(), TaskError> {
         return Ok(());
     };
     let problem = format!("in etcd {version}, a crash during a defragmentation can corrupt data");
-    Err(TaskError::problem(ExitStatus::Refused, problem, "upgrade first; `etcd-ha upgrade` lists the versions"))
+    Err(TaskError::refused(problem, "upgrade first; `etcd-ha upgrade` lists the versions"))
 }
 
 /// etcd writes a second file before it deletes the first.
@@ -37,7 +36,7 @@ fn require_disk_space(node: &HostNode<'_>, database: &Database) -> Result<(), Ta
     };
     let (free, needed) = (human_bytes(space.free), human_bytes(needed));
     let problem = format!("{free} are free on {}, and the defragmentation needs {needed}", space.mount);
-    Err(TaskError::problem(ExitStatus::Refused, problem, "etcd copies its database for that; free some space there"))
+    Err(TaskError::refused(problem, "etcd copies its database for that; free some space there"))
 }
 
 impl HostTask for Defragment {

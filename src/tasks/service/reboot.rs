@@ -101,7 +101,7 @@ impl HostTask for Reboot {
              `etcd-ha stop --limit {}` with its inventory, and then reboot only this host",
             node.host.name
         );
-        Err(TaskError::problem(ExitStatus::Refused, problem, hint))
+        Err(TaskError::refused(problem, hint))
     }
 
     fn verify(&self, _: &HostNode<'_>) -> Result<Decision, TaskError> {

@@ -9,7 +9,6 @@ use crate::host::{Installation, Script};
 use crate::tasks::install::rollback::{parameters, renewed};
 use crate::tasks::membership::hold_clients;
 use crate::tasks::{Decision, HostTask, TaskContext};
-use common::error::ExitStatus;
 use serde::Deserialize;
 use std::time::Duration;
 
@@ -80,7 +79,7 @@ impl HostTask for Restart {
             let problem = format!("systemd gives every service on the host `{variable}`, which changes etcd's options");
             let hint = "remove it from `DefaultEnvironment=` in /etc/systemd/system.conf and its drop-ins, run `systemctl \
                         daemon-reexec` on the host, then deploy again; options of etcd belong into the inventory's `etcd.settings`";
-            return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+            return Err(TaskError::refused(problem, hint));
         }
         let decided = if self.always { Decision::Nothing } else { self.check(node)? };
         let alone = node.turn.is_some_and(|turn| turn.without_quorum);

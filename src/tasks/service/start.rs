@@ -101,8 +101,7 @@ pub(crate) async fn start(node: &HostNode<'_>, context: &TaskContext<'_>) -> Res
 
 /// Fails if the member must never start with its data again.
 pub(crate) fn require_not_retired(node: &HostNode<'_>) -> Result<(), TaskError> {
-    retirement(node.host, node.facts)
-        .map_or(Ok(()), |(problem, hint)| Err(TaskError::problem(ExitStatus::Refused, problem, hint)))
+    retirement(node.host, node.facts).map_or(Ok(()), |(problem, hint)| Err(TaskError::refused(problem, hint)))
 }
 
 /// Fails if the host cannot start a member: no files, or data that does not fit.
@@ -121,7 +120,7 @@ pub(crate) fn fit(node: &HostNode<'_>) -> Result<(), TaskError> {
     require_not_retired(node)?;
     if node.facts.installation().is_foreign() && node.facts.active.is_none() && node.facts.unit.is_down() {
         let hint = format!("`etcd-ha exec {} -- systemctl start {}` starts it", node.host.name, node.layout().unit);
-        return Err(TaskError::problem(ExitStatus::Refused, "its member is down, and is not taken over", hint));
+        return Err(TaskError::refused("its member is down, and is not taken over", hint));
     }
     if !node.facts.installation().is_foreign() && (node.facts.unit_text.is_none() || node.facts.environment.is_none()) {
         return Err(TaskError::problem(ExitStatus::Failed, "no member is set up on it", "`etcd-ha deploy` sets it up"));

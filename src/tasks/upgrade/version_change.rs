@@ -1,10 +1,9 @@
 //! Detects a pending change of version. The version of a member that does not answer is that of its active release.
 
+use crate::cluster::bootstrap::wal_head;
 use crate::cluster::{Cluster, SnapshotPlace};
 use crate::fleet::TaskError;
 use crate::tasks::{Decision, ObservedIn};
-use common::error::ExitStatus;
-use etcd::identity::read_wal_head;
 use semver::Version;
 use std::fmt;
 
@@ -62,13 +61,13 @@ pub(crate) fn unanswered(cluster: &Cluster<'_>, change: &VersionChange) -> Optio
     let problem = format!("no member runs, so their data cannot be compared or saved before {change}");
     let hint = "start the members with their current version (`etcd-ha start`), then run the same command again; or continue \
                 without a comparison and a snapshot: `--no-snapshot`";
-    Some(Err(TaskError::problem(ExitStatus::Refused, problem, hint)))
+    Some(Err(TaskError::refused(problem, hint)))
 }
 
 /// Whether the cluster ever had a leader. Without one, clients cannot have written anything.
 fn had_leader(cluster: &Cluster<'_>) -> bool {
     cluster.observed().any(|(_, facts)| {
         let started = facts.environment.is_some() && facts.join.is_none();
-        started || facts.data.as_ref().and_then(|data| read_wal_head(&data.wal)).is_some_and(|head| head.had_leader)
+        started || wal_head(facts).is_some_and(|head| head.had_leader)
     })
 }

@@ -38,7 +38,7 @@ impl Scene<'_> {
             let returns = |uid: &str| by_uid.get(uid).is_some_and(|place| kept[*place].writes());
             for place in (0..kept.len()).filter(|place| kept[*place].writes() && !self.is_made(*place)) {
                 let Some(key) = self.key(place) else { continue };
-                let harm = self.harm_to_live(place, key, &live, &returns);
+                let harm = self.harm_to_live(place, &live, &returns);
                 let Some(harm) = harm.or_else(|| self.harm_by_itself(place, &live, &kept, &returns)) else { continue };
                 let name = key.namespace.map_or(key.name.to_owned(), |namespace| format!("{namespace}/{}", key.name));
                 harms.push(format!("{} {} is not written: {harm}", key.kind, quoted(&name)));
@@ -74,13 +74,8 @@ impl Scene<'_> {
     }
 
     /// Why the live object with this key has to stay.
-    fn harm_to_live(
-        &self,
-        place: usize,
-        key: Key<'_>,
-        live: &Live<'_>,
-        returns: &impl Fn(&str) -> bool,
-    ) -> Option<String> {
+    fn harm_to_live(&self, place: usize, live: &Live<'_>, returns: &impl Fn(&str) -> bool) -> Option<String> {
+        let key = self.key(place)?;
         let (then, now) = (self.object(place), self.now.get(&self.backup[place].0)?.object.as_deref());
         let both = then.zip(now);
         let is_same = both.is_some_and(|(then, now)| then.uid == now.uid && then.volume == now.volume);
