@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::cluster::health::{ClusterHealth, MemberHealth};
-use crate::desired::config::peer_url;
+use crate::desired::config::{has_place_of, peer_url};
 use crate::diagnosis::BackupStatus;
 use crate::diagnosis::certificates::PortReport;
 use crate::diagnosis::command::{Command, command_line};
@@ -122,13 +122,13 @@ impl ClusterView {
     /// Whether the member lists have a member for `host`.
     pub(super) fn is_listed(&self, host: &Host) -> bool {
         let url = peer_url(host);
-        self.health.listed().any(|listed| listed.name == host.name || listed.peer_urls.contains(&url))
+        self.health.listed().any(|listed| listed.name == host.name || has_place_of(&listed.peer_urls, &url))
     }
 
     /// The member that was added for `host` and never started. The member lists have its peer URL, but no name.
     pub(super) fn added_member(&self, host: &Host) -> Option<MemberId> {
         let url = peer_url(host);
-        let listed = self.health.listed().find(|listed| listed.name.is_empty() && listed.peer_urls.contains(&url));
+        let listed = self.health.listed().find(|listed| listed.name.is_empty() && has_place_of(&listed.peer_urls, &url));
         listed.map(|listed| listed.id)
     }
 
