@@ -93,10 +93,12 @@ pub fn hosts_behind_bastions_can_be_deployed() {
     // A ProxyCommand works, too. Here it is OpenSSH.
     let command =
         format!("Host node0?\n  ProxyCommand ssh -F {} -q -W %h:%p inner\n", site.path("ssh_config2").display());
+    // The limit covers three logins in a row here.
+    let config = config.replace("ConnectTimeout 5", "ConnectTimeout 30");
     site.write_file("ssh_config2", &config);
     site.write_file("ssh_config", &format!("{command}{}", config.replace("Host node0?\n  ProxyJump inner\n", "")));
     with("");
-    site.run("health").exits(0).says(&["cluster is healthy"]);
+    site.run("health --timeout 30").exits(0).says(&["cluster is healthy"]);
     site.write_file("ssh_config", &format!("Host node0?\n  ProxyCommand sh -c 'echo no way >&2; exit 1'\n{config}"));
     site.run("health").exits(3).says(&["ProxyCommand", "no way"]);
 
