@@ -39,3 +39,21 @@ impl Explain for IoFailure {
         self.exit
     }
 }
+
+/// The work did not run to its end.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Aborted {
+    #[error("cannot start")]
+    NotStarted(#[from] io::Error),
+    #[error("interrupted")]
+    Interrupted,
+}
+
+impl Explain for Aborted {
+    fn exit(&self) -> ExitStatus {
+        match self {
+            Self::NotStarted(_) => ExitStatus::Failed,
+            Self::Interrupted => ExitStatus::Interrupted,
+        }
+    }
+}

@@ -8,6 +8,7 @@ pub(super) mod run_options;
 
 use crate::cli::backups::tell;
 use crate::cli::context::Context;
+use crate::cli::failure::Aborted;
 use crate::cli::flags::become_password::BecomePassword;
 use crate::cli::flags::common::{FORKS, RollingArgs, select_hosts};
 use crate::cli::flags::login::{LoginPassword, credentials};
@@ -160,7 +161,7 @@ impl Operation {
             hosts.run(&request, &user, &settings, activity, &notify).await
         });
         let ended = match ended {
-            Err(error @ interrupt::Aborted::NotStarted(_)) => return Err(error.into()),
+            Err(error @ Aborted::NotStarted(_)) => return Err(error.into()),
             ended => ended.ok(),
         };
         let conclusion = execution.conclude(ended.as_ref());

@@ -6,7 +6,7 @@
 use self::strays::{live_cluster, strays};
 use crate::desired::{Founding, Membership};
 use crate::host::HostFacts;
-use etcd::identity::{WalHead, read_wal_head};
+use etcd::identity::WalHead;
 
 mod error;
 mod found;
@@ -15,18 +15,13 @@ pub mod strays;
 
 pub use error::{BootstrapError, Damage, DataProblem, STALE_INVENTORY};
 pub use found::Found;
-pub(crate) use found::moved;
+pub(crate) use found::{moved, wal_head};
 pub use owner::of_others;
 
 /// Whether the host has data of a cluster that had a quorum. The member need not run.
 #[must_use]
 pub fn has_member(facts: &HostFacts) -> bool {
     wal_head(facts).is_some_and(|wal| wal.had_leader || facts.join.is_none())
-}
-
-/// The beginning of the write-ahead log on the host, if it has one that can be read.
-pub(crate) fn wal_head(facts: &HostFacts) -> Option<WalHead> {
-    read_wal_head(&facts.data.as_ref()?.wal)
 }
 
 /// Decides which cluster the members form or belong to.

@@ -16,6 +16,7 @@ mod preview;
 mod progress;
 mod record;
 mod rollback;
+mod rolling_play;
 mod run;
 mod settle;
 mod step;

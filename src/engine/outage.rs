@@ -2,9 +2,9 @@
 //! members that are down one after the other, each with its rollback timer running, until they can form a quorum. It then
 //! waits for all of them. If one of them does not become healthy, all of them are rolled back.
 
+use super::rolling_play::RollingPlay;
 use super::run::Run;
 use super::step::{Disrupted, Steps};
-use super::turn::RollingPlay;
 use super::world::World;
 use crate::inventory::Host;
 

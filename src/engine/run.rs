@@ -3,8 +3,8 @@
 use super::engine::Engine;
 use super::failure::Failure;
 use super::plan::Plan;
+use super::rolling_play::RollingPlay;
 use super::step::Steps;
-use super::turn::RollingPlay;
 use super::world::World;
 use crate::cluster::{Cluster, Needs};
 use crate::desired::Membership;

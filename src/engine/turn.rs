@@ -4,6 +4,7 @@ use super::engine::Between;
 use super::failure::Failure;
 use super::order::order;
 use super::plan::Rolling;
+use super::rolling_play::RollingPlay;
 use super::run::Run;
 use super::step::Steps;
 use super::world::World;
@@ -13,7 +14,7 @@ use crate::cluster::space::{quota_in_file, quota_in_settings};
 use crate::cluster::{Change, Cluster, Needs};
 use crate::fleet::TaskError;
 use crate::inventory::Host;
-use crate::playbook::{Hooks, NamedTask};
+use crate::playbook::NamedTask;
 use crate::tasks::{HostTaskKind, ObservedIn, Waiting};
 use common::boxed;
 use common::error::{ExitStatus, Explain as _};
@@ -23,14 +24,6 @@ use tokio::time::Instant;
 
 /// The pause before the gate is asked again.
 const PAUSE: Duration = Duration::from_millis(100);
-
-/// The hosts, tasks and hooks of a rolling play.
-#[derive(Clone, Copy)]
-pub(super) struct RollingPlay<'p, 'h> {
-    pub hosts: &'p [&'h Host],
-    pub tasks: &'p [NamedTask<HostTaskKind>],
-    pub hooks: &'p Hooks,
-}
 
 /// The quota of the member's database after its next start, in bytes. `None` if that is unknown.
 fn quota(cluster: &Cluster<'_>, host: &Host, change: Change) -> Option<u64> {

@@ -4,11 +4,11 @@ use super::evidence::Halt;
 use super::pass::{Pass, Step};
 use super::repair::is_pending;
 use super::request::Request;
-use super::restore::refused;
 use crate::cluster::gate::{Gate, GateInput, Process, gate};
 use crate::cluster::problem::Problem;
 use crate::cluster::space::{Database, has_room};
 use crate::cluster::{Change, Cluster};
+use crate::fleet::TaskError;
 use crate::inventory::Inventory;
 use crate::playbook::Playbook;
 use crate::report::human_bytes;
@@ -18,7 +18,7 @@ use std::sync::Arc;
 pub(super) fn maintain(request: &Request, cluster: &Cluster<'_>) -> Result<Pass, Halt> {
     let explain = "`etcd-ha explain` checks all members, and names what to repair first";
     let Some(health) = cluster.members.as_deref() else {
-        return Err(refused("no member can be asked for the size of its database", explain));
+        return Err(Halt::Refused(TaskError::refused("no member can be asked for the size of its database", explain)));
     };
     let processes = cluster.observed().map(|(host, facts)| {
         (host.name.clone(), Process { unit: facts.unit.clone(), stuck: facts.unit.keeps_crashing() })
@@ -30,7 +30,7 @@ pub(super) fn maintain(request: &Request, cluster: &Cluster<'_>) -> Result<Pass,
     health.problems.retain(|problem| !matches!(problem, Problem::NoMember { host } if inventory.host(host).is_none()));
     let input = GateInput { change: Change::Defragment, health: &health, processes: &processes.collect(), quota: None };
     if let Some(Gate::Refuse { reason, fix }) = inventory.hosts.first().map(|host| gate(&input, &host.name)) {
-        return Err(refused(reason, fix.as_deref().unwrap_or(explain)));
+        return Err(Halt::Refused(TaskError::refused(reason, fix.as_deref().unwrap_or(explain))));
     }
     let pass = Pass::new(Step::Play, Playbook::built_in("maintain")?, &Arc::new(inventory)).within(&request.limit);
     Ok(Pass { warnings: warning(cluster).into_iter().collect(), ..pass })

@@ -1,5 +1,6 @@
 //! An entry in a playbook's list of tasks.
 
+use super::parameters::Parameters;
 use super::{ControllerTaskKind, HostTaskKind, none, old_names};
 use serde::Deserialize;
 use std::marker::PhantomData;
@@ -27,13 +28,6 @@ impl TaskKind {
     pub fn names() -> impl Iterator<Item = &'static str> {
         HostTaskKind::ABOUT.iter().chain(ControllerTaskKind::ABOUT).map(|(name, _)| *name)
     }
-}
-
-/// The source of a task's parameters.
-pub(super) trait Parameters<'de> {
-    type Error: serde::de::Error;
-
-    fn read<T: Deserialize<'de>>(&mut self) -> Result<T, Self::Error>;
 }
 
 /// No parameters: the entry is only a name.

@@ -14,6 +14,7 @@ mod general;
 mod install;
 mod membership;
 mod old_names;
+mod parameters;
 mod restore;
 mod service;
 mod task;

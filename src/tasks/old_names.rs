@@ -2,9 +2,9 @@
 
 use super::backup::schedule_backups::ScheduleBackups;
 use super::backup::snapshot::{Occasion, Snapshot};
-use super::entry::Parameters;
 use super::install::record_cluster::RecordCluster;
 use super::install::stage_config::StageConfig;
+use super::parameters::Parameters;
 use super::service::hand_over_leadership::HandOverLeadership;
 use super::service::restart::Restart;
 use super::service::revive::Revive;

@@ -1,8 +1,7 @@
 //! Questions on the terminal during a run: passphrases, passwords, and the questions of SSH servers.
 
 use crate::cli::context::Context;
-use crate::cli::failure::IoFailure;
-use crate::cli::terminal::interrupt::Aborted;
+use crate::cli::failure::{Aborted, IoFailure};
 use common::error::Error;
 use etcd_ha::report::{Hold, Output, Reporter};
 use futures::future::BoxFuture;

@@ -4,30 +4,12 @@
 //! open on the terminal, the first one ends the work immediately. SIGTERM and SIGHUP count as Ctrl-C, unless `nohup`
 //! made the process ignore SIGHUP.
 
+use crate::cli::failure::Aborted;
 use crate::cli::terminal::ask::Asker;
-use common::error::{ExitStatus, Explain};
 use etcd_ha::report::{Event, Reporter};
 use std::process::{Command, Stdio};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
-
-/// The work did not run to its end.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum Aborted {
-    #[error("cannot start")]
-    NotStarted(#[from] std::io::Error),
-    #[error("interrupted")]
-    Interrupted,
-}
-
-impl Explain for Aborted {
-    fn exit(&self) -> ExitStatus {
-        match self {
-            Self::NotStarted(_) => ExitStatus::Failed,
-            Self::Interrupted => ExitStatus::Interrupted,
-        }
-    }
-}
 
 /// The result of `work`, or `None` as soon as the user asks to stop.
 pub(crate) async fn unless_stopped<T>(mut stop: watch::Receiver<bool>, work: impl Future<Output = T>) -> Option<T> {

@@ -1,12 +1,16 @@
 //! What a host shows about the cluster to which its member belongs.
 
 use super::error::{BootstrapError, DATA_DIR, Damage, DataProblem, WAL_DIR};
-use super::wal_head;
 use crate::desired::Founding;
 use crate::desired::config::{CLUSTER, CLUSTER_ID, TOKEN, advertised_url, value_of};
 use crate::host::{HostFacts, HostLayout, is_ours};
 use crate::inventory::Host;
-use etcd::identity::{ClusterId, WalHead};
+use etcd::identity::{ClusterId, WalHead, read_wal_head};
+
+/// The beginning of the write-ahead log on the host, if it has one that can be read.
+pub(crate) fn wal_head(facts: &HostFacts) -> Option<WalHead> {
+    read_wal_head(&facts.data.as_ref()?.wal)
+}
 
 /// A member's state on a host.
 #[derive(Debug, Clone, Default)]

@@ -128,7 +128,8 @@ impl ClusterView {
     /// The member that was added for `host` and never started. The member lists have its peer URL, but no name.
     pub(super) fn added_member(&self, host: &Host) -> Option<MemberId> {
         let url = peer_url(host);
-        let listed = self.health.listed().find(|listed| listed.name.is_empty() && has_place_of(&listed.peer_urls, &url));
+        let listed =
+            self.health.listed().find(|listed| listed.name.is_empty() && has_place_of(&listed.peer_urls, &url));
         listed.map(|listed| listed.id)
     }
 

@@ -1,0 +1,13 @@
+//! What the turns of a rolling play share.
+
+use crate::inventory::Host;
+use crate::playbook::{Hooks, NamedTask};
+use crate::tasks::HostTaskKind;
+
+/// The hosts, tasks and hooks of a rolling play.
+#[derive(Clone, Copy)]
+pub(super) struct RollingPlay<'p, 'h> {
+    pub hosts: &'p [&'h Host],
+    pub tasks: &'p [NamedTask<HostTaskKind>],
+    pub hooks: &'p Hooks,
+}
