@@ -18,6 +18,7 @@ mod parameters;
 mod restore;
 mod service;
 mod task;
+mod task_kind;
 #[cfg(test)]
 pub(crate) mod tests;
 mod upgrade;
@@ -26,7 +27,7 @@ pub use backup::write_keys::WriteKeys;
 pub use check::fitness;
 pub(crate) use check::tls_fit::{Issued, require_tls_fit};
 pub use decision::{Decision, ObservedIn, Summary, TextDiff, Waiting};
-pub use entry::{Entry, TaskKind};
+pub use entry::Entry;
 pub use general::template::VARIABLES;
 pub(crate) use install::certificates::{no_other_list, same_trust};
 pub use install::change_pki::ChangePki;
@@ -36,6 +37,7 @@ pub(crate) use restore::discard_old_data::DiscardOldData;
 pub(crate) use service::compact::Compact;
 pub(crate) use service::wait_healthy::was_turned_away;
 pub use task::{Mode, TaskContext};
+pub use task_kind::TaskKind;
 
 use crate::cluster::{Cluster, HostNode};
 use crate::fleet::{Fleet, TaskError};
