@@ -1,4 +1,4 @@
-//! Errors that are only shown to the user, so that they need no type of their own.
+//! Errors that several subcommands share.
 
 use common::error::{Error, ExitStatus, Explain};
 use etcd_ha::fleet::TaskError;
