@@ -31,4 +31,5 @@ pub use failure::Failure;
 pub use plan::{Pending, Plan, Rolling};
 pub use preview::Preview;
 pub use run::{Run, Turns};
+pub use wait::unless_stopped;
 pub use world::World;

@@ -172,3 +172,14 @@ impl<W: World> Steps<'_, W> {
         }
     }
 }
+
+/// The result of `work`, or `None` as soon as the user asks to stop.
+pub async fn unless_stopped<T>(
+    mut stop: tokio::sync::watch::Receiver<bool>,
+    work: impl Future<Output = T>,
+) -> Option<T> {
+    tokio::select! {
+        done = work => Some(done),
+        Ok(_) = stop.wait_for(|stop| *stop) => None,
+    }
+}

@@ -11,7 +11,7 @@ use super::site::Site;
 use crate::backup::{Backups, Notice, Opened};
 use crate::cluster::health::{ClusterHealth, Verdict};
 use crate::diagnosis::finding::Finding;
-use crate::engine::Failure;
+use crate::engine::{Failure, unless_stopped};
 use crate::fleet::{Depth, Fleet, FleetOptions, TaskError};
 use crate::host::OtherHost;
 use crate::inventory::{Host, Inventory};
@@ -137,11 +137,7 @@ impl<'a> Remote<'a> {
         }
         match fleet.standing_cluster(None).await {
             Ok(health) if health.verdict != Verdict::Healthy && health.reports().next().is_some() => {
-                let mut stop = self.stop.clone();
-                tokio::select! {
-                    findings = advise(self, |findings| findings) => findings.unwrap_or_default(),
-                    Ok(_) = stop.wait_for(|stop| *stop) => Vec::new(),
-                }
+                unless_stopped(self.stop.clone(), advise(self, |findings| findings)).await.flatten().unwrap_or_default()
             }
             _ => Vec::new(),
         }
@@ -171,11 +167,7 @@ impl<'a> Remote<'a> {
 
     /// Does work that Ctrl-C ends at once.
     async fn unless_stopped<T>(&self, work: impl Future<Output = Result<T, TaskError>>) -> Result<T, TaskError> {
-        let mut stop = self.stop.clone();
-        tokio::select! {
-            done = Box::pin(work) => done,
-            Ok(_) = stop.wait_for(|stop| *stop) => Err(TaskError::Interrupted),
-        }
+        unless_stopped(self.stop.clone(), Box::pin(work)).await.unwrap_or(Err(TaskError::Interrupted))
     }
 
     /// Opens a backup, or makes a snapshot of a copy on a host. The copy is deleted, however that ends.

@@ -6,18 +6,11 @@
 
 use crate::cli::failure::Aborted;
 use crate::cli::terminal::ask::Asker;
+pub(crate) use etcd_ha::engine::unless_stopped;
 use etcd_ha::report::{Event, Reporter};
 use std::process::{Command, Stdio};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
-
-/// The result of `work`, or `None` as soon as the user asks to stop.
-pub(crate) async fn unless_stopped<T>(mut stop: watch::Receiver<bool>, work: impl Future<Output = T>) -> Option<T> {
-    tokio::select! {
-        done = work => Some(done),
-        Ok(_) = stop.wait_for(|stop| *stop) => None,
-    }
-}
 
 /// Runs `work` on a new runtime. The flag that `work` gets is set by the first Ctrl-C.
 pub(crate) fn run<T>(
