@@ -59,10 +59,8 @@ impl Hosts {
         connection.check_trust().map_err(TaskError::from)?;
         let mut stream = connection.stream("etcdctl", &script).await.map_err(TaskError::from)?;
         let Some(input) = stream.input() else {
-            let problem = format!(
-                "host `{}` lets nobody become root but on a terminal, and etcdctl's input does not go through one",
-                host.name
-            );
+            let problem =
+                format!("sudo on `{}` needs a terminal, and etcdctl's input does not go through one", host.name);
             let hint = "let sudo do without a terminal (`Defaults !requiretty`), or run an etcdctl of your own by \
                         `etcd-ha connect tunnel`";
             return Err(TaskError::problem(ExitStatus::Failed, problem, hint).into());
