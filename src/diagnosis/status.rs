@@ -144,8 +144,13 @@ pub struct ClusterStatus {
     pub at: OffsetDateTime,
 }
 
-/// Observes all hosts and asks all members at once. `limit` is the time limit for a host's facts after the login.
-pub async fn gather(fleet: &Fleet, limit: Duration) -> ClusterStatus {
+/// Observes all hosts and asks all members at once. `limit` is the time limit for a host's facts after the login. `verify` takes
+/// the commands that would be refused out of findings.
+pub async fn gather(
+    fleet: &Fleet,
+    limit: Duration,
+    verify: impl AsyncFnOnce(&[Finding]) -> Option<Vec<Finding>>,
+) -> ClusterStatus {
     let (facts, cluster) = assess(fleet, limit).await;
     let lost = fleet.lost_pki_warning().await;
     let pki = fleet.controller.pki().await.ok().filter(|pki| lost.is_none() || pki.rotation().is_some());
@@ -155,7 +160,14 @@ pub async fn gather(fleet: &Fleet, limit: Duration) -> ClusterStatus {
     let clients = pki::Connected::all(&fleet.inventory.pki).unwrap_or_default();
     status.problems.extend(endpoints::warnings(&clients, &fleet.inventory));
     status.rotation = pki::Stage::read(&fleet.inventory.pki).ok().flatten();
-    status.problems.extend(status.rotation.map(|stage| in_one_line(&rotation(stage), &fleet.inventory)).or(lost));
+    let mut unfinished = left_out_hosts(&fleet.inventory, facts.iter().flatten().map(AsRef::as_ref));
+    unfinished.extend(status.rotation.map(rotation));
+    if !unfinished.is_empty() {
+        let verified = verify(&unfinished).await;
+        let lines = verified.iter().flatten().map(|finding| finding.lines(&fleet.inventory.shell_path()).join("; "));
+        status.problems.extend(lines.chain(unfinished.iter().filter(|_| verified.is_none()).map(Finding::headline)));
+    }
+    status.problems.extend(lost.filter(|_| status.rotation.is_none()));
     status.problems.extend(fleet.inventory.hosts.iter().zip(&facts).find_map(|(host, facts)| {
         let expired = ExpiredCa::on(host, facts.as_deref().ok()?, status.at)?;
         Some(format!("{expired}; {}", expired.hint()?))
@@ -168,10 +180,6 @@ pub async fn gather(fleet: &Fleet, limit: Duration) -> ClusterStatus {
             .then(|| format!("{} has an etcd that etcd-ha did not set up; {ADOPT}", host.name))
     }));
     status
-}
-
-fn in_one_line(finding: &Finding, inventory: &Inventory) -> String {
-    finding.lines(&inventory.shell_path()).join("; ")
 }
 
 /// What to do about an etcd that others have set up.
@@ -250,10 +258,8 @@ impl ClusterStatus {
         let restore = LastRestore::on(hosts.iter().flatten().map(AsRef::as_ref)).and_then(|last| last.unfinished());
         problems.extend(restore.map(|restore| restore.to_string()));
         let observed =
-            || inventory.hosts.iter().zip(hosts).filter_map(|(host, facts)| Some((host, facts.as_deref().ok()?)));
-        let left_out = left_out_hosts(inventory, observed().map(|(_, facts)| facts));
-        problems.extend(left_out.iter().map(|finding| in_one_line(finding, inventory)));
-        let backups = backups(inventory, observed(), at);
+            inventory.hosts.iter().zip(hosts).filter_map(|(host, facts)| Some((host, facts.as_deref().ok()?)));
+        let backups = backups(inventory, observed, at);
         problems.extend(backups.iter().flat_map(|backups| backups.problems.clone()));
         let leader = health.and_then(ClusterHealth::leader);
         let terms = members.iter().filter_map(|member| Some(member.report.as_ref()?.status.term));

@@ -2,12 +2,13 @@
 
 use super::evidence::{Evidence, Halt, Need};
 use super::next_pass::next_pass;
+use super::pass::Pass;
 use super::repair::findings;
 use super::request::{CertificateAction, Data, Intent, Request, TakeOver};
 use super::site::Site;
 use super::take_over::restriction;
 use crate::backup::LATEST;
-use crate::cluster::{Cluster, Restriction};
+use crate::cluster::{Cluster, HostNode, Restriction};
 use crate::desired::upgrade::Choice;
 use crate::diagnosis::command::{Command, Source};
 use crate::diagnosis::finding::{Finding, Remedy};
@@ -15,7 +16,8 @@ use crate::engine::World as _;
 use crate::fleet::TaskError;
 use crate::host::OtherHost;
 use crate::inventory::Inventory;
-use crate::playbook::Playbook;
+use crate::playbook::{Playbook, Tasks};
+use crate::tasks::HostTaskKind;
 use common::error::{ExitStatus, Explain as _, line};
 use std::sync::Arc;
 use std::time::Duration;
@@ -77,6 +79,19 @@ fn request_for(command: &Command, inventory: &Inventory) -> Result<Request, Halt
     Ok(Request { inventory: Arc::new(inventory), limit, intent, cuts_off_clients: false, dry_run: false, nonce: 0 })
 }
 
+/// Fails if the checks with which the pass begins refuse a host.
+fn preflight(pass: &Pass, cluster: &Cluster<'_>) -> Result<(), TaskError> {
+    let Some(Tasks::Hosts { tasks, .. }) = pass.playbook.plays.first().map(|play| &play.tasks) else { return Ok(()) };
+    let cluster = &Cluster { inventory: &pass.scope.inventory, ..cluster.clone() };
+    for (host, facts) in cluster.observed().filter(|(host, _)| pass.limit.is_empty() || pass.limit.contains(&host.name))
+    {
+        for named in tasks.iter().filter(|named| matches!(named.task, HostTaskKind::Preflight(_))) {
+            named.task.check(&HostNode { cluster, host, facts, turn: None, probe: None })?;
+        }
+    }
+    Ok(())
+}
+
 /// Why the command would be refused now. A decision that gets as far as a snapshot or the clients counts as accepted, since that
 /// takes too long to find out. So does a repair that only lists its choices.
 fn refusal(command: &Command, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Option<TaskError>, Halt> {
@@ -84,7 +99,11 @@ fn refusal(command: &Command, cluster: &Cluster<'_>, evidence: &Evidence) -> Res
         let mut evidence = evidence.clone();
         let facts = |name: &str| cluster.facts.of(name).required().ok().cloned();
         evidence.hosts.extend(cluster.inventory.hosts.iter().map(|host| (OtherHost::of(host), facts(&host.name))));
-        next_pass(&request, &Cluster { inventory: &request.inventory, ..cluster.clone() }, &evidence).passes
+        let passes =
+            next_pass(&request, &Cluster { inventory: &request.inventory, ..cluster.clone() }, &evidence).passes?;
+        // After a pass that fails, a repair goes on with its next remedy.
+        let first = passes.first().filter(|_| *command != Command::Repair);
+        first.map_or(Ok(()), |pass| preflight(pass, cluster).map_err(Halt::Refused))
     });
     match passes {
         Err(Halt::Needs(
@@ -135,20 +154,35 @@ pub(super) fn advice(
 ) -> Result<Vec<Finding>, Halt> {
     // No remedy of a repair applies to members that something else manages.
     let of_repair = if restriction(cluster).is_some() { Vec::new() } else { findings(cluster, evidence)? };
-    let mut findings = complete(of_repair);
+    accepted(complete(of_repair), cluster, evidence)
+}
+
+fn accepted(mut findings: Vec<Finding>, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Vec<Finding>, Halt> {
     findings.iter_mut().try_for_each(|finding| drop_refused(finding, cluster, evidence))?;
     Ok(findings)
 }
 
 /// Observes the site, and returns the findings that `complete` makes of those of a repair. `None` if that takes too long.
 pub async fn advise(site: &mut impl Site, complete: impl Fn(Vec<Finding>) -> Vec<Finding>) -> Option<Vec<Finding>> {
+    search(site, true, |cluster, evidence| advice(cluster, evidence, &complete)).await
+}
+
+/// These findings without the commands that would be refused. `None` if it takes too long to find that out.
+pub(crate) async fn verify(site: &mut impl Site, findings: &[Finding]) -> Option<Vec<Finding>> {
+    search(site, false, |cluster, evidence| accepted(findings.to_vec(), cluster, evidence)).await
+}
+
+/// Finds out what `find` asks for, until it has its findings.
+async fn search(
+    site: &mut impl Site,
+    hashes: bool,
+    find: impl Fn(&Cluster<'_>, &Evidence) -> Result<Vec<Finding>, Halt>,
+) -> Option<Vec<Finding>> {
     let mut evidence = Evidence::default();
-    evidence.needs.hashes = true;
+    evidence.needs.hashes = hashes;
     let search = async {
         loop {
-            let cluster = site.world().observe(None, evidence.needs, None).await.ok()?;
-            let found = advice(&cluster, &evidence, &complete);
-            drop(cluster);
+            let found = find(&site.world().observe(None, evidence.needs, None).await.ok()?, &evidence);
             match found {
                 Err(Halt::Needs(need)) => site.find_out(need, &mut evidence).await.ok()?,
                 found => return found.ok(),

@@ -29,6 +29,7 @@ mod tests;
 mod transitions;
 
 pub use advice::advise;
+pub(crate) use advice::verify;
 pub use evidence::{Evidence, Halt, Need, Origin, Snapshot};
 pub use next_pass::{Next, NextPassFn, Remark, next_pass};
 pub use outcome::{NotStarted, Outcome, Planned};

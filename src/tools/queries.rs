@@ -11,7 +11,7 @@ use crate::diagnosis::{ClusterStatus, assess, gather};
 use crate::fleet::{Depth, Note, TaskError};
 use crate::host::{LockHolder, RunName};
 use crate::inventory::Host;
-use crate::operations::{Remote, advise, existing};
+use crate::operations::{Remote, advise, existing, verify};
 use common::boxed;
 use common::error::NewerFormat;
 use futures::future::join_all;
@@ -32,7 +32,12 @@ impl Hosts {
     /// `limit` is the time limit for the answer of a host.
     #[boxed(?Send)]
     pub async fn status(&self, limit: Duration) -> ClusterStatus {
-        gather(&self.fleet, limit).await
+        gather(&self.fleet, limit, async |findings| verify(&mut self.site(), findings).await).await
+    }
+
+    /// The hosts, for a decision that changes nothing.
+    fn site(&self) -> Remote<'static> {
+        Remote::new(self.fleet.clone(), None, &drop, watch::channel(false).1)
     }
 
     /// The members' own answers. Fails if a certificate is missing or has expired.
@@ -57,8 +62,8 @@ impl Hosts {
             let findings = explain::explain(&ClusterView { advice, ..view.clone() }).findings;
             findings.into_iter().chain(backups.clone()).collect()
         };
-        let mut site = Remote::new(self.fleet.clone(), None, &drop, watch::channel(false).1);
-        let advised = if view.hosts.iter().any(Result::is_ok) { advise(&mut site, complete).await } else { None };
+        let advised =
+            if view.hosts.iter().any(Result::is_ok) { advise(&mut self.site(), complete).await } else { None };
         let unchecked = || {
             let mut findings: Vec<Finding> = complete(Vec::new());
             for finding in findings.iter_mut().filter(|_| view.has_foreign_members()) {

@@ -107,7 +107,7 @@ pub fn rotate_under_load(site: &Site, check: impl Fn(Ran) -> Ran) {
     let new = Client::with_files_of(site, "app", "new");
     old.assert_is_served();
     new.assert_is_served();
-    site.run("status").exits(0).says(&["a rotation of the CA is under way"]);
+    site.run("status").exits(0).says(&["a rotation of the CA is under way", "rotate-ca -i lab.yaml --finish"]);
     site.run("certs verify").exits(0);
     site.run("certs show").exits(0).says(&["CN=someone"]);
     site.run("deploy").exits(0).is_unchanged(3);

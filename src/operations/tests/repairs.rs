@@ -297,3 +297,12 @@ fn explain_prints_the_remedies_of_repair_for_any_two_faults() {
         );
     }
 }
+
+#[test]
+fn a_deploy_that_its_preflight_refuses_is_not_advised() {
+    let mut scene = Scene::deployed().members(&[Down, Leads, Follows]).facts(lose_data);
+    scene.inventory.hosts[1].peer_port += 10;
+    for said in [next(&scene, &[]), explained(&scene)] {
+        assert!(said.contains("take that change") && !said.contains("etcd-ha deploy -i"), "{said}");
+    }
+}
