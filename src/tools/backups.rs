@@ -2,7 +2,6 @@
 
 use super::hosts::Hosts;
 use crate::backup::{Backups, Notice};
-use crate::engine::unless_stopped;
 use crate::fleet::TaskError;
 use crate::report::{ReportError, cluster_folder, state_folder};
 use common::error::{Error, ExitStatus};
@@ -13,12 +12,15 @@ impl Hosts {
     pub async fn with_backups<T>(
         &self,
         tell: &dyn Fn(Notice),
-        stop: watch::Receiver<bool>,
+        mut stop: watch::Receiver<bool>,
         work: impl AsyncFnOnce(&Backups<'_>) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let state = state_folder(|name| std::env::var_os(name)).ok_or(ReportError::NoStateFolder)?;
         let backups = Backups { fleet: &self.fleet, state: cluster_folder(&state, &self.inventory().cluster), tell };
-        unless_stopped(stop, Box::pin(work(&backups))).await.unwrap_or_else(|| Err(TaskError::Interrupted.into()))
+        tokio::select! {
+            done = Box::pin(work(&backups)) => done,
+            Ok(_) = stop.wait_for(|stop| *stop) => Err(TaskError::Interrupted.into()),
+        }
     }
 
     /// The same for work that may delete backups. If it does, the hosts record how it ended.
