@@ -260,5 +260,13 @@ fn listed(host: &Host) -> Listed {
 fn new_report(member: MemberId, cluster: ClusterId, version: &Version, before: Option<&Status>) -> Report {
     let (db_size, db_in_use) = before.map_or((0, 0), |status| (status.db_size, status.db_in_use));
     let status = Status { member, cluster, version: version.to_string(), db_size, db_in_use, ..Status::default() };
-    Report { status, members: Ok(Vec::new()), alarms: Ok(Vec::new()), read: Ok(()), round_trip: Duration::ZERO }
+    Report {
+        status,
+        members: Ok(Vec::new()),
+        alarms: Ok(Vec::new()),
+        read: Ok(()),
+        round_trip: Duration::ZERO,
+        wrong_password: false,
+        denied: false,
+    }
 }

@@ -101,6 +101,10 @@ pub fn gate(scene: &GateInput<'_>, host: &str) -> Gate {
     if let Some(problem) = health.problems.iter().find(|problem| matches!(problem, Problem::Clusters(..))) {
         return Gate::refuse(problem.to_string());
     }
+    // Without a login, the member list is unknown.
+    if let Some(denial) = health.denial().filter(|_| target_healthy || scene.change.changes_list()) {
+        return Gate::Refuse { reason: denial.to_string(), fix: Some(denial.remedy().to_owned()) };
+    }
     let wrong_data = || would_spread_wrong_data(scene, host);
     match scene.change.risk() {
         // A turn may take its member down, whatever it begins with.

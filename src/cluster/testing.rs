@@ -100,6 +100,8 @@ pub(crate) fn probes(states: &[State]) -> Vec<MemberProbe> {
                 _ => Ok(()),
             },
             round_trip: Duration::from_millis(3),
+            wrong_password: false,
+            denied: false,
             status,
         };
         let refused = CallError::Tcp(format!("`10.19.0.{}:2379` refused the connection", 54 + place));

@@ -37,8 +37,8 @@ impl Fleet {
             others.peek()?;
             if let Some(access) = &access {
                 match self.report_to(others, &member, access).await {
-                    Ok(report) => return Some((host.clone(), Some(report))),
-                    Err(error) if error.is_wrong_password() || error.is_denied() => return Some((host.clone(), None)),
+                    Ok(report) => return Some((host.clone(), Some(report).filter(|report| !report.denied))),
+                    Err(error) if error.is_denied() => return Some((host.clone(), None)),
                     // The certificate may be revoked.
                     Err(CallError::Tls(_) | CallError::Broken { .. }) => {}
                     Err(_) => return None,

@@ -3,6 +3,7 @@
 use super::verdict::PAUSE;
 use super::{Depth, Fleet, TaskError};
 use crate::cluster::bootstrap::strays::set_apart;
+use crate::cluster::bootstrap::wal_head;
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberProbe};
 use crate::cluster::restore::Restore;
 use crate::desired::config::{fence_address, ways_to};
@@ -28,7 +29,10 @@ impl Fleet {
     #[boxed]
     pub async fn cluster(&self, since: Option<Instant>) -> Result<Arc<ClusterHealth>, TaskError> {
         let mut slot = self.cluster.lock().await;
+        // Only the hosts may show that it is revoked.
+        let refused_admin = self.refused_admin().await;
         if let Some((asked, health)) = &*slot
+            && health.refused_admin == refused_admin
             && since.is_none_or(|since| *asked >= since)
         {
             return Ok(health.clone());
@@ -52,7 +56,7 @@ impl Fleet {
         let unknown = health.unknown_members().map(async |member| (member.id, self.failure_of(member, &access).await));
         let failures = join_all(unknown).await.into_iter().collect();
         health = health.with_unknown(&failures).with_findings(&*self.findings.lock().await);
-        let health = Arc::new(health);
+        let health = Arc::new(ClusterHealth { refused_admin, ..health });
         *slot = Some((asked, health.clone()));
         Ok(health)
     }
@@ -132,12 +136,16 @@ impl Fleet {
     }
 
     async fn probe_member(&self, host: &Host, access: &Access) -> MemberProbe {
-        let report = async { self.client(host, access).await?.report().await }.await;
-        // A login needs a quorum, and ends with time.
-        let is_denied =
-            |report: &Report| access.login.is_some() && report.read.as_ref().is_err_and(CallError::is_denied);
-        if report.as_ref().map_or(true, is_denied) {
-            self.forget_client(host).await;
+        let mut report = async { self.client(host, access).await?.report().await }.await;
+        match &mut report {
+            Err(_) => self.forget_client(host).await,
+            // Without a login, only the member's files name its cluster.
+            Ok(Report { status, denied: true, .. }) if !self.options.direct => {
+                let own = self.facts(host).await.ok().and_then(|facts| wal_head(&facts));
+                status.cluster =
+                    own.filter(|own| own.member == status.member).map_or(status.cluster, |own| own.cluster);
+            }
+            Ok(_) => {}
         }
         MemberProbe::new(host, report)
     }
@@ -154,15 +162,7 @@ impl Fleet {
             let connection = self.connection(host).await;
             Some(connection.map_err(|error| CallError::Ssh(common::error::line(&error)))?)
         };
-        let client = match self.connect_also_behind_fence(connection.as_ref(), host, access).await {
-            // The restored data may have other passwords. The certificate may still be that of a user.
-            Err(error) if error.is_wrong_password() && self.options.restore.is_some() => {
-                let Access { ca, certificate, key, .. } = access;
-                let access = Access { ca: ca.clone(), certificate: certificate.clone(), key: key.clone(), login: None };
-                self.connect_also_behind_fence(connection.as_ref(), host, &access).await?
-            }
-            client => client?,
-        };
+        let client = self.connect_also_behind_fence(connection.as_ref(), host, access).await?;
         *slot = Some(client.clone());
         Ok(client)
     }
@@ -178,7 +178,7 @@ impl Fleet {
             Err(error) if self.options.restore.is_some() => {
                 let Ok(connection) = self.connection(host).await else { return Err(error) };
                 let fenced = MemberClient::through(connection.session(), &fence_address(host), access, limit).await;
-                fenced.map_err(|own| if own.is_wrong_password() { own } else { error })
+                fenced.map_err(|_| error)
             }
             client => client,
         }

@@ -30,9 +30,13 @@ pub enum Depth {
     Hashes,
 }
 
-/// The hosts whose members serve linearizable reads.
+/// The hosts whose members serve linearizable reads to this machine.
 fn readable(health: &ClusterHealth) -> Vec<String> {
-    health.reports().filter(|(_, report)| report.read.is_ok()).map(|(probe, _)| probe.host.clone()).collect()
+    health
+        .reports()
+        .filter(|(_, report)| report.read.is_ok() && !report.denied)
+        .map(|(probe, _)| probe.host.clone())
+        .collect()
 }
 
 fn is_small(health: &ClusterHealth) -> bool {

@@ -337,9 +337,12 @@ fn require_same_tls(members: &[Member]) -> Result<(), TaskError> {
 }
 
 fn require_answers(health: &ClusterHealth) -> Result<(), TaskError> {
+    if let Some(denial) = health.denial() {
+        return Err(needs_password(&denial));
+    }
     for probe in health.members.iter().map(|member| &member.probe) {
-        match probe.report.as_ref().map(|report| &report.read) {
-            Ok(Err(error)) | Err(error) if error.is_denied() => return Err(needs_password(error)),
+        match &probe.report {
+            Err(error) if error.is_denied() => return Err(needs_password(error)),
             Err(error) => return Err(TaskError::Member { member: probe.host.clone(), source: error.clone() }),
             Ok(_) => {}
         }

@@ -403,6 +403,8 @@ impl Site {
                 None => Err(CallError::Timeout { call: "linearizable read", limit: Duration::from_secs(5) }),
             },
             round_trip: Duration::from_millis(3),
+            wrong_password: false,
+            denied: false,
         })
     }
 }

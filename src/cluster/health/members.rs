@@ -1,6 +1,7 @@
 //! The health of members and of the cluster.
 
 use super::issue::HealthIssue;
+use super::refusal::{Refusal, complete_public};
 use crate::cluster::problem::Problem;
 use crate::desired::config::{client_url, has_place_of, peer_url};
 use crate::inventory::Host;
@@ -63,6 +64,8 @@ pub struct ClusterHealth {
     pub problems: Vec<Problem>,
     /// Why the data of members that serve could not be compared, one sentence each.
     pub not_compared: Vec<String>,
+    /// Why the admin certificate was not used to ask them.
+    pub refused_admin: Option<Refusal>,
     pub verdict: Verdict,
 }
 
@@ -119,6 +122,7 @@ impl ClusterHealth {
     /// The members and their problems, without a verdict yet.
     pub(super) fn of(mut probes: Vec<MemberProbe>) -> Self {
         complete_lists(&mut probes);
+        complete_public(&mut probes);
         let mut problems = Vec::new();
         let reports: Vec<(&MemberProbe, &Report)> =
             probes.iter().filter_map(|probe| Some((probe, probe.report.as_ref().ok()?))).collect();
@@ -174,7 +178,7 @@ impl ClusterHealth {
         let mut members: Vec<MemberHealth> =
             members.map(|(id, probe)| MemberHealth { id, issue: probe.issue(), probe }).collect();
         members.sort_by_key(|member| (member.id.is_none(), member.id));
-        Self { members, problems, not_compared: Vec::new(), verdict: Verdict::Unhealthy }
+        Self { members, problems, not_compared: Vec::new(), refused_admin: None, verdict: Verdict::Unhealthy }
     }
 
     /// The health of the others, if the member on `host` has left the cluster.

@@ -2,6 +2,7 @@
 
 mod issue;
 mod members;
+mod refusal;
 mod unknown;
 mod verdict;
 
@@ -10,5 +11,6 @@ mod tests;
 
 pub use issue::HealthIssue;
 pub use members::{ClusterHealth, MemberHealth, MemberProbe, Verdict, quorum};
+pub use refusal::Refusal;
 pub use unknown::UnknownHost;
 pub use verdict::Findings;

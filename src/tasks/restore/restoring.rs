@@ -1,6 +1,5 @@
 //! What the tasks of a restore share.
 
-use crate::cluster::health::{HealthIssue, MemberHealth};
 use crate::cluster::restore::Restore;
 use crate::cluster::{Cluster, HostNode};
 use crate::fleet::TaskError;
@@ -8,7 +7,6 @@ use crate::host::{AS_USER, RESTORE_DATA, Script, USER};
 use crate::tasks::TaskContext;
 use crate::tasks::install::rollback::parameters;
 use common::error::ExitStatus;
-use etcd::client::CallError;
 use std::time::Duration;
 
 /// The time limit for work on a large database.
@@ -45,9 +43,4 @@ pub(crate) async fn run(
     calls: &str,
 ) -> Result<(), TaskError> {
     context.run(Script::new(what, &script(node, calls)).extend_limit(LIMIT)).await
-}
-
-/// Whether etcd's authentication keeps the controller out of this member.
-pub(super) fn refuses_login(member: &MemberHealth) -> bool {
-    member.issue.as_ref().and_then(HealthIssue::error).is_some_and(CallError::is_denied)
 }

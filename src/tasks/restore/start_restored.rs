@@ -1,6 +1,6 @@
 //! `start_restored`: starts a member with restored data. Unlike `start`, it does not judge the data by the old member list.
 
-use super::restoring::{refuses_login, request};
+use super::restoring::request;
 use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use crate::tasks::service::start::start;
@@ -20,10 +20,6 @@ impl HostTask for StartRestored {
     }
 
     fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        // etcd reports ready to systemd only with a quorum. Its clients must not wait for the controller's password.
-        if node.facts.unit.ready() && node.member().is_some_and(refuses_login) {
-            return Ok(Decision::Nothing);
-        }
         readiness(node)
     }
 

@@ -1,7 +1,7 @@
 //! `verify_restore`: behind the fence, compares each member with the backup and disarms the alarms that came with it. After an undo,
 //! waits for the members that served before.
 
-use super::restoring::{refuses_login, request};
+use super::restoring::request;
 use crate::cluster::problem::Problem;
 use crate::cluster::restore::Action;
 use crate::cluster::{Cluster, Needs};
@@ -48,9 +48,7 @@ impl ControllerTask for VerifyRestore {
 
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
         let restore = request(cluster)?;
-        let serving = cluster.members.as_ref().map_or(0, |members| {
-            members.serving() + members.members.iter().filter(|member| refuses_login(member)).count()
-        });
+        let serving = cluster.members.as_ref().map_or(0, |members| members.serving());
         let with_data =
             cluster.nodes().filter(|node| node.host().is_some() && node.facts().is_unknown_or(HostFacts::has_data));
         let before = restore.record.serving.min(with_data.count());

@@ -5,7 +5,7 @@ use crate::fleet::{TaskError, first_that_answers};
 use crate::host::{Connection, Script, with_parameters};
 use crate::inventory::ClientCertificates;
 use common::error::ExitStatus;
-use etcd::client::{Access, CallError, Login, MemberClient, Report};
+use etcd::client::{Access, Login, MemberClient, Report};
 use std::time::Duration;
 use time::OffsetDateTime;
 use zeroize::Zeroizing;
@@ -112,15 +112,17 @@ pub async fn call(
         };
         let client = first_that_answers(ways, |way| MemberClient::through(connection.session(), way, &access, limit));
         match async { client.await?.report().await }.await {
+            Ok(report) if report.wrong_password => {
+                return Err(needs_password(&"authentication failed: wrong user or password"));
+            }
             Ok(report) => {
-                let is_denied = report.read.as_ref().is_err_and(CallError::is_denied);
+                let is_denied = report.denied;
                 let called = Called { files, ca: ca.cloned(), report };
                 if !is_denied {
                     return Ok(called);
                 }
                 denied.get_or_insert(called);
             }
-            Err(error) if error.is_wrong_password() => return Err(needs_password(&error)),
             Err(error) if error.is_denied() => failure = Some(error),
             Err(error) => _ = failure.get_or_insert(error),
         }
@@ -136,7 +138,7 @@ pub async fn call(
     })
 }
 
-pub fn needs_password(error: &CallError) -> TaskError {
+pub fn needs_password(error: &impl std::fmt::Display) -> TaskError {
     let hint = "give the password of a user with the role root: `--etcd-password-file FILE` or `--etcd-password-command CMD`, and \
                 `--etcd-user NAME`";
     TaskError::problem(ExitStatus::Usage, format!("etcd's authentication is enabled: {error}"), hint)

@@ -8,7 +8,7 @@ use futures::TryFutureExt as _;
 use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
 use ssh::Session;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -95,6 +95,9 @@ pub struct MemberClient {
     pub(super) limit: Duration,
     /// Cancelled when a stream is dropped, which hyper does as soon as either side closes the connection.
     closed: CancellationToken,
+    pub(super) login: Option<Login>,
+    /// The member's answer to a wrong password, which is not tried again.
+    pub(super) wrong_password: Arc<OnceLock<CallError>>,
 }
 
 impl MemberClient {
@@ -157,9 +160,34 @@ impl MemberClient {
             endpoint.connect_with_connector(connector).await.map_err(|error| transport_error(&error))
         });
         let channel = round_trip(&member.name, "connect to its member").of(connecting).await?;
-        let client = log_in(&channel, access.login.as_ref(), limit).await?;
+        // etcd's tokens expire after five minutes.
+        let options = ConnectOptions::new().with_auto_token_refresh(true);
+        let client = Client::from_channel(etcd_client::Channel::Tonic(channel.clone()), Some(options)).await;
+        let client = client.map_err(|error| call_error("connect", &error))?;
         let plain = member.server_name.is_none().then_some(open);
-        Ok(Self { name: member.name.as_str().into(), client, channel, plain, limit, closed })
+        let (login, wrong_password) = (access.login.clone(), Arc::default());
+        let client =
+            Self { name: member.name.as_str().into(), client, channel, plain, limit, closed, login, wrong_password };
+        client.log_in().await;
+        Ok(client)
+    }
+
+    /// Logs in, and returns whether that worked. A learner and a member without a quorum let nobody log in. Without a login, the
+    /// certificate may still be that of a user.
+    pub(super) async fn log_in(&self) -> bool {
+        const CALL: &str = "log in";
+        let Some(Login { user, password }) = self.login.as_ref().filter(|_| self.wrong_password.get().is_none()) else {
+            return false;
+        };
+        // All clones share the token.
+        let mut client = self.client.clone();
+        let done =
+            client.update_user(Some((user.clone(), password.to_string()))).map_err(|error| call_error(CALL, &error));
+        match within(self.limit, CALL, done).await {
+            Err(error) if error.is_wrong_password() => _ = self.wrong_password.set(error),
+            done => return done.is_ok(),
+        }
+        false
     }
 
     /// Waits until the connection is closed. The next call opens a new one first.
@@ -173,7 +201,9 @@ impl MemberClient {
         call: &'static str,
         future: impl Future<Output = Result<T, etcd_client::Error>>,
     ) -> Result<T, CallError> {
-        let answer = within(self.limit, call, async { future.await.map_err(|error| call_error(call, &error)) });
+        let cause =
+            |error: CallError| self.wrong_password.get().filter(|_| error.is_denied()).cloned().unwrap_or(error);
+        let answer = within(self.limit, call, async { future.await.map_err(|error| cause(call_error(call, &error))) });
         round_trip(&self.name, call).of(answer).await
     }
 }
@@ -185,22 +215,6 @@ pub(super) async fn within<T>(
     future: impl Future<Output = Result<T, CallError>>,
 ) -> Result<T, CallError> {
     tokio::time::timeout(limit, future).await.unwrap_or(Err(CallError::Timeout { call, limit }))
-}
-
-/// A client that is logged in, if that is possible now. A login needs a quorum, and a member without one still reports its status.
-async fn log_in(channel: &Channel, login: Option<&Login>, limit: Duration) -> Result<Client, CallError> {
-    const CALL: &str = "log in";
-    let client = async |options| {
-        let client = Client::from_channel(etcd_client::Channel::Tonic(channel.clone()), options).await;
-        client.map_err(|error| call_error(CALL, &error))
-    };
-    if let Some(Login { user, password }) = login {
-        match within(limit, CALL, client(Some(ConnectOptions::new().with_user(user, password.as_str())))).await {
-            Err(error) if !error.is_wrong_password() => {}
-            client => return client,
-        }
-    }
-    client(None).await
 }
 
 /// The endpoint has no time limits of its own, so that a timeout always names the call.

@@ -68,7 +68,8 @@ impl CallError {
     /// Whether etcd's authentication keeps the client out.
     #[must_use]
     pub fn is_denied(&self) -> bool {
-        ["user name", "permission denied", "invalid auth token"].iter().any(|text| self.is_refused_with(text))
+        let texts = ["user name", "permission denied", "invalid auth token"];
+        self.is_wrong_password() || texts.iter().any(|text| self.is_refused_with(text))
     }
 
     /// Whether there is a member with the same peer URL.

@@ -74,17 +74,69 @@ pub struct Report {
     pub read: Result<(), CallError>,
     /// The duration of the slowest call.
     pub round_trip: Duration,
+    /// Whether the member refuses the client's password. The certificate may still be that of a user.
+    pub wrong_password: bool,
+    /// Whether the client is no user with the right to read keys. The other fields are true nevertheless.
+    pub denied: bool,
+}
+
+/// The answers to the RPCs of a report.
+struct Answers {
+    status: Result<Status, CallError>,
+    members: Result<Vec<Listed>, CallError>,
+    alarms: Result<Vec<Alarm>, CallError>,
+    read: Result<(), CallError>,
+}
+
+impl Answers {
+    fn denial(&self) -> Option<&CallError> {
+        [self.status.as_ref().err(), self.read.as_ref().err()].into_iter().flatten().find(|error| error.is_denied())
+    }
 }
 
 impl MemberClient {
     /// Requests status, member list, alarms and a linearizable read at the same time. The last two need a leader, and are given up if
-    /// the member has none.
+    /// the member has none. What etcd's authentication denies comes from the pages that need no login, except for the member list.
     ///
     /// # Errors
     /// The member does not report its status.
     #[boxed]
     pub async fn report(&self) -> Result<Report, CallError> {
         let start = Instant::now();
+        let mut answers = self.ask().await;
+        if answers.denial().is_some() {
+            let status = match answers.status.clone() {
+                Ok(status) => status,
+                Err(error) => self.public_status().await.ok_or(error)?,
+            };
+            let can_log_in = status.leader.is_some() && !status.learner;
+            if can_log_in && self.log_in().await {
+                answers = self.ask().await;
+            }
+            if let Some(denial) = answers.denial().cloned() {
+                let (alarms, read) =
+                    if can_log_in { self.public_health().await } else { (Vec::new(), Err(denial.clone())) };
+                // A leader may have lost its quorum a moment ago.
+                let wrong_password = self.wrong_password.get().is_some();
+                let denied = self.login.is_none() || wrong_password || read.is_ok();
+                let (members, alarms) = (answers.members, answers.alarms.or(Ok(alarms)));
+                return Ok(Report {
+                    status,
+                    members,
+                    alarms,
+                    read,
+                    round_trip: start.elapsed(),
+                    wrong_password,
+                    denied,
+                });
+            }
+        }
+        let (Answers { status, members, alarms, read }, round_trip) = (answers, start.elapsed());
+        let wrong_password = self.wrong_password.get().is_some();
+        Ok(Report { status: status?, members, alarms, read, round_trip, wrong_password, denied: false })
+    }
+
+    async fn ask(&self) -> Answers {
         let (mut maintenance, mut cluster) = (self.client.maintenance_client(), self.client.cluster_client());
         let (mut alarms, mut kv) = (self.client.maintenance_client(), self.client.kv_client());
         // `etcdctl endpoint health` reads this key, too. It need not exist.
@@ -92,7 +144,8 @@ impl MemberClient {
         let (leaderless, told) = watch::channel(false);
         let status = async {
             let status = self.call("status", maintenance.status()).await;
-            leaderless.send_replace(status.as_ref().is_ok_and(|status| status.leader() == 0));
+            // A denied status may hide that there is no leader.
+            leaderless.send_replace(status.as_ref().map_or_else(CallError::is_denied, |status| status.leader() == 0));
             status
         };
         let alarms = alarms.alarm(AlarmAction::Get, AlarmType::None, None);
@@ -102,8 +155,8 @@ impl MemberClient {
             self.call_if_led("alarm list", alarms, told.clone()),
             self.call_if_led("linearizable read", read, told),
         );
-        Ok(Report {
-            status: to_status(&status?),
+        Answers {
+            status: status.map(|status| to_status(&status)),
             members: members.map(|list| {
                 let mut members: Vec<Listed> = list.members().iter().map(to_listed).collect();
                 members.sort_by_key(|member| member.id);
@@ -111,8 +164,7 @@ impl MemberClient {
             }),
             alarms: alarms.map(|list| list.alarms().iter().map(to_alarm).collect()),
             read: read.map(drop),
-            round_trip: start.elapsed(),
-        })
+        }
     }
 
     /// Makes a call that a member without a leader would not answer. Gives it up once the member turns out to have none.
