@@ -155,6 +155,7 @@ fn issued(pki: &Pki) -> Vec<Kind> {
     pki.changes()
         .iter()
         .filter_map(|change| match change {
+            Change::Merge(count) => panic!("{count} revocations from nowhere"),
             Change::Issue { kind, .. } => Some(kind.clone()),
             Change::Restrict { .. } => None,
         })

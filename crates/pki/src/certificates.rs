@@ -15,8 +15,7 @@ use super::replaced::note_replaced;
 use super::revocation::Revocations;
 use super::rotation::Rotation;
 use super::settings::{CA_CERTIFICATE, CA_KEY, Member, Settings};
-use super::show::not_after;
-use super::trust::accepted_admin;
+use super::trust::{accepted_admin, not_after};
 use super::validity::{end_of, format_time, in_seconds, signed};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -40,6 +39,8 @@ pub struct MemberCertificates<'a> {
 pub enum Change {
     /// Issues a certificate with a new key.
     Issue { kind: Kind, file: PathBuf, reason: Reason },
+    /// Adds this many revocations, which were made with another copy of the folder.
+    Merge(usize),
     /// Restricts a key or the folder to its owner.
     Restrict { path: PathBuf, mode: u32 },
 }
@@ -48,6 +49,8 @@ impl fmt::Display for Change {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Issue { kind, reason, .. } => write!(f, "issue {kind}: {reason}"),
+            Self::Merge(1) => f.write_str("add 1 revocation from another copy of the PKI folder"),
+            Self::Merge(count) => write!(f, "add {count} revocations from another copy of the PKI folder"),
             Self::Restrict { path, mode } => {
                 write!(f, "restrict `{}` to its owner: its mode is {mode:04o}", path.display())
             }
@@ -69,6 +72,8 @@ pub struct Pki {
     new_ca: Vec<NewFile>,
     new_leaves: Vec<NewFile>,
     passphrase_request: Option<PassphraseRequest>,
+    /// The folder's admin certificate, if it is to be replaced although members accept it.
+    usable_admin: Option<Pair>,
     revocations: Revocations,
     rotation: Option<Rotation>,
     members_keep_theirs: bool,
@@ -90,7 +95,22 @@ impl Pki {
         passphrase: Option<&Passphrase>,
         now: OffsetDateTime,
     ) -> Result<Self, PkiError> {
-        Self::load(settings, cluster, desired(members, false)?, passphrase, in_seconds(now))
+        Self::with_lists(settings, cluster, members, &[], passphrase, now)
+    }
+
+    /// The same with the revocations of these lists, too.
+    ///
+    /// # Errors
+    /// As [`Pki::load_or_issue`].
+    pub fn with_lists(
+        settings: &Settings,
+        cluster: &str,
+        members: &[Member],
+        lists: &[Revocations],
+        passphrase: Option<&Passphrase>,
+        now: OffsetDateTime,
+    ) -> Result<Self, PkiError> {
+        Self::load(settings, cluster, desired(members, false)?, lists, passphrase, in_seconds(now))
     }
 
     /// The same with new certificates for all members.
@@ -104,13 +124,14 @@ impl Pki {
         passphrase: Option<&Passphrase>,
         now: OffsetDateTime,
     ) -> Result<Self, PkiError> {
-        Self::load(settings, cluster, desired(members, true)?, passphrase, in_seconds(now))
+        Self::load(settings, cluster, desired(members, true)?, &[], passphrase, in_seconds(now))
     }
 
     fn load(
         settings: &Settings,
         cluster: &str,
         mut desired: Vec<Desired>,
+        lists: &[Revocations],
         passphrase: Option<&Passphrase>,
         now: OffsetDateTime,
     ) -> Result<Self, PkiError> {
@@ -123,19 +144,57 @@ impl Pki {
         // Until the members switch, the admin certificate is of another CA than theirs.
         let before_switch = rotation.as_ref().filter(|rotation| !rotation.stage.is_finishing());
         desired.retain(|desired| before_switch.is_none() || desired.kind != Kind::Admin);
+        // An error that names the folder is clearer than one about a file in it.
+        folder.files()?;
+        let own = Revocations::read(&folder)?;
+        let serials = lists.iter().fold(own.serials.clone(), |all, list| &all | &list.serials);
+        let empty = Self { revocations: Revocations { serials, der: Vec::new() }, ..Self::empty(folder.clone()) };
         let mut pki = match issuer {
-            Some(issuer) => Self::with_ca_key(&issuer, cluster, folder.clone(), desired, passphrase, now)?,
-            None => Self::without_ca_key(folder.clone(), now)?,
+            Some(issuer) => empty.with_ca_key(&issuer, cluster, desired, passphrase, now)?,
+            None => empty.without_ca_key(now)?,
         };
         if let Some(rotation) = &rotation {
             (pki.trusted, pki.warnings) = (rotation.trusted(), Vec::new());
         }
+        let usable = |place: &Folder| {
+            accepted_admin(place, &pki.trusted, now).filter(|admin| !pki.revocations.has(&admin.certificate))
+        };
         if before_switch.is_some() {
-            let places = [folder.clone(), Rotation::old_files(&folder)];
-            let admin = places.iter().find_map(|place| accepted_admin(place, &pki.trusted, now));
+            let admin = [folder.clone(), Rotation::old_files(&folder)].iter().find_map(usable);
             pki.pairs.insert(Kind::Admin, admin.unwrap_or_default());
+        } else if pki.admin_reason().is_some() {
+            pki.usable_admin = usable(&folder);
         }
-        Ok(Self { revocations: Revocations::read(&folder)?, rotation, members_keep_theirs, ..pki })
+        pki.merge(own, lists, settings, passphrase, now)?;
+        Ok(Self { rotation, members_keep_theirs, ..pki })
+    }
+
+    /// Finds a signed list for all revocations. Only lists that have grown apart need the CA key.
+    fn merge(
+        &mut self,
+        own: Revocations,
+        lists: &[Revocations],
+        settings: &Settings,
+        passphrase: Option<&Passphrase>,
+        now: OffsetDateTime,
+    ) -> Result<(), PkiError> {
+        let all = std::mem::replace(&mut self.revocations, own).serials;
+        let count = all.len() - self.revocations.serials.len();
+        let merged = match lists.iter().find(|list| list.serials == all) {
+            _ if count == 0 => return Ok(()),
+            Some(list) => Ok(list.clone()),
+            None => Revocations::signed(all.clone(), &settings.issuing()?, passphrase, now),
+        };
+        match merged {
+            Ok(merged) => self.revocations = merged,
+            Err(PkiError::NoPassphrase(request)) => {
+                (self.passphrase_request, self.revocations.serials) = (Some(request), all)
+            }
+            // No host gets a list that is shorter than its own.
+            Err(_) => return Ok(()),
+        }
+        self.changes.push(Change::Merge(count));
+        Ok(())
     }
 
     fn empty(folder: Folder) -> Self {
@@ -148,6 +207,7 @@ impl Pki {
             new_ca: Vec::new(),
             new_leaves: Vec::new(),
             passphrase_request: None,
+            usable_admin: None,
             revocations: Revocations::default(),
             rotation: None,
             members_keep_theirs: false,
@@ -155,17 +215,18 @@ impl Pki {
     }
 
     fn with_ca_key(
+        self,
         settings: &Settings,
         cluster: &str,
-        folder: Folder,
         desired: Vec<Desired>,
         passphrase: Option<&Passphrase>,
         now: OffsetDateTime,
     ) -> Result<Self, PkiError> {
+        let folder = &self.folder;
         let exposed = folder.exposed()?;
         let mut changes: Vec<_> = exposed.into_iter().map(|(path, mode)| Change::Restrict { path, mode }).collect();
         let LoadedCa { authority, new_files: new_ca, passphrase_request } =
-            load_or_create_ca(settings, cluster, &folder, passphrase, now)?;
+            load_or_create_ca(settings, cluster, folder, passphrase, now)?;
         let is_new = !new_ca.is_empty();
         let is_plain = authority.key.is_some() && !is_new && passphrase.is_none();
         let mut warnings = settings.ca_files().warnings(settings.encrypt_ca_key && is_plain);
@@ -184,13 +245,14 @@ impl Pki {
             ));
         }
         let trusted = authority.trusted.clone();
-        let mut pki = Self { trusted, changes, warnings, new_ca, passphrase_request, ..Self::empty(folder) };
+        let mut pki = Self { trusted, changes, warnings, new_ca, passphrase_request, ..self };
         pki.load_or_issue_leaves(settings, &authority, desired, now)?;
         Ok(pki)
     }
 
     /// The CA certificates and the admin's pair as they are, if there are any. Only the members judge them.
-    fn without_ca_key(folder: Folder, now: OffsetDateTime) -> Result<Self, PkiError> {
+    fn without_ca_key(self, now: OffsetDateTime) -> Result<Self, PkiError> {
+        let folder = &self.folder;
         let read = |name: &str| Ok::<_, PkiError>(folder.read(name)?.unwrap_or_default());
         let admin = Pair { certificate: read("admin.pem")?.to_string(), key: SecretPem::new(read("admin-key.pem")?) };
         let ends = not_after(&admin.certificate).filter(|end| *end - now < time::Duration::days(30));
@@ -206,7 +268,7 @@ impl Pki {
             trusted: read(CA_CERTIFICATE)?.to_string(),
             warnings: ends.map(warning).into_iter().collect(),
             pairs: BTreeMap::from([(Kind::Admin, admin)]),
-            ..Self::empty(folder)
+            ..self
         })
     }
 
@@ -261,6 +323,7 @@ impl Pki {
         };
         match Leaf::read(&der, &[], desired.is_server(), authority, renewal.now) {
             Ok(_) if desired.is_renewed => unusable("it is renewed on request".to_owned()),
+            Ok(_) if self.revocations.has(&pair.certificate) => Ok((pair, Some(Reason::Revoked))),
             Ok(leaf) => Ok((pair, outdated(&leaf, desired, renewal))),
             Err(problem) => unusable(problem),
         }
@@ -308,7 +371,46 @@ impl Pki {
         if issues_admin && !self.creates_ca() && self.folder.read("admin.pem")?.is_some_and(is_other) {
             note_replaced(&self.folder, &self.folder, "admin")?;
         }
-        self.folder.write(&self.new_ca, &self.new_leaves)
+        self.folder.write(&self.new_ca, &self.new_leaves)?;
+        if self.merges() { self.revocations.write(&self.folder) } else { Ok(()) }
+    }
+
+    /// Whether the folder lacks revocations that were made with another copy.
+    #[must_use]
+    pub fn merges(&self) -> bool {
+        self.changes.iter().any(|change| matches!(change, Change::Merge(_)))
+    }
+
+    fn admin_reason(&self) -> Option<&Reason> {
+        self.changes.iter().find_map(|change| match change {
+            Change::Issue { kind: Kind::Admin, reason, .. } => Some(reason),
+            _ => None,
+        })
+    }
+
+    /// The admin certificate as the folder has it.
+    ///
+    /// # Errors
+    /// If it is missing, has expired or is revoked.
+    pub fn stored_admin(&self, now: OffsetDateTime) -> Result<&Pair, PkiError> {
+        let (admin, file) = (self.admin(), self.folder.file("admin.pem"));
+        let is_missing = self.trusted.is_empty() || (self.rotation.is_some() && admin.certificate.is_empty());
+        match (&self.usable_admin, self.admin_reason()) {
+            (Some(usable), _) => Ok(usable),
+            (_, Some(Reason::Expired(end))) => Err(PkiError::AdminExpired { file, end: *end }),
+            (_, Some(Reason::Revoked)) => Err(PkiError::AdminRevoked(file)),
+            (_, reason) if is_missing || reason.is_some() => Err(PkiError::NoCertificates(self.folder.path.clone())),
+            _ if self.revocations.has(&admin.certificate) => Err(PkiError::AdminRevoked(file)),
+            _ => not_after(&admin.certificate)
+                .filter(|end| *end <= now)
+                .map_or(Ok(admin), |end| Err(PkiError::AdminExpired { file, end })),
+        }
+    }
+
+    /// The admin certificate that was issued in memory by the folder's CA, if there is one.
+    #[must_use]
+    pub fn new_admin(&self) -> Option<&Pair> {
+        (self.admin_reason().is_some() && self.passphrase_request.is_none() && !self.creates_ca()).then(|| self.admin())
     }
 
     /// The client certificates that members refuse.

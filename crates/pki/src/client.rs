@@ -13,7 +13,7 @@ use super::pem;
 use super::replaced::note_replaced;
 use super::rotation::Stage;
 use super::settings::{CA_CERTIFICATE, Settings};
-use super::show::not_after;
+use super::trust::not_after;
 use super::validity::{end_of, expires_soon, format_time, in_seconds, period, signed};
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -184,6 +184,16 @@ pub fn client_files(settings: &Settings, name: &ClientName) -> ClientFiles {
 pub fn pem_bundle(client: &ClientCertificate) -> Zeroizing<Vec<u8>> {
     let parts = [client.pair.certificate.as_bytes(), client.pair.key.expose().as_bytes(), client.ca.as_bytes()];
     Zeroizing::new(parts.concat())
+}
+
+/// Creates the folder for the files of applications. A cluster without TLS has none yet.
+///
+/// # Errors
+/// If it cannot be created.
+pub fn create_clients_folder(settings: &Settings) -> Result<(), PkiError> {
+    let folder = Folder::open(&settings.dir)?;
+    folder.write(&[], &[])?;
+    folder.clients().write(&[], &[])
 }
 
 /// Writes a file that only its owner can read. With `replace`, it can exist.

@@ -51,6 +51,10 @@ pub enum PkiError {
     NoCaKey(PathBuf),
     #[error("the admin certificate `{file}` expired on {}", format_time(*.end))]
     AdminExpired { file: PathBuf, end: OffsetDateTime },
+    #[error("the admin certificate `{0}` is revoked")]
+    AdminRevoked(PathBuf),
+    #[error("this would change the PKI folder `{dir}`: {change}")]
+    Frozen { dir: PathBuf, change: String },
     #[error("there is a client certificate `{name}` already: `{file}`")]
     ClientExists { name: String, file: PathBuf },
     #[error("there is no client certificate `{name}`")]
@@ -185,6 +189,12 @@ impl Explain for PkiError {
                  and `etcd-ha deploy` create one; with TLS, `etcd-ha certs rotate-ca` does"
             }
             Self::AdminExpired { .. } => "`etcd-ha repair` renews it, and those of the members",
+            Self::AdminRevoked(_) => {
+                "use the PKI folder in which it was revoked, or let `etcd-ha repair` issue a new one"
+            }
+            Self::Frozen { .. } => {
+                "run the command without `--frozen-pki` where the folder is kept, and save the folder afterwards"
+            }
             Self::ClientExists { .. } => {
                 "`--force` replaces it and its key; members accept the old certificate until it expires"
             }
@@ -200,10 +210,14 @@ impl Explain for PkiError {
     fn exit(&self) -> ExitStatus {
         match self {
             Self::Read { .. } | Self::Write { .. } | Self::Failed { .. } => ExitStatus::Failed,
-            Self::NoCertificates(_) | Self::AdminExpired { .. } | Self::Unusable { .. } | Self::Pkcs12 { .. } => {
-                ExitStatus::Failed
+            Self::NoCertificates(_)
+            | Self::AdminExpired { .. }
+            | Self::AdminRevoked(_)
+            | Self::Unusable { .. }
+            | Self::Pkcs12 { .. } => ExitStatus::Failed,
+            Self::CaLost { .. } | Self::Frozen { .. } | Self::NoCaKey(_) | Self::Newer(_) | Self::DamagedList(_) => {
+                ExitStatus::Refused
             }
-            Self::CaLost { .. } | Self::NoCaKey(_) | Self::Newer(_) | Self::DamagedList(_) => ExitStatus::Refused,
             Self::NotTrusted(_) | Self::AlreadyTrusted(_) | Self::IssuedElsewhere(_) => ExitStatus::Refused,
             Self::OtherNewCa(_) | Self::Rotating => ExitStatus::Refused,
             Self::Ca { files, .. } if !files.external => ExitStatus::Refused,

@@ -32,7 +32,7 @@ const FORMAT_FILE: &str = "format";
 /// A folder, which may not exist yet.
 #[derive(Debug, Clone)]
 pub(super) struct Folder {
-    path: PathBuf,
+    pub(super) path: PathBuf,
     /// Whether it is a cluster's PKI folder itself, which has a version.
     has_format: bool,
 }

@@ -129,6 +129,7 @@ pub enum Reason {
     /// There is no usable certificate. The text says why.
     Unusable(String),
     Expired(OffsetDateTime),
+    Revoked,
     /// The existing certificate is valid, but expires soon.
     ExpiresSoon(OffsetDateTime),
 }
@@ -138,6 +139,7 @@ impl fmt::Display for Reason {
         match self {
             Self::Unusable(problem) => f.write_str(problem),
             Self::Expired(end) => write!(f, "it expired on {}", format_time(*end)),
+            Self::Revoked => f.write_str("it is revoked"),
             Self::ExpiresSoon(end) => write!(f, "it expires on {}", format_time(*end)),
         }
     }

@@ -12,6 +12,7 @@ mod client_name;
 mod connected;
 mod details;
 mod error;
+mod fingerprint;
 mod folder;
 mod former;
 mod issue;
@@ -24,6 +25,7 @@ mod passphrase;
 mod pem;
 mod pkcs12;
 mod profile;
+mod record;
 mod renewal;
 mod replaced;
 mod revocation;
@@ -41,12 +43,14 @@ pub use ca_files::CaKey;
 pub use certificates::{Change, MemberCertificates, Pki};
 pub use client::{
     ClientCertificate, ClientFiles, ClientRequest, ExpiringClient, IssuedClient, client_certificate, client_files,
-    client_names, expiring_clients, issue_client, pem_bundle, write_client_files, write_private_file,
+    client_names, create_clients_folder, expiring_clients, issue_client, pem_bundle, write_client_files,
+    write_private_file,
 };
 pub use client_name::ClientName;
 pub use connected::Connected;
 pub use details::Details;
 pub use error::{CaProblem, EXPIRED_CA, Flaw, PkiError};
+pub use fingerprint::Fingerprint;
 pub use former::former_cas;
 pub use key::{Pair, SecretPem};
 pub use kind::Kind;
@@ -54,12 +58,13 @@ pub use leaf::Reason;
 pub use passphrase::{Passphrase, PassphraseProvider, PassphraseRequest};
 pub use pkcs12::pkcs12;
 pub use profile::Profile;
+pub use record::Record;
 pub use renewal::renew_ca;
 pub use revocation::{Revocations, require_known, revoke, revoked_serials};
 pub use rotating::{Trusted, begin_rotation, end_rotation, enter_stage};
 pub use rotation::{Rotation, Stage};
 pub use served::{Inspection, Inspector, Role, ServedFlaw};
 pub use settings::{CaFiles, KeyAlgorithm, Member, Settings, Subject};
-pub use show::{CertificateInfo, not_after, show};
-pub use trust::{admin_accepted_by, end_of_trust, is_issued_by, shared_cas};
+pub use show::{CertificateInfo, show};
+pub use trust::{admin_accepted_by, end_of_trust, has_other_cas, is_issued_by, is_renewal_of, not_after, shared_cas};
 pub use validity::format_time;

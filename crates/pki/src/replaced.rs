@@ -8,13 +8,17 @@ use super::pem;
 use std::collections::BTreeSet;
 
 /// A name and a serial number in each line.
-const REPLACED: &str = "replaced";
+pub(super) const REPLACED: &str = "replaced";
 
 /// Notes the certificate `<name>.pem` in `place`, before it is replaced or deleted.
 pub(super) fn note_replaced(folder: &Folder, place: &Folder, name: &str) -> Result<(), PkiError> {
-    let der = place.read(&format!("{name}.pem"))?.and_then(|text| pem::first_certificate(&text));
-    let line = der.and_then(|der| Some(format!("{name} {}", serial(&parse(&der).ok()?))));
-    folder.add_lines(REPLACED, line)
+    let serial = place.read(&format!("{name}.pem"))?.and_then(|text| serial_in(&text));
+    folder.add_lines(REPLACED, serial.map(|serial| format!("{name} {serial}")))
+}
+
+/// The serial number of the first certificate in a text.
+pub(super) fn serial_in(text: &str) -> Option<String> {
+    Some(serial(&parse(&pem::first_certificate(text)?).ok()?))
 }
 
 /// The serial numbers that were noted under a name.

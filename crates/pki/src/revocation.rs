@@ -8,7 +8,7 @@ use super::error::PkiError;
 use super::folder::{self, Folder};
 use super::issue::revocation_list;
 use super::passphrase::{Passphrase, PassphraseRequest};
-use super::replaced::{note_replaced, serials_of};
+use super::replaced::{note_replaced, serial_in, serials_of};
 use super::rotation::Rotation;
 use super::settings::Settings;
 use super::validity::in_seconds;
@@ -36,11 +36,43 @@ pub fn revoked_serials(der: &[u8]) -> Option<BTreeSet<String>> {
 }
 
 impl Revocations {
+    /// `None` if the list is damaged.
+    #[must_use]
+    pub fn parse(der: Vec<u8>) -> Option<Self> {
+        Some(Self { serials: revoked_serials(&der)?, der })
+    }
+
+    /// Whether the first certificate in a text is revoked.
+    #[must_use]
+    pub fn has(&self, certificate: &str) -> bool {
+        !self.serials.is_empty() && serial_in(certificate).is_some_and(|serial| self.serials.contains(&serial))
+    }
+
+    /// A list with these serial numbers, signed by the CA of `issuer`.
+    pub(super) fn signed(
+        serials: BTreeSet<String>,
+        issuer: &Settings,
+        passphrase: Option<&Passphrase>,
+        now: OffsetDateTime,
+    ) -> Result<Self, PkiError> {
+        let authority = issuer.authority(passphrase, now)?;
+        if authority.key.is_none() {
+            return Err(PkiError::NoPassphrase(PassphraseRequest { key: issuer.ca_files().key, new: false }));
+        }
+        let der = revocation_list(&authority, &serials, now)
+            .map_err(|reason| PkiError::Failed { action: "sign the revocation list".to_owned(), reason })?;
+        Ok(Self { der, serials })
+    }
+
+    pub(super) fn write(&self, folder: &Folder) -> Result<(), PkiError> {
+        folder::write(&folder.file(LIST), &self.der, 0o644, true)?;
+        folder.write(&[], &[])
+    }
+
     /// The list of the PKI folder, which is empty if nothing was revoked.
     pub(super) fn read(folder: &Folder) -> Result<Self, PkiError> {
         let Some(der) = folder.read_bytes(LIST)? else { return Ok(Self::default()) };
-        let damaged = || PkiError::DamagedList(folder.file(LIST));
-        Ok(Self { serials: revoked_serials(&der).ok_or_else(damaged)?, der })
+        Self::parse(der).ok_or_else(|| PkiError::DamagedList(folder.file(LIST)))
     }
 }
 
@@ -56,14 +88,7 @@ pub(super) fn add(
     if serials.is_subset(&known) {
         return Ok(());
     }
-    let authority = issuer.authority(passphrase, now)?;
-    if authority.key.is_none() {
-        return Err(PkiError::NoPassphrase(PassphraseRequest { key: issuer.ca_files().key, new: false }));
-    }
-    let der = revocation_list(&authority, &(&known | serials), now)
-        .map_err(|reason| PkiError::Failed { action: "sign the revocation list".to_owned(), reason })?;
-    folder::write(&folder.file(LIST), &der, 0o644, true)?;
-    folder.write(&[], &[])
+    Revocations::signed(&known | serials, issuer, passphrase, now)?.write(folder)
 }
 
 /// Checks that the folder has or had a certificate with this name.

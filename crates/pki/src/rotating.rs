@@ -3,13 +3,17 @@
 use super::authority::{Authority, parse};
 use super::client::{ClientRequest, client_names, issue_with};
 use super::client_name::ClientName;
+use super::connected::Connected;
 use super::error::PkiError;
 use super::folder::{Folder, NewFile};
 use super::issue::ca_certificate;
 use super::key::generate_one;
 use super::key_file::encode;
 use super::passphrase::{Passphrase, PassphraseRequest};
-use super::rotation::{FOLDER, NEW_TRUST, OLD_PEER_TRUST, OLD_TRUST, Rotation, STAGE, Stage};
+use super::record::Record;
+use super::replaced::note_replaced;
+use super::revocation::Revocations;
+use super::rotation::{FOLDER, ID, NEW_TRUST, OLD_PEER_TRUST, OLD_TRUST, Rotation, STAGE, Stage};
 use super::settings::{CA_CERTIFICATE, CA_KEY, Settings};
 use super::trust::{ends_with_a_ca, has_key_of, is_issued_by, union};
 use super::validity::{format_time, in_seconds, period};
@@ -29,6 +33,7 @@ pub struct Trusted {
     pub files: BTreeSet<String>,
     /// The serial numbers that any member refuses.
     pub revoked: BTreeSet<String>,
+    pub record: Record,
 }
 
 /// Begins a rotation to the CA that the inventory names, or else to a new one. The folder need not exist.
@@ -62,11 +67,13 @@ pub fn begin_rotation(
     }
     Rotation::old_files(&folder).write(&[], old_file.map(|text| NewFile::public(CA_CERTIFICATE, text)).as_slice())?;
     let (old, old_of_peers) = (members.clients.clone(), members.peers.clone());
-    let rotation = Rotation { stage: Stage::Trust, old, old_of_peers, new: new.trusted };
+    let rotation = Rotation { stage: Stage::Trust, id: String::new(), old, old_of_peers, new: new.trusted };
     let bundles = [&rotation.old, &rotation.trusted(), &rotation.new].map(|bundle| former::digest(bundle));
     former::remember(&folder, bundles.into_iter().chain(members.files.clone()))?;
     revocation::add(&folder, &rotation.new_issuer(settings)?, &members.revoked, passphrase, now)?;
-    let texts = [(OLD_TRUST, rotation.old), (OLD_PEER_TRUST, rotation.old_of_peers), (NEW_TRUST, rotation.new)];
+    let id = format!("{}\n", OffsetDateTime::now_utc().unix_timestamp_nanos());
+    let texts =
+        [(ID, id), (OLD_TRUST, rotation.old), (OLD_PEER_TRUST, rotation.old_of_peers), (NEW_TRUST, rotation.new)];
     folder.sub(FOLDER).write(&[], &texts.map(|(name, text)| NewFile::public(name, text)))?;
     write_stage(&folder, Stage::Trust)
 }
@@ -152,8 +159,16 @@ fn write_new_client_files(
     // The old file may have a root above the CA, which clients with OpenSSL need.
     let old_cas = union(&old.read(CA_CERTIFICATE)?.unwrap_or_default(), &rotation.old);
     folder.write(&[], &[NewFile::public(CA_CERTIFICATE, union(&authority.pem, &old_cas))])?;
+    let revocations = Revocations::read(folder)?;
     for name in clients(settings)? {
         let (place, stem) = (folder.holding(&name), name.to_string());
+        // Another copy of the folder has revoked it.
+        if !name.is_admin() && place.read(&format!("{stem}.pem"))?.is_some_and(|text| revocations.has(&text)) {
+            note_replaced(folder, &place, &stem)?;
+            Connected::forget(settings, &name)?;
+            place.remove_pair(&stem)?;
+            continue;
+        }
         let pair = place.read_pair(&stem).ok().flatten();
         if pair.as_ref().is_some_and(|(_, pair)| is_issued_by(&pair.certificate, &rotation.new)) {
             continue;

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! stage                        one word
+//! id                           tells it from an aborted one to the same CA; earlier releases have written none
 //! old-trust.pem                the CAs that members trusted at the beginning
 //! old-peer-trust.pem           the same for peers, if they had their own
 //! new-trust.pem                the CAs that they trust at the end
@@ -11,6 +12,7 @@
 
 use super::error::PkiError;
 use super::folder::Folder;
+use super::former::digest;
 use super::settings::{CA_CERTIFICATE, CA_KEY, Settings};
 use super::trust::{has_key_of, union};
 use std::io;
@@ -18,6 +20,7 @@ use time::OffsetDateTime;
 
 pub(super) const FOLDER: &str = "rotation";
 pub(super) const STAGE: &str = "stage";
+pub(super) const ID: &str = "id";
 pub(super) const OLD_TRUST: &str = "old-trust.pem";
 pub(super) const OLD_PEER_TRUST: &str = "old-peer-trust.pem";
 pub(super) const NEW_TRUST: &str = "new-trust.pem";
@@ -85,6 +88,8 @@ impl Stage {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rotation {
     pub stage: Stage,
+    /// Its name in the hosts' record.
+    pub id: String,
     pub old: String,
     /// Empty if the peers have no CA of their own.
     pub old_of_peers: String,
@@ -101,7 +106,9 @@ impl Rotation {
             let missing = || PkiError::Read { path: folder.file(name), source: io::ErrorKind::NotFound.into() };
             Ok::<_, PkiError>(folder.read(name)?.ok_or_else(missing)?.to_string())
         };
-        Ok(Some(Self { stage, old: read(OLD_TRUST)?, old_of_peers: read(OLD_PEER_TRUST)?, new: read(NEW_TRUST)? }))
+        let (old, old_of_peers, new) = (read(OLD_TRUST)?, read(OLD_PEER_TRUST)?, read(NEW_TRUST)?);
+        let id = digest(&format!("{}{new}", folder.read(ID)?.unwrap_or_default().trim()));
+        Ok(Some(Self { stage, id, old, old_of_peers, new }))
     }
 
     /// The CAs that members should trust now.

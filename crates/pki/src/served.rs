@@ -10,6 +10,7 @@ use super::names::{self, Name};
 use super::pem;
 use super::rotation::Rotation;
 use super::settings::{Member, Settings};
+use super::trust::is_renewal_of;
 use super::validity::{expires_soon, format_time, in_seconds, signed};
 use serde::Serialize;
 use std::fmt;
@@ -155,10 +156,14 @@ impl Inspector {
         };
         let desired = Desired::new(kind, names::of_member(member)?);
         let file = format!("{}.pem", desired.stem());
-        let expected = self.folder.read(&file)?.and_then(|text| pem::first_certificate(&text));
+        let own = self.folder.read(&file)?.unwrap_or_default();
+        let expected = pem::first_certificate(&own);
         let served = chain.split_first().ok_or_else(|| "there is none".to_owned()).and_then(|(der, intermediates)| {
             let leaf = Leaf::read(der, intermediates, true, &self.authority, self.now)?;
-            Ok((leaf, Details::new(&parse(der)?, self.now)?, expected.as_ref() == Some(der)))
+            // Another copy of the folder may have renewed it.
+            let is_expected = expected.as_ref() == Some(der)
+                || is_renewal_of(&pem::encode_certificate(der), &own, &self.authority.pem);
+            Ok((leaf, Details::new(&parse(der)?, self.now)?, is_expected))
         });
         let (leaf, details, is_expected) = match served {
             Ok(served) => served,

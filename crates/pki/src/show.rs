@@ -6,6 +6,7 @@ use super::error::PkiError;
 use super::folder::{self, Folder};
 use super::kind::Kind;
 use super::pem;
+use super::revocation::Revocations;
 use super::rotation::Rotation;
 use super::settings::Settings;
 use super::validity::{self, in_seconds};
@@ -65,6 +66,10 @@ pub fn show(settings: &Settings, now: OffsetDateTime) -> Result<Vec<CertificateI
         let kind = Some(Kind::Client { client: stem.clone() });
         shown.append(&mut of_file(&clients, &stem, kind, authority.as_ref(), now));
     }
+    let revoked = Revocations::read(&folder).unwrap_or_default().serials;
+    let is_revoked =
+        |info: &&mut CertificateInfo| info.details.as_ref().is_some_and(|details| revoked.contains(&details.serial));
+    shown.iter_mut().filter(is_revoked).for_each(|info| info.problems.push("it is revoked".to_owned()));
     if rotation.is_some() {
         // Both CAs are in use, and the folder's `ca.pem` may have the new one, too.
         let mut seen = std::collections::BTreeSet::new();
@@ -141,10 +146,4 @@ impl CertificateInfo {
     fn damaged(file: &Path, kind: Option<Kind>, problem: String) -> Self {
         Self { file: file.to_owned(), kind, details: None, problems: vec![problem] }
     }
-}
-
-/// When the first certificate in `text` expires; `None` if there is none that can be parsed.
-#[must_use]
-pub fn not_after(text: &str) -> Option<OffsetDateTime> {
-    Some(validity::period(&parse(&pem::first_certificate(text)?).ok()?).1)
 }

@@ -3,9 +3,10 @@
 use super::authority::{is_signed_by, parse};
 use super::folder::Folder;
 use super::key::Pair;
-use super::pem;
 use super::settings::Settings;
 use super::validity::period;
+use super::{leaf, pem};
+use std::collections::BTreeSet;
 use time::OffsetDateTime;
 
 fn certificates(bundle: &str) -> Vec<Vec<u8>> {
@@ -14,6 +15,12 @@ fn certificates(bundle: &str) -> Vec<Vec<u8>> {
 
 fn ends(bundle: &str) -> impl Iterator<Item = OffsetDateTime> {
     certificates(bundle).into_iter().filter_map(|der| Some(period(&parse(&der).ok()?).1))
+}
+
+/// When the first certificate in `text` expires; `None` if there is none that can be parsed.
+#[must_use]
+pub fn not_after(text: &str) -> Option<OffsetDateTime> {
+    Some(period(&parse(&pem::first_certificate(text)?).ok()?).1)
 }
 
 /// When the last CA of a bundle expires. A member accepts no certificate after that.
@@ -39,6 +46,35 @@ pub fn is_issued_by(leaf: &str, bundle: &str) -> bool {
 pub(super) fn has_key_of(bundle: &str, certificate: &[u8]) -> bool {
     let key = |der: &[u8]| Some(parse(der).ok()?.public_key().raw.to_vec());
     key(certificate).is_some_and(|wanted| certificates(bundle).iter().any(|der| key(der).as_ref() == Some(&wanted)))
+}
+
+/// Whether `bundle` has a CA of `known`, and another one.
+#[must_use]
+pub fn has_other_cas(bundle: &str, known: &str) -> bool {
+    let (ours, others): (Vec<_>, Vec<_>) = certificates(bundle).into_iter().partition(|der| has_key_of(known, der));
+    !ours.is_empty() && !others.is_empty()
+}
+
+/// Whether a CA of the bundle has issued the certificate `new` later than `old`, for the same names and for at least as long.
+#[must_use]
+pub fn is_renewal_of(new: &str, old: &str, bundle: &str) -> bool {
+    let read = |text: &str| {
+        let der = pem::first_certificate(text)?;
+        let certificate = parse(&der).ok()?;
+        Some((
+            period(&certificate),
+            leaf::common_name(&certificate),
+            BTreeSet::from_iter(leaf::names(&certificate).ok()?),
+        ))
+    };
+    let is_later = |((start, end), name, names), ((old_start, old_end), old_name, old_names)| {
+        old_start < start
+            && start <= OffsetDateTime::now_utc()
+            && old_end <= end
+            && name == old_name
+            && names == old_names
+    };
+    new != old && read(new).zip(read(old)).is_some_and(|(new, old)| is_later(new, old)) && is_issued_by(new, bundle)
 }
 
 /// The CAs of the first bundle that all bundles have.

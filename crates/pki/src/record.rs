@@ -1,0 +1,172 @@
+//! What the hosts record of the PKI beside the members' CA file and revocation list, since a PKI folder may be an old copy:
+//!
+//! ```text
+//! issued NAME SERIAL     a client certificate
+//! begun ID DIGEST        a rotation to the CA file with this SHA-256
+//! finished ID
+//! aborted ID
+//! ```
+//!
+//! Lines are only added, so two records merge into their union.
+
+use super::client::client_names;
+use super::client_name::ClientName;
+use super::error::PkiError;
+use super::folder::Folder;
+use super::former::digest;
+use super::replaced::{REPLACED, serial_in};
+use super::rotation::{Rotation, Stage};
+use super::settings::Settings;
+use std::collections::BTreeSet;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Record(BTreeSet<String>);
+
+impl Record {
+    /// All client certificates that the PKI folder has or had.
+    ///
+    /// # Errors
+    /// If the folder cannot be read.
+    pub fn of_clients(settings: &Settings) -> Result<Self, PkiError> {
+        let (folder, mut record) = (Folder::open(&settings.dir)?, Self::default());
+        let mut issued = folder.lines(REPLACED)?;
+        for name in client_names(settings)?.iter().filter_map(|name| name.parse::<ClientName>().ok()) {
+            let serial = folder.holding(&name).read(&format!("{name}.pem"))?.and_then(|text| serial_in(&text));
+            issued.extend(serial.map(|serial| format!("{name} {serial}")));
+        }
+        issued.iter().for_each(|line| record.add(&format!("issued {line}")));
+        Ok(record)
+    }
+
+    /// Adds a line, unless it is none of a record. A host may send anything.
+    pub fn add(&mut self, line: &str) {
+        let is_hexadecimal = |word: &str| word.len() <= 64 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let is_digest = |word: &str| word.len() == 64 && is_hexadecimal(word);
+        let is_valid = match line.split(' ').collect::<Vec<_>>()[..] {
+            ["issued", name, serial] => {
+                name.parse::<ClientName>().is_ok()
+                    && !serial.is_empty()
+                    && serial.len() % 2 == 0
+                    && is_hexadecimal(serial)
+            }
+            ["begun", id, digest] => is_digest(id) && is_digest(digest),
+            ["finished" | "aborted", id] => is_digest(id),
+            _ => false,
+        };
+        self.0.extend(is_valid.then(|| line.to_owned()));
+    }
+
+    #[must_use]
+    pub fn merged(mut self, other: &Self) -> Self {
+        self.0.extend(other.0.iter().cloned());
+        self
+    }
+
+    /// Adds how far a rotation has come. It takes the place of any other.
+    #[must_use]
+    pub fn with_rotation(mut self, rotation: &Rotation) -> Self {
+        let own = &rotation.id;
+        let mut lines = vec![format!("begun {own} {}", digest(&rotation.new))];
+        match rotation.stage {
+            Stage::Drop => lines.push(format!("finished {own}")),
+            Stage::Abort => lines.push(format!("aborted {own}")),
+            _ if self.is_aborted(own) => {}
+            _ => lines.extend(self.open().filter(|(id, _)| id != own).map(|(id, _)| format!("aborted {id}"))),
+        }
+        self.0.extend(lines);
+        self
+    }
+
+    /// The lines that `other` lacks.
+    #[must_use]
+    pub fn lines_beyond(&self, other: &Self) -> String {
+        self.0.difference(&other.0).flat_map(|line| [line, "\n"]).collect()
+    }
+
+    fn after<'a>(&'a self, start: &'a str) -> impl Iterator<Item = &'a str> {
+        self.0.iter().filter_map(move |line| line.strip_prefix(start)?.strip_prefix(' '))
+    }
+
+    /// The ID and the digest of each rotation.
+    fn rotations(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.after("begun").filter_map(|rest| rest.split_once(' '))
+    }
+
+    fn open(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.rotations().filter(|(id, _)| !self.is_aborted(id) && !self.0.contains(&format!("finished {id}")))
+    }
+
+    /// The digests of the rotations that have not ended, except `own`. Each comes with whether it repeats an aborted one.
+    pub fn other_rotations<'a>(&'a self, own: Option<&'a str>) -> impl Iterator<Item = (&'a str, bool)> {
+        let repeats = |digest: &str| self.rotations().any(|(id, other)| other == digest && self.is_aborted(id));
+        self.open().filter(move |(id, _)| Some(*id) != own).map(move |(_, digest)| (digest, repeats(digest)))
+    }
+
+    #[must_use]
+    pub fn is_aborted(&self, id: &str) -> bool {
+        self.0.contains(&format!("aborted {id}"))
+    }
+
+    /// The serial numbers that were issued under a name.
+    #[must_use]
+    pub fn serials_of(&self, name: &ClientName) -> Vec<String> {
+        self.after(&format!("issued {name}")).map(str::to_owned).collect()
+    }
+
+    /// Notes them in the PKI folder, so that a revocation covers the certificates of other copies.
+    ///
+    /// # Errors
+    /// If the folder cannot be written.
+    pub fn note_serials_of(&self, name: &ClientName, settings: &Settings) -> Result<(), PkiError> {
+        let lines = self.serials_of(name).into_iter().map(|serial| format!("{name} {serial}"));
+        Folder::open(&settings.dir)?.add_lines(REPLACED, lines)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rotation(stage: Stage, new: &str) -> Rotation {
+        Rotation {
+            stage,
+            id: digest(&format!("id of {new}")),
+            old: String::new(),
+            old_of_peers: String::new(),
+            new: new.to_owned(),
+        }
+    }
+
+    #[test]
+    fn only_lines_of_a_record_are_read() {
+        let mut record = Record::default();
+        for line in
+            ["issued app 0a1b", "issued app2 ff", "issued app", "issued app xyz", "issued ../a 01", "begun 12", ""]
+        {
+            record.add(line);
+        }
+        assert_eq!(record.lines_beyond(&Record::default()), "issued app 0a1b\nissued app2 ff\n");
+        assert_eq!(record.serials_of(&"app".parse().unwrap()), ["0a1b"]);
+    }
+
+    #[test]
+    fn a_rotation_lasts_until_it_ends_or_another_takes_its_place() {
+        let begun = Record::default().with_rotation(&rotation(Stage::Trust, "a"));
+        let open = |stage, new| {
+            begun
+                .clone()
+                .with_rotation(&rotation(stage, new))
+                .other_rotations(None)
+                .map(|(new, _)| new.to_owned())
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(open(Stage::Switch, "a"), [digest("a")]);
+        assert_eq!(open(Stage::Trust, "b"), [digest("b")]);
+        assert_eq!(open(Stage::Abort, "b"), [digest("a")]);
+        assert!(open(Stage::Drop, "a").is_empty() && open(Stage::Abort, "a").is_empty());
+        let again = Rotation { id: digest("again"), ..rotation(Stage::Trust, "a") };
+        let record = begun.with_rotation(&rotation(Stage::Abort, "a")).with_rotation(&again);
+        assert!(!record.is_aborted(&again.id) && record.other_rotations(Some(&again.id)).next().is_none());
+        assert_eq!(record.other_rotations(None).collect::<Vec<_>>(), [(digest("a").as_str(), true)]);
+    }
+}
