@@ -62,7 +62,10 @@ pub struct Cluster<'a> {
 /// What is on the controller. A [`Fact`] is unknown unless [`Needs`] requests it.
 #[derive(Clone)]
 pub struct Local<'a> {
+    /// Also known without a request if a member trusts other CAs than the folder has.
     pub pki: Fact<LocalPki>,
+    /// Whether the user forbids changes of the PKI folder.
+    pub frozen_pki: bool,
     /// The architectures for which the release has to be fetched.
     pub missing_releases: Fact<Vec<Arch>>,
     /// Where to store snapshots.
@@ -104,6 +107,12 @@ pub struct LocalPki {
     pub is_rotating: bool,
     /// The SHA-256 of the CA file at the end of a rotation that has not come that far in this folder.
     pub later_ca: Option<String>,
+    /// The ID of the rotation that is under way, and whether the folder is aborting it.
+    pub rotation: Option<(String, bool)>,
+    /// If a member trusts another CA: who last changed the members' certificates, and when.
+    pub last_change: Option<String>,
+    /// Whether `issue` has more than corrections of file modes.
+    pub changes_folder: bool,
     /// The serial numbers of revoked certificates.
     pub revoked: BTreeSet<String>,
     /// The certificate that the folder has for each host, as PEM.

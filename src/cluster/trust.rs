@@ -1,10 +1,11 @@
 //! Which certificates the members accept.
 
-use super::state::Cluster;
+use super::state::{Cluster, LocalPki};
+use crate::desired::sha256;
 use crate::host::HostFacts;
 use crate::inventory::Host;
 use common::error::{ExitStatus, Explain};
-use pki::{EXPIRED_CA, Trusted, end_of_trust, format_time, shared_cas};
+use pki::{EXPIRED_CA, Record, Trusted, end_of_trust, format_time, has_other_cas, shared_cas};
 use time::OffsetDateTime;
 
 /// Members with an expired CA live on their open connections. One that restarts cannot return to the others.
@@ -38,6 +39,46 @@ impl ExpiredCa {
     }
 }
 
+impl LocalPki {
+    /// Whether the folder is at a rotation that the host's record calls aborted.
+    #[must_use]
+    pub fn is_aborted_on(&self, facts: &HostFacts) -> bool {
+        self.rotation.as_ref().is_some_and(|(id, aborts)| !aborts && facts.pki_record.is_aborted(id))
+    }
+
+    /// Whether the host's record has a rotation of another folder that has not ended. An earlier release records no end.
+    #[must_use]
+    pub fn lacks_rotation_on(&self, facts: &HostFacts) -> bool {
+        let has_ended = |new: &str| facts.trusted_ca() == Some(new) || sha256(&self.ca) == new;
+        let mut others = facts.pki_record.other_rotations(self.rotation.as_ref().map(|(id, _)| id.as_str()));
+        others.any(|(new, repeats)| !has_ended(new) && (repeats || !self.former_cas.contains(new)))
+    }
+
+    /// Whether the member has certificates of etcd-ha, and a CA file that the folder must not replace.
+    #[must_use]
+    pub fn lacks_ca_of(&self, host: &Host, facts: &HostFacts) -> bool {
+        let Some(trusted) = facts.trusted_ca().filter(|_| host.tls.is_issued()) else { return false };
+        let is_former = !self.new_ca
+            && !self.lacks_rotation_on(facts)
+            && self.former_cas.contains(trusted)
+            && self.later_ca.as_deref() != Some(trusted);
+        let is_adopted =
+            || host.adopted.is_some() && facts.certificates.get("ca").is_some_and(|ca| has_no_other(ca, &self.ca));
+        self.is_aborted_on(facts) || !(trusted == sha256(&self.ca) || is_former || is_adopted())
+    }
+
+    /// The end of a sentence on the members' CA, with its last change if that is known.
+    #[must_use]
+    pub fn since(&self) -> String {
+        self.last_change.as_ref().map(|change| format!(": {change}")).unwrap_or_default()
+    }
+}
+
+/// Whether a CA file is the known one in another form.
+fn has_no_other(cas: &str, known: &str) -> bool {
+    !shared_cas(&[cas, known]).is_empty() && !has_other_cas(cas, known)
+}
+
 impl Cluster<'_> {
     /// The expired CA of a member, whether it runs or not.
     #[must_use]
@@ -64,6 +105,25 @@ impl Cluster<'_> {
             peers: shared("peer-ca"),
             files: members().filter_map(|facts| Some(facts.trusted_ca()?.to_owned())).collect(),
             revoked: members().flat_map(|facts| facts.revoked.clone()).collect(),
+            record: members().fold(Record::default(), |all, facts| all.merged(&facts.pki_record)),
         }
+    }
+
+    /// The PKI folder, if it is lost or older than the members' CA files. A single member that differs may be damaged instead.
+    #[must_use]
+    pub fn unfit_folder(&self) -> Option<&LocalPki> {
+        let pki = self.local.pki.as_ref().required().ok()?;
+        let members = self.observed().filter(|(_, facts)| facts.trusted_ca().is_some());
+        let unknown = members.clone().filter(|(host, facts)| pki.lacks_ca_of(host, facts)).count();
+        (2 * unknown > members.count() || (unknown > 0 && self.has_other_rotation(pki))).then_some(pki)
+    }
+
+    /// Whether another PKI folder has begun a rotation that has not ended. Earlier releases have left no record of that.
+    #[must_use]
+    pub fn has_other_rotation(&self, pki: &LocalPki) -> bool {
+        let has_more = |(host, facts): (&Host, &HostFacts)| {
+            pki.lacks_ca_of(host, facts) && facts.certificates.get("ca").is_some_and(|cas| has_other_cas(cas, &pki.ca))
+        };
+        self.observed().any(|(host, facts)| pki.lacks_rotation_on(facts) || has_more((host, facts)))
     }
 }

@@ -7,7 +7,7 @@ use crate::inventory::{Host, Inventory};
 use crate::report::{Event, Reporter};
 use common::boxed;
 use etcd::client::Login;
-use pki::{self, ExpiringClient, Passphrase, Pki, PkiError};
+use pki::{self, ExpiringClient, Passphrase, Pki, PkiError, Revocations};
 use release::{self, Arch, Archive};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -15,12 +15,16 @@ use std::sync::{Arc, OnceLock};
 use time::OffsetDateTime;
 use tokio::sync::{Mutex, OnceCell};
 
+type SeenList = (Option<String>, Revocations);
+
 /// Each part is loaded when it is first needed. None of them needs a host.
 pub struct Controller {
     inventory: Arc<Inventory>,
     reporter: Reporter,
     options: FleetOptions,
     pki: Mutex<Option<Arc<Pki>>>,
+    /// The revocation lists that the run has seen, each with the CA file of its host. A backup's has none.
+    pub(super) lists: Arc<Mutex<Vec<SeenList>>>,
     archives: Mutex<BTreeMap<Arch, Archive>>,
     backup_job: OnceCell<BackupJob>,
     login: OnceCell<Option<Login>>,
@@ -30,8 +34,8 @@ pub struct Controller {
 
 impl Controller {
     pub(super) fn new(inventory: Arc<Inventory>, reporter: Reporter, options: FleetOptions) -> Self {
-        let (pki, archives, backup_job, login, snapshot) = Default::default();
-        Self { inventory, reporter, options, pki, archives, backup_job, login, snapshot }
+        let (pki, lists, archives, backup_job, login, snapshot) = Default::default();
+        Self { inventory, reporter, options, pki, lists, archives, backup_job, login, snapshot }
     }
 
     /// The members' backup job, with its credentials.
@@ -68,10 +72,21 @@ impl Controller {
         if let Some(pki) = &*slot {
             return Ok(pki.clone());
         }
-        let inventory = self.inventory.clone();
-        let pki = Arc::new(blocking(move || load_pki(&inventory, None)).await??);
+        let (inventory, lists) = (self.inventory.clone(), self.lists.lock().await.clone());
+        let pki = Arc::new(blocking(move || load_pki(&inventory, &lists, None)).await??);
         *slot = Some(pki.clone());
         Ok(pki)
+    }
+
+    /// Takes in the revocation list of a host with this CA file, or of a backup of the cluster.
+    pub(crate) async fn see_list(&self, ca: Option<&String>, der: &[u8]) {
+        let Some(list) = Revocations::parse(der.to_vec()) else { return };
+        let mut slot = self.pki.lock().await;
+        let (mut lists, seen) = (self.lists.lock().await, (ca.cloned(), list));
+        if !lists.contains(&seen) {
+            slot.take_if(|pki| !seen.1.serials.is_subset(&pki.revocations().serials));
+            lists.push(seen);
+        }
     }
 
     /// Issues the missing certificates, in memory. Asks for the passphrase if the CA key is needed and encrypted.
@@ -81,10 +96,10 @@ impl Controller {
     pub async fn issued_pki(&self) -> Result<Arc<Pki>, TaskError> {
         let pki = self.pki().await?;
         let Some(request) = pki.passphrase_request().cloned() else { return Ok(pki) };
-        let inventory = self.inventory.clone();
+        let (inventory, lists) = (self.inventory.clone(), self.lists.lock().await.clone());
         let issue = move |passphrase: Option<&Passphrase>| match passphrase {
             None => Err(PkiError::NoPassphrase(request.clone())),
-            passphrase => load_pki(&inventory, passphrase),
+            passphrase => load_pki(&inventory, &lists, passphrase),
         };
         Ok(Arc::new(self.with_passphrase(issue).await?))
     }
@@ -183,9 +198,18 @@ impl Controller {
     }
 }
 
-fn load_pki(inventory: &Inventory, passphrase: Option<&Passphrase>) -> Result<Pki, PkiError> {
-    let members = members_to_certify(inventory)?;
-    Pki::load_or_issue(&inventory.pki, &inventory.cluster, &members, passphrase, OffsetDateTime::now_utc())
+/// The PKI folder, with the revocations of those lists that are of its CA.
+fn load_pki(inventory: &Inventory, lists: &[SeenList], passphrase: Option<&Passphrase>) -> Result<Pki, PkiError> {
+    let (members, now) = (members_to_certify(inventory)?, OffsetDateTime::now_utc());
+    let load =
+        |lists: &[Revocations]| Pki::with_lists(&inventory.pki, &inventory.cluster, &members, lists, passphrase, now);
+    let pki = load(&[])?;
+    let is_new = |(ca, list): &&SeenList| {
+        !list.serials.is_subset(&pki.revocations().serials)
+            && ca.as_ref().is_none_or(|ca| !pki::shared_cas(&[ca, pki.ca_pem()]).is_empty())
+    };
+    let new: Vec<Revocations> = lists.iter().filter(is_new).map(|(_, list)| list.clone()).collect();
+    if new.is_empty() || pki.creates_ca() { Ok(pki) } else { load(&new) }
 }
 
 /// The members whose certificates etcd-ha issues. The end of a rotation also replaces those from elsewhere.

@@ -161,6 +161,7 @@ impl Fleet {
         } else {
             next.fresh = self.fresh.clone();
         }
+        next.controller.lists = self.controller.lists.clone();
         next.connections.follow(&self.connections);
         Self { pool, recorded: self.recorded.clone(), started: self.started, ..next }
     }
@@ -220,6 +221,9 @@ impl Fleet {
         };
         let examined = state.examined.lock().await.filter(|(member, _)| member_in(&facts) == Some(*member));
         let facts = Arc::new(recognized(host, HostFacts { damaged: examined.and_then(|(_, file)| file), ..facts }));
+        if let Some(ca) = facts.certificates.get("ca") {
+            self.controller.see_list(Some(ca), &facts.revocation_list).await;
+        }
         *slot = Some(facts.clone());
         self.epoch.fetch_add(1, Ordering::SeqCst);
         *state.last.lock().await = Some(facts.clone());

@@ -21,6 +21,7 @@ mod membership;
 mod notes;
 mod observe;
 mod options;
+mod pki_record;
 mod quorum;
 mod snapshot;
 mod v2_keys;

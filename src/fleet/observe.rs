@@ -88,7 +88,8 @@ impl Fleet {
     /// The state of the controller.
     async fn local(&self, needs: Needs) -> Result<Local<'_>, TaskError> {
         let mut pki = LocalPki::default();
-        if needs.pki {
+        let is_other = self.trusts_other_cas().await;
+        if needs.pki || is_other {
             let loaded = self.controller.pki().await?;
             pki.issue = loaded.changes().iter().map(ToString::to_string).collect();
             pki.warnings = loaded.warnings().to_vec();
@@ -102,9 +103,11 @@ impl Fleet {
             let before_end = loaded.rotation().filter(|rotation| rotation.stage != pki::Stage::Drop);
             pki.later_ca = before_end.map(|rotation| sha256(&rotation.new));
             pki.revoked.clone_from(&loaded.revocations().serials);
-            let ours = sha256(&pki.ca);
-            if self.current_facts().values().any(|facts| facts.trusted_ca().is_some_and(|trusted| trusted != ours)) {
+            pki.rotation = loaded.rotation().map(|rotation| (rotation.id.clone(), rotation.stage == pki::Stage::Abort));
+            pki.changes_folder = loaded.changes().iter().any(|change| !matches!(change, pki::Change::Restrict { .. }));
+            if is_other {
                 pki.other_cas = other_cas(&self.inventory);
+                pki.last_change = self.last_pki_change(&pki).await;
             }
         }
         let mut backup_job = None;
@@ -131,7 +134,8 @@ impl Fleet {
             }
         }
         Ok(Local {
-            pki: Fact::requested(needs.pki, "pki", pki),
+            pki: Fact::requested(needs.pki || is_other, "pki", pki),
+            frozen_pki: self.options.frozen_pki,
             missing_releases: Fact::requested(needs.releases, "releases", missing_releases),
             snapshots: &self.options.snapshots,
             snapshot: self.controller.snapshot.get().cloned(),
@@ -158,7 +162,7 @@ impl Fleet {
     }
 
     /// The current facts, by host. Hosts without current facts are left out.
-    fn current_facts(&self) -> BTreeMap<&str, Arc<HostFacts>> {
+    pub(super) fn current_facts(&self) -> BTreeMap<&str, Arc<HostFacts>> {
         let facts = |(host, state): (_, &Arc<HostState>)| Some((host, state.facts.try_lock().ok()?.clone()?));
         self.hosts.iter().map(|(host, state)| (host.as_str(), state)).filter_map(facts).collect()
     }

@@ -126,6 +126,10 @@ pub struct HostFacts {
     pub certificates: BTreeMap<String, String>,
     /// The serial numbers in the active revocation list.
     pub revoked: BTreeSet<String>,
+    /// That list itself.
+    pub revocation_list: Vec<u8>,
+    /// The client certificates and rotations that runs have recorded.
+    pub pki_record: pki::Record,
     /// The content of the file that allows a first start without data.
     pub join: Option<String>,
     /// The data directory, unless it is empty or missing.

@@ -205,9 +205,10 @@ impl HostFacts {
                     facts.certificates.extend(certificate);
                 }
                 "revoked" => {
-                    let list = data_encoding::BASE64.decode(value.as_bytes()).ok();
-                    facts.revoked = list.and_then(|list| pki::revoked_serials(&list)).unwrap_or_default();
+                    facts.revocation_list = data_encoding::BASE64.decode(value.as_bytes()).unwrap_or_default();
+                    facts.revoked = pki::revoked_serials(&facts.revocation_list).unwrap_or_default();
                 }
+                "pki-record" => facts.pki_record.add(value),
                 "source" => {
                     if let [name, sha256, text] = value.splitn(3, ' ').collect::<Vec<_>>()[..] {
                         let source = CertificateSource { sha256: sha256.to_owned(), certificates: decode(text) };

@@ -189,7 +189,7 @@ if [ -e "$RETIRED" ]; then
   v retired "$RETIRED"
   if grep -q 'by etcd-ha destroy' "$RETIRED"; then v destroyed yes; fi
 fi
-for key in left-out successors; do
+for key in left-out successors pki-record; do
   if [ -f "$CONFIG/$key" ]; then while IFS= read -r line; do v "$key" "$line"; done <"$CONFIG/$key"; fi
 done
 for entry in "$DATA/$OLD_DATA"*; do if [ -d "$entry" ]; then v old-data yes; break; fi; done

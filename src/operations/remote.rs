@@ -87,6 +87,9 @@ impl<'a> Remote<'a> {
             if request.intent.ends_in_service() && !dry && run.exit() == ExitStatus::Done {
                 finished.health = fleet.verdict(Depth::Quick).await.ok();
             }
+            if self.is_locked && request.intent.ends_in_service() && run.exit() == ExitStatus::Done {
+                self.record_pki(false).await;
+            }
             if run.exit() == ExitStatus::Refused {
                 finished.findings = self.findings(request).await;
             }
@@ -140,6 +143,13 @@ impl<'a> Remote<'a> {
                 unless_stopped(self.stop.clone(), advise(self, |findings| findings)).await.flatten().unwrap_or_default()
             }
             _ => Vec::new(),
+        }
+    }
+
+    /// A later run adds what this one could not record.
+    async fn record_pki(&self, rotation: bool) {
+        if let Err(error) = self.fleet.record_pki(rotation).await {
+            self.fleet.warn("controller", format!("not all hosts have recorded the certificates: {}", line(&error)));
         }
     }
 
@@ -198,6 +208,11 @@ impl<'a> Remote<'a> {
 
     async fn describe(&self, opened: &Opened) -> Result<Snapshot, TaskError> {
         let (contents, keys) = (&opened.contents, &opened.keys);
+        let (manifest, foreign) = (opened.manifest.as_ref(), self.backups(&self.fleet)?.why_foreign(opened).await?);
+        // The hosts that knew of its revocations may be gone.
+        if let Some(list) = manifest.and_then(|manifest| manifest.revocation_list()).filter(|_| foreign.is_none()) {
+            self.fleet.controller.see_list(None, &list).await;
+        }
         Ok(Snapshot {
             name: opened.name.clone(),
             path: opened.path.clone(),
@@ -210,7 +225,10 @@ impl<'a> Remote<'a> {
             version: keys.version.clone(),
             peer_urls: keys.peer_urls.clone(),
             auth: keys.auth.clone(),
-            foreign: self.backups(&self.fleet)?.why_foreign(opened).await?,
+            before_upgrade_from: manifest
+                .filter(|manifest| manifest.from != manifest.to)
+                .and_then(|manifest| manifest.from.clone()),
+            foreign,
         })
     }
 }
@@ -318,6 +336,9 @@ impl Site for Remote<'_> {
 
     /// The client would also write to a member that leaves, or is not there yet.
     async fn begin(&mut self, pass: &Pass) {
+        if pass.step == Step::Certificates {
+            self.record_pki(true).await;
+        }
         match pass.step {
             Step::Leave(_) | Step::Prepare(_) => self.end_probe().await,
             _ => {

@@ -190,8 +190,22 @@ const ITEMS: &[(&str, &str, &[&str])] = &[
     ("diagnosis", "release", &["Arch"]),
     ("backup", "release", &["Arch"]),
     // Values, and pure functions that read certificates.
-    ("host", "pki", &["revoked_serials"]),
-    ("cluster", "pki", &["Connected", "EXPIRED_CA", "Stage", "Trusted", "end_of_trust", "format_time", "shared_cas"]),
+    ("host", "pki", &["Record", "revoked_serials"]),
+    (
+        "cluster",
+        "pki",
+        &[
+            "Connected",
+            "EXPIRED_CA",
+            "Record",
+            "Stage",
+            "Trusted",
+            "end_of_trust",
+            "format_time",
+            "has_other_cas",
+            "shared_cas",
+        ],
+    ),
     ("operations", "pki", &["ClientName", "Connected", "PkiError", "Stage"]),
     ("cli", "storage", &["SecretSource"]),
     // The command line reaches no host and no member: it gets errors, options and data, and nothing that connects.
