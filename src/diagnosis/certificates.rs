@@ -134,6 +134,7 @@ pub fn next_steps(problems: &[PortProblem]) -> Vec<&'static str> {
 pub async fn served(fleet: &Fleet, now: OffsetDateTime) -> Result<Vec<PortReport>, TaskError> {
     let access = fleet.standing_access().await?;
     let inspector = Inspector::new(&fleet.inventory.pki, now)?;
+    let is_of_member = pki::details(&access.certificate, now).is_some_and(|details| !details.names.is_empty());
     let (access, inspector) = (&access, &inspector);
     let ports = fleet.inventory.hosts.iter().flat_map(|host| {
         [(Role::Client, host.client_port), (Role::Peer, host.peer_port)].map(|(role, port)| (host, role, port))
@@ -146,7 +147,11 @@ pub async fn served(fleet: &Fleet, now: OffsetDateTime) -> Result<Vec<PortReport
                     None => inspector.inspect(&certificate_names(host), role, &with.chain)?,
                 },
                 version: with.version,
-                with_certificate: with.admission,
+                // A peer port accepts a certificate with names only from the host that it names.
+                with_certificate: match with.admission {
+                    Admission::Refused(_) if role == Role::Peer && is_of_member => Admission::Granted,
+                    admission => admission,
+                },
                 without_certificate: without.map(|handshake| handshake.admission),
                 is_open: role == Role::Client && host.tls.client_certificates == ClientCertificates::Ignore,
             }),

@@ -1,45 +1,41 @@
-//! The certificates with which a run calls the members: the admin's or, if the PKI folder lacks that, a member's own.
+//! Chooses the credentials with which a run calls the members.
+//!
+//! The certificate is the first of these that there is: the admin's in the PKI folder, one that the folder's CA issues in memory, and
+//! a member's own from its host. The inventory's password goes with any of them.
 
 use super::{Fleet, TaskError};
+use crate::cluster::bootstrap::Found;
+use crate::cluster::health::Refusal;
 use crate::desired::sha256;
-use crate::host::{HostLayout, LAYOUT1_MARK, Script, with_parameters};
+use crate::host::{ENTER, HostLayout, LAYOUT1_MARK, Script, with_parameters};
 use crate::inventory::Host;
 use common::boxed;
 use etcd::client::Access;
 use futures::future::select_ok;
-use pki::{Pki, PkiError};
+use pki::{Pair, Pki, PkiError};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use time::OffsetDateTime;
 use zeroize::Zeroizing;
 
-/// Whether members cannot be called until this certificate is issued. One that expires soon is still valid.
-fn is_needed(change: &pki::Change) -> bool {
-    use pki::{Change, Kind, Reason};
-    matches!(change, Change::Issue { kind: Kind::Authority | Kind::Admin, reason, .. }
-        if !matches!(reason, Reason::ExpiresSoon(_)))
+fn is_refused(error: &PkiError) -> bool {
+    matches!(error, PkiError::AdminExpired { .. } | PkiError::AdminRevoked(_))
 }
 
 impl Fleet {
-    /// The admin certificate and the CA, if the PKI folder has them.
+    /// The admin certificate and the CA, if the PKI folder has them or can replace a refused one.
     ///
     /// # Errors
     /// One of them is missing or has expired.
     pub async fn own_access(&self) -> Result<Access, TaskError> {
         let pki = self.controller.pki().await?;
-        let hosts = || self.inventory.hosts.iter();
-        let lacks = || Err(PkiError::NoCertificates(self.inventory.pki.dir.clone()).into());
-        match pki.changes().iter().find(|change| is_needed(change)) {
-            _ if hosts().any(|host| host.tls.serves_http()) => {}
-            Some(pki::Change::Issue { file, reason: pki::Reason::Expired(end), .. }) => {
-                return Err(PkiError::AdminExpired { file: file.clone(), end: *end }.into());
-            }
-            Some(_) => return lacks(),
-            None if pki.ca_pem().is_empty() => return lacks(),
-            None if pki.rotation().is_some() && pki.admin().certificate.is_empty() => return lacks(),
-            None => {}
-        }
-        self.with_login(admin_access(&pki)).await
+        let admin = match (pki.stored_admin(OffsetDateTime::now_utc()), pki.new_admin()) {
+            (Ok(admin), _) => admin,
+            (Err(error), Some(new)) if is_refused(&error) => new,
+            _ if self.inventory.hosts.iter().any(|host| host.tls.serves_http()) => pki.admin(),
+            (Err(error), _) => return Err(error.into()),
+        };
+        self.with_login(access_with(&pki, admin)).await
     }
 
     /// The same, or else what a member has, if this run may use that.
@@ -54,13 +50,35 @@ impl Fleet {
         }
     }
 
+    /// The same for a program on this host, to which no other member's key must go.
+    pub(crate) async fn access_on(&self, host: &Host) -> Result<Access, TaskError> {
+        let own = self.own_access().await;
+        let facts = self.facts(host).await?;
+        let is_of_other_ca =
+            |own: &Access| facts.certificates.get("ca").is_some_and(|ca| pki::shared_cas(&[ca, &own.ca]).is_empty());
+        if own.as_ref().is_ok_and(|own| !is_of_other_ca(own)) {
+            return own;
+        }
+        match self.access_of(host).await {
+            Ok(access) => self.with_login(access).await,
+            Err(_) => own,
+        }
+    }
+
     /// The same even if the admin certificate is not valid.
     #[boxed]
     pub(super) async fn access(&self) -> Result<Access, TaskError> {
-        match self.borrowed_access().await {
-            Some(access) => self.with_login(access).await,
-            None => self.with_login(admin_access(&*self.controller.pki().await?)).await,
+        match self.standing_access().await {
+            Err(_) => self.with_login(admin_access(&*self.controller.pki().await?)).await,
+            access => access,
         }
+    }
+
+    /// Why the members refuse the admin certificate in the PKI folder, if it has expired or is revoked.
+    pub(super) async fn refused_admin(&self) -> Option<Refusal> {
+        let pki = self.controller.pki().await.ok().filter(|_| self.inventory.serves_https())?;
+        let problem = pki.stored_admin(OffsetDateTime::now_utc()).err().filter(is_refused)?.to_string();
+        Some(Refusal::Admin { problem, has_ca_key: !self.inventory.pki.is_without_ca_key() })
     }
 
     async fn with_login(&self, access: Access) -> Result<Access, TaskError> {
@@ -69,9 +87,10 @@ impl Fleet {
 
     /// A member's CA with a certificate that it accepts, if the PKI folder is lost or has another CA.
     pub(crate) async fn borrowed_access(&self) -> Option<Access> {
-        let is_lost = matches!(self.own_access().await, Err(TaskError::Pki(error)) if error.is_of_lost_files());
+        let is_unusable = |error: &PkiError| error.is_of_lost_files() || is_refused(error);
+        let is_needed = matches!(self.own_access().await, Err(TaskError::Pki(error)) if is_unusable(&error));
         let mut slot = self.borrowed.lock().await;
-        if slot.is_none() && is_lost && (self.options.may_borrow || self.is_rotating()) {
+        if slot.is_none() && is_needed {
             *slot = Some(Arc::new(self.access_of_any().await));
         }
         let Access { ca, certificate, key, .. } = slot.as_deref()?.as_ref()?;
@@ -82,11 +101,16 @@ impl Fleet {
     /// rotation. Returns whether it did.
     pub(super) async fn borrow_instead_of(&self, own: &Access) -> bool {
         let mut slot = self.borrowed.lock().await;
-        // After an outage, a folder that is ahead of the members fits them again.
-        if !self.options.may_borrow || slot.is_some() || own.certificate.is_empty() || self.is_rotating() {
+        if slot.is_some() || own.certificate.is_empty() {
             return false;
         }
-        let theirs = self.access_of_any().await.filter(|theirs| pki::shared_cas(&[&theirs.ca, &own.ca]).is_empty());
+        // After an outage, a folder that is ahead of the members fits them again.
+        let is_aborted = self.is_at_aborted_rotation().await;
+        if self.is_rotating() && !is_aborted {
+            return false;
+        }
+        let is_other = |theirs: &Access| is_aborted || pki::shared_cas(&[&theirs.ca, &own.ca]).is_empty();
+        let theirs = self.access_of_any().await.filter(is_other);
         slot.insert(Arc::new(theirs)).is_some()
     }
 
@@ -100,10 +124,30 @@ impl Fleet {
     }
 
     async fn access_of(&self, host: &Host) -> Result<Access, TaskError> {
-        let job = HostLayout::of(host).backup_folder();
+        if !self.options.may_borrow && !self.is_rotating() {
+            let facts = self.facts(host).await?;
+            let is_ours = Found::on(host, &facts).cluster_name() == Some(&self.inventory.cluster) && facts.has_wal();
+            if !is_ours {
+                return Err(TaskError::unobserved(host));
+            }
+        }
+        let (job, files) =
+            (HostLayout::of(host).backup_folder(), host.tls.files.as_ref().filter(|_| host.adopted.is_some()));
+        let found = |name: &str| {
+            files
+                .and_then(|files| files.by_name().into_iter().find(|(own, _)| *own == name))
+                .map_or("", |(_, path)| path)
+        };
         let text = with_parameters(
-            &[("CONFIG", &host.paths.config), ("JOB", &job), ("LAYOUT1_MARK", &LAYOUT1_MARK)],
-            include_str!("access.sh"),
+            &[
+                ("CONFIG", &host.paths.config),
+                ("JOB", &job),
+                ("LAYOUT1_MARK", &LAYOUT1_MARK),
+                ("FOUND_CA", &found("ca.pem")),
+                ("FOUND_CERTIFICATE", &found("server.pem")),
+                ("FOUND_KEY", &found("server-key.pem")),
+            ],
+            &[ENTER, include_str!("access.sh")].concat(),
         );
         let connection = self.connection(host).await?;
         let answer = Zeroizing::new(connection.run(Script::new("read the member's certificate", &text)).await?);
@@ -112,7 +156,13 @@ impl Fleet {
         let files: Option<Vec<_>> = answer.split(|byte| *byte == b'\n').take(3).map(decode).collect();
         let Some([ca, certificate, key]) = files.as_deref() else { return Err(TaskError::unobserved(host)) };
         // With etcd's authentication, only the admin certificate has all rights.
-        let (certificate, key) = match pki::admin_accepted_by(&self.inventory.pki, ca, OffsetDateTime::now_utc()) {
+        let folder = self.controller.pki().await.ok();
+        let is_revoked = |admin: &Pair| folder.as_ref().is_some_and(|pki| pki.revocations().has(&admin.certificate));
+        let stored = pki::admin_accepted_by(&self.inventory.pki, ca, OffsetDateTime::now_utc())
+            .filter(|admin| !is_revoked(admin));
+        let new =
+            folder.as_ref().and_then(|pki| pki.new_admin()).filter(|admin| pki::is_issued_by(&admin.certificate, ca));
+        let (certificate, key) = match stored.or_else(|| new.cloned()) {
             Some(admin) => (admin.certificate, Zeroizing::new(admin.key.expose().to_owned())),
             None => (pki::only_certificates(certificate), key.clone()),
         };
@@ -121,8 +171,13 @@ impl Fleet {
 
     /// A sentence for the user if the PKI folder does not fit the members.
     pub(crate) async fn lost_pki_warning(&self) -> Option<String> {
-        self.borrowed_access().await?;
+        let theirs = self.borrowed_access().await?.ca;
         let (folder, file) = (self.inventory.pki.dir.display(), self.inventory.shell_path());
+        if self.controller.pki().await.is_ok_and(|pki| pki::overlap(pki.ca_pem(), &theirs)) {
+            let is_missing = self.refused_admin().await.is_none();
+            return is_missing
+                .then(|| format!("`{folder}` has no usable admin certificate; `etcd-ha deploy -i {file}` issues one"));
+        }
         Some(format!(
             "`{folder}` lacks the cluster's CA, so the members' own certificates were used; put the folder back, or change to \
              a new CA with `etcd-ha certs rotate-ca -i {file}`"
@@ -152,30 +207,10 @@ impl Fleet {
 
 /// The admin certificate and the CA of a PKI.
 pub(crate) fn admin_access(pki: &Pki) -> Access {
-    Access {
-        ca: pki.ca_pem().to_owned(),
-        certificate: pki.admin().certificate.clone(),
-        key: Zeroizing::new(pki.admin().key.expose().to_owned()),
-        login: None,
-    }
+    access_with(pki, pki.admin())
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use pki::{Kind, Reason};
-
-    #[test]
-    fn a_certificate_that_expires_soon_is_not_needed() {
-        let unusable = || Reason::Unusable("it does not exist".to_owned());
-        for (kind, reason, needed) in [
-            (Kind::Admin, unusable(), true),
-            (Kind::Authority, unusable(), true),
-            (Kind::Admin, Reason::ExpiresSoon(time::OffsetDateTime::UNIX_EPOCH), false),
-            (Kind::Server { member: "node01".to_owned() }, unusable(), false),
-        ] {
-            let change = pki::Change::Issue { kind, file: "admin.pem".into(), reason };
-            assert_eq!(is_needed(&change), needed, "{change}");
-        }
-    }
+fn access_with(pki: &Pki, admin: &Pair) -> Access {
+    let (certificate, key) = (admin.certificate.clone(), Zeroizing::new(admin.key.expose().to_owned()));
+    Access { ca: pki.ca_pem().to_owned(), certificate, key, login: None }
 }

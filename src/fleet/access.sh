@@ -1,6 +1,11 @@
 # shellcheck shell=sh disable=SC2154
 # Prints the member's CA, a certificate that it accepts from a client, and its key, each as one line of base64.
 ssl=$CONFIG/active/ssl
+if [ ! -d "$ssl" ] && [ -n "$FOUND_CA" ]; then
+  # The member is not taken over. Its files may be links of the tool that set it up.
+  for file in "$FOUND_CA" "$FOUND_CERTIFICATE" "$FOUND_KEY"; do read_file "$file" | base64 -w 0; echo; done
+  exit
+fi
 if [ ! -d "$ssl" ]; then
   ssl=$CONFIG/ssl
   # Other tools keep certificates there, too.

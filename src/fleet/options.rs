@@ -16,9 +16,11 @@ pub struct FleetOptions {
     pub cache: PathBuf,
     /// Whether the controller connects to members directly instead of through SSH.
     pub direct: bool,
-    /// Whether a member's own certificate stands in for an admin certificate that is lost. Most changes need the PKI folder, which
-    /// also shows that the cluster is the inventory's.
+    /// Whether a member's own certificate stands in for an admin certificate that is lost. Without this, it does so only if
+    /// its host has this cluster's name.
     pub may_borrow: bool,
+    /// Whether a run that would change the PKI folder is refused.
+    pub frozen_pki: bool,
     /// The timeout of a call to a member.
     pub call_limit: Duration,
     /// How long a member may take to become healthy.

@@ -36,12 +36,13 @@ impl Hosts {
         mut write: impl AsyncFnMut(Said) -> Result<bool, Error>,
     ) -> Result<ExitStatus, Error> {
         let fleet = &self.fleet;
-        let mut access = match access {
-            Some(access) => access,
-            // A member's key must not go to another host.
-            None => fleet.own_access().await?,
+        let chosen = choose(fleet, on).await;
+        let mut access = match (access, &chosen) {
+            (Some(access), _) => access,
+            (None, Ok((host, _))) => fleet.access_on(host).await?,
+            (None, Err(_)) => fleet.own_access().await?,
         };
-        let (host, etcdctl) = choose(fleet, on).await?;
+        let (host, etcdctl) = chosen?;
         access.login.take_if(|_| has_user(arguments));
         let path =
             |text: &str, number: u8| if text.is_empty() { String::new() } else { format!("/proc/self/fd/{number}") };

@@ -24,6 +24,7 @@ impl FleetOptions {
             cache: release::default_cache_dir().unwrap_or_else(|| std::env::temp_dir().join("etcd-ha-cache")),
             direct: false,
             may_borrow: false,
+            frozen_pki: false,
             call_limit,
             health_timeout: call_limit,
             snapshots: SnapshotPlace::Unwanted,

@@ -1,6 +1,7 @@
 //! Asks hosts and members for their state, their locks and their records of runs.
 
 use super::hosts::Hosts;
+use crate::cluster::Needs;
 use crate::cluster::health::ClusterHealth;
 use crate::diagnosis::certificates::{PortReport, served};
 use crate::diagnosis::check::{Report, check};
@@ -88,6 +89,31 @@ impl Hosts {
     /// The certificates that the members present.
     pub async fn certificates(&self) -> Result<Vec<PortReport>, TaskError> {
         served(&self.fleet, OffsetDateTime::now_utc()).await
+    }
+
+    /// Whether the hosts have recorded a client certificate with this name.
+    pub async fn know_client(&self, name: &pki::ClientName) -> bool {
+        self.observe_briefly().await;
+        !self.fleet.pki_record().await.serials_of(name).is_empty()
+    }
+
+    /// Has the hosts record the folder's client certificates. Returns a warning if none does, or if the folder is an old copy.
+    pub async fn record_clients(&self) -> Option<String> {
+        self.observe_briefly().await;
+        let cluster = self.fleet.known(Needs::default()).await.ok()?;
+        if let Some(pki) = cluster.unfit_folder() {
+            return Some(format!(
+                "the members may refuse the certificate, since the PKI folder does not fit their CA{}",
+                pki.since()
+            ));
+        }
+        let warning = "no host has recorded the certificate, so only this copy of the PKI folder can revoke it until its next deploy";
+        (!matches!(self.fleet.record_pki(false).await, Ok(1..))).then(|| warning.to_owned())
+    }
+
+    async fn observe_briefly(&self) {
+        let observe = |host| tokio::time::timeout(3 * self.fleet.options.call_limit, self.fleet.facts(host));
+        join_all(self.inventory().hosts.iter().map(observe)).await;
     }
 
     /// The records of runs, and why some are missing if a newer program wrote them.
