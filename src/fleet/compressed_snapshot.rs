@@ -4,11 +4,14 @@ use super::TaskError;
 use crate::desired::config::own_address;
 use crate::host::{Connection, HostLayout, Stream, UNTRUSTED, with_parameters};
 use crate::inventory::Host;
+use etcd::client::Login;
 use flate2::write::GzDecoder;
 use ssh::Said;
 use std::io::{self, Write as _};
 use std::time::Duration;
 use storage::StorageError;
+use tokio::io::AsyncWriteExt as _;
+use zeroize::Zeroizing;
 
 /// A snapshot that arrives compressed. It may end early without an error.
 pub(super) struct CompressedSnapshot {
@@ -25,14 +28,27 @@ impl CompressedSnapshot {
     pub async fn start(
         connection: &Connection,
         host: &Host,
+        login: Option<&Login>,
         expected: u64,
         idle_limit: Duration,
     ) -> Result<Self, TaskError> {
         let text = with_parameters(
-            &[("ACTIVE", &HostLayout::of(host).active()), ("ENDPOINT", &own_address(host).url())],
+            &[
+                ("ACTIVE", &HostLayout::of(host).active()),
+                ("ENDPOINT", &own_address(host).url()),
+                ("JOB", &HostLayout::of(host).backup_folder()),
+            ],
             &[UNTRUSTED, include_str!("compressed_snapshot.sh")].concat(),
         );
         let stream = connection.stream("send a snapshot", &text).await?;
+        // Only a member with a verified host key gets the password.
+        let login = login.filter(|_| connection.check_trust().is_ok());
+        let line =
+            Zeroizing::new(login.map(|login| format!("{}:{}\n", login.user, *login.password)).unwrap_or_default());
+        if let Some(mut input) = stream.input() {
+            input.write_all(line.as_bytes()).await.map_err(StorageError::Io)?;
+            input.shutdown().await.map_err(StorageError::Io)?;
+        }
         Ok(Self { stream, decoder: GzDecoder::new(Vec::new()), idle_limit, expected, received: 0 })
     }
 

@@ -79,7 +79,8 @@ impl Fleet {
         if let Some(connection) = connection.filter(|_| !self.options.direct && status.db_size >= COMPRESSED_FROM) {
             let compressed = async {
                 let draft = create().await?;
-                let mut download = CompressedSnapshot::start(&connection, host, status.db_size, SILENCE).await?;
+                let login = self.controller.login().await?;
+                let mut download = CompressedSnapshot::start(&connection, host, login, status.db_size, SILENCE).await?;
                 verify(receive(host, draft, async || download.next().await, progress).await?).await
             };
             // The host may lack etcdctl, or its certificate the right to take snapshots. Any other fault shows again below.
