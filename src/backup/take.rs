@@ -73,7 +73,14 @@ impl Backups<'_> {
     #[boxed(?Send)]
     pub async fn take(&self, from: Option<&str>) -> Result<Opened, TaskError> {
         let mut members = self.fleet.standing_cluster(None).await.map_err(without_certificates)?;
-        self.fleet.lost_pki_warning().await.into_iter().for_each(|warning| self.warn(warning));
+        if let Some(denial) = members.denial() {
+            return Err(TaskError::problem(ExitStatus::Unhealthy, denial.to_string(), denial.remedy()));
+        }
+        members
+            .refusal_lines()
+            .into_iter()
+            .chain(self.fleet.lost_pki_warning().await)
+            .for_each(|warning| self.warn(warning));
         if from.is_none() && members.undecided().is_some() {
             // The hosts know if a restore has replaced the cluster of the majority.
             members = self.fleet.observe(None, Needs::default(), None).await?.members.unwrap_or(members);
@@ -134,6 +141,7 @@ impl Backups<'_> {
         let file = format!("{cluster}-{}.db", timestamp(taken));
         Ok(Manifest {
             ca: Some(self.fleet.ca_digest().await?),
+            revoked: self.fleet.revocation_list(host).await,
             taken,
             proof,
             revision: Some(opened.contents.newest),

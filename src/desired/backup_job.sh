@@ -70,6 +70,7 @@ take() {
   "cluster": "$CLUSTER",
   "cluster_id": "$cluster_id",
   "ca": "$(if [ -f "$ACTIVE/ssl/ca.pem" ]; then digest "$ACTIVE/ssl/ca.pem"; else sha256 </dev/null; fi)",
+  "revoked": "$(if [ -f "$ACTIVE/ssl/crl.der" ]; then base64 -w 0 <"$ACTIVE/ssl/crl.der"; fi)",
   "member": "$MEMBER",
   "taken": "$(date -u -d "@$now" +%Y-%m-%dT%H:%M:%SZ)",
   "revision": $revision,

@@ -298,6 +298,7 @@ impl ControllerTask for Snapshot {
             client_revision: Some(contents.newest),
             client_keys: Some(on_disk(host, move || Ok(Keyspace::open(&plain)?.count())).await?),
             hash: Some(format!("{:08x}", contents.hash)),
+            revoked: fleet.revocation_list(host).await,
             etcd_ha: Some(env!("CARGO_PKG_VERSION").to_owned()),
             ..Manifest::new(plan.file, &cluster.inventory.cluster, cluster_id, &host.name, &contents)
         };

@@ -25,6 +25,9 @@ pub struct Manifest {
     pub cluster_id: String,
     /// The SHA-256 of the CA certificates, which distinguishes clusters with the same name.
     pub ca: Option<String>,
+    /// The members' revocation list, in base64.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub revoked: String,
     /// The member that it was taken from.
     pub member: String,
     #[serde(with = "time::serde::rfc3339")]
@@ -71,6 +74,7 @@ impl Manifest {
             cluster: cluster.to_owned(),
             cluster_id,
             ca: None,
+            revoked: String::new(),
             member: member.to_owned(),
             taken: OffsetDateTime::now_utc(),
             size: contents.size,
@@ -91,6 +95,12 @@ impl Manifest {
             hash: None,
             more: Map::new(),
         }
+    }
+
+    /// The signed list in [`Manifest::revoked`], if there is one.
+    #[must_use]
+    pub fn revocation_list(&self) -> Option<Vec<u8>> {
+        data_encoding::BASE64.decode(self.revoked.as_bytes()).ok().filter(|list| !list.is_empty())
     }
 
     /// Parses the manifest with this name in a folder. `None` if it is damaged, or belongs to another file.
