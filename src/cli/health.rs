@@ -38,12 +38,20 @@ impl Health {
         if context.global.output == OutputFormat::Text {
             context.output.err(&causes(&health, &path));
         }
-        Ok(if health.verdict == Verdict::Healthy { ExitStatus::Done } else { ExitStatus::Unhealthy })
+        Ok(if health.verdict == Verdict::Healthy && health.refusals().is_empty() {
+            ExitStatus::Done
+        } else {
+            ExitStatus::Unhealthy
+        })
     }
 }
 
 fn as_text(health: &ClusterHealth) -> String {
-    let lines = health.members.iter().map(|member| member.line()).chain([health.summary()]);
+    let lines = health
+        .refusal_lines()
+        .into_iter()
+        .chain(health.members.iter().map(|member| member.line()))
+        .chain([health.summary()]);
     lines.map(|line| line + "\n").collect()
 }
 
@@ -90,6 +98,7 @@ fn as_json(health: &ClusterHealth) -> String {
         "cluster": verdict,
         "healthy_members": health.healthy(),
         "members": health.members.len(),
+        "refused_credentials": health.refusal_lines(),
         "problems": health.problems.iter().map(ToString::to_string).collect::<Vec<_>>(),
     });
     members.chain([cluster]).map(|line| report::json(&line)).collect()

@@ -20,7 +20,7 @@ use std::time::Duration;
 /// host differs from the inventory; `etcd-ha plan` shows the differences. `-o wide` adds, among others, LAG, the number of
 /// raft entries that the member has not applied yet, and RTT, the duration of the slowest call to it.
 ///
-/// Exit code 0 if the cluster is healthy, 3 if it is not.
+/// Exit code 0 if the cluster is healthy, 3 if it is not, or if it refuses a credential of this machine.
 #[derive(Debug, Args)]
 pub(super) struct Status {
     #[command(flatten)]
@@ -67,7 +67,7 @@ impl Status {
             }
         })??;
         if status.verdict == Some(Verdict::Healthy) {
-            let fails = self.strict && table::has_warnings(&status);
+            let fails = !status.refused.is_empty() || (self.strict && table::has_warnings(&status));
             return Ok(if fails { ExitStatus::Unhealthy } else { ExitStatus::Done });
         }
         if self.watch.is_none()

@@ -21,6 +21,10 @@ pub enum Command {
     Restore(Source, Vec<String>),
     /// Goes on with the rotation of the CA that is at this stage.
     Rotate(pki::Stage),
+    /// Begins a rotation with all members at once, perhaps in the place of another one.
+    NewCa {
+        supersedes: bool,
+    },
 }
 
 /// The data that a restore puts in place.
@@ -76,6 +80,8 @@ impl Command {
             Self::Rotate(pki::Stage::Trust) => ("certs rotate-ca", String::new()),
             Self::Rotate(pki::Stage::Abort) => ("certs rotate-ca", "--abort".to_owned()),
             Self::Rotate(_) => ("certs rotate-ca", "--finish".to_owned()),
+            Self::NewCa { supersedes: false } => ("certs rotate-ca", "--allow-outage".to_owned()),
+            Self::NewCa { supersedes: true } => ("certs rotate-ca", "--allow-outage --supersede".to_owned()),
         };
         (name, arguments.trim_start().to_owned())
     }

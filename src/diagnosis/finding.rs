@@ -1,6 +1,7 @@
 //! What is wrong with a cluster, and what helps. `repair` runs these remedies; `status`, `explain` and refusals print them.
 
 use super::command::Command;
+use crate::cluster::health::{ClusterHealth, Refusal};
 use crate::cluster::problem::Problem;
 use crate::inventory::Host;
 
@@ -104,6 +105,8 @@ pub enum Topic {
     Outsider,
     /// There is no quorum, no majority agrees, or no host has data.
     Quorum,
+    /// This machine's credentials.
+    Credentials,
     Restore,
     Alarm,
     Other,
@@ -145,6 +148,19 @@ impl Finding {
     #[must_use]
     pub fn of(host: &Host, cause: impl Into<String>) -> Self {
         Self::fault("", cause).on(host)
+    }
+
+    /// The finding for a credential that these members refuse.
+    #[must_use]
+    pub fn of_refusal(refusal: &Refusal, members: &ClusterHealth) -> Self {
+        let quorum = if members.has_quorum() { "the members have a quorum, but " } else { "" };
+        let finding = Self { topic: Topic::Credentials, ..Self::fault("credentials", format!("{quorum}{refusal}")) };
+        match refusal {
+            Refusal::Admin { has_ca_key: true, .. } => {
+                finding.run([Fix::RenewCertificates]).outside("get the current PKI folder")
+            }
+            _ => finding.outside(refusal.remedy()),
+        }
     }
 
     /// The finding for a problem that only the user can decide on, if it is such a one.

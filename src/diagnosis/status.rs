@@ -9,7 +9,7 @@ use crate::cluster::health::{ClusterHealth, HealthIssue, Verdict, quorum};
 use crate::cluster::problem::Problem;
 use crate::cluster::restore::LastRestore;
 use crate::cluster::space::quota_in_use;
-use crate::cluster::{ExpiredCa, endpoints};
+use crate::cluster::{ExpiredCa, Needs, endpoints};
 use crate::fleet::{Depth, Fleet, TaskError};
 use crate::host::{HostFacts, HostLayout};
 use crate::inventory::{Host, Inventory};
@@ -136,6 +136,8 @@ pub struct ClusterStatus {
     pub members: Vec<MemberStatus>,
     /// Problems of the cluster as a whole, or why the members were not asked.
     pub problems: Vec<String>,
+    /// The credentials of this machine that the members refuse, each with what to do.
+    pub refused: Vec<String>,
     /// The members' backups, if the inventory has a schedule.
     pub backups: Option<BackupStatus>,
     /// The stage of the CA rotation that is under way.
@@ -153,7 +155,9 @@ pub async fn gather(
 ) -> ClusterStatus {
     let (facts, cluster) = assess(fleet, limit).await;
     let lost = fleet.lost_pki_warning().await;
-    let pki = fleet.controller.pki().await.ok().filter(|pki| lost.is_none() || pki.rotation().is_some());
+    let old = old_folder(fleet).await;
+    let pki =
+        fleet.controller.pki().await.ok().filter(|pki| old.is_none() && (lost.is_none() || pki.rotation().is_some()));
     let cluster = cluster.map_err(|error| line(&error));
     let mut status = ClusterStatus::of(&fleet.inventory, pki.as_deref(), &facts, &cluster, OffsetDateTime::now_utc());
     status.problems.extend(fleet.controller.client_certificate_warnings().await);
@@ -167,7 +171,7 @@ pub async fn gather(
         let lines = verified.iter().flatten().map(|finding| finding.lines(&fleet.inventory.shell_path()).join("; "));
         status.problems.extend(lines.chain(unfinished.iter().filter(|_| verified.is_none()).map(Finding::headline)));
     }
-    status.problems.extend(lost.filter(|_| status.rotation.is_none()));
+    status.problems.extend(old.or(lost.filter(|_| status.rotation.is_none())));
     status.problems.extend(fleet.inventory.hosts.iter().zip(&facts).find_map(|(host, facts)| {
         let expired = ExpiredCa::on(host, facts.as_deref().ok()?, status.at)?;
         Some(format!("{expired}; {}", expired.hint()?))
@@ -180,6 +184,15 @@ pub async fn gather(
             .then(|| format!("{} has an etcd that etcd-ha did not set up; {ADOPT}", host.name))
     }));
     status
+}
+
+/// A sentence for the user if someone has changed the members' CA with another copy of the PKI folder.
+async fn old_folder(fleet: &Fleet) -> Option<String> {
+    let cluster = fleet.known(Needs::default()).await.ok()?;
+    let pki = cluster.unfit_folder().filter(|pki| !pki.new_ca && pki.last_change.is_some())?;
+    let (folder, since) = (fleet.inventory.pki.dir.display(), pki.since());
+    let lacks = if cluster.has_other_rotation(pki) { "the rotation that is under way" } else { "the cluster's CA" };
+    Some(format!("`{folder}` lacks {lacks}{since}; get the current folder"))
 }
 
 /// What to do about an etcd that others have set up.
@@ -275,6 +288,7 @@ impl ClusterStatus {
             backups,
             members,
             problems,
+            refused: health.map(ClusterHealth::refusal_lines).unwrap_or_default(),
             rotation: None,
             at,
         }

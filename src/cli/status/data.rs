@@ -23,6 +23,7 @@ pub(super) fn of(status: &ClusterStatus) -> Value {
         "quorum": status.needed(),
         "leader": status.leader,
         "raft_term": status.term,
+        "refused_credentials": status.refused,
         "problems": status.problems,
         "ca_rotation": status.rotation.map(pki::Stage::name),
         "backup": status.backups.as_ref().map(|backups| json!({ "age_seconds": backups.age, "overdue": backups.overdue })),

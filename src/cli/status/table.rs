@@ -62,10 +62,16 @@ pub(super) fn of(status: &ClusterStatus, wide: bool, style: Style, columns: usiz
         Some(Verdict::Unhealthy) => Style::bad,
     };
     let mut text = String::new();
-    for (index, line) in wrap(&status.head(), columns).into_iter().enumerate() {
-        text += if index > 0 { "  " } else { "" };
-        text += &paint(style, line);
-        text.push('\n');
+    let refused = status.refused.iter().map(|refusal| (visible(refusal), Style::bad as Paint));
+    for (sentence, paint) in refused.chain([(status.head(), paint)]) {
+        for (index, line) in wrap(&sentence, columns.saturating_sub(if status.refused.is_empty() { 0 } else { 2 }))
+            .into_iter()
+            .enumerate()
+        {
+            text += if index > 0 { "  " } else { "" };
+            text += &paint(style, line);
+            text.push('\n');
+        }
     }
     text.push('\n');
     let shown = if wide { Shown::Wide } else { Shown::Narrow };
@@ -283,7 +289,15 @@ mod tests {
             state: MemberState::Healthy,
             cause: None,
             unit: Some("active (running)".into()),
-            report: Some(Report { status, members: Ok(vec![]), alarms: Ok(vec![]), read: Ok(()), round_trip }),
+            report: Some(Report {
+                wrong_password: false,
+                denied: false,
+                status,
+                members: Ok(vec![]),
+                alarms: Ok(vec![]),
+                read: Ok(()),
+                round_trip,
+            }),
             alarms: vec![],
             quota: 2 << 30,
             lag: Some(0),
@@ -297,6 +311,7 @@ mod tests {
         ClusterStatus {
             backups: None,
             rotation: None,
+            refused: Vec::new(),
             cluster: "prod".into(),
             verdict: Some(Verdict::Healthy),
             serving: 3,

@@ -5,7 +5,7 @@ use super::shown::Explanation;
 use super::view::ClusterView;
 use super::{certificates, clients, cluster, data, notices};
 use crate::cluster::health::quorum;
-use crate::diagnosis::finding::{Finding, MOVED, Severity};
+use crate::diagnosis::finding::{Finding, MOVED, Severity, Topic};
 use crate::inventory::Host;
 
 /// Explains why a cluster is not healthy.
@@ -34,7 +34,12 @@ fn findings(view: &ClusterView) -> Vec<Finding> {
         .map(|(host, _)| host.name.as_str())
         .collect();
     let others_suffice = members.len() - faulty.len() >= quorum(view.health.voters());
-    let mut findings = Vec::new();
+    // A repair knows more of their remedies.
+    let mut findings: Vec<Finding> =
+        view.advice.iter().filter(|finding| finding.topic == Topic::Credentials).cloned().collect();
+    if findings.is_empty() {
+        findings.extend(view.health.refusals().iter().map(|refusal| Finding::of_refusal(refusal, &view.health)));
+    }
     findings.extend(cluster::no_quorum(view, &faulty));
     let unreachable = cluster::unreachable(view);
     let none_reached = unreachable.is_some();

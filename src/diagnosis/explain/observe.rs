@@ -1,6 +1,7 @@
 //! Observes all hosts and members.
 
 use super::view::{ClusterView, HostView, Unreachable};
+use crate::cluster::Needs;
 use crate::diagnosis::certificates::served;
 use crate::diagnosis::status::backups;
 use crate::fleet::{Depth, Fleet, TaskError};
@@ -36,6 +37,9 @@ pub async fn observe(fleet: &Fleet) -> Result<ClusterView, TaskError> {
         }
     }
     let health = fleet.verdict(Depth::Hashes).await?;
+    // With the folder's certificates, the ports would seem to be wrong.
+    let is_unfit = fleet.known(Needs::default()).await.is_ok_and(|cluster| cluster.unfit_folder().is_some());
+    let ports = ports.ok().filter(|_| !is_unfit && health.refused_admin.is_none());
     let observed = hosts.iter().zip(&views).filter_map(|(host, view)| Some((host, &*view.as_ref().ok()?.facts)));
     let backups = backups(&fleet.inventory, observed, OffsetDateTime::now_utc());
     let answers = health.reports().find_map(|(probe, _)| hosts.iter().find(|host| host.name == probe.host));

@@ -204,7 +204,7 @@ node03: `127.0.0.1:3` refused the connection
             all[0],
             serde_json::json!({
                 "v": 1, "time": null, "cluster": "prod", "health": "unhealthy", "voters": 3, "healthy_members": 0,
-                "quorum": 2, "leader": null, "raft_term": null, "problems": [], "ca_rotation": null, "backup": null, "members": null,
+                "quorum": 2, "leader": null, "raft_term": null, "refused_credentials": [], "problems": [], "ca_rotation": null, "backup": null, "members": null,
             })
         );
     }
@@ -253,7 +253,7 @@ fn health_of_unreachable_members() {
     );
     assert_eq!(
         lines[3],
-        serde_json::json!({ "v": 1, "cluster": "unhealthy", "healthy_members": 0, "members": 3, "problems": [] })
+        serde_json::json!({ "v": 1, "cluster": "unhealthy", "healthy_members": 0, "members": 3, "refused_credentials": [], "problems": [] })
     );
     // `health` writes no run log.
     assert_eq!(desk.logs(), Vec::<PathBuf>::new());
