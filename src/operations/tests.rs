@@ -20,6 +20,7 @@ fn request(scene: &Scene, intent: Intent) -> Request {
         limit: Vec::new(),
         intent,
         cuts_off_clients: false,
+        as_inventory: false,
         dry_run: false,
         nonce: 7,
     }
@@ -214,6 +215,7 @@ fn a_restore_refuses_a_host_that_was_not_observed() {
         limit: Vec::new(),
         intent: backup("a.db"),
         cuts_off_clients: false,
+        as_inventory: false,
         dry_run: false,
         nonce: 7,
     };
@@ -251,13 +253,13 @@ fn an_upgrade_that_needs_a_newer_patroni_says_so() {
 }
 
 #[test]
-fn a_new_member_gets_a_version_that_can_join() {
+fn a_new_member_gets_the_version_that_the_others_run() {
     let mut scene = scene(&[Leads, Follows, Down], 3);
     let runs = scene.cluster().answering().min().unwrap();
-    for (minor, is_kept) in [(runs.minor - 1, false), (runs.minor, true)] {
-        scene.inventory.version = semver::Version::new(3, minor, 1);
+    let other = |minor| semver::Version::new(3, minor, 1);
+    for written in [other(runs.minor - 1), other(runs.minor), other(runs.minor + 1), runs.clone()] {
+        scene.inventory.version = written.clone();
         let pass = decide(&scene, replace("node03", ""), None).0.unwrap().remove(0);
-        let want = if is_kept { &scene.inventory.version } else { &runs };
-        assert_eq!((&pass.scope.inventory.version, pass.warnings.is_empty()), (want, is_kept));
+        assert_eq!((&pass.scope.inventory.version, pass.warnings.is_empty()), (&runs, written == runs), "{written}");
     }
 }
