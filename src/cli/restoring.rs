@@ -23,6 +23,9 @@ pub(super) struct Restoring {
     /// Leave out these hosts, which are gone for good, and delete them from the inventory.
     #[arg(long, value_name = "HOST", value_delimiter = ',')]
     without: Vec<String>,
+    /// Give the members the inventory's version, settings and protocols, instead of those that the cluster runs.
+    #[arg(long)]
+    as_inventory: bool,
     /// Confirm with the cluster's name instead of typing it at the prompt.
     #[arg(long, value_name = "NAME")]
     yes_restore: Option<String>,
@@ -70,6 +73,7 @@ impl Restoring {
             provisioning: Some(self.provisioning),
             confirmation: if self.yes_restore.is_some() { Confirmation::Never } else { Confirmation::Name },
             on_success,
+            as_inventory: self.as_inventory,
             ..RunOptions::of(command, Intent::Restore { data, without })
         };
         self.operation.run_on(inventory, context, options)

@@ -57,20 +57,10 @@ impl Decision<'_> {
     }
 
     /// The pass in which a host gets a new member. It may have data of one that was removed.
-    ///
-    /// etcd lets no member join that is older than all others, as after an upgrade that the inventory lacks. It gets their version.
-    fn join(&self, inventory: &Arc<Inventory>, name: &str) -> Result<Pass, Halt> {
-        let desired = &inventory.version;
-        let newer = self.joinable_version(inventory);
-        let warning = |version| {
-            format!(
-                "the members run etcd {version}, so `{name}` gets that instead of {desired}; correct `etcd.version`"
-            )
-        };
-        let warnings = newer.iter().map(warning).collect();
-        let inventory = newer.map_or_else(|| inventory.clone(), |version| Arc::new(inventory.at(version)));
-        let pass = Pass::new(Step::Join(name.to_owned()), Playbook::built_in("replace")?, &inventory);
-        Ok(Pass { warnings, ..pass.on(name) })
+    fn join(&self, inventory: &Inventory, name: &str) -> Result<Pass, Halt> {
+        let (inventory, warning) = self.as_running(inventory, Some(name));
+        let pass = Pass::new(Step::Join(name.to_owned()), Playbook::built_in("replace")?, &Arc::new(inventory));
+        Ok(Pass { warnings: Vec::from_iter(warning), ..pass.on(name) })
     }
 
     pub(super) fn remove(&self, host: &NamedHost, forget: bool) -> Result<Pass, Halt> {

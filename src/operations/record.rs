@@ -56,7 +56,7 @@ impl Decision<'_> {
         }
         if let Some(minor) = file.version.as_ref().map(|old| old.minor).filter(|minor| *minor < version.minor) {
             self.remarks.push(Remark::Warning(format!(
-                "the data is of etcd 3.{minor}, and will run with {version}; to return to 3.{minor}, set `etcd.version` first"
+                "the data is of etcd 3.{minor}, and will run with {version}; to return to 3.{minor}, set `etcd.version`, and add `--as-inventory`"
             )));
         }
         let mut former = self.former(file, without)?;

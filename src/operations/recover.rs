@@ -1,6 +1,6 @@
 //! The restore of a survivor's data.
 
-use super::evidence::{CHECK_CREDENTIALS, Halt, Origin};
+use super::evidence::{CHECK_CREDENTIALS, Halt, Origin, Snapshot};
 use super::next_pass::{Decision, Remark};
 use super::restore::refused;
 use super::side_effects;
@@ -12,6 +12,7 @@ use crate::diagnosis::survivors::{Survivor, best, survivors};
 use crate::host::RestoreRecord;
 use crate::inventory::{Host, Inventory};
 use crate::report::table;
+use std::sync::Arc;
 
 impl Decision<'_> {
     pub(super) fn of_survivor(&mut self, from: Option<&str>, without: &[Host]) -> Result<Restore, Halt> {
@@ -35,7 +36,7 @@ impl Decision<'_> {
         self.remarks.push(Remark::Note(format!(
             "The cluster gets the data of {name}. Writes that never reached {name} are lost, even if clients saw them succeed.\n"
         )));
-        self.remarks.extend(side_effects::of_inventory(cluster, inventory).into_iter().map(Remark::Warning));
+        self.for_survivor(None);
         if let Some(newer) = evidence.newer_backup(host, None)? {
             self.remarks.push(Remark::Warning(format!("{newer}; `etcd-ha restore` may lose less")));
         }
@@ -46,7 +47,15 @@ impl Decision<'_> {
             let hint = format!("`etcd-ha restore` with that backup loses less; `--from {name}` recovers nevertheless");
             return Err(refused(newer, hint));
         }
-        Ok(Restore { supersedes: true, ..self.restore_of(file, inventory, true, without)? })
+        let inventory = self.for_survivor(Some(file));
+        Ok(Restore { supersedes: true, ..self.restore_of(file, &inventory, true, without)? })
+    }
+
+    /// Names the changes of the members, which the user should know before the question.
+    fn for_survivor(&mut self, file: Option<&Snapshot>) -> Arc<Inventory> {
+        let inventory = self.for_data(file);
+        self.remarks.extend(side_effects::of_inventory(self.cluster, &inventory).into_iter().map(Remark::Warning));
+        inventory
     }
 }
 

@@ -16,6 +16,8 @@ pub struct Request {
     pub intent: Intent,
     /// Whether a member may leave although a client knows no other.
     pub cuts_off_clients: bool,
+    /// Whether restored members get the inventory's version and settings, and not those that the cluster runs.
+    pub as_inventory: bool,
     /// Whether to plan only.
     pub dry_run: bool,
     /// Random for each run. A restored cluster's ID follows from it.
@@ -76,6 +78,8 @@ pub enum CertificateAction {
     Revoke(pki::ClientName),
     /// The members trust the old and a new CA, and the clients' new files are written.
     Rotate,
+    /// The same in the place of a rotation that another PKI folder has begun.
+    Supersede,
     /// The members change to the new CA, and drop the old one.
     Finish,
     Abort,

@@ -93,10 +93,14 @@ impl Decision<'_> {
         }
         let mut pass = match data {
             Data::Backup { name, again, other_cluster } => {
-                pass_for(self.of_backup(name.as_deref(), *again, *other_cluster, without)?, inventory, SINCE_BACKUP)?
+                let restore = self.of_backup(name.as_deref(), *again, *other_cluster, without)?;
+                let inventory = self.for_restore(&restore);
+                pass_for(restore, &inventory, SINCE_BACKUP)?
             }
             Data::Survivor { from } => {
-                pass_for(self.of_survivor(from.as_deref(), without)?, inventory, OF_LOST_MEMBERS)?
+                let restore = self.of_survivor(from.as_deref(), without)?;
+                let inventory = self.for_restore(&restore);
+                pass_for(restore, &inventory, OF_LOST_MEMBERS)?
             }
             Data::Before { allow_outage } => self.undo(*allow_outage, without)?,
             Data::Current => self.discard_old()?,
@@ -247,7 +251,8 @@ impl Decision<'_> {
             ))
         }));
         evidence.require_proof()?;
-        Ok(Restore { supersedes, ..self.restore_of(file, &self.request.inventory, false, without)? })
+        let inventory = self.for_data(Some(file));
+        Ok(Restore { supersedes, ..self.restore_of(file, &inventory, false, without)? })
     }
 
     /// The hosts delete at the same time, so none may begin if another has to refuse.

@@ -79,6 +79,7 @@ impl PutBack {
             limit: Vec::new(),
             intent: Intent::PutBack(wanted),
             cuts_off_clients: false,
+            as_inventory: false,
             dry_run,
             nonce: 0,
         };

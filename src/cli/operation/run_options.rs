@@ -22,6 +22,7 @@ pub(crate) struct RunOptions<'a> {
     pub intent: Intent,
     pub rolling: RollingArgs,
     pub cuts_off_clients: bool,
+    pub as_inventory: bool,
     /// Exit with 10 if a dry run finds changes.
     pub detailed_exitcode: bool,
     /// For playbooks that copy files to the hosts.
@@ -64,6 +65,7 @@ impl RunOptions<'_> {
             intent,
             rolling: RollingArgs::default(),
             cuts_off_clients: false,
+            as_inventory: false,
             detailed_exitcode: false,
             provisioning: None,
             confirmation: Confirmation::Never,

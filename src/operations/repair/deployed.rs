@@ -22,8 +22,17 @@ pub(in crate::operations) fn deployed(cluster: &Cluster<'_>, of: Option<&str>) -
     let version = own.and_then(HostFacts::active_version).or_else(newest);
     let mut inventory = cluster.inventory.at(version.unwrap_or_else(|| cluster.inventory.version.clone()));
     inventory.hosts.retain(|host| !is_pending(cluster, host) || of == Some(&host.name));
-    let known = cluster.observed().filter_map(|(host, facts)| Some((host, as_deployed(host, facts)?)));
-    let known: Vec<(&Host, Host)> = known.collect();
+    with_deployed_hosts(cluster, inventory, None)
+}
+
+/// The inventory with its hosts as they were deployed. Those without files, and the host `anew`, are like the others.
+pub(in crate::operations) fn with_deployed_hosts(
+    cluster: &Cluster<'_>,
+    mut inventory: Inventory,
+    anew: Option<&str>,
+) -> Inventory {
+    let known = cluster.observed().filter(|(host, _)| Some(host.name.as_str()) != anew);
+    let known: Vec<(&Host, Host)> = known.filter_map(|(host, facts)| Some((host, as_deployed(host, facts)?))).collect();
     for host in &mut inventory.hosts {
         let own = known.iter().find(|(other, _)| other.name == host.name);
         *host = own.map_or_else(|| like_others(host, &known), |(_, deployed)| deployed.clone());

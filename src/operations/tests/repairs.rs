@@ -30,6 +30,7 @@ fn next(scene: &Scene, done: &[(Fix, &str)]) -> String {
         limit: Vec::new(),
         intent: Intent::Repair,
         cuts_off_clients: false,
+        as_inventory: false,
         dry_run: false,
         nonce: 7,
     };

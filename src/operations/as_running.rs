@@ -1,0 +1,97 @@
+//! What a member gets that is rebuilt or restored: what the cluster runs, since the inventory may be an old copy.
+
+use super::evidence::Snapshot;
+use super::next_pass::{Decision, Remark};
+use super::repair::with_deployed_hosts;
+use super::request::{Data, Intent};
+use crate::backup::{LATEST, check_version};
+use crate::cluster::restore::Restore;
+use crate::cluster::space::quota_in_settings;
+use crate::host::Installation;
+use crate::inventory::{Host, Inventory};
+use semver::Version;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+impl Decision<'_> {
+    /// The versions in our files on the members' hosts, apart from the host `anew`.
+    fn deployed_versions(&self, anew: Option<&str>) -> BTreeSet<Version> {
+        let hosts = self.cluster.observed().filter(|(host, facts)| Some(host.name.as_str()) != anew && !facts.is_new());
+        let ours = hosts.filter(|(_, facts)| !facts.installation().is_foreign() && !facts.is_retired());
+        let versions = ours.filter_map(|(_, facts)| {
+            facts.active_version().filter(|_| facts.has_wal() || facts.installation() != Installation::Layout1)
+        });
+        versions.filter(|version| !etcd::version::is_old(version)).collect()
+    }
+
+    /// The inventory with the version, settings and protocols of the members, and the warning if it has others. The files of the
+    /// host `anew` do not count, since it may have missed changes.
+    pub(super) fn as_running(&self, written: &Inventory, anew: Option<&str>) -> (Inventory, Option<String>) {
+        let versions = self.deployed_versions(anew);
+        let version = versions.get(&written.version).or(versions.last()).unwrap_or(&written.version).clone();
+        let version = self.joinable_version(&written.at(version.clone())).unwrap_or(version);
+        let at_version = written.at(version);
+        let running = with_deployed_hosts(self.cluster, at_version.clone(), anew);
+        let mut differences = BTreeSet::new();
+        if running.version != written.version {
+            differences.insert(format!("etcd {} instead of {}", running.version, written.version));
+        }
+        let hosts =
+            running.hosts.iter().zip(&at_version.hosts).filter(|(host, _)| anew.is_none_or(|name| host.name == name));
+        differences.extend(hosts.flat_map(|(running, written)| differing(running, written)));
+        let who = anew.map_or_else(|| "the members get".to_owned(), |name| format!("`{name}` gets"));
+        let warning = differences.into_iter().reduce(|all, next| format!("{all}, {next}")).map(|list| {
+            format!(
+                "the inventory differs from the cluster, and {who} what the cluster runs: {list}. If the inventory is an old copy, \
+                 get the current one; otherwise `etcd-ha deploy` applies it"
+            )
+        });
+        (running, warning)
+    }
+
+    /// The inventory with which the members get restored data. It is the user's if the cluster as it runs cannot take the data, or if
+    /// the data is the way back from an upgrade.
+    pub(super) fn for_data(&mut self, file: Option<&Snapshot>) -> Arc<Inventory> {
+        let written = &self.request.inventory;
+        let (running, warning) = self.as_running(written, None);
+        let is_latest = matches!(&self.request.intent, Intent::Restore { data: Data::Backup { name: Some(name), .. }, .. } if name == LATEST);
+        let needs_written = |file: &Snapshot| {
+            let is_way_back =
+                |from: &Version| from.minor == written.version.minor && from.minor < running.version.minor;
+            (file.before_upgrade_from.as_ref().is_some_and(is_way_back) && !is_latest)
+                || check_version(&file.name, file.version.as_ref(), &running.version).is_err()
+                || running.hosts.iter().any(|host| quota_in_settings(&host.settings) <= file.size)
+        };
+        if self.request.as_inventory || file.is_some_and(needs_written) {
+            return written.clone();
+        }
+        self.remarks
+            .extend(warning.as_ref().map(|warning| Remark::Warning(format!("{warning}, as does `--as-inventory`"))));
+        if warning.is_some() { Arc::new(running) } else { written.clone() }
+    }
+
+    /// The inventory of a restore that is new, or that an earlier run has begun.
+    pub(super) fn for_restore(&mut self, restore: &Restore) -> Arc<Inventory> {
+        let file = self.evidence.snapshot.as_ref().map(|(_, file)| file).filter(|_| restore.file.is_some());
+        let is_as_running = self.as_running(&self.request.inventory, None).0.version == restore.record.version;
+        if is_as_running { self.for_data(file) } else { self.request.inventory.clone() }
+    }
+}
+
+/// The keys of the inventory that have other values.
+fn differing(one: &Host, other: &Host) -> Vec<String> {
+    let settings = one
+        .settings
+        .keys()
+        .chain(other.settings.keys())
+        .filter(|name| one.settings.get(*name) != other.settings.get(*name));
+    let others = [
+        ("tls", one.tls != other.tls),
+        ("local_plaintext", one.local_plaintext != other.local_plaintext),
+        ("metrics", one.metrics != other.metrics),
+        ("unit", one.unit != other.unit),
+        ("hardening", one.hardening != other.hardening),
+    ];
+    let others = others.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name);
+    settings.map(String::as_str).chain(others).map(|name| format!("its {}", common::words::quoted(name))).collect()
+}
