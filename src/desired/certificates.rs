@@ -2,7 +2,7 @@
 
 use super::config::REVOCATIONS;
 use super::sha256::sha256;
-use crate::host::{FileKind, FileState, Generation, HostFacts, USER};
+use crate::host::{FileKind, FileState, Generation, HostFacts, Installation, USER};
 use crate::inventory::Host;
 use pki::{MemberCertificates, Pki, Rotation};
 use time::OffsetDateTime;
@@ -41,6 +41,12 @@ impl CertificateFile {
         if !host.tls.has_certificates() {
             return Some(Vec::new());
         }
+        if let Some(list) = &host.kept_certificates {
+            let cas = [("ca", "ca.pem"), ("peer-ca", "peer-ca.pem")];
+            let cas = cas.into_iter().filter_map(|(stem, name)| Some(Self::new(name, facts.certificates.get(stem)?)));
+            let list = (!list.is_empty()).then(|| Self::new(REVOCATIONS, list));
+            return Some(cas.chain(Self::active(host, facts)?).chain(list).collect());
+        }
         let from_elsewhere = || {
             let copy = |(name, path): (&'static str, &str)| {
                 Some(Self::copy(name, path.to_owned(), &facts.sources_of_certificates.get(name)?.sha256))
@@ -52,7 +58,7 @@ impl CertificateFile {
         let mut files = match pki.rotation() {
             None if is_external => from_elsewhere()?,
             Some(rotation) if is_external && rotation.stage == pki::Stage::Abort => from_elsewhere()?,
-            None => [Self::of_ca(pki)].into_iter().chain::<Vec<_>>(issued()?).collect(),
+            None => [Self::of_ca(pki)].into_iter().chain(Self::renewed(host, facts, pki).or_else(issued)?).collect(),
             Some(rotation) => {
                 let leaves = if is_external && !rotation.stage.is_finishing() {
                     from_elsewhere()?.into_iter().filter(|file| !file.is_ca()).collect()
@@ -70,14 +76,30 @@ impl CertificateFile {
 
     /// Copies of the certificates that the member has, unless they have expired and the new CA can replace them.
     fn present(host: &Host, facts: &HostFacts, rotation: &Rotation) -> Option<Vec<Self>> {
-        let (active, generation) = (facts.active.as_ref()?, facts.generation()?);
-        if rotation.stage.has_new_clients() && have_expired(facts, OffsetDateTime::now_utc()) {
-            return None;
-        }
+        let are_replaced = rotation.stage.has_new_clients() && have_expired(facts, OffsetDateTime::now_utc());
+        Self::active(host, facts).filter(|_| !are_replaced)
+    }
+
+    /// Copies of the certificates that the member has, if another copy of the PKI folder has renewed them.
+    fn renewed(host: &Host, facts: &HostFacts, pki: &Pki) -> Option<Vec<Self>> {
+        let own = pki.member(&host.name)?;
+        let is_newer = |(name, own): (&str, &pki::Pair)| {
+            facts.certificates.get(name).is_some_and(|new| pki::is_renewal_of(new, &own.certificate, pki.ca_pem()))
+        };
+        ([("server", own.server), ("peer", own.peer)].into_iter().all(is_newer) && is_as_staged(facts))
+            .then(|| Self::active(host, facts))?
+    }
+
+    /// Copies of the certificates and keys that the member has.
+    #[must_use]
+    pub fn active(host: &Host, facts: &HostFacts) -> Option<Vec<Self>> {
+        let (active, generation, config) = (facts.active.as_ref()?, facts.generation()?, &host.paths.config);
+        let is_old = facts.installation() == Installation::Layout1;
+        let folder = if is_old { format!("{config}/ssl") } else { format!("{config}/generations/{active}/ssl") };
         let copy = |name: &'static str| {
-            let source = format!("{}/generations/{active}/ssl/{name}", host.paths.config);
-            let file = Self::copy(name, source, generation.sha256(&format!("ssl/{name}"))?);
-            Some(Self { mode: generation.files.get(&format!("ssl/{name}"))?.mode & 0o644, ..file })
+            let file = Self::copy(name, format!("{folder}/{name}"), generation.sha256(&format!("ssl/{name}"))?);
+            let mode = generation.files.get(&format!("ssl/{name}"))?.mode & 0o644 | 0o600;
+            Some(if name.ends_with("-key.pem") { file } else { Self { mode, ..file } })
         };
         LEAVES.into_iter().map(copy).collect()
     }
@@ -117,6 +139,19 @@ impl CertificateFile {
         let (path, state) = self.as_observed();
         generation.files.get(&path) == Some(&state)
     }
+}
+
+/// The end of a generation's name: a digest of its environment file, and of the certificate files with these digests.
+pub(super) fn name_suffix<'a>(digests: impl Iterator<Item = &'a str>, environment: &'a str) -> String {
+    sha256(digests.chain([environment]).collect::<String>()).chars().take(8).collect()
+}
+
+/// Whether nobody has changed the active certificates and keys, as the generation's name shows.
+fn is_as_staged(facts: &HostFacts) -> bool {
+    let names = ["ca.pem"].into_iter().chain(LEAVES).chain([REVOCATIONS]);
+    let digests = names.filter_map(|name| facts.generation()?.sha256(&format!("ssl/{name}")));
+    let suffix = name_suffix(digests, facts.environment.as_deref().unwrap_or_default());
+    facts.active.as_ref().is_some_and(|name| name.contains(&format!("-{suffix}")))
 }
 
 /// Whether one of the member's own certificates on the host has expired.

@@ -1,6 +1,6 @@
 //! The files that a host should have: a pure function of the inventory, the PKI, the release and the cluster's ID.
 
-use super::certificates::CertificateFile;
+use super::certificates::{CertificateFile, name_suffix};
 use super::config::{self, REVOCATIONS};
 use super::membership::{Membership, join_file};
 use super::sha256::sha256;
@@ -10,7 +10,6 @@ use crate::inventory::{Host, Inventory};
 use etcd::client::Listed;
 use pki::Pki;
 use release::Archive;
-use sha2::{Digest, Sha256};
 
 /// The files that a host should have.
 pub struct Desired {
@@ -48,18 +47,16 @@ impl Desired {
         });
         let environment =
             config::environment(host, facts, &archive.version, &inventory.cluster, membership.cluster_id());
-        let environment = config::with_revocations(environment, host, !pki.revocations().der.is_empty());
+        let list = host.kept_certificates.as_ref().unwrap_or(&pki.revocations().der);
+        let environment = config::with_revocations(environment, host, !list.is_empty());
         let unit = unit_on(host, facts);
         let digest = config::digest(&archive.sha256, &environment, &unit, &trust.collect::<String>());
         let environment = config::with_digest(&environment, &digest);
-        let mut all = Sha256::new();
-        for text in certificates.iter().map(|file| &file.sha256).chain([&environment]) {
-            all.update(text);
-        }
+        let suffix = name_suffix(certificates.iter().map(|file| file.sha256.as_str()), &environment);
         Some(Self {
             environment,
             unit,
-            generation: format!("{digest}-{}", data_encoding::HEXLOWER.encode(&all.finalize()[..4])),
+            generation: format!("{digest}-{suffix}"),
             digest,
             certificates,
             join: membership.join_file(inventory),

@@ -115,6 +115,8 @@ pub struct Host {
     pub unit: Vec<String>,
     /// The unit file that the host keeps in a pass, instead of the one that this program would write.
     pub kept_unit: Option<String>,
+    /// If the member keeps its CA file and certificates in a pass, since the PKI folder does not fit them: its revocation list.
+    pub kept_certificates: Option<Vec<u8>>,
     pub tls: Tls,
     /// The cluster that others have set up, if the inventory is of such a one.
     pub adopted: Option<Adopted>,

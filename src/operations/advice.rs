@@ -75,8 +75,20 @@ fn request_for(command: &Command, inventory: &Inventory) -> Result<Request, Halt
             };
             Intent::Certificates { action, allow_outage: false }
         }
+        Command::NewCa { supersedes } => {
+            let action = if supersedes { CertificateAction::Supersede } else { CertificateAction::Rotate };
+            Intent::Certificates { action, allow_outage: true }
+        }
     };
-    Ok(Request { inventory: Arc::new(inventory), limit, intent, cuts_off_clients: false, dry_run: false, nonce: 0 })
+    Ok(Request {
+        inventory: Arc::new(inventory),
+        limit,
+        intent,
+        cuts_off_clients: false,
+        as_inventory: false,
+        dry_run: false,
+        nonce: 0,
+    })
 }
 
 /// Fails if the checks with which the pass begins refuse a host.

@@ -14,9 +14,10 @@ use crate::desired::config::{peer_url, peer_url_in};
 use crate::desired::sha256;
 use crate::fleet::TaskError;
 use crate::host::{HostFacts, Installation};
-use crate::inventory::{ClientCertificates, Inventory, without_certificates};
+use crate::inventory::{ClientCertificates, Host, Inventory, without_certificates};
 use crate::playbook::Playbook;
-use crate::tasks::{ChangePki, ControllerTaskKind, Issued, no_other_list, require_tls_fit, same_trust};
+use crate::tasks::{ChangePki, ControllerTaskKind, Issued, OTHER_ROTATION, no_other_list, require_tls_fit, same_trust};
+use common::error::{Explain as _, line};
 use pki::{PkiError, Stage};
 use semver::Version;
 use std::sync::Arc;
@@ -27,6 +28,8 @@ const ROTATE: &str = "etcd-ha certs rotate-ca";
 struct Members {
     inventory: Arc<Inventory>,
     allow_outage: bool,
+    /// Whether members that are dead are left out.
+    is_partial: bool,
 }
 
 fn change_folder(members: &Members, change: ChangePki) -> Pass {
@@ -37,8 +40,36 @@ fn change_folder(members: &Members, change: ChangePki) -> Pass {
 
 impl Decision<'_> {
     pub(super) fn certificates(&mut self, action: &CertificateAction, allow_outage: bool) -> Result<Vec<Pass>, Halt> {
-        use CertificateAction::{Abort, Finish, Renew, Revoke, Rotate};
-        let members = Members { inventory: self.all_members()?, allow_outage };
+        use CertificateAction::{Abort, Finish, Renew, Revoke, Rotate, Supersede};
+        if matches!(action, Rotate | Renew { .. }) && self.cluster.local.rotation.is_none() {
+            self.require_no_other_rotation()?;
+        }
+        if *action != Abort
+            && self
+                .cluster
+                .local
+                .pki
+                .as_ref()
+                .is_known_and(|pki| self.cluster.observed().any(|(_, facts)| pki.is_aborted_on(facts)))
+        {
+            self.require_own_folder()?;
+        }
+        let action = if *action == Supersede { &Rotate } else { action };
+        let mut members = Members { inventory: self.all_members()?, allow_outage, is_partial: false };
+        // Only the new admin certificate can remove a dead member then.
+        let is_ahead = self.cluster.local.rotation == Some(Stage::Clients) && self.are_mute();
+        if *action == Rotate && allow_outage && (self.is_denied() || is_ahead) {
+            let hosts = &mut Arc::make_mut(&mut members.inventory).hosts;
+            for Host { name, .. } in
+                hosts.extract_if(.., |host| !self.cluster.node(host).facts().is_known_and(HostFacts::has_data))
+            {
+                let warning = format!(
+                    "`{name}` does not get the new CA; afterwards, use `etcd-ha replace {name}` or `etcd-ha remove {name}`"
+                );
+                self.remarks.push(Remark::Warning(warning));
+                members.is_partial = true;
+            }
+        }
         let issued = match (action, self.cluster.local.rotation) {
             (Renew { .. }, None) => Some(Issued::ByRenewal),
             (Rotate, None) | (Finish, Some(Stage::Clients)) => Some(Issued::ByRotation),
@@ -57,7 +88,7 @@ impl Decision<'_> {
                 self.require_own_folder()?;
                 self.change_and_apply(&members, ChangePki::Revoke(name.clone()))
             }
-            (Rotate, None) => self.change_and_apply(&members, ChangePki::Enter(Stage::Trust)),
+            (Rotate | Supersede, None) => self.change_and_apply(&members, ChangePki::Enter(Stage::Trust)),
             (Finish | Abort, None) => {
                 self.remarks.push(Remark::Note("No rotation of the CA is under way.\n".to_owned()));
                 Ok(Vec::new())
@@ -79,6 +110,20 @@ impl Decision<'_> {
         }
     }
 
+    fn require_no_other_rotation(&self) -> Result<(), Halt> {
+        match self.cluster.local.pki.as_ref().required() {
+            Ok(pki) if self.cluster.has_other_rotation(pki) => {
+                Err(refused(format!("another PKI folder has begun a rotation{}", pki.since()), OTHER_ROTATION))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether etcd's authentication keeps this machine out.
+    fn is_denied(&self) -> bool {
+        self.cluster.members.as_ref().is_some_and(|members| members.denial().is_some())
+    }
+
     fn has_changed(&self, change: &ChangePki) -> bool {
         self.evidence.done.contains(&Step::ChangePki(change.clone()))
     }
@@ -88,7 +133,8 @@ impl Decision<'_> {
         if self.has_changed(&change) {
             return Ok(vec![self.apply(members)?]);
         }
-        if change != ChangePki::RenewMembers {
+        let is_aborted = |pki: &LocalPki| self.with_data().all(|facts| pki.is_aborted_on(facts));
+        if change != ChangePki::RenewMembers && !self.cluster.local.pki.as_ref().is_known_and(is_aborted) {
             self.require_every_member(members)?;
             self.needs_outage(members)?;
         }
@@ -112,7 +158,7 @@ impl Decision<'_> {
         self.change_and_apply(members, ChangePki::RenewMembers)
     }
 
-    fn pki(&self) -> Result<&LocalPki, Halt> {
+    pub(super) fn pki(&self) -> Result<&LocalPki, Halt> {
         self.evidence.require_pki()?;
         Ok(self.cluster.local.pki.as_ref().required().map_err(TaskError::from)?)
     }
@@ -183,6 +229,7 @@ impl Decision<'_> {
         let has_job =
             members.inventory.backup.client.is_some() && self.with_data().any(|facts| facts.backup_timer.is_some());
         let playbook = if has_job { Playbook::built_in(name)? } else { Playbook::built_in(name)?.without_backup_job() };
+        let playbook = if members.is_partial { playbook.without_health() } else { playbook };
         Ok(Pass::new(Step::Certificates, playbook, &members.inventory).within(&[]))
     }
 
@@ -193,13 +240,14 @@ impl Decision<'_> {
     /// Whether all members run, but no quorum of them answers this controller.
     fn are_mute(&self) -> bool {
         let answers = self.cluster.members.as_ref().is_some_and(|members| members.has_quorum());
-        !answers && self.with_data().all(|facts| facts.unit.ready())
+        self.is_denied() || (!answers && self.with_data().all(|facts| facts.unit.ready()))
     }
 
     /// Whether the members can only restart all at once. Refuses that unless the user allows it.
     fn needs_outage(&self, members: &Members) -> Result<bool, Halt> {
         let why = match self.cluster.require_valid_ca() {
             Err(expired) => expired.to_string(),
+            Ok(()) if self.is_denied() => "they take this machine for no user of etcd".to_owned(),
             Ok(()) if self.are_mute() => "the members run, but no quorum of them answers".to_owned(),
             Ok(()) if self.with_data().map(|facts| facts.unit.ready()).eq([true, true]) => {
                 "two members cannot spare one".to_owned()
@@ -256,7 +304,19 @@ impl Decision<'_> {
     /// Requires that a change of trust reaches every member, and that no undo can lead to files from before.
     fn require_every_member(&self, members: &Members) -> Result<(), Halt> {
         for host in &members.inventory.hosts {
-            self.cluster.node(host).facts().required().map_err(TaskError::from)?;
+            let name = &host.name;
+            if let Fact::Unknown(why) = self.cluster.node(host).facts() {
+                let first = if self.is_denied() {
+                    "`--allow-outage` goes on without it".to_owned()
+                } else {
+                    format!("run `etcd-ha remove {name}` first")
+                };
+                let (error, hint) = (
+                    TaskError::from(why),
+                    format!("every member has to get the change; if `{name}` is gone for good, {first}"),
+                );
+                return Err(Halt::Refused(TaskError::problem(error.exit(), line(&error), hint)));
+            }
         }
         if let Some(other) = self.cluster.members.iter().flat_map(|members| members.unknown_members()).next() {
             let problem = format!("the inventory lacks the member `{}`, which would not get the change", other.name);

@@ -91,6 +91,8 @@ pub struct Snapshot {
     pub keys: u64,
     /// The minor version that wrote it.
     pub version: Option<Version>,
+    /// The version that the members ran, if an upgrade has taken it as its way back.
+    pub before_upgrade_from: Option<Version>,
     pub peer_urls: Vec<String>,
     pub auth: Auth,
     /// Why it is not one of the inventory's cluster.
@@ -203,6 +205,11 @@ impl Evidence {
     /// The problem if the members have a quorum that the controller does not see.
     pub(super) fn unseen_quorum(&self, cluster: &Cluster<'_>) -> Result<Option<String>, Halt> {
         let members = cluster.members.as_deref();
+        if let Some(refusal) =
+            members.filter(|members| members.has_undisputed_quorum()).and_then(|members| members.refused_login())
+        {
+            return Ok(Some(format!("the members have a quorum, but {refusal}")));
+        }
         let issue = |host: &Host| members?.member(&host.name)?.issue.as_ref();
         let mut ready = cluster.observed().filter(|(_, facts)| facts.unit.ready());
         if members.is_some_and(|members| members.has_quorum() || members.undecided().is_some()) {

@@ -2,8 +2,10 @@
 //! locks and has the engine run each pass.
 
 mod advice;
+mod as_running;
 mod certificates;
 mod clients;
+mod credentials;
 mod deploy;
 mod evidence;
 pub(crate) mod existing;

@@ -51,6 +51,8 @@ impl Decision<'_> {
         if matches!(intent, Intent::Deploy { .. } | Intent::Replace { .. } | Intent::Repair | Intent::Restore { .. }) {
             self.cluster.require_valid_ca()?;
         }
+        self.require_login()?;
+        self.require_same_folder()?;
         let play = |playbook| Pass::new(Step::Play, playbook, inventory).within(limit);
         let passes = match intent {
             Intent::Playbook(playbook) => vec![play(playbook.clone())],
@@ -76,6 +78,10 @@ impl Decision<'_> {
         if matches!(intent, Intent::Deploy { .. }) {
             self.warn_of_patroni()?;
         }
-        Ok(passes.into_iter().map(|pass| Pass { restriction: restriction.clone(), ..pass }).collect())
+        Ok(self
+            .fit_controller(passes)?
+            .into_iter()
+            .map(|pass| Pass { restriction: restriction.clone(), ..pass })
+            .collect())
     }
 }

@@ -25,6 +25,13 @@ impl Playbook {
         self
     }
 
+    /// Whether it gives hosts their configuration and certificates.
+    #[must_use]
+    pub fn stages_config(&self) -> bool {
+        let stages = |named: &NamedTask<HostTaskKind>| matches!(named.task, HostTaskKind::StageConfig(_));
+        self.plays.iter().any(|play| matches!(&play.tasks, Tasks::Hosts { tasks, .. } if tasks.iter().any(stages)))
+    }
+
     /// The playbook without the plays that set up scheduled backups.
     #[must_use]
     pub fn without_backup_job(mut self) -> Self {

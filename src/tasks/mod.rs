@@ -29,7 +29,7 @@ pub(crate) use check::tls_fit::{Issued, require_tls_fit};
 pub use decision::{Decision, ObservedIn, Summary, TextDiff, Waiting};
 pub use entry::Entry;
 pub use general::template::VARIABLES;
-pub(crate) use install::certificates::{no_other_list, same_trust};
+pub(crate) use install::certificates::{OTHER_ROTATION, no_other_list, require_unfrozen, same_trust};
 pub use install::change_pki::ChangePki;
 pub use install::rollback::{BUSY, GRACE, roll_back, rolled_back};
 pub(crate) use membership::remove_member::unusable;

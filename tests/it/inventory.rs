@@ -173,6 +173,7 @@ fn defaults() {
             service: "etcd".to_owned(),
             hardening: Hardening::Full,
             kept_unit: None,
+            kept_certificates: None,
             adopted: None,
             peer_address: None,
             tls: Default::default(),

@@ -106,6 +106,7 @@ impl Checker<'_> {
             tls: self.tls(&defaults.tls, host.certificates),
             adopted: defaults.adopted,
             kept_unit: None,
+            kept_certificates: None,
             hardening: host.hardening.or(&defaults.hardening).map_or_else(Hardening::default, |at| at.value),
             name: name.value,
             address: address.value,

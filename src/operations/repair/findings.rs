@@ -1,7 +1,7 @@
 //! All that is wrong with a cluster, with the remedies.
 
 use super::deployed::is_pending;
-use super::{members, quorum};
+use super::{credentials, members, quorum};
 use crate::cluster::Cluster;
 use crate::cluster::bootstrap::BootstrapError;
 use crate::cluster::left_out::outside;
@@ -48,15 +48,10 @@ pub(in crate::operations) fn findings(cluster: &Cluster<'_>, evidence: &Evidence
         return Ok(moves);
     }
     let Some(members) = cluster.members.as_deref() else { return Ok(untried(evidence, without_answers(cluster))) };
-    // No wait cures a wrong password.
-    let mut errors = members.members.iter().filter_map(|member| member.issue.as_ref()?.error());
-    if errors.any(|error| error.to_string().contains("authentication failed"))
-        && evidence.unseen_quorum(cluster)?.is_some()
-    {
-        return Ok(vec![quorum::beyond_repair(cluster, members, evidence)?]);
-    }
     let hosts = hosts.filter(|host| !is_pending(cluster, host));
     let findings = hosts.filter_map(|host| members::finding(cluster, members, host)).chain(quorum::others(members));
+    let findings = credentials::findings(cluster, members)
+        .chain(findings.map(|finding| credentials::limited(cluster, members, finding)));
     let mut findings = untried(evidence, findings.collect());
     let is_lost = quorum::is_lost(cluster, members);
     for finding in findings.iter_mut().filter(|finding| is_lost && finding.fix() == Some(Fix::Wait)) {

@@ -9,6 +9,7 @@ use crate::diagnosis::finding::{Finding, Fix, Topic};
 use crate::diagnosis::survivors::{best, survivors};
 use crate::host::OtherHost;
 use crate::inventory::Host;
+use crate::operations::credentials::is_uncertified;
 use crate::operations::evidence::{CHECK_CREDENTIALS, Evidence, Halt};
 use etcd::client::CORRUPT;
 
@@ -18,7 +19,9 @@ fn silent(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Option<Vec<Strin
     let hosts = cluster.inventory.hosts.iter().filter(|host| !cluster.node(host).is_observed());
     let silent: Vec<OtherHost> = hosts.map(OtherHost::of).collect();
     let can_restore = silent.len() < cluster.inventory.hosts.len() && evidence.answering(&silent)?.is_empty();
-    Ok(can_restore.then(|| silent.iter().map(|host| host.name.clone()).collect()))
+    // Nor can a host take part that gets no certificates.
+    let is_out = |host: &&Host| !cluster.node(host).is_observed() || is_uncertified(cluster, host);
+    Ok(can_restore.then(|| cluster.inventory.hosts.iter().filter(is_out).map(|host| host.name.clone()).collect()))
 }
 
 /// Adds the restore of the newest backup, if there is one.

@@ -10,6 +10,10 @@ use crate::tasks::check::tls_fit::{Issued, require_tls_fit};
 use crate::tasks::{ControllerTask, Decision, Summary};
 use serde::Deserialize;
 
+/// What to do if another PKI folder has begun a rotation.
+pub(crate) const OTHER_ROTATION: &str = "a rotation is under way: use the PKI folder that has begun it. If that folder is lost, \
+                                         `etcd-ha certs rotate-ca --supersede` begins one that takes its place";
+
 /// Issue the certificates.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -23,6 +27,9 @@ impl ControllerTask for Certificates {
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
         let pki = cluster.local.pki.as_ref().required()?;
         let hosts = &cluster.inventory.hosts;
+        if hosts.iter().any(|host| host.kept_certificates.is_some()) {
+            return Ok(Decision::Nothing);
+        }
         if let Some(host) = hosts.iter().find(|host| host.tls.is_issued())
             && hosts.iter().any(|other| other.tls.has_peer_ca())
         {
@@ -38,6 +45,9 @@ impl ControllerTask for Certificates {
             }
         }
         require_tls_fit(cluster, cluster.inventory, Issued::InFolder(pki))?;
+        if pki.changes_folder {
+            require_unfrozen(cluster, &pki.issue.join("; "))?;
+        }
         Ok(Decision::all(Change::Harmless, pki.issue.iter().map(Summary::new).collect()))
     }
 
@@ -53,6 +63,14 @@ impl ControllerTask for Certificates {
         fleet.forget_certificates().await;
         Ok(())
     }
+}
+
+/// Refuses a change of the PKI folder if the user has forbidden any.
+pub(crate) fn require_unfrozen(cluster: &Cluster<'_>, change: &str) -> Result<(), TaskError> {
+    if !cluster.local.frozen_pki {
+        return Ok(());
+    }
+    Err(pki::PkiError::Frozen { dir: cluster.inventory.pki.dir.clone(), change: change.to_owned() }.into())
 }
 
 /// Refuses files with which the member on the host would accept other certificates than the user has chosen.
@@ -86,22 +104,32 @@ pub(crate) fn no_other_list(host: &Host) -> Result<(), TaskError> {
 /// Members that trust different CAs refuse each other. Activated one member at a time, another CA would cost the
 /// cluster its quorum, and no health check would notice.
 fn same_ca(host: &Host, facts: &HostFacts, ca_pem: &str, pki: &LocalPki) -> Result<(), TaskError> {
+    let since = pki.since();
+    if pki.is_aborted_on(facts) {
+        let problem = format!("the rotation that is under way in the PKI folder was aborted{since}");
+        let hint = "this folder is an older copy: use the current one, or end the rotation with `etcd-ha certs rotate-ca --abort`";
+        return Err(TaskError::refused(problem, hint));
+    }
     if pki.later_ca.is_some() && facts.trusted_ca() == pki.later_ca.as_deref() {
-        let problem =
-            format!("the member on `{}` has finished the rotation that is under way in the PKI folder", host.name);
+        let problem = format!(
+            "the member on `{}` has finished the rotation that is under way in the PKI folder{since}",
+            host.name
+        );
         let hint = "this folder is an older copy: use the one that finished it or, if that is lost, move this one away, and run \
                     `etcd-ha certs rotate-ca`";
         return Err(TaskError::refused(problem, hint));
     }
     // A renewal or a rotation leads from such a file to the present one.
     let is_former = facts.trusted_ca().is_some_and(|trusted| pki.former_cas.contains(trusted));
-    if is_former && !pki.new_ca && (host.tls.files.is_none() || pki.is_rotating) {
+    if is_former && !pki.new_ca && !pki.lacks_rotation_on(facts) && (host.tls.files.is_none() || pki.is_rotating) {
         return Ok(());
     }
     // A file from elsewhere may have the same CA in another form, or with its successor.
     let source = facts.sources_of_certificates.get("ca.pem");
     let active = facts.certificates.get("ca").filter(|_| host.adopted.is_some() || source.is_some());
-    if active.is_some_and(|active| pki::overlap(active, source.map_or(ca_pem, |source| &source.certificates))) {
+    if active.is_some_and(|active| pki::overlap(active, source.map_or(ca_pem, |source| &source.certificates)))
+        && (source.is_some() || !pki.lacks_rotation_on(facts))
+    {
         return Ok(());
     }
     if let Some(files) = &host.tls.files {
@@ -114,7 +142,10 @@ fn same_ca(host: &Host, facts: &HostFacts, ca_pem: &str, pki: &LocalPki) -> Resu
         return Err(TaskError::refused(problem, hint));
     }
     let Some(trusted) = facts.trusted_ca().filter(|trusted| *trusted != sha256(ca_pem)) else { return Ok(()) };
-    let problem = format!("the member on `{}` trusts another CA than the one in the PKI folder", host.name);
+    let problem = format!("the member on `{}` trusts another CA than the one in the PKI folder{since}", host.name);
+    if pki.lacks_rotation_on(facts) {
+        return Err(TaskError::refused(problem, OTHER_ROTATION));
+    }
     if let Some(folder) = pki.other_cas.get(trusted) {
         let folder = folder.display();
         let hint = format!("`{folder}` has that CA: write `pki: {{ dir: {folder} }}` into the inventory");

@@ -1,7 +1,8 @@
 //! `change_pki`: makes the change of the PKI folder that a command of `certs` asks for. Later tasks bring it to the hosts.
 
+use super::certificates::require_unfrozen;
 use crate::cluster::{Change, Cluster};
-use crate::fleet::{Fleet, TaskError, members_to_certify};
+use crate::fleet::{Fleet, TaskError, blocking, members_to_certify};
 use crate::inventory::Inventory;
 use crate::tasks::{ControllerTask, Decision};
 use pki::{ClientName, Passphrase, Pki, PkiError, Rotation, Stage, Trusted};
@@ -45,7 +46,10 @@ impl ChangePki {
         match self {
             Self::RenewMembers => renew(),
             Self::RenewCa => pki::renew_ca(settings, members, passphrase, now).and_then(|()| renew()),
-            Self::Revoke(name) => pki::revoke(settings, name, inventory.uses_client(name), passphrase, now),
+            Self::Revoke(name) => {
+                members.record.note_serials_of(name, settings)?;
+                pki::revoke(settings, name, inventory.uses_client(name), passphrase, now)
+            }
             Self::Enter(Stage::Trust) => pki::begin_rotation(settings, cluster, members, passphrase, now),
             Self::Enter(stage) => pki::enter_stage(settings, *stage, passphrase, now),
             Self::EndRotation => pki::end_rotation(settings),
@@ -77,7 +81,8 @@ fn require_trusted(stage: Stage, rotation: &Rotation, cluster: &Cluster<'_>) -> 
 }
 
 impl ControllerTask for ChangePki {
-    fn check(&self, _cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+    fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        require_unfrozen(cluster, &self.summary())?;
         Ok(Decision::one(Change::Harmless, self.summary()))
     }
 
@@ -88,6 +93,11 @@ impl ControllerTask for ChangePki {
     async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
         if let (Self::Enter(stage), Some(rotation)) = (self, Rotation::read(&fleet.inventory.pki)?) {
             require_trusted(*stage, &rotation, cluster)?;
+        }
+        // Otherwise the change would drop revocations, or give a revoked client new files.
+        if fleet.controller.pki().await.is_ok_and(|pki| pki.merges()) {
+            let pki = fleet.controller.issued_pki().await?;
+            blocking(move || pki.persist()).await??;
         }
         let (change, inventory, members) = (self.clone(), fleet.inventory.clone(), cluster.trusted());
         fleet.controller.with_passphrase(move |passphrase| change.make(&inventory, &members, passphrase)).await?;

@@ -38,7 +38,9 @@ impl HostTask for StageConfig {
             let hint = "convert the list with `openssl crl -outform DER`; earlier versions read that, too";
             return Err(TaskError::refused(problem, hint));
         }
-        if let Some(ca) = desired.certificates.iter().find(|file| file.name == "ca.pem") {
+        if let Some(ca) = desired.certificates.iter().find(|file| file.name == "ca.pem")
+            && node.host.kept_certificates.is_none()
+        {
             let ca = String::from_utf8_lossy(&ca.content);
             same_trust(node.host, node.facts, &ca, node.cluster.local.pki.as_ref().required()?)?;
         }
@@ -50,7 +52,9 @@ impl HostTask for StageConfig {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         // A playbook may lack the task that issues the certificates.
-        if let Some(request) = context.fleet.controller.pki().await?.passphrase_request() {
+        if let Some(request) = context.fleet.controller.pki().await?.passphrase_request()
+            && node.host.kept_certificates.is_none()
+        {
             return Err(PkiError::NoPassphrase(request.clone()).into());
         }
         let desired = node.desired()?;

@@ -265,6 +265,7 @@ impl Scene {
                 snapshot: self.snapshot.clone(),
                 kept: Fact::requested(needs.snapshots, "snapshots", self.kept.clone()),
                 wals: Fact::requested(needs.snapshots, "snapshots", self.wals.clone()),
+                frozen_pki: false,
                 downgrade: self.downgrade,
                 leaving: self.leaving.as_deref(),
                 begun: datetime!(2026-11-24 02:15:00 UTC),
