@@ -1,5 +1,6 @@
 //! `etcd-ha connect`: what a client needs to use the cluster.
 
+mod any;
 mod client;
 mod kubeadm;
 mod patroni;
@@ -26,6 +27,8 @@ enum Client {
     Kubeadm(kubeadm::Kubeadm),
     Patroni(patroni::Patroni),
     Prometheus(prometheus::Prometheus),
+    #[command(name = "client")]
+    Any(any::AnyClient),
 }
 
 impl Connect {
@@ -36,6 +39,7 @@ impl Connect {
             Client::Kubeadm(kubeadm) => kubeadm.run(context),
             Client::Patroni(patroni) => patroni.run(context),
             Client::Prometheus(prometheus) => prometheus.run(context),
+            Client::Any(client) => client.run(context),
         }
     }
 }

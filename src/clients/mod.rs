@@ -1,5 +1,6 @@
 //! What clients of a cluster need: their configuration, a user in etcd, and tunnels to the members.
 
+pub mod any;
 mod dashboard;
 mod files;
 pub mod kubeadm;

@@ -1,46 +1,18 @@
-//! The configuration of Patroni, and its user in etcd.
+//! The configuration of Patroni.
 
 use super::files::copies;
-use super::users::{Login, User};
 use crate::inventory::{Host, Inventory};
-use etcd::client::{Rights, url_host};
-use pki::{ClientName, PkiError};
-use rand::distr::{Alphanumeric, SampleString as _};
-use std::io;
-use std::path::Path;
+use etcd::client::url_host;
+use pki::ClientName;
 
 const CA: &str = "/etc/patroni/etcd/ca.pem";
 const CERTIFICATE: &str = "/etc/patroni/etcd/cert.pem";
 const KEY: &str = "/etc/patroni/etcd/key.pem";
-/// The beginning of the line with the password.
-const PASSWORD: &str = "  password: ";
-const PASSWORD_LENGTH: usize = 32;
-
-/// The user who may use the keys below `keys`. It keeps the password of an earlier run.
-pub fn user(inventory: &Inventory, name: &ClientName, keys: String) -> Result<User, PkiError> {
-    let file = pki::client_files(&inventory.pki, name).certificate.with_extension("yaml");
-    let old = old_password(&file)?;
-    let is_new = old.is_none();
-    let password = old.unwrap_or_else(|| Alphanumeric.sample_string(&mut rand::rng(), PASSWORD_LENGTH));
-    let configuration = format!("{}  username: {name}\n{PASSWORD}{password}\n", configuration(inventory, name));
-    let login = Some(Login { password, is_new, file, configuration });
-    Ok(User { name: name.to_string(), login, rights: Rights::Keys(keys) })
-}
-
 /// The beginning of the keys that Patroni uses.
 pub fn keys(namespace: &str, scope: Option<&str>) -> String {
     let parts = [namespace, scope.unwrap_or_default()].map(|part| part.trim_matches('/'));
     let keys: String = parts.iter().filter(|part| !part.is_empty()).map(|part| format!("/{part}")).collect();
     keys + "/"
-}
-
-/// The password in the configuration that an earlier run wrote.
-fn old_password(file: &Path) -> Result<Option<String>, PkiError> {
-    match std::fs::read_to_string(file) {
-        Ok(text) => Ok(text.lines().find_map(|line| line.strip_prefix(PASSWORD)).map(str::to_owned)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(source) => Err(PkiError::Read { path: file.to_owned(), source }),
-    }
 }
 
 /// Patroni takes hosts without `https://`, and refuses them with it.

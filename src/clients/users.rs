@@ -5,7 +5,10 @@ use crate::inventory::Inventory;
 use crate::tools::Hosts;
 use common::error::{Error, ExitStatus};
 use etcd::client::Rights;
-use std::path::PathBuf;
+use pki::{ClientName, PkiError};
+use rand::distr::{Alphanumeric, SampleString as _};
+use std::io;
+use std::path::{Path, PathBuf};
 use time::OffsetDateTime;
 
 /// A user to create.
@@ -26,6 +29,37 @@ pub struct Login {
     pub configuration: String,
 }
 
+/// The beginning of the line with the password.
+const PASSWORD: &str = "  password: ";
+const PASSWORD_LENGTH: usize = 32;
+
+impl User {
+    /// The user who may use the keys below `keys`, and whose login completes the configuration. It keeps the password of an earlier run.
+    pub fn with_password(
+        inventory: &Inventory,
+        name: &ClientName,
+        keys: String,
+        configuration: &str,
+    ) -> Result<Self, PkiError> {
+        let file = pki::client_files(&inventory.pki, name).certificate.with_extension("yaml");
+        let old = old_password(&file)?;
+        let is_new = old.is_none();
+        let password = old.unwrap_or_else(|| Alphanumeric.sample_string(&mut rand::rng(), PASSWORD_LENGTH));
+        let configuration = format!("{configuration}  username: {name}\n{PASSWORD}{password}\n");
+        let login = Some(Login { password, is_new, file, configuration });
+        Ok(Self { name: name.to_string(), login, rights: Rights::Keys(keys) })
+    }
+}
+
+/// The password in the configuration that an earlier run wrote.
+fn old_password(file: &Path) -> Result<Option<String>, PkiError> {
+    match std::fs::read_to_string(file) {
+        Ok(text) => Ok(text.lines().find_map(|line| line.strip_prefix(PASSWORD)).map(str::to_owned)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(source) => Err(PkiError::Read { path: file.to_owned(), source }),
+    }
+}
+
 /// Creates the user and `root` under the hosts' lock. Returns the names of all users.
 pub async fn create(hosts: &Hosts, user: &User, warn: impl Fn(&str)) -> Result<Vec<String>, Error> {
     hosts.fleet.connections.lock_where_possible().await?;
@@ -36,6 +70,9 @@ pub async fn create(hosts: &Hosts, user: &User, warn: impl Fn(&str)) -> Result<V
 
 async fn create_by(fleet: &Fleet, user: &User, warn: impl Fn(&str)) -> Result<Vec<String>, Error> {
     let health = fleet.standing_cluster(None).await?;
+    if let Some(denial) = health.denial() {
+        return Err(denial.into());
+    }
     let answers = |name: &str| health.reports().any(|(probe, _)| probe.host == name);
     let host = fleet.inventory.hosts.iter().find(|host| answers(&host.name));
     let host = host
@@ -52,6 +89,7 @@ async fn create_by(fleet: &Fleet, user: &User, warn: impl Fn(&str)) -> Result<Ve
             return Err(TaskError::refused(problem, hint).into());
         }
         // Before the user exists, so that the password is never lost.
+        pki::create_clients_folder(&fleet.inventory.pki)?;
         pki::write_private_file(&login.file, login.configuration.as_bytes(), true)?;
     }
     fleet.begin_change().await?.as_deref().into_iter().for_each(warn);

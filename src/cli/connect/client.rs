@@ -1,52 +1,99 @@
-//! The client certificate of an application.
+//! What the subcommands for applications share: the client's certificate, and the record of its endpoints.
 
 use crate::cli::certs::export::client_certificate;
 use crate::cli::certs::issue::issue;
 use crate::cli::context::Context;
 use crate::cli::flags::ca_passphrase::CaPassphrase;
-use common::error::Error;
-use common::error::line;
+use crate::cli::pki_folder::{changed, require_unfrozen};
+use crate::cli::query::Query;
+use common::error::{Error, ExitStatus, line};
 use etcd_ha::desired::config::client_url;
+use etcd_ha::fleet::TaskError;
 use etcd_ha::inventory::Inventory;
-use pki::Connected;
-use pki::{ClientName, ClientRequest, PkiError};
+use pki::{ClientName, ClientRequest, Connected, Fingerprint, PkiError};
 
-/// Issues the client certificate `name` if there is none, and returns its common name, which may be empty. `common_name` is that of
-/// a new certificate; the default is `name`.
-pub(super) fn client(
-    context: &Context,
-    inventory: &Inventory,
-    name: &ClientName,
-    common_name: Option<&str>,
-    passphrase: &CaPassphrase,
-) -> Result<String, Error> {
-    if !inventory.serves_https() {
-        context
-            .output
-            .warn("the cluster serves clients without TLS; `tls: { clients: both }` in the inventory adds it");
-        return Ok(String::new());
-    }
-    let common_name = match client_certificate(context, inventory, name) {
-        Ok(client) => client.common_name,
-        Err(PkiError::NoClient { .. }) => {
-            let common_name = common_name.map(str::to_owned);
-            let request = ClientRequest { name: name.clone(), common_name, lifetime: None, replace: false };
-            let issued = issue(context, inventory, &request, passphrase)?;
-            context.output.err(&format!("issued the client certificate {}\n", issued.certificate.display()));
-            issued.common_name
-        }
-        Err(error) => return Err(error.into()),
-    };
-    context
-        .output
-        .warn("unless authentication is enabled in etcd, every client certificate can read and write all keys");
-    Ok(common_name)
+/// A run of `connect` for one client.
+pub(super) struct Connecting<'a> {
+    pub context: &'a Context,
+    pub inventory: &'a Inventory,
+    pub query: Query,
+    client: Connected,
+    folder: Fingerprint,
 }
 
-/// Notes which endpoints a client is given, so that later changes of the members can spare it.
-pub(super) fn record(context: &Context, inventory: &Inventory, name: &ClientName, kind: &str) {
-    let endpoints = inventory.hosts.iter().map(client_url).collect();
-    if let Err(error) = (Connected { name: name.clone(), kind: kind.to_owned(), endpoints }).write(&inventory.pki) {
-        context.output.warn(&format!("the client's endpoints are not recorded: {}", line(&error)));
+impl<'a> Connecting<'a> {
+    /// `kind` is the subcommand.
+    pub fn begin(
+        context: &'a Context,
+        inventory: &'a Inventory,
+        query: Query,
+        name: &ClientName,
+        kind: &str,
+    ) -> Result<Self, Error> {
+        let client = Connected {
+            name: name.clone(),
+            kind: kind.to_owned(),
+            endpoints: inventory.hosts.iter().map(client_url).collect(),
+        };
+        if !Connected::all(&inventory.pki).is_ok_and(|all| all.contains(&client)) {
+            require_unfrozen(context, inventory, &format!("note the endpoints of `{name}`"))?;
+        }
+        Ok(Self { context, inventory, query, client, folder: Fingerprint::of(&inventory.pki) })
+    }
+
+    /// Issues the client's certificate if there is none, and returns its common name, which may be empty. `common_name` is that of
+    /// a new certificate; the default is the client's name.
+    pub fn certificate(&self, common_name: Option<&str>, passphrase: &CaPassphrase) -> Result<String, Error> {
+        let (context, inventory, name) = (self.context, self.inventory, &self.client.name);
+        if !inventory.serves_https() {
+            context
+                .output
+                .warn("the cluster serves clients without TLS; `tls: { clients: both }` in the inventory adds it");
+            return Ok(String::new());
+        }
+        let common_name = match client_certificate(context, inventory, name) {
+            Ok(client) => client.common_name,
+            Err(PkiError::NoClient { .. }) => {
+                let common_name = common_name.map(str::to_owned);
+                let request = ClientRequest { name: name.clone(), common_name, lifetime: None, replace: false };
+                let issued = issue(context, self.query.clone(), inventory, &request, passphrase)?;
+                context.output.err(&format!("issued the client certificate {}\n", issued.certificate.display()));
+                issued.common_name
+            }
+            Err(error) => return Err(error.into()),
+        };
+        context
+            .output
+            .warn("unless authentication is enabled in etcd, every client certificate can read and write all keys");
+        Ok(common_name)
+    }
+
+    /// Refuses a certificate with a common name, for a client of etcd's HTTP gateway.
+    pub fn require_no_common_name(&self, common_name: &str) -> Result<(), Error> {
+        if common_name.is_empty() {
+            return Ok(());
+        }
+        let name = &self.client.name;
+        let problem = format!(
+            "the certificate of `{name}` has the common name `{common_name}`; with authentication enabled, etcd refuses it to \
+         clients of its HTTP gateway"
+        );
+        let hint = format!(
+            "`etcd-ha certs issue --name {name} --cn '' --force` replaces it; copy the new one to the clients, close the old \
+         connections with `etcd-ha restart`, then run the same command again"
+        );
+        Err(TaskError::refused(problem, hint).into())
+    }
+
+    /// Notes which endpoints the client is given, so that later changes of the members can spare it.
+    pub fn finish(self) -> ExitStatus {
+        let (output, settings) = (&self.context.output, &self.inventory.pki);
+        if let Err(error) = self.client.write(settings) {
+            output.warn(&format!("the client's endpoints are not recorded: {}", line(&error)));
+        }
+        if self.folder != Fingerprint::of(settings) {
+            output.err(&(changed(self.inventory) + "\n"));
+        }
+        ExitStatus::Done
     }
 }

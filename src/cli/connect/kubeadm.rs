@@ -1,6 +1,6 @@
 //! `etcd-ha connect kubeadm`
 
-use crate::cli::connect::client::{client, record};
+use crate::cli::connect::client::Connecting;
 use crate::cli::connect::role;
 use crate::cli::context::Context;
 use crate::cli::flags::ca_passphrase::CaPassphrase;
@@ -50,18 +50,18 @@ fn host_and_port(text: &str) -> Result<String, &'static str> {
 impl Kubeadm {
     pub(super) fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
-        let common_name = client(&context, &inventory, &self.name, None, &self.passphrase)?;
+        let connecting = Connecting::begin(&context, &inventory, self.query, &self.name, "kubeadm")?;
+        let common_name = connecting.certificate(None, &self.passphrase)?;
         if self.role {
             check_user(&inventory, &common_name)?;
             let user = User { name: common_name, login: None, rights: Rights::All };
-            role::create(&context, &inventory, self.query, user)?;
+            role::create(&connecting, user)?;
         }
         context.output.out(&configuration(&inventory, &self.name, self.control_plane_endpoint.as_deref()))?;
-        record(&context, &inventory, &self.name, "kubeadm");
         if self.control_plane_endpoint.is_none() {
             context.output.warn("for more than one control-plane node, add `--control-plane-endpoint HOST:PORT`");
         }
         warnings(&inventory).iter().for_each(|warning| context.output.warn(warning));
-        Ok(ExitStatus::Done)
+        Ok(connecting.finish())
     }
 }

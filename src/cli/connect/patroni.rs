@@ -1,6 +1,6 @@
 //! `etcd-ha connect patroni`
 
-use crate::cli::connect::client::{client, record};
+use crate::cli::connect::client::Connecting;
 use crate::cli::connect::role;
 use crate::cli::context::Context;
 use crate::cli::flags::ca_passphrase::CaPassphrase;
@@ -8,8 +8,8 @@ use crate::cli::query::Query;
 use crate::cli::user_name::check_user;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::clients::patroni::{configuration, keys, user};
-use etcd_ha::fleet::TaskError;
+use etcd_ha::clients::patroni::{configuration, keys};
+use etcd_ha::clients::users::User;
 use pki::ClientName;
 
 /// Print the section of Patroni's configuration with which it uses the cluster.
@@ -44,33 +44,23 @@ impl Patroni {
         if self.role {
             check_user(&inventory, &self.name.to_string())?;
         }
+        let connecting = Connecting::begin(&context, &inventory, self.query, &self.name, "patroni")?;
         let common_name = match inventory.only_ca() {
             Some(_) => String::new(),
-            None => client(&context, &inventory, &self.name, Some(""), &self.passphrase)?,
+            None => connecting.certificate(Some(""), &self.passphrase)?,
         };
+        let configuration = configuration(&inventory, &self.name);
         if !self.role {
-            context.output.out(&configuration(&inventory, &self.name))?;
-            record(&context, &inventory, &self.name, "patroni");
-            return Ok(ExitStatus::Done);
+            context.output.out(&configuration)?;
+            return Ok(connecting.finish());
         }
-        if !common_name.is_empty() {
-            let name = &self.name;
-            let problem = format!(
-                "the certificate of `{name}` has the common name `{common_name}`; with authentication enabled, etcd refuses it to \
-                 clients of its HTTP gateway"
-            );
-            let hint = format!(
-                "`etcd-ha certs issue --name {name} --cn '' --force` replaces it; copy the new one to the clients, close the old \
-                 connections with `etcd-ha restart`, then run the same command again"
-            );
-            return Err(TaskError::refused(problem, hint).into());
-        }
-        let user = user(&inventory, &self.name, keys(&self.namespace, self.scope.as_deref()))?;
+        connecting.require_no_common_name(&common_name)?;
+        let user =
+            User::with_password(&inventory, &self.name, keys(&self.namespace, self.scope.as_deref()), &configuration)?;
         if let Some(warning) = etcd::version::patroni_warning(&inventory.version) {
             context.output.warn(&warning);
         }
-        role::create(&context, &inventory, self.query, user)?;
-        record(&context, &inventory, &self.name, "patroni");
-        Ok(ExitStatus::Done)
+        role::create(&connecting, user)?;
+        Ok(connecting.finish())
     }
 }

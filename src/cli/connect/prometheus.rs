@@ -1,9 +1,10 @@
 //! `etcd-ha connect prometheus`
 
-use crate::cli::connect::client::{client, record};
+use crate::cli::connect::client::Connecting;
 use crate::cli::context::Context;
 use crate::cli::flags::ca_passphrase::CaPassphrase;
 use crate::cli::flags::target::Target;
+use crate::cli::pki_folder::query;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::clients::prometheus::{RULES, scrape_config, scrape_job};
@@ -55,11 +56,11 @@ impl Prometheus {
             context.output.out(&(comment + &scrape_job(&inventory, files)))?;
             return Ok(ExitStatus::Done);
         }
+        let connecting = Connecting::begin(&context, &inventory, query(&self.target), &self.name, "prometheus")?;
         if tls {
-            client(&context, &inventory, &self.name, None, &self.passphrase)?;
+            connecting.certificate(None, &self.passphrase)?;
         }
         context.output.out(&scrape_config(&inventory, tls.then_some(&self.name)))?;
-        record(&context, &inventory, &self.name, "prometheus");
-        Ok(ExitStatus::Done)
+        Ok(connecting.finish())
     }
 }

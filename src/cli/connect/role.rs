@@ -1,15 +1,19 @@
 //! `--role`: a user of a client's own in etcd, for the time when authentication is enabled.
 
-use crate::cli::context::Context;
+use super::client::Connecting;
+use crate::cli::pki_folder::require_unfrozen;
 use crate::cli::query::{Patience, Query};
 use common::error::Error;
 use common::words::quoted;
 use etcd::client::Rights;
 use etcd_ha::clients::users::{self, User, without_user};
-use etcd_ha::inventory::Inventory;
 
 /// Creates the user, and `root`. Prints what is left to do until authentication can be enabled.
-pub(super) fn create(context: &Context, inventory: &Inventory, query: Query, user: User) -> Result<(), Error> {
+pub(super) fn create(connecting: &Connecting<'_>, user: User) -> Result<(), Error> {
+    let (context, inventory, query) = (connecting.context, connecting.inventory, connecting.query.clone());
+    if user.login.as_ref().is_some_and(|login| login.is_new) {
+        require_unfrozen(context, inventory, &format!("keep the password of `{}`", user.name))?;
+    }
     let rights = match &user.rights {
         Rights::All => "may do everything".to_owned(),
         Rights::Keys(prefix) => format!("may read and write the keys below {prefix}"),

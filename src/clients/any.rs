@@ -1,0 +1,22 @@
+//! The configuration of a client that has no subcommand of its own.
+
+use super::files::copies;
+use crate::desired::config::client_url;
+use crate::inventory::Inventory;
+use pki::ClientName;
+
+/// The endpoints and the files, as YAML.
+pub fn configuration(inventory: &Inventory, name: &ClientName) -> String {
+    let endpoints: String = inventory.hosts.iter().map(|host| format!("    - \"{}\"\n", client_url(host))).collect();
+    let section = format!("etcd:\n  endpoints:\n{endpoints}");
+    let [ca, certificate, key] = ["ca", "cert", "key"].map(|file| format!("/etc/{name}/etcd/{file}.pem"));
+    match inventory.only_ca() {
+        _ if !inventory.serves_https() => section,
+        Some(own) => format!("# Copy {} to {ca} on the client's machines.\n{section}  cacert: {ca}\n", own.display()),
+        None => {
+            let copies =
+                copies(inventory, name, "the client's machines, readable by its user", [&ca, &certificate, &key]);
+            format!("{copies}{section}  cacert: {ca}\n  cert: {certificate}\n  key: {key}\n")
+        }
+    }
+}
