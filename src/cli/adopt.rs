@@ -109,6 +109,7 @@ impl Adopt {
             ca_key: self.take_ca_key,
         };
         let first = search.inventory_of(address)?;
+        super::pki_folder::require_unfrozen(&context, &first, "create it")?;
         let (path, pki) = (&search.path, first.pki.dir.clone());
         if let Some(taken) = [path, &pki].into_iter().find(|path| path.symlink_metadata().is_ok()) {
             return Err(cannot_write(taken, ErrorKind::AlreadyExists.into()).into());

@@ -30,6 +30,7 @@ mod man;
 mod old_spellings;
 mod operation;
 mod overview;
+mod pki_folder;
 mod playbook;
 mod query;
 mod reboot;

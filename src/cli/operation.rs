@@ -16,6 +16,7 @@ use crate::cli::flags::target::Target;
 use crate::cli::limits;
 use crate::cli::operation::execution::{Dialogue, Execution};
 use crate::cli::operation::run_options::{Confirmation, RunOptions};
+use crate::cli::pki_folder;
 use crate::cli::query::{Patience, Query};
 use crate::cli::terminal::confirm::{pause, require_terminal};
 use crate::cli::terminal::interrupt;
@@ -31,6 +32,7 @@ use etcd_ha::inventory::Inventory;
 use etcd_ha::operations::{Intent, Request, Settings, next_pass};
 use etcd_ha::report::{Activity, Event};
 use etcd_ha::tools::{FleetOptions, Hosts};
+use pki::Fingerprint;
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -131,6 +133,7 @@ impl Operation {
         let mut host_options = FleetOptions::new(credentials, become_password, Patience::default().call, forks);
         host_options.direct = self.direct;
         host_options.may_borrow = matches!(options.intent, Intent::Certificates { .. });
+        host_options.frozen_pki = context.global.frozen_pki;
         host_options.health_timeout = health_timeout;
         host_options.snapshots = snapshots;
         host_options.downgrade = upgrade.is_some_and(|upgrade| upgrade.downgrade);
@@ -143,6 +146,7 @@ impl Operation {
             limit: self.limit,
             intent,
             cuts_off_clients: options.cuts_off_clients,
+            as_inventory: options.as_inventory,
             dry_run,
             nonce: rand::random(),
         };
@@ -152,6 +156,7 @@ impl Operation {
             let _quiet = reporter.hold();
             tell(context, notice);
         };
+        let folder = Fingerprint::of(&inventory.pki);
         let ended = interrupt::run(Some(&reporter), asker.as_deref(), async |stop| {
             let ask = pauses.then(|| pause(context.output.clone(), reporter.clone(), stop.clone()));
             let hosts = Hosts::new(inventory.clone(), reporter.clone(), host_options);
@@ -164,7 +169,12 @@ impl Operation {
             Err(error @ Aborted::NotStarted(_)) => return Err(error.into()),
             ended => ended.ok(),
         };
-        let conclusion = execution.conclude(ended.as_ref());
+        let mut conclusion = execution.conclude(ended.as_ref());
+        let pki_changed = !dry_run && folder != Fingerprint::of(&inventory.pki);
+        // The notes on a new cluster name the folder already.
+        let is_new =
+            matches!(&ended, Some((Ok(outcome), _)) if outcome.run.founded) && conclusion.exit == ExitStatus::Done;
+        conclusion.notes.extend((pki_changed && !is_new).then(|| pki_folder::changed(&inventory)));
         if let Some((Ok(outcome), _)) = &ended {
             execution.print_plan(outcome)?;
         }
@@ -174,6 +184,7 @@ impl Operation {
             exit: conclusion.exit,
             message: conclusion.message,
             notes: conclusion.notes,
+            pki_changed,
             seconds: started.elapsed().as_secs_f64(),
         });
         reporter.finish();

@@ -140,6 +140,9 @@ pub enum Event {
         /// What to know and to do next, one line each.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         notes: Vec<String>,
+        /// Whether the run has changed the PKI folder.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pki_changed: bool,
         #[serde(serialize_with = "to_the_millisecond")]
         seconds: f64,
     },

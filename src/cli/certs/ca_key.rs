@@ -4,6 +4,7 @@ use crate::cli::context::Context;
 use crate::cli::flags::ca_passphrase::{CaPassphrase, NewCaPassphrase};
 use crate::cli::flags::common::OutputFormat;
 use crate::cli::flags::target::Target;
+use crate::cli::pki_folder::require_unfrozen;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use pki::{CaKey, Passphrase};
@@ -39,7 +40,9 @@ fn current(context: &Context, key: &CaKey, passphrase: &CaPassphrase) -> Result<
 
 impl EncryptCa {
     pub(super) fn run(self, context: &Context) -> Result<ExitStatus, Error> {
-        let key = CaKey::read(&self.target.load()?.pki)?;
+        let inventory = self.target.load()?;
+        require_unfrozen(context, &inventory, "write the CA key again")?;
+        let key = CaKey::read(&inventory.pki)?;
         let old = current(context, &key, &self.passphrase)?;
         let new = self.new.read(context, key.path())?;
         key.rewrite(old.as_ref(), Some(&new))?;
@@ -54,7 +57,9 @@ impl EncryptCa {
 
 impl DecryptCa {
     pub(super) fn run(self, context: &Context) -> Result<ExitStatus, Error> {
-        let key = CaKey::read(&self.target.load()?.pki)?;
+        let inventory = self.target.load()?;
+        require_unfrozen(context, &inventory, "write the CA key again")?;
+        let key = CaKey::read(&inventory.pki)?;
         let Some(old) = current(context, &key, &self.passphrase)? else {
             return report(context, key.path(), false, "not encrypted, nothing to do");
         };

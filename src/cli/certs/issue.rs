@@ -5,6 +5,8 @@ use crate::cli::failure::usage;
 use crate::cli::flags::ca_passphrase::CaPassphrase;
 use crate::cli::flags::common::OutputFormat;
 use crate::cli::flags::target::Target;
+use crate::cli::pki_folder;
+use crate::cli::query::Query;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use common::units::duration;
@@ -63,7 +65,7 @@ impl Issue {
         let name = self.name.to_string();
         let request =
             ClientRequest { name: self.name, common_name: self.cn, lifetime: self.lifetime, replace: self.force };
-        let issued = issue(context, &inventory, &request, &self.passphrase)?;
+        let issued = issue(context, pki_folder::query(&self.target), &inventory, &request, &self.passphrase)?;
         let needs = [
             ("certificate", issued.certificate.display().to_string()),
             ("key", issued.key.display().to_string()),
@@ -74,13 +76,14 @@ impl Issue {
         match context.global.output {
             OutputFormat::Json => context.output.out(&as_json(&name, &issued))?,
             _ => context.output.err(&format!(
-                "issued a client certificate with {}, valid until {}\n{}",
+                "issued a client certificate with {}, valid until {}\n{}{}\n",
                 match issued.common_name.as_str() {
                     "" => "no common name".to_owned(),
                     name => format!("the common name `{name}`"),
                 },
                 format_time(issued.not_after),
                 table(&needs.map(|(what, value)| vec![format!("  {what}"), value])),
+                pki_folder::changed(&inventory),
             )),
         }
         Ok(ExitStatus::Done)
@@ -90,6 +93,7 @@ impl Issue {
 /// Issues a client certificate, and asks for the CA key's passphrase if necessary. Prints warnings.
 pub(crate) fn issue(
     context: &Context,
+    query: Query,
     inventory: &Inventory,
     request: &ClientRequest,
     passphrase: &CaPassphrase,
@@ -106,6 +110,7 @@ pub(crate) fn issue(
              the user that is named like a host",
         ));
     }
+    pki_folder::require_unfrozen(context, inventory, &format!("issue a certificate for `{}`", request.name))?;
     let now = OffsetDateTime::now_utc();
     let issue = |passphrase: Option<&Passphrase>| pki::issue_client(&inventory.pki, request, passphrase, now);
     let issued = match issue(None) {
@@ -114,7 +119,8 @@ pub(crate) fn issue(
         }
         issued => issued?,
     };
-    for warning in warnings(&issued) {
+    let of_hosts = pki_folder::briefly(context, query, inventory, async |hosts| hosts.record_clients().await).flatten();
+    for warning in warnings(&issued).into_iter().chain(of_hosts) {
         context.output.warn(&warning);
     }
     Ok(issued)
@@ -148,6 +154,7 @@ fn as_json(name: &str, issued: &IssuedClient) -> String {
         "certificate": issued.certificate,
         "key": issued.key,
         "not_after": issued.not_after.format(&Rfc3339).ok(),
+        "pki_changed": true,
     });
     format!("{line}\n")
 }

@@ -2,11 +2,12 @@
 
 use super::change::Change;
 use crate::cli::context::Context;
+use crate::cli::pki_folder::briefly;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::inventory::Inventory;
 use etcd_ha::operations::CertificateAction;
-use pki::ClientName;
+use pki::{ClientName, PkiError};
 
 #[derive(Debug, Args)]
 pub(super) struct Revoke {
@@ -19,7 +20,14 @@ pub(super) struct Revoke {
 impl Revoke {
     pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
         let (inventory, name) = (self.change.operation.target.load()?, self.name);
-        pki::require_known(&inventory.pki, &name)?;
+        match pki::require_known(&inventory.pki, &name) {
+            // Another copy of the folder may have issued it.
+            Err(PkiError::NothingToRevoke { .. })
+                if briefly(context, self.change.operation.query(), &inventory, async |hosts| {
+                    hosts.know_client(&name).await
+                }) == Some(true) => {}
+            known => known?,
+        }
         let notes = |inventory: &Inventory| {
             let next = if inventory.uses_client(&name) {
                 "etcd-ha has a new certificate under that name".to_owned()

@@ -17,6 +17,9 @@ pub(super) struct RotateCa {
     /// Return to the old CA instead of finishing. Clients with their new files are cut off.
     #[arg(long, conflicts_with = "finish")]
     abort: bool,
+    /// Begin a rotation in the place of one that another PKI folder has begun, if that folder is lost.
+    #[arg(long, conflicts_with_all = ["finish", "abort"])]
+    supersede: bool,
     #[command(flatten)]
     change: Change,
 }
@@ -40,6 +43,7 @@ impl RotateCa {
         let action = match (self.finish, self.abort) {
             (true, _) => CertificateAction::Finish,
             (_, true) => CertificateAction::Abort,
+            _ if self.supersede => CertificateAction::Supersede,
             _ => CertificateAction::Rotate,
         };
         self.change.run(context, inventory, "rotate-ca", action.clone(), |inventory| {
@@ -74,7 +78,6 @@ fn notes(
         Ok([first].into_iter().chain(client_files(inventory)?).collect())
     };
     let others = format!("a client that is not listed needs `etcd-ha certs issue -i {file} --name NAME`");
-    let back_up = format!("back up {} again", inventory.pki.dir.display());
     Ok(match (action, before, Stage::read(&inventory.pki)?) {
         (_, _, Some(_)) => {
             let finish = format!("the members trust both CAs until `etcd-ha certs rotate-ca -i {file} --finish`");
@@ -104,9 +107,8 @@ fn notes(
         (CertificateAction::Finish, ..) => {
             let narrow =
                 format!("clients still trust the old CA: give them {}, which has only the new one", ca.display());
-            vec!["the members trust only the new CA".to_owned(), narrow, back_up]
+            vec!["the members trust only the new CA".to_owned(), narrow]
         }
-        _ => [vec!["the members trust only the new CA".to_owned()], hand_out("each client")?, vec![others, back_up]]
-            .concat(),
+        _ => [vec!["the members trust only the new CA".to_owned()], hand_out("each client")?, vec![others]].concat(),
     })
 }

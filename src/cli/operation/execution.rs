@@ -132,6 +132,13 @@ impl Execution<'_> {
                 notes.extend(error.hint().map(|hint| format!("hint: {hint}")));
             }
         }
+        if let Some(health) = finished.health.as_ref().filter(|health| !health.refusals().is_empty()) {
+            notes.extend(health.refusal_lines());
+            let promises_status = matches!(self.request.intent, Intent::Deploy { .. } | Intent::Repair);
+            if exit == ExitStatus::Done && (promises_status || health.denial().is_some()) {
+                exit = ExitStatus::Unhealthy;
+            }
+        }
         if run.exit() == ExitStatus::Done && !run.founded {
             notes.extend(self.notes_on_endpoints(outcome, finished));
         }

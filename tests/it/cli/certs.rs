@@ -25,7 +25,8 @@ fn issued() -> Desk {
     let desk = Desk::with_inventory();
     desk.make_certificates();
     let ended = desk.run("certs issue -i prod.yaml --name app1 --lifetime 90d");
-    let (before, end) = ended.stderr.split_once("valid until ").unwrap();
+    let unrecorded = "warning: no host has recorded the certificate, so only this copy of the PKI folder can revoke it until its next deploy\n";
+    let (before, end) = ended.stderr.strip_prefix(unrecorded).unwrap().split_once("valid until ").unwrap();
     assert_eq!(
         (ended.status, ended.stdout.as_str(), before),
         (0, "", "issued a client certificate with the common name `app1`, ")
@@ -37,6 +38,7 @@ fn issued() -> Desk {
   CA           prod.pki/ca.pem
   endpoints    https://192.0.2.1:2379,https://192.0.2.2:2379,https://192.0.2.3:2379
   test it      `etcd-ha etcdctl -i prod.yaml --client app1 endpoint health`
+the PKI folder prod.pki has changed: back it up, and update its other copies
 "
     );
     desk

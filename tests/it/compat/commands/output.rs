@@ -147,6 +147,7 @@ fn events_have_hops_and_a_recap() {
         task("a", Outcome::Changed { changes: vec!["started".into()] }),
         task("b", Outcome::Failed { error: "no".into(), hint: None }),
         Event::RunFinished {
+            pki_changed: true,
             command,
             cluster,
             exit: ExitStatus::Failed,
