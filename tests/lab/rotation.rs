@@ -206,7 +206,8 @@ pub fn a_revoked_client_stays_out() {
 
     site.run("rollback").exits(4).says(&["which a rollback does not undo"]);
     shell(&site.path(""), "mv lab.pki own.pki; mv stale.pki lab.pki");
-    site.run("deploy").exits(4).says(&["that the PKI folder has not revoked"]);
+    site.run("deploy").exits(0).says(&["revocations from another copy"]);
+    app.assert_is_refused();
     shell(&site.path(""), "rm -r lab.pki; mv own.pki lab.pki");
     site.run("restore --undo --yes-restore lab").exits(0);
     assert_eq!(members.etcdctl(1, "get served"), "");
