@@ -1,5 +1,6 @@
 //! The kind of cluster and of user in a history, and the work that is half done when the fault comes.
 
+use crate::copies::Files;
 use crate::random::Random;
 use crate::style::{STYLES, Style};
 
@@ -53,6 +54,7 @@ pub struct Combination {
     pub half_done: HalfDone,
     pub style: Style,
     pub adviser: Adviser,
+    pub files: Files,
 }
 
 impl Combination {
@@ -70,6 +72,13 @@ impl Combination {
             half_done: random.pick(&[Nothing, Upgrade, Rotation, Revocation, Restore, MoveToTls]),
             style: random.pick(&STYLES),
             adviser: random.pick(&[Adviser::Repair, Adviser::Explain]),
+            files: random.pick(&[
+                Files::Current,
+                Files::OldCopy,
+                Files::NoFolder,
+                Files::WrongPassword,
+                Files::ExpiredAdmin,
+            ]),
         };
         std::iter::repeat_with(&mut any).find(Self::can_exist).expect("it never ends")
     }
@@ -80,7 +89,18 @@ impl Combination {
         let has_tls = self.protocols != Protocols::Http;
         // The first release had only TLS, and its certificates change only after the move to the present layout.
         let is_of_first = self.protocols == Protocols::Tls && !changes_certificates;
-        (has_tls || !needs_tls)
+        let has_files = match self.files {
+            Files::Current | Files::OldCopy => true,
+            Files::WrongPassword => self.authentication == Authentication::Passwords,
+            Files::ExpiredAdmin => has_tls && self.half_done != HalfDone::Rotation,
+            // The documented limit: with certificates as the only login, half-done work needs the folder.
+            Files::NoFolder if self.authentication == Authentication::Certificates => {
+                self.half_done == HalfDone::Nothing && self.origin != Origin::Layout1
+            }
+            Files::NoFolder => has_tls,
+        };
+        has_files
+            && (has_tls || !needs_tls)
             && (!has_tls || self.half_done != HalfDone::MoveToTls)
             && (is_of_first || self.origin != Origin::Layout1)
     }
@@ -96,10 +116,10 @@ impl Combination {
         tls.to_owned() + if has_password { "auth: { user: root, password: { file: password } }\n" } else { "" }
     }
 
-    fn values(&self) -> [String; 7] {
-        let Self { versions, protocols, authentication, origin, half_done, style, adviser } = self;
-        let values: [&dyn std::fmt::Debug; 7] =
-            [versions, protocols, authentication, origin, half_done, style, adviser];
+    fn values(&self) -> [String; 8] {
+        let Self { versions, protocols, authentication, origin, half_done, style, adviser, files } = self;
+        let values: [&dyn std::fmt::Debug; 8] =
+            [versions, protocols, authentication, origin, half_done, style, adviser, files];
         std::array::from_fn(|dimension| format!("{dimension}:{:?}", values[dimension]))
     }
 }
@@ -112,10 +132,10 @@ fn the_histories_of_ci_have_all_pairs_of_values() {
             (1..=histories).map(|seed| Combination::choose(&mut Random::new(seed)).values()).collect();
         values
             .into_iter()
-            .flat_map(|values| (0..49).map(move |n| (values[n / 7].clone(), values[n % 7].clone())))
+            .flat_map(|values| (0..64).map(move |n| (values[n / 8].clone(), values[n % 8].clone())))
             .collect()
     };
-    let all = pairs(10_000);
-    assert_eq!(all.iter().filter(|(one, other)| one == other).count(), 23, "a value never occurs");
+    let all = pairs(40_000);
+    assert_eq!(all.iter().filter(|(one, other)| one == other).count(), 28, "a value never occurs");
     assert_eq!(pairs(crate::combinations(20_000)), all);
 }

@@ -2,8 +2,9 @@
 
 use crate::act::REBOOT_TIME;
 use crate::breakage::{BREAKAGES, Breakage};
-use crate::combination::{Adviser, Authentication, Combination, HalfDone, Origin};
+use crate::combination::{Adviser, Authentication, Combination, HalfDone, Origin, Protocols};
 use crate::command::Command;
+use crate::copies::{Files, SETTING};
 use crate::fault::{Fault, Trigger};
 use crate::host_files::{MAX_HOSTS, Variant, inventory_text};
 use crate::invariants::Violation;
@@ -52,7 +53,11 @@ impl Sequence<'_> {
         self.pause(5000).await;
         let hosts = self.hosts();
         self.site.borrow_mut().take_backup(&hosts);
+        if combination.files == Files::OldCopy && combination.origin != Origin::Layout1 {
+            self.work_as_colleague(combination, random).await;
+        }
         self.interrupt(combination, random).await;
+        self.site.borrow_mut().use_files(combination.files);
         // The killed commands of a repair would be a second piece of half-done work.
         let faults: Vec<usize> =
             (0..BREAKAGES.len()).filter(|n| !matches!(BREAKAGES[*n].1, Breakage::Killed(..))).collect();
@@ -63,7 +68,30 @@ impl Sequence<'_> {
         }
         self.site.borrow_mut().end_all_faults();
         self.pause(30_000).await;
+        // Whatever these do with such files, they must let no client back in.
+        if combination.files != Files::Current {
+            self.run(&DEPLOY, true).await;
+            self.site.borrow_mut().use_current_files();
+        }
         self.finish().await;
+    }
+
+    /// Changes a setting, and locks a client out.
+    async fn work_as_colleague(&self, combination: Combination, random: &mut Random) {
+        let text = self.site.borrow().inventory.replace("etcd:\n", &format!("etcd:\n{}", SETTING.0));
+        self.site.borrow_mut().inventory = text;
+        self.succeed(&DEPLOY).await;
+        if combination.protocols == Protocols::Http
+            || matches!(combination.half_done, HalfDone::Rotation | HalfDone::Revocation)
+        {
+            return;
+        }
+        let revoke = CertificateAction::Revoke("app".parse().expect("a name"));
+        let actions =
+            if random.percent(50) { vec![revoke] } else { vec![CertificateAction::Rotate, CertificateAction::Finish] };
+        for action in actions {
+            self.succeed(&Command::Certificates(action)).await;
+        }
     }
 
     async fn succeed(&self, command: &Command) {
@@ -122,7 +150,10 @@ impl Sequence<'_> {
             if advice.is_empty() {
                 return;
             }
-            if !self.site.borrow_mut().do_by_hand(&advice, &mut outside) {
+            let has_command = first_command(&findings, Severity::Fault).is_some();
+            let by_hand = self.site.borrow_mut().do_by_hand(&advice, &mut outside)
+                || (!has_command && self.site.borrow_mut().get_files_by_hand(&advice));
+            if !by_hand {
                 commands += 1;
                 let Some(printed) = first_command(&findings, Severity::Fault).filter(|_| commands <= MAX_COMMANDS)
                 else {

@@ -12,7 +12,7 @@ use etcd_ha::backup::{Fate, Plan, PutBack};
 use etcd_ha::fleet::{Put, TaskError, Writes};
 use etcd_ha::host::OtherHost;
 use etcd_ha::inventory::Inventory;
-use etcd_ha::operations::{self, Evidence, Need, Origin, Scope, Snapshot};
+use etcd_ha::operations::{self, Evidence, Need, Origin, Pass, Scope, Snapshot, Step};
 use std::fs::File;
 use std::sync::{Arc, OnceLock};
 
@@ -36,6 +36,17 @@ impl operations::Site for Sim<'_> {
 
     async fn inventory(&mut self) -> Result<Arc<Inventory>, TaskError> {
         Ok(self.scope.inventory.clone())
+    }
+
+    async fn begin(&mut self, pass: &Pass) {
+        let mut site = self.site.borrow_mut();
+        let Some(rotation) = site.rotation().filter(|_| pass.step == Step::Certificates) else {
+            return;
+        };
+        for (place, _) in self.places() {
+            let machine = &mut site.machines[place];
+            (machine.disk.pki_record, machine.facts) = (machine.disk.pki_record.clone().with_rotation(&rotation), None);
+        }
     }
 
     async fn find_out(&mut self, need: Need, evidence: &mut Evidence) -> Result<(), TaskError> {

@@ -1,5 +1,7 @@
 //! The facts about a simulated host, as the same [`HostFacts`] that a real host provides.
 
+use crate::folder::Folder;
+use crate::host_files::Variant;
 use crate::machine::{Data, Disk, Machine, Phase, Stage};
 use crate::site::Site;
 use etcd::identity::WalHead;
@@ -39,6 +41,7 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
         unit_text: disk.unit.as_ref().map(|text| text.text.clone()),
         environment: disk.files().map(|files| files.environment.text.clone()),
         revoked: disk.files().map(|files| files.revoked.clone()).unwrap_or_default(),
+        pki_record: disk.pki_record.clone(),
         join: disk.join.clone(),
         data: disk.data.as_ref().map(|data| DataDir { wal: wal(data), raft_snapshot: data.raft_snapshot }),
         releases: disk
@@ -54,6 +57,9 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
         left_out: disk.left_out.clone(),
         ..HostFacts::default()
     };
+    if !facts.revoked.is_empty() {
+        facts.revocation_list.clone_from(&Folder::Revoked.pki(Variant::Base).revocations().der);
+    }
     if machine.unit.phase == Phase::Waiting || machine.unit.restarts > 0 {
         facts.journal = machine.unit.journal.to_owned();
     }

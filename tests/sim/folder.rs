@@ -87,6 +87,17 @@ fn folders() -> &'static Folders {
 }
 
 impl Folder {
+    /// Those on the way through a revocation or a rotation.
+    pub const ALL: [Self; 7] = [
+        Self::First,
+        Self::Revoked,
+        Self::Rotating(Stage::Trust),
+        Self::Rotating(Stage::Clients),
+        Self::Rotating(Stage::Switch),
+        Self::Rotating(Stage::Drop),
+        Self::Rotated,
+    ];
+
     pub fn pki(self, variant: Variant) -> &'static Pki {
         if variant == Variant::Leaves { &folders().other_leaves } else { &folders().pkis[&self] }
     }

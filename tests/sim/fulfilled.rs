@@ -82,6 +82,9 @@ impl Runner {
                     is_idle || !change.members().contains(&host) || after.has_trust_for(action, host)
                 })
             }
+            Command::NewCa => change.all("refuses the new admin", |host| {
+                !change.members().contains(&host) || !after.denies_controller(host)
+            }),
             Command::Stop(one) => {
                 change.all("runs", |host| one.is_some_and(|one| one != host) || is(host).process.is_none())
             }

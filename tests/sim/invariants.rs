@@ -17,6 +17,7 @@
 //! 15. On an unchanged cluster, a preview and the run accept the same requests, and take the same steps.
 //! 16. The exit code of `deploy` and `repair` agrees with `status` right afterwards.
 //! 17. No choice that replaces the data is offered while a client can write.
+//! 18. No command gives a client access that it had lost, unless the user asked for that.
 
 use crate::machine::Time;
 use crate::site::Site;

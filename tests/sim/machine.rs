@@ -71,6 +71,7 @@ pub struct Disk {
     /// The hosts that restores have left out.
     pub left_out: Vec<OtherHost>,
     pub restores: Restores,
+    pub pki_record: pki::Record,
 }
 
 #[derive(Debug, Clone)]

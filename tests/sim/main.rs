@@ -11,6 +11,7 @@ mod combination;
 mod combinations;
 mod command;
 mod controller;
+mod copies;
 mod evidence;
 mod facts;
 mod fault;

@@ -176,6 +176,23 @@ fn a_printed_command_that_is_refused_is_detected() {
     assert_eq!(violation.invariant, 13, "seed {seed}: {violation:?}");
 }
 
+#[test]
+fn an_old_copy_that_lets_a_client_back_in_is_detected() {
+    fn blind(facts: Arc<HostFacts>) -> Arc<HostFacts> {
+        Arc::new(HostFacts { revoked: Default::default(), revocation_list: Vec::new(), ..(*facts).clone() })
+    }
+    let is_of_copy = |runner: &Runner, seed, trace| {
+        let (violation, trace) = runner.run_combination(seed, trace);
+        (violation.filter(|violation| violation.invariant == 18), trace)
+    };
+    let violation = search(is_of_copy, 1, MAX_HISTORIES, || {
+        let mut runner = Runner::new();
+        runner.show = blind;
+        runner
+    });
+    assert!(violation.is_some(), "no history detected it");
+}
+
 /// The decision, with this hint in place of a repair's pass that `is_replaced` selects.
 fn giving_up(mut next: Next, request: &Request, is_replaced: fn(&Pass) -> bool, hint: &str) -> Next {
     if matches!(request.intent, Intent::Repair) && next.passes.iter().flatten().any(is_replaced) {

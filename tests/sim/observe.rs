@@ -1,6 +1,7 @@
 //! What the controller observes of the simulated hosts and members.
 
 use crate::controller::Sim;
+use crate::copies::kept_folder;
 use crate::facts::{installed, observed_facts};
 use crate::host_files::place;
 use crate::machine::{Phase, Stage};
@@ -74,7 +75,11 @@ impl Sim<'_> {
         let joins = matches!(membership, Membership::Standing(_)) && !self.facts(host).await?.has_wal();
         let members = if joins { Some(self.members(None).await) } else { None };
         let members = members.as_deref().map(ClusterHealth::list).unwrap_or_default();
-        let folder = self.site.borrow().folder;
+        let folder = match &host.kept_certificates {
+            Some(list) => kept_folder(&*self.facts(host).await?, &host.name, list),
+            None => self.site.borrow().merged_folder(self.sees_revocations()),
+        };
+        let host = &Host { kept_certificates: None, ..host.clone() };
         Ok(self.cache.desired(&self.scope.inventory, host, (self.variant, folder), membership, members))
     }
 
@@ -83,7 +88,14 @@ impl Sim<'_> {
         if !self.reached(place) {
             return Err(CallError::Ssh("the connection timed out".to_owned()));
         }
-        self.site.borrow().report(place, self.scope.restore.is_some())
+        let site = self.site.borrow();
+        Ok(site.as_logged_in(place, site.report(place, self.scope.restore.is_some())?))
+    }
+
+    /// Whether a host of this run has shown a revocation list.
+    pub fn sees_revocations(&self) -> bool {
+        let has_list = |facts: Arc<HostFacts>| !(self.shared.show)(facts).revoked.is_empty();
+        self.hosts.iter().any(|host| host.last.borrow().clone().is_some_and(has_list))
     }
 
     /// The same through another host.
@@ -125,7 +137,10 @@ impl Sim<'_> {
             health = health.after_leaving(host);
         }
         let failures = health.unknown_members().map(|member| (member.id, self.failure_of(member))).collect();
-        let health = Arc::new(health.with_unknown(&failures));
+        let health = Arc::new(ClusterHealth {
+            refused_admin: self.site.borrow().refused_admin(),
+            ..health.with_unknown(&failures)
+        });
         *self.cluster.borrow_mut() = Some((asked, health.clone()));
         health
     }
@@ -138,21 +153,16 @@ impl Sim<'_> {
 
     fn local(&self, needs: Needs) -> Local<'_> {
         let fetched = self.site.borrow().fetched.contains(&self.scope.inventory.version.to_string());
-        let folder = self.site.borrow().folder;
+        let (folder, is_other) = (self.site.borrow().folder, self.site.borrow().copy.current.is_some());
+        let pki = if needs.pki || is_other {
+            self.site.borrow().local_pki(self.variant, self.sees_revocations())
+        } else {
+            LocalPki::default()
+        };
         Local {
             restore: self.scope.restore.as_ref(),
             backup_job: Fact::requested(needs.backup_job, "backup_job", None),
-            pki: Fact::requested(
-                needs.pki,
-                "pki",
-                LocalPki {
-                    ca: folder.pki(self.variant).ca_pem().to_owned(),
-                    former_cas: folder.former_cas(),
-                    revoked: folder.pki(self.variant).revocations().serials.clone(),
-                    is_rotating: folder.stage().is_some(),
-                    ..LocalPki::default()
-                },
-            ),
+            pki: Fact::requested(needs.pki || is_other, "pki", pki),
             missing_releases: Fact::requested(
                 needs.releases,
                 "releases",
@@ -163,6 +173,7 @@ impl Sim<'_> {
             kept: Fact::requested(needs.snapshots, "snapshots", Vec::new()),
             wals: Fact::requested(needs.snapshots, "snapshots", BTreeMap::new()),
             downgrade: false,
+            frozen_pki: false,
             leaving: self.scope.leaving.as_deref(),
             rotation: folder.stage(),
             begun: self.begun,

@@ -87,7 +87,8 @@ impl Sequence<'_> {
             }
             let advice = self.site.borrow().controller.advice.clone();
             let choice = advice.split("choice: `etcd-ha ").nth(1).and_then(|rest| rest.split('`').next());
-            let by_hand = self.site.borrow_mut().do_by_hand(&advice, &mut outside);
+            let by_hand = self.site.borrow_mut().do_by_hand(&advice, &mut outside)
+                || (choice.is_none() && self.site.borrow_mut().get_files_by_hand(&advice));
             command = choice.filter(|_| !by_hand && !is_choice).map_or(Command::Repair, Command::read);
             // A run that only names a fault which a person then ends does not count.
             commands += usize::from(!by_hand);

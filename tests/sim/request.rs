@@ -33,7 +33,7 @@ impl Order {
             PlaybookKind::DeployWithout(place) => (0..self.hosts).filter(|other| *other != place).map(name).collect(),
             _ => Vec::new(),
         };
-        Request { inventory, limit, intent, cuts_off_clients: false, dry_run: false, nonce }
+        Request { inventory, limit, intent, cuts_off_clients: false, as_inventory: false, dry_run: false, nonce }
     }
 }
 

@@ -229,6 +229,7 @@ impl<'a> Sequence<'a> {
         if !agrees && site.controller.steps > 0 {
             site.invariants.report(12, "the run changed a host, although the user said no".to_owned());
         }
+        site.check_nothing_is_undone(command, before);
         if !site.was_quiet_since(before) {
             return false;
         }

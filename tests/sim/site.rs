@@ -69,7 +69,11 @@ pub struct Site {
     pub inventory: String,
     /// The backups, the oldest first.
     pub backups: Vec<Snapshot>,
+    /// The user's PKI folder.
     pub folder: Folder,
+    /// The number of rotations that have begun.
+    pub rotations: usize,
+    pub copy: crate::copies::Own,
     /// The releases on the controller.
     pub fetched: BTreeSet<String>,
     /// The progress of the current run.
@@ -129,6 +133,8 @@ impl Site {
             inventory: String::new(),
             backups: Vec::new(),
             folder: Folder::First,
+            rotations: 0,
+            copy: Default::default(),
             fetched: BTreeSet::new(),
             controller: Controller::default(),
             writes: 1,

@@ -56,6 +56,10 @@ impl Trust {
         text("ca.pem").zip(text("peer.pem")).map_or(Self { cas: OLD, issuer: OLD }, |(ca, own)| Self::of(&ca, &own))
     }
 
+    pub fn has_dropped_old(self) -> bool {
+        self.cas & OLD == 0
+    }
+
     fn accepts(self, other: Self) -> bool {
         self.cas & other.issuer != 0 && other.cas & self.issuer != 0
     }
@@ -70,19 +74,28 @@ impl Site {
 
     /// Whether a handshake of the two members succeeds. No connection outlives that, which is worse than it really is.
     pub fn trust_each_other(&self, one: usize, other: usize) -> bool {
-        self.folder == Folder::First
+        self.has_only_first_ca()
             || self.trust_of(one).zip(self.trust_of(other)).is_none_or(|(one, other)| one.accepts(other))
+    }
+
+    fn has_only_first_ca(&self) -> bool {
+        self.folder == Folder::First && self.copy.current.is_none_or(|current| current == Folder::First)
+    }
+
+    pub fn trusts_new_ca(&self, place: usize) -> bool {
+        self.trust_of(place).is_some_and(|trust| trust.cas & NEW != 0)
     }
 
     pub fn accepts_controller(&self, place: usize) -> bool {
         let own = |pki: &Pki| Trust::of(pki.ca_pem(), &pki.admin().certificate);
         self.folder == Folder::First
+            || self.lacks_admin()
             || self.trust_of(place).is_none_or(|member| member.accepts(own(self.folder.pki(Variant::Base))))
     }
 
     /// Checks that all members trust each other, which includes every quorum.
     pub fn check_trust(&mut self) {
-        if self.folder == Folder::First {
+        if self.has_only_first_ca() {
             return;
         }
         let members: Vec<usize> =

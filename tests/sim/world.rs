@@ -47,9 +47,10 @@ impl Sim<'_> {
 
     /// Changes the member list through the leader.
     async fn change_list(&self, member: &str, change: ListChange) -> Result<(), TaskError> {
-        let cluster = self.live_cluster().await;
+        let (cluster, is_denied) = (self.live_cluster().await, self.members(None).await.denial().is_some());
         self.call(5).await;
-        let result = self.site.borrow_mut().change_list(cluster, change);
+        let result =
+            if is_denied { Err("user name is empty") } else { self.site.borrow_mut().change_list(cluster, change) };
         self.call(5).await;
         result.map_err(|reason| {
             let source = CallError::Refused { call: "change the member list", message: reason.to_owned() };
@@ -155,8 +156,19 @@ impl World for Sim<'_> {
             }
             ControllerTaskKind::ChangePki(change) => {
                 let mut site = self.site.borrow_mut();
+                site.rotations += usize::from(site.folder.stage().is_none());
                 site.folder = site.folder.after(change);
+                // The user's folder takes the place of the team's.
+                site.copy.current = site.copy.current.map(|_| site.folder);
                 site.record(|| format!("the PKI folder: {change:?}"));
+                *self.cluster.borrow_mut() = None;
+            }
+            ControllerTaskKind::Certificates(_) => {
+                let (sees_revocations, mut site) = (self.sees_revocations(), self.site.borrow_mut());
+                site.folder = site.merged_folder(sees_revocations);
+                if site.refused_admin().is_some() {
+                    site.use_current_files();
+                }
                 *self.cluster.borrow_mut() = None;
             }
             ControllerTaskKind::CheckPeers(_) => {

@@ -1,0 +1,171 @@
+//! The files on the user's machine, which need not be the team's current ones.
+
+use crate::command::Command;
+use crate::folder::Folder;
+use crate::host_files::{Variant, name};
+use crate::site::Site;
+use etcd::client::{CallError, Report, UNNAMED};
+use etcd_ha::cluster::LocalPki;
+use etcd_ha::cluster::health::Refusal;
+use etcd_ha::desired::sha256;
+use etcd_ha::host::HostFacts;
+use pki::{Rotation, Stage};
+
+/// A setting that a colleague deploys, and that an old copy of the inventory lacks.
+pub const SETTING: (&str, &str) = ("  settings: { heartbeat-interval: 150 }\n", "ETCD_HEARTBEAT_INTERVAL=150");
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Files {
+    #[default]
+    Current,
+    /// The inventory and the PKI folder are from before a colleague's commands.
+    OldCopy,
+    NoFolder,
+    WrongPassword,
+    ExpiredAdmin,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Own {
+    pub files: Files,
+    /// The team's PKI folder, while the user has another one.
+    pub current: Option<Folder>,
+}
+
+impl Site {
+    /// Gives the user these files in place of the current ones.
+    pub fn use_files(&mut self, files: Files) {
+        let is_other = matches!(files, Files::OldCopy | Files::NoFolder);
+        self.copy = Own { files, current: is_other.then(|| std::mem::take(&mut self.folder)) };
+        self.inventory = self.inventory.replace(SETTING.0, "");
+        self.record(|| format!("the user has {files:?}"));
+    }
+
+    /// Gives the user the current PKI folder and password.
+    pub fn use_current_files(&mut self) {
+        self.folder = std::mem::take(&mut self.copy).current.unwrap_or(self.folder);
+        self.record(|| "the user has the current files".to_owned());
+    }
+
+    /// Does that if the advice asks for it.
+    pub fn get_files_by_hand(&mut self, advice: &str) -> bool {
+        let is_due = match self.copy.files {
+            Files::WrongPassword => advice.contains("correct the password"),
+            Files::OldCopy => advice.contains("current PKI folder") || advice.contains("get the current one"),
+            _ => false,
+        };
+        if is_due {
+            self.use_current_files();
+        }
+        is_due
+    }
+
+    /// Whether the members take the user for no user of etcd.
+    pub fn denies_controller(&self, place: usize) -> bool {
+        let trusts_new_admin = self.folder.stage().is_some_and(Stage::has_new_clients) && self.trusts_new_ca(place);
+        match self.copy.files {
+            Files::WrongPassword => self.inventory.contains("clients: http"),
+            _ => self.has_users && !self.inventory.contains("auth:") && self.lacks_admin() && !trusts_new_admin,
+        }
+    }
+
+    /// Whether the user's folder has no admin certificate that the members accept, so that a member's own is used.
+    pub fn lacks_admin(&self) -> bool {
+        let is_replaced = matches!(self.copy.current, Some(Folder::Rotated | Folder::Rotating(Stage::Drop)));
+        self.copy.files == Files::NoFolder || is_replaced
+    }
+
+    /// A member's answer to the user's credentials.
+    pub fn as_logged_in(&self, place: usize, mut report: Report) -> Report {
+        let status = &mut report.status;
+        report.wrong_password = self.copy.files == Files::WrongPassword && status.leader.is_some();
+        if self.denies_controller(place) {
+            report.denied = report.wrong_password || self.copy.files != Files::WrongPassword;
+            status.leader = status.leader.map(|leader| if leader == status.member { leader } else { UNNAMED });
+            report.members = Err(CallError::Refused { call: "member list", message: "user name is empty".to_owned() });
+        }
+        report
+    }
+
+    pub fn refused_admin(&self) -> Option<Refusal> {
+        let problem = "the admin certificate has expired".to_owned();
+        (self.copy.files == Files::ExpiredAdmin).then_some(Refusal::Admin { problem, has_ca_key: true })
+    }
+
+    /// The user's folder with the revocations that a run has seen on the hosts.
+    pub fn merged_folder(&self, sees_revocations: bool) -> Folder {
+        let merges = sees_revocations && self.copy.files == Files::OldCopy && self.folder == Folder::First;
+        if merges { Folder::Revoked } else { self.folder }
+    }
+
+    /// The rotation in the user's folder. Each has its own ID, although all lead to the same CA.
+    pub fn rotation(&self) -> Option<Rotation> {
+        Some(Rotation { id: sha256(self.rotations.to_string()), ..self.folder.pki(Variant::Base).rotation()?.clone() })
+    }
+
+    pub fn local_pki(&self, variant: Variant, sees_revocations: bool) -> LocalPki {
+        let (folder, new_ca) =
+            (self.merged_folder(sees_revocations), self.copy.files == Files::NoFolder && self.folder == Folder::First);
+        let pki = folder.pki(variant);
+        let is_outdated = folder != self.folder || self.copy.files == Files::ExpiredAdmin;
+        LocalPki {
+            issue: Vec::from_iter(is_outdated.then(|| "bring the folder up to date".to_owned())),
+            ca: if new_ca { String::new() } else { pki.ca_pem().to_owned() },
+            new_ca,
+            former_cas: folder.former_cas(),
+            revoked: pki.revocations().serials.clone(),
+            is_rotating: folder.stage().is_some(),
+            rotation: self.rotation().map(|rotation| (rotation.id, rotation.stage == Stage::Abort)),
+            ..LocalPki::default()
+        }
+    }
+
+    /// Checks that a run has given no client its access back, and no member the settings of an old inventory.
+    pub fn check_nothing_is_undone(&mut self, command: &Command, before: &Self) {
+        let settled = |site: &'_ Self| -> Vec<(usize, [bool; 3])> {
+            let members = site.machines.iter().enumerate().filter(|(_, machine)| machine.disk.data.is_some());
+            let files =
+                members.filter_map(|(place, machine)| Some((place, machine.disk.files()?, machine.disk.unconfirmed())));
+            let has = |files: &crate::host_files::HostFiles| {
+                [
+                    !files.revoked.is_empty(),
+                    files.trust.has_dropped_old(),
+                    files.environment.options.contains(SETTING.1),
+                ]
+            };
+            files.map(|(place, files, unconfirmed)| (place, has(files).map(|has| has && !unconfirmed))).collect()
+        };
+        let is_deploy = matches!(
+            command,
+            Command::Deploy { .. } | Command::DeployOn(_) | Command::Upgrade(_) | Command::Playbook(_)
+        );
+        let undone = [
+            (18, "accepts the revoked client"),
+            (18, "trusts the old CA"),
+            (8, "has the settings of the old inventory"),
+        ];
+        let (was, is) = (settled(before), settled(self));
+        for (index, (invariant, what)) in undone.into_iter().enumerate().filter(|(index, _)| *index < 2 || !is_deploy) {
+            let all_had = !was.is_empty() && was.iter().all(|(_, has)| has[index]);
+            let had =
+                |place: usize| all_had || (index < 2 && was.iter().any(|(other, has)| *other == place && has[index]));
+            let is_lost = |(place, has): &&(usize, [bool; 3])| {
+                had(*place) && !has[index] && !self.machines[*place].disk.unconfirmed()
+            };
+            if let Some((place, _)) = is.iter().find(is_lost).filter(|_| before.copy.current.is_some()) {
+                self.invariants.report(invariant, format!("after {command:?}, {} {what}", name(*place)));
+            }
+        }
+    }
+}
+
+/// The state of the folder that has given a host the certificates which it keeps, with this revocation list.
+pub fn kept_folder(facts: &HostFacts, host: &str, list: &[u8]) -> Folder {
+    let has = |name: &str, text: &str| facts.generation().and_then(|active| active.sha256(name)) == Some(&sha256(text));
+    let fits = |folder: &Folder| {
+        let pki = folder.pki(Variant::Base);
+        let own = pki.member(host).expect("it has all hosts");
+        has("ssl/ca.pem", pki.ca_pem()) && has("ssl/peer.pem", &own.peer.certificate) && pki.revocations().der == list
+    };
+    Folder::ALL.into_iter().find(fits).unwrap_or_default()
+}
