@@ -4,6 +4,7 @@
 //! those that it lists, in the form of [`PLAYS`].
 
 mod cluster;
+mod controller;
 mod user;
 
 use crate::members::node;
@@ -20,22 +21,23 @@ const LABS: usize = 4;
 
 /// A version of `default` is the lab's.
 const PLAYS: [&str; 6] = [
-    "default,http,open,ours,move-to-tls,terminal,repair,data-gone@2",
-    "default,tls,password,taken-over,rotation,dry-run,explain,stopped@1",
-    "default,tls,certificate,layout-1,upgrade,yes,explain,host-wiped@3",
-    "default,both,open,ours,revocation,terminal,explain,power-off@3",
-    "default,both,certificate,taken-over,restore,terminal,repair,frozen@1",
-    "default,http,password,ours,nothing,dry-run,repair,option-appended@2",
+    "default,http,open,ours,move-to-tls,terminal,repair,current,data-gone@2",
+    "default,tls,password,taken-over,rotation,dry-run,explain,old-copy,stopped@1",
+    "default,tls,certificate,layout-1,upgrade,yes,explain,expired-admin,host-wiped@3",
+    "default,both,open,ours,revocation,terminal,explain,no-folder,power-off@3",
+    "default,both,certificate,taken-over,restore,terminal,repair,current,frozen@1",
+    "default,http,password,ours,nothing,dry-run,repair,wrong-password,option-appended@2",
 ];
 
 /// The values of each word of a combination, after the version.
-const DIMENSIONS: [&[&str]; 6] = [
+const DIMENSIONS: [&[&str]; 7] = [
     &["http", "both", "tls"],
     &["open", "certificate", "password"],
     &["ours", "taken-over", "layout-1"],
     &["nothing", "upgrade", "rotation", "revocation", "restore", "move-to-tls"],
     &["yes", "terminal", "dry-run"],
     &["repair", "explain"],
+    &["current", "old-copy", "no-folder", "wrong-password", "expired-admin"],
 ];
 
 /// The faults that need the certificates or the files of a plain cluster with TLS, or are half-done work themselves.
@@ -59,6 +61,7 @@ pub struct Combination<'a> {
     half_done: &'a str,
     style: &'a str,
     adviser: &'a str,
+    controller: &'a str,
     fault: &'a str,
     host: usize,
 }
@@ -66,21 +69,34 @@ pub struct Combination<'a> {
 impl<'a> Combination<'a> {
     fn read(text: &'a str) -> Self {
         let words: Vec<&str> = text.split([',', '@']).collect();
-        let [version, protocols, authentication, origin, half_done, style, adviser, fault, host] = words[..] else {
+        let [version, protocols, authentication, origin, half_done, style, adviser, controller, fault, host] =
+            words[..]
+        else {
             panic!("`{text}` is not of the form `{}`", PLAYS[0]);
         };
         for (word, values) in words[1..].iter().zip(DIMENSIONS) {
             assert!(values.contains(word), "`{word}` is none of {values:?}");
         }
         let host = host.parse().unwrap();
-        Self { version, protocols, authentication, origin, half_done, style, adviser, fault, host }
+        Self { version, protocols, authentication, origin, half_done, style, adviser, controller, fault, host }
     }
 
     fn can_exist(&self) -> bool {
         let needs = |protocols: &[&str]| protocols.contains(&self.protocols);
         // The first release had only TLS, and its certificates change only after the move to the present layout.
         let is_of_first = needs(&["tls"]) && !["rotation", "revocation"].contains(&self.half_done);
-        (self.origin != "layout-1" || is_of_first)
+        let has_controller = match self.controller {
+            "wrong-password" => self.authentication == "password",
+            "expired-admin" => needs(&["both", "tls"]) && self.half_done != "rotation",
+            // The documented limit: with certificates as the only login, half-done work needs the folder.
+            "no-folder" if self.authentication == "certificate" => {
+                self.half_done == "nothing" && self.origin != "layout-1"
+            }
+            "no-folder" => needs(&["both", "tls"]),
+            _ => true,
+        };
+        has_controller
+            && (self.origin != "layout-1" || is_of_first)
             && (self.authentication != "certificate" || needs(&["both", "tls"]))
             && (!["rotation", "revocation"].contains(&self.half_done) || needs(&["both", "tls"]))
             && (self.half_done != "move-to-tls" || needs(&["http"]))
@@ -91,6 +107,7 @@ impl<'a> Combination<'a> {
 fn play(text: &str) -> usize {
     let combination = Combination::read(text);
     let site = combination.deploy();
+    let controller = controller::Controller::prepare(&site, combination);
     let members = combination.members(&site);
     members.etcdctl(1, "put key the-truth");
     site.run("backup").exits(0);
@@ -101,6 +118,7 @@ fn play(text: &str) -> usize {
     let (_, fault) = FAULTS.iter().find(|(name, _)| *name == combination.fault).expect("a known fault");
     fault.set(&members, combination.host);
 
+    controller.begin();
     let mut user = user::User::new(&site, combination);
     let mut is_outside = true;
     while let Some(advice) = user.advice() {
@@ -108,12 +126,13 @@ fn play(text: &str) -> usize {
         if is_outside && advice.names(&node(combination.host)) && fault.end(&site, combination.host) {
             is_outside = false;
             user.wait_for_hosts();
-        } else {
+        } else if advice.has_command() || !controller.mend(&advice.text) {
             user.follow(&advice);
         }
         assert!(user.commands.len() <= MAX_COMMANDS, "not healthy after {:#?}\n{}", user.commands, advice.text);
     }
     let (commands, may_lose) = (user.commands.len(), user.has_restored() || combination.half_done == "restore");
+    controller.end(&user.commands);
     user.finish();
     let mut members = combination.members(&site);
     members.hosts.retain(|host| crate::adoption::inventory(&site).contains(&node(*host)));

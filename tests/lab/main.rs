@@ -22,6 +22,7 @@ mod clients;
 mod combinations;
 mod connecting;
 mod control_plane;
+mod copies;
 mod ctl;
 mod deploy;
 mod destroy;
@@ -138,6 +139,11 @@ fn main() -> ExitCode {
         rotation::certificates_and_the_ca_are_renewed_also_after_they_expired,
         rotation::a_rotation_converges_after_a_kill_at_each_step,
         rotation::a_revoked_client_stays_out,
+        copies::an_old_copy_undoes_nothing,
+        copies::root_on_the_hosts_is_enough_without_the_folder,
+        copies::rotations_do_not_overlap,
+        copies::a_password_is_enough_for_every_command,
+        copies::any_client_gets_a_user_for_its_keys,
         rotation::a_lost_folder_is_replaced_and_the_backups_stay,
         rotation::a_rotation_leads_to_the_user_s_ca_and_keeps_the_backup_job,
         unlike::a_cluster_of_unlike_hosts_goes_through_its_whole_life,

@@ -27,6 +27,8 @@ const CI: &[&str] = &[
     "check::check_finds",
     "clients::prometheus",
     "control_plane::a_put_back_spares",
+    "copies::a_password",
+    "copies::an_old_copy",
     "ctl::",
     "explain::damaged_files",
     "harm::",

@@ -77,7 +77,7 @@ impl Combination<'_> {
               printf '#!/bin/sh\\n[ ! -e /root/ctl/login ] || export ETCDCTL_USER=root:{PASSWORD}\\nexec /root/ctl/program \"$@\"\\n' >$to/etcdctl
               chmod +x $to/etcdctl
               if [ -e lab.pki/admin.pem ]; then
-                cp lab.pki/ca.pem $to/active/ssl; cp lab.pki/ca-key.pem $to
+                cp lab.pki/ca.pem $to/active/ssl; [ ! -e lab.pki/ca-key.pem ] || cp lab.pki/ca-key.pem $to
                 cp lab.pki/admin.pem $to/active/ssl/server.pem; cp lab.pki/admin-key.pem $to/active/ssl/server-key.pem
               fi
             done",

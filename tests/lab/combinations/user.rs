@@ -38,6 +38,10 @@ pub struct Advice {
 }
 
 impl Advice {
+    pub fn has_command(&self) -> bool {
+        self.command.is_some()
+    }
+
     pub fn names(&self, host: &str) -> bool {
         let mentions = [format!("{host}: "), format!("\"host\":\"{host}\""), format!("does not reach `{host}`")];
         mentions.iter().any(|words| self.text.contains(words))
