@@ -1,17 +1,16 @@
 //! Has a host compress its member's snapshot. etcd cannot do that, and neither can SSH, which sees only TLS.
 
-use super::TaskError;
-use crate::desired::config::own_address;
+use super::{TaskError, credentials_input};
+use crate::desired::config::{own_address, ways_to};
 use crate::host::{Connection, HostLayout, Stream, UNTRUSTED, with_parameters};
 use crate::inventory::Host;
-use etcd::client::Login;
+use etcd::client::Access;
 use flate2::write::GzDecoder;
 use ssh::Said;
 use std::io::{self, Write as _};
 use std::time::Duration;
 use storage::StorageError;
 use tokio::io::AsyncWriteExt as _;
-use zeroize::Zeroizing;
 
 /// A snapshot that arrives compressed. It may end early without an error.
 pub(super) struct CompressedSnapshot {
@@ -24,29 +23,28 @@ pub(super) struct CompressedSnapshot {
 }
 
 impl CompressedSnapshot {
-    /// `idle_limit` is the maximum time between two parts.
+    /// `idle_limit` is the maximum time between two parts. Without `access`, the member's own certificate is used.
     pub async fn start(
         connection: &Connection,
         host: &Host,
-        login: Option<&Login>,
+        access: Option<&Access>,
         expected: u64,
         idle_limit: Duration,
     ) -> Result<Self, TaskError> {
+        // Only TLS shows a certificate's user.
+        let endpoint = if access.is_some() { ways_to(host, false).swap_remove(0) } else { own_address(host) };
+        let credentials = access.map(credentials_input::script).unwrap_or_default();
         let text = with_parameters(
-            &[
-                ("ACTIVE", &HostLayout::of(host).active()),
-                ("ENDPOINT", &own_address(host).url()),
-                ("JOB", &HostLayout::of(host).backup_folder()),
-            ],
-            &[UNTRUSTED, include_str!("compressed_snapshot.sh")].concat(),
+            &[("ACTIVE", &HostLayout::of(host).active()), ("ENDPOINT", &endpoint.url())],
+            &[UNTRUSTED, &credentials, include_str!("compressed_snapshot.sh")].concat(),
         );
         let stream = connection.stream("send a snapshot", &text).await?;
-        // Only a member with a verified host key gets the password.
-        let login = login.filter(|_| connection.check_trust().is_ok());
-        let line =
-            Zeroizing::new(login.map(|login| format!("{}:{}\n", login.user, *login.password)).unwrap_or_default());
-        if let Some(mut input) = stream.input() {
-            input.write_all(line.as_bytes()).await.map_err(StorageError::Io)?;
+        if let Some(access) = access {
+            connection.check_trust()?;
+            let no_input =
+                || StorageError::Io(io::Error::other("sudo needs a terminal, through which no credentials are sent"));
+            let mut input = stream.input().ok_or_else(no_input)?;
+            input.write_all(&credentials_input::input(access)).await.map_err(StorageError::Io)?;
             input.shutdown().await.map_err(StorageError::Io)?;
         }
         Ok(Self { stream, decoder: GzDecoder::new(Vec::new()), idle_limit, expected, received: 0 })

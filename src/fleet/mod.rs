@@ -6,6 +6,7 @@ mod client_addresses;
 mod compressed_snapshot;
 mod connections;
 mod controller;
+pub(crate) mod credentials_input;
 mod error;
 mod examine;
 mod handshakes;

@@ -79,8 +79,11 @@ impl Fleet {
         if let Some(connection) = connection.filter(|_| !self.options.direct && status.db_size >= COMPRESSED_FROM) {
             let compressed = async {
                 let draft = create().await?;
-                let login = self.controller.login().await?;
-                let mut download = CompressedSnapshot::start(&connection, host, login, status.db_size, SILENCE).await?;
+                // With authentication, the member's own certificate has no right to snapshots.
+                let has_users = !member.users().await.map_err(failed)?.is_empty();
+                let access = if has_users { Some(self.access_on(host).await?) } else { None };
+                let mut download =
+                    CompressedSnapshot::start(&connection, host, access.as_ref(), status.db_size, SILENCE).await?;
                 verify(receive(host, draft, async || download.next().await, progress).await?).await
             };
             // The host may lack etcdctl, or its certificate the right to take snapshots. Any other fault shows again below.

@@ -2,9 +2,10 @@
 
 use super::hosts::Hosts;
 use crate::desired::config::{advertised_url, own_address};
-use crate::fleet::{Fleet, TaskError};
+use crate::desired::deployed::as_deployed;
+use crate::fleet::{Fleet, TaskError, credentials_input};
 use crate::host::{Generation, HostFacts, OPEN_ETCDCTL, Stream, UNTRUSTED, with_parameters};
-use crate::inventory::Host;
+use crate::inventory::{ClientSchemes, Host};
 use crate::report::one_line;
 use common::error::{Error, ExitStatus, Explain};
 use etcd::client::Access;
@@ -15,7 +16,6 @@ use std::fmt::Write as _;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::task::JoinSet;
-use zeroize::Zeroizing;
 
 /// The time limit for the script that prepares etcdctl.
 const PREPARATION: Duration = Duration::from_secs(60);
@@ -46,9 +46,19 @@ impl Hosts {
         access.login.take_if(|_| has_user(arguments));
         let path =
             |text: &str, number: u8| if text.is_empty() { String::new() } else { format!("/proc/self/fd/{number}") };
+        // A member that serves both protocols sees the certificate, and so the user, only with TLS.
+        let deployed = fleet.last_facts(host).await.and_then(|facts| as_deployed(host, &facts));
+        let has_tls = !access.certificate.is_empty() && deployed.as_ref().unwrap_or(host).tls.serves_https();
+        let called = |host: &Host| {
+            let mut host = host.clone();
+            if has_tls && host.tls.clients == ClientSchemes::Both {
+                host.tls.clients = ClientSchemes::Https;
+            }
+            host
+        };
         let setup = Setup {
-            endpoints: fleet.inventory.hosts.iter().map(advertised_url).collect(),
-            own: own_address(host).url(),
+            endpoints: fleet.inventory.hosts.iter().map(|host| advertised_url(&called(host))).collect(),
+            own: own_address(&called(host)).url(),
             ca: path(&access.ca, 3),
             certificate: path(&access.certificate, 4),
             key: path(&access.key, 5),
@@ -132,9 +142,6 @@ fn active_etcdctl(facts: &HostFacts, allow_down: bool) -> Result<String, Unsuita
 }
 
 /// The script that runs etcdctl.
-///
-/// It reads the certificates from the beginning of stdin and stores them in deleted files on tmpfs, so that nothing is
-/// left however it ends. Pipes are not possible, because etcdctl opens the files for every handshake.
 fn script(
     etcdctl: &str,
     is_foreign: bool,
@@ -142,36 +149,12 @@ fn script(
     variables: &[(&str, String)],
     access: &Access,
 ) -> String {
-    let mut text = format!(
-        "umask 077
-folder=
-for place in /dev/shm /run; do
-  if [ \"$(stat -f -c %T \"$place\" 2>/dev/null)\" = tmpfs ]; then
-    folder=$(mktemp -d \"$place/etcd-ha.XXXXXXXXXX\") && break
-  fi
-done
-if [ -z \"$folder\" ]; then echo 'neither in /dev/shm nor in /run can a file be kept in memory' >&2; exit 1; fi
-trap 'rm -rf \"$folder\"' EXIT
-exec 3<>\"$folder/ca\" 4<>\"$folder/certificate\" 5<>\"$folder/key\"
-rm -rf \"$folder\"
-trap - EXIT
-umask 022
-head -c {} >&3
-head -c {} >&4
-head -c {} >&5
-if [ ! -x {etcdctl} ]; then echo {etcdctl}' is not there' >&2; exit 1; fi
-unset ETCDCTL_API ETCDCTL_ENDPOINTS ETCDCTL_CACERT ETCDCTL_CERT ETCDCTL_KEY
-export NO_PROXY='*'
-",
-        access.ca.len(),
-        access.certificate.len(),
-        access.key.len(),
-        etcdctl = quote(etcdctl),
+    let mut text = credentials_input::script(access);
+    let _ = writeln!(
+        text,
+        "if [ ! -x {etcdctl} ]; then echo {etcdctl}' is not there' >&2; exit 1; fi",
+        etcdctl = quote(etcdctl)
     );
-    if access.login.is_some() {
-        // etcdctl takes a password only in an argument, which all users can read, or in its environment.
-        text += "IFS= read -r ETCDCTL_USER\nexport ETCDCTL_USER\n";
-    }
     if is_foreign {
         text += &with_parameters(&[("ETCDCTL", &etcdctl)], &[UNTRUSTED, include_str!("foreign_etcdctl.sh")].concat());
     } else {
@@ -189,9 +172,7 @@ export NO_PROXY='*'
 
 /// Sends the certificates, and then everything from stdin.
 async fn send_input(mut input: impl AsyncWrite + Unpin, access: Access, mut stdin: impl AsyncRead + Unpin) {
-    let login = access.login.iter().flat_map(|login| [login.user.as_str(), ":", &login.password, "\n"]);
-    let parts = [access.ca.as_str(), &access.certificate, &access.key].into_iter().chain(login);
-    let head = Zeroizing::new(parts.collect::<Vec<_>>().concat().into_bytes());
+    let head = credentials_input::input(&access);
     // If this fails, the output or the exit code of the script says why.
     if input.write_all(&head).await.is_ok() && input.flush().await.is_ok() {
         let _ = tokio::io::copy(&mut stdin, &mut input).await;
@@ -279,7 +260,7 @@ mod tests {
         let access = Access {
             ca: "CA\n".to_owned(),
             certificate: "CERT\n".to_owned(),
-            key: Zeroizing::new("SECRETKEY\n".to_owned()),
+            key: "SECRETKEY\n".to_owned().into(),
             login: None,
         };
         let arguments = ["put", "a b", "$(reboot)'", "--x"].map(str::to_owned);

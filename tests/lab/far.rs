@@ -78,6 +78,17 @@ pub fn a_release_and_a_snapshot_cross_a_slow_link_only_once_and_compressed() {
     assert_transfers(&joined, 1, 1);
     assert_eq!(digests(4), intact);
     assert_eq!(site.lab.read("node04", "ls -A /opt/etcd/releases"), site.version);
+
+    // With authentication, first by the admin certificate, then by a password alone.
+    for words in ["user add root:first", "user grant-role root root", "auth enable"] {
+        members.etcdctl(1, words);
+    }
+    site.run("backup --from node04 --to users -vv").exits(0).never_says(&[PLAIN]);
+    site.write_file("password", "first\n");
+    inventory.sections = "auth: { user: root, password: { file: password } }\n".to_owned();
+    site.write(&inventory);
+    shell(&site.path(""), "rm -r lab.pki");
+    site.run("backup --from node04 --to users -vv").exits(0).never_says(&[PLAIN, "first"]);
 }
 
 pub fn hosts_that_are_far_from_each_other_get_uploads() {
