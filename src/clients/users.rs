@@ -1,7 +1,7 @@
 //! The users of clients in etcd, for the time when authentication is enabled.
 
 use crate::fleet::{Fleet, TaskError};
-use crate::inventory::Inventory;
+use crate::inventory::{ClientCertificates, Host, Inventory};
 use crate::tools::Hosts;
 use common::error::{Error, ExitStatus};
 use etcd::client::Rights;
@@ -60,7 +60,7 @@ fn old_password(file: &Path) -> Result<Option<String>, PkiError> {
     }
 }
 
-/// Creates the user and `root` under the hosts' lock. Returns the names of all users.
+/// Creates the user, `root` and the inventory's own user under the hosts' lock. Returns the names of all users.
 pub async fn create(hosts: &Hosts, user: &User, warn: impl Fn(&str)) -> Result<Vec<String>, Error> {
     hosts.fleet.connections.lock_where_possible().await?;
     let users = create_by(&hosts.fleet, user, warn).await;
@@ -80,23 +80,45 @@ async fn create_by(fleet: &Fleet, user: &User, warn: impl Fn(&str)) -> Result<Ve
     let member = fleet.member(host).await?;
     let failed = |source| TaskError::Member { member: host.name.clone(), source };
     let users = member.users().await.map_err(failed)?;
+    let exists = users.contains(&user.name);
+    let refuse = |problem: String| {
+        let hint =
+            format!("`etcd-ha etcdctl user delete {}` deletes the user; then run the same command again", user.name);
+        Err(TaskError::refused(problem, hint).into())
+    };
+    if exists && user.rights != Rights::All && member.may_do_everything(&user.name).await.map_err(failed)? {
+        return refuse(format!("etcd has a user `{}` already, who may do everything", user.name));
+    }
     if let Some(login) = &user.login {
-        if login.is_new && users.contains(&user.name) {
-            let (user, file) = (&user.name, login.file.display());
-            let problem = format!("etcd has a user `{user}` already, and the password is not in {file}");
-            let hint =
-                format!("`etcd-ha etcdctl user delete {user}` deletes the user; then run the same command again");
-            return Err(TaskError::refused(problem, hint).into());
+        if exists && (login.is_new || member.refuses_password(&user.name, &login.password).await) {
+            return refuse(format!(
+                "etcd has a user `{}` already, and the password is not in {}",
+                user.name,
+                login.file.display()
+            ));
         }
         // Before the user exists, so that the password is never lost.
         pki::create_clients_folder(&fleet.inventory.pki)?;
         pki::write_private_file(&login.file, login.configuration.as_bytes(), true)?;
     }
     fleet.begin_change().await?.as_deref().into_iter().for_each(warn);
-    member.add_root().await.map_err(failed)?;
+    // First, since a user who was created without a password can never get one.
+    if let Some(own) = fleet.controller.login().await?.filter(|own| !users.contains(&own.user)) {
+        member.add_user(&own.user, Some(&own.password), &Rights::All).await.map_err(failed)?;
+    }
+    if !needs_login(&fleet.inventory) {
+        member.add_root().await.map_err(failed)?;
+    }
     let password = user.login.as_ref().map(|login| login.password.as_str());
     member.add_user(&user.name, password, &user.rights).await.map_err(failed)?;
     Ok(member.users().await.map_err(failed)?)
+}
+
+/// Whether authentication would lock etcd-ha out: the members take no certificate for a user, and the inventory has no password.
+#[must_use]
+pub fn needs_login(inventory: &Inventory) -> bool {
+    let ignores = |host: &Host| !host.tls.serves_https() || host.tls.client_certificates == ClientCertificates::Ignore;
+    inventory.auth.is_none() && inventory.hosts.iter().any(ignores)
 }
 
 /// The client certificates whose common name is no user.
@@ -106,6 +128,7 @@ pub fn without_user(inventory: &Inventory, users: &[String]) -> Result<Vec<Strin
         let name = name.parse().ok();
         let client =
             name.and_then(|name| pki::client_certificate(&inventory.pki, &name, OffsetDateTime::now_utc()).ok());
+        let client = client.filter(|client| !pki::is_revoked(&inventory.pki, client));
         client.is_some_and(|client| !client.common_name.is_empty() && !users.contains(&client.common_name))
     });
     Ok(names)

@@ -60,7 +60,7 @@ pub use pkcs12::pkcs12;
 pub use profile::Profile;
 pub use record::Record;
 pub use renewal::renew_ca;
-pub use revocation::{Revocations, require_known, revoke, revoked_serials};
+pub use revocation::{Revocations, is_revoked, require_known, revoke, revoked_serials};
 pub use rotating::{Trusted, begin_rotation, end_rotation, enter_stage};
 pub use rotation::{Rotation, Stage};
 pub use served::{Inspection, Inspector, Role, ServedFlaw};

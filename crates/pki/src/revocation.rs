@@ -1,6 +1,6 @@
 //! Revoked client certificates.
 
-use super::client::{ClientRequest, client_names, issue_client};
+use super::client::{ClientCertificate, ClientRequest, client_names, issue_client};
 use super::client_name::ClientName;
 use super::connected::Connected;
 use super::details::hexadecimal;
@@ -91,6 +91,12 @@ pub(super) fn add(
     Revocations::signed(&known | serials, issuer, passphrase, now)?.write(folder)
 }
 
+/// Whether the folder's list has this client's certificate.
+#[must_use]
+pub fn is_revoked(settings: &Settings, client: &ClientCertificate) -> bool {
+    Revocations::read(&Folder::new(&settings.dir)).is_ok_and(|list| list.has(&client.pair.certificate))
+}
+
 /// Checks that the folder has or had a certificate with this name.
 ///
 /// # Errors
@@ -134,6 +140,8 @@ pub fn revoke(
     add(&folder, &issuer, &serials, passphrase, now)?;
     if !reissue {
         Connected::forget(settings, name)?;
+        // The password that `connect` has given it must not be handed out again.
+        folder.clients().remove(&format!("{stem}.yaml"))?;
     }
     places.iter().try_for_each(|place| place.remove_pair(&stem))
 }

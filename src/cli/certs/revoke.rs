@@ -28,13 +28,18 @@ impl Revoke {
                 }) == Some(true) => {}
             known => known?,
         }
+        let has_password = pki::client_files(&inventory.pki, &name).certificate.with_extension("yaml").exists();
         let notes = |inventory: &Inventory| {
             let next = if inventory.uses_client(&name) {
                 "etcd-ha has a new certificate under that name".to_owned()
             } else {
                 format!("`etcd-ha certs issue -i {} --name {name}` issues a new certificate", inventory.shell_path())
             };
-            Ok(vec![format!("`{name}` is revoked; {next}")])
+            let delete = format!(
+                "its password stays valid until `etcd-ha etcdctl -i {} user delete {name}`",
+                inventory.shell_path()
+            );
+            Ok([format!("`{name}` is revoked; {next}")].into_iter().chain(has_password.then_some(delete)).collect())
         };
         self.change.run(context, inventory, "revoke", CertificateAction::Revoke(name.clone()), notes)
     }

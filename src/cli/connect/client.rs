@@ -52,6 +52,13 @@ impl<'a> Connecting<'a> {
             return Ok(String::new());
         }
         let common_name = match client_certificate(context, inventory, name) {
+            Ok(client) if pki::is_revoked(&inventory.pki, &client) => {
+                let hint = format!(
+                    "`etcd-ha certs issue -i {} --name {name} --force` lets the client back in",
+                    inventory.shell_path()
+                );
+                return Err(TaskError::refused(format!("the certificate of `{name}` is revoked"), hint).into());
+            }
             Ok(client) => client.common_name,
             Err(PkiError::NoClient { .. }) => {
                 let common_name = common_name.map(str::to_owned);

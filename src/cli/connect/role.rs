@@ -36,6 +36,13 @@ pub(super) fn create(connecting: &Connecting<'_>, user: User) -> Result<(), Erro
             names.join(", ")
         ));
     }
+    if users::needs_login(inventory) {
+        context.output.err(
+            "next: etcd-ha needs a password of its own, since the members ask for no certificate; add `auth: { user: root, password: \
+             { file: FILE } }` to the inventory, and run the same command again\n",
+        );
+        return Ok(());
+    }
     context.output.err(&format!(
         "next: configure the clients; then, unless it is enabled already, enable authentication with \
          `etcd-ha etcdctl -i {} auth enable`\n",

@@ -28,6 +28,24 @@ impl MemberClient {
         Ok(self.call("user list", auth.user_list()).await?.users().to_vec())
     }
 
+    /// Whether the user has the role `root`.
+    ///
+    /// # Errors
+    /// The call failed.
+    #[boxed]
+    pub async fn may_do_everything(&self, user: &str) -> Result<bool, CallError> {
+        let mut auth = self.client.auth_client();
+        Ok(self.call("user get", auth.user_get(user)).await?.roles().iter().any(|role| role == ROOT))
+    }
+
+    /// Whether etcd refuses this login. It checks none while authentication is off.
+    #[boxed]
+    pub async fn refuses_password(&self, user: &str, password: &str) -> bool {
+        let mut auth = self.client.auth_client();
+        let login = self.call("log in", auth.authenticate(user.to_owned(), password.to_owned())).await;
+        login.is_err_and(|error| error.is_wrong_password())
+    }
+
     /// Adds a user unless it exists, and gives it these rights, and no others. Without a password, the user is who has a
     /// certificate with that common name.
     ///
