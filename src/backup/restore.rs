@@ -39,6 +39,21 @@ impl Backups<'_> {
         Ok(foreign(opened.manifest.as_ref(), &opened.keys.peer_urls, &self.fleet.inventory, &cas))
     }
 
+    /// The manifest of a backup and, if no host knows more of the PKI, the later ones of the same cluster.
+    pub(crate) async fn manifests_since(&self, manifest: &Manifest) -> Vec<Manifest> {
+        let mut all = vec![manifest.clone()];
+        if self.fleet.inventory.serves_https() && !self.fleet.has_certificates_on_hosts().await {
+            let listed = self.sample(&self.places(&[])).await.backups.into_iter().filter_map(|backup| backup.manifest);
+            let is_same = |other: &Manifest| other.cluster_id == manifest.cluster_id || other.ca == manifest.ca;
+            all.extend(
+                listed.filter(|other| {
+                    other.cluster == manifest.cluster && other.taken > manifest.taken && is_same(other)
+                }),
+            );
+        }
+        all
+    }
+
     /// The cluster's authentication, if a member serves. Only a snapshot shows the hashes of passwords.
     pub(crate) async fn live_auth(&self) -> Option<Auth> {
         let members = self.fleet.standing_cluster(None).await.ok()?;

@@ -49,7 +49,7 @@ impl Decision<'_> {
         (running, warning)
     }
 
-    /// The inventory with which the members get restored data. It is the user's if the cluster as it runs cannot take the data, or if
+    /// The inventory with which the members get restored data. It has the user's version and settings if the cluster as it runs cannot take the data, or if
     /// the data is the way back from an upgrade.
     pub(super) fn for_data(&mut self, file: Option<&Snapshot>) -> Arc<Inventory> {
         let written = &self.request.inventory;
@@ -63,7 +63,7 @@ impl Decision<'_> {
                 || running.hosts.iter().any(|host| quota_in_settings(&host.settings) <= file.size)
         };
         if self.request.as_inventory || file.is_some_and(needs_written) {
-            return written.clone();
+            return self.as_written();
         }
         self.remarks
             .extend(warning.as_ref().map(|warning| Remark::Warning(format!("{warning}, as does `--as-inventory`"))));
@@ -74,7 +74,18 @@ impl Decision<'_> {
     pub(super) fn for_restore(&mut self, restore: &Restore) -> Arc<Inventory> {
         let file = self.evidence.snapshot.as_ref().map(|(_, file)| file).filter(|_| restore.file.is_some());
         let is_as_running = self.as_running(&self.request.inventory, None).0.version == restore.record.version;
-        if is_as_running { self.for_data(file) } else { self.request.inventory.clone() }
+        if is_as_running { self.for_data(file) } else { self.as_written() }
+    }
+
+    /// The user's inventory. Its protocols could let clients back in, so they apply only on request.
+    fn as_written(&self) -> Arc<Inventory> {
+        let mut inventory = self.request.inventory.clone();
+        let running = self.as_running(&inventory, None).0;
+        for (index, host) in running.hosts.into_iter().enumerate().filter(|_| !self.request.as_inventory) {
+            let own = &mut Arc::make_mut(&mut inventory).hosts[index];
+            (own.tls, own.local_plaintext) = (host.tls, host.local_plaintext);
+        }
+        inventory
     }
 }
 

@@ -95,6 +95,8 @@ pub struct Snapshot {
     pub before_upgrade_from: Option<Version>,
     pub peer_urls: Vec<String>,
     pub auth: Auth,
+    /// Whether it or a later backup shows a CA that is later than the PKI folder's.
+    pub has_later_ca: bool,
     /// Why it is not one of the inventory's cluster.
     pub foreign: Option<String>,
 }

@@ -210,8 +210,12 @@ impl<'a> Remote<'a> {
         let (contents, keys) = (&opened.contents, &opened.keys);
         let (manifest, foreign) = (opened.manifest.as_ref(), self.backups(&self.fleet)?.why_foreign(opened).await?);
         // The hosts that knew of its revocations may be gone.
-        if let Some(list) = manifest.and_then(|manifest| manifest.revocation_list()).filter(|_| foreign.is_none()) {
-            self.fleet.controller.see_list(None, &list).await;
+        let mut has_later_ca = false;
+        if let Some(manifest) = manifest.filter(|_| foreign.is_none()) {
+            for later in self.backups(&self.fleet)?.manifests_since(manifest).await {
+                self.fleet.controller.see_list(None, &later.revocation_list()).await;
+                has_later_ca |= self.fleet.is_older_than(&later).await;
+            }
         }
         Ok(Snapshot {
             name: opened.name.clone(),
@@ -228,6 +232,7 @@ impl<'a> Remote<'a> {
             before_upgrade_from: manifest
                 .filter(|manifest| manifest.from != manifest.to)
                 .and_then(|manifest| manifest.from.clone()),
+            has_later_ca,
             foreign,
         })
     }

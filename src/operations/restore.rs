@@ -244,6 +244,13 @@ impl Decision<'_> {
             let hint = "check the file and the inventory; `--other-cluster` restores it nevertheless";
             return Err(refused(format!("`{}` is a backup of another cluster: {why}", file.name), hint));
         }
+        // Members with data show by themselves which CA is the cluster's.
+        if file.has_later_ca && !other_cluster && cluster.observed().all(|(_, facts)| facts.trusted_ca().is_none()) {
+            let problem = "the cluster's backups show a change of the CA that the PKI folder lacks";
+            let hint = "use the current PKI folder, or move this one away to get a new CA; `--other-cluster` restores with the earlier \
+                        CA, and lets all its clients back in";
+            return Err(refused(problem, hint));
+        }
         let retired = cluster.observed().filter_map(|(host, facts)| Some((&host.name, retirement(host, facts)?.0)));
         self.remarks.extend(retired.map(|(name, why)| {
             Remark::Warning(format!(

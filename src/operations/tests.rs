@@ -1,6 +1,7 @@
 //! The passes of each intent, as tables.
 
 mod adopted;
+mod copies;
 mod repairs;
 mod restores;
 
@@ -66,6 +67,9 @@ fn snapshot(origin: &Origin) -> Snapshot {
     Snapshot {
         foreign: (name == "foreign.db").then(|| "its CA differs".to_owned()),
         size: if name == "huge.db" { 1 << 40 } else { 1 << 20 },
+        version: (name == "newer.db").then(|| semver::Version::new(3, 6, 0)),
+        before_upgrade_from: ["upgrade.db", "latest"].contains(&name.as_str()).then(|| semver::Version::new(3, 4, 30)),
+        has_later_ca: name == "rotated.db",
         revision: 9,
         newest: 9,
         name,

@@ -97,10 +97,10 @@ impl Manifest {
         }
     }
 
-    /// The signed list in [`Manifest::revoked`], if there is one.
+    /// The signed list in [`Manifest::revoked`]. Empty if there is none.
     #[must_use]
-    pub fn revocation_list(&self) -> Option<Vec<u8>> {
-        data_encoding::BASE64.decode(self.revoked.as_bytes()).ok().filter(|list| !list.is_empty())
+    pub fn revocation_list(&self) -> Vec<u8> {
+        data_encoding::BASE64.decode(self.revoked.as_bytes()).unwrap_or_default()
     }
 
     /// Parses the manifest with this name in a folder. `None` if it is damaged, or belongs to another file.
