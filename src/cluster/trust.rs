@@ -54,17 +54,26 @@ impl LocalPki {
         others.any(|(new, repeats)| !has_ended(new) && (repeats || !self.former_cas.contains(new)))
     }
 
-    /// Whether the member has certificates of etcd-ha, and a CA file that the folder must not replace.
+    /// Whether the member has a CA file that the folder, or the files that the inventory names, must not replace.
     #[must_use]
     pub fn lacks_ca_of(&self, host: &Host, facts: &HostFacts) -> bool {
-        let Some(trusted) = facts.trusted_ca().filter(|_| host.tls.is_issued()) else { return false };
+        let Some(trusted) = facts.trusted_ca().filter(|_| host.tls.has_certificates()) else { return false };
+        if let Some((source, active)) = facts.sources_of_certificates.get("ca.pem").zip(facts.certificates.get("ca")) {
+            let is_replaced = || {
+                self.rotation.is_none()
+                    && facts.pki_record.has_finished_rotation()
+                    && shared_cas(&[active, &source.certificates]).is_empty()
+            };
+            return self.lacks_rotation_on(facts) || self.is_aborted_on(facts) || is_replaced();
+        }
         let is_former = !self.new_ca
             && !self.lacks_rotation_on(facts)
             && self.former_cas.contains(trusted)
             && self.later_ca.as_deref() != Some(trusted);
         let is_adopted =
             || host.adopted.is_some() && facts.certificates.get("ca").is_some_and(|ca| has_no_other(ca, &self.ca));
-        self.is_aborted_on(facts) || !(trusted == sha256(&self.ca) || is_former || is_adopted())
+        self.is_aborted_on(facts)
+            || (host.tls.is_issued() && !(trusted == sha256(&self.ca) || is_former || is_adopted()))
     }
 
     /// The end of a sentence on the members' CA, with its last change if that is known.
@@ -107,6 +116,13 @@ impl Cluster<'_> {
             revoked: members().flat_map(|facts| facts.revoked.clone()).collect(),
             record: members().fold(Record::default(), |all, facts| all.merged(&facts.pki_record)),
         }
+    }
+
+    /// Whether the members are known to have none of these CAs.
+    #[must_use]
+    pub fn trusts_none_of(&self, cas: &str) -> bool {
+        let theirs = self.trusted().clients;
+        !theirs.is_empty() && shared_cas(&[&theirs, cas]).is_empty()
     }
 
     /// The PKI folder, if it is lost or older than the members' CA files. A single member that differs may be damaged instead.

@@ -178,8 +178,13 @@ impl Fleet {
             return is_missing
                 .then(|| format!("`{folder}` has no usable admin certificate; `etcd-ha deploy -i {file}` issues one"));
         }
+        let key = if self.inventory.pki.dir.join("ca.pem").exists() && self.controller.pki().await.is_err() {
+            " or its key"
+        } else {
+            ""
+        };
         Some(format!(
-            "`{folder}` lacks the cluster's CA, so the members' own certificates were used; put the folder back, or change to \
+            "`{folder}` lacks the cluster's CA{key}, so the members' own certificates were used; put the folder back, or change to \
              a new CA with `etcd-ha certs rotate-ca -i {file}`"
         ))
     }

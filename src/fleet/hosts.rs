@@ -298,7 +298,10 @@ impl Fleet {
         let arch = Arch::from_uname(&facts.machine).ok_or_else(|| TaskError::unobserved(host))?;
         let archive = self.controller.archive(arch).await?;
         let membership = self.membership().await??;
-        let pki = self.controller.pki().await?;
+        let pki = match self.controller.pki().await {
+            Err(_) if host.kept_certificates.is_some() => Arc::new(pki::Pki::none(&self.inventory.pki)),
+            pki => pki?,
+        };
         let desired = Desired::of(&self.inventory, host, &facts, &membership, &pki, archive);
         let desired = desired.ok_or_else(|| without_certificates(host, &facts))?;
         if facts.has_wal() || matches!(membership, Membership::Founding(_)) {

@@ -136,7 +136,9 @@ impl Fleet {
         let current = facts.as_ref().and_then(|facts| facts.environment.as_deref());
         let inventory = &self.inventory;
         let desired = facts.as_ref().map(|facts| {
-            config::environment(host, facts, &inventory.version, &inventory.cluster, self.fresh.cluster_id())
+            let environment =
+                config::environment(host, facts, &inventory.version, &inventory.cluster, self.fresh.cluster_id());
+            config::with_revocations(environment, host, !facts.revoked.is_empty())
         });
         let changes = current.zip(desired).map(|(current, desired)| config::option_changes(current, &desired));
         let options: Vec<String> = changes.into_iter().flatten().map(|change| change.name).collect();

@@ -89,7 +89,10 @@ impl Fleet {
     async fn local(&self, needs: Needs) -> Result<Local<'_>, TaskError> {
         let mut pki = LocalPki::default();
         let is_other = self.trusts_other_cas().await;
-        if needs.pki || is_other {
+        let is_needed = needs.pki && self.inventory.hosts.iter().all(|host| host.kept_certificates.is_none());
+        if is_other && !is_needed && self.controller.pki().await.is_err() {
+            pki.new_ca = true;
+        } else if needs.pki || is_other {
             let loaded = self.controller.pki().await?;
             pki.issue = loaded.changes().iter().map(ToString::to_string).collect();
             pki.warnings = loaded.warnings().to_vec();

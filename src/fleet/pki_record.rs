@@ -6,6 +6,7 @@ use crate::cluster::bootstrap::Found;
 use crate::desired::sha256;
 use crate::host::{ENTER, HostFacts, Installation, Script, with_parameters};
 use crate::inventory::Host;
+use etcd::snapshot::Manifest;
 use futures::future::join_all;
 use pki::{Record, Rotation, format_time};
 use std::sync::Arc;
@@ -21,7 +22,10 @@ impl Fleet {
         if theirs.peek().is_none() {
             return false;
         }
-        self.controller.pki().await.is_ok_and(|pki| theirs.any(|trusted| trusted != sha256(pki.ca_pem())))
+        match self.controller.pki().await {
+            Ok(pki) => theirs.any(|trusted| trusted != sha256(pki.ca_pem())),
+            Err(error) => matches!(error, TaskError::Pki(error) if error.is_of_lost_files()),
+        }
     }
 
     /// Who last changed whom the members trust, and when. Reads no log while the folder's own rotation explains a difference.
@@ -45,6 +49,10 @@ impl Fleet {
         hosts
     }
 
+    pub(crate) async fn has_certificates_on_hosts(&self) -> bool {
+        !self.recording_hosts().await.is_empty()
+    }
+
     /// The union of their records.
     pub(crate) async fn pki_record(&self) -> Record {
         self.recording_hosts().await.iter().fold(Record::default(), |all, (_, facts)| all.merged(&facts.pki_record))
@@ -55,6 +63,16 @@ impl Fleet {
         let Ok(Some(rotation)) = Rotation::read(&self.inventory.pki) else { return false };
         join_all(self.inventory.hosts.iter().map(|host| self.facts(host))).await;
         self.pki_record().await.is_aborted(&rotation.id)
+    }
+
+    /// Whether the PKI folder has a CA from before a backup, and has never had the backup's.
+    pub(crate) async fn is_older_than(&self, backup: &Manifest) -> bool {
+        let is_ours = self.inventory.hosts.iter().all(|host| host.tls.is_issued() && host.adopted.is_none());
+        let (Ok(pki), Ok(known), Some(ca)) = (self.controller.pki().await, self.ca_digests().await, &backup.ca) else {
+            return false;
+        };
+        let is_earlier = pki::details(pki.ca_pem(), backup.taken).is_some_and(|own| own.not_before < backup.taken);
+        is_ours && is_earlier && !pki.creates_ca() && !known.contains(ca) && *ca != sha256("")
     }
 
     /// The longest revocation list of the PKI folder and the observed hosts, in base64.

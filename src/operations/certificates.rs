@@ -41,7 +41,7 @@ fn change_folder(members: &Members, change: ChangePki) -> Pass {
 impl Decision<'_> {
     pub(super) fn certificates(&mut self, action: &CertificateAction, allow_outage: bool) -> Result<Vec<Pass>, Halt> {
         use CertificateAction::{Abort, Finish, Renew, Revoke, Rotate, Supersede};
-        if matches!(action, Rotate | Renew { .. }) && self.cluster.local.rotation.is_none() {
+        if matches!(action, Rotate | Renew { .. } | Finish | Abort) && self.cluster.local.rotation.is_none() {
             self.require_no_other_rotation()?;
         }
         if *action != Abort
@@ -55,6 +55,9 @@ impl Decision<'_> {
             self.require_own_folder()?;
         }
         let action = if *action == Supersede { &Rotate } else { action };
+        if *action == Rotate && self.cluster.local.rotation.is_none() {
+            self.require_known_ca()?;
+        }
         let mut members = Members { inventory: self.all_members()?, allow_outage, is_partial: false };
         // Only the new admin certificate can remove a dead member then.
         let is_ahead = self.cluster.local.rotation == Some(Stage::Clients) && self.are_mute();
@@ -117,6 +120,18 @@ impl Decision<'_> {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Refuses a folder with a CA of its own that the members have dropped, or never had.
+    fn require_known_ca(&self) -> Result<(), Halt> {
+        let settings = &self.request.inventory.pki;
+        let is_own = |pki: &&LocalPki| !pki.new_ca && !pki.ca.is_empty() && settings.external_ca.is_none();
+        let Some(pki) = self.cluster.unfit_folder().filter(is_own) else { return Ok(()) };
+        if !self.cluster.trusts_none_of(&pki.ca) {
+            return Ok(());
+        }
+        let error = PkiError::NotTrusted(settings.ca_files().certificate);
+        Err(refused(format!("{error}{}", pki.since()), error.hint().unwrap_or_default()))
     }
 
     /// Whether etcd's authentication keeps this machine out.

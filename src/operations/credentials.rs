@@ -21,7 +21,7 @@ pub(super) fn is_uncertified(cluster: &Cluster<'_>, host: &Host) -> bool {
             && CertificateFile::active(host, facts).is_some()
             && !have_expired(facts, cluster.local.begun)
     };
-    host.tls.is_issued() && cluster.unfit_folder().is_some() && !cluster.node(host).facts().is_known_and(has_own)
+    host.tls.has_certificates() && cluster.unfit_folder().is_some() && !cluster.node(host).facts().is_known_and(has_own)
 }
 
 impl Decision<'_> {
@@ -30,8 +30,8 @@ impl Decision<'_> {
         let Some(members) = &self.cluster.members else { return Ok(()) };
         let refusal = match self.request.intent {
             Intent::Deploy { .. } if members.refuses_password() => members.refused_login(),
-            // The certificates of a deploy may make it one.
-            Intent::Deploy { .. } if self.cluster.unfit_folder().is_none() => None,
+            // Its certificates may make it one, or their refusal says more.
+            Intent::Deploy { .. } if !self.may_keep_certificates() => None,
             Intent::Deploy { .. }
             | Intent::Remove { .. }
             | Intent::Replace { .. }
@@ -70,7 +70,7 @@ impl Decision<'_> {
             .max_by_key(|facts| facts.revoked.len());
         for pass in passes.iter_mut().filter(|pass| pass.playbook.stages_config()) {
             let mut kept = Inventory::clone(&pass.scope.inventory);
-            for host in kept.hosts.iter_mut().filter(|host| host.tls.is_issued()) {
+            for host in kept.hosts.iter_mut().filter(|host| host.tls.has_certificates()) {
                 if (pass.limit.is_empty() || pass.limit.contains(&host.name)) && is_uncertified(cluster, host) {
                     if let (Fact::Unknown(why), Some(_)) = (cluster.node(host).facts(), inventory.host(&host.name)) {
                         return Err(Halt::Refused(TaskError::from(why)));
@@ -92,12 +92,13 @@ impl Decision<'_> {
     fn may_keep_certificates(&self) -> bool {
         match self.request.intent {
             Intent::Repair | Intent::Replace { .. } | Intent::Restore { .. } => true,
-            Intent::Deploy { .. } => {
+            Intent::Deploy { prune, .. } => {
                 let (cluster, versions) = (self.cluster, self.cluster.versions());
                 let is_lost = cluster.unfit_folder().is_some_and(|pki| pki.new_ca && pki.other_cas.is_empty());
                 let is_half_upgraded = versions.iter().any(|member| member.version != versions[0].version);
                 let is_old = cluster.observed().any(|(_, facts)| facts.installation() == Installation::Layout1);
-                is_lost && (is_half_upgraded || is_old || !self.evidence.done.is_empty())
+                let removes = prune && cluster.nodes().any(|node| node.host().is_none());
+                is_lost && (is_half_upgraded || is_old || removes || !self.evidence.done.is_empty())
             }
             _ => false,
         }

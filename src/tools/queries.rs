@@ -100,15 +100,16 @@ impl Hosts {
     /// Has the hosts record the folder's client certificates. Returns a warning if none does, or if the folder is an old copy.
     pub async fn record_clients(&self) -> Option<String> {
         self.observe_briefly().await;
-        let cluster = self.fleet.known(Needs::default()).await.ok()?;
-        if let Some(pki) = cluster.unfit_folder() {
+        let cluster = self.fleet.known(Needs::default()).await.ok();
+        let is_recorded = matches!(self.fleet.record_pki(false).await, Ok(1..));
+        if let Some(pki) = cluster.as_ref().and_then(|cluster| cluster.unfit_folder()) {
             return Some(format!(
-                "the members may refuse the certificate, since the PKI folder does not fit their CA{}",
+                "the certificate may not work, or not for long, since the PKI folder is an old copy{}",
                 pki.since()
             ));
         }
         let warning = "no host has recorded the certificate, so only this copy of the PKI folder can revoke it until its next deploy";
-        (!matches!(self.fleet.record_pki(false).await, Ok(1..))).then(|| warning.to_owned())
+        (!is_recorded).then(|| warning.to_owned())
     }
 
     async fn observe_briefly(&self) {

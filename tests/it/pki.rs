@@ -3,6 +3,7 @@
 // clippy.toml allows these in `#[test]` functions only, not in what they share.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
+mod copies;
 mod encrypted_key;
 mod external;
 mod folder;

@@ -6,7 +6,7 @@ use crate::clients::{
 use crate::fixture::{release_url, releases, require_micromamba};
 use crate::members::node;
 use crate::rotation::Client;
-use crate::site::{Ran, Site, assert_same_files};
+use crate::site::{Ran, Site, assert_same_files, shell};
 use crate::upgrades::newest_at_hand;
 use crate::versions::{late_3_5, newest_of};
 use crate::waiting::eventually;
@@ -472,7 +472,11 @@ pub fn a_cluster_without_its_ca_key_gets_a_ca_of_etcd_ha() {
     site.run("certs renew").exits(4).says(&["managed elsewhere"]);
     let (old, written) = (Client::with_files_of(&site, "admin", "old"), inventory(&site));
     start_writer(&site);
+    shell(&site.path(""), "cp -a lab.pki old.pki");
     site.run("certs rotate-ca").exits(0).is_healthy(3);
+    shell(&site.path(""), "mv lab.pki own.pki; mv old.pki lab.pki");
+    site.run("deploy").exits(4).says(&["a rotation is under way"]);
+    shell(&site.path(""), "rm -r lab.pki; mv own.pki lab.pki");
     site.run("certs rotate-ca --abort").exits(0).is_healthy(3);
     site.run("deploy").exits(0).is_unchanged(3);
     site.run("certs rotate-ca").exits(0).is_healthy(3);

@@ -4,7 +4,10 @@ use crate::adoption::edit;
 use crate::members::{Members, node};
 use crate::rotation::Client;
 use crate::site::{Inventory, Site, shell};
+use crate::terminal::Terminal;
+use crate::waiting::eventually;
 use serde_json::Value;
+use std::time::Duration;
 
 const WIPE: &str = "systemctl stop etcd; rm -rf /etc/etcd /opt/etcd /var/lib/etcd /etc/systemd/system/etcd.service; systemctl daemon-reload";
 const LOSE_DATA: &str = "systemctl stop etcd; rm -r /var/lib/etcd/member";
@@ -43,16 +46,24 @@ fn assert_status_names(site: &Site, credential: &str) {
 
 pub fn a_password_is_enough_for_every_command() {
     let site = Site::up(3).with_release();
-    site.write(&Inventory { sections: "tls: { clients: http, peers: http }\n".into(), ..site.inventory(1..=3) });
+    site.write(&Inventory {
+        settings: "auth-token-ttl: 2".into(),
+        sections: "tls: { clients: http, peers: http }\n".into(),
+        ..site.inventory(1..=3)
+    });
     site.run("deploy").exits(0);
-    site.run("connect client --name shop --prefix /shop/").exits(0).says(&["lab.pki/clients/shop.yaml", CHANGED]);
-    site.run_with("etcdctl -i lab.yaml user del root").exits(0);
-    for words in ["user add root:first", "user grant-role root root", "auth enable"] {
-        site.run_with(&format!("etcdctl -i lab.yaml {words}")).exits(0);
-    }
-    assert_status_names(&site, "no user");
-    site.write_file("password", "former\n");
+    let connect = || site.run("connect client --name shop --prefix /shop/").exits(0);
+    connect().says(&["lab.pki/clients/shop.yaml", "a password of its own", CHANGED]).never_says(&["auth enable"]);
+    save(&site, "before");
+    site.write_file("password", "first\n");
     edit(&site, "hosts:\n", "auth: { user: root, password: { file: password } }\nhosts:\n");
+    connect().says(&["auth enable"]);
+    site.run_with("etcdctl -i lab.yaml auth enable").exits(0);
+    save(&site, "current");
+    load(&site, "before");
+    assert_status_names(&site, "no user");
+    load(&site, "current");
+    site.write_file("password", "former\n");
     assert_status_names(&site, "refuses the password");
     let pids = site.pids();
     for command in ["deploy", "restart", "replace node02", "remove node02", "maintain"] {
@@ -72,18 +83,31 @@ pub fn a_password_is_enough_for_every_command() {
         site.lab.read(host, "systemctl stop etcd");
     }
     let shows = || site.run("status").exits(3).never_says(&["no answer", "password", "no user"]).contains("no leader");
-    crate::waiting::eventually("the survivor has no leader", std::time::Duration::from_secs(30), shows);
+    eventually("the survivor has no leader", Duration::from_secs(30), shows);
     site.run("repair").exits(0).is_healthy(3);
 
     let password = shell(&site.path("lab.pki/clients"), "sed -n 's/^  password: //p' shop.yaml");
     let put = |key: &str| site.run_with(&format!("etcdctl -i lab.yaml --user shop:{} put {key} 1", password.trim()));
     put("/shop/a").exits(0);
     put("/shops").exits(1).says(&["permission denied"]);
+
+    // The login expires while the question is open.
+    site.run("backup").exits(0);
+    site.run_with("etcdctl -i lab.yaml del /shop/a").exits(0);
+    let mut terminal = Terminal::open(&site, "etcd-ha backup put-back latest --prefix /shop/ -i lab.yaml");
+    terminal.wait_for("[y/N] ", 1);
+    std::thread::sleep(Duration::from_secs(4));
+    terminal.press("y\n");
+    let (code, screen) = terminal.end();
+    assert!(code == Some(0) && screen.contains("put back 1 key"), "{screen}");
 }
 
 pub fn any_client_gets_a_user_for_its_keys() {
     let site = Site::up(1).with_release();
+    site.write(&Inventory { sections: "tls: { clients: both }\n".into(), ..site.inventory(1..=1) });
     site.run("deploy").exits(0);
+    site.run("connect kubeadm --name k --role").exits(0);
+    site.run("connect client --name k --prefix /k/").exits(4).says(&["may do everything"]);
     site.run("connect client --name app --prefix /app/ --frozen-pki").exits(4).says(&["would change the PKI folder"]);
     site.run("connect client --name app --prefix /app/")
         .exits(0)
@@ -109,6 +133,14 @@ pub fn any_client_gets_a_user_for_its_keys() {
         post("kv/put", &format!("Authorization: {token}\r\n"), &body)
     };
     assert!(put("/apisix/a").contains("revision") && put("/app/a").contains("permission denied"));
+
+    let again = || site.run("connect client --name apisix --prefix /apisix/ --gateway");
+    site.run("certs revoke apisix").exits(0).says(&["user delete apisix"]);
+    again().exits(4).says(&["the password is not in"]);
+    site.run_with("etcdctl -i lab.yaml user delete apisix").exits(0);
+    again().exits(0);
+    shell(&site.path("lab.pki/clients"), "sed -i 's/^  password: /&x/' apisix.yaml");
+    again().exits(4).says(&["the password is not in"]);
 }
 
 pub fn an_old_copy_undoes_nothing() {
@@ -117,6 +149,8 @@ pub fn an_old_copy_undoes_nothing() {
     site.run("certs issue --name app").exits(0).says(&[CHANGED]).never_says(&["no host has recorded"]);
     let first = Client::with_files_of(&site, "app", "first");
     save(&site, "old");
+
+    site.run("backup --to early").exits(0);
 
     // Two copies issue certificates, and revoke those of each other.
     site.run("certs issue --name app --force").exits(0);
@@ -149,10 +183,11 @@ pub fn an_old_copy_undoes_nothing() {
     assert_eq!(site.lab.read("node01", "cat /etc/etcd/ssl/server.pem"), renewed);
     [&first, &second, &late].iter().for_each(|client| client.assert_is_refused());
 
-    // Only the backup knows of the revocations.
+    // Only a later backup knows of the revocations.
     load(&site, "old");
     (1..=3).for_each(|host| _ = site.lab.read(&node(host), WIPE));
-    site.run("restore latest --yes-restore lab").exits(0).is_healthy(3);
+    let early = shell(&site.path(""), "ls early/*.db");
+    site.run(&format!("restore {} --yes-restore lab", early.trim())).exits(0).is_healthy(3);
     first.assert_is_refused();
     load(&site, "old");
     site.run("certs rotate-ca").exits(0).never_says(&["clients/app.pem"]);
@@ -167,16 +202,26 @@ pub fn rotations_do_not_overlap() {
     save(&site, "during");
 
     load(&site, "before");
-    for command in ["deploy", "certs rotate-ca", "certs rotate-ca --dry-run", "certs renew --ca", "certs revoke admin"]
-    {
+    for command in [
+        "deploy",
+        "certs rotate-ca",
+        "certs rotate-ca --abort",
+        "certs rotate-ca --dry-run",
+        "certs renew --ca",
+        "certs revoke admin",
+    ] {
         site.run(command).exits(4).says(&["ran `etcd-ha certs rotate-ca` on ", "a rotation is under way"]);
     }
     site.run("status").exits(0).says(&["lacks the rotation"]);
     site.lab.read("node03", LOSE_DATA);
     site.run("repair").exits(0).is_healthy(3).says(&["the members keep their certificates"]);
     new.assert_is_served();
+    site.run("certs issue --name app").exits(0).says(&["an old copy"]);
+    let app = Client::with_files_of(&site, "app", "app");
 
     load(&site, "during");
+    site.run("certs revoke app").exits(0);
+    save(&site, "during");
     site.run("certs rotate-ca --abort").exits(0);
     load(&site, "during");
     for command in ["deploy", "certs rotate-ca", "certs rotate-ca --finish --yes"] {
@@ -184,6 +229,7 @@ pub fn rotations_do_not_overlap() {
     }
     site.run("certs rotate-ca --abort").exits(0);
     new.assert_is_refused();
+    app.assert_is_refused();
 
     site.run("certs rotate-ca").exits(0);
     shell(&site.path(""), "rm -r lab.pki");
@@ -197,14 +243,21 @@ pub fn root_on_the_hosts_is_enough_without_the_folder() {
     let site = Site::deployed();
     let members = Members::of(&site, 3);
     members.etcdctl(1, "put kept 1");
+    // `adopt` may take a member's certificate for the admin's, which peer ports accept only from that member's host.
+    save(&site, "first");
+    shell(&site.path("lab.pki"), "cp node01-peer.pem admin.pem; cp node01-peer-key.pem admin-key.pem");
+    site.run("explain").exits(0).says(&["nothing to explain"]);
+    site.run("certs verify").exits(0);
+    load(&site, "first");
     expire_admin(&site);
     assert_status_names(&site, "expired on");
     site.run("repair").exits(0).is_healthy(3).says(&[CHANGED]);
 
-    shell(&site.path(""), "rm -r lab.pki");
-    site.run_with("etcdctl -i lab.yaml get kept").exits(0).says(&["kept"]);
+    shell(&site.path(""), "rm lab.pki/ca-key.pem");
     site.lab.read("node03", LOSE_DATA);
     site.run("replace node03").exits(0).is_healthy(3);
+    shell(&site.path(""), "rm -r lab.pki");
+    site.run_with("etcdctl -i lab.yaml get kept").exits(0).says(&["kept"]);
     for host in ["node01", "node02"] {
         site.lab.read(host, LOSE_DATA);
     }

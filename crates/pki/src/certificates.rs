@@ -193,8 +193,15 @@ impl Pki {
             // No host gets a list that is shorter than its own.
             Err(_) => return Ok(()),
         }
+        self.warnings.push("the PKI folder is an old copy, which lacks revocations of the cluster".to_owned());
         self.changes.push(Change::Merge(count));
         Ok(())
+    }
+
+    /// No certificates at all, for members that keep theirs.
+    #[must_use]
+    pub fn none(settings: &Settings) -> Self {
+        Self { pairs: BTreeMap::from([(Kind::Admin, Pair::default())]), ..Self::empty(Folder::new(&settings.dir)) }
     }
 
     fn empty(folder: Folder) -> Self {

@@ -103,6 +103,11 @@ impl Record {
     }
 
     #[must_use]
+    pub fn has_finished_rotation(&self) -> bool {
+        self.after("finished").next().is_some()
+    }
+
+    #[must_use]
     pub fn is_aborted(&self, id: &str) -> bool {
         self.0.contains(&format!("aborted {id}"))
     }

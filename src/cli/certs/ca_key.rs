@@ -4,9 +4,10 @@ use crate::cli::context::Context;
 use crate::cli::flags::ca_passphrase::{CaPassphrase, NewCaPassphrase};
 use crate::cli::flags::common::OutputFormat;
 use crate::cli::flags::target::Target;
-use crate::cli::pki_folder::require_unfrozen;
+use crate::cli::pki_folder::{changed, require_unfrozen};
 use clap::Args;
 use common::error::{Error, ExitStatus};
+use etcd_ha::inventory::Inventory;
 use pki::{CaKey, Passphrase};
 use serde_json::json;
 use std::path::Path;
@@ -51,7 +52,7 @@ impl EncryptCa {
         } else {
             "encrypted; older copies, for example in backups, are not"
         };
-        report(context, key.path(), true, message)
+        report(context, key.path(), true, message, Some(&inventory))
     }
 }
 
@@ -61,19 +62,37 @@ impl DecryptCa {
         require_unfrozen(context, &inventory, "write the CA key again")?;
         let key = CaKey::read(&inventory.pki)?;
         let Some(old) = current(context, &key, &self.passphrase)? else {
-            return report(context, key.path(), false, "not encrypted, nothing to do");
+            return report(context, key.path(), false, "not encrypted, nothing to do", None);
         };
         key.rewrite(Some(&old), None)?;
-        report(context, key.path(), false, "no longer encrypted: everyone who can read the file can issue certificates")
+        report(
+            context,
+            key.path(),
+            false,
+            "no longer encrypted: everyone who can read the file can issue certificates",
+            Some(&inventory),
+        )
     }
 }
 
-fn report(context: &Context, key: &Path, encrypted: bool, message: &str) -> Result<ExitStatus, Error> {
+/// `rewritten` is the inventory if its key has changed.
+fn report(
+    context: &Context,
+    key: &Path,
+    encrypted: bool,
+    message: &str,
+    rewritten: Option<&Inventory>,
+) -> Result<ExitStatus, Error> {
+    let note =
+        rewritten.filter(|inventory| key.starts_with(&inventory.pki.dir)).map(|inventory| changed(inventory) + "\n");
     match context.global.output {
         OutputFormat::Json => {
-            context.output.out(&format!("{}\n", json!({ "v": 1, "key": key, "encrypted": encrypted })))?;
+            context.output.out(&format!(
+                "{}\n",
+                json!({ "v": 1, "key": key, "encrypted": encrypted, "pki_changed": note.is_some() })
+            ))?;
         }
-        _ => context.output.err(&format!("{}: {message}\n", key.display())),
+        _ => context.output.err(&format!("{}: {message}\n{}", key.display(), note.unwrap_or_default())),
     }
     Ok(ExitStatus::Done)
 }

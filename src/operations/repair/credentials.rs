@@ -13,7 +13,11 @@ pub(super) fn findings<'a>(cluster: &'a Cluster<'_>, members: &'a ClusterHealth)
         let mut finding = Finding::of_refusal(&refusal, members);
         let Some(pki) = cluster.unfit_folder() else { return finding };
         finding.remedies.retain(|remedy| !matches!(remedy, Remedy::Repair(_)));
-        if refusal == Refusal::Rights {
+        if !pki.new_ca && refusal != Refusal::Password {
+            let lacks = format!("the PKI folder does not fit the members' CA{}", pki.since());
+            finding.remedies =
+                vec![Remedy::text(format!("{lacks}. Get the current PKI folder; if that is lost, move this one away"))];
+        } else if refusal == Refusal::Rights {
             finding = finding.choose(Command::NewCa { supersedes: cluster.has_other_rotation(pki) }, NEW_CA);
         }
         finding

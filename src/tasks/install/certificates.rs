@@ -105,6 +105,10 @@ pub(crate) fn no_other_list(host: &Host) -> Result<(), TaskError> {
 /// cluster its quorum, and no health check would notice.
 fn same_ca(host: &Host, facts: &HostFacts, ca_pem: &str, pki: &LocalPki) -> Result<(), TaskError> {
     let since = pki.since();
+    let problem = format!("the member on `{}` trusts another CA than the one in the PKI folder{since}", host.name);
+    if pki.lacks_rotation_on(facts) && facts.data.is_some() {
+        return Err(TaskError::refused(problem, OTHER_ROTATION));
+    }
     if pki.is_aborted_on(facts) {
         let problem = format!("the rotation that is under way in the PKI folder was aborted{since}");
         let hint = "this folder is an older copy: use the current one, or end the rotation with `etcd-ha certs rotate-ca --abort`";
@@ -121,31 +125,31 @@ fn same_ca(host: &Host, facts: &HostFacts, ca_pem: &str, pki: &LocalPki) -> Resu
     }
     // A renewal or a rotation leads from such a file to the present one.
     let is_former = facts.trusted_ca().is_some_and(|trusted| pki.former_cas.contains(trusted));
-    if is_former && !pki.new_ca && !pki.lacks_rotation_on(facts) && (host.tls.files.is_none() || pki.is_rotating) {
+    if is_former && !pki.new_ca && (host.tls.files.is_none() || pki.is_rotating) {
         return Ok(());
     }
     // A file from elsewhere may have the same CA in another form, or with its successor.
     let source = facts.sources_of_certificates.get("ca.pem");
     let active = facts.certificates.get("ca").filter(|_| host.adopted.is_some() || source.is_some());
-    if active.is_some_and(|active| pki::overlap(active, source.map_or(ca_pem, |source| &source.certificates)))
-        && (source.is_some() || !pki.lacks_rotation_on(facts))
-    {
+    if active.is_some_and(|active| pki::overlap(active, source.map_or(ca_pem, |source| &source.certificates))) {
         return Ok(());
     }
     if let Some(files) = &host.tls.files {
         if active.is_none() || source.is_none() || facts.data.is_none() {
             return Ok(());
         }
-        let problem = format!("`{}` on `{}` has none of the CAs that its member trusts", files.ca, host.name);
+        let problem = format!("`{}` on `{}` has none of the CAs that its member trusts{since}", files.ca, host.name);
+        if pki.lacks_ca_of(host, facts) {
+            return Err(TaskError::refused(
+                problem,
+                "get the current inventory and PKI folder, or remove `certificates` from the inventory",
+            ));
+        }
         let hint = "put the old and the new CA into that file and deploy; then the new certificates; then the new CA alone. \
              After `etcd-ha certs rotate-ca`, remove `certificates` from the inventory";
         return Err(TaskError::refused(problem, hint));
     }
     let Some(trusted) = facts.trusted_ca().filter(|trusted| *trusted != sha256(ca_pem)) else { return Ok(()) };
-    let problem = format!("the member on `{}` trusts another CA than the one in the PKI folder{since}", host.name);
-    if pki.lacks_rotation_on(facts) {
-        return Err(TaskError::refused(problem, OTHER_ROTATION));
-    }
     if let Some(folder) = pki.other_cas.get(trusted) {
         let folder = folder.display();
         let hint = format!("`{folder}` has that CA: write `pki: {{ dir: {folder} }}` into the inventory");

@@ -52,8 +52,8 @@ impl HostTask for StageConfig {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         // A playbook may lack the task that issues the certificates.
-        if let Some(request) = context.fleet.controller.pki().await?.passphrase_request()
-            && node.host.kept_certificates.is_none()
+        if node.host.kept_certificates.is_none()
+            && let Some(request) = context.fleet.controller.pki().await?.passphrase_request()
         {
             return Err(PkiError::NoPassphrase(request.clone()).into());
         }

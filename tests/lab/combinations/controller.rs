@@ -8,7 +8,7 @@ use crate::site::{Site, shell};
 use std::cell::Cell;
 
 /// What a colleague deploys after the copy was made.
-const SETTING: &str = "snapshot-count: 9000";
+const SETTING: &str = "max-txn-ops: 200";
 
 pub struct Controller<'a> {
     site: &'a Site,
@@ -86,7 +86,7 @@ impl<'a> Controller<'a> {
         let hosts: Vec<usize> = (1..=3).filter(|host| inventory(self.site).contains(&node(*host))).collect();
         let members = self.combination.members(self.site);
         for host in hosts.iter().filter(|_| self.has_setting && !has_run("deploy")) {
-            assert_eq!(members.variable(*host, "ETCD_SNAPSHOT_COUNT").as_deref(), Some("9000"), "{commands:#?}");
+            assert_eq!(members.variable(*host, "ETCD_MAX_TXN_OPS").as_deref(), Some("200"), "{commands:#?}");
         }
         if self.is_current.get() || has_run("rotate-ca") {
             return;
