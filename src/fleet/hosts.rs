@@ -161,6 +161,8 @@ impl Fleet {
         } else {
             next.fresh = self.fresh.clone();
         }
+        // The open connections would hide that the folder's certificates do not fit.
+        *next.borrowed.get_mut() = self.borrowed.lock().await.clone().filter(|access| access.is_some());
         next.controller.lists = self.controller.lists.clone();
         next.connections.follow(&self.connections);
         Self { pool, recorded: self.recorded.clone(), started: self.started, ..next }
