@@ -57,7 +57,11 @@ impl Run {
     #[must_use]
     pub fn exit(&self) -> ExitStatus {
         let otherwise = if self.stopped_in.is_some() { ExitStatus::Interrupted } else { ExitStatus::Done };
-        self.failures.iter().map(Explain::exit).max().unwrap_or(otherwise)
+        // A repair goes on after a remedy that is refused, so that refusal is not its result.
+        let is_given_up =
+            self.failures.last().is_some_and(|last| last.task == "next_pass" && last.exit() == ExitStatus::Unhealthy);
+        let exits = self.failures.iter().map(Explain::exit);
+        exits.filter(|exit| !is_given_up || *exit != ExitStatus::Refused).max().unwrap_or(otherwise)
     }
 
     /// The last pass that began, if there is more than one: `pass 1 of 2 (etcd 3.5.33)`.
