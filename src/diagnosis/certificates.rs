@@ -140,6 +140,8 @@ pub async fn served(fleet: &Fleet, now: OffsetDateTime) -> Result<Vec<PortReport
         [(Role::Client, host.client_port), (Role::Peer, host.peer_port)].map(|(role, port)| (host, role, port))
     });
     let reports = ports.filter(|(host, role, _)| has_our_ca(host, *role)).map(|(host, role, port)| async move {
+        // A peer port accepts a member's certificate only from that member's host, and logs any other attempt as a peer's fault.
+        let access = Some(access).filter(|_| role == Role::Client || !is_of_member);
         let outcome = match handshakes(fleet, host, port, access).await {
             Ok((with, without)) => Ok(Served {
                 certificate: match host.tls.files {
@@ -147,11 +149,7 @@ pub async fn served(fleet: &Fleet, now: OffsetDateTime) -> Result<Vec<PortReport
                     None => inspector.inspect(&certificate_names(host), role, &with.chain)?,
                 },
                 version: with.version,
-                // A peer port accepts a certificate with names only from the host that it names.
-                with_certificate: match with.admission {
-                    Admission::Refused(_) if role == Role::Peer && is_of_member => Admission::Granted,
-                    admission => admission,
-                },
+                with_certificate: if access.is_some() { with.admission } else { Admission::Granted },
                 without_certificate: without.map(|handshake| handshake.admission),
                 is_open: role == Role::Client && host.tls.client_certificates == ClientCertificates::Ignore,
             }),
@@ -170,18 +168,18 @@ fn has_our_ca(host: &Host, role: Role) -> bool {
     }
 }
 
-/// Does one handshake with the admin's certificate, and one without.
+/// Does one handshake with the admin's certificate, if there is one, and one without.
 async fn handshakes(
     fleet: &Fleet,
     host: &Host,
     port: u16,
-    access: &Access,
+    access: Option<&Access>,
 ) -> Result<(Handshake, Result<Handshake, CallError>), CallError> {
     let handshake = async |access| -> Result<Handshake, CallError> {
         let limit = fleet.options.call_limit;
         probe(connect(fleet, host, port, limit).await?, &host.address, access, 0, limit).await
     };
-    let (with, without) = tokio::join!(handshake(Some(access)), handshake(None));
+    let (with, without) = tokio::join!(handshake(access), handshake(None));
     Ok((with?, without))
 }
 

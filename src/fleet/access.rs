@@ -50,7 +50,17 @@ impl Fleet {
         }
     }
 
-    /// The same for a program on this host, to which no other member's key must go.
+    /// The same if every peer port accepts it from any host. A member logs any other certificate there as the fault of a peer.
+    pub(crate) async fn access_to_peer_ports(&self) -> Option<Access> {
+        let access = self.standing_access().await.ok()?;
+        let has_names = !pki::details(&access.certificate, OffsetDateTime::now_utc())?.names.is_empty();
+        let hosts = self.observed_hosts().await;
+        let mut cas = hosts.iter().filter_map(|(_, facts)| facts.certificates.get("ca"));
+        let is_foreign = self.trusts_other_cas().await && !cas.all(|ca| pki::is_issued_by(&access.certificate, ca));
+        (!has_names && !is_foreign).then_some(access)
+    }
+
+    /// The admin's, or else the member's own, for a program on this host, to which no other member's key must go.
     pub(crate) async fn access_on(&self, host: &Host) -> Result<Access, TaskError> {
         let own = self.own_access().await;
         let facts = self.facts(host).await?;

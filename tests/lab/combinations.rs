@@ -129,7 +129,8 @@ fn play(text: &str) -> usize {
         } else if advice.has_command() || !controller.mend(&advice.text) {
             user.follow(&advice);
         }
-        assert!(user.commands.len() <= MAX_COMMANDS, "not healthy after {:#?}\n{}", user.commands, advice.text);
+        let shown = || site.run("status").report() + &site.run("explain").report();
+        assert!(user.commands.len() <= MAX_COMMANDS, "not healthy after {:#?}\n{}", user.commands, shown());
     }
     let (commands, may_lose) = (user.commands.len(), user.has_restored() || combination.half_done == "restore");
     controller.end(&user.commands);

@@ -246,8 +246,11 @@ pub fn root_on_the_hosts_is_enough_without_the_folder() {
     // `adopt` may take a member's certificate for the admin's, which peer ports accept only from that member's host.
     save(&site, "first");
     shell(&site.path("lab.pki"), "cp node01-peer.pem admin.pem; cp node01-peer-key.pem admin-key.pem");
+    // A member must log nothing of these commands that a later one takes for a fault.
+    for command in ["certs verify", "check --no-disk", "explain"] {
+        site.run(command).exits(0);
+    }
     site.run("explain").exits(0).says(&["nothing to explain"]);
-    site.run("certs verify").exits(0);
     load(&site, "first");
     expire_admin(&site);
     assert_status_names(&site, "expired on");

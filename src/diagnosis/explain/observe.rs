@@ -2,7 +2,7 @@
 
 use super::view::{ClusterView, HostView, Unreachable};
 use crate::cluster::Needs;
-use crate::diagnosis::certificates::served;
+use crate::diagnosis::certificates::{PortReport, served};
 use crate::diagnosis::status::backups;
 use crate::fleet::{Depth, Fleet, TaskError};
 use crate::inventory::Host;
@@ -27,7 +27,7 @@ pub async fn observe(fleet: &Fleet) -> Result<ClusterView, TaskError> {
     let (_, mut views, ports, narrow) = tokio::join!(
         fleet.standing_cluster(None),
         join_all(hosts.iter().map(|host| observe_host(fleet, host))),
-        served(fleet, OffsetDateTime::now_utc()),
+        ports(fleet),
         narrow_paths(fleet),
     );
     fleet.examine_crashing().await;
@@ -37,9 +37,6 @@ pub async fn observe(fleet: &Fleet) -> Result<ClusterView, TaskError> {
         }
     }
     let health = fleet.verdict(Depth::Hashes).await?;
-    // With the folder's certificates, the ports would seem to be wrong.
-    let is_unfit = fleet.known(Needs::default()).await.is_ok_and(|cluster| cluster.unfit_folder().is_some());
-    let ports = ports.ok().filter(|_| !is_unfit && health.refused_admin.is_none());
     let observed = hosts.iter().zip(&views).filter_map(|(host, view)| Some((host, &*view.as_ref().ok()?.facts)));
     let backups = backups(&fleet.inventory, observed, OffsetDateTime::now_utc());
     let answers = health.reports().find_map(|(probe, _)| hosts.iter().find(|host| host.name == probe.host));
@@ -51,7 +48,7 @@ pub async fn observe(fleet: &Fleet) -> Result<ClusterView, TaskError> {
         None => None,
     };
     Ok(ClusterView {
-        ports: ports.unwrap_or_default(),
+        ports,
         clients: fleet.controller.expiring_clients().await,
         revision,
         narrow,
@@ -60,6 +57,17 @@ pub async fn observe(fleet: &Fleet) -> Result<ClusterView, TaskError> {
         rotation: pki::Stage::read(&fleet.inventory.pki).ok().flatten(),
         ..ClusterView::new(fleet.inventory.clone(), health, views)
     })
+}
+
+/// What the ports serve. With a PKI folder that does not fit, they would seem wrong, and the members would log this machine's
+/// certificate as that of a peer.
+async fn ports(fleet: &Fleet) -> Vec<PortReport> {
+    let facts = fleet.inventory.hosts.iter().map(|host| tokio::time::timeout(LIMIT, fleet.facts(host)));
+    join_all(facts).await;
+    if fleet.known(Needs::default()).await.is_ok_and(|cluster| cluster.unfit_folder().is_some()) {
+        return Vec::new();
+    }
+    served(fleet, OffsetDateTime::now_utc()).await.unwrap_or_default()
 }
 
 async fn observe_host(fleet: &Fleet, host: &Host) -> Result<HostView, Unreachable> {
