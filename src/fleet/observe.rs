@@ -165,7 +165,7 @@ impl Fleet {
     }
 
     /// The current facts, by host. Hosts without current facts are left out.
-    pub(super) fn current_facts(&self) -> BTreeMap<&str, Arc<HostFacts>> {
+    fn current_facts(&self) -> BTreeMap<&str, Arc<HostFacts>> {
         let facts = |(host, state): (_, &Arc<HostState>)| Some((host, state.facts.try_lock().ok()?.clone()?));
         self.hosts.iter().map(|(host, state)| (host.as_str(), state)).filter_map(facts).collect()
     }

@@ -17,8 +17,8 @@ const CHANGES_TRUST: [&str; 2] = ["rotate-ca", "renew"];
 impl Fleet {
     /// Whether an observed member has another CA file than the PKI folder would give it.
     pub(crate) async fn trusts_other_cas(&self) -> bool {
-        let facts = self.current_facts();
-        let mut theirs = facts.values().filter_map(|facts| facts.trusted_ca()).peekable();
+        let hosts = self.observed_hosts().await;
+        let mut theirs = hosts.iter().filter_map(|(_, facts)| facts.trusted_ca()).peekable();
         if theirs.peek().is_none() {
             return false;
         }

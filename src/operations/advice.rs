@@ -17,7 +17,7 @@ use crate::fleet::TaskError;
 use crate::host::OtherHost;
 use crate::inventory::Inventory;
 use crate::playbook::{Playbook, Tasks};
-use crate::tasks::HostTaskKind;
+use crate::tasks::{HostTaskKind, same_trust};
 use common::error::{ExitStatus, Explain as _, line};
 use std::sync::Arc;
 use std::time::Duration;
@@ -93,6 +93,10 @@ fn request_for(command: &Command, inventory: &Inventory) -> Result<Request, Halt
 
 /// Fails if the checks with which the pass begins refuse a host.
 fn preflight(pass: &Pass, cluster: &Cluster<'_>) -> Result<(), TaskError> {
+    let keeps = pass.scope.inventory.hosts.iter().any(|host| host.kept_certificates.is_some());
+    if let Some(pki) = cluster.unfit_folder().filter(|_| pass.playbook.stages_config() && !keeps) {
+        cluster.observed().try_for_each(|(host, facts)| same_trust(host, facts, &pki.ca, pki))?;
+    }
     let Some(Tasks::Hosts { tasks, .. }) = pass.playbook.plays.first().map(|play| &play.tasks) else { return Ok(()) };
     let cluster = &Cluster { inventory: &pass.scope.inventory, ..cluster.clone() };
     for (host, facts) in cluster.observed().filter(|(host, _)| pass.limit.is_empty() || pass.limit.contains(&host.name))

@@ -2,7 +2,7 @@
 
 use super::view::{ClusterView, HostView, Unreachable};
 use crate::cluster::Needs;
-use crate::diagnosis::certificates::{PortReport, served};
+use crate::diagnosis::certificates::served;
 use crate::diagnosis::status::backups;
 use crate::fleet::{Depth, Fleet, TaskError};
 use crate::inventory::Host;
@@ -24,12 +24,14 @@ pub async fn observe(fleet: &Fleet) -> Result<ClusterView, TaskError> {
     // Look for another run first, since the other answers may already show its changes.
     let holder = async |host| tokio::time::timeout(LIMIT, fleet.connections.lock_holder(host)).await.ok()?.ok()?;
     let running = join_all(hosts.iter().map(holder)).await.into_iter().flatten().next();
-    let (_, mut views, ports, narrow) = tokio::join!(
-        fleet.standing_cluster(None),
-        join_all(hosts.iter().map(|host| observe_host(fleet, host))),
-        ports(fleet),
-        narrow_paths(fleet),
-    );
+    let (_, mut views) =
+        tokio::join!(fleet.standing_cluster(None), join_all(hosts.iter().map(|host| observe_host(fleet, host))));
+    // With a PKI folder that does not fit, the ports would seem wrong, and the members would log this machine's certificate as that
+    // of a peer.
+    let fits = !fleet.known(Needs::default()).await.is_ok_and(|cluster| cluster.unfit_folder().is_some());
+    let ports =
+        async { if fits { served(fleet, OffsetDateTime::now_utc()).await.unwrap_or_default() } else { Vec::new() } };
+    let (ports, narrow) = tokio::join!(ports, narrow_paths(fleet));
     fleet.examine_crashing().await;
     for (host, view) in hosts.iter().zip(&mut views) {
         if let Ok(view) = view {
@@ -57,17 +59,6 @@ pub async fn observe(fleet: &Fleet) -> Result<ClusterView, TaskError> {
         rotation: pki::Stage::read(&fleet.inventory.pki).ok().flatten(),
         ..ClusterView::new(fleet.inventory.clone(), health, views)
     })
-}
-
-/// What the ports serve. With a PKI folder that does not fit, they would seem wrong, and the members would log this machine's
-/// certificate as that of a peer.
-async fn ports(fleet: &Fleet) -> Vec<PortReport> {
-    let facts = fleet.inventory.hosts.iter().map(|host| tokio::time::timeout(LIMIT, fleet.facts(host)));
-    join_all(facts).await;
-    if fleet.known(Needs::default()).await.is_ok_and(|cluster| cluster.unfit_folder().is_some()) {
-        return Vec::new();
-    }
-    served(fleet, OffsetDateTime::now_utc()).await.unwrap_or_default()
 }
 
 async fn observe_host(fleet: &Fleet, host: &Host) -> Result<HostView, Unreachable> {

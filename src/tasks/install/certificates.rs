@@ -155,6 +155,10 @@ fn same_ca(host: &Host, facts: &HostFacts, ca_pem: &str, pki: &LocalPki) -> Resu
         let hint = format!("`{folder}` has that CA: write `pki: {{ dir: {folder} }}` into the inventory");
         return Err(TaskError::refused(problem, hint));
     }
+    if pki.last_change.is_some() && !pki.new_ca {
+        let hint = "get the current PKI folder; if that is lost, move this one away, and run `etcd-ha certs rotate-ca`";
+        return Err(TaskError::refused(problem, hint));
+    }
     let hint = "put back the PKI folder with which the cluster was created (`pki.dir`, `pki.ca_cert`); to change to another CA, or if \
                 the folder is lost, run `etcd-ha certs rotate-ca`";
     Err(TaskError::refused(problem, hint))
