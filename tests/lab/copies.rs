@@ -231,7 +231,15 @@ pub fn rotations_do_not_overlap() {
     new.assert_is_refused();
     app.assert_is_refused();
 
+    // Earlier releases have left no record.
+    save(&site, "before");
     site.run("certs rotate-ca").exits(0);
+    let on_hosts = |script| (1..=3).for_each(|host| _ = site.lab.read(&node(host), script));
+    on_hosts("mv /etc/etcd/pki-record /root");
+    load(&site, "before");
+    site.run("certs rotate-ca").exits(4).says(&["--supersede"]);
+    on_hosts("mv /root/pki-record /etc/etcd");
+
     shell(&site.path(""), "rm -r lab.pki");
     site.run("certs rotate-ca").exits(4).says(&["--supersede"]);
     site.run("certs rotate-ca --supersede").exits(0);
