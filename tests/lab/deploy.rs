@@ -148,7 +148,7 @@ fn files_on_the_hosts(site: &Site) {
             "cd /etc/etcd; ls -A . generations | tr '\\n' ' '; ls -A /opt/etcd /opt/etcd/releases | tr '\\n' ' '",
         );
         let wanted = format!(
-            ".: active etcd.conf generations layout ssl  {}: {} /opt/etcd: releases  /opt/etcd/releases: {version} ",
+            ".: active etcd.conf generations layout pki-record ssl  {}: {} /opt/etcd: releases  /opt/etcd/releases: {version} ",
             "generations",
             generation.trim_start_matches("generations/")
         );
