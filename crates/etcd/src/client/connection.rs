@@ -8,6 +8,7 @@ use futures::TryFutureExt as _;
 use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
 use ssh::Session;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -98,6 +99,8 @@ pub struct MemberClient {
     pub(super) login: Option<Login>,
     /// The member's answer to a wrong password, which is not tried again.
     pub(super) wrong_password: Arc<OnceLock<CallError>>,
+    /// Whether the last login got no answer, as during an election.
+    pub(super) login_is_due: Arc<AtomicBool>,
 }
 
 impl MemberClient {
@@ -165,9 +168,18 @@ impl MemberClient {
         let client = Client::from_channel(etcd_client::Channel::Tonic(channel.clone()), Some(options)).await;
         let client = client.map_err(|error| call_error("connect", &error))?;
         let plain = member.server_name.is_none().then_some(open);
-        let (login, wrong_password) = (access.login.clone(), Arc::default());
-        let client =
-            Self { name: member.name.as_str().into(), client, channel, plain, limit, closed, login, wrong_password };
+        let (login, wrong_password, login_is_due) = (access.login.clone(), Arc::default(), Arc::default());
+        let client = Self {
+            name: member.name.as_str().into(),
+            client,
+            channel,
+            plain,
+            limit,
+            closed,
+            login,
+            wrong_password,
+            login_is_due,
+        };
         client.log_in().await;
         Ok(client)
     }
@@ -183,7 +195,10 @@ impl MemberClient {
         let mut client = self.client.clone();
         let done =
             client.update_user(Some((user.clone(), password.to_string()))).map_err(|error| call_error(CALL, &error));
-        match within(self.limit, CALL, done).await {
+        let done = within(self.limit, CALL, done).await;
+        let is_unanswered = |error: &CallError| matches!(error, CallError::Timeout { .. }) || error.is_temporary();
+        self.login_is_due.store(done.as_ref().is_err_and(is_unanswered), Ordering::Relaxed);
+        match done {
             Err(error) if error.is_wrong_password() => _ = self.wrong_password.set(error),
             done => return done.is_ok(),
         }

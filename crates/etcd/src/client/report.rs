@@ -6,6 +6,7 @@ use crate::identity::{ClusterId, MemberId};
 use common::boxed;
 use etcd_client::{AlarmAction, AlarmMember, AlarmType, GetOptions, Member, ResponseHeader, StatusResponse};
 use semver::Version;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
@@ -132,6 +133,10 @@ impl MemberClient {
             }
         }
         let (Answers { status, members, alarms, read }, round_trip) = (answers, start.elapsed());
+        // The certificate may be a user's, so only a login shows whether the password is right.
+        if read.is_ok() && self.login_is_due.load(Ordering::Relaxed) {
+            self.log_in().await;
+        }
         let wrong_password = self.wrong_password.get().is_some();
         Ok(Report { status: status?, members, alarms, read, round_trip, wrong_password, denied: false })
     }
