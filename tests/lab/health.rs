@@ -43,7 +43,8 @@ pub fn health_reports_the_state_of_each_member() {
         assert_eq!((&line["healthy"], &line["version"]), (&Value::from(true), &Value::from(&*site.version)));
     }
     assert_eq!(json.iter().filter(|line| line["leader"] == true).count(), 1);
-    let cluster = r#"{"v":1,"cluster":"healthy","healthy_members":3,"members":3,"refused_credentials":[],"problems":[]}"#;
+    let cluster =
+        r#"{"v":1,"cluster":"healthy","healthy_members":3,"members":3,"refused_credentials":[],"problems":[]}"#;
     assert_eq!(ran.stdout.lines().last().unwrap(), cluster);
 
     health_names_the_cause_of_a_fault(&site, &members);
