@@ -273,7 +273,8 @@ mod tests {
         );
         assert!(!text.contains("SECRETKEY") && !text.contains("CERT\n"), "{text}");
         for words in [
-            "head -c 3 >&3\nhead -c 5 >&4\nhead -c 10 >&5\n",
+            "CA_SIZE=3\nCERTIFICATE_SIZE=5\nKEY_SIZE=10\n",
+            "head -c \"$CA_SIZE\" >&3\nhead -c \"$CERTIFICATE_SIZE\" >&4\nhead -c \"$KEY_SIZE\" >&5\n",
             "export ETCDCTL_CACERT=/ca\n",
             "open_etcdctl /opt/etcd/releases/3.5.16\n",
         ] {
