@@ -19,7 +19,9 @@ pub fn is_in_order(cluster: &Cluster<'_>, command: &Command) -> bool {
     let lacks_only_new_members = health.verdict == Verdict::Degraded
         && health.problems.iter().all(|problem| matches!(problem, Problem::NoMember { .. }))
         && health.members.iter().all(|member| member.id.is_none() || member.issue.is_none());
-    health.verdict == Verdict::Healthy || (matches!(command, Command::Repair) && lacks_only_new_members)
+    let serves = health.verdict == Verdict::Healthy || (matches!(command, Command::Repair) && lacks_only_new_members);
+    // `status` exits with 3 for a refused credential.
+    serves && health.refusals().is_empty()
 }
 
 impl Site {
