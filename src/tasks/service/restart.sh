@@ -10,4 +10,9 @@ code=0
 timeout "$LIMIT" systemctl restart "$UNIT" 2>/dev/null || code=$?
 # The old process may take longer to end.
 while [ "$code" = 124 ] && [ "$(systemctl show "$UNIT" -p ActiveState --value)" = deactivating ]; do sleep 0.2; done
+# If a drained process ends just as the restart begins, systemd holds the start back as after a crash. A second restart does not wait.
+if [ "$code" = 124 ] && [ "$(systemctl show "$UNIT" -p SubState --value)" = auto-restart ] && [ -n "$(systemctl show "$UNIT" -p Job --value)" ]; then
+  code=0
+  timeout "$LIMIT" systemctl restart "$UNIT" 2>/dev/null || code=$?
+fi
 case $code in 0|1|124) ;; *) echo "systemctl restart ended with $code" >&2; exit 1;; esac
