@@ -131,7 +131,10 @@ impl Cluster<'_> {
         let pki = self.local.pki.as_ref().required().ok()?;
         let members = self.observed().filter(|(_, facts)| facts.trusted_ca().is_some());
         let unknown = members.clone().filter(|(host, facts)| pki.lacks_ca_of(host, facts)).count();
-        (2 * unknown > members.count() || (unknown > 0 && self.has_other_rotation(pki))).then_some(pki)
+        // The hosts record a rotation before the first of them gets its CA.
+        let lacks_rotation = members.clone().any(|(_, facts)| pki.lacks_rotation_on(facts));
+        (lacks_rotation || 2 * unknown > members.count() || (unknown > 0 && self.has_other_rotation(pki)))
+            .then_some(pki)
     }
 
     /// Whether another PKI folder has begun a rotation that has not ended. Earlier releases have left no record of that.

@@ -88,7 +88,7 @@ impl Fleet {
     /// The state of the controller.
     async fn local(&self, needs: Needs) -> Result<Local<'_>, TaskError> {
         let mut pki = LocalPki::default();
-        let is_other = self.trusts_other_cas().await;
+        let is_other = self.trusts_other_cas().await || self.pki_record().await.other_rotations(None).next().is_some();
         let is_needed = needs.pki && self.inventory.hosts.iter().all(|host| host.kept_certificates.is_none());
         if is_other && !is_needed && self.controller.pki().await.is_err() {
             pki.new_ca = true;
