@@ -51,9 +51,14 @@ fn after_leaving(inventory: &Inventory, name: &str, new: String) -> Edit {
 }
 
 impl Decision<'_> {
-    /// The version of the members, if the inventory's is too old to join them.
-    pub(super) fn joinable_version(&self, inventory: &Inventory) -> Option<semver::Version> {
-        self.cluster.answering().min().filter(|oldest| oldest.minor > inventory.version.minor)
+    /// The version of the members that stay when the host `anew` gets a new one, if the inventory's is too old to join them.
+    pub(super) fn joinable_version(&self, inventory: &Inventory, anew: Option<&str>) -> Option<semver::Version> {
+        let reports = self.cluster.members.iter().flat_map(|members| members.reports());
+        let staying = reports.filter(|(probe, _)| Some(probe.host.as_str()) != anew);
+        staying
+            .filter_map(|(_, report)| report.status.version.parse::<semver::Version>().ok())
+            .min()
+            .filter(|oldest| oldest.minor > inventory.version.minor)
     }
 
     /// The pass in which a host gets a new member. It may have data of one that was removed.

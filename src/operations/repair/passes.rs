@@ -66,7 +66,7 @@ impl Decision<'_> {
         let first = subjects.first().map_or("", String::as_str);
         let inventory = deployed(self.cluster, Some(first));
         // The others may have finished an upgrade without the old member.
-        let joinable = self.joinable_version(&inventory).filter(|_| fix == Fix::Rebuild);
+        let joinable = self.joinable_version(&inventory, Some(first)).filter(|_| fix == Fix::Rebuild);
         let inventory = Arc::new(joinable.map_or_else(|| inventory.clone(), |version| inventory.at(version)));
         let playbook = Playbook::built_in(match fix {
             Fix::RenewCertificates => "repair-certificates",
