@@ -93,6 +93,7 @@ impl Runner {
     ) -> Option<Result<Outcome, NotStarted>> {
         let outage = match &request.intent {
             Intent::Stop => request.limit.is_empty(),
+            Intent::Certificates { allow_outage, .. } => *allow_outage,
             intent => matches!(intent, Intent::Destroy { .. } | Intent::Restore { .. }),
         };
         site.borrow_mut().controller = Controller { outage, ..Controller::default() };
