@@ -92,7 +92,8 @@ impl<'a> Combination<'a> {
             "no-folder" if self.authentication == "certificate" => {
                 self.half_done == "nothing" && self.origin != "layout-1"
             }
-            "no-folder" => needs(&["both", "tls"]),
+            // Nor can two members complete it, and a third one needs the folder.
+            "no-folder" => needs(&["both", "tls"]) && (self.fault != "host-wiped" || self.half_done == "nothing"),
             _ => true,
         };
         has_controller

@@ -6,7 +6,7 @@ use crate::combination::{Adviser, Authentication, Combination, HalfDone, Origin,
 use crate::command::Command;
 use crate::copies::{Files, SETTING};
 use crate::fault::{Fault, Trigger};
-use crate::host_files::{MAX_HOSTS, Variant, inventory_text};
+use crate::host_files::{MAX_HOSTS, Variant, address, inventory_text, name};
 use crate::invariants::Violation;
 use crate::random::Random;
 use crate::repairs::MAX_COMMANDS;
@@ -18,6 +18,7 @@ use common::error::ExitStatus;
 use etcd_ha::diagnosis::command::Command as Printed;
 use etcd_ha::diagnosis::finding::{Finding, Remedy, Severity};
 use etcd_ha::host::FOUND;
+use etcd_ha::inventory::with_host;
 use etcd_ha::operations::{CertificateAction, Data};
 
 const HOSTS: usize = 3;
@@ -59,8 +60,13 @@ impl Sequence<'_> {
         self.interrupt(combination, random).await;
         self.site.borrow_mut().use_files(combination.files);
         // The killed commands of a repair would be a second piece of half-done work.
-        let faults: Vec<usize> =
+        let mut faults: Vec<usize> =
             (0..BREAKAGES.len()).filter(|n| !matches!(BREAKAGES[*n].1, Breakage::Killed(..))).collect();
+        // The documented limit: two members cannot complete half-done work, and a third one needs the folder.
+        if combination.files == Files::NoFolder && combination.half_done != HalfDone::Nothing {
+            faults.retain(|n| BREAKAGES[*n].0 != "host-wiped");
+        }
+        let all_hosts = self.hosts();
         let outside = self.break_cluster(&[(random.pick(&faults), random.below(HOSTS))]).await;
         match combination.adviser {
             Adviser::Repair => self.follow_advice(outside).await,
@@ -72,6 +78,12 @@ impl Sequence<'_> {
         if combination.files != Files::Current {
             self.run(&DEPLOY, true).await;
             self.site.borrow_mut().use_current_files();
+            // A host that had to leave for lack of the CA joins again.
+            for host in all_hosts.into_iter().filter(|host| !self.hosts().contains(host)) {
+                let text = with_host(&self.site.borrow().inventory, &name(host), &address(host));
+                self.site.borrow_mut().inventory = text.expect("it is a list");
+                self.succeed(&Command::Replace { host, with: None }).await;
+            }
         }
         self.finish().await;
     }
