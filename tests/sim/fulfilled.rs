@@ -83,7 +83,7 @@ impl Runner {
                 })
             }
             Command::NewCa => change.all("refuses the new admin", |host| {
-                !change.members().contains(&host) || !after.denies_controller(host)
+                !change.members().contains(&host) || is(host).disk.data.is_none() || !after.denies_controller(host)
             }),
             Command::Stop(one) => {
                 change.all("runs", |host| one.is_some_and(|one| one != host) || is(host).process.is_none())
