@@ -8,6 +8,12 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 const CONFIG_FILE: &str = "config-file";
+/// The keys of a configuration file's two sections for TLS (`securityConfig` in `server/embed/config.go`).
+const SECURITY_KEYS: &str = "cert-file key-file client-cert-file client-key-file client-cert-auth trusted-ca-file ca-file auto-tls \
+                             allowed-cn allowed-hostname skip-client-san-verification";
+/// The other flags that have no key at the top of such a file.
+const ONLY_FLAGS: &str = "client-crl-file peer-crl-file client-cert-allowed-hostname peer-cert-allowed-cn peer-cert-allowed-hostname \
+                          socket-reuse-port socket-reuse-address raft-read-timeout raft-write-timeout";
 
 /// Values by the names of their flags. Those that are empty are left out, since they mean the default.
 pub type Options = BTreeMap<String, String>;
@@ -18,6 +24,8 @@ pub struct Started {
     pub options: Options,
     /// The flags and variables that have no effect, since something else overrides them.
     pub overridden: Vec<String>,
+    /// The keys of the configuration file that etcd does not read at their place.
+    pub ignored: Vec<String>,
 }
 
 /// Reads the arguments after the program's name, the variables as `NAME=value`, and the configuration file, if there is one.
@@ -28,7 +36,7 @@ pub fn started(arguments: &[String], variables: &[String], file: Option<&str>) -
     let variables = variables.iter().filter(|line| line.starts_with("ETCD_")).filter_map(|line| line.split_once('='));
     let variables = variables.filter(|(_, value)| !value.is_empty());
     let mut options: Options = variables.map(|(name, value)| (option_name(name), value.to_owned())).collect();
-    let mut overridden = Vec::new();
+    let (mut overridden, mut ignored) = (Vec::new(), Vec::new());
     let flags = flags(arguments);
     overridden.extend(
         options
@@ -39,10 +47,10 @@ pub fn started(arguments: &[String], variables: &[String], file: Option<&str>) -
     options.extend(flags);
     if let Some(path) = options.remove(CONFIG_FILE).filter(|path| !path.is_empty()) {
         overridden = options.into_keys().collect();
-        options = file.and_then(in_file).ok_or_else(|| format!("its configuration file `{path}` cannot be read"))?;
+        (options, ignored) = file.and_then(in_file).ok_or_else(|| format!("its configuration file `{path}` cannot be read"))?;
     }
     options.retain(|_, value| !value.is_empty());
-    Ok(Started { options, overridden })
+    Ok(Started { options, overridden, ignored })
 }
 
 /// Go takes `-name value`, `--name value` and `--name=value`. etcd has no other arguments, so a flag without a value is a boolean.
@@ -62,13 +70,19 @@ fn flags(arguments: &[String]) -> Options {
     flags
 }
 
-fn in_file(text: &str) -> Option<Options> {
+/// The options in a configuration file, and the keys that have no effect.
+fn in_file(text: &str) -> Option<(Options, Vec<String>)> {
+    let has = |list: &str, key: &str| list.split_whitespace().any(|known| known == key);
     let Value::Object(keys) = serde_saphyr::from_str(text).ok()? else { return None };
-    let mut options = Options::new();
+    let (mut options, mut ignored) = (Options::new(), Vec::new());
     for (key, value) in keys {
         let (side, section) = match (key.as_str(), &value) {
             ("client-transport-security", Value::Object(section)) => ("client", section),
             ("peer-transport-security", Value::Object(section)) => ("peer", section),
+            _ if has(ONLY_FLAGS, &key) || has(SECURITY_KEYS, key.trim_start_matches("peer-")) => {
+                ignored.push(key);
+                continue;
+            }
             _ => {
                 // The file has lengths of time in nanoseconds.
                 let is_time =
@@ -80,6 +94,10 @@ fn in_file(text: &str) -> Option<Options> {
         };
         for (key, value) in section {
             let name = match side {
+                _ if !has(SECURITY_KEYS, key) => {
+                    ignored.push(format!("{side}-transport-security.{key}"));
+                    continue;
+                }
                 _ if key.starts_with("allowed-") => format!("{side}-cert-{key}"),
                 "peer" => format!("peer-{key}"),
                 _ => key.clone(),
@@ -87,7 +105,7 @@ fn in_file(text: &str) -> Option<Options> {
             options.insert(name, text_of(value));
         }
     }
-    Some(options)
+    Some((options, ignored))
 }
 
 fn text_of(value: &Value) -> String {
@@ -105,7 +123,7 @@ mod tests {
 
     fn read(arguments: &str, variables: &str, file: Option<&str>) -> Result<(String, String), String> {
         let words = |text: &str| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
-        let Started { options, overridden } = started(&words(arguments), &words(variables), file)?;
+        let Started { options, overridden, .. } = started(&words(arguments), &words(variables), file)?;
         let options: Vec<String> = options.iter().map(|(name, value)| format!("{name}={value}")).collect();
         Ok((options.join(" "), overridden.join(" ")))
     }
@@ -134,5 +152,14 @@ mod tests {
         for file in [None, Some("- a"), Some("a: [")] {
             assert_eq!(read("--config-file=/f", "", file), Err("its configuration file `/f` cannot be read".into()));
         }
+    }
+
+    #[test]
+    fn keys_in_the_wrong_place_of_a_file_have_no_effect() {
+        let file = "name: a\nclient-cert-auth: true\ntrusted-ca-file: /ca\npeer-key-file: /k\npeer-crl-file: /l\n\
+                    client-transport-security: { cert-file: /c, quota-backend-bytes: 1 }\n";
+        let read = started(&["--config-file=/f".to_owned()], &[], Some(file)).unwrap();
+        assert_eq!(read.options.keys().collect::<Vec<_>>(), ["cert-file", "name"]);
+        assert_eq!(read.ignored.len(), 5, "{:?}", read.ignored);
     }
 }
