@@ -47,7 +47,8 @@ pub fn started(arguments: &[String], variables: &[String], file: Option<&str>) -
     options.extend(flags);
     if let Some(path) = options.remove(CONFIG_FILE).filter(|path| !path.is_empty()) {
         overridden = options.into_keys().collect();
-        (options, ignored) = file.and_then(in_file).ok_or_else(|| format!("its configuration file `{path}` cannot be read"))?;
+        (options, ignored) =
+            file.and_then(in_file).ok_or_else(|| format!("its configuration file `{path}` cannot be read"))?;
     }
     options.retain(|_, value| !value.is_empty());
     Ok(Started { options, overridden, ignored })

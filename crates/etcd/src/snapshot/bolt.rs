@@ -59,8 +59,18 @@ fn invalid_page(page: u64, problem: &str) -> io::Error {
 /// # Errors
 /// [`io::ErrorKind::InvalidData`] if the database is damaged, and all errors of `source` and `visit`.
 pub(super) fn walk<R: Read + Seek>(
+    source: R,
+    size: u64,
+    visit: impl FnMut(Item<'_>) -> io::Result<()>,
+) -> io::Result<Extent> {
+    walk_some(source, size, |_| true, visit)
+}
+
+/// The same for the buckets with the names that `is_wanted` accepts. The pages of the others count as free.
+pub(super) fn walk_some<R: Read + Seek>(
     mut source: R,
     size: u64,
+    is_wanted: impl Fn(&[u8]) -> bool,
     mut visit: impl FnMut(Item<'_>) -> io::Result<()>,
 ) -> io::Result<Extent> {
     let meta = newest_meta(&mut source, size)?;
@@ -73,6 +83,9 @@ pub(super) fn walk<R: Read + Seek>(
     pages.tree(meta.root, 0, &mut Vec::new(), &mut |pages, page, entry| {
         if entry.flags & BUCKET_ENTRY == 0 {
             return Err(invalid_page(page, "has an entry outside of all buckets"));
+        }
+        if !is_wanted(entry.key) {
+            return Ok(());
         }
         visit(Item::Bucket(entry.key))?;
         let root = u64_at(entry.value, 0).ok_or_else(|| invalid_page(page, "has a truncated bucket"))?;
