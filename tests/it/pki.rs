@@ -7,6 +7,7 @@ mod copies;
 mod encrypted_key;
 mod external;
 mod folder;
+mod found;
 mod life;
 
 use common::error::{ExitStatus, Explain as _};

@@ -4,8 +4,11 @@ use super::authority::{Authority, parse};
 use super::details::Details;
 use super::error::PkiError;
 use super::folder::{Folder, NewFile};
+use super::issue::{CLOCK_SKEW, extended};
 use super::key::SecretPem;
-use super::settings::{CA_CERTIFICATE, CA_KEY};
+use super::passphrase::{Passphrase, PassphraseRequest};
+use super::settings::{CA_CERTIFICATE, CA_KEY, Settings};
+use super::validity::{end_of, in_seconds};
 use super::{key_file, pem};
 use std::path::Path;
 use time::OffsetDateTime;
@@ -34,6 +37,66 @@ impl Adopted {
         let files = public.map(|(name, text)| NewFile::public(name, only_certificates(text)));
         let files = files.chain(private.map(|(name, text)| NewFile::private(name, SecretPem::new(text.clone()))));
         Folder::open(folder)?.write(&files.collect::<Vec<_>>(), &[])
+    }
+}
+
+/// The CAs that can sign certificates of an existing cluster once more.
+pub struct Signers {
+    authorities: Vec<Authority>,
+    settings: Settings,
+    now: OffsetDateTime,
+}
+
+impl Signers {
+    /// The CA of the PKI folder if it has a key, and the valid ones of `found`. Each of those is the text of a CA file and of a key.
+    ///
+    /// # Errors
+    /// The folder's CA cannot be used, or its passphrase is missing.
+    pub fn new(
+        settings: &Settings,
+        found: &[(String, Zeroizing<String>)],
+        passphrase: Option<&Passphrase>,
+        now: OffsetDateTime,
+    ) -> Result<Self, PkiError> {
+        let read =
+            |(ca, key): &(String, Zeroizing<String>)| Authority::new(ca, key_file::read_plain(key).ok()?, now).ok()?;
+        let mut authorities: Vec<Authority> = found.iter().filter_map(read).collect();
+        if !settings.is_without_ca_key() {
+            let own = settings.authority(passphrase, now)?;
+            if own.key.is_none() {
+                return Err(PkiError::NoPassphrase(PassphraseRequest { key: settings.ca_files().key, new: false }));
+            }
+            authorities.push(own);
+        }
+        Ok(Self { authorities, settings: settings.clone(), now: in_seconds(now) })
+    }
+
+    /// The first certificate in `text` with a new validity, and with its key, names and usages. `None` if none of the CAs issued it.
+    #[must_use]
+    pub fn renewed(&self, text: &str) -> Option<String> {
+        let der = pem::first_certificate(text)?;
+        let leaf = parse(&der).ok().filter(|leaf| !leaf.is_ca())?;
+        let authority = self.authorities.iter().find(|authority| authority.issued(&leaf))?;
+        let end = end_of(self.now, self.settings.leaf_lifetime).max(leaf.validity().not_after.to_datetime());
+        let start = (self.now - CLOCK_SKEW).max(authority.not_before);
+        let renewed = extended(&der, authority.key.as_deref()?, start, end.min(authority.not_after)).ok()?;
+        Some(pem::encode_certificate(&renewed))
+    }
+
+    /// Renews the client certificate that a folder without the CA key has got from a host.
+    ///
+    /// # Errors
+    /// The folder cannot be read or written.
+    pub fn renew_admin(&self) -> Result<(), PkiError> {
+        let folder = Folder::open(&self.settings.dir)?;
+        match folder
+            .read("admin.pem")?
+            .filter(|_| self.settings.is_without_ca_key())
+            .and_then(|text| self.renewed(&text))
+        {
+            Some(renewed) => folder.write(&[], &[NewFile::public("admin.pem", renewed)]),
+            None => Ok(()),
+        }
     }
 }
 

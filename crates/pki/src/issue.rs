@@ -22,7 +22,7 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::ParsedExtension;
 
 /// Certificates are valid from this long before they are issued, for hosts whose clocks are slow.
-const CLOCK_SKEW: Duration = Duration::HOUR;
+pub(super) const CLOCK_SKEW: Duration = Duration::HOUR;
 
 /// Issues a self-signed CA certificate for `key`, in PEM form. Its name ends with `mark`.
 pub(super) fn ca_certificate(
@@ -186,8 +186,8 @@ pub(super) fn revocation_list(
     replace_issuer_and_sign(draft.der(), ISSUER_OF_LIST, ca.subject().as_raw(), key).map_err(|error| error.to_string())
 }
 
-/// A root certificate with another validity. Its subject, serial number and extensions stay the same, since the certificates below
-/// it may refer to each of them.
+/// A certificate that `key` has signed, with another validity. Its subject, serial number and extensions stay the same, since the
+/// certificates below it may refer to each of them.
 pub(super) fn extended(
     root: &[u8],
     key: &KeyPair,

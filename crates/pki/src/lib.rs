@@ -38,7 +38,7 @@ mod trust;
 mod validity;
 mod verify;
 
-pub use adopted::{Adopted, details, is_key_of, only_certificates, overlap};
+pub use adopted::{Adopted, Signers, details, is_key_of, only_certificates, overlap};
 pub use ca_files::CaKey;
 pub use certificates::{Change, MemberCertificates, Pki};
 pub use client::{
