@@ -266,8 +266,9 @@ impl Pki {
         let warning = |end| {
             let file = folder.file("admin.pem");
             format!(
-                "`{}` is valid until {}: replace it and its key with a new client certificate",
+                "`{}` {} {}: replace it and its key with a new client certificate",
                 file.display(),
+                if end < now { "expired on" } else { "is valid until" },
                 format_time(end)
             )
         };
