@@ -64,11 +64,23 @@ pub fn with_address(text: &str, name: &str, address: &str) -> Option<String> {
     checked(new, hosts.iter().map(|host| if host.name == name { (name, address) } else { host.pair() }))
 }
 
-/// Removes the key `certificates` from all hosts. `None` if it is written in a way that this does not know.
+/// Replaces a host in a list by these lines, which begin with a dash. `None` if it has no lines of its own.
 #[must_use]
-pub fn without_certificates(text: &str) -> Option<String> {
+pub fn with_entry(text: &str, name: &str, lines: &str) -> Option<String> {
+    let host = hosts(text)?.into_iter().find(|host| host.name == name && host.key.is_none())?;
+    let Range { start, end } = host.own_lines(text)?;
+    let indent: String = text[start..].chars().take_while(|c| *c == ' ').collect();
+    let newline = if text.contains("\r\n") { "\r\n" } else { "\n" };
+    let lines: String = lines.lines().map(|line| format!("{indent}{line}{newline}")).collect();
+    Some([&text[..start], &lines, &text[end..]].concat())
+}
+
+/// Removes the key `certificates` from the hosts with the names that `is_meant` accepts. `None` if it is written in a way that this
+/// does not know.
+#[must_use]
+pub fn without_certificates(text: &str, is_meant: impl Fn(&str) -> bool) -> Option<String> {
     let (hosts, mut new) = (hosts(text)?, text.to_owned());
-    for host in hosts.iter().rev() {
+    for host in hosts.iter().rev().filter(|host| is_meant(&host.name)) {
         let Node::Map(entries) = &host.value.value else { continue };
         let Some((key, value)) = entries.iter().find(|(key, _)| key.value.is_key("certificates")) else { continue };
         let has_braces = text.get(value.span.start..)?.starts_with('{');
@@ -199,7 +211,7 @@ mod tests {
             ),
             ("hosts: [{ certificates: { ca: /a }, name: a, address: b }]".into(), None),
         ] {
-            assert_eq!(without_certificates(&old), new, "{old}");
+            assert_eq!(without_certificates(&old, |_| true), new, "{old}");
         }
     }
 

@@ -129,6 +129,8 @@ pub struct Adopted {
     pub cluster_id: ClusterId,
     /// Whether something else keeps managing the members.
     pub read_only: bool,
+    /// Whether the host did not answer at the adoption, so that its keys follow those of the others.
+    pub unread: bool,
 }
 
 impl Inventory {

@@ -400,6 +400,8 @@ pub(super) struct Host {
     pub(super) paths: Field<Paths>,
     /// `minimal` if systemd cannot hide files from a service there.
     pub(super) hardening: Field<Hardening>,
+    /// Written by `etcd-ha adopt` if the host did not answer. Its old unit is not taken over until `adopt` has read it.
+    pub(super) unread: Field<bool>,
     /// Options and ports of this member, where they differ.
     pub(super) etcd: Field<HostEtcd>,
 }

@@ -531,7 +531,7 @@ fn the_schema_describes_every_key() {
         (Some("Paths"), "bin config data install wal wal_dir"),
         (
             Some("Host"),
-            "address certificates etcd extra_names hardening listen name paths peer_address service ssh unit",
+            "address certificates etcd extra_names hardening listen name paths peer_address service ssh unit unread",
         ),
     ] {
         let keys = keys(&schema, definition);

@@ -17,7 +17,11 @@ impl Checker<'_> {
             let help = "up to 16 hexadecimal digits, as `etcd-ha adopt` writes them";
             self.refuse(&id.span, format!("{} is not the ID of a cluster", quoted(&id.value)), help);
         }
-        Some(Adopted { cluster_id: cluster_id?, read_only: written.read_only.value().unwrap_or_default() })
+        Some(Adopted {
+            cluster_id: cluster_id?,
+            read_only: written.read_only.value().unwrap_or_default(),
+            unread: false,
+        })
     }
 
     pub(super) fn auth(&mut self, written: Field<schema::Auth>) -> Option<(String, SecretSource)> {

@@ -104,7 +104,7 @@ impl Checker<'_> {
             peer_address,
             unit: self.unit_lines(host.unit.or(&defaults.unit)),
             tls: self.tls(&defaults.tls, host.certificates),
-            adopted: defaults.adopted,
+            adopted: defaults.adopted.map(|all| Adopted { unread: host.unread.value().unwrap_or_default(), ..all }),
             kept_unit: None,
             kept_certificates: None,
             hardening: host.hardening.or(&defaults.hardening).map_or_else(Hardening::default, |at| at.value),
