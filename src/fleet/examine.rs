@@ -1,8 +1,9 @@
 //! Examines the data files of a member that crashes, if its journal does not say why.
 
+use super::database::stored_cluster;
 use super::hosts::member_in;
 use super::{Fleet, TaskError};
-use crate::host::{AS_USER, DataFile, HostFacts, HostLayout, Script, USER, with_parameters};
+use crate::host::{AS_USER, DataFile, HostFacts, HostLayout, Script, with_parameters};
 use crate::inventory::Host;
 use etcd::journal::exit_reason;
 use etcd::signature::{Signature, Specificity, known};
@@ -42,7 +43,7 @@ impl Fleet {
         if state.examined.lock().await.is_some_and(|(examined, _)| examined == id) {
             return;
         }
-        let Ok(damaged) = self.damaged_file(host).await else { return };
+        let Ok(damaged) = self.damaged_file(host, facts).await else { return };
         *state.examined.lock().await = Some((id, damaged));
         if damaged.is_some() {
             self.observe_again(host).await;
@@ -51,11 +52,17 @@ impl Fleet {
         }
     }
 
-    async fn damaged_file(&self, host: &Host) -> Result<Option<DataFile>, TaskError> {
+    async fn damaged_file(&self, host: &Host, facts: &HostFacts) -> Result<Option<DataFile>, TaskError> {
         let layout = HostLayout::of(host);
+        // Such a host may have no tool for that.
+        if facts.installation().is_foreign()
+            && stored_cluster(&self.connection(host).await?, &host.paths.data).await?.is_none()
+        {
+            return Ok(Some(DataFile::Database));
+        }
         let text = with_parameters(
             &[
-                ("ACCOUNT", &USER),
+                ("ACCOUNT", &facts.data_user(host)),
                 ("BIN", &format!("{}/bin", layout.active())),
                 ("DATABASE", &format!("{}/member/snap/db", host.paths.data)),
                 ("LIMIT", &LIMIT.as_secs()),

@@ -172,6 +172,7 @@ mod tests {
             wal: "/x".into(),
             certificate_sources: Vec::new(),
             is_adopted: false,
+            logs: Vec::new(),
         };
         for shell in shells(&common::testing::SHELLS) {
             let script = format!("set -eu\n{}", script(&layout, &[port]));

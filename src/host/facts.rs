@@ -57,7 +57,9 @@ pub struct HostFacts {
     pub other_etcd: Option<OtherEtcd>,
     /// Whether the next start of an adopted member is not by our unit. Decisions use [`Self::installation`].
     pub has_foreign_unit: bool,
-    /// How the process of an adopted member was started, unless our unit did that.
+    /// Whether another unit has taken the place of ours since the takeover. Decisions use [`Self::installation`].
+    pub has_rewritten_unit: bool,
+    /// How the process of an adopted member was started, or else how its unit would start one, unless that is ours.
     pub started: Option<Started>,
     /// The certificates and keys that are managed elsewhere, by their names in a generation. Missing files are left out.
     pub sources_of_certificates: BTreeMap<String, CertificateSource>,
@@ -88,8 +90,12 @@ pub struct HostFacts {
     pub damaged: Option<DataFile>,
     /// A file of the member's data that does not belong to its user, which etcd therefore may not be able to use.
     pub not_owned: Option<String>,
-    /// A folder above the data of an adopted member that the user of our unit may not enter.
-    pub closed_parent: Option<String>,
+    /// The folders above the data of an adopted member that the user of our unit may not enter.
+    pub closed_parents: BTreeSet<String>,
+    /// Another program's file in the folder of an adopted member's log.
+    pub beside_log: Option<String>,
+    /// The paths of the keys beside an adopted member's CA files, by the paths of those.
+    pub ca_keys: BTreeMap<String, String>,
     /// A folder above the releases or the configuration that another user than root can change.
     pub exposed: Option<String>,
     /// Whether that folder is above the configuration.

@@ -42,6 +42,13 @@ pub fn is_ours(text: &str) -> bool {
     text.starts_with(MARK) || text.starts_with(LAYOUT1_MARK)
 }
 
+/// The files in the option `log-outputs` whose folders a unit gives to the member.
+#[must_use]
+pub fn log_files(outputs: Option<&String>) -> Vec<String> {
+    let is_below = |output: &&str| output.strip_prefix("/var/log/").is_some_and(|rest| rest.contains('/'));
+    outputs.into_iter().flat_map(|outputs| outputs.split(',')).filter(is_below).map(str::to_owned).collect()
+}
+
 /// The paths and names of a member on its host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostLayout {
@@ -53,6 +60,8 @@ pub struct HostLayout {
     pub wal: String,
     /// Whether the member may be one that others have set up.
     pub is_adopted: bool,
+    /// The member's log files that are in folders below /var/log.
+    pub logs: Vec<String>,
     /// The certificates that are managed elsewhere: their names in a generation, and their paths.
     pub certificate_sources: Vec<(&'static str, String)>,
 }
@@ -72,6 +81,7 @@ impl HostLayout {
             paths: host.paths.clone(),
             wal,
             is_adopted: host.adopted.is_some(),
+            logs: log_files(host.settings.get("log-outputs")),
             certificate_sources: sources.map(|(name, path)| (name, path.to_owned())).collect(),
         }
     }

@@ -93,6 +93,9 @@ drain() {
   for _ in 1 2 3 4 5 6 7 8 9 10; do if [ -d "/proc/$pid" ] && listens "$PEER_PORT"; then sleep 0.05; fi; done
 }
 
+# has_unit: whether there is a unit, which may be that of a package.
+has_unit() { [ -e "$UNIT_FILE" ] || [ "$(systemctl show "$UNIT" -p LoadState --value)" = loaded ]; }
+
 # stop_member: stops the member, without the waits that `hasten_stop` describes.
 stop_member() { hasten_stop & systemctl stop "$UNIT"; }
 

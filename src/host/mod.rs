@@ -6,6 +6,7 @@
 mod abilities;
 mod backup_timer;
 mod close_up;
+mod configured;
 mod connection;
 mod disk;
 mod elevate;
@@ -47,7 +48,7 @@ pub use installation::Installation;
 pub use installed::{InstalledFile, InstalledFiles, InstalledKind};
 pub use installer::install_hint;
 pub use journal::{Begin, Entry, Journal, PATIENCE, Part};
-pub use layout::{BINARIES, FOUND, GENERATION, HostLayout, LAYOUT, LAYOUT1_MARK, MARK, UNIT, USER, is_ours};
+pub use layout::{BINARIES, FOUND, GENERATION, HostLayout, LAYOUT, LAYOUT1_MARK, MARK, UNIT, USER, is_ours, log_files};
 pub use lock::HostLock;
 pub use lock_holder::{LockHolder, RunName};
 pub use lock_script::apart;

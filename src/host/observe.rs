@@ -8,7 +8,7 @@ use super::layout::{HostLayout, LAYOUT, LAYOUT1_MARK, MARK, USER};
 use super::other_host::OtherHost;
 use super::restore::{HostRestore, RESTORE_DATA};
 use super::run::Script;
-use super::script::{LAYOUT1, OF_DISK, RETIRE, STARTED, UNTRUSTED, WORK, with_parameters};
+use super::script::{AS_USER, LAYOUT1, OF_DISK, RETIRE, STARTED, UNTRUSTED, WORK, with_parameters};
 use super::started::{CertificateSource, decode};
 use super::unit::UnitState;
 use crate::inventory::Paths;
@@ -67,6 +67,7 @@ fn script(layout: &HostLayout, account: &str, ports: &[u16], addresses: &[IpAddr
         &[
             ("ADOPTED", &if layout.is_adopted { "yes" } else { "" }),
             ("SOURCES", &sources.collect::<String>()),
+            ("LOGS", &layout.logs.join(" ")),
             ("MARK", &MARK),
             ("LAYOUT1_MARK", &LAYOUT1_MARK),
             ("UNIT", &layout.unit),
@@ -92,6 +93,7 @@ fn script(layout: &HostLayout, account: &str, ports: &[u16], addresses: &[IpAddr
             WORK,
             RETIRE,
             OF_DISK,
+            AS_USER,
             STARTED,
             include_str!("packages.sh"),
             include_str!("input_logged.sh"),
@@ -174,7 +176,11 @@ impl HostFacts {
                 "without-database" => facts.without_database = true,
                 "exposed" => facts.exposed = Some(value.to_owned()),
                 "exposed-config" => (facts.exposed, facts.config_is_exposed) = (Some(value.to_owned()), true),
-                "closed" => facts.closed_parent = Some(value.to_owned()),
+                "closed" => _ = facts.closed_parents.insert(value.to_owned()),
+                "beside-log" => facts.beside_log = Some(value.to_owned()),
+                "ca-key" => {
+                    facts.ca_keys.extend(value.split_once(' ').map(|(ca, key)| (ca.to_owned(), key.to_owned())))
+                }
                 "not-owned" => facts.not_owned = Some(value.to_owned()),
                 "space-of" => layout.push(value.to_owned()),
                 "space" => {

@@ -85,16 +85,20 @@ END
     yes*HA_GENERATION=*) ;;
     yes*)
       # The main process may be a script, or belong to no unit. etcd has its database open.
+      found=
       for process in /proc/[0-9]*; do
         { read -r line <"$process/comm"; } 2>/dev/null || continue
         case $line in *etcd*) ;; *) continue;; esac
         for file in "$process"/fd/*; do
           if [ "$file" -ef "$DATA/member/snap/db" ] && ! grep -qa HA_GENERATION= "$process/environ"; then
-            (started "${process#/proc/}") 2>/dev/null || :
+            found=$(started "${process#/proc/}") 2>/dev/null || found=
             break 2
           fi
         done
-      done;;
+      done
+      if [ -z "$found" ] && ! grep -qsxF "$MARK" "$UNIT_FILE"; then found=$(configured "$UNIT") || found=; fi
+      # shellcheck disable=SC2086
+      if [ -n "$found" ]; then printf '%s\n' "$found"; shared_logs $LOGS; fi;;
   esac
   # A member that is starting waits for the lock on its database, without a word.
   if [ "$pid" = 0 ] || [ "$active" = activating ]; then
@@ -156,6 +160,10 @@ done
 if [ -f "$files/ssl/crl.der" ]; then v revoked "$(base64 -w 0 <"$files/ssl/crl.der")"; fi
 for source in $SOURCES; do
   if [ -f "${source#*:}" ]; then v source "${source%%:*} $(sha256sum <"${source#*:}" | head -c 64) $(public "${source#*:}")"; fi
+done
+for source in ${ADOPTED:+$SOURCES}; do
+  case $source in ca.pem:*|peer-ca.pem:*) source=${source#*:};; *) continue;; esac
+  for file in "${source%.*}-key.pem" "${source%.*}.key"; do if [ -f "$file" ]; then v ca-key "$source $file"; fi; done
 done
 if grep -qs '^ETCD_LISTEN_PEER_URLS=http:' "$CONFIG/previous/etcd.conf"; then v previous-plain-peers yes; fi
 if [ -f "$files/etcd.conf" ]; then v environment "$(base64 -w 0 <"$files/etcd.conf")"; fi

@@ -61,7 +61,9 @@ pub fn run_own(folder: &str, script: &str, arguments: &str) -> String {
 #[must_use]
 pub fn member_script(host: &Host, endpoint: &str, parameters: &[(&str, &dyn Display)], text: &str) -> String {
     let functions = [ENTER, LISTENS, OPEN_ETCDCTL, MEMBER, RETIRE, LAYOUT1].concat();
-    let text = [&functions, "enter_config \"$CONFIG\"\n", include_str!("layout1_keep.sh"), text].concat();
+    // Before its takeover, a member has no folder of ours.
+    let create = if host.adopted.is_some() { "[ -e \"$CONFIG\" ] || enter \"$CONFIG\" 755\n" } else { "" };
+    let text = [&functions, create, "enter_config \"$CONFIG\"\n", include_str!("layout1_keep.sh"), text].concat();
     with_member(host, endpoint, &with_parameters(parameters, &text))
 }
 

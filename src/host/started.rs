@@ -1,8 +1,11 @@
 //! What a host tells about a member, and about certificates, that etcd-ha does not manage.
 
-/// How a process of etcd was started.
+use semver::Version;
+
+/// How a process of etcd was started, or how its unit would start one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Started {
+    /// 0 if the unit was read.
     pub pid: u32,
     /// The numbers of its user and its group.
     pub owner: (u32, u32),
@@ -14,6 +17,14 @@ pub struct Started {
     pub file: Option<String>,
     /// The path of an etcdctl that belongs to it.
     pub etcdctl: Option<String>,
+    /// Whether the configuration file was changed after the start.
+    pub file_is_newer: bool,
+    /// The path of its program, if that is on the host itself.
+    pub program: Option<String>,
+    /// The version of that program.
+    pub version: Option<Version>,
+    /// The unit's working folder.
+    pub folder: String,
 }
 
 /// A certificate or a key that is managed elsewhere.
@@ -38,6 +49,13 @@ impl Started {
             "variables" => self.variables = decode(value).lines().map(str::to_owned).collect(),
             "file" => self.file = Some(decode(value)),
             "etcdctl" => self.etcdctl = Some(value.to_owned()),
+            "unit" => (self.arguments, self.variables) = super::configured::read(&decode(value)),
+            "file-is-newer" => self.file_is_newer = true,
+            "program" => self.program = Some(value.to_owned()),
+            "version" => {
+                self.version = value.parse().ok().map(|it: Version| Version::new(it.major, it.minor, it.patch))
+            }
+            "folder" => value.trim_end_matches('/').clone_into(&mut self.folder),
             _ => {}
         }
     }

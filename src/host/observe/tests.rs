@@ -20,6 +20,7 @@ pub(super) fn script_below(root: &str) -> String {
         wal: path("data/member/wal"),
         certificate_sources: Vec::new(),
         is_adopted: false,
+        logs: Vec::new(),
     };
     script(&layout, "root", &[2379], &[LOOPBACK])
 }
