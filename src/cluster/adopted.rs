@@ -1,15 +1,17 @@
 //! Members that others have set up, and that an inventory has adopted.
 
 use super::bootstrap::wal_head;
+use crate::desired::config::{CLUSTER, found_environment, has_place_of, peer_url, value_of};
 use crate::host::{FOUND, HostFacts, HostLayout, Process, Started, UnitState, digest_of, is_ours};
-use crate::inventory::Host;
-use etcd::options::{Options, environment_name, started};
+use crate::inventory::{Adopted, Host};
+use etcd::options::{environment_name, started};
+use std::collections::BTreeSet;
 
-/// The options of a process, with etcd's defaults for its name and its URLs, and those that something else overrides.
+/// The options of a process, with etcd's defaults for its name and its URLs.
 ///
 /// # Errors
 /// Its configuration file cannot be read.
-pub fn options_of(process: &Started) -> Result<(Options, Vec<String>), String> {
+pub fn options_of(process: &Started) -> Result<etcd::options::Started, String> {
     let mut read = started(&process.arguments, &process.variables, process.file.as_deref())?;
     // Before 3.4, one option did the work of two.
     for side in ["", "peer-"] {
@@ -27,39 +29,68 @@ pub fn options_of(process: &Started) -> Result<(Options, Vec<String>), String> {
         read.options.entry(name.to_owned()).or_insert_with(|| value.to_owned());
     }
     read.options.retain(|name, value| !name.contains("password") && !(name.clone() + value).contains(char::is_control));
-    Ok((read.options, read.overridden))
+    Ok(read)
 }
 
-/// Describes an adopted member like one of ours, if its data has the inventory's cluster ID. Any other etcd stays foreign.
+/// Whether the host has the inventory's member. Its data shows that or, if that is lost or wrong, its files or its options.
+fn is_member(host: &Host, adopted: Adopted, cluster: &str, facts: &HostFacts) -> bool {
+    let has_place = || {
+        let options = options_of(facts.started.as_ref()?).ok()?.options;
+        let urls: Vec<String> = options.get("initial-advertise-peer-urls")?.split(',').map(str::to_owned).collect();
+        Some(has_place_of(&urls, &peer_url(host)) && options.get("name") == Some(&host.name))
+    };
+    let is_recorded = facts.environment.as_deref().is_some_and(|text| value_of(text, CLUSTER) == Some(cluster));
+    wal_head(facts).map_or(adopted.read_only, |wal| wal.cluster == adopted.cluster_id)
+        || is_recorded
+        || has_place() == Some(true)
+}
+
+/// The options of the member, as variables.
+fn variables(host: &Host, started: &Started) -> BTreeSet<String> {
+    let mut options = options_of(started).unwrap_or_default().options;
+    // The process may have other paths for the same folders.
+    options.insert("data-dir".to_owned(), host.paths.data.clone());
+    options.entry("wal-dir".to_owned()).and_modify(|path| *path = HostLayout::of(host).wal);
+    // The member list may have got another one since the first start.
+    options.remove("initial-advertise-peer-urls");
+    options.iter().map(|(name, value)| format!("{}={value}", environment_name(name))).collect()
+}
+
+/// Describes an adopted member of the cluster with this name like one of ours. Any other etcd stays foreign.
 #[must_use]
-pub fn recognized(host: &Host, mut facts: HostFacts) -> HostFacts {
-    let cluster = wal_head(&facts).map(|wal| wal.cluster);
-    let Some(adopted) = host.adopted.filter(|adopted| Some(adopted.cluster_id) == cluster) else {
+pub fn recognized(host: &Host, cluster: &str, mut facts: HostFacts) -> HostFacts {
+    let Some(adopted) = host.adopted.filter(|adopted| is_member(host, *adopted, cluster, &facts)) else {
         return HostFacts { started: None, ..facts };
     };
-    let has_unit = facts.unit.load == "loaded" && !facts.unit_text.as_deref().is_some_and(is_ours);
-    // After `destroy`, a package's unit is there again, and nothing is left to return to.
-    let is_destroyed = facts.active.is_some() && !facts.generations.contains_key(FOUND) && facts.started.is_none();
-    facts.has_foreign_unit = adopted.read_only || (has_unit && !is_destroyed);
-    for name in ["ca", "server", "peer"] {
-        if let Some(source) =
-            facts.sources_of_certificates.get(&format!("{name}.pem")).filter(|_| facts.has_foreign_unit)
-        {
-            facts.certificates.insert(name.to_owned(), source.certificates.clone());
+    let is_our_unit = facts.unit_text.as_deref().is_some_and(is_ours);
+    let has_unit = facts.unit.load == "loaded" && !is_our_unit;
+    match facts.active.as_deref() {
+        _ if adopted.read_only => facts.has_foreign_unit = true,
+        None => facts.has_foreign_unit = !is_our_unit,
+        Some(FOUND) => facts.has_foreign_unit = has_unit,
+        // After `destroy`, a package's unit is there again, and nothing is left to return to.
+        Some(_) if facts.generation().is_none_or(|active| active.sha256("etcd.service").is_none()) => {
+            facts.has_foreign_unit = has_unit && facts.unit.runs();
         }
+        Some(_) => facts.has_rewritten_unit = has_unit || facts.replaces.is_some(),
     }
-    let Some(process) = &facts.started else { return facts };
-    if adopted.read_only && !facts.unit.runs() {
+    let variables = facts.started.as_ref().map(|started| variables(host, started));
+    if facts.has_foreign_unit {
+        for name in ["ca", "peer-ca", "server", "peer"] {
+            let source = facts.sources_of_certificates.get(&format!("{name}.pem"));
+            facts.certificates.extend(source.map(|source| (name.to_owned(), source.certificates.clone())));
+        }
+        facts
+            .environment
+            .get_or_insert_with(|| found_environment(host, &variables.clone().unwrap_or_default(), cluster));
+    }
+    let pid = facts.started.as_ref().map_or(0, |started| started.pid);
+    if adopted.read_only && pid != 0 && !facts.unit.runs() {
         let (load, active, sub) = ("loaded".into(), "active".into(), "running".into());
-        facts.unit = UnitState { load, active, sub, main_pid: process.pid, ..UnitState::default() };
+        facts.unit = UnitState { load, active, sub, main_pid: pid, ..UnitState::default() };
         facts.other_etcd = None;
     }
-    if facts.unit.runs() {
-        let mut options = options_of(process).unwrap_or_default().0;
-        // The process may have other paths for the same folders.
-        options.insert("data-dir".to_owned(), host.paths.data.clone());
-        options.entry("wal-dir".to_owned()).and_modify(|path| *path = HostLayout::of(host).wal);
-        let variables = options.iter().map(|(name, value)| format!("{}={value}", environment_name(name))).collect();
+    if let Some(variables) = variables.filter(|_| facts.unit.runs()) {
         facts.process = Some(Process { generation: Some(digest_of(FOUND).to_owned()), variables });
     }
     facts

@@ -66,7 +66,7 @@ fn activate(facts: &mut HostFacts, node: &HostNode<'_>, desired: &Desired) {
     if facts.unit.load != "masked" {
         facts.unit.load = "loaded".into();
     }
-    (facts.has_foreign_unit, facts.destroyed) = (false, false);
+    (facts.has_foreign_unit, facts.has_rewritten_unit, facts.destroyed) = (false, false, false);
 }
 
 fn stop(facts: &mut HostFacts) {

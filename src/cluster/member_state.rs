@@ -75,7 +75,9 @@ pub fn member_state(host: &Host, facts: &HostFacts, members: &ClusterHealth) -> 
             MemberState::Lost { id: member.id, learner: member.learner }
         }
         // A member publishes its client URLs when it is ready for the first time. Before that, it may be writing its first data.
-        Some((None, Some(member))) if member.client_urls.is_empty() || (facts.unit.runs() && is_intact) => {
+        Some((None, Some(member)))
+            if member.client_urls.is_empty() || (facts.unit.runs() && !found.is_lost() && is_intact) =>
+        {
             MemberState::Added(member.id)
         }
         Some((_, Some(member))) => MemberState::Lost { id: member.id, learner: member.learner },

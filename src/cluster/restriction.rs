@@ -12,6 +12,9 @@ pub enum Restriction {
     /// `file` is the inventory's path, quoted for a shell.
     #[error("etcd-ha has not taken over the members on {}", hosts.join(", "))]
     NotTakenOver { hosts: Vec<String>, file: String },
+    /// The next start there could run an older program, or use other options.
+    #[error("something has replaced the unit of etcd-ha on {}", hosts.join(", "))]
+    Rewritten { hosts: Vec<String>, file: String },
 }
 
 impl Restriction {
@@ -21,7 +24,9 @@ impl Restriction {
         match change {
             Change::Fetch | Change::Compact | Change::Defragment | Change::MoveLeadership | Change::AllowWrites => true,
             _ if *self == Self::ReadOnly => false,
-            Change::Start | Change::RollBack | Change::Confirm | Change::WriteKeys => true,
+            Change::Confirm | Change::WriteKeys => true,
+            _ if matches!(self, Self::Rewritten { .. }) => false,
+            Change::Start | Change::RollBack => true,
             // It completes a rollback.
             Change::Restart => facts.is_some_and(|facts| facts.active.is_some() && !facts.runs_active()),
             _ => false,
@@ -35,6 +40,9 @@ impl Explain for Restriction {
             Self::ReadOnly => {
                 "`status`, `explain`, `etcdctl`, `backup`, `usage` and `maintain` work; change the members with what set them up"
                     .to_owned()
+            }
+            Self::Rewritten { file, .. } => {
+                format!("turn off the tool that set the members up; `etcd-ha repair -i {file}` puts our unit back")
             }
             Self::NotTakenOver { file, .. } => format!(
                 "`etcd-ha deploy -i {file} --take-over` does that, with one restart each; `--dry-run` shows what changes"

@@ -16,7 +16,9 @@ pub fn member_version(host: &str, members: Option<&ClusterHealth>, facts: Option
         return Some(Runs { version, answers: true });
     }
     let facts = facts.filter(|facts| facts.data.is_some())?;
-    Some(Runs { version: facts.active_version()?, answers: false })
+    let found = facts.started.as_ref().filter(|_| facts.installation().is_foreign());
+    let version = found.and_then(|started| started.version.clone()).or_else(|| facts.active_version())?;
+    Some(Runs { version, answers: false })
 }
 
 impl Cluster<'_> {

@@ -1,7 +1,7 @@
 //! A host's entry in the inventory, as it was when the host got its files.
 
 use super::config::{listening, settings_in, value_of, values};
-use super::served::served;
+use super::served::{present_options, served};
 use super::unit::{extra_lines, unit_on};
 use crate::host::{HostFacts, Installation, is_ours};
 use crate::inventory::{Hardening, Host, Metrics, Tls};
@@ -13,6 +13,11 @@ use std::net::SocketAddr;
 pub fn as_deployed(host: &Host, facts: &HostFacts) -> Option<Host> {
     let environment =
         facts.environment.as_deref().filter(|text| is_ours(text) && facts.installation() != Installation::Layout1)?;
+    if facts.installation().is_foreign() {
+        // The inventory is the only description of its options in our terms.
+        let Tls { clients, peers, .. } = served(&present_options(facts)?, &host.tls)?;
+        return Some(Host { tls: Tls { clients, peers, ..host.tls.clone() }, ..host.clone() });
+    }
     let urls = |variable: &str| -> Vec<(&str, SocketAddr)> {
         let urls = value_of(environment, variable).unwrap_or_default().split(',');
         urls.filter_map(|url| url.split_once("://").and_then(|(scheme, rest)| Some((scheme, rest.parse().ok()?))))
@@ -20,7 +25,7 @@ pub fn as_deployed(host: &Host, facts: &HostFacts) -> Option<Host> {
     };
     let mut deployed = Host { settings: settings_in(environment), ..host.clone() };
     deployed.tls = served(&values(environment), &host.tls).unwrap_or(deployed.tls);
-    deployed.unit = facts.unit_text.as_deref().map_or(deployed.unit, extra_lines);
+    deployed.unit = facts.unit_text.as_deref().filter(|text| is_ours(text)).map_or(deployed.unit, extra_lines);
     let clients = urls("ETCD_LISTEN_CLIENT_URLS");
     deployed.local_plaintext = if deployed.tls.serves_http() {
         host.local_plaintext

@@ -86,16 +86,36 @@ pub fn give_data(host: &Host, owner: &str) -> String {
     format!("# The data may belong to the user of another unit.\nExecStartPre=+/bin/sh -c '{command}'\n")
 }
 
-/// The shell command for that. It follows no link, since another user may control the folders.
+/// The lines of a unit that give the log files to `user:group` before each start, after ours has had them.
+#[must_use]
+pub fn give_logs(host: &Host, owner: &str) -> String {
+    let line = |file: &String| {
+        let folder = file.rsplit_once('/').unwrap_or_default().0;
+        let find = r#"find . -maxdepth 1 ! -type l "(" -name . -o -links 1 ")""#;
+        format!(
+            r#"ExecStartPre=-+/bin/sh -c 'cd -P {folder} && [ "$$PWD" = {folder} ] && {find} -exec chown -h {owner} {{}} +'"#
+        ) + "\n"
+    };
+    let is_plain = |file: &&String| file.chars().all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c));
+    HostLayout::of(host).logs.iter().filter(is_plain).map(line).collect()
+}
+
+/// The shell command that gives the data to `user:group`. It follows no link, since another user may control the folders.
 #[must_use]
 pub fn give_data_command(host: &Host, owner: &str) -> String {
+    give_command(host, owner, "member wal fixtures")
+}
+
+/// The same for these entries of the data folders.
+#[must_use]
+pub fn give_command(host: &Host, owner: &str, entries: &str) -> String {
     let folders: Vec<&str> = [&host.paths.data].into_iter().chain(&host.paths.wal).map(String::as_str).collect();
     let user = owner.split(':').next().unwrap_or_default();
     format!(
         r#"for folder in {}; do cd -P "$folder" && [ "$PWD" = "$folder" ] || continue; chown {owner} .; chmod 700 .; "#,
         folders.join(" ")
     ) + &format!(
-        r#"for own in member wal fixtures; do [ ! -d $own ] || find $own ! -type l ! -user {user} "(" -type d -o -links 1 ")" "#
+        r#"for own in {entries}; do [ ! -d $own ] || find $own ! -type l ! -user {user} "(" -type d -o -links 1 ")" "#
     ) + &format!("-execdir chown -h {owner} {{}} +; done; done")
 }
 
@@ -136,9 +156,8 @@ pub(crate) fn mount_unit(path: &str) -> String {
 /// The setting for the folders below /var/log in `log-outputs`. systemd creates them and makes them writable
 /// (systemd.exec(5), `LogsDirectory=`).
 fn logs_directory(host: &Host) -> String {
-    let outputs = host.settings.get("log-outputs").map(String::as_str).unwrap_or_default();
-    let folder = |file: &'_ str| Some(file.strip_prefix("/var/log/")?.rsplit_once('/')?.0.to_owned());
-    let mut folders: Vec<String> = outputs.split(',').filter_map(folder).collect();
+    let folder = |file: &String| Some(file.strip_prefix("/var/log/")?.rsplit_once('/')?.0.to_owned());
+    let mut folders: Vec<String> = HostLayout::of(host).logs.iter().filter_map(folder).collect();
     folders.dedup();
     if folders.is_empty() { String::new() } else { format!("LogsDirectory={}\n", folders.join(" ")) }
 }

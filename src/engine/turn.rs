@@ -9,7 +9,7 @@ use super::run::Run;
 use super::step::Steps;
 use super::world::World;
 use crate::cluster::gate::{Gate, GateInput, Margin, Process};
-use crate::cluster::health::quorum;
+use crate::cluster::health::{Verdict, quorum};
 use crate::cluster::space::{quota_in_file, quota_in_settings};
 use crate::cluster::{Change, Cluster, Needs};
 use crate::fleet::TaskError;
@@ -302,6 +302,12 @@ impl<W: World> Steps<'_, W> {
                 Gate::Go(margin) => {
                     self.remember_serving(host, &members);
                     return Ok((margin, None));
+                }
+                // The user has allowed two members to restart, which neither can do without an outage.
+                Gate::Refuse { .. }
+                    if self.engine.outage && members.voters() == 2 && members.verdict == Verdict::Healthy =>
+                {
+                    return Ok((Margin { voters: 2, healthy: 2 }, None));
                 }
                 Gate::Refuse { reason, fix } => return Err(TaskError::Gate { change, reason, fix }),
                 Gate::Wait(reason) if is_skipped => {

@@ -109,12 +109,14 @@ impl Found {
     /// or cannot use it.
     #[must_use]
     pub fn is_lost(&self) -> bool {
-        self.damage.is_some() || (self.environment.is_some() && !self.first_start && !self.has_wal && !self.runs)
+        // Unlike ours, other units start etcd without data.
+        let runs = if self.adopted.is_some() { self.may_write() } else { self.runs };
+        self.damage.is_some() || (self.environment.is_some() && !self.first_start && !self.has_wal && !runs)
     }
 
     /// Whether the member serves from files that were deleted, so that it cannot start again.
     pub(crate) fn runs_without_files(host: &Host, facts: &HostFacts) -> bool {
-        let runs_ours = facts.uid == Some(0) && facts.runs_active();
+        let runs_ours = facts.uid == Some(0) && (facts.runs_active() || facts.installation().is_foreign());
         runs_ours && facts.unit.ready() && !facts.can_start() && moved(&Self::on(host, facts)).is_empty()
     }
 
