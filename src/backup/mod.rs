@@ -10,6 +10,7 @@ mod proof;
 mod prune;
 mod put_back;
 mod readable;
+mod rescue;
 mod restore;
 mod retention;
 mod salvage;

@@ -32,16 +32,24 @@ struct Files<'a> {
     member: String,
     wal: String,
     etcd: String,
+    /// The user who can read them.
+    user: String,
+    /// Whether something else has installed the program, which may be older than the option `logger`.
+    is_found: bool,
 }
 
 impl<'a> Files<'a> {
     fn current(host: &'a Host, facts: &HostFacts) -> Self {
         let layout = HostLayout::of(host);
         let release = facts.generation().and_then(Generation::release_folder);
+        let found = facts.started.as_ref().and_then(|started| started.program.as_deref());
+        let etcd = release.map(|release| format!("{release}/etcd")).or(found.map(str::to_owned));
         Self {
             host,
             member: format!("{}/member", host.paths.data),
-            etcd: release.map_or_else(|| format!("{}/bin/etcd", layout.active()), |release| format!("{release}/etcd")),
+            etcd: etcd.unwrap_or_else(|| format!("{}/bin/etcd", layout.active())),
+            user: facts.data_user(host),
+            is_found: facts.installation().is_foreign(),
             wal: layout.wal,
         }
     }
@@ -50,7 +58,8 @@ impl<'a> Files<'a> {
         let old = |top: &String| format!("{top}/{}/old", record.folder());
         let member = old(&host.paths.data);
         let wal = host.paths.wal.as_ref().map_or_else(|| format!("{member}/wal"), old);
-        Self { host, member, wal, etcd: format!("{}/releases/{release}/etcd", host.paths.install) }
+        let etcd = format!("{}/releases/{release}/etcd", host.paths.install);
+        Self { host, member, wal, etcd, user: USER.to_owned(), is_found: release.ends_with("+found") }
     }
 }
 
@@ -59,7 +68,7 @@ fn script(files: &Files<'_>, call: &str) -> String {
     let (host, layout) = (files.host, HostLayout::of(files.host));
     with_parameters(
         &[
-            ("ACCOUNT", &USER),
+            ("ACCOUNT", &files.user),
             ("UNIT", &layout.unit),
             ("ETCD", &files.etcd),
             ("MEMBER", &files.member),
@@ -67,8 +76,7 @@ fn script(files: &Files<'_>, call: &str) -> String {
             ("WAL", &files.wal),
             ("COPY", &copy_folder(host)),
             ("QUOTA", &quota_in_settings(&host.settings)),
-            // The program that a takeover has found may be older than this option.
-            ("LOGGER", &if files.etcd.ends_with("+found/etcd") { "" } else { "zap" }),
+            ("LOGGER", &if files.is_found { "" } else { "zap" }),
             ("LIMIT", &limit(host).as_secs()),
         ],
         &[AS_USER, include_str!("salvage.sh"), call, "\n"].concat(),
@@ -92,9 +100,7 @@ impl Backups<'_> {
                 opened
             }
         };
-        let cluster_id = Found::on(host, &*self.fleet.facts(host).await?).cluster().map(|id| id.to_string());
-        let proof = self.prove(&opened, &host.name, "").await?;
-        opened.manifest = Some(self.describe(&opened, host, cluster_id.unwrap_or_default(), proof).await?);
+        self.describe_copy(&mut opened, host).await?;
         if let Err(error) = self.fleet.check_identity().await {
             self.warn(line(&error));
         }
@@ -102,6 +108,61 @@ impl Backups<'_> {
             opened.name = stored?.to_string();
         }
         Ok(opened)
+    }
+
+    /// Gives a snapshot of the host's files its manifest, in which no member confirms it.
+    async fn describe_copy(&self, opened: &mut Opened, host: &Host) -> Result<(), TaskError> {
+        let cluster_id = Found::on(host, &*self.fleet.facts(host).await?).cluster().map(|id| id.to_string());
+        let proof = self.prove(opened, &host.name, "").await?;
+        opened.manifest = Some(self.describe(opened, host, cluster_id.unwrap_or_default(), proof).await?);
+        Ok(())
+    }
+
+    /// The data of the host's member, whatever state that is in.
+    ///
+    /// # Errors
+    /// The data is damaged, or cannot be read.
+    pub(super) async fn copy_of(&self, host: &Host) -> Result<Opened, TaskError> {
+        let facts = self.fleet.facts(host).await?;
+        let (files, mut replayed) = (Files::current(host, &facts), None);
+        // Nothing is written on the hosts of such a cluster.
+        if !host.adopted.is_some_and(|adopted| adopted.read_only) {
+            replayed = self.replay(&files).await.inspect_err(|error| self.warn(line(error))).ok();
+            self.fleet.connection(host).await?.run(Script::new("delete the copy", &script(&files, "discard"))).await?;
+        }
+        let mut opened = match replayed {
+            Some(opened) => opened,
+            None => {
+                let opened = match self.snapshot_of(host).await {
+                    Ok(opened) => opened,
+                    Err(_) => self.database_of(&files).await?,
+                };
+                self.warn(format!(
+                    "this is the database of {} without its log, so it may lack the last writes",
+                    host.name
+                ));
+                opened
+            }
+        };
+        self.describe_copy(&mut opened, host).await?;
+        Ok(opened)
+    }
+
+    /// Downloads the database file as it is.
+    async fn database_of(&self, files: &Files<'_>) -> Result<Opened, TaskError> {
+        let connection = self.fleet.connection(files.host).await?;
+        let size = connection.run(Script::read_only("measure the database", &script(files, "database_size"))).await?;
+        self.download(files, "send_database", &size).await
+    }
+
+    /// Makes a snapshot of the database that a function of the script sends. `size` is the line with its size.
+    async fn download(&self, files: &Files<'_>, call: &str, size: &[u8]) -> Result<Opened, TaskError> {
+        let (connection, send) = (self.fleet.connection(files.host).await?, script(files, call));
+        let (file, size) = (self.temporary()?, String::from_utf8_lossy(size).trim().parse().unwrap_or_default());
+        self.writing("downloading", file.path(), size, download(&connection, &send, size, file.path())).await?;
+        let path = file.path().to_owned();
+        on_thread(move || Ok(add_checksum(&path)?)).await?;
+        self.open_snapshot(format!("data of {}", files.host.name), file.path().to_owned(), Some(file)).await
     }
 
     /// Makes a snapshot of the data that a restore has put aside, on the one of the `holders` whose log ends last.
@@ -166,7 +227,7 @@ impl Backups<'_> {
     pub async fn discard_copies(&self) -> Result<(), TaskError> {
         for host in &self.fleet.inventory.hosts {
             let facts = self.fleet.facts(host).await?;
-            if facts.account {
+            if facts.account || facts.data_user(host) != USER {
                 let text = script(&Files::current(host, &facts), "discard");
                 self.fleet.connection(host).await?.run(Script::new("delete the copy", &text)).await?;
             }
@@ -183,11 +244,6 @@ impl Backups<'_> {
         let end = wal.ok_or_else(|| TaskError::unobserved(host))?.end;
         let replay = script(files, &format!("replay {} {}", end.length, BASE64.encode(&end.commit_record())));
         let size = connection.run(Script::new("apply the log", &replay).extend_limit(limit(host))).await?;
-        let (file, size) = (self.temporary()?, String::from_utf8_lossy(&size).trim().parse().unwrap_or_default());
-        let send = script(files, "send");
-        self.writing("downloading", file.path(), size, download(&connection, &send, size, file.path())).await?;
-        let path = file.path().to_owned();
-        on_thread(move || Ok(add_checksum(&path)?)).await?;
-        self.open_snapshot(format!("data of {}", host.name), file.path().to_owned(), Some(file)).await
+        self.download(files, "send", &size).await
     }
 }

@@ -6,7 +6,7 @@ private=${UNIT%.service}-salvage.service
 discard() {
   systemctl stop "$private" 2>/dev/null || :
   systemctl reset-failed "$private" 2>/dev/null || :
-  as_user "$ACCOUNT" rm -rf "$COPY"
+  if [ -e "$COPY" ]; then as_user "$ACCOUNT" rm -rf "$COPY"; fi
 }
 
 # The database first: the log may be ahead of it, but not behind.
@@ -36,6 +36,8 @@ replay() {
 }
 
 send() { as_user "$ACCOUNT" cat "$COPY/member/snap/db"; }
+database_size() { as_user "$ACCOUNT" stat -c %s "$MEMBER/snap/db"; }
+send_database() { as_user "$ACCOUNT" cat "$MEMBER/snap/db"; }
 
 # Prints the revision in the database of a stopped member. It only reads.
 revision() {

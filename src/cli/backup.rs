@@ -33,6 +33,9 @@ pub(super) struct Backup {
     /// Take it from the member on this host.
     #[arg(long, value_name = "HOST")]
     from: Option<String>,
+    /// If no member can give a backup, as without a quorum, save a copy of the best data folder. This is the default before a takeover.
+    #[arg(long)]
+    unconfirmed: bool,
 }
 
 #[derive(Debug, Subcommand)]
@@ -80,7 +83,7 @@ impl Backup {
                     "the backup has all secrets of the cluster, and goes into the git work tree `{}`; keep it out of commits, \
                      or name another place with `--to`", visible(&folder.to_string_lossy())));
             }
-            let snapshot = backups.take(self.from.as_deref()).await?;
+            let (snapshot, is_copy) = backups.take_or_copy(self.from.as_deref(), self.unconfirmed).await?;
             let mut exit = ExitStatus::Done;
             for copy in backups.store(&snapshot, &backups.targets(&self.to)).await? {
                 match copy {
@@ -90,7 +93,7 @@ impl Backup {
             }
             // All places are read first, so that the lock is held only for the deletions.
             let mut expired = Vec::new();
-            for place in backups.places(&[]).into_iter().filter(|_| self.to.is_empty()) {
+            for place in backups.places(&[]).into_iter().filter(|_| self.to.is_empty() && !is_copy) {
                 expired.push((backups.expired(&place, false).await, place));
             }
             for (expired, place) in expired {

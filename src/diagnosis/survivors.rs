@@ -1,49 +1,10 @@
-//! Decides whether a cluster has lost its quorum for good, and which member has the newest data.
+//! Decides whether a cluster has lost its quorum for good, and from which member it is recovered.
 
 use crate::cluster::Cluster;
-use crate::cluster::bootstrap::{Damage, Found, STALE_INVENTORY};
+use crate::cluster::bootstrap::STALE_INVENTORY;
 use crate::cluster::health::{ClusterHealth, quorum};
-use crate::desired::config::{peer_url, peer_url_in};
-use crate::fleet::{TaskError, crash_cause};
-use crate::host::HostFacts;
+use crate::fleet::{Survivor, TaskError};
 use crate::inventory::Host;
-use etcd::identity::ClusterId;
-use etcd::wal::{LogPosition, Wal};
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
-
-/// A host that still has a member's data.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Survivor<'a> {
-    pub host: &'a Host,
-    /// The last entry of its log, if that can be read.
-    pub last: Option<LogPosition>,
-    /// Why etcd cannot start with the data.
-    pub damage: Option<&'static str>,
-    cluster: Option<ClusterId>,
-    /// Whether the inventory has another address for it than its member.
-    moved: bool,
-}
-
-/// The survivors, the best one first: by the end of their logs, as raft would elect them.
-#[must_use]
-pub fn survivors<'a>(cluster: &Cluster<'a>, wals: &BTreeMap<String, Wal>) -> Vec<Survivor<'a>> {
-    let survivor = |(host, facts): (&'a Host, &HostFacts)| {
-        let url = facts.environment.as_deref().and_then(peer_url_in);
-        let found = Found::on(host, facts);
-        let crash = crash_cause(facts).filter(|cause| cause.needs_new_member).map(|cause| cause.cause);
-        Survivor {
-            host,
-            last: wals.get(&host.name).map(|wal| wal.end.last()),
-            damage: found.damage.map(Damage::describe).or(crash),
-            cluster: found.cluster(),
-            moved: url.is_some_and(|url| url != peer_url(host)),
-        }
-    };
-    let mut survivors: Vec<_> = cluster.observed().filter(|(_, facts)| facts.has_data()).map(survivor).collect();
-    survivors.sort_by_key(|survivor| (survivor.damage.is_some(), Reverse(survivor.last)));
-    survivors
-}
 
 /// The survivor to recover from. `gone` is the number of hosts that the user left out, and `from` the survivor that the user names.
 ///
@@ -116,6 +77,8 @@ mod tests {
     use crate::cluster::testing::State::*;
     use crate::tasks::tests::scene::Scene;
     use common::error::Error;
+    use etcd::identity::ClusterId;
+    use etcd::wal::LogPosition;
 
     #[test]
     fn ways_that_lose_nothing_come_first() {

@@ -1,0 +1,55 @@
+//! Saves the data of a cluster in which no member can give a backup.
+
+use super::session::{Backups, Opened};
+use crate::cluster::Needs;
+use crate::cluster::bootstrap::Found;
+use crate::cluster::bootstrap::strays::strays;
+use crate::fleet::{TaskError, survivors};
+use common::boxed;
+use common::error::{ExitStatus, Explain as _, line};
+
+impl Backups<'_> {
+    /// A backup or, if no member can give one, a copy of the best data folder, and whether it is such a copy. Members that others have
+    /// set up get the copy without `unconfirmed`, since no job can rely on a failure there.
+    ///
+    /// # Errors
+    /// As [`Backups::take`], or no data folder can be read.
+    #[boxed(?Send)]
+    pub async fn take_or_copy(&self, from: Option<&str>, unconfirmed: bool) -> Result<(Opened, bool), TaskError> {
+        let mut error = match self.take(from).await {
+            Err(error)
+                if error.exit() == ExitStatus::Unhealthy || unconfirmed && error.exit() == ExitStatus::Failed =>
+            {
+                error
+            }
+            taken => return Ok((taken?, false)),
+        };
+        if !unconfirmed && self.fleet.inventory.adopted().is_none() {
+            return Err(error);
+        }
+        let cluster = self.fleet.observe(None, Needs::default(), None).await?;
+        let serves = cluster.members.as_ref().is_some_and(|members| members.has_quorum());
+        if !unconfirmed && (serves || !cluster.observed().any(|(_, facts)| facts.installation().is_foreign())) {
+            return Err(error);
+        }
+        let strays = strays(&cluster.observed().map(|(host, facts)| Found::on(host, facts)).collect::<Vec<_>>());
+        let is_wanted = |name: &String| from.map_or(!strays.contains_key(name), |from| from == name);
+        let hosts = survivors(&cluster, &self.fleet.wals().await).into_iter().map(|survivor| survivor.host);
+        for host in hosts.filter(|host| is_wanted(&host.name)) {
+            match self.copy_of(host).await {
+                Ok(opened) => {
+                    self.warn(format!(
+                        "no member can give a backup, so this is an unconfirmed copy of the data of {}",
+                        host.name
+                    ));
+                    return Ok((opened, true));
+                }
+                Err(failure) => {
+                    self.warn(format!("the data of {} cannot be used: {}", host.name, line(&failure)));
+                    error = failure;
+                }
+            }
+        }
+        Err(error)
+    }
+}

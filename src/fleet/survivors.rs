@@ -1,0 +1,45 @@
+//! Ranks the hosts that still have a member's data.
+
+use super::crash_cause;
+use crate::cluster::Cluster;
+use crate::cluster::bootstrap::{Damage, Found};
+use crate::desired::config::{peer_url, peer_url_in};
+use crate::host::HostFacts;
+use crate::inventory::Host;
+use etcd::identity::ClusterId;
+use etcd::wal::{LogPosition, Wal};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+/// A host that still has a member's data.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Survivor<'a> {
+    pub host: &'a Host,
+    /// The last entry of its log, if that can be read.
+    pub last: Option<LogPosition>,
+    /// Why etcd cannot start with the data.
+    pub damage: Option<&'static str>,
+    pub(crate) cluster: Option<ClusterId>,
+    /// Whether the inventory has another address for it than its member.
+    pub(crate) moved: bool,
+}
+
+/// The survivors, the best one first: by the end of their logs, as raft would elect them.
+#[must_use]
+pub fn survivors<'a>(cluster: &Cluster<'a>, wals: &BTreeMap<String, Wal>) -> Vec<Survivor<'a>> {
+    let survivor = |(host, facts): (&'a Host, &HostFacts)| {
+        let url = facts.environment.as_deref().and_then(peer_url_in);
+        let found = Found::on(host, facts);
+        let crash = crash_cause(facts).filter(|cause| cause.needs_new_member).map(|cause| cause.cause);
+        Survivor {
+            host,
+            last: wals.get(&host.name).map(|wal| wal.end.last()),
+            damage: found.damage.map(Damage::describe).or(crash),
+            cluster: found.cluster(),
+            moved: url.is_some_and(|url| url != peer_url(host)),
+        }
+    };
+    let mut survivors: Vec<_> = cluster.observed().filter(|(_, facts)| facts.has_data()).map(survivor).collect();
+    survivors.sort_by_key(|survivor| (survivor.damage.is_some(), Reverse(survivor.last)));
+    survivors
+}
