@@ -18,8 +18,13 @@ use time::OffsetDateTime;
 
 /// The member to take a backup from: the one that the user names, or else a follower in the cluster of most members. Without a
 /// leader, it may lack writes.
-fn source<'a>(members: &'a ClusterHealth, named: Option<&str>) -> Result<&'a MemberHealth, TaskError> {
+fn source<'a>(
+    members: &'a ClusterHealth,
+    named: Option<&str>,
+    outvoted: &[String],
+) -> Result<&'a MemberHealth, TaskError> {
     let candidates = members.members.iter().filter(|member| named.is_none_or(|name| name == member.probe.host));
+    let candidates = candidates.filter(|member| !outvoted.contains(&member.probe.host));
     let main = main_cluster(members);
     if named.is_none() && main.is_none() && members.reports().next().is_some() {
         let problem = format!("the members belong to several clusters: {}", clusters(members));
@@ -35,7 +40,8 @@ fn source<'a>(members: &'a ClusterHealth, named: Option<&str>) -> Result<&'a Mem
     usable.min_by_key(|(_, leads)| *leads).map(|(member, _)| member).ok_or_else(|| {
         let states: Vec<String> = candidates.map(MemberHealth::line).collect();
         let problem = format!("a backup needs a member that is up to date:\n    {}", states.join("\n    "));
-        let hint = "`etcd-ha explain` says what to repair; if the quorum is lost for good, `etcd-ha recover` saves the newest data";
+        let hint = "`etcd-ha explain` says what to repair; `etcd-ha backup --unconfirmed` saves a copy of the best data folder, and \
+                    `etcd-ha recover` rebuilds the cluster from it";
         TaskError::problem(ExitStatus::Unhealthy, problem, hint)
     })
 }
@@ -86,7 +92,25 @@ impl Backups<'_> {
             members = self.fleet.observe(None, Needs::default(), None).await?.members.unwrap_or(members);
             members.with_wrong_data().for_each(|member| self.warn(member.line()));
         }
-        let probe = &source(&members, from)?.probe;
+        let (mut member, mut outvoted) = (source(&members, from, &[])?, Vec::new());
+        loop {
+            let error = match self.take_from(&members, member).await {
+                Err(error @ TaskError::BadBackup { .. }) => line(&error),
+                taken => return taken,
+            };
+            outvoted.push(member.probe.host.clone());
+            let Ok(next) = source(&members, from, &outvoted) else {
+                let hint =
+                    "that member is stale or damaged; `etcd-ha backup --from HOST` takes the backup from another one";
+                return Err(TaskError::refused(error, hint));
+            };
+            self.warn(error);
+            member = next;
+        }
+    }
+
+    async fn take_from(&self, members: &ClusterHealth, member: &MemberHealth) -> Result<Opened, TaskError> {
+        let probe = &member.probe;
         let host = self.fleet.inventory.hosts.iter().find(|host| host.name == probe.host);
         let (Some(host), Ok(report)) = (host, &probe.report) else {
             return Err(TaskError::Unobserved { host: probe.host.clone() });
@@ -94,7 +118,7 @@ impl Backups<'_> {
         if members.reports().any(|(_, other)| other.status.cluster != report.status.cluster) {
             self.warn(format!(
                 "the members belong to several clusters: {}; this is the data of {}",
-                clusters(&members),
+                clusters(members),
                 host.name
             ));
         }
@@ -103,11 +127,7 @@ impl Backups<'_> {
         // The time of the data, so that a timer's backup during the download counts as the later one.
         let taken = OffsetDateTime::now_utc();
         let mut opened = self.snapshot_of(host).await?;
-        let proof = self.prove_new(&opened, &host.name, &cluster_id, &before).await.map_err(|error| {
-            let hint =
-                "that member is stale or damaged; `etcd-ha backup --from HOST` takes the backup from another one";
-            TaskError::refused(line(&error), hint)
-        })?;
+        let proof = self.prove_new(&opened, &host.name, &cluster_id, &before).await?;
         if !proof.is_confirmed() {
             self.warn(format!("no member has confirmed the data of {}", host.name));
         }
@@ -220,7 +240,10 @@ mod tests {
             (&[Elsewhere, NoLeader, NoLeader], None, None),
             (&[NoLeader, Down, Down], None, None),
         ] {
-            assert_eq!(source(&cluster(states), named).ok().map(|member| member.probe.host.as_str()), want);
+            assert_eq!(source(&cluster(states), named, &[]).ok().map(|member| member.probe.host.as_str()), want);
         }
+        let (members, outvoted) = (cluster(&[Leads, Follows, Follows]), ["node02".to_owned()]);
+        assert_eq!(source(&members, None, &outvoted).unwrap().probe.host, "node03");
+        assert!(source(&members, Some("node02"), &outvoted).is_err());
     }
 }
