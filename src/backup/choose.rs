@@ -199,6 +199,12 @@ impl Backups<'_> {
             let point = backup.entry().point;
             backup.taken() < Some(before) && point.keys != Some(0) && point.revision != Some(1)
         });
+        // Before the first backup of an adopted cluster, its name was that of another one.
+        let adopted = self.fleet.inventory.adopted().map(|adopted| adopted.cluster_id.to_string());
+        let of_adopted =
+            backups.iter().filter(|backup| backup.manifest.as_ref().map(|it| &it.cluster_id) == adopted.as_ref());
+        let first = of_adopted.filter_map(Stored::taken).min().filter(|_| adopted.is_some());
+        backups.retain(|backup| backup.taken() >= first);
         let backups = distinct(&backups);
         let better = doubt(&backups, None).filter(|(doubt, _)| !matches!(doubt, Doubt::Settled(_)));
         match (backups.into_iter().nth(better.and_then(|(_, other)| other).unwrap_or(0)), silent) {
