@@ -222,7 +222,11 @@ impl Fleet {
             facts => facts?,
         };
         let examined = state.examined.lock().await.filter(|(member, _)| member_in(&facts) == Some(*member));
-        let facts = Arc::new(recognized(host, HostFacts { damaged: examined.and_then(|(_, file)| file), ..facts }));
+        let facts = Arc::new(recognized(
+            host,
+            &self.inventory.cluster,
+            HostFacts { damaged: examined.and_then(|(_, file)| file), ..facts },
+        ));
         if let Some(ca) = facts.certificates.get("ca") {
             self.controller.see_list(Some(ca), &facts.revocation_list).await;
         }
@@ -329,7 +333,8 @@ fn without_certificates(host: &Host, facts: &HostFacts) -> TaskError {
         ),
         None => (
             "it has no `certificates` in the inventory, and there is no CA key to issue them".to_owned(),
-            "put certificates on the host and name them in its `certificates`, or set `pki.ca_cert` and `pki.ca_key`",
+            "run `etcd-ha adopt` again with `--take-ca-key`, or set `pki.ca_cert` and `pki.ca_key`, or put certificates on the host and \
+             name them in its `certificates`",
         ),
     };
     TaskError::refused(problem, hint)

@@ -4,11 +4,13 @@
 //! certificates are always of a CA that all others trust, wherever a run was interrupted.
 
 use super::evidence::Halt;
+use super::found_certificates::{is_renewable, is_shut};
 use super::next_pass::{Decision, Remark};
 use super::pass::{Edit, Pass, Step};
 use super::repair::deployed;
 use super::request::CertificateAction;
 use super::restore::refused;
+use super::take_over::found;
 use crate::cluster::{Fact, LocalPki};
 use crate::desired::config::{peer_url, peer_url_in};
 use crate::desired::sha256;
@@ -32,10 +34,10 @@ struct Members {
     is_partial: bool,
 }
 
-fn change_folder(members: &Members, change: ChangePki) -> Pass {
+pub(super) fn change_folder(inventory: &Arc<Inventory>, change: ChangePki) -> Pass {
     let playbook = Playbook::of_task("Change the PKI folder", ControllerTaskKind::ChangePki(change.clone()));
     let decides_again = change != ChangePki::EndRotation;
-    Pass { decides_again, ..Pass::new(Step::ChangePki(change), playbook, &members.inventory) }
+    Pass { decides_again, ..Pass::new(Step::ChangePki(change), playbook, inventory) }
 }
 
 impl Decision<'_> {
@@ -58,10 +60,13 @@ impl Decision<'_> {
         if *action == Rotate && self.cluster.local.rotation.is_none() {
             self.require_known_ca()?;
         }
+        if let Some(pass) = self.for_adopted(action, allow_outage)? {
+            return Ok(vec![pass]);
+        }
         let mut members = Members { inventory: self.all_members()?, allow_outage, is_partial: false };
         // Only the new admin certificate can remove a dead member then.
         let is_ahead = self.cluster.local.rotation == Some(Stage::Clients) && self.are_mute();
-        if *action == Rotate && allow_outage && (self.is_denied() || is_ahead) {
+        if *action == Rotate && allow_outage && (self.cannot_remove() || is_ahead) {
             let hosts = &mut Arc::make_mut(&mut members.inventory).hosts;
             for Host { name, .. } in
                 hosts.extract_if(.., |host| !self.cluster.node(host).facts().is_known_and(HostFacts::has_data))
@@ -72,6 +77,14 @@ impl Decision<'_> {
                 self.remarks.push(Remark::Warning(warning));
                 members.is_partial = true;
             }
+        }
+        if *action == Rotate && self.request.dry_run && matches!(self.needs_outage(&members), Ok(true)) {
+            let has_expired = is_shut(self.cluster) || self.cluster.expired_ca().is_some();
+            let then =
+                if has_expired { " They then trust only the new CA, so all clients need new files." } else { "" };
+            self.remarks.push(Remark::Note(format!(
+                "All members restart at once, and no client is served for some seconds.{then}\n"
+            )));
         }
         let issued = match (action, self.cluster.local.rotation) {
             (Renew { .. }, None) => Some(Issued::ByRenewal),
@@ -113,6 +126,24 @@ impl Decision<'_> {
         }
     }
 
+    /// The pass that adopted members need first: the renewal of their own files, which they need to serve, and then their takeover.
+    fn for_adopted(&mut self, action: &CertificateAction, allow_outage: bool) -> Result<Option<Pass>, Halt> {
+        let renews = *action == CertificateAction::Renew { ca: false };
+        if renews && is_renewable(self.cluster) && !self.has_changed(&ChangePki::RenewFound) {
+            return Ok(Some(change_folder(&self.request.inventory, ChangePki::RenewFound)));
+        }
+        let is_shut = is_shut(self.cluster) || self.cluster.expired_ca().is_some();
+        let is_refused = matches!(action, CertificateAction::Renew { .. }) && !self.has_changed(&ChangePki::RenewFound);
+        if !is_refused && (!is_shut || renews) {
+            return self.take_over_rest();
+        }
+        // The outage of a new CA takes all members over at once.
+        for (host, facts) in found(self.cluster).into_iter().filter(|_| allow_outage && !is_refused) {
+            self.require_same_unit(host, facts)?;
+        }
+        Ok(None)
+    }
+
     fn require_no_other_rotation(&self) -> Result<(), Halt> {
         match self.cluster.local.pki.as_ref().required() {
             Ok(pki) if self.cluster.has_other_rotation(pki) => {
@@ -139,6 +170,11 @@ impl Decision<'_> {
         self.cluster.members.as_ref().is_some_and(|members| members.denial().is_some())
     }
 
+    /// Whether only a new CA lets this machine change the member list.
+    fn cannot_remove(&self) -> bool {
+        self.is_denied() || is_shut(self.cluster) || self.cluster.expired_ca().is_some()
+    }
+
     fn has_changed(&self, change: &ChangePki) -> bool {
         self.evidence.done.contains(&Step::ChangePki(change.clone()))
     }
@@ -153,11 +189,14 @@ impl Decision<'_> {
             self.require_every_member(members)?;
             self.needs_outage(members)?;
         }
-        Ok(vec![change_folder(members, change)])
+        Ok(vec![change_folder(&members.inventory, change)])
     }
 
     fn renew(&self, members: &Members, with_ca: bool) -> Result<Vec<Pass>, Halt> {
         let external = members.inventory.hosts.iter().filter(|host| host.tls.files.is_some()).count();
+        if external == members.inventory.hosts.len() && self.has_changed(&ChangePki::RenewFound) {
+            return Ok(vec![self.apply(members)?]);
+        }
         // A CA from elsewhere would stay as it is on those hosts.
         if external == members.inventory.hosts.len() || (with_ca && external > 0) {
             let hint = format!("renew the files of `certificates`, and deploy; after `{ROTATE}`, etcd-ha issues them");
@@ -190,8 +229,8 @@ impl Decision<'_> {
     /// The passes that complete a stage, and the beginning of the next one.
     fn rotate(&self, members: Members, stage: Stage, finishes: bool) -> Result<Vec<Pass>, Halt> {
         self.require_every_member(&members)?;
-        // No client works with an expired CA, so there is nothing to wait for in between.
-        let has_expired = self.cluster.expired_ca().is_some();
+        // No client works with expired certificates, so there is nothing to wait for in between.
+        let has_expired = self.cluster.expired_ca().is_some() || is_shut(self.cluster);
         let next = match stage {
             Stage::Trust => ChangePki::Enter(Stage::Clients),
             Stage::Clients if finishes || has_expired => ChangePki::Enter(Stage::Switch),
@@ -203,10 +242,10 @@ impl Decision<'_> {
         let is_early = (has_expired && next != ChangePki::EndRotation) || (stage == Stage::Trust && self.are_mute());
         if is_early {
             self.needs_outage(&members)?;
-            return Ok(vec![change_folder(&members, next)]);
+            return Ok(vec![change_folder(&members.inventory, next)]);
         }
         let (members, edit) = if stage == Stage::Drop { self.with_issued(members)? } else { (members, None) };
-        Ok(vec![Pass { edit, ..self.apply(&members)? }, change_folder(&members, next)])
+        Ok(vec![Pass { edit, ..self.apply(&members)? }, change_folder(&members.inventory, next)])
     }
 
     /// The members without certificates from elsewhere, and the same change of the inventory's file.
@@ -217,8 +256,8 @@ impl Decision<'_> {
             return Ok((members, None));
         }
         let by_hand = "remove `certificates` from all its hosts by hand, and run the same command again".to_owned();
-        let new =
-            without_certificates(written.written()).filter(|new| written.edited(new).is_ok_and(|new| has_none(&new)));
+        let new = without_certificates(written.written(), |_| true)
+            .filter(|new| written.edited(new).is_ok_and(|new| has_none(&new)));
         let Some(new) = new else {
             return Err(refused(
                 "the members have certificates of etcd-ha now, but the inventory names others",
@@ -262,6 +301,7 @@ impl Decision<'_> {
     fn needs_outage(&self, members: &Members) -> Result<bool, Halt> {
         let why = match self.cluster.require_valid_ca() {
             Err(expired) => expired.to_string(),
+            Ok(()) if is_shut(self.cluster) => "their certificates have expired".to_owned(),
             Ok(()) if self.is_denied() => "they take this machine for no user of etcd".to_owned(),
             Ok(()) if self.are_mute() => "the members run, but no quorum of them answers".to_owned(),
             Ok(()) if self.with_data().map(|facts| facts.unit.ready()).eq([true, true]) => {
@@ -321,7 +361,7 @@ impl Decision<'_> {
         for host in &members.inventory.hosts {
             let name = &host.name;
             if let Fact::Unknown(why) = self.cluster.node(host).facts() {
-                let first = if self.is_denied() {
+                let first = if self.cannot_remove() {
                     "`--allow-outage` goes on without it".to_owned()
                 } else {
                     format!("run `etcd-ha remove {name}` first")

@@ -8,7 +8,7 @@ plays:
 
   - name: Copy files to the hosts
     mode: parallel
-    tasks: [preflight, prepare_host, stage_release, stage_config]
+    tasks: [preflight, prepare_host, stage_release, stage_config, keep_found]
 
   # No host waits for another, so the cluster is back as soon as a quorum is.
   - name: Restart all members at once

@@ -13,6 +13,8 @@ pub enum ChangePki {
     RenewMembers,
     /// The same after the CA was extended.
     RenewCa,
+    /// Renew the certificates of adopted members in their files on the hosts.
+    RenewFound,
     Revoke(ClientName),
     /// Begin a rotation with [`Stage::Trust`], or go on with it.
     Enter(Stage),
@@ -25,6 +27,9 @@ impl ChangePki {
         match self {
             Self::RenewMembers => "issue new certificates for all members, which load them without a restart",
             Self::RenewCa => "extend the CA, and issue new certificates for all members; each member restarts once",
+            Self::RenewFound => {
+                "sign the members' certificates again, with the same CA, keys and names, and write them into their files; no member restarts"
+            }
             Self::Revoke(name) => return format!("revoke all certificates of `{name}`; each member restarts once"),
             Self::Enter(Stage::Trust) => {
                 "prepare the new CA; each member restarts once to trust it, and clients get files"
@@ -45,6 +50,10 @@ impl ChangePki {
         let renew = || Pki::renewed(settings, cluster, &members_to_certify(inventory)?, passphrase, now)?.persist();
         match self {
             Self::RenewMembers => renew(),
+            // Only a folder with the CA key has anything to issue.
+            Self::RenewFound => {
+                Pki::load_or_issue(settings, cluster, &members_to_certify(inventory)?, passphrase, now)?.persist()
+            }
             Self::RenewCa => pki::renew_ca(settings, members, passphrase, now).and_then(|()| renew()),
             Self::Revoke(name) => {
                 members.record.note_serials_of(name, settings)?;
@@ -98,6 +107,9 @@ impl ControllerTask for ChangePki {
         if fleet.controller.pki().await.is_ok_and(|pki| pki.merges()) {
             let pki = fleet.controller.issued_pki().await?;
             blocking(move || pki.persist()).await??;
+        }
+        if *self == Self::RenewFound {
+            fleet.renew_found_certificates().await?;
         }
         let (change, inventory, members) = (self.clone(), fleet.inventory.clone(), cluster.trusted());
         fleet.controller.with_passphrase(move |passphrase| change.make(&inventory, &members, passphrase)).await?;

@@ -1,0 +1,162 @@
+//! The ways to new certificates for adopted members whose own have expired or are lost.
+
+use super::evidence::Halt;
+use super::next_pass::Decision;
+use super::pass::{Edit, Pass};
+use super::request::Intent;
+use super::restore::refused;
+use super::take_over::is_guessed;
+use crate::cluster::{Cluster, Fact};
+use crate::diagnosis::certificates::expired_adopted;
+use crate::diagnosis::command::{Command, adopt_again};
+use crate::diagnosis::finding::{EXPIRED, Finding, Fix, Remedy};
+use crate::fleet::leaves;
+use crate::inventory::{Host, without_certificates};
+use std::sync::Arc;
+
+const NEW_CA: &str = "loses no data, but restarts all members at once, and all clients need new files";
+
+/// Whether expired certificates of adopted members keep this machine from seeing a quorum.
+pub(super) fn is_shut(cluster: &Cluster<'_>) -> bool {
+    !expired_adopted(cluster).is_empty() && !cluster.members.as_ref().is_some_and(|members| members.has_quorum())
+}
+
+/// The place of a CA key on a host.
+fn key_on_host(cluster: &Cluster<'_>) -> Option<String> {
+    cluster.observed().find_map(|(host, facts)| Some(format!("`{}` on {}", facts.ca_keys.values().next()?, host.name)))
+}
+
+/// Whether the certificates in the members' own files can be signed again.
+pub(super) fn is_renewable(cluster: &Cluster<'_>) -> bool {
+    let has_key = !cluster.inventory.pki.is_without_ca_key() || key_on_host(cluster).is_some();
+    let has_files = cluster.observed().any(|(host, facts)| host.adopted.is_some() && !leaves(host, facts).is_empty());
+    let is_read = !cluster.observed().any(|(host, facts)| is_guessed(host, facts));
+    has_key && has_files && is_read && cluster.expired_ca().is_none() && cluster.local.rotation.is_none()
+}
+
+/// The finding if certificates of adopted members have expired.
+pub(super) fn finding(cluster: &Cluster<'_>) -> Option<Finding> {
+    let expired = expired_adopted(cluster);
+    let names: Vec<&str> = expired.iter().map(|(host, _)| host.name.as_str()).collect();
+    let cause = format!(
+        "restart no member: the certificates of {} have expired, so only open connections work",
+        names.join(", ")
+    );
+    let (ca, supersedes) =
+        (cluster.expired_ca(), cluster.local.pki.as_ref().is_known_and(|pki| cluster.has_other_rotation(pki)));
+    let is_read = |host: &Host| !cluster.node(host).facts().is_known_and(|facts| is_guessed(host, facts));
+    let files = expired.iter().filter(|(host, _)| is_read(host)).map(|(_, file)| file.clone());
+    let finding = Finding::fault(EXPIRED, cause).because(ca.iter().map(ToString::to_string).chain(files));
+    let finding = if let Some(host) = cluster.inventory.hosts.iter().find(|host| !is_read(host)) {
+        let lead = format!("{} did not answer at the adoption; first read which files it uses:", host.name);
+        finding.next([Remedy::text(lead), Remedy::Shell(adopt_again(cluster.inventory, ""))])
+    } else if ca.is_some() {
+        finding.choose(Command::NewCa { supersedes }, NEW_CA)
+    } else {
+        let key = key_on_host(cluster).filter(|_| cluster.inventory.pki.is_without_ca_key());
+        finding
+            .because(key.map(|place| format!("the CA key seems to be {place}; a renewal reads it, and keeps no copy")))
+            .run(is_renewable(cluster).then_some(Fix::RenewFound))
+            .outside("with the CA key elsewhere, renew these files yourself: the members read them without a restart")
+            .choose(Command::NewCa { supersedes }, NEW_CA)
+    };
+    let down = cluster.inventory.hosts.iter().filter_map(|host| match cluster.node(host).facts() {
+        Fact::Known(facts) => {
+            facts.unit.is_down().then(|| format!("the member on {} is down; leave it so until then", host.name))
+        }
+        Fact::Unknown(why) => {
+            Some(format!("{} cannot be reached, and needs a step of its own afterwards: {why}", host.name))
+        }
+    });
+    (!expired.is_empty()).then(|| finding.because(down))
+}
+
+/// Whether the host answers, and lacks the certificates for a member: the files that the inventory names, or any for a new host.
+fn lacks_certificates(cluster: &Cluster<'_>, host: &Host) -> bool {
+    let Some(files) = host.tls.files.as_ref().filter(|_| host.adopted.is_some()) else { return false };
+    cluster.node(host).facts().is_known_and(|facts| {
+        files.by_name().iter().any(|(name, _)| !facts.sources_of_certificates.contains_key(*name))
+    })
+}
+
+pub(super) fn can_issue(cluster: &Cluster<'_>, host: &Host) -> bool {
+    !cluster.inventory.pki.is_without_ca_key() && !host.tls.has_peer_ca()
+}
+
+/// The command that puts a CA key from a host into the PKI folder, if there is such a key.
+fn take_key(cluster: &Cluster<'_>, host: &Host) -> Option<String> {
+    key_on_host(cluster).filter(|_| !host.tls.has_peer_ca()).map(|_| adopt_again(cluster.inventory, "--take-ca-key"))
+}
+
+/// The finding without the remedies that need certificates which nothing can issue.
+pub(super) fn limited(cluster: &Cluster<'_>, mut finding: Finding) -> Finding {
+    let Some(host) = finding.host().and_then(|name| cluster.inventory.host(name)) else { return finding };
+    let needs_them = |remedy: &Remedy| matches!(remedy, Remedy::Repair(Fix::RestoreFiles | Fix::Remove | Fix::Rebuild));
+    if !finding.remedies.iter().any(needs_them) || !lacks_certificates(cluster, host) || can_issue(cluster, host) {
+        return finding;
+    }
+    finding.remedies = vec![Remedy::text(
+        "it lacks the files of its `certificates`: put them back, or let etcd-ha issue new ones with the CA key",
+    )];
+    if let Some(line) = take_key(cluster, host) {
+        return finding.next([Remedy::Shell(line)]);
+    }
+    let can_decide = cluster.members.as_ref().is_some_and(|members| members.has_undisputed_quorum());
+    finding.next(can_decide.then(|| {
+        Remedy::Choose(
+            Command::Remove(host.name.clone()),
+            "loses that member's vote, until it joins with a new CA".to_owned(),
+        )
+    }))
+}
+
+/// Whether a restore has to leave the host out, since it gets no certificates.
+pub(super) fn stays_without(cluster: &Cluster<'_>, host: &Host) -> bool {
+    lacks_certificates(cluster, host) && !can_issue(cluster, host)
+}
+
+impl Decision<'_> {
+    /// The passes of a rescue, in which etcd-ha issues the certificates that hosts have lost. The inventory then stops naming them.
+    pub(super) fn with_missing_certificates(&self, mut passes: Vec<Pass>) -> Result<Vec<Pass>, Halt> {
+        let (cluster, written) = (self.cluster, &self.request.inventory);
+        if !matches!(self.request.intent, Intent::Repair | Intent::Replace { .. } | Intent::Restore { .. }) {
+            return Ok(passes);
+        }
+        let mut names: Vec<String> = Vec::new();
+        for pass in passes.iter_mut().filter(|pass| pass.playbook.stages_config()) {
+            let is_changed = |host: &Host| pass.limit.is_empty() || pass.limit.contains(&host.name);
+            let is_lacking = |host: &Host| {
+                is_changed(host)
+                    && host.tls.files.is_some()
+                    && written
+                        .host(&host.name)
+                        .is_some_and(|own| own.address == host.address && lacks_certificates(cluster, own))
+            };
+            for host in pass.scope.inventory.hosts.iter().filter(|host| is_lacking(host)) {
+                if !can_issue(cluster, host) {
+                    let hint = take_key(cluster, host).map_or_else(
+                        || "put them back, or go on without that host until `etcd-ha certs rotate-ca` has made a new CA".to_owned(),
+                        |line| format!("put them back, or let etcd-ha issue new ones: `{line}` copies the CA key"),
+                    );
+                    return Err(refused(format!("`{}` lacks the files of its `certificates`", host.name), hint));
+                }
+                names.push(host.name.clone());
+            }
+            if !names.is_empty() {
+                let hosts = Arc::make_mut(&mut pass.scope.inventory).hosts.iter_mut();
+                hosts.filter(|host| names.contains(&host.name)).for_each(|host| host.tls.files = None);
+            }
+        }
+        let Some(last) = passes.last_mut().filter(|_| !names.is_empty()) else { return Ok(passes) };
+        names.dedup();
+        let (path, text) = (written.path.display(), written.written().to_owned());
+        let by_hand = format!("remove `certificates` from {} by hand", names.join(", "));
+        let mut edit = last.edit.clone().unwrap_or(Edit { old: text.clone(), new: text, by_hand, notes: Vec::new() });
+        if let Some(new) = without_certificates(&edit.new, |name| names.iter().any(|own| own == name)) {
+            edit.notes
+                .push(format!("removed `certificates` of {} from {path}: etcd-ha issues them now", names.join(", ")));
+            last.edit = Some(Edit { new, ..edit });
+        }
+        Ok(passes)
+    }
+}
