@@ -11,7 +11,7 @@ plays:
 
   # The old cluster still serves.
   - name: Restore beside the current data
-    tasks: [prepare_host, stage_release, stage_config, stage_data]
+    tasks: [prepare_host, stage_release, stage_config, keep_found, stage_data]
 
   - name: Take a last snapshot
     hosts: controller

@@ -220,7 +220,7 @@ pub(crate) fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
     for path in &facts.read_only {
         failed(Subject::Writing, format!("`{path}` cannot be written"), Some(&read_only_hint(host, path)));
     }
-    if let Some(drop_in) = facts.replaces.as_ref().filter(|_| !facts.installation().is_foreign()) {
+    if let Some(drop_in) = facts.replaces.as_ref().filter(|_| !facts.installation().has_other_unit()) {
         let message = format!("`{drop_in}` has systemd start another program instead of the member's");
         let hint = "delete its `ExecStart=` lines, or the whole file, and run `systemctl daemon-reload` on the host; options of etcd \
                     belong into the inventory's `etcd.settings`";

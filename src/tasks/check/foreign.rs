@@ -87,7 +87,7 @@ pub(crate) fn foreign(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     };
     let unit_file = layout.unit_file();
     match facts.unit.fragment.as_str() {
-        _ if !facts.unit.runs() || facts.installation().is_foreign() => {}
+        _ if !facts.unit.runs() || facts.installation().has_other_unit() => {}
         // Our unit file was deleted after the start. A deploy writes it again.
         "" if facts.running_generation().is_some() => {}
         "" => found(Subject::Foreign, "another etcd runs there, whose unit file is gone".to_owned()),
@@ -95,7 +95,7 @@ pub(crate) fn foreign(host: &Host, facts: &HostFacts) -> Vec<Objection> {
         fragment => found(Subject::Foreign, format!("another etcd runs there, from `{fragment}`")),
     }
     let texts = [(&unit_file, &facts.unit_text), (&layout.environment_file(), &facts.environment)];
-    for (path, text) in texts.into_iter().skip(usize::from(facts.installation().is_foreign())) {
+    for (path, text) in texts.into_iter().skip(usize::from(facts.installation().has_other_unit())) {
         if text.as_ref().is_some_and(|text| !is_ours(text)) {
             found(Subject::Foreign, format!("`{path}` is there and was not written by etcd-ha"));
         }

@@ -15,6 +15,9 @@ use crate::tasks::{Decision, HostTask, Summary, TaskContext, TextDiff};
 use serde::Deserialize;
 use std::fmt::Display;
 
+/// The folder for a unit that has taken the place of ours, and for its drop-ins.
+const REWRITTEN: &str = "rewritten";
+
 /// Activate the staged files.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -60,6 +63,12 @@ fn changes(node: &HostNode<'_>, desired: &Desired) -> Vec<Summary> {
     let active = facts.generation();
     let mut changes = match facts.installation() {
         Installation::Foreign { .. } => vec![Summary::new(keep_found::SUMMARY)],
+        Installation::Rewritten => {
+            vec![Summary::new(format!(
+                "move the unit that something else has written to {}/{REWRITTEN}",
+                layout.paths.config
+            ))]
+        }
         Installation::Layout1 => {
             vec![Summary::new(format!("move to host layout {}, and keep the old files for a rollback", LAYOUT.version))]
         }
@@ -108,12 +117,15 @@ impl HostTask for Activate {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let (facts, desired) = (node.facts, node.desired()?);
         let member = has_member(facts) || facts.unit.ready();
-        if node.turn.is_none() && (member || node.is_to_be_added()) && !heals(node, desired, facts.generation()) {
-            return Ok(Decision::Nothing);
-        }
         // With the same generation there is nothing to roll back.
         let same = !facts.installation().is_foreign()
             && facts.active.as_ref() == Some(&desired.generation_on(node.host, facts));
+        // The member has run with these files, and must not start with the other unit.
+        let is_urgent =
+            (same && facts.installation() == Installation::Rewritten) || heals(node, desired, facts.generation());
+        if node.turn.is_none() && (member || node.is_to_be_added()) && !is_urgent {
+            return Ok(Decision::Nothing);
+        }
         Ok(Decision::all(if same { Change::Harmless } else { Change::Activate }, changes(node, desired)))
     }
 
@@ -140,7 +152,8 @@ fn after(first: &str, node: &HostNode<'_>, generation: &str, fallback: &str, joi
     let timeout = rollback.map(|turn| (turn.patience + GRACE).as_secs().to_string()).unwrap_or_default();
     let yes = |is: bool| if is { "yes" } else { "" };
     let rollback = rollback.map(|turn| script(node.host, turn.patience)).unwrap_or_default();
-    let own: [(&str, &dyn Display); 9] = [
+    let own: [(&str, &dyn Display); 10] = [
+        ("REWRITTEN", &if node.facts.installation() == Installation::Rewritten { REWRITTEN } else { "" }),
         ("GENERATION", &generation),
         ("FALLBACK", &fallback),
         ("JOIN", &join.unwrap_or_default()),

@@ -29,6 +29,14 @@ fi
 link active "generations/$GENERATION"
 if [ "$FALLBACK" = newer ]; then rm -f previous; fi
 if [ -n "$JOIN" ] || grep -qs 'by etcd-ha destroy' "$RETIRED"; then unretire; fi
+if [ -n "$REWRITTEN" ]; then
+  mkdir -p "$REWRITTEN"
+  if [ -f "$UNIT_FILE" ] && ! grep -q 'Written by etcd-ha' "$UNIT_FILE"; then cp "$UNIT_FILE" "$REWRITTEN"; fi
+  for file in "$UNIT_FILE".d/*.conf; do
+    if [ -f "generations/found-0/drop-ins/${file##*/}" ] || grep -qs '^ExecStart=' "$file"; then mv "$file" "$REWRITTEN"; fi
+  done
+  ENABLED=
+fi
 install_unit "$ENABLED"
 # Users' scripts and playbooks know these paths.
 for name in etcd.conf ssl; do if [ ! -e "$name" ] && [ ! -L "$name" ]; then ln -s "active/$name" "$name"; fi; done

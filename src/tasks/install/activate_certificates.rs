@@ -40,6 +40,9 @@ impl HostTask for ActivateCertificates {
             (is_free || (differs_only_in_leaves(node, desired, active) && !needs_turn(node)))
                 && !desired.certificates.iter().all(|file| file.is_in(active))
         });
+        if is_free && facts.has_wal() && facts.installation().has_other_unit() {
+            return Ok(Decision::one(Change::Activate, "activate our unit and its certificates"));
+        }
         Ok(if is_settled && is_due {
             Decision::one(Change::Activate, "activate certificates")
         } else {

@@ -5,7 +5,7 @@
 use super::rollback::parameters;
 use crate::cluster::{Change, HostNode, Needs, member_version};
 use crate::desired::config::found_environment;
-use crate::desired::unit::give_data;
+use crate::desired::unit::{give_data, give_logs};
 use crate::fleet::TaskError;
 use crate::host::{FOUND, Installation, MARK, Script, USER, with_parameters};
 use crate::tasks::{Decision, HostTask, TaskContext};
@@ -18,29 +18,42 @@ pub struct KeepFound {}
 
 pub(super) const SUMMARY: &str = "take the member over, and keep its unit and program for a rollback";
 
-/// The options of a member that runs as it was found, as an environment file.
+/// The options of a member as it was found, as an environment file.
 pub(super) fn environment(node: &HostNode<'_>) -> Option<String> {
-    let variables =
-        node.facts.process_variables().filter(|_| node.facts.installation() == Installation::Foreign { runs: true })?;
-    Some(found_environment(node.host, variables, &node.cluster.inventory.cluster))
+    match (node.facts.installation(), node.facts.process_variables()) {
+        (Installation::Foreign { runs: true }, Some(variables)) => {
+            Some(found_environment(node.host, variables, &node.cluster.inventory.cluster))
+        }
+        (Installation::Foreign { .. }, _) => node.facts.environment.clone(),
+        _ => None,
+    }
 }
 
 /// The script, which needs the functions of `member.sh`, and the desired files on the host.
 pub(super) fn script(node: &HostNode<'_>) -> Result<String, TaskError> {
     let (host, facts, desired) = (node.host, node.facts, node.desired()?);
     let runs = member_version(&host.name, node.cluster.members.as_deref(), Some(facts));
-    let process = facts.started.as_ref().filter(|_| runs.is_some());
+    let process = facts.started.as_ref();
+    let version = runs.map(|runs| runs.version).or_else(|| process?.version.clone());
+    // A package upgrade may have replaced the file of a process.
+    let program =
+        process.and_then(|it| if it.pid == 0 { it.program.clone() } else { Some(format!("/proc/{}/exe", it.pid)) });
+    // What an earlier run has read from the process is more exact than what the unit says.
+    let is_kept = facts.active.as_deref() == Some(FOUND) && process.is_none_or(|process| process.pid == 0);
     // Root reads any data, and so does the user who has it now.
     let has_own_user =
         facts.files.get(&host.paths.data).is_none_or(|data| !data.owner.starts_with(&format!("{USER}:")));
     let owner = process.map(|process| process.owner).filter(|(user, _)| *user != 0 && has_own_user);
-    let owner =
-        owner.map(|(user, group)| format!("{MARK}\n[Service]\n{}", give_data(host, &format!("{user}:{group}"))));
+    let owner = owner.map(|(user, group)| {
+        let owner = format!("{user}:{group}");
+        format!("{MARK}\n[Service]\n{}{}", give_data(host, &owner), give_logs(host, &owner))
+    });
     let packages = facts.packages.iter().filter(|package| package.is_deb).map(|package| format!("{} ", package.name));
     Ok(with_parameters(
         &[
-            ("PID", &process.map(|process| process.pid.to_string()).unwrap_or_default()),
-            ("VERSION", &runs.map(|runs| runs.version.to_string()).unwrap_or_default()),
+            ("KEPT", &if is_kept { "yes" } else { "" }),
+            ("PROGRAM", &program.unwrap_or_default()),
+            ("VERSION", version.as_ref().unwrap_or(&node.cluster.inventory.version)),
             ("RELEASES", &format!("{}/releases", host.paths.install)),
             ("OURS", &desired.release_folder(host, facts)),
             ("STAGED", &desired.generation_on(host, facts)),

@@ -4,7 +4,7 @@
 require_own
 stop_timer
 umask 022
-if [ -n "$PID" ]; then
+if [ -z "$KEPT" ]; then
   new=generations/.incoming.found release=$RELEASES/$VERSION+found
   rm -rf "$new"
   mkdir "$new" "$new/drop-ins"
@@ -14,8 +14,8 @@ if [ -n "$PID" ]; then
     rm -rf .incoming.found
     mkdir .incoming.found
     cd .incoming.found
-    # A package upgrade may have replaced the file.
-    cat "/proc/$PID/exe" >etcd
+    # The program may be what the member has lost.
+    if [ -f "$PROGRAM" ]; then cat "$PROGRAM"; else cat "$OURS/etcd"; fi >etcd
     chmod 755 etcd
     # Root runs this one, so it is none that another user could have replaced.
     ln -s "$OURS/etcdctl" etcdctl
@@ -39,9 +39,6 @@ if [ -n "$PID" ]; then
   rm -rf generations/found-0
   mv -T "$new" generations/found-0
   sync "$RELEASES" generations
-elif [ ! -d generations/found-0 ]; then
-  echo "the member does not run, so its options are unknown" >&2
-  exit 1
 fi
 link active generations/found-0
 sync .

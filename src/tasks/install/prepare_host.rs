@@ -73,11 +73,19 @@ impl HostTask for PrepareHost {
         if let Some(path) = node.facts.not_owned.as_ref().filter(|_| !leaves_data(node)) {
             changes.push(Summary::new(format!("give `{USER}` its data, of which {path} belongs to another user")));
         }
+        for folder in &node.facts.closed_parents {
+            changes.push(Summary::new(format!(
+                "let others pass `{folder}`, but not list it, so that `{USER}` reaches its data"
+            )));
+        }
         Ok(Decision::all(Change::Stage, changes))
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        context.run(Script::new("create the user and the folders", &script(node.host, !leaves_data(node)))).await
+        let open = |folder: &String| format!("enter {}\nchmod o+x .\n", ssh::quote(folder));
+        let text =
+            script(node.host, !leaves_data(node)) + &node.facts.closed_parents.iter().map(open).collect::<String>();
+        context.run(Script::new("create the user and the folders", &text)).await
     }
 }
 

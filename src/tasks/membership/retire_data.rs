@@ -29,7 +29,9 @@ impl HostTask for RetireData {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let unit = &node.facts.unit;
         let leaves = node.cluster.leaving().is_some_and(|leaving| leaving.name == node.host.name);
-        let lacks_mark = node.facts.unit_text.is_some() && node.facts.active.is_some() && node.facts.retired.is_none();
+        let has_unit =
+            (node.facts.unit_text.is_some() && node.facts.active.is_some()) || node.facts.installation().is_foreign();
+        let lacks_mark = has_unit && node.facts.retired.is_none();
         let text = match node.member_state() {
             MemberState::Removed(id) => {
                 format!(

@@ -7,7 +7,7 @@ if [ -n "$REST_OF" ]; then
   for file in "$REST_OF"/*.wal; do
     if [ -e "$file" ]; then echo "etcd has started in the meantime, and has data again" >&2; unretire; systemctl start --no-block "$UNIT"; exit 1; fi
   done
-elif [ -e "$UNIT_FILE" ]; then
+elif has_unit; then
   # Disabled first, so that a reboot does not start it.
   systemctl disable --quiet "$UNIT"; stop_member
   # A removed member may exit with an error. `systemctl --failed` does not have to list it.

@@ -2,6 +2,7 @@
 
 use crate::cluster::restore::Restore;
 use crate::cluster::{Cluster, HostNode};
+use crate::desired::unit::give_command;
 use crate::fleet::TaskError;
 use crate::host::{AS_USER, RESTORE_DATA, Script, USER};
 use crate::tasks::TaskContext;
@@ -22,10 +23,18 @@ pub(crate) fn request<'a>(cluster: &Cluster<'a>) -> Result<&'a Restore, TaskErro
 pub(super) fn script(node: &HostNode<'_>, calls: &str) -> String {
     let status = node.member().and_then(|member| member.probe.report.as_ref().ok()).map(|report| &report.status);
     let leads = status.is_some_and(|status| status.leader == Some(status.member));
+    let entries = format!("member wal {RESTORE_DATA}*");
+    let take_data = node
+        .facts
+        .installation()
+        .has_other_unit()
+        .then(|| give_command(node.host, &format!("{USER}:{USER}"), &entries));
     parameters(
         node.host,
         &[
-            ("ACCOUNT", &USER),
+            ("ACCOUNT", &node.facts.data_user(node.host)),
+            ("OUR_ACCOUNT", &USER),
+            ("TAKE_DATA", &take_data.unwrap_or_default()),
             ("DATA", &node.host.paths.data),
             ("WAL", &node.host.paths.wal.as_deref().unwrap_or_default()),
             ("ASIDE", &node.cluster.local.restore.map_or(RESTORE_DATA.to_owned(), |restore| restore.record.folder())),

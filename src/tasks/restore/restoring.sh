@@ -62,7 +62,7 @@ take_down() {
     if [ -d active ]; then cp -a "$(readlink active)" restore/generation; find restore/generation ! -type l -exec sync {} +; fi
   fi
   write restore/stage "$1"
-  if [ -e "$UNIT_FILE" ]; then
+  if has_unit; then
     systemctl disable --quiet "$UNIT"
     sync "${UNIT_FILE%/*}" "${UNIT_FILE%/*}"/*.wants
   fi
@@ -76,9 +76,13 @@ require_stopped() {
   if [ "$(systemctl show "$UNIT" -p MainPID --value)" != 0 ]; then echo "etcd was started again in the meantime" >&2; exit 1; fi
 }
 
+# take_data: gives the data of a member that another unit has run to our user, with what was staged beside it.
+take_data() { if [ -n "$TAKE_DATA" ]; then (eval "$TAKE_DATA"); ACCOUNT=$OUR_ACCOUNT; fi; }
+
 # swap_data URL: puts the restored data in place, and closes the fence.
 swap_data() {
   require_stopped
+  take_data
   write fence "ETCD_LISTEN_CLIENT_URLS=$1"
   on_data 'cd "$2"; if [ -e new ]; then if [ -e "../$1" ]; then mv -T "../$1" old; fi; mv -T new "../$1"; sync . ..; fi'
   drop_history
@@ -120,6 +124,7 @@ with_present_trust() {
 # Returns to the data and the generation from before, and starts the member if there was one.
 swap_back() {
   require_stopped
+  take_data
   if [ -e restore/retired ]; then retire 'an earlier command'; fi
   on_data 'cd "$2"; if [ ! -e new ]; then mkdir -p "../$1"; mv -T "../$1" new; fi; if [ -e old ]; then mv -T old "../$1"; fi; sync . ..'
   drop_history

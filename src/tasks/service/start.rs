@@ -118,11 +118,12 @@ pub(crate) fn fit(node: &HostNode<'_>) -> Result<(), TaskError> {
         return Err(vec![problem].into());
     }
     require_not_retired(node)?;
-    if node.facts.installation().is_foreign() && node.facts.active.is_none() && node.facts.unit.is_down() {
-        let hint = format!("`etcd-ha exec {} -- systemctl start {}` starts it", node.host.name, node.layout().unit);
-        return Err(TaskError::refused("its member is down, and is not taken over", hint));
+    if node.facts.installation().is_foreign() && node.facts.unit.load == "not-found" {
+        return Err(TaskError::refused("its member has no unit", "`etcd-ha repair --take-over` gives it ours"));
     }
-    if !node.facts.installation().is_foreign() && (node.facts.unit_text.is_none() || node.facts.environment.is_none()) {
+    if !node.facts.installation().has_other_unit()
+        && (node.facts.unit_text.is_none() || node.facts.environment.is_none())
+    {
         return Err(TaskError::problem(ExitStatus::Failed, "no member is set up on it", "`etcd-ha deploy` sets it up"));
     }
     Ok(())
