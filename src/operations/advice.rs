@@ -3,22 +3,23 @@
 use super::evidence::{Evidence, Halt, Need};
 use super::next_pass::next_pass;
 use super::pass::Pass;
-use super::repair::findings;
+use super::repair::{findings, without_takeover};
 use super::request::{CertificateAction, Data, Intent, Request, TakeOver};
 use super::site::Site;
-use super::take_over::restriction;
+use super::take_over::{restriction, with_hint};
 use crate::backup::LATEST;
 use crate::cluster::{Cluster, HostNode, Restriction};
 use crate::desired::upgrade::Choice;
 use crate::diagnosis::command::{Command, Source};
 use crate::diagnosis::finding::{Finding, Remedy};
+use crate::diagnosis::kubeadm::{self, is_of_kubeadm};
 use crate::engine::World as _;
 use crate::fleet::TaskError;
 use crate::host::OtherHost;
 use crate::inventory::Inventory;
 use crate::playbook::{Playbook, Tasks};
 use crate::tasks::{HostTaskKind, same_trust};
-use common::error::{ExitStatus, Explain as _, line};
+use common::error::{ExitStatus, Explain as _};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,20 +28,23 @@ const LIMIT: Duration = Duration::from_secs(20);
 
 /// The request that the command line makes of a printed command.
 fn request_for(command: &Command, inventory: &Inventory) -> Result<Request, Halt> {
+    let taking_over =
+        |command: &Command| Ok(Request { take_over: TakeOver::Rolling, ..request_for(command, inventory)? });
     let (mut inventory, mut limit) = (inventory.clone(), Vec::new());
-    let deploy = |prune, take_over| -> Result<Intent, Halt> {
-        Ok(Intent::Deploy { playbook: Playbook::built_in("deploy")?, upgrade: Choice::default(), prune, take_over })
+    let deploy = |prune| -> Result<Intent, Halt> {
+        Ok(Intent::Deploy { playbook: Playbook::built_in("deploy")?, upgrade: Choice::default(), prune })
     };
     let intent = match command.clone() {
         Command::Deploy(hosts) => {
             limit = hosts;
-            deploy(false, TakeOver::No)?
+            deploy(false)?
         }
-        Command::Prune => deploy(true, TakeOver::No)?,
-        Command::TakeOver => deploy(false, TakeOver::Rolling)?,
+        Command::Prune => deploy(true)?,
+        Command::TakeOver => return taking_over(&Command::DEPLOY),
+        Command::TakingOver(command) => return taking_over(&command),
         Command::Upgrade(version) => {
             inventory = inventory.at(version);
-            deploy(false, TakeOver::No)?
+            deploy(false)?
         }
         Command::Repair => Intent::Repair,
         Command::Maintain => Intent::Maintain,
@@ -84,6 +88,7 @@ fn request_for(command: &Command, inventory: &Inventory) -> Result<Request, Halt
         inventory: Arc::new(inventory),
         limit,
         intent,
+        take_over: TakeOver::No,
         cuts_off_clients: false,
         as_inventory: false,
         dry_run: false,
@@ -111,54 +116,59 @@ fn preflight(pass: &Pass, cluster: &Cluster<'_>) -> Result<(), TaskError> {
 /// Why the command would be refused now. A decision that gets as far as a snapshot or the clients counts as accepted, since that
 /// takes too long to find out. So does a repair that only lists its choices.
 fn refusal(command: &Command, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Option<TaskError>, Halt> {
+    let is_repair = command.words().0 == "repair";
     let passes = request_for(command, cluster.inventory).and_then(|request| {
-        let mut evidence = evidence.clone();
+        let mut evidence = Evidence { takes_over: Some(false), ..evidence.clone() };
         let facts = |name: &str| cluster.facts.of(name).required().ok().cloned();
         evidence.hosts.extend(cluster.inventory.hosts.iter().map(|host| (OtherHost::of(host), facts(&host.name))));
         let passes =
             next_pass(&request, &Cluster { inventory: &request.inventory, ..cluster.clone() }, &evidence).passes?;
         // After a pass that fails, a repair goes on with its next remedy.
-        let first = passes.first().filter(|_| *command != Command::Repair);
+        let first = passes.first().filter(|_| !is_repair);
         first.map_or(Ok(()), |pass| preflight(pass, cluster).map_err(Halt::Refused))
     });
     match passes {
         Err(Halt::Needs(
             need @ (Need::Observation(_) | Need::Answers(_) | Need::Logs | Need::Quorum | Need::Backup),
         )) => Err(Halt::Needs(need)),
-        Err(Halt::Refused(error)) if *command != Command::Repair || error.exit() != ExitStatus::Unhealthy => {
-            Ok(Some(error))
-        }
+        Err(Halt::Refused(error)) if !is_repair || error.exit() != ExitStatus::Unhealthy => Ok(Some(error)),
         _ => Ok(None),
     }
 }
 
 /// Takes the commands that would be refused out of a finding. If none is left, the finding says why.
 pub(super) fn drop_refused(finding: &mut Finding, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), Halt> {
-    let mut refused = None;
+    let (mut refused, restriction) = (None, restriction(cluster));
     for remedy in std::mem::take(&mut finding.remedies) {
-        if let Some(command) = remedy.command()
-            && let Some(error) = refusal(command, cluster, evidence)?
-        {
-            refused.get_or_insert((command.words().0, error));
-        } else {
+        let Some(command) = remedy.command() else {
             finding.remedies.push(remedy);
+            continue;
+        };
+        let Some(mut error) = refusal(command, cluster, evidence)? else {
+            finding.remedies.push(remedy);
+            continue;
+        };
+        if let Some(other) =
+            command.taking_over().filter(|_| matches!(restriction, Some(Restriction::NotTakenOver { .. })))
+        {
+            let Some(again) = refusal(&other, cluster, evidence)? else {
+                finding.remedies.push(remedy.with_command(other));
+                continue;
+            };
+            error = again;
         }
+        refused.get_or_insert((command.words().0, error));
     }
     let Some((name, error)) = refused.filter(|_| finding.remedies.iter().all(|remedy| remedy.command().is_none()))
     else {
         return Ok(());
     };
-    let with_hint = |error: TaskError| [line(&error)].into_iter().chain(error.hint()).collect::<Vec<_>>().join("; ");
-    finding.remedies.push(match restriction(cluster) {
-        Some(Restriction::ReadOnly) => Remedy::text("etcd-ha only reads this cluster: correct it with what set it up"),
-        Some(_) => match refusal(&Command::TakeOver, cluster, evidence)? {
-            None => Remedy::run("correct it by hand, or take the members over first:", Command::TakeOver),
-            Some(error) => {
-                Remedy::text(format!("correct it by hand, since a takeover is refused: {}", with_hint(error)))
-            }
-        },
-        None => Remedy::text(format!("`{name}` would help, but is refused: {}", with_hint(error))),
-    });
+    match restriction {
+        Some(Restriction::ReadOnly) => {
+            finding.remedies.push(Remedy::text("etcd-ha only reads this cluster: correct it with what set it up"))
+        }
+        _ => finding.remedies.push(Remedy::text(format!("`{name}` would help, but is refused: {}", with_hint(&error)))),
+    }
     Ok(())
 }
 
@@ -168,9 +178,13 @@ pub(super) fn advice(
     evidence: &Evidence,
     complete: impl Fn(Vec<Finding>) -> Vec<Finding>,
 ) -> Result<Vec<Finding>, Halt> {
-    // No remedy of a repair applies to members that something else manages.
-    let of_repair = if restriction(cluster).is_some() { Vec::new() } else { findings(cluster, evidence)? };
-    accepted(complete(of_repair), cluster, evidence)
+    let mut of_repair = findings(cluster, evidence)?;
+    without_takeover(cluster, &mut of_repair);
+    let mut findings = complete(of_repair);
+    if is_of_kubeadm(cluster.inventory) {
+        findings.iter_mut().for_each(|finding| kubeadm::advise(finding, cluster.inventory));
+    }
+    accepted(findings, cluster, evidence)
 }
 
 fn accepted(mut findings: Vec<Finding>, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Vec<Finding>, Halt> {

@@ -9,7 +9,8 @@ use crate::inventory::{Host, Inventory};
 pub(in crate::operations) fn is_pending(cluster: &Cluster<'_>, host: &Host) -> bool {
     let node = cluster.node(host);
     let is_unused = |facts: &HostFacts| {
-        !facts.has_wal() && ((facts.active.is_none() && facts.releases.is_empty()) || !facts.successors.is_empty())
+        let is_blank = facts.active.is_none() && facts.releases.is_empty() && !facts.installation().is_foreign();
+        !facts.has_wal() && (is_blank || !facts.successors.is_empty())
     };
     node.listed() == Fact::Known(None) && node.facts().is_unknown_or(is_unused)
 }
@@ -20,6 +21,9 @@ pub(in crate::operations) fn deployed(cluster: &Cluster<'_>, of: Option<&str>) -
     let own = of.and_then(|host| cluster.facts.of(host).required().ok()).map(AsRef::as_ref).filter(with_data);
     let newest = || cluster.versions().into_iter().map(|member| member.version).max();
     let version = own.and_then(HostFacts::active_version).or_else(newest);
+    // A takeover finds versions that etcd-ha does not install.
+    let has_found = cluster.observed().any(|(_, facts)| facts.installation().is_foreign());
+    let version = version.filter(|version| !has_found || etcd::version::supported(version).is_ok());
     let mut inventory = cluster.inventory.at(version.unwrap_or_else(|| cluster.inventory.version.clone()));
     inventory.hosts.retain(|host| !is_pending(cluster, host) || of == Some(&host.name));
     with_deployed_hosts(cluster, inventory, None)

@@ -6,9 +6,11 @@ use crate::cluster::Cluster;
 use crate::cluster::bootstrap::BootstrapError;
 use crate::cluster::left_out::outside;
 use crate::desired::Membership;
+use crate::diagnosis::command::Command;
 use crate::diagnosis::finding::{Finding, Fix, Remedy, Topic};
 use crate::host::HostFacts;
 use crate::operations::evidence::{Evidence, Halt};
+use crate::operations::found_certificates;
 use crate::operations::pass::Step;
 use common::error::Explain as _;
 
@@ -32,7 +34,7 @@ pub(in crate::operations) fn findings(cluster: &Cluster<'_>, evidence: &Evidence
         return Ok(obstacles.chain([quorum::restoring(cluster, &unfinished, evidence)?]).collect());
     }
     if is_new {
-        return Ok(vec![quorum::without_data(evidence)?]);
+        return Ok(vec![quorum::without_data(cluster, evidence)?]);
     }
     // A host that the restore could not reach has no mark, but the same data.
     let has_successor =
@@ -47,10 +49,18 @@ pub(in crate::operations) fn findings(cluster: &Cluster<'_>, evidence: &Evidence
     if !moves.is_empty() {
         return Ok(moves);
     }
+    let expired = found_certificates::finding(cluster);
+    // All else that this machine sees follows from that.
+    if found_certificates::is_shut(cluster) {
+        return Ok(untried(evidence, Vec::from_iter(expired)));
+    }
     let Some(members) = cluster.members.as_deref() else { return Ok(untried(evidence, without_answers(cluster))) };
     let hosts = hosts.filter(|host| !is_pending(cluster, host));
     let findings = hosts.filter_map(|host| members::finding(cluster, members, host)).chain(quorum::others(members));
-    let findings = credentials::findings(cluster, members)
+    let findings = findings.map(|finding| found_certificates::limited(cluster, finding));
+    let findings = expired
+        .into_iter()
+        .chain(credentials::findings(cluster, members))
         .chain(findings.map(|finding| credentials::limited(cluster, members, finding)));
     let mut findings = untried(evidence, findings.collect());
     let is_lost = quorum::is_lost(cluster, members);
@@ -83,4 +93,25 @@ fn without_answers(cluster: &Cluster<'_>) -> Vec<Finding> {
         .run([Fix::RenewCertificates])
         .outside("put back the PKI folder with which the cluster was created");
     problems.map(outside).chain([certificates]).collect()
+}
+
+/// Whether the remedy of the finding changes files of an installation that is not taken over.
+pub(super) fn needs_takeover(cluster: &Cluster<'_>, finding: &Finding) -> bool {
+    let mut foreign = cluster.observed().filter(|(_, facts)| facts.installation().is_foreign());
+    match finding.fix() {
+        Some(Fix::RenewFound) => foreign.next().is_some(),
+        Some(Fix::RestoreFiles | Fix::Revoke | Fix::Remove | Fix::Rebuild) => {
+            foreign.any(|(host, _)| host.name == finding.subject)
+        }
+        _ => false,
+    }
+}
+
+/// Leaves the remedies to the user that need a takeover.
+pub(in crate::operations) fn without_takeover(cluster: &Cluster<'_>, findings: &mut [Finding]) {
+    for finding in findings.iter_mut().filter(|finding| needs_takeover(cluster, finding)) {
+        let fix = finding.fix().map(Fix::describe).unwrap_or_default();
+        let loss = format!("loses nothing, but takes the members over; it will {fix}");
+        finding.remedies = vec![Remedy::Choose(Command::TakingOver(Command::Repair.into()), loss)];
+    }
 }

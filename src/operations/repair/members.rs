@@ -63,14 +63,23 @@ pub(super) fn finding(cluster: &Cluster<'_>, members: &ClusterHealth, host: &Hos
     if let Some(finding) = retired(host, facts) {
         return Some(finding);
     }
+    let is_foreign = facts.installation().is_foreign();
+    if facts.installation() == Installation::Rewritten {
+        return Some(Finding::of_rewritten(host));
+    }
     let has_only_data =
-        |facts: &HostFacts| facts.unit_text.is_none() && facts.releases.is_empty() && !facts.unit.runs();
+        |facts: &HostFacts| !is_foreign && facts.unit_text.is_none() && facts.releases.is_empty() && !facts.unit.runs();
     if facts.destroyed || cluster.observed().all(|(_, facts)| has_only_data(facts)) {
         let finding = Finding::of(host, "only its data is left, as after `etcd-ha destroy`");
         return Some(finding.choose(Command::DEPLOY, "sets the cluster up again with that data"));
     }
     let issue = node.member().and_then(|member| member.issue.as_ref());
-    let has_files = facts.unit_text.is_some() && facts.environment.is_some() && has_release(host, facts);
+    let has_files = if is_foreign {
+        let lacks_program = facts.started.as_ref().is_some_and(|started| started.program.is_none());
+        host.adopted.is_some_and(|adopted| adopted.read_only) || (facts.unit.load == "loaded" && !lacks_program)
+    } else {
+        facts.unit_text.is_some() && facts.environment.is_some() && has_release(host, facts)
+    };
     let logs = format!("`etcd-ha explain` and `etcd-ha logs {}` may show the cause", host.name);
     Some(if !has_files && node.member().is_some_and(MemberHealth::serves) {
         let finding =
@@ -87,7 +96,7 @@ pub(super) fn finding(cluster: &Cluster<'_>, members: &ClusterHealth, host: &Hos
         Finding::of(host, "its member is stopped").run([Fix::Start]).outside(logs)
     } else {
         match issue {
-            None if facts.unit.enabled != "enabled" => {
+            None if facts.unit.enabled != "enabled" && !is_foreign => {
                 Finding::of(host, "a reboot would not start its member").run([Fix::Start]).outside(logs)
             }
             None if cluster.observed().any(|(_, other)| facts.lacks_revocations_of(other)) => Finding::fault(

@@ -8,4 +8,4 @@ mod passes;
 mod quorum;
 
 pub(super) use deployed::{deployed, is_pending, with_deployed_hosts};
-pub(super) use findings::findings;
+pub(super) use findings::{findings, without_takeover};

@@ -1,29 +1,36 @@
 //! Decides the next pass of a repair. Each remedy is tried once per host and run, so a repair ends.
 
 use super::deployed::{deployed, is_pending};
-use super::findings::findings;
-use crate::diagnosis::finding::{Finding, Fix};
+use super::findings::{findings, needs_takeover, without_takeover};
+use crate::diagnosis::finding::{Finding, Fix, Remedy};
 use crate::fleet::TaskError;
 use crate::inventory::Host;
 use crate::operations::advice::drop_refused;
+use crate::operations::certificates::change_folder;
 use crate::operations::evidence::Halt;
 use crate::operations::membership::leave;
 use crate::operations::next_pass::{Decision, Remark};
 use crate::operations::pass::{Pass, Step};
 use crate::operations::request::NamedHost;
+use crate::operations::take_over::found;
 use crate::playbook::Playbook;
+use crate::tasks::ChangePki;
 use common::error::ExitStatus;
 use std::sync::Arc;
 
 impl Decision<'_> {
     pub(in crate::operations) fn repair(&mut self) -> Result<Pass, Halt> {
         let mut findings = findings(self.cluster, self.evidence)?;
+        let is_blocked = self.leave_takeover_to_user(&mut findings)?;
         for finding in findings.iter_mut().filter(|finding| finding.fix().is_none()) {
             drop_refused(finding, self.cluster, self.evidence)?;
         }
         let text = |finding: &Finding| finding.text(&self.cluster.inventory.shell_path());
         let Some(fix) = findings.iter().filter_map(Finding::fix).min() else {
             if findings.is_empty() {
+                if let Some(pass) = self.take_over_rest()? {
+                    return Ok(pass);
+                }
                 let pending = self.cluster.inventory.hosts.iter().filter(|host| is_pending(self.cluster, host));
                 let warning = |host: &Host| format!("`{}` is not a member; `etcd-ha deploy` adds it", host.name);
                 self.remarks.extend(pending.map(warning).map(Remark::Warning));
@@ -38,11 +45,36 @@ impl Decision<'_> {
                 "`repair` does nothing that could lose data. Choose a step, then run it again:\n{}",
                 advice.trim_end()
             );
+            if is_blocked && self.evidence.done.is_empty() {
+                return Err(self.not_taken_over(hint));
+            }
             return Err(Halt::Refused(TaskError::problem(ExitStatus::Unhealthy, "the cluster needs a person", hint)));
         };
         self.remarks.extend(findings.iter().map(text).map(Remark::Note));
         let subjects = findings.into_iter().filter(|finding| finding.fix() == Some(fix)).map(|finding| finding.subject);
-        self.pass_for(fix, subjects.collect())
+        let pass = self.pass_for(fix, subjects.collect())?;
+        if matches!(fix, Fix::RestoreFiles | Fix::Revoke | Fix::Remove | Fix::Rebuild) {
+            self.require_rolling()?;
+            let mut hosts = found(self.cluster);
+            hosts.retain(|(host, _)| pass.limit.contains(&host.name));
+            self.require_takeover(&hosts)?;
+        }
+        Ok(pass)
+    }
+
+    /// Turns the remedies that need a takeover into choices, unless the user agrees to one. Returns whether nothing else would help.
+    fn leave_takeover_to_user(&self, findings: &mut [Finding]) -> Result<bool, Halt> {
+        let needs = |finding: &Finding| needs_takeover(self.cluster, finding);
+        let helps = |finding: &Finding| finding.fix().is_some_and(|fix| fix != Fix::Wait) && !needs(finding);
+        let is_blocked = findings.iter().any(needs) && !findings.iter().any(helps);
+        if self.takes_over() || (is_blocked && self.may_take_over()?) {
+            return Ok(false);
+        }
+        without_takeover(self.cluster, findings);
+        for finding in findings.iter_mut().filter(|_| is_blocked) {
+            finding.remedies.retain(|remedy| *remedy != Remedy::Repair(Fix::Wait));
+        }
+        Ok(is_blocked)
     }
 
     fn has_wrong_data(&self, host: &str) -> bool {
@@ -69,6 +101,10 @@ impl Decision<'_> {
         let joinable = self.joinable_version(&inventory, Some(first)).filter(|_| fix == Fix::Rebuild);
         let inventory = Arc::new(joinable.map_or_else(|| inventory.clone(), |version| inventory.at(version)));
         let playbook = Playbook::built_in(match fix {
+            Fix::RenewFound => {
+                let pass = change_folder(&inventory, ChangePki::RenewFound);
+                return Ok(Pass { step: Step::Repair(fix, subjects), ..pass });
+            }
             Fix::RenewCertificates => "repair-certificates",
             Fix::Start => "start",
             Fix::RollBack => "rollback",

@@ -6,11 +6,14 @@ use crate::cluster::restore::Unfinished;
 use crate::cluster::{Cluster, HostNode};
 use crate::diagnosis::command::{Command, Source};
 use crate::diagnosis::finding::{Finding, Fix, Topic};
-use crate::diagnosis::survivors::{best, survivors};
+use crate::diagnosis::survivors::best;
+use crate::fleet::survivors;
 use crate::host::OtherHost;
 use crate::inventory::Host;
 use crate::operations::credentials::is_uncertified;
 use crate::operations::evidence::{CHECK_CREDENTIALS, Evidence, Halt};
+use crate::operations::found_certificates::stays_without;
+use crate::operations::take_over::found;
 use etcd::client::CORRUPT;
 
 /// The hosts that do not answer, which a restore has to leave out. `None` if none answers, or the member of one answers the others: a restore would
@@ -20,23 +23,32 @@ fn silent(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Option<Vec<Strin
     let silent: Vec<OtherHost> = hosts.map(OtherHost::of).collect();
     let can_restore = silent.len() < cluster.inventory.hosts.len() && evidence.answering(&silent)?.is_empty();
     // Nor can a host take part that gets no certificates.
-    let is_out = |host: &&Host| !cluster.node(host).is_observed() || is_uncertified(cluster, host);
+    let is_out = |host: &&Host| {
+        !cluster.node(host).is_observed() || is_uncertified(cluster, host) || stays_without(cluster, host)
+    };
     Ok(can_restore.then(|| cluster.inventory.hosts.iter().filter(is_out).map(|host| host.name.clone()).collect()))
 }
 
 /// Adds the restore of the newest backup, if there is one.
-fn or_restore(finding: Finding, without: Vec<String>, evidence: &Evidence) -> Result<Finding, Halt> {
+fn or_restore(
+    cluster: &Cluster<'_>,
+    finding: Finding,
+    without: Vec<String>,
+    evidence: &Evidence,
+) -> Result<Finding, Halt> {
     Ok(if evidence.has_backup()? {
         finding.choose(Command::Restore(Source::Latest, without), "loses the writes since that backup")
     } else {
-        let (name, arguments) = Command::Restore(Source::Backup("FILE".to_owned()), without).words();
+        let restore = Command::Restore(Source::Backup("FILE".to_owned()), without);
+        let (name, arguments) = restore.taking_over().filter(|_| !found(cluster).is_empty()).unwrap_or(restore).words();
         finding.outside(format!("no backup was found; if you have one elsewhere, run `etcd-ha {name} {arguments}`"))
     })
 }
 
 /// Hosts that have lost everything look like new ones.
-pub(super) fn without_data(evidence: &Evidence) -> Result<Finding, Halt> {
-    let finding = or_restore(Finding::new(Topic::Quorum, "no host has the data of a cluster"), Vec::new(), evidence)?;
+pub(super) fn without_data(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Finding, Halt> {
+    let finding =
+        or_restore(cluster, Finding::new(Topic::Quorum, "no host has the data of a cluster"), Vec::new(), evidence)?;
     Ok(finding.choose(Command::DEPLOY, "loses all data that the cluster had: it starts empty"))
 }
 
@@ -52,7 +64,7 @@ pub(super) fn restoring(cluster: &Cluster<'_>, unfinished: &Unfinished, evidence
         finding =
             finding.choose(Command::Restore(Source::Before, without.clone()), "loses the writes since that restore");
     }
-    or_restore(finding, without, evidence)
+    or_restore(cluster, finding, without, evidence)
 }
 
 /// The number of hosts that are known to have a member with usable data.
@@ -99,7 +111,7 @@ pub(super) fn beyond_repair(
             finding = finding.choose(recover(Some(name)), format!("loses the writes that {name} lacks"));
         }
     }
-    or_restore(finding, without, evidence)
+    or_restore(cluster, finding, without, evidence)
 }
 
 /// The findings on members that the inventory lacks, on rivals and on alarms.
