@@ -5,6 +5,7 @@ use super::next_pass::{Decision, Remark};
 use super::repair::with_deployed_hosts;
 use super::request::{Data, Intent};
 use crate::backup::{LATEST, check_version};
+use crate::cluster::member_version;
 use crate::cluster::restore::Restore;
 use crate::cluster::space::quota_in_settings;
 use crate::host::Installation;
@@ -14,13 +15,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl Decision<'_> {
-    /// The versions in our files on the members' hosts, apart from the host `anew`.
+    /// The versions on the members' hosts, apart from the host `anew`.
     fn deployed_versions(&self, anew: Option<&str>) -> BTreeSet<Version> {
         let hosts = self.cluster.observed().filter(|(host, facts)| Some(host.name.as_str()) != anew && !facts.is_new());
-        let ours = hosts.filter(|(_, facts)| !facts.installation().is_foreign() && !facts.is_retired());
-        let versions = ours.filter_map(|(_, facts)| {
-            facts.active_version().filter(|_| facts.has_wal() || facts.installation() != Installation::Layout1)
-        });
+        let versions =
+            hosts.filter(|(_, facts)| !facts.is_retired()).filter_map(|(host, facts)| match facts.installation() {
+                Installation::Foreign { .. } => {
+                    let runs = member_version(&host.name, self.cluster.members.as_deref(), Some(facts))?.version;
+                    etcd::version::supported(&runs).is_ok().then_some(runs)
+                }
+                other => facts.active_version().filter(|_| facts.has_wal() || other != Installation::Layout1),
+            });
         versions.filter(|version| !etcd::version::is_old(version)).collect()
     }
 

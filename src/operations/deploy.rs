@@ -36,6 +36,10 @@ impl Decision<'_> {
             passes.extend(self.transitions(playbook)?);
             passes.extend(self.versions(playbook, upgrade, prune).map_err(TaskError::from)?);
         }
+        // The first of them is the takeover.
+        if let Some(first) = passes.iter_mut().find(|pass| pass.version().is_some()).filter(|_| self.takes_over()) {
+            first.outage |= self.takeover_is_outage()?;
+        }
         passes.extend(leaving(last)?);
         Ok(passes)
     }

@@ -60,6 +60,8 @@ pub enum Need {
     Backup,
     /// A backup with later writes than this host's member has, or than the revision if that is known.
     NewerBackup(Box<Host>, Option<i64>),
+    /// Whether the user agrees to a takeover that the request lacks.
+    TakeOver,
 }
 
 /// Where the data of a restore comes from.
@@ -139,6 +141,8 @@ pub struct Evidence {
     pub has_backup: Option<bool>,
     /// A sentence on a backup that is newer than the survivor, by the survivor's revision.
     pub newer_backups: BTreeMap<Option<i64>, Option<String>>,
+    /// The user's answer to the offer of a takeover.
+    pub takes_over: Option<bool>,
 }
 
 fn or_ask<T>(known: Option<T>, need: impl FnOnce() -> Need) -> Result<T, Halt> {
@@ -247,6 +251,10 @@ impl Evidence {
 
     pub(super) fn connections(&self, leaving: &[Host]) -> Result<&BTreeMap<String, BTreeSet<IpAddr>>, Halt> {
         or_ask(self.connections.as_ref(), || Need::Connections(leaving.to_vec()))
+    }
+
+    pub(super) fn takes_over(&self) -> Result<bool, Halt> {
+        or_ask(self.takes_over, || Need::TakeOver)
     }
 
     pub(super) fn has_backup(&self) -> Result<bool, Halt> {

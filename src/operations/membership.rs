@@ -1,16 +1,18 @@
 //! The passes in which members leave, join, or move to another host.
 
 use super::evidence::Halt;
+use super::found_certificates::can_issue;
 use super::next_pass::Decision;
 use super::pass::{Edit, Pass, Step};
 use super::request::NamedHost;
+use super::take_over::found;
 use crate::cluster::bootstrap::Found;
 use crate::cluster::health::{ClusterHealth, MemberHealth};
 use crate::cluster::left_out::left_out;
 use crate::cluster::replacement::{Order, Refused, Replacement};
 use crate::fleet::TaskError;
 use crate::host::OtherHost;
-use crate::inventory::{Host, Inventory, NoSuchHost, with_address, with_host, without_host};
+use crate::inventory::{Host, Inventory, NoSuchHost, with_address, with_host, without_certificates, without_host};
 use crate::playbook::Playbook;
 use common::error::ExitStatus;
 use std::slice;
@@ -61,6 +63,27 @@ impl Decision<'_> {
             .filter(|oldest| oldest.minor > inventory.version.minor)
     }
 
+    /// The passes that `change` decides on, and then the takeover of the other members, if the user wants that.
+    pub(super) fn change_members(
+        &mut self,
+        change: impl FnOnce(&Self) -> Result<Vec<Pass>, Halt>,
+    ) -> Result<Vec<Pass>, Halt> {
+        let Some(last) = self.evidence.done.last() else {
+            let mut passes = change(self)?;
+            if passes.iter().any(|pass| pass.playbook.stages_config()) {
+                self.require_rolling()?;
+            }
+            self.require_takeover_for(&passes)?;
+            let others =
+                found(self.cluster).iter().any(|(host, _)| passes.iter().all(|pass| !pass.limit.contains(&host.name)));
+            if let Some(last) = passes.last_mut().filter(|_| self.takes_over() && others) {
+                last.decides_again = true;
+            }
+            return Ok(passes);
+        };
+        Ok(if *last == Step::TakeOver { Vec::new() } else { Vec::from_iter(self.take_over_rest()?) })
+    }
+
     /// The pass in which a host gets a new member. It may have data of one that was removed.
     fn join(&self, inventory: &Inventory, name: &str) -> Result<Pass, Halt> {
         let (inventory, warning) = self.as_running(inventory, Some(name));
@@ -107,7 +130,11 @@ impl Decision<'_> {
         let with_new = match &new.address {
             _ if order == Order::JoinOnly => return Ok(vec![self.join(inventory, &new.name)?]),
             Some(address) if !is_known => with_host(text, &new.name, address),
-            Some(address) if new.name == old => with_address(text, old, address),
+            Some(address) if new.name == old => with_address(text, old, address).map(|moved| {
+                // The old host's certificates are gone with it, and name its address.
+                let is_issued = inventory.host(old).is_some_and(|host| can_issue(self.cluster, host));
+                without_certificates(&moved, |name| is_issued && name == old).unwrap_or(moved)
+            }),
             _ => Some(text.to_owned()),
         };
         let with_new = with_new.ok_or(Refused::NoPlace)?;

@@ -62,12 +62,14 @@ impl Decision<'_> {
             Intent::Destroy { data } => {
                 vec![Pass { outage: true, ..play(Playbook::built_in(if *data { "destroy-data" } else { "destroy" })?) }]
             }
-            Intent::Deploy { playbook, upgrade, prune, take_over } => match self.move_old(*take_over)? {
+            Intent::Deploy { playbook, upgrade, prune } => match self.move_old()? {
                 Some(passes) => passes,
                 None => self.deploy(playbook, upgrade, *prune)?,
             },
-            Intent::Remove { host, forget } => vec![self.remove(host, *forget)?],
-            Intent::Replace { host, with } => self.replace(host, with.as_ref())?,
+            Intent::Remove { host, forget } => {
+                self.change_members(|decision| Ok(vec![decision.remove(host, *forget)?]))?
+            }
+            Intent::Replace { host, with } => self.change_members(|decision| decision.replace(host, with.as_ref()))?,
             Intent::Repair => vec![self.repair()?],
             Intent::Certificates { action, allow_outage } => self.certificates(action, *allow_outage)?,
             Intent::Restore { data, without } => vec![self.restore(data, without)?],
@@ -77,7 +79,10 @@ impl Decision<'_> {
         }
         if matches!(intent, Intent::Deploy { .. }) {
             self.warn_of_patroni()?;
+            self.warn_of_open_port();
         }
+        self.announce_takeover(&passes);
+        let passes = self.with_missing_certificates(passes)?;
         Ok(self
             .fit_controller(passes)?
             .into_iter()

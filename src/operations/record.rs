@@ -45,6 +45,10 @@ impl Decision<'_> {
         without: &[Host],
     ) -> Result<Restore, Halt> {
         let (cluster, evidence, version) = (self.cluster, self.evidence, &inventory.version);
+        if etcd::version::is_old(version) {
+            let hint = format!("set `etcd.version` to {} or later", etcd::version::oldest());
+            return Err(refused(format!("etcd-ha does not install etcd {version}"), hint));
+        }
         check_version(&file.name, file.version.as_ref(), version)?;
         // An undo takes its data from a member that agrees with the others now.
         evidence.require_hashes(false)?;

@@ -330,6 +330,8 @@ impl Site for Remote<'_> {
                 evidence.connections = Some(connections);
             }
             Need::Backup => evidence.has_backup = Some(existing::may_have_backup(fleet).await),
+            // Only a run has a user to ask.
+            Need::TakeOver => evidence.takes_over = Some(false),
             Need::NewerBackup(host, revision) => {
                 let backups = self.backups(fleet)?;
                 let newer = self.unless_stopped(async { Ok(backups.newer_than(&host, revision).await) }).await?;

@@ -14,6 +14,7 @@ pub struct Request {
     /// The hosts that may be changed; empty means all.
     pub limit: Vec<String>,
     pub intent: Intent,
+    pub take_over: TakeOver,
     /// Whether a member may leave although a client knows no other.
     pub cuts_off_clients: bool,
     /// Whether restored members get the inventory's version and settings, and not those that the cluster runs.
@@ -33,7 +34,6 @@ pub enum Intent {
         playbook: Playbook,
         upgrade: Choice,
         prune: bool,
-        take_over: TakeOver,
     },
     /// Free space in the database, and apply nothing else of the inventory.
     Maintain,
@@ -92,7 +92,7 @@ pub enum TakeOver {
     No,
     /// One restart of each.
     Rolling,
-    /// Also an outage, if their version needs it.
+    /// Also an outage, if their version or their number needs it.
     WithOutage,
 }
 

@@ -13,6 +13,7 @@ use crate::fleet::TaskError;
 use crate::report::{self, Event, Reporter};
 use common::error::{ExitStatus, Explain as _, line};
 use std::cell::RefCell;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -122,16 +123,18 @@ impl<S: Site, U: User> Runner<'_, S, U> {
     }
 
     async fn until_fulfilled(&mut self, outcome: &mut Outcome) -> Result<(), Ended> {
-        let request = Request { inventory: self.site.inventory().await?, ..self.request.clone() };
+        let mut request = Request { inventory: self.site.inventory().await?, ..self.request.clone() };
         'decide: loop {
             let passes = self.decide(&request, outcome).await?;
             outcome.run.versions.truncate(outcome.run.passes);
             outcome.run.versions.extend(passes.iter().filter_map(Pass::version).cloned());
             for pass in passes {
                 let (decides_again, is_foreseen) = (pass.decides_again, pass.step.can_be_foreseen());
+                let edited = pass.edit.as_ref().and_then(|edit| request.inventory.edited(&edit.new).ok());
                 if !self.pass(pass, outcome).await? {
                     return Ok(());
                 }
+                request.inventory = edited.map_or(request.inventory, Arc::new);
                 if decides_again && (is_foreseen || !outcome.dry) {
                     continue 'decide;
                 }
@@ -158,6 +161,10 @@ impl<S: Site, U: User> Runner<'_, S, U> {
             let need = match passes {
                 Ok(passes) => return Ok(passes),
                 Err(Halt::Refused(error)) => return Err(error.into()),
+                Err(Halt::Needs(Need::TakeOver)) => {
+                    self.evidence.takes_over = Some(!request.dry_run && self.user.allows_takeover().await?);
+                    continue;
+                }
                 Err(Halt::Needs(need)) => need,
             };
             if let Need::Snapshot(origin @ (Origin::Survivor(_) | Origin::Before(..))) = &need {

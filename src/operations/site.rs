@@ -46,6 +46,11 @@ pub trait User {
     /// Asks whether the cluster may lose this. No plan can be shown before that.
     fn accept(&self, loss: &str) -> impl Future<Output = Result<(), NotStarted>>;
 
+    /// Asks whether members that something else has set up may be taken over. Returns false if there is nobody to ask.
+    fn allows_takeover(&self) -> impl Future<Output = Result<bool, NotStarted>> {
+        std::future::ready(Ok(false))
+    }
+
     fn tell(&self, remark: &Remark);
 
     /// Brings the inventory's file up to date after a pass.

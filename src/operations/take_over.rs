@@ -1,24 +1,28 @@
 //! What may be done to members that others have set up, and the passes that make them ours.
+//!
+//! A rescue takes over only the hosts whose files it has to change. The others follow one at a time, once the cluster is healthy.
 
-use super::evidence::{Halt, Origin};
+use super::evidence::Halt;
 use super::next_pass::{Decision, Remark};
 use super::pass::{Pass, Step};
+use super::repair::deployed;
 use super::request::{Data, Intent, TakeOver};
-use super::restore::{pass_for, refused};
-use crate::cluster::restore::{Action, Restore};
-use crate::cluster::{Change, Cluster, Restriction, member_version};
+use super::restore::refused;
+use crate::cluster::bootstrap::wal_head;
+use crate::cluster::{Change, Cluster, Restriction};
 use crate::diagnosis::certificates::expired_source;
-use crate::diagnosis::survivors::survivors;
-use crate::host::{HostFacts, HostLayout, Installation, USER};
+use crate::diagnosis::command::adopt_again;
+use crate::fleet::TaskError;
+use crate::host::{HostFacts, HostLayout, Installation};
 use crate::inventory::Host;
 use crate::playbook::{Playbook, Tasks};
 use crate::tasks::HostTaskKind;
 use common::words::quoted;
 use etcd::version;
-use semver::Version;
-use time::OffsetDateTime;
+use std::sync::Arc;
 
-const OUTAGE: &str = "This stops all members until their data is moved.";
+const TURN_OFF: &str = "turn off the tool that set the members up, for these hosts. If it writes its unit again, the next restart may fail";
+const FOLLOWS: &str = "The takeover follows these steps: each member that lacks our unit gets it, and restarts once.\n";
 
 /// The hosts whose members are not taken over.
 pub(super) fn found<'c>(cluster: &'c Cluster<'_>) -> Vec<(&'c Host, &'c HostFacts)> {
@@ -30,13 +34,15 @@ pub(super) fn restriction(cluster: &Cluster<'_>) -> Option<Restriction> {
     if cluster.inventory.adopted().is_some_and(|adopted| adopted.read_only) {
         return Some(Restriction::ReadOnly);
     }
-    let hosts: Vec<String> = found(cluster).iter().map(|(host, _)| host.name.clone()).collect();
-    (!hosts.is_empty()).then(|| Restriction::NotTakenOver { hosts, file: cluster.inventory.shell_path() })
-}
-
-/// Whether a version lacks the calls that a rolling change needs: for a hash, and to move the leadership.
-fn needs_outage(version: &Version) -> bool {
-    version::is_old(version) && version.minor < 3
+    let with = |is: fn(Installation) -> bool| {
+        let hosts = cluster.observed().filter(|(_, facts)| is(facts.installation()));
+        Some(hosts.map(|(host, _)| host.name.clone()).collect::<Vec<_>>()).filter(|hosts| !hosts.is_empty())
+    };
+    let file = cluster.inventory.shell_path();
+    match with(|installation| installation == Installation::Rewritten) {
+        Some(hosts) => Some(Restriction::Rewritten { hosts, file }),
+        None => with(Installation::is_foreign).map(|hosts| Restriction::NotTakenOver { hosts, file }),
+    }
 }
 
 /// The changes that a playbook is for. They are refused even if none is due, so that its exit code does not suggest that it works.
@@ -54,153 +60,233 @@ fn purposes(playbook: &Playbook) -> impl Iterator<Item = Change> {
 }
 
 impl Decision<'_> {
-    /// Refuses to change members that something else manages, or that the user has not handed over. If only the tasks know the
-    /// changes, it returns the restriction by which the engine judges each of them.
+    /// Refuses the requests that members of something else never allow. If only the tasks know the changes, it returns the restriction
+    /// by which the engine judges each of them.
     pub(super) fn require_managed(&mut self) -> Result<Option<Restriction>, Halt> {
         let (request, found) = (self.request, found(self.cluster));
-        let file = request.inventory.shell_path();
         let Some(restriction) = restriction(self.cluster) else { return Ok(None) };
+        self.require_adopted_data()?;
         match &request.intent {
             Intent::Playbook(playbook) if purposes(playbook).any(|change| !restriction.allows(change, None)) => {
-                Err(restriction.into())
+                return Err(restriction.into());
             }
-            Intent::Playbook(_) | Intent::Maintain | Intent::PutBack(_) => Ok(Some(restriction)),
-            _ if restriction == Restriction::ReadOnly => Err(restriction.into()),
-            // These finish or undo the move of an old cluster's data.
-            Intent::Restore { data: Data::Before { .. } | Data::Backup { name: None, .. }, .. } => Ok(None),
-            Intent::Deploy { take_over, .. } if *take_over != TakeOver::No || request.dry_run => {
-                if *take_over == TakeOver::No {
+            Intent::Playbook(_) | Intent::Maintain | Intent::PutBack(_) => return Ok(Some(restriction)),
+            _ if restriction == Restriction::ReadOnly => return Err(restriction.into()),
+            // These finish or undo a restore, whose user has agreed to the takeover.
+            Intent::Restore { data: Data::Before { .. } | Data::Backup { name: None, .. }, .. } => {}
+            Intent::Restore { data: Data::Backup { .. } | Data::Survivor { .. }, .. } => {
+                self.require_takeover(&found)?
+            }
+            // Their passes show which hosts they change.
+            Intent::Repair | Intent::Replace { .. } | Intent::Remove { .. } => {}
+            Intent::Certificates { .. } if matches!(restriction, Restriction::NotTakenOver { .. }) => {
+                found.iter().try_for_each(|(host, facts)| require_read(self.cluster, host, facts))?;
+                self.require_consent()?
+            }
+            Intent::Deploy { .. } if request.take_over != TakeOver::No || request.dry_run => {
+                if request.take_over == TakeOver::No {
+                    let file = request.inventory.shell_path();
                     self.remarks
                         .push(Remark::Note(format!("This is the plan of `etcd-ha deploy -i {file} --take-over`.\n")));
                 }
-                let is_rolling = *take_over != TakeOver::WithOutage || self.too_old().is_none();
-                if is_rolling && self.cluster.members.as_ref().is_some_and(|members| members.voters() == 2) {
-                    let hint = "add a third member with what set them up, or remove one, and adopt the cluster again";
-                    return Err(refused("a takeover restarts the members, and two members cannot spare one", hint));
+                self.require_replaceable(&found)?;
+                if self.too_old().is_none() || request.take_over != TakeOver::WithOutage {
+                    self.takeover_is_outage()?;
                 }
-                found
-                    .into_iter()
-                    .try_for_each(|(host, facts)| require_replaceable(host, facts, self.cluster.local.begun))?;
-                Ok(None)
             }
-            _ => Err(restriction.into()),
+            _ => return Err(restriction.into()),
         }
+        Ok(None)
     }
 
-    /// The version of a member that cannot be taken over without an outage, if there is one.
-    fn too_old(&self) -> Option<Version> {
-        let runs = |(host, facts): (&Host, &HostFacts)| {
-            member_version(&host.name, self.cluster.members.as_deref(), Some(facts))
-        };
-        found(self.cluster).into_iter().filter_map(runs).map(|runs| runs.version).find(needs_outage)
-    }
-
-    /// The passes that move the data of 3.1 or 3.2 into new members: all stop, and the newest log is restored. `None` for other versions.
-    pub(super) fn move_old(&mut self, allowed: TakeOver) -> Result<Option<Vec<Pass>>, Halt> {
-        let (cluster, inventory, done) = (self.cluster, &self.request.inventory, &self.evidence.done);
-        if done.iter().any(|step| matches!(step, Step::Restore { .. })) {
-            return Ok(None);
-        }
-        let then_deploy =
-            |restore| Ok(Some(vec![Pass { decides_again: true, ..pass_for(restore, inventory, OUTAGE)? }]));
-        if allowed == TakeOver::WithOutage
-            && let Some(last) =
-                cluster.last_restore().filter(|last| last.record.recovers && inventory.adopted().is_some())
-            && last.unfinished().is_some_and(|unfinished| !unfinished.undoing)
-        {
-            return then_deploy(Restore::of(Action::Restore, last.record.clone()));
-        }
-        let Some(old) = self.too_old() else {
-            if version::is_old(&inventory.version) {
-                let hint = format!("set `etcd.version` to {} or later", version::oldest());
-                return Err(refused(format!("etcd-ha does not install etcd {}", inventory.version), hint));
+    /// Refuses members that were set up anew since the adoption, in the same place.
+    fn require_adopted_data(&self) -> Result<(), Halt> {
+        let cluster = self.cluster;
+        let mut ids = cluster
+            .observed()
+            .filter_map(|(host, facts)| Some((wal_head(facts)?.cluster, host.adopted?.cluster_id)))
+            .peekable();
+        let is_taken_over = cluster.observed().any(|(_, facts)| facts.active.is_some());
+        match ids.peek().copied() {
+            Some((other, adopted))
+                if !is_taken_over
+                    && ids.all(|(own, _)| own == other)
+                    && other != adopted
+                    && cluster.members.as_ref().is_some_and(|members| members.has_quorum()) =>
+            {
+                Err(refused(
+                    format!("the members belong to the cluster {other}, and the inventory has adopted {adopted}"),
+                    "move the inventory and its PKI folder away, and run `etcd-ha adopt` again",
+                ))
             }
-            return Ok(None);
-        };
-        self.require_outage(&old, allowed)?;
-        let found = found(cluster);
-        let is_stopped = |(_, facts): &(&Host, &HostFacts)| facts.unit.stopped() && facts.not_owned.is_none();
-        if !done.contains(&Step::StopOld) && !found.iter().all(is_stopped) {
-            let pass = Pass::new(Step::StopOld, Playbook::built_in("stop-old")?, inventory);
-            let mut warnings = vec![format!(
-                "the members are down until the data of etcd {old} is restored into {}",
-                inventory.version
-            )];
-            warnings.extend(self.evidence.v2_keys()?.map(|keys| format!("the new members will lack {keys}")));
-            return Ok(Some(vec![Pass { outage: true, decides_again: true, warnings, ..pass }]));
+            _ => Ok(()),
         }
-        // Raft would elect this member, since it has every entry that a quorum had.
-        let survivors = survivors(cluster, self.evidence.logs()?);
-        let is_known =
-            survivors.len() == inventory.hosts.len() && survivors.iter().all(|survivor| survivor.last.is_some());
-        let Some(newest) = survivors.first().filter(|_| is_known && found.iter().all(is_stopped)) else {
-            return Err(refused(
-                "not all members are stopped with a log that can be read",
-                "`etcd-ha start` starts the old members again",
-            ));
-        };
-        let file = self.evidence.snapshot(Origin::Survivor(newest.host.clone().into()))?;
-        let mut restore = self.restore_of(file, inventory, true, &[])?;
-        // An undo brings them all back.
-        restore.record.serving = inventory.hosts.len();
-        then_deploy(restore)
     }
 
-    fn require_outage(&self, old: &Version, allowed: TakeOver) -> Result<(), Halt> {
-        let (inventory, cluster) = (&self.request.inventory, self.cluster);
-        if allowed != TakeOver::WithOutage || version::is_old(&inventory.version) || !self.request.limit.is_empty() {
-            let to =
-                if version::is_old(&inventory.version) { version::recommended() } else { inventory.version.clone() };
-            return Err(refused(
-                format!("etcd {old} is too old to be taken over one member at a time"),
-                format!(
-                    "`etcd-ha upgrade {to} -i {} --allow-outage` stops all members and moves the data; `etcd-ha restore --undo` leads \
-                     back. Without an outage, upgrade it to 3.3 by hand first",
-                    inventory.shell_path()
-                ),
-            ));
+    /// Whether the user has agreed to a takeover so far.
+    pub(super) fn takes_over(&self) -> bool {
+        self.request.take_over != TakeOver::No || self.evidence.takes_over == Some(true)
+    }
+
+    /// The same after the user was asked.
+    pub(super) fn may_take_over(&self) -> Result<bool, Halt> {
+        Ok(self.takes_over() || self.evidence.takes_over()?)
+    }
+
+    fn require_consent(&self) -> Result<(), Halt> {
+        if self.may_take_over()? {
+            return Ok(());
         }
-        let is_missing =
-            |host: &&Host| !cluster.node(host).facts().is_known_and(|facts| facts.installation().is_foreign());
-        let outside = cluster.nodes().find(|node| node.host().is_none()).map(|node| node.to_string());
-        if let Some(name) = inventory.hosts.iter().find(is_missing).map(|host| host.name.clone()).or(outside) {
-            let hint = "the inventory has to have exactly the members of the cluster, and each host has to answer";
-            return Err(refused(format!("the member {name} cannot be stopped"), hint));
+        let hint = "add `--take-over`: etcd-ha then replaces their units with its own, too, and keeps the old ones; `--dry-run` shows the steps";
+        Err(self.not_taken_over(hint))
+    }
+
+    pub(super) fn not_taken_over(&self, hint: impl Into<String>) -> Halt {
+        let hosts = found(self.cluster).iter().map(|(host, _)| host.name.clone()).collect();
+        refused(Restriction::NotTakenOver { hosts, file: String::new() }.to_string(), hint)
+    }
+
+    /// Requires that our unit may and can take the place of the one on these hosts.
+    pub(super) fn require_takeover(&mut self, hosts: &[(&Host, &HostFacts)]) -> Result<(), Halt> {
+        if !hosts.is_empty() {
+            self.require_consent()?;
         }
-        if inventory.hosts.iter().any(|host| host.settings.get("enable-v2").is_some_and(|value| value == "true"))
-            && let Some(keys) = self.evidence.v2_keys()?
-        {
-            let hint = "move their clients to the v3 API and delete `enable-v2` from the inventory; or upgrade to 3.3 by hand, which keeps them";
-            return Err(refused(format!("a snapshot cannot move {keys}"), hint));
+        self.require_replaceable(hosts)
+    }
+
+    fn require_replaceable(&mut self, hosts: &[(&Host, &HostFacts)]) -> Result<(), Halt> {
+        for (host, facts) in hosts {
+            require_read(self.cluster, host, facts)?;
+            if let Some(path) = expired_source(host, facts, self.cluster.local.begun) {
+                let hint = "restart no member: they live on their open connections. `etcd-ha explain` says how to get new certificates";
+                return Err(refused(
+                    format!("`{path}` on `{}` has expired, so its member could not join again", host.name),
+                    hint,
+                ));
+            }
+            self.require_same_unit(host, facts)?;
         }
         Ok(())
     }
+
+    /// Fails unless our unit can take the place of the member's, and the host can bring that back. Announces what the user has to know.
+    pub(super) fn require_same_unit(&mut self, host: &Host, facts: &HostFacts) -> Result<(), Halt> {
+        require_read(self.cluster, host, facts)?;
+        if let Some(other) = &facts.beside_log {
+            let problem = format!(
+                "our unit would give the folder of the log on `{}` to the member, and {} with it",
+                host.name,
+                quoted(other)
+            );
+            return Err(refused(
+                problem,
+                "in the inventory's `log-outputs`, name a folder of its own below /var/log, or delete that setting",
+            ));
+        }
+        require_own_drop_ins(host, facts)?;
+        self.remarks.push(Remark::Warning(TURN_OFF.to_owned()));
+        let had_v2 = facts.started.as_ref().and_then(|started| started.version.as_ref()).is_some_and(version::is_old);
+        if had_v2 && !host.settings.contains_key("enable-v2") {
+            self.remarks.push(Remark::Warning(
+                "the v2 API ends: health checks and clients that call `/v2/…` get 404".to_owned(),
+            ));
+        }
+        Ok(())
+    }
+
+    /// Checks the hosts on which these passes change the files of the old installation.
+    pub(super) fn require_takeover_for(&mut self, passes: &[Pass]) -> Result<(), Halt> {
+        let mut hosts = found(self.cluster);
+        let changes = |pass: &Pass, host: &Host| match &pass.step {
+            Step::Leave(name) | Step::Join(name) | Step::Prepare(name) => *name == host.name,
+            _ => false,
+        };
+        hosts.retain(|(host, _)| passes.iter().any(|pass| changes(pass, host)));
+        self.require_takeover(&hosts)
+    }
+
+    /// Whether the restarts of a takeover interrupt the service. Refuses that unless the user allows it.
+    pub(super) fn takeover_is_outage(&self) -> Result<bool, Halt> {
+        let awaits = self.cluster.observed().any(|(_, facts)| facts.installation().awaits_takeover());
+        let are_two = awaits && self.cluster.members.as_ref().is_some_and(|members| members.voters() == 2);
+        if are_two && self.request.take_over != TakeOver::WithOutage {
+            let hint = "`--take-over --allow-outage` restarts them nevertheless, and no client is served for some seconds each time";
+            return Err(refused("a takeover restarts the members, and two members cannot spare one", hint));
+        }
+        Ok(are_two)
+    }
+
+    /// The pass that takes over the members that a rescue has left as they were, if the user wants that. After a remedy, an obstacle is
+    /// only a warning.
+    pub(super) fn take_over_rest(&mut self) -> Result<Option<Pass>, Halt> {
+        let awaits = self.cluster.observed().any(|(_, facts)| facts.installation().awaits_takeover());
+        if !awaits || !self.takes_over() || self.evidence.done.contains(&Step::TakeOver) {
+            return Ok(None);
+        }
+        let is_optional = !self.evidence.done.is_empty() && !matches!(self.request.intent, Intent::Certificates { .. });
+        match self.rest() {
+            Err(Halt::Refused(error)) if is_optional => {
+                self.remarks
+                    .push(Remark::Warning(format!("the other members are not taken over: {}", with_hint(&error))));
+                Ok(None)
+            }
+            pass => pass.map(Some),
+        }
+    }
+
+    /// Says that a takeover follows, since no plan shows that before these passes are done.
+    pub(super) fn announce_takeover(&mut self, passes: &[Pass]) {
+        let comes_first =
+            |pass: &Pass| matches!(pass.step, Step::Repair(..) | Step::ChangePki(_) | Step::Join(_) | Step::Leave(_));
+        let is_ahead = passes.last().is_some_and(|last| last.decides_again && comes_first(last));
+        if is_ahead && self.takes_over() && !found(self.cluster).is_empty() {
+            self.remarks.push(Remark::Note(FOLLOWS.to_owned()));
+        }
+    }
+
+    fn rest(&mut self) -> Result<Pass, Halt> {
+        self.require_replaceable(&found(self.cluster))?;
+        self.require_rolling()?;
+        let (playbook, inventory) =
+            (Playbook::built_in("deploy")?.without_backup_job(), Arc::new(deployed(self.cluster, None)));
+        Ok(Pass {
+            outage: self.takeover_is_outage()?,
+            decides_again: true,
+            ..Pass::new(Step::TakeOver, playbook, &inventory)
+        })
+    }
+
+    /// Refuses members that cannot run beside one of ours.
+    pub(super) fn require_rolling(&self) -> Result<(), Halt> {
+        self.too_old().map_or(Ok(()), |old| self.require_outage(&old, TakeOver::Rolling))
+    }
 }
 
-/// Fails unless our unit can take the place of the member's, and the host can bring that back.
-fn require_replaceable(host: &Host, facts: &HostFacts, now: OffsetDateTime) -> Result<(), Halt> {
+/// Whether the inventory only guesses the options and the files of the host's member.
+pub(super) fn is_guessed(host: &Host, facts: &HostFacts) -> bool {
+    host.adopted.is_some_and(|adopted| adopted.unread) && facts.has_wal() && facts.installation().is_foreign()
+}
+
+fn require_read(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> Result<(), Halt> {
+    if !is_guessed(host, facts) {
+        return Ok(());
+    }
+    let hint = format!("`{}` reads it, and completes the inventory", adopt_again(cluster.inventory, ""));
+    Err(refused(
+        format!("`{}` did not answer at the adoption, so the inventory only guesses its options", host.name),
+        hint,
+    ))
+}
+
+/// An error and its hint in one line.
+pub(super) fn with_hint(error: &TaskError) -> String {
+    use common::error::{Explain as _, line};
+    [line(error)].into_iter().chain(error.hint()).collect::<Vec<_>>().join("; ")
+}
+
+/// Fails if a drop-in would stay in effect that a rollback cannot bring back.
+fn require_own_drop_ins(host: &Host, facts: &HostFacts) -> Result<(), Halt> {
     let (layout, name) = (HostLayout::of(host), &host.name);
-    if facts.installation() == (Installation::Foreign { runs: false }) && facts.active.is_none() {
-        let hint = format!(
-            "a takeover reads its options from its process: `etcd-ha exec {name} -- systemctl start {}`",
-            layout.unit
-        );
-        return Err(refused(format!("the member on `{name}` does not run"), hint));
-    }
-    if let Some(path) = expired_source(host, facts, now) {
-        let hint = "the members live on their open connections, so restart none. Take a backup, and renew it first; a CA that is \
-                    signed again with its key keeps all other certificates valid";
-        return Err(refused(format!("`{path}` on `{name}` has expired, so its member could not join again"), hint));
-    }
-    if let Some(folder) = &facts.closed_parent {
-        return Err(refused(
-            format!(
-                "the user `{USER}` could not reach the data on `{name}`, since it may not enter {}",
-                quoted(folder)
-            ),
-            format!("`etcd-ha exec {name} -- chmod o+x {}` lets others pass, but not list it", ssh::quote(folder)),
-        ));
-    }
     let own = format!("{}.d/", layout.unit_file());
     let template = host.service.split_once('@').map(|(stem, _)| format!("/{stem}@.service.d/"));
     let is_of_unit = |path: &str| {
