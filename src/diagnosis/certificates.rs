@@ -1,6 +1,8 @@
 //! The certificates that the members' ports serve, and the clients that the ports accept.
 
-use crate::fleet::{Fleet, TaskError, certificate_names};
+use crate::cluster::Cluster;
+use crate::desired::have_expired;
+use crate::fleet::{Fleet, TaskError, certificate_names, leaves};
 use crate::host::HostFacts;
 use crate::inventory::{ClientCertificates, Host, PeerScheme};
 use etcd::client::{Access, CallError};
@@ -207,6 +209,19 @@ async fn connect(fleet: &Fleet, host: &Host, port: u16, limit: Duration) -> Resu
         Ok(Err(error)) => Err((&error).into()),
         Err(_) => Err(CallError::Timeout { call: "connect", limit }),
     }
+}
+
+/// The adopted members whose certificates have expired, each with such a file.
+#[must_use]
+pub fn expired_adopted<'c>(cluster: &'c Cluster<'_>) -> Vec<(&'c Host, String)> {
+    let now = cluster.local.begun;
+    let hosts = cluster.observed().filter(|(host, facts)| host.adopted.is_some() && have_expired(facts, now));
+    let with_file = hosts.filter_map(|(host, facts)| {
+        let ends = leaves(host, facts).into_iter().filter_map(|(path, text)| Some((pki::not_after(text)?, path)));
+        let (end, path) = ends.min().filter(|(end, _)| *end < now)?;
+        Some((host, format!("`{path}` on {} expired on {}", host.name, pki::format_time(end))))
+    });
+    with_file.collect()
 }
 
 /// The path of a certificate that is managed elsewhere, if it has expired. A file may have an old CA beside the new one.

@@ -1,6 +1,7 @@
 //! The commands that advice can name, if they change the cluster.
 
 use crate::host::OtherHost;
+use crate::inventory::Inventory;
 use semver::Version;
 
 /// A request without its inventory. Hosts are given by their names.
@@ -25,6 +26,8 @@ pub enum Command {
     NewCa {
         supersedes: bool,
     },
+    /// This command, and the takeover of the members that others have set up.
+    TakingOver(Box<Command>),
 }
 
 /// The data that a restore puts in place.
@@ -50,6 +53,16 @@ impl Command {
         Self::Remove(host.to_string())
     }
 
+    /// The same with `--take-over`, if the subcommand has that flag.
+    #[must_use]
+    pub fn taking_over(&self) -> Option<Self> {
+        match self {
+            Self::Deploy(limit) if limit.is_empty() => Some(Self::TakeOver),
+            Self::TakeOver | Self::Maintain | Self::Rollback | Self::TakingOver(_) => None,
+            other => Some(Self::TakingOver(other.clone().into())),
+        }
+    }
+
     /// The subcommand, and its arguments for a shell.
     #[must_use]
     pub fn words(&self) -> (&'static str, String) {
@@ -62,6 +75,10 @@ impl Command {
             Self::Prune => ("deploy", "--prune".to_owned()),
             Self::TakeOver => ("deploy", "--take-over".to_owned()),
             Self::Upgrade(version) => ("upgrade", version.to_string()),
+            Self::TakingOver(command) => {
+                let (name, arguments) = command.words();
+                (name, arguments + " --take-over")
+            }
             Self::Repair => ("repair", String::new()),
             Self::Maintain => ("maintain", String::new()),
             Self::Rollback => ("rollback", String::new()),
@@ -98,4 +115,13 @@ impl Command {
 #[must_use]
 pub fn command_line(file: &str, name: &str, arguments: &str) -> String {
     format!("etcd-ha {name} -i {file} {arguments}").trim_end().to_owned()
+}
+
+/// The command that completes the inventory of an adopted cluster. It reaches the hosts as that says.
+#[must_use]
+pub fn adopt_again(inventory: &Inventory, flags: &str) -> String {
+    let address = inventory.hosts.first().map_or("", |host| &host.address);
+    format!("etcd-ha adopt {address} --cluster {} --file {} {flags}", inventory.cluster, inventory.shell_path())
+        .trim_end()
+        .to_owned()
 }

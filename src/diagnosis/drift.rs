@@ -46,6 +46,9 @@ pub fn drift(inventory: &Inventory, host: &Host, pki: Option<&Pki>, facts: &Host
         };
         return host.adopted.filter(|adopted| !adopted.read_only).map(|_| drift).into_iter().collect();
     }
+    if facts.installation() == Installation::Rewritten {
+        return vec![Drift { kind: "unit", message: "a unit that something else has written".to_owned() }];
+    }
     if !facts.files.contains_key(&layout.unit_file()) && facts.active.is_none() && facts.releases.is_empty() {
         return vec![Drift { kind: "not_deployed", message: "nothing is deployed here yet".to_owned() }];
     }

@@ -8,12 +8,18 @@ use crate::inventory::Host;
 /// The kind of a finding if the inventory has another address, port or folder for a member.
 pub const MOVED: &str = "moved";
 
+/// The kind of the finding if certificates of adopted members have expired.
+pub const EXPIRED: &str = "certificates-expired";
+/// The kind of a finding if something has replaced our unit.
+pub const REWRITTEN: &str = "unit-rewritten";
 /// The loss of the choice `deploy`.
 pub const APPLIES_CHANGES: &str = "loses nothing, but applies the pending changes of the inventory";
 
 /// A remedy that loses nothing. Those that others depend on come first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fix {
+    /// Signs the certificates of adopted members again.
+    RenewFound,
     RenewCertificates,
     Start,
     RollBack,
@@ -34,6 +40,7 @@ impl Fix {
     #[must_use]
     pub fn describe(self) -> &'static str {
         match self {
+            Self::RenewFound => "sign them again with the same CA, in their files; no member restarts for that",
             Self::RenewCertificates => "renew the certificates",
             Self::Start => "start it",
             Self::RollBack => "roll that change back",
@@ -75,6 +82,17 @@ impl Remedy {
     #[must_use]
     pub fn run(lead: impl Into<String>, command: Command) -> Self {
         Self::Run(command, lead.into())
+    }
+
+    /// The same with another command.
+    #[must_use]
+    pub fn with_command(self, command: Command) -> Self {
+        match self {
+            Self::Repair(fix) => Self::Run(command, format!("repair will {}:", fix.describe())),
+            Self::Run(_, lead) => Self::Run(command, lead),
+            Self::Choose(_, loss) => Self::Choose(command, loss),
+            other => other,
+        }
     }
 
     /// The command with which etcd-ha changes the cluster, if the remedy is one.
@@ -161,6 +179,16 @@ impl Finding {
             }
             _ => finding.outside(refusal.remedy()),
         }
+    }
+
+    /// The finding if something has replaced our unit on the host.
+    #[must_use]
+    pub fn of_rewritten(host: &Host) -> Self {
+        let cause =
+            "do not restart it: something has replaced the unit of etcd-ha, so its next start may run an older etcd";
+        let finding = Self::fault(REWRITTEN, cause).on(host);
+        let evidence = "the tool that set the members up may still run; turn it off for these hosts".to_owned();
+        finding.because([evidence]).run([Fix::RestoreFiles]).outside("see why the attempt above failed")
     }
 
     /// The finding for a problem that only the user can decide on, if it is such a one.

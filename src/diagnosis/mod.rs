@@ -8,6 +8,7 @@ pub mod command;
 mod drift;
 pub mod explain;
 pub mod finding;
+pub mod kubeadm;
 pub mod logs;
 mod status;
 pub mod survivors;

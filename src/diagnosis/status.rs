@@ -1,6 +1,8 @@
 //! The state of a cluster, member by member. Hosts and members that do not answer are part of it.
 
 use super::backups::BackupStatus;
+use super::certificates::expired_source;
+use super::command::Command;
 use super::drift::{Drift, drift};
 use super::finding::Finding;
 use super::unfinished::{left_out_hosts, rotation};
@@ -10,8 +12,9 @@ use crate::cluster::problem::Problem;
 use crate::cluster::restore::LastRestore;
 use crate::cluster::space::quota_in_use;
 use crate::cluster::{ExpiredCa, Needs, endpoints};
+use crate::desired::have_expired;
 use crate::fleet::{Depth, Fleet, TaskError};
-use crate::host::{HostFacts, HostLayout};
+use crate::host::{HostFacts, HostLayout, Installation};
 use crate::inventory::{Host, Inventory};
 use common::error::Explain as _;
 use common::error::line;
@@ -113,6 +116,14 @@ pub struct MemberStatus {
     pub drift: Option<Vec<Drift>>,
     /// The free space on the disk with its data, in bytes, and the mount point.
     pub free: Option<(u64, String)>,
+}
+
+impl MemberStatus {
+    /// Whether it runs with a certificate that has expired.
+    fn is_shut(&self, now: OffsetDateTime) -> bool {
+        matches!(self.state, MemberState::Unhealthy(HealthIssue::Unreachable(_)))
+            && self.ends.as_ref().is_some_and(|(_, end)| *end < now)
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -272,6 +283,21 @@ impl ClusterStatus {
         problems.extend(restore.map(|restore| restore.to_string()));
         let observed =
             inventory.hosts.iter().zip(hosts).filter_map(|(host, facts)| Some((host, facts.as_deref().ok()?)));
+        let file = inventory.shell_path();
+        for (host, facts) in observed.clone() {
+            if facts.installation() == Installation::Rewritten {
+                problems.push(format!(
+                    "{}; `{}` corrects that",
+                    Finding::of_rewritten(host).headline(),
+                    Command::Repair.line(&file)
+                ));
+            } else if let Some(path) = expired_source(host, facts, at).filter(|_| have_expired(facts, at)) {
+                problems.push(format!(
+                    "restart no member: `{path}` on {} has expired; `etcd-ha explain` says what to do",
+                    host.name
+                ));
+            }
+        }
         let backups = backups(inventory, observed, at);
         problems.extend(backups.iter().flat_map(|backups| backups.problems.clone()));
         let leader = health.and_then(ClusterHealth::leader);
@@ -311,6 +337,10 @@ impl ClusterStatus {
             None => return format!("cluster {cluster}: the members were not asked"),
         };
         let spare = match serving.checked_sub(self.needed()) {
+            // Their open connections may still work.
+            None if self.members.iter().filter(|member| member.is_shut(self.at)).count() + serving >= self.needed() => {
+                "the quorum is unknown".to_owned()
+            }
             None => format!("no quorum ({} needed)", self.needed()),
             Some(0) => "tolerates no failure".to_owned(),
             Some(1) => "tolerates 1 failure".to_owned(),
@@ -409,9 +439,9 @@ fn state(host: &Host, facts: &Facts, health: Option<&ClusterHealth>) -> (MemberS
     let (unit, name) = (&facts.unit, HostLayout::of(host).unit);
     let is_unlisted = |problem: &Problem| matches!(problem, Problem::NoMember { host: name } if *name == host.name);
     let found = Found::on(host, facts);
-    let (state, cause) = if facts.installation().is_foreign() && unit.load != "loaded" {
+    let (state, cause) = if facts.installation().is_foreign() && unit.load != "loaded" && !found.is_lost() {
         (MemberState::Stopped, format!("no process uses {}", host.paths.data))
-    } else if unit.load == "not-found" || unit.load.is_empty() {
+    } else if (unit.load == "not-found" || unit.load.is_empty()) && !facts.installation().is_foreign() {
         (MemberState::NotDeployed, format!("there is no unit {name} on the host"))
     } else if found.retired {
         (MemberState::Removed, "its member was removed from the cluster".to_owned())

@@ -47,6 +47,8 @@ pub fn former_inventory(cluster: &Cluster<'_>, version: &Version) -> Inventory {
     let mut inventory = cluster.inventory.at(version.clone());
     for host in &mut inventory.hosts {
         let restore = cluster.node(host).facts().required().ok().and_then(to_undo);
+        // The settings of a unit that a takeover has found are only in the inventory.
+        let restore = restore.filter(|restore| !restore.old_release.ends_with("+found"));
         let environment = restore.and_then(|restore| BASE64.decode(restore.old_environment.as_bytes()).ok());
         if let Some(environment) = environment.filter(|text| !text.is_empty()) {
             let now = std::mem::replace(&mut host.settings, settings_in(&String::from_utf8_lossy(&environment)));

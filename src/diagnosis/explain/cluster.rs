@@ -82,7 +82,9 @@ pub(super) fn no_quorum(view: &ClusterView, faulty: &[&str]) -> Option<Finding> 
         return None;
     }
     let mut next = Vec::new();
-    if let Some((probe, _)) = view.health.reports().next() {
+    if view.has_foreign_members() && view.hosts.iter().flatten().any(|found| found.facts.has_data()) {
+        next.extend([Remedy::text("first save a copy of the best data folder:"), view.line("backup", "")]);
+    } else if let Some((probe, _)) = view.health.reports().next() {
         let (host, cluster) = (&probe.host, &view.inventory.cluster);
         next.push(Remedy::text(format!("first save a snapshot of {host}, into a file on that host:")));
         next.push(view.line("etcdctl", &format!("--on {host} snapshot save /var/tmp/{cluster}.db")));
@@ -189,7 +191,7 @@ fn alarms(view: &ClusterView) -> Vec<Finding> {
     }
     let alarm = |(kind, hosts): (&str, BTreeSet<String>)| {
         let names = hosts.iter().cloned().collect::<Vec<_>>().join(", ");
-        let finding = if kind == NOSPACE { no_space(view, &hosts) } else { data::corrupt(view) };
+        let finding = if kind == NOSPACE { no_space(view, &hosts) } else { data::corrupt(view, &hosts) };
         let mut evidence = vec![format!("alarm {kind}, raised by {names}")];
         evidence.extend(finding.evidence);
         Finding { evidence, ..finding }
@@ -214,7 +216,7 @@ fn no_space(view: &ClusterView, hosts: &BTreeSet<String>) -> Finding {
             human_bytes(quota)
         ));
     }
-    // Unlike a repair, it works on members that something else manages.
+    // Unlike a repair, it also works on members that are adopted for reading.
     let command = if view.has_foreign_members() { Command::Maintain } else { Command::Repair };
     let next = if full || evidence.is_empty() {
         let raise = format!(

@@ -8,6 +8,7 @@ use crate::diagnosis::command::Command;
 use crate::diagnosis::finding::Topic;
 use crate::diagnosis::finding::{Finding, Remedy};
 use crate::inventory::Host;
+use std::collections::BTreeSet;
 
 /// The finding if the majority contradicts the host's member.
 pub(super) fn wrong(view: &ClusterView, host: &Host) -> Option<Finding> {
@@ -29,15 +30,20 @@ pub(super) fn undecided(view: &ClusterView, kind: &'static str, cause: &str) -> 
         .next(view.remedies(Topic::Quorum).unwrap_or_else(|| vec![Remedy::REPAIR]))
 }
 
-/// The finding for the alarm CORRUPT.
-pub(super) fn corrupt(view: &ClusterView) -> Finding {
+/// The finding for the alarm CORRUPT, which names these hosts.
+pub(super) fn corrupt(view: &ClusterView, named: &BTreeSet<String>) -> Finding {
     let health = &view.health;
     let otherwise = if health.with_wrong_data().next().is_some() || health.undecided().is_some() {
         "replacing the wrong data also disarms the alarm"
     } else {
         "keep every data dir, and repair the other members, so that all can be compared"
     };
-    let next = view.remedies(Topic::Alarm).unwrap_or_else(|| vec![Remedy::text(otherwise)]);
+    // A plain repair gives such a host no new member.
+    let mut hosts = view.hosts().filter(|(host, found)| {
+        named.contains(&host.name) && found.as_ref().is_ok_and(|found| found.facts.installation().is_foreign())
+    });
+    let next = hosts.find_map(|(host, _)| view.remedy(host)).or_else(|| view.remedies(Topic::Alarm));
+    let next = next.unwrap_or_else(|| vec![Remedy::text(otherwise)]);
     Finding::fault("corrupt", "etcd has found damaged data; the cluster refuses writes").next(next)
 }
 

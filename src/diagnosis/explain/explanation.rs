@@ -5,7 +5,7 @@ use super::shown::Explanation;
 use super::view::ClusterView;
 use super::{certificates, clients, cluster, data, notices};
 use crate::cluster::health::quorum;
-use crate::diagnosis::finding::{Finding, MOVED, Severity, Topic};
+use crate::diagnosis::finding::{EXPIRED, Finding, MOVED, Severity, Topic};
 use crate::inventory::Host;
 
 /// Explains why a cluster is not healthy.
@@ -13,6 +13,7 @@ use crate::inventory::Host;
 pub fn explain(view: &ClusterView) -> Explanation {
     // All others would follow from one of these.
     let root = cluster::restoring(view).or_else(|| cluster::not_deployed(view)).or_else(|| cluster::moved_away(view));
+    let root = root.or_else(|| expired(view).filter(|_| !view.health.has_quorum()));
     let findings = root.map_or_else(|| findings(view), |root| vec![root]);
     let running = cluster::running(view).filter(|_| !findings.is_empty());
     Explanation::of(view, running.into_iter().chain(findings).collect())
@@ -21,8 +22,23 @@ pub fn explain(view: &ClusterView) -> Explanation {
 impl Explanation {
     #[must_use]
     pub fn of(view: &ClusterView, findings: Vec<Finding>) -> Self {
-        Self { summary: cluster::summary(view, findings.is_empty()), findings, file: view.inventory.shell_path() }
+        let running = view.hosts.iter().flatten().filter(|found| found.facts.unit.ready()).count();
+        let is_unknown = !view.health.has_quorum() && running >= quorum(view.health.voters());
+        let summary = match is_unknown && findings.iter().any(|finding| finding.kind == EXPIRED) {
+            true => format!(
+                "cluster {} is unhealthy: its members accept no new connections, and may still have a quorum",
+                view.inventory.cluster
+            ),
+            false => cluster::summary(view, findings.is_empty()),
+        };
+        Self { summary, findings, file: view.inventory.shell_path() }
     }
+}
+
+/// The finding of `repair` if certificates of adopted members have expired.
+fn expired(view: &ClusterView) -> Option<Finding> {
+    let finding = view.advice.iter().find(|finding| finding.kind == EXPIRED)?;
+    Some(Finding { remedies: finding.steps().cloned().collect(), ..finding.clone() })
 }
 
 fn findings(view: &ClusterView) -> Vec<Finding> {
@@ -40,6 +56,7 @@ fn findings(view: &ClusterView) -> Vec<Finding> {
     if findings.is_empty() {
         findings.extend(view.health.refusals().iter().map(|refusal| Finding::of_refusal(refusal, &view.health)));
     }
+    findings.splice(..0, expired(view));
     findings.extend(cluster::no_quorum(view, &faulty));
     let unreachable = cluster::unreachable(view);
     let none_reached = unreachable.is_some();

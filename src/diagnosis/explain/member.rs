@@ -7,7 +7,7 @@ use crate::cluster::bootstrap::Found;
 use crate::cluster::health::HealthIssue;
 use crate::cluster::left_out::retirement;
 use crate::diagnosis::drift::drift;
-use crate::diagnosis::finding::{Finding, MOVED, Remedy};
+use crate::diagnosis::finding::{Finding, MOVED, REWRITTEN, Remedy};
 use crate::fleet::{Why, last_said, why};
 use crate::host::{HostFacts, HostLayout, JournalLine, OtherEtcd};
 use crate::inventory::Host;
@@ -42,10 +42,11 @@ pub(super) enum Diagnosis {
 pub(super) fn diagnose(view: &ClusterView, host: &Host, found: &Result<HostView, Unreachable>) -> Diagnosis {
     let found = match found {
         Ok(found) => found,
-        Err(error) => return Diagnosis::Faulty(unreachable(host, error)),
+        Err(error) => return Diagnosis::Faulty(unreachable(view, host, error)),
     };
     let fails = view.member(host).is_some_and(|member| member.issue.is_some());
-    let moved = || view.complete_advice(host).filter(|finding| fails && finding.kind == MOVED);
+    let is_cause = |finding: &Finding| finding.kind == REWRITTEN || (fails && finding.kind == MOVED);
+    let moved = || view.complete_advice(host).filter(is_cause);
     if let Some(finding) = data::wrong(view, host).or_else(moved) {
         return Diagnosis::Faulty(finding);
     }
@@ -97,8 +98,12 @@ fn concerns_healthy(why: &Why, host: &Host) -> bool {
 /// A fault that the host shows, regardless of the member's answer.
 fn host_fault(view: &ClusterView, host: &Host, found: &HostView, why: Option<&Why>) -> Option<Finding> {
     let (facts, unit) = (&*found.facts, &found.facts.unit);
-    if facts.installation().is_foreign() && unit.is_down() && disk::full(view, host, found).is_none() {
-        return Some(not_taken_over(view, host, found));
+    if host.adopted.is_some_and(|adopted| adopted.read_only)
+        && unit.is_down()
+        && disk::full(view, host, found).is_none()
+    {
+        let is_lost = Found::on(host, facts).is_lost();
+        return Some(if is_lost { rejoin::data_lost(view, host, found) } else { not_managed(view, host, found) });
     }
     if let Some(finding) = not_startable(view, host, found).or_else(|| disk::full(view, host, found)) {
         return Some(finding);
@@ -121,7 +126,7 @@ fn host_fault(view: &ClusterView, host: &Host, found: &HostView, why: Option<&Wh
 }
 
 /// The finding for an adopted member that is down, and that something else starts.
-fn not_taken_over(view: &ClusterView, host: &Host, found: &HostView) -> Finding {
+fn not_managed(view: &ClusterView, host: &Host, found: &HostView) -> Finding {
     let finding = Finding::fault("not-running", "etcd does not run, and etcd-ha does not manage this member").on(host);
     if found.facts.unit.load != "loaded" {
         let next =
@@ -194,12 +199,13 @@ fn last_message(found: &HostView) -> Option<String> {
     last_said(&found.close_up).map(|message| format!("its last message: {message}"))
 }
 
-fn unreachable(host: &Host, error: &Unreachable) -> Finding {
+fn unreachable(view: &ClusterView, host: &Host, error: &Unreachable) -> Finding {
     let hint = error.hint.as_deref().unwrap_or("check that the host runs and that its network is up");
     Finding::fault("unreachable", "the host cannot be reached over SSH")
         .on(host)
         .because([error.why.clone()])
         .next([Remedy::text(hint), Remedy::text("when the host boots, its member starts by itself and keeps its data")])
+        .next(view.has_quorum().then(|| Remedy::text(format!("if the host is gone for good, `etcd-ha replace {} --with NAME=ADDRESS` moves its member to a new one", host.name))).filter(|_| !host.adopted.is_some_and(|adopted| adopted.read_only)))
 }
 
 /// The finding if systemd cannot start the unit at all.
@@ -214,11 +220,16 @@ fn not_startable(view: &ClusterView, host: &Host, found: &HostView) -> Option<Fi
         Finding::fault("masked", format!("{name} is masked, so nothing can start it"))
             .because([format!("systemd says: {} {}", unit.load, unit.describe())])
             .next([view.exec(host, &format!("systemctl unmask {name}")), Remedy::REPAIR])
+    } else if has_no_unit(facts) && facts.installation().is_foreign() {
+        let finding = Finding::fault("not-set-up", "its unit is missing").because([format!("there is no {name}")]);
+        finding.next(view.remedy_or_repair(host))
     } else if has_no_unit(facts) {
         Finding::fault("not-set-up", "no member is deployed on this host")
             .because([format!("there is no {name}")])
             .next(rejoin::set_up(view, host, found))
-    } else if let Some(drop_in) = facts.replaces.as_ref().filter(|_| !unit.ready()) {
+    } else if let Some(drop_in) =
+        facts.replaces.as_ref().filter(|_| !unit.ready() && !facts.installation().is_foreign())
+    {
         Finding::fault("replaced", "a drop-in has systemd start another program instead of the member's")
             .because([format!("{drop_in} has `ExecStart=`")])
             .next([

@@ -2,7 +2,7 @@
 
 use super::disk::{DISK_FULL, usage};
 use super::view::{ClusterView, HostView};
-use crate::diagnosis::command::Command;
+use crate::diagnosis::command::{Command, adopt_again};
 use crate::diagnosis::finding::{Finding, Remedy};
 use crate::diagnosis::unfinished::{left_out_hosts, rotation};
 use crate::inventory::Host;
@@ -29,7 +29,14 @@ pub(super) fn findings(view: &ClusterView, others: &[Finding]) -> Vec<Finding> {
         let Ok(found) = found else { continue };
         let is_full = others.iter().any(|other| other.kind == DISK_FULL && other.host() == Some(&host.name));
         let space = if is_full { None } else { little_space(view, host, found) };
-        let of_host = [clock(view, host, found), space, not_enabled(found), rolled_back(view, found), slow(found)];
+        let of_host = [
+            clock(view, host, found),
+            space,
+            not_enabled(view, host, found),
+            unread(view, host, found),
+            rolled_back(view, found),
+            slow(found),
+        ];
         notices.extend(of_host.into_iter().flatten().map(|notice| notice.on(host)));
     }
     notices
@@ -53,11 +60,25 @@ fn little_space(view: &ClusterView, host: &Host, found: &HostView) -> Option<Fin
     Some(notice.because(usage(host, found)).next([view.exec(host, &format!("df -h {}", host.paths.data))]))
 }
 
-fn not_enabled(found: &HostView) -> Option<Finding> {
+fn unread(view: &ClusterView, host: &Host, found: &HostView) -> Option<Finding> {
+    let is_due = host.adopted?.unread && found.facts.active.is_none() && found.facts.unit.load == "loaded";
+    let notice =
+        Finding::notice("unread", "it did not answer at the adoption, so the inventory only guesses its options");
+    is_due.then(|| {
+        notice.next([
+            Remedy::text("this reads it, and completes the inventory:"),
+            Remedy::Shell(adopt_again(&view.inventory, "")),
+        ])
+    })
+}
+
+fn not_enabled(view: &ClusterView, host: &Host, found: &HostView) -> Option<Finding> {
     let unit = &found.facts.unit;
+    let enable = || view.exec(host, &format!("systemctl enable {}", host.service));
+    let next = if found.facts.installation().is_foreign() { enable() } else { Remedy::REPAIR };
     let notice = Finding::notice("not-enabled", "etcd runs, but a reboot would not start it");
     (unit.ready() && !matches!(unit.enabled.as_str(), "enabled" | ""))
-        .then(|| notice.because([format!("the unit is {}", unit.enabled)]).next([Remedy::REPAIR]))
+        .then(|| notice.because([format!("the unit is {}", unit.enabled)]).next([next]))
 }
 
 fn rolled_back(view: &ClusterView, found: &HostView) -> Option<Finding> {

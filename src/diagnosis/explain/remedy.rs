@@ -144,7 +144,9 @@ fn remedy(view: &ClusterView, host: &Host, found: &HostView, why: &Why) -> (Opti
                 format!("set `etcd.version` (now {version}) to at least the version that the others run, then:");
             (None, vec![Remedy::text(advice), view.deploy("")])
         }
-        "bad-unit" | "no-user" | "unknown-flag" if !found.facts.unit.drop_ins.is_empty() => {
+        "bad-unit" | "no-user" | "unknown-flag"
+            if !found.facts.unit.drop_ins.is_empty() && !found.facts.installation().is_foreign() =>
+        {
             let advice = format!("remove the drop-ins that change the unit ({}), then:", found.facts.unit.drop_ins);
             (None, vec![Remedy::text(advice), view.exec(host, "systemctl daemon-reload"), view.deploy("")])
         }
@@ -154,6 +156,12 @@ fn remedy(view: &ClusterView, host: &Host, found: &HostView, why: &Why) -> (Opti
 
 /// The signature's own next step, and a deploy or rollback if that can help.
 fn general(view: &ClusterView, host: &Host, found: &HostView, next: &str) -> Vec<Remedy> {
+    if found.facts.installation().is_foreign() {
+        // The inventory does not describe the files of such a member.
+        let is_of_ours = next.contains("deploy") || next.contains("inventory");
+        let next = if is_of_ours { "correct that in the member's own files, or:" } else { next };
+        return [vec![Remedy::text(next)], view.remedy_or_repair(host)].concat();
+    }
     if !starts_as_desired(&view.inventory, host, &found.facts) {
         let remedy = view.remedy_or_deploy(host, "deploy also reverts changes that were made on the host:");
         return [vec![Remedy::text(next)], remedy].concat();

@@ -34,10 +34,9 @@ impl Explanation {
         text
     }
 
-    /// Renders one JSON line per finding, then one for the cluster.
-    #[must_use]
-    pub fn json(&self) -> String {
-        let findings = self.findings.iter().map(|finding| {
+    /// The findings as JSON.
+    pub fn values(&self) -> impl Iterator<Item = serde_json::Value> {
+        self.findings.iter().map(|finding| {
             let next =
                 self.steps(finding).map(|(is_command, text)| json!({ (if is_command { "type" } else { "do" }): text }));
             json!({
@@ -49,10 +48,15 @@ impl Explanation {
                 "because": finding.evidence.iter().map(|evidence| one_line(evidence)).collect::<Vec<_>>(),
                 "next": next.collect::<Vec<_>>(),
             })
-        });
+        })
+    }
+
+    /// Renders one JSON line per finding, then one for the cluster.
+    #[must_use]
+    pub fn json(&self) -> String {
         let cluster =
             json!({ "v": 1, "cluster": self.summary, "well": self.is_healthy(), "findings": self.findings.len() });
-        findings.chain([cluster]).map(|line| report::json(&line)).collect()
+        self.values().chain([cluster]).map(|line| report::json(&line)).collect()
     }
 
     /// The instructions and the command lines of a finding. The flag marks a command line.

@@ -1,0 +1,55 @@
+//! The steps that repair static pods of kubeadm, which etcd-ha only reads.
+
+use super::command::{Command, command_line};
+use super::finding::{EXPIRED, Finding, Remedy};
+use crate::inventory::Inventory;
+
+const MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
+
+/// Whether the members are static pods of kubeadm, as the place of their certificates shows.
+#[must_use]
+pub fn is_of_kubeadm(inventory: &Inventory) -> bool {
+    let mut files = inventory.hosts.iter().filter_map(|host| host.tls.files.as_ref());
+    inventory.adopted().is_some_and(|adopted| adopted.read_only)
+        && files.any(|files| files.ca.ends_with("/pki/etcd/ca.crt"))
+}
+
+/// Replaces the commands of etcd-ha in a finding by the steps to take with kubeadm, where there are any.
+pub fn advise(finding: &mut Finding, inventory: &Inventory) {
+    let line = |name: &str, arguments: &str| Remedy::Shell(command_line(&inventory.shell_path(), name, arguments));
+    let host = finding.host().and_then(|name| inventory.host(name));
+    let steps = match (finding.kind, host) {
+        (EXPIRED, _) => vec![
+            Remedy::text("save the data, and then renew the certificates on each host. etcd reads them without a restart:"),
+            line("backup", ""),
+            Remedy::Shell("for name in etcd-server etcd-peer etcd-healthcheck-client apiserver-etcd-client; do kubeadm certs renew $name; done".to_owned()),
+            Remedy::text(format!(
+                "restart each API server afterwards, and copy the new healthcheck-client.crt and its key to admin.pem and admin-key.pem in {}",
+                inventory.pki.dir.display()
+            )),
+        ],
+        ("no-quorum", _) => {
+            finding.remedies.retain(|remedy| !matches!(remedy, Remedy::Outside(text) if text.starts_with("only if")));
+            finding.remedies.retain(|remedy| remedy.command().is_none());
+            let force = format!(
+                "only if they are gone for good: on the host whose data `backup` has chosen, add `--force-new-cluster` to {MANIFEST}, and \
+                 delete that line again once the member serves. Then run `kubeadm reset` and `kubeadm join --control-plane` on each other host"
+            );
+            return finding.remedies.push(Remedy::text(force));
+        }
+        ("data-lost" | "broken-db" | "broken-wal" | "removed" | "wrong-data" | "other-cluster", Some(host)) => vec![
+            Remedy::text(format!("once the others serve, take {} off the member list if it is still there:", host.name)),
+            line("etcdctl", "member list"),
+            line("etcdctl", "member remove ID"),
+            Remedy::text(format!("move {MANIFEST} and {}/member aside on that host, and let it join again there:", host.paths.data)),
+            Remedy::Shell("kubeadm join phase control-plane-join etcd --control-plane".to_owned()),
+        ],
+        ("not-running", Some(_)) => vec![
+            Remedy::text("on that host, `crictl ps -a --name etcd` and `journalctl -u kubelet` say why the pod is down"),
+            Remedy::text(format!("if {MANIFEST} is lost, this writes it again there; the member keeps its data:")),
+            Remedy::Shell("kubeadm init phase etcd local".to_owned()),
+        ],
+        _ => return finding.remedies.retain(|remedy| !matches!(remedy.command(), Some(Command::TakingOver(_)))),
+    };
+    finding.remedies = steps;
+}
