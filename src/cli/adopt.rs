@@ -7,19 +7,26 @@ use crate::cli::flags::become_password::BecomePassword;
 use crate::cli::flags::login::LoginPassword;
 use crate::cli::flags::target::Target;
 use crate::cli::init::{cannot_write, write_new};
-use crate::cli::query::{Patience, Query};
+use crate::cli::inventory_file::rewrite;
+use crate::cli::query::{Patience, Query, connect_within};
 use crate::cli::terminal::interrupt::unless_stopped;
 use clap::Args;
-use common::error::{Error, ExitStatus};
+use common::error::{Error, ExitStatus, line};
+use etcd_ha::diagnosis::explain::Explanation;
 use etcd_ha::fleet::TaskError;
-use etcd_ha::tools::adopt::{Keys, Search, key, text};
+use etcd_ha::inventory::Inventory;
+use etcd_ha::report::{json, one_line};
+use etcd_ha::tools::Hosts;
+use etcd_ha::tools::adopt::{Completion, Keys, Search, key, text};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use tokio::sync::watch::Receiver;
 
-/// Write an inventory for a cluster that already runs.
+/// Write an inventory for a cluster that already exists, healthy or broken.
 ///
-/// It needs one host, and finds the others. It reads the running processes, and changes nothing on any host. Afterwards `status`,
-/// `explain`, `logs`, `etcdctl`, `backup`, `usage` and `maintain` work, and `deploy --take-over` hands the members to etcd-ha.
+/// It needs one host that answers, and finds the others. It reads the processes or, where none runs, the units and the data, changes
+/// nothing on any host, and ends with the diagnosis. Afterwards `status`, `explain`, `logs`, `etcdctl`, `backup`, `usage` and `maintain`
+/// work, and `--take-over` hands the members to etcd-ha. Run it again to read hosts that did not answer, or to add `--take-ca-key`.
 #[derive(Debug, Args)]
 pub(super) struct Adopt {
     /// The address of any member's host, or its alias in ssh_config.
@@ -38,6 +45,9 @@ pub(super) struct Adopt {
     /// The port for clients of the member, if the host has several.
     #[arg(long, value_name = "PORT", hide_short_help = true)]
     client_port: Option<u16>,
+    /// The systemd unit of the member, if the host has several.
+    #[arg(long, value_name = "NAME", hide_short_help = true)]
+    unit: Option<String>,
     /// The user of etcd, if its authentication is enabled. The default is root.
     #[arg(long, value_name = "NAME", requires = "etcd_password", help_heading = "Passwords", hide_short_help = true)]
     etcd_user: Option<String>,
@@ -105,9 +115,21 @@ impl Adopt {
             path,
             keys: self.keys(user),
             client_port: self.client_port,
+            unit: self.unit.clone(),
             destinations,
             ca_key: self.take_ca_key,
         };
+        let query = Query {
+            target: Target::new(None),
+            become_password: self.become_password,
+            login: self.login,
+            command: None,
+        };
+        if let Some(earlier) =
+            Inventory::load(&search.path).ok().filter(|it| it.cluster == self.cluster && search.completes(it))
+        {
+            return complete(query, &context, earlier, &search);
+        }
         let first = search.inventory_of(address)?;
         super::pki_folder::require_unfrozen(&context, &first, "create it")?;
         let (path, pki) = (&search.path, first.pki.dir.clone());
@@ -121,24 +143,65 @@ impl Adopt {
             .tempdir_in(folder)
             .map_err(|error| cannot_write(path, error))?;
         let new_pki = scratch.path().join("pki");
-        let query = Query {
-            target: Target::new(None),
-            become_password: self.become_password,
-            login: self.login,
-            command: None,
-        };
-        let adoption = query.ask(&context, first, Patience::default(), async |hosts, stop| {
-            unless_stopped(stop, hosts.adopt(&search, &new_pki)).await
-        })?;
-        let adoption = adoption.ok_or(TaskError::Interrupted)??;
-        std::fs::rename(&new_pki, &pki).map_err(|error| cannot_write(&pki, error))?;
-        write_new(path, &adoption.text)?;
+        let (adoption, explanation) = query.ask(&context, first, Patience::default(), async |hosts, stop| {
+            let adoption =
+                unless_stopped(stop.clone(), hosts.adopt(&search, &new_pki)).await.ok_or(TaskError::Interrupted)??;
+            std::fs::rename(&new_pki, &pki).map_err(|error| cannot_write(&pki, error))?;
+            write_new(path, &adoption.text)?;
+            let explanation = diagnosis(&hosts, adoption.inventory.clone(), stop).await;
+            Ok::<_, Error>((adoption, explanation))
+        })??;
+        let explanation = or_warning(explanation, &context);
         if context.is_json() {
-            context.output.out(&shown::as_json(&adoption))?;
-        } else {
-            context.output.out(&shown::as_text(&adoption, context.stdout_style()))?;
-            context.output.err(&shown::next_steps(&adoption));
+            context.output.out(&shown::as_json(&adoption, explanation.as_ref()))?;
+            return Ok(ExitStatus::Done);
+        }
+        context.output.out(&shown::as_text(&adoption, explanation.as_ref(), context.stdout_style()))?;
+        let faults = explanation.filter(|explanation| !explanation.is_healthy());
+        context.output.err(&shown::next_steps(&adoption, faults.is_some()));
+        if let Some(explanation) = faults {
+            context.output.out(&format!("\n{}", super::explain::text(&explanation, &context)))?;
         }
         Ok(ExitStatus::Done)
     }
+}
+
+/// `None` if the user has interrupted it.
+async fn diagnosis(
+    hosts: &Hosts,
+    mut inventory: Inventory,
+    stop: Receiver<bool>,
+) -> Option<Result<Explanation, TaskError>> {
+    connect_within(&mut inventory, super::explain::CONNECT);
+    unless_stopped(stop, hosts.explain_for(inventory)).await
+}
+
+/// The inventory is written by now, so a diagnosis that fails is no error.
+fn or_warning(diagnosis: Option<Result<Explanation, TaskError>>, context: &Context) -> Option<Explanation> {
+    diagnosis?.inspect_err(|error| context.output.warn(&format!("there is no diagnosis: {}", line(error)))).ok()
+}
+
+/// Adds to an earlier adoption.
+fn complete(query: Query, context: &Context, earlier: Inventory, search: &Search) -> Result<ExitStatus, Error> {
+    if search.ca_key.is_some() {
+        super::pki_folder::require_unfrozen(context, &earlier, "add the CA key")?;
+    }
+    let (cluster, old) = (earlier.cluster.clone(), earlier.written().to_owned());
+    let (notes, explanation) = query.ask(context, earlier, Patience::default(), async |hosts, stop| {
+        let done = unless_stopped(stop.clone(), hosts.complete_adoption(search)).await;
+        let Completion { text, notes } = done.ok_or(TaskError::Interrupted)??;
+        if text != old {
+            rewrite(&search.path, &old, &text, "run the same command again")?;
+        }
+        Ok::<_, Error>((notes, diagnosis(&hosts, hosts.inventory().edited(&text)?, stop).await))
+    })??;
+    let explanation = or_warning(explanation, context);
+    context.output.out(&if context.is_json() {
+        let findings = explanation.as_ref().map(|explanation| explanation.values().collect::<Vec<_>>());
+        json(&serde_json::json!({ "v": 1, "cluster": cluster, "inventory": search.path, "notes": notes, "findings": findings }))
+    } else {
+        let diagnosis = explanation.map(|explanation| format!("\n{}", super::explain::text(&explanation, context)));
+        notes.iter().map(|note| one_line(note) + "\n").chain(diagnosis).collect()
+    })?;
+    Ok(ExitStatus::Done)
 }

@@ -4,10 +4,11 @@ use crate::cli::context::Context;
 use crate::cli::query::{Patience, Query};
 use clap::Args;
 use common::error::{Error, ExitStatus};
+use etcd_ha::diagnosis::explain::Explanation;
 use std::time::Duration;
 
 /// The time limit for connecting to a host.
-const CONNECT: Duration = Duration::from_secs(3);
+pub(super) const CONNECT: Duration = Duration::from_secs(3);
 
 /// The width of the text if there is no terminal.
 const COLUMNS: u16 = 80;
@@ -28,12 +29,12 @@ impl Explain {
         let patience = Patience { call: Duration::from_secs(self.timeout), ..Patience::of(CONNECT) };
         let explanation =
             self.query.ask_with_version(&context, inventory, patience, async |hosts, _| hosts.explain().await)??;
-        let columns = context.around.columns.unwrap_or(COLUMNS).clamp(40, 120);
-        context.output.out(&if context.is_json() {
-            explanation.json()
-        } else {
-            explanation.text(columns.into(), context.stdout_style())
-        })?;
+        context.output.out(&if context.is_json() { explanation.json() } else { text(&explanation, &context) })?;
         Ok(if explanation.is_healthy() { ExitStatus::Done } else { ExitStatus::Unhealthy })
     }
+}
+
+/// The findings in the width of the terminal.
+pub(super) fn text(explanation: &Explanation, context: &Context) -> String {
+    explanation.text(context.around.columns.unwrap_or(COLUMNS).clamp(40, 120).into(), context.stdout_style())
 }

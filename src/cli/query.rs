@@ -56,6 +56,13 @@ impl Patience {
     }
 }
 
+/// Limits the time for connecting to each host.
+pub(super) fn connect_within(inventory: &mut Inventory, limit: Duration) {
+    for host in &mut inventory.hosts {
+        host.ssh.connect_timeout = Some(host.ssh.connect_timeout.map_or(limit, |own| own.min(limit)));
+    }
+}
+
 impl Query {
     /// [`Query::ask`] for work that depends on the version: an inventory without one gets that of its cluster.
     pub fn ask_with_version<T>(
@@ -94,11 +101,7 @@ impl Query {
         patience: Patience,
         work: impl AsyncFnOnce(Hosts, watch::Receiver<bool>) -> T,
     ) -> Result<T, Error> {
-        if let Some(limit) = patience.connect {
-            for host in &mut inventory.hosts {
-                host.ssh.connect_timeout = Some(host.ssh.connect_timeout.map_or(limit, |own| own.min(limit)));
-            }
-        }
+        patience.connect.into_iter().for_each(|limit| connect_within(&mut inventory, limit));
         limits::allow_connections(inventory.hosts.len())?;
         let become_password = self.become_password.read(context)?;
         let reporter = reporter();

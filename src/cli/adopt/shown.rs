@@ -2,32 +2,49 @@
 
 use etcd::version;
 use etcd_ha::desired::config::{advertised_url, peer_url};
+use etcd_ha::diagnosis::explain::Explanation;
 use etcd_ha::inventory::Host;
 use etcd_ha::report::{Style, count, json, one_line, table};
-use etcd_ha::tools::adopt::Adoption;
+use etcd_ha::tools::adopt::{Adoption, Described, Source};
 use serde_json::json;
 
 fn cluster_id(adoption: &Adoption) -> String {
     adoption.inventory.adopted().map(|adopted| adopted.cluster_id.to_string()).unwrap_or_default()
 }
 
-fn version_on(adoption: &Adoption, host: &Host) -> Option<String> {
-    Some(adoption.health.member(&host.name)?.probe.report.as_ref().ok()?.status.version.clone())
+/// What was not read from a running member, one phrase each.
+fn sources(adoption: &Adoption) -> Vec<String> {
+    let of = |(host, member): (&Host, &Described)| {
+        let how = match &member.source {
+            Source::Process => return None,
+            Source::Files => "no process runs, so its unit, its files and its data folder were read".to_owned(),
+            Source::Missing => "the host has nothing that would start it, so its entry follows the others".to_owned(),
+            Source::Unreachable(why) => format!("its entry follows the others, and has `unread`: {why}"),
+        };
+        Some(format!("{}: {how}", host.name))
+    };
+    let list = adoption
+        .list_from
+        .iter()
+        .map(|(name, data)| format!("no member told the member list, so it is from {data} on {name}"));
+    adoption.inventory.hosts.iter().zip(&adoption.members).filter_map(of).chain(list).collect()
 }
 
-pub(super) fn as_text(adoption: &Adoption, style: Style) -> String {
-    let Adoption { inventory, health, users, read_only, risks, changes, .. } = adoption;
-    let members = count(inventory.hosts.len(), "member");
-    let mut text = format!("found cluster {} with {members}; {}\n", cluster_id(adoption), one_line(&health.summary()));
+pub(super) fn as_text(adoption: &Adoption, explanation: Option<&Explanation>, style: Style) -> String {
+    let Adoption { inventory, members, read_only, risks, changes, .. } = adoption;
+    let state = explanation.map(|it| format!("; {}", one_line(&it.summary))).unwrap_or_default();
+    let mut text = format!("found cluster {} with {}{state}\n", cluster_id(adoption), count(members.len(), "member"));
     let head = ["MEMBER", "VERSION", "CLIENTS", "UNIT", "USER", "DATA"].map(str::to_owned).to_vec();
-    let rows = inventory.hosts.iter().zip(users).map(|(host, user)| {
+    let rows = inventory.hosts.iter().zip(members).map(|(host, member)| {
         let unit = if read_only.is_some() { "-".to_owned() } else { host.service.clone() };
-        let version = version_on(adoption, host).unwrap_or_default();
-        vec![host.name.clone(), version, advertised_url(host), unit, user.clone(), host.paths.data.clone()]
+        let version = member.version.as_ref().map_or("-".to_owned(), ToString::to_string);
+        let user = if member.user.is_empty() { "-" } else { &member.user };
+        vec![host.name.clone(), version, advertised_url(host), unit, user.to_owned(), host.paths.data.clone()]
     });
     text += &table(&std::iter::once(head).chain(rows).collect::<Vec<_>>());
     let read_only: Vec<String> = read_only.iter().cloned().collect();
     for (heading, lines) in [
+        ("Not read from a running member", &sources(adoption)),
         ("Unsafe", risks),
         ("A takeover would", changes),
         ("Adopted for reading, backups and `maintain`, since", &read_only),
@@ -40,34 +57,46 @@ pub(super) fn as_text(adoption: &Adoption, style: Style) -> String {
     text
 }
 
-pub(super) fn next_steps(adoption: &Adoption) -> String {
+/// The diagnosis of a broken cluster has the steps after the backup.
+pub(super) fn next_steps(adoption: &Adoption, is_broken: bool) -> String {
     let (inventory, file) = (&adoption.inventory, adoption.inventory.shell_path());
     let mut text =
         format!("\nwrote {} and {}; no host was changed\n", inventory.path.display(), inventory.pki.dir.display());
     if let Some((host, path)) = &adoption.ca_key {
         text += &format!("not copied: the CA key {} on {host} (`--take-ca-key`)\n", one_line(path));
     }
+    if adoption.lacks_ca_key && adoption.read_only.is_none() {
+        text += "the CA key is needed for a new or reinstalled host, and for new clients; `adopt` with `--take-ca-key` can add it later\n";
+    }
     text += &format!("next: etcd-ha backup -i {file}\n");
-    if adoption.read_only.is_none() {
+    if adoption.read_only.is_none() && !is_broken {
         text += &if version::is_old(&inventory.version) {
             format!("      etcd-ha upgrade {} -i {file} --allow-outage\n", version::recommended())
         } else {
-            format!("      etcd-ha deploy -i {file} --take-over\n")
+            let outage = if inventory.hosts.len() == 2 { " --allow-outage" } else { "" };
+            format!("      etcd-ha deploy -i {file} --take-over{outage}\n")
         };
     }
     text
 }
 
-pub(super) fn as_json(adoption: &Adoption) -> String {
+pub(super) fn as_json(adoption: &Adoption, explanation: Option<&Explanation>) -> String {
     let Adoption { inventory, read_only, risks, changes, .. } = adoption;
-    let member = |host: &Host| {
+    let member = |(host, member): (&Host, &Described)| {
+        let source = match member.source {
+            Source::Process => "process",
+            Source::Files => "files",
+            Source::Missing => "missing",
+            Source::Unreachable(_) => "unreachable",
+        };
         json!({
-            "name": host.name, "version": version_on(adoption, host), "endpoint": advertised_url(host), "peer_url": peer_url(host),
+            "name": host.name, "version": member.version.as_ref().map(ToString::to_string), "source": source, "endpoint": advertised_url(host), "peer_url": peer_url(host),
             "data": host.paths.data,
         })
     };
     json(&json!({
         "v": 1, "cluster": inventory.cluster, "cluster_id": cluster_id(adoption), "inventory": inventory.path, "pki": inventory.pki.dir,
-        "members": inventory.hosts.iter().map(member).collect::<Vec<_>>(), "read_only": read_only, "unsafe": risks, "takeover": changes,
+        "members": inventory.hosts.iter().zip(&adoption.members).map(member).collect::<Vec<_>>(), "read_only": read_only, "unsafe": risks, "takeover": changes,
+        "findings": explanation.map(|explanation| explanation.values().collect::<Vec<_>>()),
     }))
 }

@@ -5,7 +5,7 @@ use crate::fleet::{TaskError, first_that_answers};
 use crate::host::{Connection, Script, with_parameters};
 use crate::inventory::ClientCertificates;
 use common::error::ExitStatus;
-use etcd::client::{Access, Login, MemberClient, Report};
+use etcd::client::{Access, CallError, Login, MemberClient, Report};
 use std::time::Duration;
 use time::OffsetDateTime;
 use zeroize::Zeroizing;
@@ -13,11 +13,18 @@ use zeroize::Zeroizing;
 /// The maximum number of client certificates beside the member's that are tried.
 const MOST_CLIENTS: usize = 3;
 
-/// How a member was called, and its answer.
-pub struct Called {
+/// The files with which members are called.
+#[derive(Clone, Default)]
+pub struct Credentials {
     pub files: pki::Adopted,
     /// The path of the CA on the host.
     pub ca: Option<String>,
+}
+
+/// How a member was called, and its answer.
+pub struct Answer {
+    pub member: String,
+    pub credentials: Credentials,
     pub report: Report,
 }
 
@@ -70,15 +77,16 @@ fn authorities(member: &Member) -> Vec<String> {
 }
 
 /// Calls a member with each CA and each certificate on its host, until it serves a read. If it serves none, any answer counts.
+/// `None` if it does not answer, or has certificates that have expired.
 ///
 /// # Errors
-/// It does not answer.
+/// It asks for a password, or has a certificate that no call can verify.
 pub async fn call(
     connection: &Connection,
     member: &Member,
     login: Option<&Login>,
     limit: Duration,
-) -> Result<Called, TaskError> {
+) -> Result<Option<Answer>, TaskError> {
     let (secure, plain): (Vec<_>, Vec<_>) = member.ways().into_iter().partition(|way| way.server_name.is_some());
     let tls = member.tls(None);
     let mut pairs = pairs(member);
@@ -96,14 +104,7 @@ pub async fn call(
     attempts.extend((!plain.is_empty()).then_some((&plain, own.0, own.1)));
     let (mut denied, mut failure) = (None, None);
     for (ways, ca, pair) in attempts {
-        let mut files = pki::Adopted::default();
-        if let Some(ca) = ca {
-            files.ca = pki::only_certificates(&read(connection, ca).await?);
-        }
-        if let Some((certificate, key)) = pair.filter(|(certificate, _)| !certificate.is_empty()) {
-            (files.certificate, files.key) =
-                (pki::only_certificates(&read(connection, certificate).await?), read(connection, key).await?);
-        }
+        let files = files(connection, ca, pair).await?;
         let access = Access {
             ca: files.ca.clone(),
             certificate: files.certificate.clone(),
@@ -117,25 +118,88 @@ pub async fn call(
             }
             Ok(report) => {
                 let is_denied = report.denied;
-                let called = Called { files, ca: ca.cloned(), report };
+                let answer = Answer {
+                    member: member.name().to_owned(),
+                    credentials: Credentials { files, ca: ca.cloned() },
+                    report,
+                };
                 if !is_denied {
-                    return Ok(called);
+                    return Ok(Some(answer));
                 }
-                denied.get_or_insert(called);
+                denied.get_or_insert(answer);
             }
+            // Other files would fare no better.
+            Err(CallError::Timeout { .. }) => return Ok(denied),
             Err(error) if error.is_denied() => failure = Some(error),
             Err(error) => _ = failure.get_or_insert(error),
         }
     }
-    denied.ok_or_else(|| match failure {
+    let now = OffsetDateTime::now_utc();
+    let has_expired =
+        member.process.files.values().any(|file| pki::not_after(&file.certificates).is_some_and(|end| end < now));
+    let lacks_file =
+        member.process.files.iter().any(|(option, file)| !option.ends_with("key-file") && file.certificates.is_empty());
+    Err(match failure {
+        _ if denied.is_some() => return Ok(denied),
         Some(error) if error.is_denied() => needs_password(&error),
+        Some(CallError::Tcp(_)) => return Ok(None),
+        _ if has_expired || lacks_file => return Ok(None),
         failure => {
             let cause = failure.map_or("no CA was found beside its certificate".to_owned(), |error| error.to_string());
             let hint = "etcd-ha verifies the member's certificate. It has to be valid, of X.509 v3, no CA itself, for the advertised \
                         address, and have a key of RSA 2048 or more, P-256, P-384 or Ed25519; `auto-tls` makes no such one";
-            TaskError::problem(ExitStatus::Failed, format!("the member `{}` cannot be called: {cause}", member.name()), hint)
+            TaskError::problem(
+                ExitStatus::Failed,
+                format!("the member `{}` cannot be called: {cause}", member.name()),
+                hint,
+            )
         }
     })
+}
+
+async fn files(
+    connection: &Connection,
+    ca: Option<&String>,
+    pair: Option<&(String, String)>,
+) -> Result<pki::Adopted, TaskError> {
+    let mut files = pki::Adopted::default();
+    if let Some(ca) = ca {
+        files.ca = pki::only_certificates(&read(connection, ca).await?);
+    }
+    if let Some((certificate, key)) = pair.filter(|(certificate, _)| !certificate.is_empty()) {
+        (files.certificate, files.key) =
+            (pki::only_certificates(&read(connection, certificate).await?), read(connection, key).await?);
+    }
+    Ok(files)
+}
+
+/// The files on a host that a member should accept, if it cannot be asked: its CA, and a client certificate of that, if possible
+/// a valid one. `None` if the host lacks them.
+///
+/// # Errors
+/// The host cannot be reached.
+pub async fn untried(connection: &Connection, member: &Member) -> Result<Option<Credentials>, TaskError> {
+    if !member.tls(None).has_certificates() {
+        return Ok(Some(Credentials::default()));
+    }
+    let (authorities, mut expired) = (authorities(member), None);
+    for (ca, pair) in authorities.iter().flat_map(|ca| pairs(member).into_iter().map(move |pair| (ca, pair))) {
+        let files = files(connection, Some(ca), Some(&pair)).await?;
+        let is_for_clients = pki::Profile::of(&files.certificate).is_some_and(|profile| profile.client_auth);
+        let own = member.process.files.get("cert-file");
+        let is_its_ca = own.is_none_or(|own| pki::is_issued_by(&own.certificates, &files.ca));
+        if is_for_clients && is_its_ca && !files.key.is_empty() && pki::is_issued_by(&files.certificate, &files.ca) {
+            let is_valid = pki::not_after(&files.certificate).is_some_and(|end| end > OffsetDateTime::now_utc());
+            let credentials = Credentials { files, ca: Some(ca.clone()) };
+            if is_valid {
+                return Ok(Some(credentials));
+            }
+            expired.get_or_insert(credentials);
+        }
+    }
+    let ca = authorities.first();
+    let only_ca = Credentials { files: files(connection, ca, None).await?, ca: ca.cloned() };
+    Ok(expired.or(Some(only_ca).filter(|own| !own.files.ca.is_empty())))
 }
 
 pub fn needs_password(error: &impl std::fmt::Display) -> TaskError {
@@ -144,20 +208,33 @@ pub fn needs_password(error: &impl std::fmt::Display) -> TaskError {
     TaskError::problem(ExitStatus::Usage, format!("etcd's authentication is enabled: {error}"), hint)
 }
 
-/// The first of these files on a host that has the key of the CA.
+/// The key of the CA, from the first of these files on any of the hosts that has it.
 ///
 /// # Errors
-/// The host cannot be reached.
-pub async fn ca_key(
-    connection: &Connection,
+/// None has it, or a host cannot be reached.
+pub async fn ca_key<'a>(
+    hosts: impl Iterator<Item = &'a Connection>,
     paths: &[String],
     ca: &str,
-) -> Result<Option<Zeroizing<String>>, TaskError> {
-    for path in paths {
+) -> Result<Zeroizing<String>, TaskError> {
+    for (connection, path) in hosts.flat_map(|connection| paths.iter().map(move |path| (connection, path))) {
         let key = read(connection, path).await?;
         if pki::is_key_of(&key, ca, OffsetDateTime::now_utc()) {
-            return Ok(Some(key));
+            return Ok(key);
         }
     }
-    Ok(None)
+    let end = ca.split_inclusive("-----END CERTIFICATE-----").filter_map(pki::not_after).max();
+    if let Some(end) = end.filter(|end| *end < OffsetDateTime::now_utc()) {
+        let problem = format!("the CA expired on {}, so its key is of no use", pki::format_time(end));
+        return Err(TaskError::refused(
+            problem,
+            "adopt the cluster without `--take-ca-key`; `etcd-ha explain` then leads to a new CA",
+        ));
+    }
+    let problem = match paths {
+        [] => "the cluster has no CA".to_owned(),
+        paths => format!("no host has an unencrypted key of a valid CA of the cluster in `{}`", paths.join("` or `")),
+    };
+    let hint = "`--take-ca-key=PATH` names another file on the hosts; the cluster can be adopted without the key";
+    Err(TaskError::refused(problem, hint))
 }

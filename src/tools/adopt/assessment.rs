@@ -5,11 +5,14 @@ use crate::desired::config::{environment, found_environment, option_changes};
 use crate::desired::served::is_on;
 use crate::fleet::V2Keys;
 use crate::host::HostFacts;
-use crate::inventory::{ClientCertificates, Inventory, PeerScheme};
+use crate::inventory::{ClientCertificates, Host, Inventory, PeerScheme};
 use common::words::quoted;
 use etcd::identity::ClusterId;
+use etcd::options::environment_name;
 use etcd::version;
 use semver::Version;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use time::OffsetDateTime;
 
 /// The number of days before its end from which a certificate counts as unsafe.
@@ -39,6 +42,7 @@ pub fn risks(
     has_users: bool,
     now: OffsetDateTime,
 ) -> Vec<String> {
+    let members: Vec<&Member> = members.iter().filter(|member| member.source.is_read()).collect();
     let each = members.iter().flat_map(|member| {
         risks_of(member, runs, has_users, now).into_iter().map(|risk| (risk, member.name().to_owned()))
     });
@@ -98,6 +102,10 @@ fn risks_of(member: &Member, runs: &Version, has_users: bool, now: OffsetDateTim
         (is_on(options, "unsafe-no-fsync"), "`unsafe-no-fsync` is set: a power cut loses acknowledged writes"),
         (member.listed.as_ref().is_some_and(|listed| listed.learner), "it is a learner; a deploy gives it a vote"),
         (
+            member.process.started.file_is_newer,
+            "its configuration file was changed after its start: the inventory has the file's options, and some may not be in effect",
+        ),
+        (
             member.process.program.ends_with(" (deleted)"),
             "its program was replaced: its next start may run another version",
         ),
@@ -116,8 +124,9 @@ fn risks_of(member: &Member, runs: &Version, has_users: bool, now: OffsetDateTim
     risks
 }
 
-/// One phrase for each change of a takeover. `facts` has those of each member's host.
-pub fn changes(members: &[Member], inventory: &Inventory, facts: &[&HostFacts], runs: &Version) -> Vec<String> {
+/// One phrase for each change of a takeover. `read` has the members that were read, with their hosts.
+pub fn changes(read: &[(&Member, &Host, Arc<HostFacts>)], inventory: &Inventory, runs: &Version) -> Vec<String> {
+    let (members, facts) = (|| read.iter().map(|(member, ..)| *member), || read.iter().map(|(.., facts)| facts));
     let mut changes = vec![match runs.minor {
         ..3 => "stop all members, and move the data into a later version by a snapshot".to_owned(),
         _ if *runs != inventory.version => {
@@ -133,15 +142,22 @@ pub fn changes(members: &[Member], inventory: &Inventory, facts: &[&HostFacts], 
             "use copies of the certificates: after you have renewed them in their place, deploy again".to_owned(),
         );
     }
-    let packages = facts.iter().flat_map(|facts| &facts.packages).filter(|package| package.is_deb);
+    let packages = facts().flat_map(|facts| &facts.packages).filter(|package| package.is_deb);
     changes.extend(
         packages
             .take(1)
             .map(|package| format!("hold the package `{}`, so that apt leaves the member alone", package.name)),
     );
     let mut differences = Vec::new();
-    for ((member, host), facts) in members.iter().zip(&inventory.hosts).zip(facts) {
-        let old = found_environment(host, &facts.process_variables().cloned().unwrap_or_default(), "");
+    let closed: BTreeSet<&String> = facts().flat_map(|facts| &facts.closed_parents).collect();
+    changes.extend(
+        closed.into_iter().map(|folder| {
+            format!("let others pass {}, but not list it, so that `etcd` reaches its data", quoted(folder))
+        }),
+    );
+    for (member, host, facts) in read {
+        let variables = member.options.iter().map(|(name, value)| format!("{}={value}", environment_name(name)));
+        let old = found_environment(host, &variables.collect(), "");
         let new = environment(host, facts, &inventory.version.clone().max(version::oldest()), "", ClusterId(0));
         let settings = member.settings(&inventory.version);
         for change in option_changes(&old, &new) {
@@ -150,7 +166,7 @@ pub fn changes(members: &[Member], inventory: &Inventory, facts: &[&HostFacts], 
                 settings.kept.contains_key(name) || settings.dropped.iter().any(|(dropped, _)| dropped == name);
             let urls = |value: &Option<String>| {
                 let value = value.as_deref().unwrap_or("its default").replace("//localhost:", "//127.0.0.1:");
-                value.split(',').map(str::to_owned).collect::<std::collections::BTreeSet<_>>()
+                value.split(',').map(str::to_owned).collect::<BTreeSet<_>>()
             };
             if !is_told
                 && !RESPELLED.contains(&name)
@@ -167,15 +183,25 @@ pub fn changes(members: &[Member], inventory: &Inventory, facts: &[&HostFacts], 
         let others = if values.len() > 1 { format!(", and {} more", values.len() - 1) } else { String::new() };
         changes.extend(values.first().map(|first| format!("set `{name}`: {first}{others}")));
     }
-    let dropped = members.iter().flat_map(|member| {
+    let dropped = members().flat_map(|member| {
         let overridden =
             member.overridden.iter().map(|name| (name.clone(), "another value takes precedence".to_owned()));
-        member.settings(&inventory.version).dropped.into_iter().chain(member.unit_lines().dropped).chain(overridden)
+        let ignored = member
+            .ignored
+            .iter()
+            .map(|name| (name.clone(), "etcd does not read that at its place in the file".to_owned()));
+        member
+            .settings(&inventory.version)
+            .dropped
+            .into_iter()
+            .chain(member.unit_lines().dropped)
+            .chain(overridden)
+            .chain(ignored)
     });
     let by_reason = grouped(dropped.map(|(name, reason)| (reason, format!("`{name}`"))));
     changes.extend(by_reason.into_iter().map(|(reason, names)| format!("drop {}: {reason}", names.join(", "))));
     let is_etcds = |path: &&String| ["/member", "/lost+found", "/fixtures"].iter().any(|end| path.ends_with(end));
-    let other = members.iter().flat_map(|member| &member.process.in_data).find(|path| !is_etcds(path));
+    let other = members().flat_map(|member| &member.process.in_data).find(|path| !is_etcds(path));
     changes.extend(other.map(|path| format!("let only `etcd` enter the data folder, which also has {}", quoted(path))));
     changes
 }

@@ -1,6 +1,6 @@
 //! The inventory of a cluster that was found. What all hosts share is written once.
 
-use super::member::Member;
+use super::member::{Member, Source};
 use crate::inventory::{ClientCertificates, ClientSchemes, PeerScheme, Tls, scalar};
 use etcd::identity::ClusterId;
 use semver::Version;
@@ -11,7 +11,7 @@ use std::net::IpAddr;
 pub type Keys = BTreeMap<Vec<String>, String>;
 
 /// The keys of an inventory, and those of a host, in the order in which they are written.
-const ORDER: &str = "cluster adopted name address peer_address extra_names listen service etcd version tls auth certificates paths unit ssh";
+const ORDER: &str = "cluster adopted name address unread peer_address extra_names listen service etcd version tls auth certificates paths unit ssh";
 
 /// What the members do not tell.
 pub struct Given<'a> {
@@ -43,7 +43,20 @@ fn list(values: &[String]) -> String {
 /// The text of the file.
 pub fn inventory_text(members: &[Member], given: &Given<'_>) -> String {
     let is_read_only = members.iter().any(|member| member.why_read_only().is_some());
-    let mut hosts: Vec<Keys> = members.iter().map(|member| host_keys(member, members, given, is_read_only)).collect();
+    let addresses: Vec<String> = members.iter().flat_map(Member::addresses).collect();
+    let names_of = |member: &Member| member.extra_names(&addresses);
+    let read = || members.iter().filter(|member| member.source.is_read());
+    let names = |member: &Member| {
+        let mut names = if is_read_only { Vec::new() } else { names_of(member) };
+        // Another member's certificate stands for its own.
+        let is_shared = |name: &String| {
+            read().all(|other| names_of(other).contains(name) && (read().count() > 1 || *name != other.hostname))
+        };
+        names.retain(|name| member.source.is_read() || is_shared(name));
+        names
+    };
+    let mut hosts: Vec<Keys> =
+        members.iter().map(|member| host_keys(member, names(member), given, is_read_only)).collect();
     let mut all = hosts.first().cloned().unwrap_or_default();
     all.retain(|path, value| {
         ["etcd", "paths", "service", "unit"].contains(&path[0].as_str())
@@ -67,8 +80,14 @@ pub fn inventory_text(members: &[Member], given: &Given<'_>) -> String {
         );
     }
     let hosts = hosts.iter().map(|host| lines(host, "    ").replacen("    ", "  - ", 1));
-    let head = "# Written by `etcd-ha adopt` from the running members. `etcd-ha help inventory` explains every key.\n";
+    let head = "# Written by `etcd-ha adopt` from what the hosts have. `etcd-ha help inventory` explains every key.\n";
     format!("{head}{}hosts:\n{}", lines(&all, ""), hosts.collect::<String>())
+}
+
+/// The lines of one host, as an item of a list. `addresses` are those of all members.
+pub fn entry(member: &Member, addresses: &[String], given: &Given<'_>, is_read_only: bool) -> String {
+    let names = if is_read_only { Vec::new() } else { member.extra_names(addresses) };
+    lines(&host_keys(member, names, given, is_read_only), "  ").replacen("  ", "- ", 1)
 }
 
 /// The text of an inventory that only leads to a host.
@@ -87,10 +106,9 @@ fn tls_keys(tls: &Tls) -> Keys {
     keys.into_iter().flatten().collect()
 }
 
-fn host_keys(member: &Member, all: &[Member], given: &Given<'_>, is_read_only: bool) -> Keys {
+fn host_keys(member: &Member, names: Vec<String>, given: &Given<'_>, is_read_only: bool) -> Keys {
     let ((address, port), peer) = (member.client(), member.peer());
     let (mut listen, unit) = (member.listen(), member.unit_lines().kept);
-    let names = if is_read_only { Vec::new() } else { member.extra_names(all) };
     // With a further address among its names, the member would listen on all.
     if listen.is_empty() && address.parse::<IpAddr>().is_ok() && names.iter().any(|name| name.parse::<IpAddr>().is_ok())
     {
@@ -99,6 +117,7 @@ fn host_keys(member: &Member, all: &[Member], given: &Given<'_>, is_read_only: b
     let keys = [
         Some(key("name", scalar(member.name()))),
         Some(key("address", text(&address))),
+        matches!(member.source, Source::Unreachable(_)).then(|| key("unread", true)),
         Some(key("paths.data", text(&member.process.data))),
         (member.ssh != address).then(|| key("ssh.address", text(&member.ssh))),
         member.peer_address().map(|peer| key("peer_address", text(&peer))),

@@ -7,7 +7,7 @@ use crate::desired::served::{is_local, is_on, served, urls};
 use crate::inventory::{CertificateFiles, PeerScheme, Tls, is_extra_name, is_unit_line};
 use crate::report::one_line;
 use etcd::client::{Listed, MemberAddress, MemberUrl};
-use etcd::options::{Options, resolve};
+use etcd::options::{Options, Started, resolve};
 use semver::Version;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -38,8 +38,31 @@ pub struct Member {
     pub options: Options,
     /// The flags and variables that something else overrides.
     pub overridden: Vec<String>,
+    /// The keys of its configuration file that etcd does not read.
+    pub ignored: Vec<String>,
     /// Its entry in the member list, once that is known.
     pub listed: Option<Listed>,
+    pub hostname: String,
+    pub source: Source,
+}
+
+/// Where the description of a member comes from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Source {
+    Process,
+    /// The files that would start it.
+    Files,
+    /// Another member, since its host has nothing that would start it.
+    Missing,
+    /// Another member, since its host does not answer for this reason.
+    Unreachable(String),
+}
+
+impl Source {
+    #[must_use]
+    pub fn is_read(&self) -> bool {
+        matches!(self, Self::Process | Self::Files)
+    }
 }
 
 /// Options or lines that the inventory has, and those that it lacks with the reason.
@@ -62,8 +85,18 @@ impl Member {
     /// # Errors
     /// The options of the process cannot be read.
     pub fn new(ssh: &str, process: Process) -> Result<Self, String> {
-        let (options, overridden) = options_of(&process.started)?;
-        Ok(Self { ssh: ssh.to_owned(), process, options, overridden, listed: None })
+        let Started { options, overridden, ignored } = options_of(&process.started)?;
+        let source = if process.runs() { Source::Process } else { Source::Files };
+        Ok(Self {
+            ssh: ssh.to_owned(),
+            process,
+            options,
+            overridden,
+            ignored,
+            listed: None,
+            hostname: String::new(),
+            source,
+        })
     }
 
     /// The same, with its options read as the version that runs reads them.
@@ -191,9 +224,14 @@ impl Member {
         pki::Profile::of(&self.process.files.get(option)?.certificates)
     }
 
-    /// The names in its certificates that new ones would lack. No member may have the address of another one.
-    pub fn extra_names(&self, all: &[Self]) -> Vec<String> {
-        let addresses = all.iter().flat_map(|member| member.peer_address().into_iter().chain([member.client().0]));
+    /// The addresses under which the inventory names it.
+    pub fn addresses(&self) -> impl Iterator<Item = String> {
+        self.peer_address().into_iter().chain([self.client().0])
+    }
+
+    /// The names in its certificates that new ones would lack. No member may have one of the `addresses` of the others.
+    pub fn extra_names(&self, addresses: &[String]) -> Vec<String> {
+        let addresses = addresses.iter().cloned();
         let known: Vec<String> =
             addresses.chain([self.name(), "localhost", LOOPBACK, "::1"].map(str::to_owned)).collect();
         let names = ["cert-file", "peer-cert-file"]
@@ -272,6 +310,9 @@ impl Member {
                 }
                 _ if name.ends_with("client-cert-file") || name.ends_with("client-key-file") => {
                     "the member calls others with the certificate that it serves".to_owned()
+                }
+                _ if is_of_log && self.process.beside_log.is_some() => {
+                    "other programs use the folder of that log, so etcd logs to the journal".to_owned()
                 }
                 _ if is_of_log && has_file_outside => {
                     "etcd logs to the journal, or into a folder of its own in /var/log".to_owned()

@@ -1,4 +1,4 @@
-//! The processes of etcd on a host, as `survey.sh` describes them, and who manages each.
+//! The processes of etcd on a host, and the units without one, as `survey.sh` describes them, and who manages each.
 
 use crate::host::{Started, decode};
 use etcd::identity::{WalHead, read_wal_head};
@@ -16,7 +16,7 @@ const PRODUCTS: [(&str, &str, &str); 8] = [
     ("pd-server", "TiDB", "`tiup`"),
 ];
 
-/// A process that has a member's database open. Paths are those of the host, and empty if it has none.
+/// A process that has a member's database open, or what would start one. Paths are those of the host, and empty if it has none.
 #[derive(Debug, Clone, Default)]
 pub struct Process {
     pub identity: Option<WalHead>,
@@ -35,6 +35,10 @@ pub struct Process {
     group: String,
     main_pid: u32,
     unit_file: String,
+    /// Whether a boot starts its unit.
+    pub is_enabled: bool,
+    /// Another program's file in the folder of its log.
+    pub beside_log: Option<String>,
     /// The unit file with its drop-ins.
     pub unit_text: String,
     /// Its certificates and keys, by the names of their options.
@@ -54,6 +58,9 @@ pub struct File {
 #[derive(Debug, Default)]
 pub struct Survey {
     pub processes: Vec<Process>,
+    pub hostname: String,
+    /// The data folders in the usual places.
+    pub data_folders: Vec<String>,
     /// Programs and folders of products that may have etcd built in.
     signs: Vec<String>,
 }
@@ -64,6 +71,10 @@ fn product<'a>(texts: impl Iterator<Item = &'a String> + Clone) -> Option<(&'sta
     known.map(|(_, name, tool)| (*name, *tool))
 }
 
+fn identity(base64: &str) -> Option<WalHead> {
+    read_wal_head(&data_encoding::BASE64.decode(base64.as_bytes()).unwrap_or_default())
+}
+
 impl Survey {
     #[must_use]
     pub fn read(answer: &str) -> Self {
@@ -71,10 +82,9 @@ impl Survey {
         for (key, value) in answer.lines().filter_map(|line| line.split_once(' ')) {
             match (key, survey.processes.last_mut()) {
                 ("sign", _) => survey.signs.push(value.to_owned()),
-                ("member", _) => {
-                    let identity = read_wal_head(&data_encoding::BASE64.decode(value.as_bytes()).unwrap_or_default());
-                    survey.processes.push(Process { identity, ..Process::default() });
-                }
+                ("hostname", _) => value.clone_into(&mut survey.hostname),
+                ("data-folder", _) => survey.data_folders.push(value.to_owned()),
+                ("member", _) => survey.processes.push(Process { identity: identity(value), ..Process::default() }),
                 (_, Some(process)) => process.read(key, value),
                 (_, None) => {}
             }
@@ -90,8 +100,12 @@ impl Survey {
 }
 
 impl Process {
-    /// Reads a line of the script.
-    pub fn read(&mut self, key: &str, value: &str) {
+    /// Reads the lines of the script.
+    pub fn read_all(&mut self, answer: &str) {
+        answer.lines().filter_map(|line| line.split_once(' ')).for_each(|(key, value)| self.read(key, value));
+    }
+
+    fn read(&mut self, key: &str, value: &str) {
         let text = value.to_owned();
         match (key, value.split_once('=')) {
             ("data", _) => self.data = text,
@@ -105,6 +119,9 @@ impl Process {
             ("group", _) => self.group = text,
             ("unit", Some(("MainPID", pid))) => self.main_pid = pid.parse().unwrap_or_default(),
             ("unit", Some(("FragmentPath", path))) => self.unit_file = path.to_owned(),
+            ("unit", Some(("UnitFileState", state))) => self.is_enabled = state == "enabled",
+            ("log", _) => self.identity = identity(value),
+            ("beside-log", _) => self.beside_log = Some(text),
             ("unit-text", _) => self.unit_text = decode(value),
             ("beside", _) => _ = self.beside.insert(text),
             ("file", _) => {
@@ -115,6 +132,11 @@ impl Process {
             }
             _ => self.started.read(key.strip_prefix("started-").unwrap_or_default(), value),
         }
+    }
+
+    #[must_use]
+    pub fn runs(&self) -> bool {
+        self.started.pid != 0
     }
 
     /// The product that manages this member, if it is such a one.
@@ -129,7 +151,8 @@ impl Process {
     pub fn service(&self) -> Option<&str> {
         let name = self.group.rsplit('/').next()?.strip_suffix(".service")?;
         // Its main process may be a script that waits for etcd.
-        (self.main_pid == self.started.pid || (self.main_pid != 0 && name.contains("etcd"))).then_some(name)
+        (!self.runs() || self.main_pid == self.started.pid || (self.main_pid != 0 && name.contains("etcd")))
+            .then_some(name)
     }
 
     /// What keeps etcd-ha from replacing the way in which the member is started, as the end of a sentence about it.

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# Prints the members of etcd that run on a host, and signs of products that bring their own. It changes nothing.
+# Prints the members of etcd on a host, running or not, and signs of products that bring their own. It changes nothing.
 
 # on_host PID PATH: prints the host's path of a file that a process, which may be in a container, has at this one.
 on_host() {
@@ -18,15 +18,23 @@ on_host() {
 
 entries() { find "$2" -mindepth 1 -maxdepth 1 ! -path '*[[:cntrl:]]*' 2>/dev/null | head -n 200 | while IFS= read -r path; do v "$1" "$path"; done; }
 
+# folders DATA WAL
+folders() {
+  v data "$1"
+  v wal "$2"
+  entries in-data "$1"
+  entries beside-wal "${2%/*}"
+}
+unit() {
+  systemctl show "$1" -p MainPID,FragmentPath,UnitFileState | while IFS= read -r line; do v unit "$line"; done
+  v unit-text "$(systemctl cat "$1" 2>/dev/null | base64 -w 0)"
+}
 # member PID DATABASE WAL
 member() {
   v member "$(head -c 1024 "$3" | base64 -w 0)"
   started "$1"
   data=$(on_host "$1" "$(readlink "$2")") wal=$(on_host "$1" "$(readlink "$3")")
-  v data "${data%/member/snap/db}"
-  v wal "${wal%/*}"
-  entries in-data "${data%/member/snap/db}"
-  entries beside-wal "${wal%/*/*}"
+  folders "${data%/member/snap/db}" "${wal%/*}"
   v program "$(readlink "/proc/$1/exe")"
   v user "$(stat -c %U "/proc/$1")"
   if grep -qa HA_GENERATION= "/proc/$1/environ"; then v ours yes; fi
@@ -36,13 +44,44 @@ member() {
   v group "$group"
   case $group in
     */user@*) ;;
-    *.service)
-      systemctl show "${group##*/}" -p MainPID,FragmentPath | while IFS= read -r line; do v unit "$line"; done
-      v unit-text "$(systemctl cat "${group##*/}" 2>/dev/null | base64 -w 0)";;
+    *.service) unit "${group##*/}"; seen="$seen ${group##*/}";;
   esac
+  case $group in *kubepods*) seen="$seen pod";; esac
 }
-
+# The members that do not run: units that would start etcd, and the static pod of kubeadm.
+stopped() {
+  for file in /etc/systemd/system/*.service /etc/systemd/system/*.wants/*.service /usr/lib/systemd/system/*.service /lib/systemd/system/*.service; do
+    case ${file##*/} in *@.service) ;; *etcd*) echo "${file##*/}";; esac
+  done | { cat; grep -ls '^ExecStart=.*etcd' /etc/systemd/system/*.service /usr/lib/systemd/system/*.service | sed 's,.*/,,'
+    systemctl list-units --all --plain --no-legend '*etcd*.service' | cut -d ' ' -f 1; } 2>/dev/null | sort -u | while read -r name; do
+    # An alias has the name of another unit.
+    case " $seen " in *" $name "*) continue;; esac
+    [ "$(systemctl show "$name" -p Id --value 2>/dev/null)" = "$name" ] || continue
+    found=$(configured "$name") || continue
+    printf 'member \n%s\n' "$found"
+    v user "$(systemctl show "$name" -p User --value)"
+    v group "/$name"
+    unit "$name"
+    if grep -qs 'Written by etcd-ha' "/etc/systemd/system/$name"; then v ours yes; fi
+  done
+  file=/etc/kubernetes/manifests/etcd.yaml
+  case " $seen " in *' pod '*) ;; *) if [ -f $file ]; then
+    v member ''
+    v started-arguments "$({ echo etcd; sed -n 's/^ *- \(--.*\)/\1/p' $file; } | tr '\n' '\0' | base64 -w 0)"
+    v started-version "$(sed -n 's/^ *image: .*:v\{0,1\}\([0-9.]*\).*/\1/p' $file | head -n 1)"
+    v group /kubepods
+  fi;; esac
+}
+# data_folder DATA [WAL]: what the folders of a member without a process have.
+data_folder() {
+  data=$(readlink -m "$1") wal=$(readlink -m "${2:-$1/member/wal}") newest=''
+  folders "$data" "$wal"
+  for file in "$wal"/*.wal; do if is_numbered "$file"; then newest=$file; fi; done
+  if [ -n "$newest" ]; then v log "$(head -c 1024 "$newest" | base64 -w 0)"; fi
+}
 survey() {
+  seen=''
+  v hostname "$(uname -n)"
   for process in /proc/[0-9]*; do
     { read -r name <"$process/comm"; } 2>/dev/null || continue
     case $name in k3s*|pd-server) v sign "$name"; continue;; *etcd*) ;; *) continue;; esac
@@ -53,6 +92,8 @@ survey() {
     done
     if [ -n "$database" ] && [ -n "$log" ]; then member "${process#/proc/}" "$database" "$log"; fi
   done
+  stopped
+  for path in /var/lib/*etcd* /var/lib/*etcd*/* /data/*etcd*; do if [ -d "$path/member" ]; then v data-folder "$path"; fi; done
   for path in /var/lib/rancher/k3s/server /var/lib/rancher/rke2/server /var/lib/k0s /etc/kubernetes/static-pod-resources; do
     if [ -d "$path" ]; then v sign "$path"; fi
   done

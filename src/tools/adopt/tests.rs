@@ -197,3 +197,32 @@ fn peers_still_reach_a_member_that_has_only_local_clients() {
         host(&member("--listen-peer-urls http://0.0.0.0:2380 --initial-advertise-peer-urls http://192.0.2.1:2380", ""));
     assert_eq!(after(&host, "listen-peer-urls").unwrap(), "http://192.0.2.1:2380");
 }
+
+#[test]
+fn a_log_stays_in_its_file_only_if_nothing_else_uses_the_folder() {
+    let flags = "--log-outputs /var/log/db/etcd.log";
+    assert!(host(&member(flags, "")).settings.contains_key("log-outputs"));
+    assert!(host(&member(flags, "beside-log /var/log/db/postgres.log")).settings.is_empty());
+}
+
+#[test]
+fn a_host_that_does_not_answer_is_described_like_the_others() {
+    use super::guess::{Absent, like};
+    use super::member::Source;
+    let flags = "--name one --listen-client-urls https://192.0.2.1:2379,https://127.0.0.1:2379 --advertise-client-urls https://192.0.2.1:2379 \
+                 --listen-peer-urls http://10.0.0.1:2380 --initial-advertise-peer-urls http://10.0.0.1:2380 --cert-file /ssl/one.pem \
+                 --key-file /ssl/one-key.pem --max-wals 9";
+    let mut example = member(flags, "data /data/one.etcd\nwal /data/one.etcd/member/wal");
+    example.listed.as_mut().unwrap().client_urls = vec!["https://192.0.2.1:2379".to_owned()];
+    let (peer_urls, client_urls) = (vec!["http://10.0.0.2:2390".to_owned()], vec!["https://192.0.2.2:2379".to_owned()]);
+    let listed = Listed { id: MemberId(2), name: "two".to_owned(), peer_urls, client_urls, learner: false };
+    let absent =
+        Absent { ssh: "192.0.2.2".to_owned(), listed, hostname: None, source: Source::Unreachable(String::new()) };
+    let [one, two] = &hosts(&[example.clone(), like(&example, absent)])[..] else { panic!() };
+    assert_eq!((two.address.as_str(), peer_url(two).as_str()), ("192.0.2.2", "http://10.0.0.2:2390"));
+    assert_eq!(
+        (two.paths.data.as_str(), two.tls.files.as_ref().unwrap().key.as_str()),
+        ("/data/two.etcd", "/ssl/two-key.pem")
+    );
+    assert_eq!((&two.settings, two.adopted.unwrap().unread, one.adopted.unwrap().unread), (&one.settings, true, false));
+}

@@ -1,0 +1,124 @@
+//! Completes the inventory and the PKI folder of an earlier adoption: with hosts that did not answer then, and with the CA key.
+
+use super::Search;
+use super::access::{ca_key, key_paths};
+use super::census::is_listed_as;
+use super::inventory_text::{Given, entry};
+use super::member::Member;
+use super::search::Visit;
+use crate::desired::config::peer_url;
+use crate::fleet::{TaskError, blocking};
+use crate::host::Connection;
+use crate::inventory::{Host, Inventory, with_entry};
+use crate::tools::hosts::Hosts;
+use common::boxed;
+use common::error::{Error, line};
+use etcd::client::Listed;
+use etcd::identity::MemberId;
+use futures::future::join_all;
+
+/// What a second adoption has added.
+pub struct Completion {
+    /// The new text of the inventory.
+    pub text: String,
+    /// One sentence each.
+    pub notes: Vec<String>,
+}
+
+fn is_unread(host: &Host) -> bool {
+    host.adopted.is_some_and(|adopted| adopted.unread)
+}
+
+impl Search {
+    /// Whether a second adoption can add anything to this inventory.
+    #[must_use]
+    pub fn completes(&self, inventory: &Inventory) -> bool {
+        let takes_key = self.ca_key.is_some() && inventory.pki.is_without_ca_key();
+        inventory.adopted().is_some() && (takes_key || inventory.hosts.iter().any(is_unread))
+    }
+}
+
+impl Hosts {
+    /// Reads the hosts that are marked as unread, and copies the CA key into the PKI folder if the user wants that.
+    ///
+    /// # Errors
+    /// There is no such key, or a member cannot be described.
+    #[boxed(?Send)]
+    pub async fn complete_adoption(&self, search: &Search) -> Result<Completion, Error> {
+        let (fleet, inventory) = (&self.fleet, self.inventory());
+        let connections = join_all(inventory.hosts.iter().map(|host| fleet.connection(host))).await;
+        let mut done = Completion { text: inventory.written().to_owned(), notes: Vec::new() };
+        for (host, connection) in inventory.hosts.iter().zip(&connections).filter(|(host, _)| is_unread(host)) {
+            let note = match connection {
+                Ok(connection) => self.read_again(host, connection, &mut done.text).await?,
+                Err(error) => format!("{} is still unread: {}", host.name, line(error)),
+            };
+            done.notes.push(note);
+        }
+        if let Some(given) = search.ca_key.as_ref().filter(|_| inventory.pki.is_without_ca_key()) {
+            let usual = inventory.hosts.iter().find_map(|host| Some(key_paths(&host.tls.files.as_ref()?.ca).to_vec()));
+            let paths = given.clone().map(|path| vec![path]).or(usual).unwrap_or_default();
+            let ca_key = ca_key(connections.iter().flatten(), &paths, fleet.controller.pki().await?.ca_pem()).await?;
+            pki::Adopted { ca_key, ..pki::Adopted::default() }.write(&inventory.pki.dir)?;
+            fleet.forget_certificates().await;
+            let certificates = fleet.controller.pki().await?;
+            blocking(move || certificates.persist()).await??;
+            done.notes.push(format!("copied the CA key into {}", inventory.pki.dir.display()));
+        }
+        Ok(done)
+    }
+
+    /// Replaces the host's entry in the text. Returns a sentence on that.
+    async fn read_again(&self, host: &Host, connection: &Connection, text: &mut String) -> Result<String, Error> {
+        let (inventory, name) = (self.inventory(), &host.name);
+        let Some(adopted) = host.adopted else { return Ok(String::new()) };
+        let listed = Listed {
+            id: MemberId(0),
+            name: name.clone(),
+            peer_urls: vec![peer_url(host)],
+            client_urls: Vec::new(),
+            learner: false,
+        };
+        let is_it = |member: &Member| {
+            let has_data = member.process.identity.is_some_and(|identity| identity.cluster == adopted.cluster_id);
+            !member.process.is_ours && (has_data || is_listed_as(member, &listed))
+        };
+        let visit = Visit::of(connection.clone(), host.ssh.ssh_address.as_deref().unwrap_or(&host.address)).await?;
+        let Some(member) = visit.member(is_it)? else { return Ok(format!("{name} has no unit of others to read")) };
+        let member = Member { listed: Some(listed), ..member };
+        if let Some(why) = member.why_read_only().filter(|_| !adopted.read_only) {
+            return Err(TaskError::refused(
+                format!("`{name}` {why}"),
+                format!("`etcd-ha remove {name}` takes it out of the cluster"),
+            )
+            .into());
+        }
+        let addresses = inventory.hosts.iter().flat_map(|host| [host.address.clone(), host.peer_address().to_owned()]);
+        let ca = host.tls.files.as_ref().map(|files| files.ca.as_str());
+        let given = Given {
+            keys: &[].into(),
+            cluster_id: adopted.cluster_id,
+            version: &inventory.version,
+            ca,
+            enables_v2: false,
+        };
+        let lines = entry(&member, &addresses.collect::<Vec<_>>(), &given, adopted.read_only);
+        let by_hand = || {
+            TaskError::refused(
+                format!("the entry of `{name}` in the inventory cannot be replaced"),
+                format!("write it by hand:\n{lines}"),
+            )
+        };
+        *text = with_entry(text, name, &lines).ok_or_else(by_hand)?;
+        let (edited, own) = (inventory.edited(text)?, member.settings(&inventory.version).kept);
+        let others = edited
+            .host(name)
+            .into_iter()
+            .flat_map(|host| host.settings.keys())
+            .filter(|option| !own.contains_key(*option));
+        Ok(others
+            .fold(format!("read {name}, and replaced its entry in {}", inventory.path.display()), |note, option| {
+                format!("{note}; it lacks `{option}` now, which a takeover would set")
+            }))
+    }
+}
