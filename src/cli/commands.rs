@@ -182,6 +182,7 @@ mod tests {
             Command::TakeOver,
             Command::Upgrade(semver::Version::new(3, 6, 14)),
             Command::Repair,
+            Command::NewCa { supersedes: true },
             Command::Maintain,
             Command::Rollback,
             Command::Remove("node04=10.0.0.4".to_owned()),
@@ -191,8 +192,9 @@ mod tests {
         for command in
             commands.into_iter().chain(rotations).chain(sources.map(|source| Command::Restore(source, hosts())))
         {
-            let line = command.line("prod.yaml");
-            parser().try_get_matches_from(line.split(' ')).unwrap_or_else(|error| panic!("{line}\n{error}"));
+            for line in command.taking_over().iter().chain([&command]).map(|command| command.line("prod.yaml")) {
+                parser().try_get_matches_from(line.split(' ')).unwrap_or_else(|error| panic!("{line}\n{error}"));
+            }
         }
     }
 }

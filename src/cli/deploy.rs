@@ -38,7 +38,7 @@ pub(super) struct Deploy {
     /// Replace the units of an adopted cluster with ours, with one restart per member.
     #[arg(long)]
     take_over: bool,
-    /// Allow all members to stop, which the upgrade of an adopted cluster from etcd 3.1 or 3.2 needs. Includes `--take-over`.
+    /// Allow an outage, which the takeover of two members needs, and that of etcd 3.1 or 3.2. Includes `--take-over`.
     #[arg(long, conflicts_with = "limit", help_heading = "Version changes", hide_short_help = true)]
     allow_outage: bool,
     /// Do not ask before members restart or leave. Without a terminal, this is the default.
@@ -85,9 +85,10 @@ impl Deploy {
             (false, false) => TakeOver::No,
         };
         let upgrade = self.upgrade.choice(&self.provisioning.source.applied_to(inventory.clone()))?;
-        let intent = Intent::Deploy { playbook, upgrade, prune: self.prune, take_over };
+        let intent = Intent::Deploy { playbook, upgrade, prune: self.prune };
         let options = RunOptions {
             rolling: self.rolling,
+            take_over,
             cuts_off_clients: self.cut_off_clients,
             detailed_exitcode: self.detailed_exitcode,
             provisioning: Some(self.provisioning),

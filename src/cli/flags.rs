@@ -5,5 +5,6 @@ pub(super) mod ca_passphrase;
 pub(super) mod common;
 pub(super) mod login;
 pub(super) mod provisioning;
+pub(super) mod take_over;
 pub(super) mod target;
 pub(super) mod upgrade;

@@ -145,6 +145,7 @@ impl Operation {
             inventory: inventory.clone(),
             limit: self.limit,
             intent,
+            take_over: options.take_over,
             cuts_off_clients: options.cuts_off_clients,
             as_inventory: options.as_inventory,
             dry_run,

@@ -2,6 +2,7 @@
 
 use crate::cli::context::Context;
 use crate::cli::flags::common::RollingArgs;
+use crate::cli::flags::take_over::TakeOverFlags;
 use crate::cli::operation::Operation;
 use crate::cli::operation::run_options::{Confirmation, RunOptions};
 use clap::Args;
@@ -29,6 +30,8 @@ pub(super) struct Remove {
     /// Go on although a client that `connect` has set up would have no endpoint left.
     #[arg(long, hide_short_help = true)]
     cut_off_clients: bool,
+    #[command(flatten)]
+    take_over: TakeOverFlags,
 }
 
 impl Remove {
@@ -39,6 +42,6 @@ impl Remove {
             confirmation: if context.may_ask(self.yes) { Confirmation::Changes } else { Confirmation::Never },
             ..RunOptions::of("remove", Intent::Remove { host: self.host, forget: self.forget })
         };
-        self.operation.run(&context, options)
+        self.operation.run(&context, self.take_over.applied_to(options, &context, self.yes))
     }
 }

@@ -4,6 +4,7 @@ use crate::cli::context::Context;
 use crate::cli::failure::usage;
 use crate::cli::flags::common::RollingArgs;
 use crate::cli::flags::provisioning::Provisioning;
+use crate::cli::flags::take_over::TakeOverFlags;
 use crate::cli::operation::Operation;
 use crate::cli::operation::run_options::{Confirmation, RunOptions};
 use clap::Args;
@@ -28,6 +29,8 @@ pub(super) struct Repair {
     /// Do not ask for confirmation.
     #[arg(long)]
     yes: bool,
+    #[command(flatten)]
+    take_over: TakeOverFlags,
 }
 
 impl Repair {
@@ -43,6 +46,6 @@ impl Repair {
             confirmation: if context.may_ask(self.yes) { Confirmation::Changes } else { Confirmation::Never },
             ..RunOptions::of("repair", Intent::Repair)
         };
-        self.operation.run(&context, options)
+        self.operation.run(&context, self.take_over.applied_to(options, &context, self.yes))
     }
 }

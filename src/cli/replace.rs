@@ -3,6 +3,7 @@
 use crate::cli::context::Context;
 use crate::cli::flags::common::RollingArgs;
 use crate::cli::flags::provisioning::Provisioning;
+use crate::cli::flags::take_over::TakeOverFlags;
 use crate::cli::operation::Operation;
 use crate::cli::operation::run_options::RunOptions;
 use clap::Args;
@@ -27,6 +28,8 @@ pub(super) struct Replace {
     provisioning: Provisioning,
     #[command(flatten)]
     rolling: RollingArgs,
+    #[command(flatten)]
+    take_over: TakeOverFlags,
 }
 
 impl Replace {
@@ -40,6 +43,6 @@ impl Replace {
             provisioning: Some(self.provisioning),
             ..RunOptions::of("replace", Intent::Replace { host: self.host, with: self.with })
         };
-        self.operation.run(&context, options)
+        self.operation.run(&context, self.take_over.applied_to(options, &context, false))
     }
 }

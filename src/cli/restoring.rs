@@ -4,6 +4,7 @@ use crate::cli::context::Context;
 use crate::cli::failure::usage;
 use crate::cli::flags::common::{RollingArgs, select_hosts};
 use crate::cli::flags::provisioning::Provisioning;
+use crate::cli::flags::take_over::{TakeOverFlag, TakeOverFlags};
 use crate::cli::operation::Operation;
 use crate::cli::operation::run_options::{Confirmation, RunOptions, RunSummary};
 use crate::cli::terminal::confirm::require_name;
@@ -32,6 +33,8 @@ pub(super) struct Restoring {
     /// Show what would happen, without changing anything.
     #[arg(long)]
     pub dry_run: bool,
+    #[command(flatten)]
+    take_over: TakeOverFlag,
 }
 
 impl Restoring {
@@ -76,7 +79,8 @@ impl Restoring {
             as_inventory: self.as_inventory,
             ..RunOptions::of(command, Intent::Restore { data, without })
         };
-        self.operation.run_on(inventory, context, options)
+        let flags = TakeOverFlags { flag: self.take_over, allow_outage: false };
+        self.operation.run_on(inventory, context, flags.applied_to(options, context, self.yes_restore.is_some()))
     }
 }
 

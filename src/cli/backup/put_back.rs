@@ -78,6 +78,7 @@ impl PutBack {
             inventory: Arc::new(inventory.clone()),
             limit: Vec::new(),
             intent: Intent::PutBack(wanted),
+            take_over: etcd_ha::operations::TakeOver::No,
             cuts_off_clients: false,
             as_inventory: false,
             dry_run,

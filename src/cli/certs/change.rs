@@ -3,6 +3,7 @@
 use crate::cli::context::Context;
 use crate::cli::flags::common::RollingArgs;
 use crate::cli::flags::provisioning::Provisioning;
+use crate::cli::flags::take_over::{TakeOverFlag, TakeOverFlags};
 use crate::cli::operation::Operation;
 use crate::cli::operation::run_options::{Confirmation, RunOptions};
 use clap::Args;
@@ -28,6 +29,8 @@ pub(super) struct Change {
     /// Do not ask before anything changes.
     #[arg(long)]
     pub yes: bool,
+    #[command(flatten)]
+    take_over: TakeOverFlag,
 }
 
 impl Change {
@@ -48,6 +51,7 @@ impl Change {
             on_success: Box::new(|_| notes(&written)),
             ..RunOptions::of(command, Intent::Certificates { action, allow_outage: self.allow_outage })
         };
-        self.operation.run_on(inventory, context, options)
+        let flags = TakeOverFlags { flag: self.take_over, allow_outage: self.allow_outage };
+        self.operation.run_on(inventory, context, flags.applied_to(options, context, self.yes))
     }
 }

@@ -65,7 +65,7 @@ impl Confirmation {
 }
 
 impl Dialogue<'_> {
-    async fn answer(&self, question: &str) -> Result<String, NotStarted> {
+    pub async fn answer(&self, question: &str) -> Result<String, NotStarted> {
         answer(&self.execution.context.output, question, self.stop.clone()).await.ok_or(NotStarted::Interrupted)
     }
 

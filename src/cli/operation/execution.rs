@@ -5,7 +5,7 @@ use crate::cli::inventory_file::rewrite;
 use crate::cli::operation::plan_text;
 use crate::cli::operation::result::{message, notes_on_new_cluster};
 use crate::cli::operation::run_options::{RunOptions, RunSummary};
-use crate::cli::terminal::confirm::name_question;
+use crate::cli::terminal::confirm::{is_yes, name_question};
 use common::error::{self, Error, ExitStatus, Explain};
 use etcd_ha::cluster::endpoints;
 use etcd_ha::cluster::health::Verdict;
@@ -55,6 +55,16 @@ impl User for Dialogue<'_> {
     async fn accept(&self, loss: &str) -> Result<(), NotStarted> {
         let _quiet = self.execution.reporter.hold();
         self.require_name(&name_question(loss, &self.execution.request.inventory.cluster)).await
+    }
+
+    async fn allows_takeover(&self) -> Result<bool, NotStarted> {
+        if !self.execution.options.offers_takeover {
+            return Ok(false);
+        }
+        let _quiet = self.execution.reporter.hold();
+        let question = "This changes files of the old installation, so etcd-ha has to take the members over: each gets our unit, and \
+                        restarts once. The old units are kept.\nTake the members over? [y/N] ";
+        Ok(is_yes(&self.answer(question).await?))
     }
 
     fn tell(&self, remark: &Remark) {

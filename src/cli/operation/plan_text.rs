@@ -92,7 +92,11 @@ fn plan(plan: &Plan, inventory: &Inventory, style: Style, full: bool) -> String 
     let rows: Vec<(String, String)> = changes
         .iter()
         .map(|change| {
-            (host_names(&change.hosts, inventory.hosts.len()), format!("{}{}", change.text, more(change.more)))
+            // An adopted member may have the name by which plans call this machine.
+            let is_member = matches!(change.hosts[..], [only] if inventory.host(only).is_some());
+            let hosts =
+                if is_member { change.hosts.concat() } else { host_names(&change.hosts, inventory.hosts.len()) };
+            (hosts, format!("{}{}", change.text, more(change.more)))
         })
         .collect();
     let widest = rows.iter().map(|(hosts, _)| width(hosts)).max().unwrap_or_default();

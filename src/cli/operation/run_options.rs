@@ -4,7 +4,7 @@ use crate::cli::flags::common::RollingArgs;
 use crate::cli::flags::provisioning::Provisioning;
 use common::error::Error;
 use etcd_ha::cluster::SnapshotPlace;
-use etcd_ha::operations::{Finished, Intent, Outcome};
+use etcd_ha::operations::{Finished, Intent, Outcome, TakeOver};
 use etcd_ha::playbook::Playbook;
 use semver::Version;
 use std::path::Path;
@@ -21,6 +21,9 @@ pub(crate) struct RunOptions<'a> {
     pub command: &'static str,
     pub intent: Intent,
     pub rolling: RollingArgs,
+    pub take_over: TakeOver,
+    /// Whether to ask if the run needs a takeover that the flags do not allow.
+    pub offers_takeover: bool,
     pub cuts_off_clients: bool,
     pub as_inventory: bool,
     /// Exit with 10 if a dry run finds changes.
@@ -64,6 +67,8 @@ impl RunOptions<'_> {
             command,
             intent,
             rolling: RollingArgs::default(),
+            take_over: TakeOver::No,
+            offers_takeover: false,
             cuts_off_clients: false,
             as_inventory: false,
             detailed_exitcode: false,
