@@ -20,6 +20,7 @@ fn request(scene: &Scene, intent: Intent) -> Request {
         inventory: Arc::new(scene.inventory.clone()),
         limit: Vec::new(),
         intent,
+        take_over: TakeOver::No,
         cuts_off_clients: false,
         as_inventory: false,
         dry_run: false,
@@ -29,10 +30,17 @@ fn request(scene: &Scene, intent: Intent) -> Request {
 
 /// The passes for a scene, and what the decision has asked for. Other hosts have these facts, or cannot be reached.
 fn decide(scene: &Scene, intent: Intent, others: Option<&Arc<HostFacts>>) -> (Result<Vec<Pass>, String>, Vec<Need>) {
-    let request = request(scene, intent);
+    decide_on(&request(scene, intent), scene, others)
+}
+
+fn decide_on(
+    request: &Request,
+    scene: &Scene,
+    others: Option<&Arc<HostFacts>>,
+) -> (Result<Vec<Pass>, String>, Vec<Need>) {
     let (mut evidence, mut asked) = (Evidence::default(), Vec::new());
     loop {
-        let need = match next_pass(&request, &scene.cluster(), &evidence).passes {
+        let need = match next_pass(request, &scene.cluster(), &evidence).passes {
             Ok(passes) => return (Ok(passes), asked),
             Err(Halt::Refused(error)) => return (Err(line(&error)), asked),
             Err(Halt::Needs(need)) => need,
@@ -56,6 +64,7 @@ fn decide(scene: &Scene, intent: Intent, others: Option<&Arc<HostFacts>>) -> (Re
             Need::Snapshot(origin) => evidence.set_snapshot(origin.clone(), snapshot(&origin)),
             Need::Proof => evidence.proven = true,
             Need::Hash(bumped) => _ = evidence.hashes.insert(bumped, 1),
+            Need::TakeOver => evidence.takes_over = Some(false),
             Need::Backup => evidence.has_backup = Some(true),
             Need::NewerBackup(_, revision) => _ = evidence.newer_backups.insert(revision, None),
         }
@@ -79,6 +88,10 @@ fn snapshot(origin: &Origin) -> Snapshot {
 
 /// The passes in a few words, or the refusal.
 fn said(scene: &Scene, intent: Intent) -> String {
+    said_with(scene, intent, TakeOver::No)
+}
+
+fn said_with(scene: &Scene, intent: Intent, take_over: TakeOver) -> String {
     let words = |pass: &Pass| match &pass.step {
         Step::Play => pass.playbook.name.clone() + if pass.outage { " (outage)" } else { "" },
         Step::Stopover(version) => format!("stopover {version}"),
@@ -94,7 +107,7 @@ fn said(scene: &Scene, intent: Intent) -> String {
         Step::Repair(fix, hosts) => format!("{fix:?} {}", hosts.join(",")),
         Step::Restore { action, number, .. } => format!("{action:?} {number}"),
     };
-    decide(scene, intent, None)
+    decide_on(&Request { take_over, ..request(scene, intent) }, scene, None)
         .0
         .map_or_else(|error| error, |passes| passes.iter().map(words).collect::<Vec<_>>().join(", "))
 }
@@ -114,7 +127,7 @@ fn scene(states: &[State], hosts: usize) -> Scene {
 
 fn deploy(prune: bool) -> Intent {
     let playbook = Playbook::parse("deploy.yaml", embedded("deploy").unwrap()).unwrap();
-    Intent::Deploy { playbook, upgrade: Choice::default(), prune, take_over: TakeOver::No }
+    Intent::Deploy { playbook, upgrade: Choice::default(), prune }
 }
 
 fn replace(host: &str, with: &str) -> Intent {
@@ -218,6 +231,7 @@ fn a_restore_refuses_a_host_that_was_not_observed() {
         inventory,
         limit: Vec::new(),
         intent: backup("a.db"),
+        take_over: TakeOver::No,
         cuts_off_clients: false,
         as_inventory: false,
         dry_run: false,

@@ -1,6 +1,6 @@
 //! The passes for adopted clusters, and from HTTP to TLS.
 
-use super::{decide, deploy, replace, said};
+use super::{decide, deploy, replace, said, said_with};
 use crate::inventory::{ClientSchemes, PeerScheme};
 use crate::operations::{Intent, TakeOver};
 use crate::playbook::Playbook;
@@ -11,12 +11,8 @@ const TLS: &str =
     "--listen-client-urls=https://10.19.0.55:2379 --listen-peer-urls=https://10.19.0.55:2380 --peer-cert-file=/c";
 const PLAIN: &str = "--listen-client-urls=http://10.19.0.55:2379 --listen-peer-urls=http://10.19.0.55:2380";
 
-fn allowing(allowed: TakeOver) -> Intent {
-    let mut intent = deploy(false);
-    if let Intent::Deploy { take_over, .. } = &mut intent {
-        *take_over = allowed;
-    }
-    intent
+fn allowing(allowed: TakeOver) -> (Intent, TakeOver) {
+    (deploy(false), allowed)
 }
 
 fn wanting(mut scene: Scene, clients: ClientSchemes, peers: PeerScheme) -> Scene {
@@ -52,12 +48,12 @@ fn adopted_members_change_only_by_a_takeover() {
         (|| allowing(TakeOver::Rolling), "etcd-ha has not taken over the members on node01, node02, node03");
     let old = |version| found(TLS).running([version; 3]);
     let drop_in = |path: &'static str| found(TLS).facts(|facts| facts.unit.drop_ins = path.to_owned());
-    for (what, scene, intent, want) in [
-        ("no consent", found(TLS), deploy(false), not_ours),
-        ("a replacement", found(TLS), replace("node01", ""), not_ours),
-        ("a destroy", found(TLS), Intent::Destroy { data: true }, not_ours),
-        ("maintenance", found(TLS), Intent::Maintain, "maintain"),
-        ("the same for a pod", read_only(), Intent::Maintain, "maintain"),
+    for (what, scene, (intent, allowed), want) in [
+        ("no consent", found(TLS), allowing(TakeOver::No), not_ours),
+        ("a replacement", found(TLS), (replace("node01", ""), TakeOver::No), not_ours),
+        ("a destroy", found(TLS), (Intent::Destroy { data: true }, TakeOver::No), not_ours),
+        ("maintenance", found(TLS), (Intent::Maintain, TakeOver::No), "maintain"),
+        ("the same for a pod", read_only(), (Intent::Maintain, TakeOver::No), "maintain"),
         ("the takeover of a pod", read_only(), rolling(), "the cluster is adopted for reading only"),
         ("as found", found(TLS), rolling(), "deploy"),
         ("with a later version", found(TLS).wanting_version("3.5.30"), rolling(), "take over at 3.5.16, deploy"),
@@ -71,12 +67,18 @@ fn adopted_members_change_only_by_a_takeover() {
             allowing(TakeOver::WithOutage),
             "the member node03 cannot",
         ),
-        ("a member that is down", found(TLS).facts(stop), rolling(), "the member on `node01` does not run"),
+        ("a member that is down", found(TLS).facts(stop), rolling(), "deploy"),
         (
             "a private folder above the data",
-            found(TLS).facts(|facts| facts.closed_parent = Some("/var/lib/postgresql".to_owned())),
+            found(TLS).facts(|facts| facts.closed_parents = ["/srv".to_owned()].into()),
             rolling(),
-            "the user `etcd` could not reach the data on `node01`",
+            "deploy",
+        ),
+        (
+            "a shared folder for logs",
+            found(TLS).facts(|facts| facts.beside_log = Some("/var/log/db/a".to_owned())),
+            rolling(),
+            "our unit would give",
         ),
         ("a drop-in of the unit", drop_in("/etc/systemd/system/etcd.service.d/a.conf"), rolling(), "deploy"),
         ("one of all units", drop_in("/usr/lib/systemd/system/service.d/a.conf"), rolling(), "deploy"),
@@ -93,8 +95,67 @@ fn adopted_members_change_only_by_a_takeover() {
             "take over at 3.5.16, peer certificates, deploy",
         ),
     ] {
-        let said = said(&scene, intent);
+        let said = said_with(&scene, intent, allowed);
         assert!(said.starts_with(want), "{what}: {said}");
+    }
+}
+
+#[test]
+fn a_rescue_needs_a_takeover_only_to_change_the_old_installation() {
+    use crate::cluster::testing::State::{Down, Follows, Leads};
+    use crate::host::{HostFacts, Started};
+    use crate::operations::Data;
+    let not_ours = "etcd-ha has not taken over";
+    let down = |change: fn(&mut HostFacts)| found(TLS).members(&[Down, Leads, Follows]).facts(stop).facts(change);
+    let stopped =
+        || down(|facts| facts.started = Some(Started { program: Some("/bin/etcd".to_owned()), ..Started::default() }));
+    let lost = || down(|facts| facts.data = None);
+    let unread = || {
+        let mut scene = found(TLS);
+        scene.inventory.hosts[0].adopted.as_mut().unwrap().unread = true;
+        scene
+    };
+    let rewritten = || Scene::deployed().facts_of_all(|facts| facts.has_rewritten_unit = true);
+    let restore = || Intent::Restore {
+        data: Data::Backup { name: Some("a.db".to_owned()), again: false, other_cluster: false },
+        without: Vec::new(),
+    };
+    let restart = || Intent::Playbook(Playbook::built_in("start").unwrap());
+    for (what, scene, intent, without, with) in [
+        ("nothing is wrong", found(TLS), Intent::Repair, "health", "take over at 3.5.16"),
+        ("a stopped member", stopped(), Intent::Repair, "Start node01", "Start node01"),
+        (
+            "a lost program",
+            down(|facts| facts.started = Some(Started::default())),
+            Intent::Repair,
+            not_ours,
+            "RestoreFiles node01",
+        ),
+        ("lost data", lost(), Intent::Repair, not_ours, "Rebuild node01"),
+        ("its replacement", lost(), replace("node01", ""), not_ours, "join node01"),
+        ("a restore", found(TLS), restore(), not_ours, "Restore 1"),
+        ("a host that was not read", unread(), deploy(false), not_ours, "`node01` did not answer at the adoption"),
+        ("the old unit is back", rewritten(), Intent::Repair, "RestoreFiles node01,node02,node03", "RestoreFiles"),
+        ("its start", rewritten(), restart(), "something has replaced the unit", "something has replaced the unit"),
+    ] {
+        for (allowed, want) in [(TakeOver::No, without), (TakeOver::Rolling, with)] {
+            let said = said_with(&scene, intent.clone(), allowed);
+            assert!(said.starts_with(want), "{what}, {allowed:?}: {said}");
+        }
+    }
+}
+
+#[test]
+fn two_members_are_taken_over_only_with_an_outage() {
+    use crate::cluster::testing::State::{Follows, Leads};
+    let mut two = found(TLS);
+    two.inventory.hosts.truncate(2);
+    two.facts.remove("node03");
+    let two = two.members(&[Leads, Follows]);
+    for intent in [deploy(false), Intent::Repair] {
+        assert!(said_with(&two, intent.clone(), TakeOver::Rolling).ends_with("two members cannot spare one"));
+        let request = crate::operations::Request { take_over: TakeOver::WithOutage, ..super::request(&two, intent) };
+        assert!(super::decide_on(&request, &two, None).0.unwrap()[0].outage);
     }
 }
 
@@ -157,19 +218,22 @@ fn no_advice_is_a_command_that_adopted_members_refuse() {
     };
     let mut read_only = disabled();
     read_only.inventory.hosts.iter_mut().flat_map(|host| &mut host.adopted).for_each(|it| it.read_only = true);
-    for (scene, step, commands) in [
-        (disabled(), "etcd-ha deploy -i prod.yaml --take-over", 1),
-        (disabled().facts(|facts| facts.closed_parent = Some("/srv".to_owned())), "chmod o+x /srv", 0),
-        (read_only, "correct it with what set it up", 0),
-    ] {
+    for scene in [disabled(), read_only] {
         let said = super::repairs::explained(&scene);
-        assert!(said.contains(step) && said.matches(" -i prod.yaml").count() == commands, "{said}");
+        assert!(said.contains("node01 -- systemctl enable etcd") && said.matches("etcd-ha ").count() == 1, "{said}");
     }
-    let ours = Scene::deployed().facts(|facts| facts.unit.enabled = "disabled".to_owned());
-    for (scene, command) in
-        [(ours, "etcd-ha repair -i prod.yaml"), (disabled(), "etcd-ha deploy -i prod.yaml --take-over")]
-    {
-        let said = super::repairs::explained(&scene);
-        assert!(said.contains(command) && said.matches("etcd-ha ").count() == 1, "{said}");
-    }
+    let said = super::repairs::explained(&Scene::deployed().facts(|facts| facts.unit.enabled = "disabled".to_owned()));
+    assert!(said.contains("etcd-ha repair -i prod.yaml") && said.matches("etcd-ha ").count() == 1, "{said}");
+    let lost = |read_only: bool| {
+        use crate::cluster::testing::State::{Down, Follows, Leads};
+        let mut scene = disabled().members(&[Down, Leads, Follows]).facts(stop).facts(|facts| facts.data = None);
+        scene.inventory.hosts.iter_mut().flat_map(|host| &mut host.adopted).for_each(|it| it.read_only = read_only);
+        super::repairs::explained(&scene)
+    };
+    assert!(lost(false).contains("etcd-ha repair -i prod.yaml --take-over"), "{}", lost(false));
+    assert!(
+        lost(true).contains("correct it with what set it up") && !lost(true).contains("etcd-ha repair"),
+        "{}",
+        lost(true)
+    );
 }

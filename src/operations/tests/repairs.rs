@@ -29,6 +29,7 @@ fn next(scene: &Scene, done: &[(Fix, &str)]) -> String {
         inventory,
         limit: Vec::new(),
         intent: Intent::Repair,
+        take_over: crate::operations::TakeOver::No,
         cuts_off_clients: false,
         as_inventory: false,
         dry_run: false,

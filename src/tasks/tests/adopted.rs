@@ -11,8 +11,12 @@ use std::sync::Arc;
 pub(crate) fn found(flags: &str) -> Scene {
     let mut scene = Scene::deployed();
     for host in &mut scene.inventory.hosts {
-        host.adopted = Some(Adopted { cluster_id: CLUSTER, read_only: false });
-        let started = Started { arguments: flags.split(' ').map(str::to_owned).collect(), ..Started::default() };
+        host.adopted = Some(Adopted { cluster_id: CLUSTER, read_only: false, unread: false });
+        let started = Started {
+            arguments: flags.split(' ').map(str::to_owned).collect(),
+            program: Some("/bin/etcd".to_owned()),
+            ..Started::default()
+        };
         let facts = HostFacts {
             unit_text: Some("[Service]\n".to_owned()),
             started: Some(started),
@@ -21,7 +25,7 @@ pub(crate) fn found(flags: &str) -> Scene {
             active: None,
             ..HostFacts::clone(&scene.facts[&host.name])
         };
-        scene.facts.insert(host.name.clone(), Arc::new(recognized(host, facts)));
+        scene.facts.insert(host.name.clone(), Arc::new(recognized(host, "prod", facts)));
     }
     scene
 }
@@ -54,9 +58,15 @@ pub(super) fn cases() -> Vec<Case> {
         case("stop_found", "it is stopped for good", ready_to_move, nothing()),
         case("stop_found", "it is ours", Scene::deployed(), nothing()),
         case("prepare_host", "the old process needs its data", running(), nothing()),
+        case(
+            "prepare_host",
+            "our user could not reach it",
+            running().facts(|facts| facts.closed_parents = ["/srv".to_owned()].into()),
+            changes(["let others pass `/srv`, but not list it, so that `etcd` reaches its data"]),
+        ),
         case("restart", "it runs as found", running().rolling(), nothing()),
         case("activate", "it is not its turn", running(), nothing()),
-        case("start", "it is down", running().facts(stop), fails("its member is down, and is not taken over")),
+        case("start", "it is down", running().facts(stop), changes(["start etcd"])),
         case(
             "activate_previous",
             "its peers have moved to TLS",
@@ -71,7 +81,11 @@ fn only_data_of_the_adopted_cluster_is_recognized() {
     let mut scene = found("--name=a");
     let (host, facts) = (&mut scene.inventory.hosts[0], &scene.facts["node01"]);
     assert_eq!(facts.installation(), Installation::Foreign { runs: true });
-    host.adopted = Some(Adopted { cluster_id: etcd::identity::ClusterId(1), read_only: false });
-    let other = recognized(host, HostFacts { has_foreign_unit: false, process: None, ..HostFacts::clone(facts) });
+    host.adopted = Some(Adopted { cluster_id: etcd::identity::ClusterId(1), read_only: false, unread: false });
+    let other = recognized(
+        host,
+        "prod",
+        HostFacts { has_foreign_unit: false, process: None, environment: None, ..HostFacts::clone(facts) },
+    );
     assert!(!other.installation().awaits_takeover() && other.started.is_none());
 }
