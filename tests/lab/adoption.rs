@@ -22,7 +22,7 @@ const WRITER: &str = "n=0; while [ ! -e /run/enough ]; do n=$((n + 1)); \
                       if /root/ctl --command-timeout 2s put w/$n $n; then echo w/$n >>/run/acknowledged; fi; sleep 0.4; done";
 
 /// A site without an inventory, whose hosts run a cluster with this layout.
-fn existing(site: Site, layout: &str, version: Option<&str>) -> Site {
+pub fn existing(site: Site, layout: &str, version: Option<&str>) -> Site {
     fs::remove_file(site.path("lab.yaml")).unwrap();
     let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/existing"));
     let output = command
@@ -37,7 +37,11 @@ fn existing(site: Site, layout: &str, version: Option<&str>) -> Site {
 }
 
 fn try_adopt(site: &Site, flags: &str) -> Ran {
-    let (address, identity) = (site.lab.address(1), site.lab.identity());
+    try_adopt_from(site, 1, flags)
+}
+
+pub fn try_adopt_from(site: &Site, host: usize, flags: &str) -> Ran {
+    let (address, identity) = (site.lab.address(host), site.lab.identity());
     site.run_with(&format!(
         "adopt {address} --cluster lab --identity {} --known-hosts known_hosts {flags}",
         identity.display()
@@ -47,7 +51,12 @@ fn try_adopt(site: &Site, flags: &str) -> Ran {
 /// Adopts the cluster, and has the inventory use the lab's releases.
 #[track_caller]
 pub fn adopt(site: &Site, flags: &str) -> Ran {
-    let ran = try_adopt(site, flags).exits(0);
+    adopt_from(site, 1, flags)
+}
+
+#[track_caller]
+pub fn adopt_from(site: &Site, host: usize, flags: &str) -> Ran {
+    let ran = try_adopt_from(site, host, flags).exits(0);
     eprintln!("{}\n{}", ran.report(), inventory(site));
     edit(site, "hosts:\n", &format!("release: {{ url: \"{}\" }}\nhosts:\n", release_url(&releases())));
     ran
@@ -184,8 +193,9 @@ pub fn a_hand_made_cluster_is_taken_over() {
     try_adopt(&site, "").exits(2).says(&["cannot write `lab.yaml`", "nothing was overwritten"]);
     fs::remove_file(site.path("lab.yaml")).unwrap();
     site.lab.read("node03", "systemctl stop etcd");
-    try_adopt(&site, "").exits(3).says(&["the member `node03` does not run"]);
-    assert!(!site.path("lab.yaml").exists() && !site.path("lab.pki").exists());
+    try_adopt(&site, "").exits(0).says(&["node03: no process runs", "node03: etcd was stopped"]);
+    let from_files = inventory(&site);
+    shell(&site.path(""), "rm -r lab.yaml lab.pki");
     site.lab.read("node03", "systemctl start etcd");
 
     let files = || HOSTS.map(|host| files_beside_data(&site, host));
@@ -198,11 +208,16 @@ pub fn a_hand_made_cluster_is_taken_over() {
         "not copied: the CA key",
     ]);
     assert!(found.stdout.lines().count() <= 24, "{}", found.report());
+    assert_eq!(
+        inventory(&site).lines().filter(|line| !line.starts_with("release")).collect::<Vec<_>>(),
+        from_files.lines().collect::<Vec<_>>()
+    );
     assert!(!site.path("lab.pki/ca-key.pem").exists());
     site.run("plan").exits(0).says(&["take the member over"]);
-    for command in ["deploy", "restart", "stop --yes", "repair"] {
+    for command in ["deploy", "restart", "stop --yes", "certs renew"] {
         site.run(command).exits(4).says(&["has not taken over the members on node01, node02, node03"]);
     }
+    site.run("repair").exits(0).says(&["nothing to do"]);
     before.iter().zip(files()).for_each(|(before, now)| assert_same_files(before, &now));
     assert_eq!(site.pids(), pids);
     assert_readable(&site);
@@ -447,10 +462,10 @@ pub fn a_configuration_file_with_a_password_is_taken_over() {
     assert_readable(&site);
     // The old member's user must keep its access: etcd ends if it cannot list its files, which it does every 30 s.
     site.lab.read("node02", "chgrp dcs /data; chmod 710 /data");
-    site.run("deploy --take-over").exits(4).says(&["may not enter `/data`", "node02 -- chmod o+x /data"]);
-    site.lab.read("node02", "chmod o+x /data");
+    site.run("plan").exits(0).says(&["let others pass `/data`"]);
     start_writer(&site);
     take_over_and_back(&site, "k8s-etcd");
+    assert_eq!(site.lab.read("node02", "stat -c '%U:%G %a' /data"), "root:dcs 711");
 
     edit(&site, "hosts:\n", "backup: { schedule: '2099-01-01' }\nhosts:\n");
     site.run("deploy").exits(0).is_healthy(3);
@@ -511,8 +526,15 @@ pub fn a_static_pod_of_kubeadm_is_adopted_for_reading() {
     assert_same_files(&files, &site.manifest(1));
     assert_eq!(site.lab.read("node01", "pgrep -x etcd"), process);
 
-    site.lab
-        .read("node01", "pkill -x etcd; while pgrep -x etcd; do sleep 0.1; done; mkdir -p /var/lib/rancher/k3s/server");
+    site.lab.read("node01", "pkill -x etcd; while pgrep -x etcd; do sleep 0.1; done");
+    let (written, files) = (inventory(&site), site.manifest(1));
+    shell(&site.path(""), "rm -r lab.yaml lab.pki");
+    adopt(&site, "").says(&["no process runs", "kubeadm init phase etcd local"]);
+    assert_eq!(inventory(&site), written);
+    site.run("backup").exits(0).says(&["unconfirmed copy"]);
+    site.run_with("backup get -i lab.yaml latest adopted").exits(0).says(&["yes"]);
+    assert_same_files(&files, &site.manifest(1));
+    site.lab.read("node01", "mkdir -p /var/lib/rancher/k3s/server");
     site.run("status").exits(3).never_says(&["deploy"]);
     site.run("explain").exits(3).never_says(&["deploy", "etcd-ha repair", "etcd-ha restore"]);
     try_adopt(&site, "--file other.yaml").exits(4).says(&["belongs to k3s", "`k3s etcd-snapshot`"]);
