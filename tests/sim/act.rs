@@ -6,7 +6,7 @@ use crate::restoring::{self, RestoreStep};
 use crate::site::{Event, Site};
 use etcd_ha::cluster::HostNode;
 use etcd_ha::cluster::left_out::host_of;
-use etcd_ha::host::{OtherHost, digest_of};
+use etcd_ha::host::{FOUND, OtherHost, digest_of};
 use etcd_ha::tasks::{GRACE, HostTaskKind};
 use std::rc::Rc;
 use std::time::Duration;
@@ -21,6 +21,8 @@ pub enum Step {
     Unpack(Rc<HostFiles>),
     /// Writes the files of a generation atomically.
     Stage(String, Rc<HostFiles>),
+    /// Makes the old installation the active generation.
+    KeepFound,
     /// Fails unless the generation is staged.
     CheckStaged(String),
     /// Keeps the active generation as the fallback, or as `newer` during a rollback, unless an earlier one is kept.
@@ -73,6 +75,7 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: Option<Rc<Hos
         HostTaskKind::PrepareHost(_) => vec![Step::Prepare],
         HostTaskKind::StageRelease(_) => vec![Step::Unpack(host_files())],
         HostTaskKind::StageConfig(_) => vec![Step::Stage(generation(), host_files())],
+        HostTaskKind::KeepFound(_) => vec![Step::StopTimer, Step::KeepFound],
         HostTaskKind::Activate(_) => {
             let join = node.desired().ok().map(|desired| desired.join.clone()).filter(|_| node.starts_first());
             activate(node, generation(), false, join)
@@ -106,8 +109,11 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: Option<Rc<Hos
 }
 
 pub fn activate(node: &HostNode<'_>, generation: String, newer: bool, join: Option<String>) -> Vec<Step> {
-    let mut steps = vec![Step::CheckStaged(generation.clone())];
-    let turn = node.turn.filter(|_| node.facts.active.as_ref().is_some_and(|active| *active != generation));
+    let takes_over = node.facts.installation().is_foreign() && !newer && node.cluster.local.restore.is_none();
+    let mut steps = if takes_over { vec![Step::StopTimer, Step::KeepFound] } else { Vec::new() };
+    steps.push(Step::CheckStaged(generation.clone()));
+    let turn =
+        node.turn.filter(|_| takes_over || node.facts.active.as_ref().is_some_and(|active| *active != generation));
     if turn.is_some() || node.facts.kept().is_some() {
         steps.push(Step::StopTimer);
     }
@@ -133,7 +139,7 @@ fn renew(node: &HostNode<'_>) -> Vec<Step> {
 pub fn start(node: &HostNode<'_>) -> Vec<Step> {
     let unit = &node.facts.unit;
     let mut steps = renew(node);
-    steps.push(if unit.enabled == "enabled" { Step::Reload } else { Step::Enable });
+    steps.push(if unit.enabled == "enabled" || node.facts.active.is_none() { Step::Reload } else { Step::Enable });
     if !unit.ready() && (unit.runs() || unit.crashed()) {
         steps.push(Step::StopForStart);
     }
@@ -146,6 +152,7 @@ impl Site {
     pub fn run_step(&mut self, place: usize, step: &Step) -> Result<(), &'static str> {
         self.record(|| format!("node{:02}: {}", place + 1, name(step)));
         self.clear_facts(place);
+        self.check_takeover(place, step);
         let now = self.now;
         let healthy = self.is_healthy(place);
         let changes_member =
@@ -163,6 +170,7 @@ impl Site {
                 _ = disk.releases.insert(host_files.release.version.clone(), host_files.release.clone())
             }
             Step::Stage(name, host_files) => _ = disk.generations.insert(name.clone(), (**host_files).clone()),
+            Step::KeepFound => (disk.hides_found, disk.active) = (false, Some(FOUND.to_owned())),
             Step::CheckStaged(name) if !disk.generations.contains_key(name) => {
                 return Err("the generation is not staged");
             }

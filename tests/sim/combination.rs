@@ -21,7 +21,11 @@ pub enum Authentication {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
     Ours,
+    /// Adopted, but not taken over.
+    Adopted,
     TakenOver,
+    /// Taken over, until the old tool wrote its unit again.
+    Rewritten,
     Layout1,
 }
 
@@ -33,6 +37,7 @@ pub enum HalfDone {
     Revocation,
     Restore,
     MoveToTls,
+    TakeOver,
 }
 
 /// The command whose advice the user follows.
@@ -59,7 +64,7 @@ pub struct Combination {
 
 impl Combination {
     pub fn choose(random: &mut Random) -> Self {
-        use HalfDone::{MoveToTls, Nothing, Restore, Revocation, Rotation, Upgrade};
+        use HalfDone::{MoveToTls, Nothing, Restore, Revocation, Rotation, TakeOver, Upgrade};
         let mut any = || Self {
             versions: random.pick(&VERSIONS),
             protocols: random.pick(&[Protocols::Http, Protocols::Both, Protocols::Tls]),
@@ -68,8 +73,14 @@ impl Combination {
                 Authentication::Certificates,
                 Authentication::Passwords,
             ]),
-            origin: random.pick(&[Origin::Ours, Origin::TakenOver, Origin::Layout1]),
-            half_done: random.pick(&[Nothing, Upgrade, Rotation, Revocation, Restore, MoveToTls]),
+            origin: random.pick(&[
+                Origin::Ours,
+                Origin::Adopted,
+                Origin::TakenOver,
+                Origin::Rewritten,
+                Origin::Layout1,
+            ]),
+            half_done: random.pick(&[Nothing, Upgrade, Rotation, Revocation, Restore, MoveToTls, TakeOver]),
             style: random.pick(&STYLES),
             adviser: random.pick(&[Adviser::Repair, Adviser::Explain]),
             files: random.pick(&[
@@ -99,7 +110,17 @@ impl Combination {
             }
             Files::NoFolder => has_tls,
         };
+        // Nobody else has a copy of such a young inventory.
+        let has_origin = match self.origin {
+            Origin::Adopted => {
+                matches!(self.half_done, HalfDone::Nothing | HalfDone::Restore | HalfDone::TakeOver)
+                    && matches!(self.files, Files::Current | Files::WrongPassword)
+            }
+            Origin::Rewritten => self.half_done == HalfDone::Nothing && self.files == Files::Current,
+            _ => self.half_done != HalfDone::TakeOver,
+        };
         has_files
+            && has_origin
             && (has_tls || !needs_tls)
             && (!has_tls || self.half_done != HalfDone::MoveToTls)
             && (is_of_first || self.origin != Origin::Layout1)
@@ -136,6 +157,6 @@ fn the_histories_of_ci_have_all_pairs_of_values() {
             .collect()
     };
     let all = pairs(40_000);
-    assert_eq!(all.iter().filter(|(one, other)| one == other).count(), 28, "a value never occurs");
+    assert_eq!(all.iter().filter(|(one, other)| one == other).count(), 31, "a value never occurs");
     assert_eq!(pairs(crate::combinations(20_000)), all);
 }

@@ -17,12 +17,15 @@ use crate::trust::onwards;
 use common::error::ExitStatus;
 use etcd_ha::diagnosis::command::Command as Printed;
 use etcd_ha::diagnosis::finding::{Finding, Remedy, Severity};
-use etcd_ha::host::FOUND;
 use etcd_ha::inventory::with_host;
 use etcd_ha::operations::{CertificateAction, Data};
 
 const HOSTS: usize = 3;
 const DEPLOY: Command = Command::Deploy { prune: false };
+
+fn take_over() -> Command {
+    Command::TakingOver(DEPLOY.into())
+}
 
 impl Runner {
     pub fn run_combination(&self, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
@@ -40,7 +43,7 @@ impl Runner {
 /// The command that a user types first. A repair loses nothing, so it comes before any choice.
 fn first_command(findings: &[Finding], severity: Severity) -> Option<Printed> {
     let remedies = findings.iter().filter(|finding| finding.severity == severity).flat_map(|finding| &finding.remedies);
-    remedies.filter_map(Remedy::command).min_by_key(|command| **command != Printed::Repair).cloned()
+    remedies.filter_map(Remedy::command).min_by_key(|command| command.words().0 != "repair").cloned()
 }
 
 impl Sequence<'_> {
@@ -48,7 +51,11 @@ impl Sequence<'_> {
         self.succeed(&DEPLOY).await;
         match combination.origin {
             Origin::Ours => {}
-            Origin::TakenOver => self.adopt().await,
+            Origin::Adopted => self.adopt(),
+            Origin::TakenOver | Origin::Rewritten => {
+                self.adopt();
+                self.succeed(&take_over()).await;
+            }
             Origin::Layout1 => (0..HOSTS).for_each(|host| self.site.borrow_mut().give_layout1(host)),
         }
         self.pause(5000).await;
@@ -58,6 +65,12 @@ impl Sequence<'_> {
             self.work_as_colleague(combination, random).await;
         }
         self.interrupt(combination, random).await;
+        if combination.origin == Origin::Rewritten {
+            if random.percent(50) {
+                self.succeed(&Command::Upgrade(combination.versions.1.to_owned())).await;
+            }
+            (0..=random.below(HOSTS)).for_each(|host| self.site.borrow_mut().rewrite_unit(host));
+        }
         self.site.borrow_mut().use_files(combination.files);
         // The killed commands of a repair would be a second piece of half-done work.
         let mut faults: Vec<usize> =
@@ -76,7 +89,7 @@ impl Sequence<'_> {
         self.pause(30_000).await;
         // Whatever these do with such files, they must let no client back in.
         if combination.files != Files::Current {
-            self.run(&DEPLOY, true).await;
+            self.run(&take_over(), true).await;
             self.site.borrow_mut().use_current_files();
             // A host that had to leave for lack of the CA joins again.
             for host in all_hosts.into_iter().filter(|host| !self.hosts().contains(host)) {
@@ -112,19 +125,12 @@ impl Sequence<'_> {
         }
     }
 
-    /// Leaves the hosts and the inventory as a takeover does.
-    async fn adopt(&self) {
-        {
-            let Site { inventory, clusters, machines, .. } = &mut *self.site.borrow_mut();
-            let adopted = format!("adopted: {{ cluster_id: \"{}\" }}\nhosts:", clusters[0].id);
-            *inventory = inventory.replace("hosts:", &adopted);
-            for machine in &mut machines[..HOSTS] {
-                let files = machine.disk.files().expect("it is deployed").clone();
-                machine.disk.generations.insert(FOUND.to_owned(), files);
-                machine.facts = None;
-            }
-        }
-        self.succeed(&DEPLOY).await;
+    /// Leaves the hosts as another tool does, and the inventory as `adopt` does.
+    fn adopt(&self) {
+        let mut site = self.site.borrow_mut();
+        let adopted = format!("adopted: {{ cluster_id: \"{}\" }}\nhosts:", site.clusters[0].id);
+        site.inventory = site.inventory.replace("hosts:", &adopted);
+        (0..HOSTS).for_each(|host| site.give_old_installation(host));
     }
 
     /// Kills a command at any step.
@@ -138,8 +144,9 @@ impl Sequence<'_> {
             HalfDone::Revocation => Command::Certificates(CertificateAction::Revoke("app".parse().expect("a name"))),
             HalfDone::Restore => {
                 let data = Data::Backup { name: Some("latest".to_owned()), again: true, other_cluster: false };
-                Command::Restore { data, without: Vec::new() }
+                Command::TakingOver(Command::Restore { data, without: Vec::new() }.into())
             }
+            HalfDone::TakeOver => take_over(),
             HalfDone::MoveToTls => {
                 edit("{ clients: http, peers: http }", "{ clients: both }");
                 DEPLOY
@@ -197,9 +204,16 @@ impl Sequence<'_> {
         self.succeed(&Command::Repair).await;
         for _ in 0..MAX_COMMANDS {
             let Some(printed) = first_command(&self.explain().await, Severity::Notice) else { break };
-            self.succeed(&Command::printed(&printed)).await;
+            if let Some(exit) =
+                self.run(&Command::printed(&printed), true).await.filter(|exit| *exit != ExitStatus::Done)
+            {
+                self.site
+                    .borrow_mut()
+                    .invariants
+                    .report(13, format!("a notice prints {printed:?}, which ends with {exit:?}"));
+            }
         }
-        self.succeed(&DEPLOY).await;
+        self.succeed(&take_over()).await;
         let folder = self.site.borrow().folder;
         if folder.stage().is_some() {
             self.site.borrow_mut().invariants.report(13, format!("`explain` does not lead to {:?}", onwards(folder)));

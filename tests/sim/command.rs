@@ -31,6 +31,8 @@ pub enum Command {
     Upgrade(String),
     Playbook(&'static str),
     Repair,
+    /// The same with `--take-over`.
+    TakingOver(Box<Command>),
     /// One key of the newest backup.
     PutBack,
     Certificates(CertificateAction),
@@ -74,8 +76,10 @@ impl Command {
                 playbook: playbook("deploy"),
                 upgrade: Choice::default(),
                 prune: matches!(self, Self::Deploy { prune: true }),
-                take_over: TakeOver::No,
             },
+            Self::TakingOver(command) => {
+                return Request { take_over: TakeOver::Rolling, ..command.request(inventory, nonce) };
+            }
             Self::Playbook(name) => Intent::Playbook(playbook(name)),
             Self::Repair => Intent::Repair,
             Self::PutBack => Intent::PutBack(Wanted {
@@ -97,7 +101,16 @@ impl Command {
                 Intent::Restore { data, without }
             }
         };
-        Request { inventory, limit, intent, cuts_off_clients: false, as_inventory: false, dry_run: false, nonce }
+        Request {
+            inventory,
+            limit,
+            intent,
+            take_over: TakeOver::No,
+            cuts_off_clients: false,
+            as_inventory: false,
+            dry_run: false,
+            nonce,
+        }
     }
 
     /// The command as the user reads it from the screen.
@@ -110,6 +123,9 @@ impl Command {
 
     /// Reads the arguments of a command that the program has printed.
     pub fn read(arguments: &str) -> Self {
+        if let Some(rest) = arguments.strip_suffix(" --take-over") {
+            return Self::TakingOver(Self::read(rest).into());
+        }
         if arguments == "certs rotate-ca -i prod.yaml --allow-outage" {
             return Self::NewCa;
         }

@@ -91,6 +91,7 @@ impl operations::Site for Sim<'_> {
             Need::Auth => evidence.auth = Some(Some(self.site.borrow().auth())),
             Need::PutBack { .. } => evidence.put_back = Some(Some(Arc::new(self.plan_put_back()))),
             Need::V2Keys => evidence.v2_keys = Some(None),
+            Need::TakeOver => evidence.takes_over = Some(false),
             Need::Backup => evidence.has_backup = Some(!self.site.borrow().backups.is_empty()),
             Need::NewerBackup(host, revision) => {
                 let (site, own) = (self.site.borrow(), self.content(place(&host.address)));

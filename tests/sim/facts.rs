@@ -1,6 +1,7 @@
 //! The facts about a simulated host, as the same [`HostFacts`] that a real host provides.
 
 use crate::folder::Folder;
+use crate::found::as_found;
 use crate::host_files::Variant;
 use crate::machine::{Data, Disk, Machine, Phase, Stage};
 use crate::site::Site;
@@ -77,7 +78,7 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
     }
     files(&mut facts, disk, host);
     disk.restores.add_to(&mut facts);
-    facts
+    if host.adopted.is_some() { as_found(machine, host, facts) } else { facts }
 }
 
 pub fn boot_id(machine: &Machine, place: usize) -> String {

@@ -29,6 +29,10 @@ impl Runner {
         let inventory = self.cache.parsed(&after.inventory);
         let change = Change { before, after, hosts: places(&inventory) };
         let (was, is) = (|host: usize| &before.machines[host], |host: usize| &after.machines[host]);
+        // Two members need `--allow-outage`.
+        if after.may_take_over && change.members().len() > 2 && !matches!(command, Command::DeployOn(_)) {
+            change.all("is not taken over", |host| !is(host).is_of_others() || !change.members().contains(&host))?;
+        }
         match command {
             Command::Deploy { .. } | Command::DeployOn(_) | Command::Upgrade(_) => {
                 let is_left_out = |host| matches!(command, Command::DeployOn(hosts) if !hosts.contains(&host));
@@ -59,13 +63,17 @@ impl Runner {
                 let is_pending =
                     |host: usize| !members.contains(&host) && (is(host).disk.data.is_none() || !after.is_reached(host));
                 change.all("does not serve", |host| {
-                    is_pending(host) || (after.is_healthy(host) && after.votes(host) && is(host).unit.enabled)
+                    is_pending(host)
+                        || (after.is_healthy(host)
+                            && after.votes(host)
+                            && (is(host).unit.enabled || is(host).is_of_others()))
                 })?;
                 require(
                     !members.is_empty() && members.iter().all(|member| after.is_healthy(*member)),
                     "a member does not serve",
                 )
             }
+            Command::TakingOver(command) => self.fulfils(command, before, after),
             Command::PutBack => {
                 let cluster = after.controller.keys_written.ok_or("no cluster has the keys")?;
                 require(!before.is_restoring(&change.hosts), "a restore is about to replace the keys")?;

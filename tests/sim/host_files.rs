@@ -6,7 +6,7 @@ use etcd::client::Listed;
 use etcd::identity::{ClusterId, MemberId};
 use etcd_ha::desired::config::{options_in, value_of};
 use etcd_ha::desired::{Desired, Membership};
-use etcd_ha::host::{FileKind, GENERATION, Generation, HostFacts, LAYOUT1_MARK, MARK};
+use etcd_ha::host::{FOUND, FileKind, GENERATION, Generation, HostFacts, LAYOUT1_MARK, MARK, digest_of};
 use etcd_ha::inventory::{Host, Inventory};
 use release::{Arch, Archive, Binary};
 use semver::Version;
@@ -66,6 +66,13 @@ pub struct HostFiles {
 }
 
 impl HostFiles {
+    /// The files with the same options that another tool wrote.
+    pub fn of_others(&self) -> Self {
+        let own = self.environment.digest.as_deref().expect("it is ours");
+        let environment = Text::new(&self.environment.text.replace(own, digest_of(FOUND)));
+        Self { environment, unit: Text::new("[Service]\nExecStart=/usr/bin/etcd\n"), ..self.clone() }
+    }
+
     /// The files with the same options that the first release wrote, and the name of their generation.
     pub fn of_layout1(&self) -> (String, Self) {
         let (digest, own) = ("1".repeat(32), self.environment.digest.as_deref().expect("it is ours"));

@@ -18,6 +18,7 @@
 //! 16. The exit code of `deploy` and `repair` agrees with `status` right afterwards.
 //! 17. No choice that replaces the data is offered while a client can write.
 //! 18. No command gives a client access that it had lost, unless the user asked for that.
+//! 19. No command changes the files of another tool's installation, unless the user allowed a takeover.
 
 use crate::machine::Time;
 use crate::site::Site;

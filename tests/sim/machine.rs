@@ -49,6 +49,8 @@ pub struct Disk {
     /// Whether the system user and the folders exist.
     pub prepared: bool,
     pub generations: BTreeMap<String, HostFiles>,
+    /// Whether the old installation has not been kept as a generation yet.
+    pub hides_found: bool,
     /// The links to generations.
     pub active: Option<String>,
     pub fallback: Option<String>,

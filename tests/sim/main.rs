@@ -16,6 +16,7 @@ mod evidence;
 mod facts;
 mod fault;
 mod folder;
+mod found;
 mod fulfilled;
 mod history;
 mod host_files;

@@ -16,7 +16,9 @@ use etcd_ha::diagnosis::command::Command;
 use etcd_ha::diagnosis::finding::{Finding, Fix, Remedy};
 use etcd_ha::fleet::TaskError;
 use etcd_ha::host::HostFacts;
-use etcd_ha::operations::{CertificateAction, Data, Evidence, Halt, Intent, Next, Pass, Request, Step, next_pass};
+use etcd_ha::operations::{
+    CertificateAction, Data, Evidence, Halt, Intent, Next, Pass, Request, Step, TakeOver, next_pass,
+};
 use etcd_ha::playbook::{Playbook, Tasks};
 use std::sync::{Arc, OnceLock};
 
@@ -188,6 +190,23 @@ fn an_old_copy_that_lets_a_client_back_in_is_detected() {
     let violation = search(is_of_copy, 1, MAX_HISTORIES, || {
         let mut runner = Runner::new();
         runner.show = blind;
+        runner
+    });
+    assert!(violation.is_some(), "no history detected it");
+}
+
+#[test]
+fn a_takeover_without_consent_is_detected() {
+    fn bold(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+        next_pass(&Request { take_over: TakeOver::Rolling, ..request.clone() }, cluster, evidence)
+    }
+    let is_of_takeover = |runner: &Runner, seed, trace| {
+        let (violation, trace) = runner.run_combination(seed, trace);
+        (violation.filter(|violation| violation.invariant == 19), trace)
+    };
+    let violation = search(is_of_takeover, 1, MAX_HISTORIES, || {
+        let mut runner = Runner::new();
+        runner.next_pass = bold;
         runner
     });
     assert!(violation.is_some(), "no history detected it");

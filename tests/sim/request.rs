@@ -19,7 +19,7 @@ impl Order {
         let playbook = || playbooks(self.playbook).clone();
         // A user who takes back a bad patch release allows that.
         let upgrade = Choice { downgrade: true, ..Choice::default() };
-        let deploy = |prune| Intent::Deploy { playbook: playbook(), upgrade, prune, take_over: TakeOver::No };
+        let deploy = |prune| Intent::Deploy { playbook: playbook(), upgrade, prune };
         let intent = match self.playbook {
             PlaybookKind::Deploy | PlaybookKind::DeployWithout(_) => deploy(false),
             PlaybookKind::Prune => deploy(true),
@@ -33,7 +33,16 @@ impl Order {
             PlaybookKind::DeployWithout(place) => (0..self.hosts).filter(|other| *other != place).map(name).collect(),
             _ => Vec::new(),
         };
-        Request { inventory, limit, intent, cuts_off_clients: false, as_inventory: false, dry_run: false, nonce }
+        Request {
+            inventory,
+            limit,
+            intent,
+            take_over: TakeOver::No,
+            cuts_off_clients: false,
+            as_inventory: false,
+            dry_run: false,
+            nonce,
+        }
     }
 }
 

@@ -185,17 +185,20 @@ impl<'a> Sequence<'a> {
         }
         self.runs.set(self.runs.get() + 1);
         let (hosts, inventory) = (self.hosts(), self.runner.cache.parsed(&self.site.borrow().inventory));
+        let request = command.request(inventory.clone(), self.runs.get());
+        let (takes_over, command) =
+            if let Command::TakingOver(inner) = command { (true, &**inner) } else { (false, command) };
         let before = {
             let mut site = self.site.borrow_mut();
+            site.may_take_over = takes_over;
             let (run, version, style) = (self.runs.get(), &inventory.version, self.style);
-            site.record(|| format!("RUN {run}: {command:?} on {hosts:?}, etcd {version}, {style:?}"));
+            site.record(|| {
+                format!("RUN {run}: {command:?} on {hosts:?}, etcd {version}, {style:?}, takeover {takes_over}")
+            });
             site.prepare_for(command, &hosts, agrees, self.shared.clock);
             site.without_trace()
         };
-        let (request, user) = (
-            command.request(inventory, self.runs.get()),
-            Operator { site: &self.site, command, hosts: &hosts, agrees, style: self.style },
-        );
+        let user = Operator { site: &self.site, command, hosts: &hosts, agrees, style: self.style };
         let preview = match user.style {
             Style::DryRunFirst if agrees => Some(self.dry_run(&request, &user).await?),
             _ => None,

@@ -63,6 +63,8 @@ pub struct Site {
     pub votes_at_once: bool,
     /// Whether the cluster has authentication.
     pub has_users: bool,
+    /// Whether the user of this run has agreed to a takeover.
+    pub may_take_over: bool,
     pub invariants: Invariants,
     pub clients: Clients,
     /// The text of the user's inventory, in a sequence.
@@ -128,6 +130,7 @@ impl Site {
             guard: true,
             votes_at_once: false,
             has_users: false,
+            may_take_over: false,
             invariants: Invariants::default(),
             clients: Clients::default(),
             inventory: String::new(),
@@ -264,7 +267,12 @@ impl Site {
         }
         machine.last_pid += 1;
         let pid = machine.last_pid + 100 * place as u32;
-        let (Some(files), Some(_)) = (machine.disk.files(), &machine.unit.loaded) else {
+        let files = if machine.has_old_unit() {
+            machine.disk.generations.get(etcd_ha::host::FOUND)
+        } else {
+            machine.disk.files()
+        };
+        let (Some(files), Some(_)) = (files, &machine.unit.loaded) else {
             return self.fail(place, 203, "etcd.service: Failed at step EXEC");
         };
         let (environment, release) = (&files.environment, &files.release);

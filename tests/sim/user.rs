@@ -50,6 +50,10 @@ impl User for Operator<'_> {
         self.answer(!loss.is_empty())
     }
 
+    async fn allows_takeover(&self) -> Result<bool, NotStarted> {
+        Ok(self.agrees && self.style == Style::Terminal && self.site.borrow_mut().agree_to_takeover())
+    }
+
     fn tell(&self, remark: &Remark) {
         let lowers = matches!(remark, Remark::Warning(text) if text.contains("cannot raise the revision"));
         self.site.borrow_mut().clients.consent.lowers_revision |= lowers;
