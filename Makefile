@@ -67,7 +67,8 @@ soak: ## N=200 controllers killed at random moments, and a million new simulated
 	ETCD_HA_LAB=1 ETCD_HA_TIMED=1 ETCD_HA_SOAK_LABS=2 ETCD_HA_SOAK_ROUNDS=$(N) ETCD_HA_SOAK_SEED=$(or $(SEED),$$RANDOM) \
 	  ETCD_HA_SOAK_OPERATIONS='$(ETCD_HA_SOAK_OPERATIONS)' ETCD_HA_SOAK_REPORT=docs/soak.md cargo test --locked --test lab soak::the_same_command
 	ETCD_HA_LAB=1 ETCD_HA_REPAIR_ROUNDS=$(N) ETCD_HA_REPAIR_SEED=$(or $(SEED),$$RANDOM) cargo test --locked --test lab repair::what -- --nocapture
-	ETCD_HA_LAB=1 ETCD_HA_COMBINATIONS=$(N) ETCD_HA_COMBINATIONS_SEED=$(or $(SEED),$$RANDOM) cargo test --locked --test lab combinations:: -- --nocapture
+	ETCD_HA_LAB=1 ETCD_HA_COMBINATIONS=$(N) ETCD_HA_COMBINATIONS_SEED=$(or $(SEED),$$RANDOM) \
+	  ETCD_HA_RESCUES=$(N) ETCD_HA_RESCUES_SEED=$(or $(SEED),$$RANDOM) cargo test --locked --test lab combinations:: -- --nocapture
 
 fuzz: ## whatever reads files and answers of hosts, fuzzed, FUZZ_SECONDS=60 for each of the targets in fuzz/
 	@tests/lab/install-needs build fuzz

@@ -5,6 +5,7 @@
 
 mod cluster;
 mod controller;
+pub mod rescue;
 mod user;
 
 use crate::members::node;
@@ -120,7 +121,7 @@ fn play(text: &str) -> usize {
     fault.set(&members, combination.host);
 
     controller.begin();
-    let mut user = user::User::new(&site, combination);
+    let mut user = user::User::new(&site, combination.style, combination.adviser);
     let mut is_outside = true;
     while let Some(advice) = user.advice() {
         // A run that only names a fault which a person then ends does not count.
@@ -133,9 +134,9 @@ fn play(text: &str) -> usize {
         let shown = || site.run("status").report() + &site.run("explain").report();
         assert!(user.commands.len() <= MAX_COMMANDS, "not healthy after {:#?}\n{}", user.commands, shown());
     }
-    let (commands, may_lose) = (user.commands.len(), user.has_restored() || combination.half_done == "restore");
+    let (commands, may_lose) = (user.commands.len(), user.has_run("restore") || combination.half_done == "restore");
     controller.end(&user.commands);
-    user.finish();
+    user.finish("deploy");
     let mut members = combination.members(&site);
     members.hosts.retain(|host| crate::adoption::inventory(&site).contains(&node(*host)));
     members.assert_healthy();
@@ -160,11 +161,17 @@ fn random_plays(rounds: usize, seed: u64) -> Vec<String> {
 }
 
 pub fn the_advice_leads_any_cluster_and_any_user_to_health() {
-    let number = |name| std::env::var(name).ok().map(|value| value.parse::<u64>().unwrap());
-    let (plays, labs) = match (std::env::var("ETCD_HA_COMBINATIONS_PLAY"), number("ETCD_HA_COMBINATIONS")) {
+    play_all("COMBINATIONS", &PLAYS, random_plays, play);
+}
+
+/// Plays the combinations that the variables with this name ask for, or else the usual ones.
+fn play_all(name: &str, usual: &[&str], random_plays: fn(usize, u64) -> Vec<String>, play: fn(&str) -> usize) {
+    let variable = |end: &str| std::env::var(format!("ETCD_HA_{name}{end}"));
+    let number = |end| variable(end).ok().map(|value| value.parse::<u64>().unwrap());
+    let (plays, labs) = match (variable("_PLAY"), number("")) {
         (Ok(plays), _) => (plays.split(' ').map(str::to_owned).collect(), LABS),
-        (_, Some(rounds)) => (random_plays(rounds as usize, number("ETCD_HA_COMBINATIONS_SEED").unwrap_or(1)), LABS),
-        _ => (PLAYS.map(str::to_owned).to_vec(), 1),
+        (_, Some(rounds)) => (random_plays(rounds as usize, number("_SEED").unwrap_or(1)), LABS),
+        _ => (usual.iter().map(|text| (*text).to_owned()).collect(), 1),
     };
     let (queue, failed) = (Mutex::new(plays.iter()), Mutex::new(Vec::new()));
     let next = || queue.lock().unwrap().next();

@@ -153,8 +153,13 @@ fn expire_certificates(site: &Site, _: usize) {
 
 /// Raises one of etcd's alarms for the host's member, if that can be asked.
 fn raise_alarm(site: &Site, host: usize, alarm: AlarmType) {
+    raise_alarm_with(site, "lab.pki", host, alarm);
+}
+
+/// The same with the admin certificate in this folder.
+pub fn raise_alarm_with(site: &Site, folder: &str, host: usize, alarm: AlarmType) {
     let raise = async {
-        let mut client = connect(&site.path("lab.pki"), &site.lab.address(host)).await?;
+        let mut client = connect(&site.path(folder), &site.lab.address(host)).await?;
         let mut options = AlarmOptions::new();
         options.with_member(client.status().await.ok()?.header()?.member_id());
         client.alarm(AlarmAction::Activate, alarm, Some(options)).await.ok()

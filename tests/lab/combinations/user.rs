@@ -1,6 +1,5 @@
 //! The user of a combination, who types only the commands that `repair` or `explain` print.
 
-use super::Combination;
 use crate::site::Site;
 use crate::terminal::Terminal;
 use crate::waiting::eventually;
@@ -9,7 +8,8 @@ use std::time::Duration;
 
 const REPAIR: &str = "repair -i lab.yaml";
 /// The commands that change the cluster.
-const CHANGING: [&str; 10] = [
+const CHANGING: [&str; 11] = [
+    "adopt",
     "repair",
     "deploy",
     "upgrade",
@@ -24,7 +24,8 @@ const CHANGING: [&str; 10] = [
 
 pub struct User<'a> {
     site: &'a Site,
-    combination: Combination<'a>,
+    style: &'a str,
+    adviser: &'a str,
     /// The commands that have run, except for a repair that only listed its choices.
     pub commands: Vec<String>,
     /// What `repair` has printed for a person, if that was the last command.
@@ -49,8 +50,8 @@ impl Advice {
 }
 
 impl<'a> User<'a> {
-    pub fn new(site: &'a Site, combination: Combination<'a>) -> Self {
-        Self { site, combination, commands: Vec::new(), choices: None }
+    pub fn new(site: &'a Site, style: &'a str, adviser: &'a str) -> Self {
+        Self { site, style, adviser, commands: Vec::new(), choices: None }
     }
 
     /// What `explain` says about faults, or else about notices.
@@ -62,7 +63,8 @@ impl<'a> User<'a> {
         let lines = lines.filter_map(|step| step["type"].as_str()?.strip_prefix("etcd-ha "));
         let lines: Vec<&str> = lines.filter(|line| CHANGING.iter().any(|name| line.starts_with(name))).collect();
         // A repair loses nothing, so it comes before any choice.
-        let command = lines.iter().find(|line| **line == REPAIR).or(lines.first()).map(|line| (*line).to_owned());
+        let command =
+            lines.iter().find(|line| line.starts_with(REPAIR)).or(lines.first()).map(|line| (*line).to_owned());
         let text = findings.iter().map(|finding| format!("{finding}\n")).collect::<String>() + &ran.stderr;
         (ran.code, Advice { text, command })
     }
@@ -70,7 +72,9 @@ impl<'a> User<'a> {
     /// `None` if the cluster is healthy.
     pub fn advice(&mut self) -> Option<Advice> {
         if let Some(text) = self.choices.take() {
-            let command = text.split("choice: `etcd-ha ").nth(1).and_then(|rest| rest.split('`').next());
+            let after = |words: &str| text.split(words).nth(1).and_then(|rest| rest.split('`').next());
+            let adopt = after("by hand: `etcd-ha adopt ").map(|rest| format!("adopt {rest}"));
+            let command = after("choice: `etcd-ha ").or(adopt.as_deref());
             return Some(Advice { command: command.map(str::to_owned), text });
         }
         let (code, mut advice) = self.explained(true);
@@ -79,7 +83,7 @@ impl<'a> User<'a> {
         if code == Some(0) && self.site.run("status").code == Some(0) {
             return None;
         }
-        let asks_repair = self.combination.adviser == "repair";
+        let asks_repair = self.adviser == "repair";
         Some(if asks_repair { Advice { text: String::new(), command: Some(REPAIR.to_owned()) } } else { advice })
     }
 
@@ -90,12 +94,19 @@ impl<'a> User<'a> {
                 let (code, now) = self.explained(true);
                 code == Some(0) || now.command.is_some()
             };
-            assert_eq!(self.combination.adviser, "explain", "no command after {:#?}:\n{}", self.commands, advice.text);
+            assert_eq!(self.adviser, "explain", "no command after {:#?}:\n{}", self.commands, advice.text);
             return eventually(&format!("this ends by itself: {}", advice.text), Duration::from_secs(60), has_changed);
         };
         let (code, output) = self.run(command);
-        assert!(!matches!(code, Some(2 | 4)), "`{command}` is refused:\n{output}\nThe advice was:\n{}", advice.text);
         self.choices = output.split("Choose a step").nth(1).map(str::to_owned);
+        // A user who asks `repair` has not been told to.
+        let lists_takeover =
+            advice.text.is_empty() && self.choices.as_ref().is_some_and(|choices| choices.contains("--take-over"));
+        assert!(
+            lists_takeover || !matches!(code, Some(2 | 4)),
+            "`{command}` is refused:\n{output}\nThe advice was:\n{}",
+            advice.text
+        );
         if self.choices.is_none() || output.contains("repair: ") {
             self.commands.push(format!("{command}: {code:?}\n{output}"));
         }
@@ -103,18 +114,22 @@ impl<'a> User<'a> {
 
     /// Returns the exit code and the output.
     fn run(&self, command: &str) -> (Option<i32>, String) {
+        if command.starts_with("adopt") {
+            let ran = self.site.run_with(command);
+            return (ran.code, ran.report());
+        }
         let consent = match command.split(' ').next() {
             Some("restore" | "recover") => "--yes-restore lab",
             _ if command.ends_with("--finish") => "--yes",
             _ => "",
         };
-        if self.combination.style == "terminal" {
+        if self.style == "terminal" {
             let terminal = Terminal::open(self.site, &format!("etcd-ha {command}"));
             let (code, screen) = terminal.answer(&[("[Y/n] ", "y\n"), ("[y/N] ", "y\n"), (", to continue: ", "lab\n")]);
             // The terminal has broken long lines.
             return (code, screen.split_whitespace().collect::<Vec<_>>().join(" "));
         }
-        let preview = self.combination.style == "dry-run";
+        let preview = self.style == "dry-run";
         let preview = preview.then(|| self.site.run_printed_line(&format!("{command} --dry-run")));
         let ran = self.site.run_printed_line(&format!("{command} {consent}"));
         if let Some(preview) = preview.filter(|_| ran.code == Some(0)) {
@@ -123,8 +138,8 @@ impl<'a> User<'a> {
         (ran.code, ran.report())
     }
 
-    pub fn has_restored(&self) -> bool {
-        self.commands.iter().any(|command| command.starts_with("restore"))
+    pub fn has_run(&self, words: &str) -> bool {
+        self.commands.iter().any(|command| command.starts_with(words))
     }
 
     /// Waits until a host that a person has brought back answers.
@@ -134,14 +149,14 @@ impl<'a> User<'a> {
     }
 
     /// Completes the work that was half done, as the notices say, and then applies the inventory.
-    pub fn finish(&mut self) {
+    pub fn finish(&mut self, deploy: &str) {
         // A rotation takes two commands.
         for _ in 0..2 {
             let Some(command) = self.explained(false).1.command else { break };
             let (code, output) = self.run(&command);
             assert_eq!(code, Some(0), "`{command}` after {:#?}:\n{output}", self.commands);
         }
-        self.site.run("deploy").exits(0);
+        self.site.run(deploy).exits(0);
         self.site.run("explain").exits(0).never_says(&["unfinished", "under way"]);
     }
 }
