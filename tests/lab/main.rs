@@ -75,6 +75,7 @@ mod soak;
 mod sources;
 mod status;
 mod surroundings;
+mod takeover;
 mod terminal;
 mod unlike;
 mod upgrades;
@@ -115,6 +116,13 @@ fn main() -> ExitCode {
         repair::repair_leaves_the_pending_changes_of_the_inventory_to_deploy,
         repair::previews_accept_a_stopped_member_without_data,
         repair::the_files_of_a_failed_join_block_no_command,
+        combinations::rescue::the_advice_rescues_a_cluster_that_something_else_set_up,
+        takeover::expired_certificates_are_renewed_before_any_member_restarts,
+        takeover::no_guessed_file_of_an_unread_host_is_renewed,
+        takeover::an_expired_ca_and_a_dead_host_have_a_way_out,
+        takeover::the_old_unit_is_corrected_after_an_upgrade_and_a_restore,
+        takeover::a_takeover_keeps_only_what_was_in_effect,
+        takeover::a_single_packaged_member_grows_to_three,
         adoption::a_hand_made_cluster_is_taken_over,
         adoption::a_kubespray_cluster_is_taken_over_with_its_ca_and_grows,
         adoption::a_configuration_file_with_a_password_is_taken_over,
