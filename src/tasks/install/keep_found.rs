@@ -40,17 +40,17 @@ pub(super) fn script(node: &HostNode<'_>) -> Result<String, TaskError> {
         process.and_then(|it| if it.pid == 0 { it.program.clone() } else { Some(format!("/proc/{}/exe", it.pid)) });
     // What an earlier run has read from the process is more exact than what the unit says.
     let is_kept = facts.active.as_deref() == Some(FOUND) && process.is_none_or(|process| process.pid == 0);
-    // Root reads any data, and so does the user who has it now.
-    let has_own_user =
-        facts.files.get(&host.paths.data).is_none_or(|data| !data.owner.starts_with(&format!("{USER}:")));
-    let owner = process.map(|process| process.owner).filter(|(user, _)| *user != 0 && has_own_user);
-    let owner = owner.map(|(user, group)| {
+    // Root reads any data.
+    let (user, group) = process.map(|process| process.owner).unwrap_or_default();
+    let owner = (user != 0).then(|| {
         let owner = format!("{user}:{group}");
         format!("{MARK}\n[Service]\n{}{}", give_data(host, &owner), give_logs(host, &owner))
     });
     let packages = facts.packages.iter().filter(|package| package.is_deb).map(|package| format!("{} ", package.name));
     Ok(with_parameters(
         &[
+            ("ACCOUNT", &USER),
+            ("OLD_USER", &user),
             ("KEPT", &if is_kept { "yes" } else { "" }),
             ("PROGRAM", &program.unwrap_or_default()),
             ("VERSION", version.as_ref().unwrap_or(&node.cluster.inventory.version)),

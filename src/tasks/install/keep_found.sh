@@ -30,7 +30,9 @@ if [ -z "$KEPT" ]; then
   cp -a "generations/$STAGED/ssl" "$new"
   if [ -e "$UNIT_FILE" ]; then cp -a "$UNIT_FILE" "$new/unit"; fi
   for file in "$UNIT_FILE".d/*.conf; do if [ -f "$file" ]; then cp -L "$file" "$new/drop-ins"; fi; done
-  if [ -n "$OWNER" ]; then printf '%s' "$OWNER" >"$new/drop-ins/etcd-ha-owner.conf"; fi
+  if [ -n "$OWNER" ] && [ "$OLD_USER" != "$(id -u "$ACCOUNT")" ]; then
+    printf '%s' "$OWNER" >"$new/drop-ins/etcd-ha-owner.conf"
+  fi
   if [ -s generations/found-0/held ]; then cp generations/found-0/held "$new"; fi
   for package in $PACKAGES; do
     if ! apt-mark showhold | grep -qxF "$package" && ! grep -qsxF "$package" "$new/held"; then echo "$package" >>"$new/held"; fi
