@@ -181,6 +181,11 @@ impl Census<'_> {
             (None, [data]) if visit.members.is_empty() => stored(&visit.connection, &ssh, data).await?,
             (None, _) => None,
         };
+        let units: String = visit
+            .members
+            .iter()
+            .filter_map(|member| Some(format!("; it has `{}`", member.process.service()?)))
+            .collect();
         self.visits.insert(ssh.clone(), Ok(visit));
         let mut others =
             best.as_ref().map(|list| list.members.clone()).or(first.as_ref().map(initial)).unwrap_or_default();
@@ -207,7 +212,7 @@ impl Census<'_> {
                     "mount their disks; or restore a snapshot into a new cluster: `etcd-ha init`, then `etcd-ha restore FILE`",
                 ),
                 None if search.client_port.is_some() || search.unit.is_some() => (
-                    format!("`{ssh}` has no member of etcd with that port or unit"),
+                    format!("`{ssh}` has no member of etcd with that port or unit{units}"),
                     "leave `--client-port` and `--unit` out",
                 ),
                 None => (

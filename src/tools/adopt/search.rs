@@ -97,7 +97,7 @@ impl Visit {
         })
     }
 
-    /// The member that `is_it` accepts. A unit that nothing starts, or that has no data, counts only if there is no other.
+    /// The member that `is_it` accepts. A unit without data counts only if there is no other, and a disabled one only if no member runs.
     ///
     /// # Errors
     /// There are several, or it cannot be adopted.
@@ -106,11 +106,13 @@ impl Visit {
         let declined = |(name, tool): (&str, &str)| {
             TaskError::refused(format!("the etcd on `{ssh}` belongs to {name}"), format!("use {tool} for it"))
         };
+        let mut members: Vec<&Member> = self.members.iter().filter(|member| is_it(member)).collect();
+        let none_runs = !members.iter().any(|member| member.process.runs());
         let rank = |member: &&Member| {
             let (process, has_data) = (&member.process, member.process.identity.is_some());
-            (process.runs() || (process.is_enabled && has_data), has_data, process.is_enabled || process.runs())
+            let is_in_use = process.runs() || (has_data && (process.is_enabled || none_runs));
+            (is_in_use, has_data, is_in_use || process.is_enabled)
         };
-        let mut members: Vec<&Member> = self.members.iter().filter(|member| is_it(member)).collect();
         let best = members.iter().map(rank).max();
         members.retain(|member| Some(rank(member)) == best);
         if let Some(product) = self.product.filter(|_| !members.iter().any(|member| member.process.runs())) {
