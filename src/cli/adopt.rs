@@ -126,9 +126,19 @@ impl Adopt {
             command: None,
         };
         if let Some(earlier) =
-            Inventory::load(&search.path).ok().filter(|it| it.cluster == self.cluster && search.completes(it))
+            Inventory::load(&search.path).ok().filter(|it| it.cluster == self.cluster && it.adopted().is_some())
         {
-            return complete(query, &context, earlier, &search);
+            if search.completes(&earlier) {
+                return complete(query, &context, earlier, &search);
+            }
+            let hint = format!(
+                "nothing was overwritten. Change `auth` and other settings in that file; `etcd-ha explain -i {}` repeats the diagnosis. \
+                 For another cluster, give another name with --file",
+                earlier.shell_path()
+            );
+            let mut error = cannot_write(&search.path, ErrorKind::AlreadyExists.into());
+            error.hint = Some(hint);
+            return Err(error.into());
         }
         let first = search.inventory_of(address)?;
         super::pki_folder::require_unfrozen(&context, &first, "create it")?;

@@ -122,6 +122,7 @@ fn main() -> ExitCode {
         takeover::an_expired_ca_and_a_dead_host_have_a_way_out,
         takeover::the_old_unit_is_corrected_after_an_upgrade_and_a_restore,
         takeover::a_takeover_keeps_only_what_was_in_effect,
+        takeover::a_rebuilt_member_returns_to_the_old_user,
         takeover::a_single_packaged_member_grows_to_three,
         adoption::a_hand_made_cluster_is_taken_over,
         adoption::a_kubespray_cluster_is_taken_over_with_its_ca_and_grows,

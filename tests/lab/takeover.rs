@@ -141,6 +141,22 @@ pub fn a_takeover_keeps_only_what_was_in_effect() {
     assert_same_files(&beside_data(&files), &beside_data(&site.manifest(3)));
 }
 
+pub fn a_rebuilt_member_returns_to_the_old_user() {
+    let site = existing(Site::up(3), "yaml", Some(&default_version()));
+    on_all(&site, "systemctl stop k8s-etcd");
+    let other = "cp -a /data/etcd /data/other; sed s,/data/etcd,/data/other, /etc/etcd/etcd.conf >/etc/etcd/other.conf
+        systemctl cat k8s-etcd | sed s/etcd.conf/other.conf/ >/etc/systemd/system/other.service; systemctl daemon-reload";
+    site.lab.read("node03", other);
+    try_adopt_from(&site, 3, "").exits(2).says(&["k8s-etcd", "other", "`--unit NAME`"]);
+    site.lab.read("node03", "rm -r /data/other /etc/systemd/system/other.service; systemctl daemon-reload");
+    site.lab.read("node01", "rm -r /data/etcd/member");
+    adopt(&site, "--etcd-password-file given/password");
+    try_adopt_from(&site, 1, "").exits(2).says(&["Change `auth`"]);
+    site.run("repair --take-over").exits(0).is_healthy(3);
+    site.run("rollback").exits(0).is_healthy(3);
+    assert_eq!(on_all(&site, "ps -o user= -C etcd"), ["dcs"; 3]);
+}
+
 /// The package's member knows its peers only at localhost.
 pub fn a_single_packaged_member_grows_to_three() {
     let site = existing(Site::up(1), "debian", None);
