@@ -205,7 +205,7 @@ fn unreachable(view: &ClusterView, host: &Host, error: &Unreachable) -> Finding 
         .on(host)
         .because([error.why.clone()])
         .next([Remedy::text(hint), Remedy::text("when the host boots, its member starts by itself and keeps its data")])
-        .next(view.has_quorum().then(|| Remedy::text(format!("if the host is gone for good, `etcd-ha replace {} --with NAME=ADDRESS` moves its member to a new one", host.name))).filter(|_| !host.adopted.is_some_and(|adopted| adopted.read_only)))
+        .next(view.has_quorum().then(|| Remedy::text(format!("if the host is gone for good, `etcd-ha replace {} --with NAME=ADDRESS` moves its member to a new one", host.name))).filter(|_| host.adopted.is_some_and(|adopted| !adopted.read_only)))
 }
 
 /// The finding if systemd cannot start the unit at all.
