@@ -5,9 +5,26 @@ use super::connections::{Connections, Link, Lock};
 use crate::host::{Connection, HostError, LockHolder, RunName};
 use crate::inventory::{Host, Inventory};
 use common::boxed;
-use futures::future::join_all;
+use futures::future::{OptionFuture, join_all};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use tokio::sync::watch;
+
+/// How far a run is with its first lock.
+#[derive(Clone, Copy)]
+enum Locking {
+    /// The host at this place in the order tries to take it.
+    TurnOf(usize),
+    Taken,
+    Refused,
+}
+
+/// Starts the shell for the lock, and that for the scripts.
+async fn start_shells(connection: &Connection) -> Result<(), HostError> {
+    let wanted = 1 + usize::from(connection.becomes_root());
+    let missing = (connection.session().parked()..wanted).map(|_| connection.start_shell());
+    join_all(missing).await.into_iter().try_for_each(|started| started.map(drop))
+}
 
 impl Lock {
     async fn release(self) {
@@ -63,26 +80,35 @@ impl Connections {
             return Err(error.clone());
         }
         self.locking.store(true, Ordering::SeqCst);
-        // The others wait for the first lock.
-        for connection in connections.iter().flatten() {
-            connection.prepare_shells();
-        }
         let reached = hosts.into_iter().zip(connections);
-        let mut reached = reached.filter_map(|(host, connection)| Some((host, connection.ok()?)));
-        let lock_all = async {
-            for (host, connection) in reached.by_ref() {
-                if self.lock_host(host, &connection, run, required).await? {
-                    break;
-                }
+        let reached: Vec<_> = reached.filter_map(|(host, connection)| Some((host, connection.ok()?))).collect();
+        // One host after the other tries, until the first lock is taken or refused. The others start their shells meanwhile.
+        let (progress, _) = watch::channel(Locking::TurnOf(0));
+        let (reached, progress) = (&reached, &progress);
+        let lock = |place: usize| async move {
+            let (host, connection) = &reached[place];
+            let has_lock = self.holds_lock(host).await;
+            let prepared = if has_lock || place == 0 { Ok(()) } else { start_shells(connection).await };
+            let is_due = |state: &Locking| !matches!(state, Locking::TurnOf(other) if *other != place);
+            let state = progress.subscribe().wait_for(is_due).await.map_or(Locking::Refused, |state| *state);
+            let locked = match state {
+                Locking::Refused => return Ok(false),
+                _ if has_lock => Ok(true),
+                _ => self.lock_host(host, prepared.map(|()| connection), run, required).await,
+            };
+            if let Locking::TurnOf(_) = state {
+                progress.send_replace(match locked {
+                    Ok(true) => Locking::Taken,
+                    Ok(false) => Locking::TurnOf(place + 1),
+                    Err(_) => Locking::Refused,
+                });
             }
-            let others =
-                reached.map(|(host, connection)| async move { self.lock_host(host, &connection, run, required).await });
-            let failures = join_all(others).await.into_iter().filter_map(Result::err);
-            // Another run matters more than a missing program.
-            let rank = |error: &Arc<HostError>| !matches!(**error, HostError::Locked { .. });
-            failures.min_by_key(rank).map_or(Ok(()), Err)
+            locked
         };
-        let taken = lock_all.await;
+        let failures = join_all((0..reached.len()).map(lock)).await.into_iter().filter_map(Result::err);
+        // Another run matters more than a missing program.
+        let rank = |error: &Arc<HostError>| !matches!(**error, HostError::Locked { .. });
+        let taken = failures.min_by_key(rank).map_or(Ok(()), Err);
         if taken.is_err() {
             self.locking.store(false, Ordering::SeqCst);
             self.unlock().await;
@@ -95,15 +121,12 @@ impl Connections {
     async fn lock_host(
         &self,
         host: &Host,
-        connection: &Connection,
+        connection: Result<&Connection, HostError>,
         run: &RunName,
         required: bool,
     ) -> Result<bool, Arc<HostError>> {
         let Some(link) = self.link(host) else { return Ok(false) };
-        if link.lock.lock().await.is_some() {
-            return Ok(true);
-        }
-        match self.hold_lock(link, host, connection, run).await.map_err(Arc::new) {
+        match async { self.hold_lock(link, host, connection?, run).await }.await.map_err(Arc::new) {
             Ok(()) => Ok(true),
             Err(error) if !required && !error.is_of_lock() => Ok(false),
             Err(error) if error.is_of_access() => {
@@ -124,9 +147,13 @@ impl Connections {
     ) -> Result<(), HostError> {
         let locked = |holder| HostError::Locked { host: host.name.clone(), holder: Box::new(holder) };
         let again = link.locked.load(Ordering::SeqCst);
-        let held = connection.lock(run, again).await?.map_err(locked)?;
+        // The lock keeps its shell, so the scripts need another. A failure to start that shows again below.
+        let starts_both = connection.becomes_root() && connection.session().parked() < 2;
+        let other = OptionFuture::from(starts_both.then(|| connection.start_shell()));
+        let (held, _) = tokio::join!(biased; connection.lock(run, again), other);
+        let held = held?.map_err(locked)?;
         link.locked.store(true, Ordering::SeqCst);
-        let lock = if connection.has_room().await? {
+        let lock = if connection.session().parked() > 0 || connection.start_shell().await? {
             Lock { held, own: None }
         } else {
             held.release().await;

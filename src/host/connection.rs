@@ -1,7 +1,6 @@
 //! A connection to a host.
 
 use super::error::HostError;
-use super::framing::common_command;
 use super::lock_script::{self, FOLDER};
 use super::privilege::{Access, Password, Refusal};
 use crate::inventory::{Become, Host};
@@ -61,14 +60,6 @@ impl Connection {
         &self.session
     }
 
-    /// Whether the host allows another session on this connection.
-    ///
-    /// # Errors
-    /// The connection has ended.
-    pub async fn has_room(&self) -> Result<bool, HostError> {
-        self.session.has_room().await.map_err(|source| self.ssh(source))
-    }
-
     /// Closes the connection.
     pub async fn close(&self) {
         self.session.close().await;
@@ -111,12 +102,10 @@ impl Connection {
         guard.unwrap_or_default() + text
     }
 
-    /// Starts the shells for the next scripts on a far host, which saves two of their three round trips. Returns whether it did.
-    pub fn prepare_shells(&self) -> bool {
-        // Each call that sudo refuses is an incident on the host.
-        let is_allowed = self.by == Become::No || self.has_elevated.load(Ordering::Relaxed);
-        let command = common_command(self.access()).filter(|_| is_allowed && self.session.is_far());
-        command.inspect(|command| self.session.prepare(command)).is_some()
+    /// Whether scripts are known to become root. Each call that sudo refuses is an incident on the host.
+    #[must_use]
+    pub fn becomes_root(&self) -> bool {
+        self.by == Become::No || self.has_elevated.load(Ordering::Relaxed)
     }
 
     /// How scripts become root on this host, as far as this is known.

@@ -2,13 +2,14 @@
 
 use super::connection::Connection;
 use super::error::HostError;
-use super::framing::{Feed, Framed, frame};
+use super::framing::{Framed, Request, frame, frame_next};
 use super::privilege::{Password, PasswordState, Refusal};
+use super::shared::Shared;
 use bytes::Bytes;
 use common::timing;
-use ssh::{Dialogue, Pipe, Running, Said, Turn};
+use ssh::{Dialogue, Running, Said, Turn};
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt as _};
+use tokio::io::AsyncWriteExt as _;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::{Instant, timeout_at};
 
@@ -16,13 +17,28 @@ use tokio::time::{Instant, timeout_at};
 pub(super) const DIALOGUE_LIMIT: Duration = Duration::from_secs(60);
 /// The maximum size of login messages, prompts and the script's first line.
 const LONGEST: usize = 64 << 10;
+/// The part of a round trip in which a session is opened.
+const NEW_SHELL: &str = "new shell";
+
+/// The shell in which a script runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Shell {
+    /// The one that waits on the host. Without one, a new one.
+    Waiting,
+    /// A new one, as soon as the host has a session for it.
+    New,
+    /// A new one, which does not wait for a session.
+    NewAtOnce,
+}
 
 /// A script that is about to run as root.
 pub(super) struct Elevation<'a> {
     connection: &'a Connection,
     what: &'a str,
-    text: &'a str,
-    feed: Feed,
+    request: Request<'a>,
+    shell: Shell,
+    /// The waiting shell, until the script is sent to it.
+    resumed: Option<Running>,
     /// The command to run. It changes if the script has to be started again.
     pub framed: Framed,
     /// Locked until the host accepts or refuses the password, if this is the first script that may need it.
@@ -67,8 +83,8 @@ impl Connection {
     pub(super) async fn elevate<'a>(
         &'a self,
         what: &'a str,
-        text: &'a str,
-        feed: Feed,
+        request: Request<'a>,
+        shell: Shell,
     ) -> Result<Elevation<'a>, HostError> {
         let mut state = None;
         if let Some(password) = self.password() {
@@ -81,13 +97,30 @@ impl Connection {
                 PasswordState::Refused(refusal, message) => return Err(self.refused(*refusal, message.clone())),
             }
         }
-        let framed = frame(text, self.access(), feed);
-        let framed = if self.prepare_shells() { framed.with_loader() } else { framed };
-        Ok(Elevation { connection: self, what, text, feed, framed, state, progress: Progress::default() })
+        let resumed = if shell == Shell::Waiting { self.session().resume().await } else { None };
+        let (resumed, framed) = match resumed {
+            Some((running, parts)) => (Some(running), frame_next(request, self.access(), Shared(parts))),
+            None => (None, frame(request, self.access())),
+        };
+        Ok(Elevation { connection: self, what, request, shell, resumed, framed, state, progress: Progress::default() })
     }
 }
 
 impl Elevation<'_> {
+    /// The shell for the script.
+    ///
+    /// # Errors
+    /// The host does not start one.
+    pub async fn shell(&mut self) -> Result<Running, HostError> {
+        let (session, Framed { command, access, .. }) = (self.connection.session(), &self.framed);
+        let started = match (self.resumed.take(), self.shell) {
+            (Some(running), _) => return Ok(running),
+            (None, Shell::NewAtOnce) => timing::part(NEW_SHELL, session.start_apart(command, access.terminal)).await,
+            (None, _) => timing::part(NEW_SHELL, session.start(command, access.terminal)).await,
+        };
+        started.map_err(|source| self.connection.ssh(source))
+    }
+
     /// Answers sudo or doas, sends the script, and waits for its first line, at most `limit` after it was sent. Returns
     /// the line and the output after it. `None` means that the script has to be started again.
     ///
@@ -95,7 +128,7 @@ impl Elevation<'_> {
     /// The script did not start, or the connection broke.
     pub async fn begin(
         &mut self,
-        command: &mut impl Command,
+        command: &mut Running,
         limit: Duration,
     ) -> Result<Option<(String, Bytes)>, HostError> {
         let (mut stdout, mut output) = (Vec::new(), Vec::new());
@@ -103,16 +136,16 @@ impl Elevation<'_> {
         let mut input = Bytes::new();
         let mut sent = false;
         loop {
-            if !sent && (self.progress.ready || !self.framed.access.has_dialogue()) {
+            if !sent && (self.progress.ready || !self.framed.has_dialogue()) {
                 sent = true;
                 deadline = Instant::now() + limit;
                 input = Bytes::from(self.framed.head.clone());
             }
             let exchange = async {
                 if !input.is_empty() {
-                    command.write(&std::mem::take(&mut input)).await;
+                    write(command, &std::mem::take(&mut input)).await;
                 }
-                command.read(self.connection, self.what).await
+                command.next().await.map_err(|source| self.connection.ssh(source))
             };
             let part = match timeout_at(deadline, exchange).await {
                 Ok(part) => part?,
@@ -137,7 +170,7 @@ impl Elevation<'_> {
                     return Err(self.connection.garbled(self.what, "it ends early"));
                 }
                 Turn::Wait | Turn::Begin | Turn::GiveUp => {
-                    self.restart(&String::from_utf8_lossy(&output), command.status()).await?;
+                    self.restart(&String::from_utf8_lossy(&output), command.status().map(ToString::to_string)).await?;
                     return Ok(None);
                 }
             }
@@ -145,12 +178,16 @@ impl Elevation<'_> {
     }
 
     /// Handles a command that ended before the script started: with this output and, if it is known, this status.
-    /// Returns if the script has to be started again, since sudo needs a terminal.
+    /// Returns if the script has to be started again, since sudo needs a terminal, or the waiting shell had ended.
     ///
     /// # Errors
     /// Any other reason.
     pub async fn restart(&mut self, output: &str, status: Option<String>) -> Result<(), HostError> {
         let (connection, access) = (self.connection, self.framed.access);
+        if self.framed.is_next() {
+            self.framed = frame(self.request, connection.access());
+            return Ok(());
+        }
         let refusal = if self.progress.ready {
             None
         } else if self.framed.prompts(output.as_bytes()) > 1 {
@@ -163,7 +200,7 @@ impl Elevation<'_> {
         match refusal {
             Some((Refusal::TerminalRequired, _)) if !access.terminal && !self.progress.answered => {
                 connection.require_terminal();
-                self.framed = frame(self.text, connection.access(), self.feed);
+                self.framed = frame(self.request, connection.access());
                 Ok(())
             }
             Some((refusal, message)) => {
@@ -204,61 +241,18 @@ impl Drop for Elevation<'_> {
     }
 }
 
-/// A started command.
-pub(super) trait Command: Send {
-    /// Its next output. `None` after its end.
-    fn read(
-        &mut self,
-        connection: &Connection,
-        what: &str,
-    ) -> impl Future<Output = Result<Option<Said>, HostError>> + Send;
-
-    /// Writes to its stdin. A command that does not accept it prints the reason, or ends.
-    fn write(&mut self, input: &[u8]) -> impl Future<Output = ()> + Send;
-
-    /// How it ended, if that is known for this kind of command.
-    fn status(&self) -> Option<String>;
-}
-
-impl Command for Pipe {
-    async fn read(&mut self, connection: &Connection, what: &str) -> Result<Option<Said>, HostError> {
-        let mut part = [0; 4096];
-        let count = AsyncReadExt::read(self, &mut part).await;
-        let count = count.map_err(|error| connection.garbled(what, &error.to_string()))?;
-        Ok((count > 0).then(|| Said::Out(Bytes::copy_from_slice(&part[..count]))))
-    }
-
-    async fn write(&mut self, input: &[u8]) {
-        let _ = self.write_all(input).await;
-        let _ = self.flush().await;
-    }
-
-    fn status(&self) -> Option<String> {
-        None
-    }
-}
-
-impl Command for Running {
-    async fn read(&mut self, connection: &Connection, _: &str) -> Result<Option<Said>, HostError> {
-        self.next().await.map_err(|source| connection.ssh(source))
-    }
-
-    async fn write(&mut self, input: &[u8]) {
-        if let Some(mut stdin) = self.input() {
-            let _ = stdin.write_all(input).await;
-            let _ = stdin.flush().await;
-        }
-    }
-
-    fn status(&self) -> Option<String> {
-        Some(Self::status(self).map(ToString::to_string).unwrap_or_default())
+/// Writes to the stdin of a command. A command that does not accept it prints the reason, or ends.
+pub(super) async fn write(command: &Running, input: &[u8]) {
+    if let Some(mut stdin) = command.input() {
+        let _ = stdin.write_all(input).await;
+        let _ = stdin.flush().await;
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::framing::Reply;
+    use crate::host::framing::{Feed, Reply};
     use crate::host::privilege::Access;
     use crate::inventory::Become;
     use common::testing::shells;
@@ -266,7 +260,7 @@ mod tests {
     use std::process::{Command, Stdio};
 
     fn ended(status: i64, body: &[u8], errors: &[u8]) -> Reply {
-        Reply::Ended { status, body: body.to_vec(), errors: errors.to_vec() }
+        Reply::Ended { status, body: body.to_vec(), errors: errors.to_vec(), then: None }
     }
 
     /// Stand-ins for sudo and doas. They ask for the password `right`, and log what they get.
@@ -309,7 +303,7 @@ exec "$@"
         noise: &str,
     ) -> (Reply, bool, usize) {
         let folder = programs();
-        let framed = frame(script, access, Feed::Data(data.len() as u64));
+        let framed = frame(Request::new(script, Feed::Data(data.len() as u64)), access);
         let path = format!("{}:{}", folder.path().display(), std::env::var("PATH").unwrap());
         let mut command = Command::new(shell);
         command.args(["-c", &format!("{noise}{}", framed.command)]).env("PATH", path);

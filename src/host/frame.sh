@@ -1,22 +1,24 @@
 # shellcheck shell=sh
-# Runs SCRIPT, and puts lines with MARKER around its output, to separate it from that of login profiles, sudo and doas.
+# The root shell of a host. It runs SCRIPT in a subshell, and puts lines with MARKER around the output, to separate it from that of
+# login profiles, sudo and doas. If the script succeeds, the script THEN follows. With STAYS, the shell then waits for the next
+# request: a line with `etcd-ha-request` and a length, and so many bytes that assign these parameters again.
 #
-# INPUT is the length of the input in bytes, `held` or `stream`. ON_TERMINAL and HAS_DIALOGUE are `yes` or empty.
+# INPUT is the length of the input in bytes, `held` or `stream`. ON_TERMINAL and STAYS are `yes` or empty.
 
 # The PATH of a non-interactive login may lack the sbin folders, where useradd is.
 PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin; LC_ALL=C; export LC_ALL PATH; umask 022
-printf '%s\n' "$MARKER"
 
-etcd_ha_script() (
+# Only for a subshell.
+etcd_ha_script() {
   set -eu
   # Without traps, the loss of the controller would kill the shell by a signal before it runs its EXIT trap. A closed terminal can
   # raise SIGHUP twice: it is ignored there, so that the EXIT trap completes. The end of the input still ends the script.
   if [ -n "$ON_TERMINAL" ]; then trap '' HUP; else trap 'exit 1' HUP; fi
   trap 'exit 1' INT TERM PIPE
   eval "$SCRIPT"
-)
+}
 
-# The input of a terminal has no end, so this ends it.
+# The input of a terminal, and of a shell that stays, has no end, so this ends it.
 etcd_ha_input() {
   case $INPUT in
     held) while [ "$(head -c 1)" = . ]; do printf .; done;;
@@ -25,22 +27,29 @@ etcd_ha_input() {
 }
 
 etcd_ha_run() {
-  case $ON_TERMINAL$INPUT in
-    yes0|yesstream) etcd_ha_script </dev/null;;
-    yes*) etcd_ha_input | etcd_ha_script;;
+  case ${ON_TERMINAL:-$STAYS}$INPUT in
+    yes0|yesstream) exec </dev/null; etcd_ha_script;;
+    yes*) etcd_ha_input | (etcd_ha_script);;
     *) etcd_ha_script;;
   esac
 }
 
-if [ "$INPUT" = stream ]; then
-  etcd_ha_run
-elif [ -n "$HAS_DIALOGUE" ]; then
-  { errors=$(etcd_ha_run 2>&1 >&3 3>&-); code=$?; } 3>&1
-  printf '\n%s %s\n%s\n%s\n' "$MARKER" "$code" "$errors" "$MARKER"
-  exit "$code"
-else
-  etcd_ha_run
-  code=$?
-  printf '\n%s %s\n' "$MARKER" "$code"
-  exit "$code"
-fi
+while printf '%s\n' "$MARKER"; do
+  case $INPUT in
+    stream) (etcd_ha_run); exit;;
+    held) (etcd_ha_run) 2>/dev/null; echo; exit;;
+  esac
+  # Without `exec`, the shell would keep a copy of the pipe, and wait for the script's background jobs.
+  { etcd_ha_errors=$(exec 2>&1 >&3 3>&-; etcd_ha_run); etcd_ha_status=$?; } 3>&1
+  if [ "$etcd_ha_status" = 0 ] && [ -n "$THEN" ]; then
+    printf '\n%s-then\n' "$MARKER"
+    (SCRIPT=$THEN; etcd_ha_script; printf '\n%s-then\n' "$MARKER") </dev/null 2>/dev/null
+  fi
+  printf '\n%s %s\n%s\n%s-end\n' "$MARKER" "$etcd_ha_status" "$etcd_ha_errors" "$MARKER"
+  if [ -z "$STAYS" ]; then exit "$etcd_ha_status"; fi
+  # Input that a script has left is no request. A request that is cut short does not reach its last assignment.
+  read -r etcd_ha_word etcd_ha_length && [ "$etcd_ha_word" = etcd-ha-request ] || exit 0
+  COMPLETE=
+  eval "$(head -c "$etcd_ha_length")"
+  [ "$COMPLETE" = yes ] || exit 1
+done

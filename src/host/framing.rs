@@ -5,11 +5,14 @@
 //! so only the output between two markers counts.
 //!
 //! sudo and doas may ask for a password or need a terminal, and discard input that arrives too early. In that case the
-//! script is sent only once the shell behind them reports that it is ready, and all output comes on stdout, with the
-//! script's stderr behind another marker.
+//! script is sent only once the shell behind them reports that it is ready.
+//!
+//! The shell can stay for further scripts, which `frame.sh` describes. So all output comes on stdout, with the script's stderr
+//! behind another marker.
 
 use super::privilege::{Access, doas_prompts};
 use super::script::with_parameters;
+use super::shared::Shared;
 use crate::inventory::Become;
 use bytes::Bytes;
 use rand::Rng as _;
@@ -17,12 +20,14 @@ use rand::Rng as _;
 /// A script, framed for one execution.
 #[derive(Debug, Clone)]
 pub(super) struct Framed {
-    /// The command line for the login shell.
+    /// The command line for the login shell. Empty for a shell that runs already.
     pub command: String,
     /// The beginning of stdin.
     pub head: String,
     /// How the script becomes root.
     pub access: Access,
+    /// The parts that the shell has after it has read `head`.
+    pub shared: Shared,
     marker: String,
     prompt: String,
 }
@@ -30,8 +35,10 @@ pub(super) struct Framed {
 /// The script's input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Feed {
-    /// This many bytes.
+    /// This many bytes. The shell ends with the script.
     Data(u64),
+    /// This many bytes, after which the shell waits for the next script.
+    Part(u64),
     /// A `.` at regular intervals, if at all, until the script is released: by the end of stdin or, on a terminal, by another
     /// byte.
     Held,
@@ -49,8 +56,10 @@ pub(super) enum Reply {
         status: i64,
         /// Its stdout.
         body: Vec<u8>,
-        /// Its stderr, if that came with stdout.
+        /// Its stderr.
         errors: Vec<u8>,
+        /// The stdout of the script that followed, if that succeeded.
+        then: Option<Vec<u8>>,
     },
     /// The script started, but its output is incomplete.
     Cut,
@@ -58,26 +67,58 @@ pub(super) enum Reply {
     NeverRan,
 }
 
-/// Frames `script` for a host with this access.
-pub(super) fn frame(script: &str, access: Access, feed: Feed) -> Framed {
-    let secret = format!("{:032x}", rand::rng().random::<u128>());
+/// What a shell is asked to run.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Request<'a> {
+    pub script: &'a str,
+    /// A script without input that follows if the first one succeeds. May be empty.
+    pub then: &'a str,
+    pub feed: Feed,
+}
+
+impl<'a> Request<'a> {
+    pub fn new(script: &'a str, feed: Feed) -> Self {
+        Self { script, then: "", feed }
+    }
+
+    /// The parameters of `frame.sh`.
+    fn parameters(&self, marker: &str, access: Access, shared: &mut Shared) -> String {
+        let yes = |is: bool| if is { "yes" } else { "" };
+        let input = match self.feed {
+            Feed::Data(length) | Feed::Part(length) => length.to_string(),
+            Feed::Held => "held".to_owned(),
+            Feed::Stream => "stream".to_owned(),
+        };
+        with_parameters(
+            &[
+                ("MARKER", &marker),
+                ("INPUT", &input),
+                ("ON_TERMINAL", &yes(access.terminal)),
+                ("STAYS", &yes(matches!(self.feed, Feed::Part(_)))),
+            ],
+            &(shared.assign("SCRIPT", self.script) + &shared.assign("THEN", self.then)),
+        )
+    }
+}
+
+/// A text that no other user of a host can guess.
+pub(super) fn random_text() -> String {
+    format!("{:032x}", rand::rng().random::<u128>())
+}
+
+/// Frames a request for a shell that waits, and has these parts.
+pub(super) fn frame_next(request: Request<'_>, access: Access, mut shared: Shared) -> Framed {
+    let marker = format!("etcd-ha-{}", random_text());
+    let parameters = request.parameters(&marker, access, &mut shared) + "COMPLETE=yes\n";
+    let head = format!("etcd-ha-request {}\n{parameters}", parameters.len());
+    Framed { command: String::new(), head, access, shared, marker, prompt: String::new() }
+}
+
+/// Frames a request for a new shell on a host with this access.
+pub(super) fn frame(request: Request<'_>, access: Access) -> Framed {
+    let (secret, mut shared) = (random_text(), Shared::default());
     let (marker, prompt) = (format!("etcd-ha-{secret}"), format!("etcd-ha%{secret}: "));
-    let yes = |is: bool| if is { "yes" } else { "" };
-    let input = match feed {
-        Feed::Data(length) => length.to_string(),
-        Feed::Held => "held".to_owned(),
-        Feed::Stream => "stream".to_owned(),
-    };
-    let head = with_parameters(
-        &[
-            ("MARKER", &marker),
-            ("SCRIPT", &script),
-            ("INPUT", &input),
-            ("ON_TERMINAL", &yes(access.terminal)),
-            ("HAS_DIALOGUE", &yes(access.has_dialogue())),
-        ],
-        include_str!("frame.sh"),
-    );
+    let head = request.parameters(&marker, access, &mut shared) + include_str!("frame.sh");
     let length = head.len();
     let program = access.program(&prompt);
     let command = if access.has_dialogue() {
@@ -86,37 +127,32 @@ pub(super) fn frame(script: &str, access: Access, feed: Feed) -> Framed {
         // In two parts, so that a shell that prints its command line does not seem to be ready.
         let ready = format!("etcd-ha-\"{secret}\"-ready");
         // The prompts come on stderr.
-        let together = if feed == Feed::Stream { "" } else { " 2>&1" };
+        let together = if request.feed == Feed::Stream { "" } else { " 2>&1" };
         format!(
             "sh -c 'exec env LC_ALL=C \"$@\"{together}' sh {program}sh -c '{raw}echo {ready}; eval \"$(head -c {length})\"'"
         )
     } else {
-        without_dialogue(access, length)
+        // The messages of sudo and doas are parsed, so they have to be in English.
+        let english = if access.by == Become::No { "" } else { "env LC_ALL=C " };
+        format!("{english}{program}sh -c 'eval \"$(head -c {length})\"'")
     };
-    Framed { command, head, access, marker, prompt }
-}
-
-/// The command line that runs the first `length` bytes of stdin, if no password and no terminal is needed.
-fn without_dialogue(access: Access, length: usize) -> String {
-    // The messages of sudo and doas are parsed, so they have to be in English.
-    let english = if access.by == Become::No { "" } else { "env LC_ALL=C " };
-    format!("{english}{}sh -c 'eval \"$(head -c {length})\"'", access.program(""))
-}
-
-/// The length in bytes of a script that only reads the real one.
-const LOADER: usize = 32;
-
-/// A command line that fits every script, and can therefore be started before the script is known. `None` with a dialogue.
-pub(super) fn common_command(access: Access) -> Option<String> {
-    (!access.has_dialogue()).then(|| without_dialogue(access, LOADER))
+    Framed { command, head, access, shared, marker, prompt }
 }
 
 impl Framed {
-    /// The same script for the [`common_command`], if there is one.
-    pub fn with_loader(self) -> Self {
-        let Some(command) = common_command(self.access) else { return self };
-        let loader = format!("eval \"$(head -c {})\"", self.head.len());
-        Self { command, head: format!("{loader:LOADER$}{}", self.head), ..self }
+    /// Whether the script goes to a shell that runs already.
+    pub fn is_next(&self) -> bool {
+        self.command.is_empty()
+    }
+
+    /// Whether sudo or doas has to be answered before the script is sent.
+    pub fn has_dialogue(&self) -> bool {
+        self.access.has_dialogue() && !self.is_next()
+    }
+
+    /// The end of the answer.
+    pub fn end(&self) -> String {
+        format!("\n{}-end\n", self.marker)
     }
 
     /// Whether the shell waits for the script.
@@ -167,18 +203,20 @@ impl Framed {
         let status = &rest[stop + end.len()..];
         let (status, errors) = status.split_at(status.iter().position(|byte| *byte == b'\n').unwrap_or(status.len()));
         let Ok(status) = String::from_utf8_lossy(status).trim().parse() else { return Reply::Cut };
-        let errors = if self.access.has_dialogue() {
-            &errors[..find(errors, format!("\n{}\n", self.marker).as_bytes()).unwrap_or(errors.len())]
-        } else {
-            &[]
-        };
-        Reply::Ended { status, body: rest[..stop].to_vec(), errors: errors.trim_ascii().to_vec() }
+        let errors = errors[..find(errors, self.end().as_bytes()).unwrap_or(errors.len())].trim_ascii().to_vec();
+        let separator = format!("\n{}-then\n", self.marker).into_bytes();
+        let (body, then) = rest[..stop].split_at(find(&rest[..stop], &separator).unwrap_or(stop));
+        let then = then.strip_prefix(&*separator).and_then(|then| then.strip_suffix(&*separator));
+        Reply::Ended { status, body: body.to_vec(), errors, then: then.map(<[u8]>::to_vec) }
     }
 }
 
 pub(super) fn find(haystack: &[u8], needle: &[u8]) -> Option<usize> {
     haystack.windows(needle.len()).position(|window| window == needle)
 }
+
+#[cfg(test)]
+mod shell_tests;
 
 #[cfg(test)]
 mod tests {
@@ -190,11 +228,11 @@ mod tests {
     const ROOT: Access = Access { by: Become::No, password: false, terminal: false };
 
     fn ended(status: i64, body: &[u8], errors: &[u8]) -> Reply {
-        Reply::Ended { status, body: body.to_vec(), errors: errors.to_vec() }
+        Reply::Ended { status, body: body.to_vec(), errors: errors.to_vec(), then: None }
     }
 
     fn run(shell: &str, script: &str, data: &[u8], noise: &str) -> Reply {
-        run_framed(shell, &frame(script, ROOT, Feed::Data(data.len() as u64)), data, noise)
+        run_framed(shell, &frame(Request::new(script, Feed::Data(data.len() as u64)), ROOT), data, noise)
     }
 
     fn run_framed(shell: &str, framed: &Framed, data: &[u8], noise: &str) -> Reply {
@@ -222,21 +260,9 @@ mod tests {
     }
 
     #[test]
-    fn one_command_runs_scripts_of_any_length() {
-        for shell in shells(SHELLS) {
-            for script in ["cat".to_owned(), format!("cat #{}", "x".repeat(100_000))] {
-                let framed = frame(&script, ROOT, Feed::Data(4)).with_loader();
-                assert_eq!(Some(&framed.command), common_command(ROOT).as_ref());
-                assert_eq!(run_framed(shell, &framed, b"da\0a", ""), ended(0, b"da\0a", b""), "{shell}");
-            }
-        }
-        assert_eq!(common_command(Access { by: Become::Sudo, password: true, terminal: false }), None);
-    }
-
-    #[test]
     fn a_stream_has_the_output_and_status_of_its_script() {
         for shell in shells(SHELLS) {
-            let framed = frame("cat; echo oops >&2; exit 7", ROOT, Feed::Stream);
+            let framed = frame(Request::new("cat; echo oops >&2; exit 7", Feed::Stream), ROOT);
             let mut child = Command::new(shell)
                 .args(["-c", &format!("echo welcome; {}", framed.command)])
                 .stdin(Stdio::piped())
@@ -281,7 +307,7 @@ mod tests {
             ),
             (Become::Doas, true, true, "sh -c 'exec env LC_ALL=C \"$@\" 2>&1' sh doas sh -c 'stty raw -echo; echo "),
         ] {
-            let framed = frame("true", Access { by, password, terminal }, Feed::Data(0));
+            let framed = frame(Request::new("true", Feed::Data(0)), Access { by, password, terminal });
             assert!(framed.command.starts_with(begins), "{}", framed.command);
         }
     }
@@ -292,7 +318,7 @@ mod tests {
             let folder = tempfile::tempdir().unwrap();
             let left = folder.path().join("left");
             let script = format!("trap 'rm -f {0}' EXIT\ntouch {0}\nread -r go\necho said\necho more", left.display());
-            let framed = frame(&script, ROOT, Feed::Data(3));
+            let framed = frame(Request::new(&script, Feed::Data(3)), ROOT);
             let mut command = Command::new(shell);
             command.args(["-c", &framed.command]).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
             let mut child = command.spawn().unwrap();

@@ -2,12 +2,13 @@
 //! also if the controller dies. On a terminal, a byte or the hang-up releases them.
 
 use super::connection::Connection;
+use super::elevate::{Shell, write};
 use super::error::HostError;
-use super::framing::Feed;
+use super::framing::{Feed, Request};
 use common::timing::round_trip;
-use ssh::Pipe;
+use ssh::Running;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::AsyncWriteExt as _;
 use tokio::sync::oneshot;
 
 /// The time limit for the first line, and for the end after the release.
@@ -15,24 +16,19 @@ const LIMIT: Duration = Duration::from_secs(10);
 
 /// A script that runs until this is dropped, or the connection ends.
 pub struct Held {
-    pipe: Pipe,
+    running: Running,
     terminal: bool,
 }
 
 impl Held {
     /// Writes a `.` at each `interval` until `released` resolves, or the script has ended. Then releases the script.
     pub(super) async fn keep(mut self, interval: Duration, mut released: oneshot::Receiver<()>) {
-        let mut byte = [0];
         loop {
             tokio::select! {
                 _ = &mut released => break,
-                () = tokio::time::sleep(interval) => {
-                    if self.pipe.write_all(b".").await.is_err() || self.pipe.flush().await.is_err() {
-                        return;
-                    }
-                }
-                read = self.pipe.read(&mut byte) => {
-                    if !matches!(read, Ok(1..)) {
+                () = tokio::time::sleep(interval) => write(&self.running, b".").await,
+                output = self.running.next() => {
+                    if !matches!(output, Ok(Some(_))) {
                         return;
                     }
                 }
@@ -46,11 +42,12 @@ impl Held {
         let ended = async {
             // If the connection is broken, the script has ended, too.
             if self.terminal {
-                let _ = self.pipe.write_all(b"\n").await;
+                write(&self.running, b"\n").await;
             }
-            let _ = self.pipe.shutdown().await;
-            let mut rest = [0; 512];
-            while matches!(self.pipe.read(&mut rest).await, Ok(count) if count > 0) {}
+            if let Some(mut input) = self.running.input() {
+                let _ = input.shutdown().await;
+            }
+            while let Ok(Some(_)) = self.running.next().await {}
         };
         let _ = tokio::time::timeout(LIMIT, ended).await;
     }
@@ -62,7 +59,7 @@ impl Connection {
     /// # Errors
     /// No line arrived in time, or the host cannot be reached.
     pub async fn hold(&self, what: &str, script: &str) -> Result<(Held, String), HostError> {
-        self.start_held(what, &self.guarded(script, false), LIMIT).await
+        self.start_held(what, &self.guarded(script, false), Shell::NewAtOnce, LIMIT).await
     }
 
     /// The same for a script that runs without the lock. `limit` is the time limit for its first line.
@@ -70,16 +67,17 @@ impl Connection {
         &self,
         what: &str,
         script: &str,
+        shell: Shell,
         limit: Duration,
     ) -> Result<(Held, String), HostError> {
         let start = async {
-            let mut elevation = self.elevate(what, script, Feed::Held).await?;
+            let mut elevation = self.elevate(what, Request::new(script, Feed::Held), shell).await?;
             loop {
                 let terminal = elevation.framed.access.terminal;
-                let pipe = self.session().pipe(&elevation.framed.command, terminal).await;
-                let mut pipe = pipe.map_err(|source| self.ssh(source))?;
-                if let Some((line, _)) = elevation.begin(&mut pipe, limit).await? {
-                    return Ok((Held { pipe, terminal }, line));
+                let mut running = elevation.shell().await?;
+                if let Some((line, _)) = elevation.begin(&mut running, limit).await? {
+                    running.set_apart();
+                    return Ok((Held { running, terminal }, line));
                 }
             }
         };

@@ -39,5 +39,3 @@ keep_found() {
   link etcd.conf active/etcd.conf
   sync .
 }
-
-if is_layout1; then keep_found; fi

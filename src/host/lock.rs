@@ -8,7 +8,7 @@
 //! then kills them. This is safe, since a run can be killed at any point.
 
 use super::connection::Connection;
-use super::elevate::DIALOGUE_LIMIT;
+use super::elevate::{DIALOGUE_LIMIT, Shell};
 use super::error::HostError;
 use super::held::Held;
 use super::lock_holder::{LockHolder, RunName};
@@ -53,15 +53,7 @@ impl Connection {
     pub async fn lock(&self, run: &RunName, again: bool) -> Result<Result<HostLock, LockHolder>, HostError> {
         const WHAT: &str = "take the lock";
         let script = take(FOLDER, run, again, SILENCE, AFTERMATH);
-        let (held, answer) = match self.start_held(WHAT, &script, DIALOGUE_LIMIT).await {
-            Ok(held) => held,
-            Err(_) => {
-                // A held script does not report why it failed to start. Another script does, or finds out that sudo
-                // needs a terminal.
-                self.run(Script::read_only("check whether scripts run", "true\n")).await?;
-                self.start_held(WHAT, &script, DIALOGUE_LIMIT).await?
-            }
-        };
+        let (held, answer) = self.start_held(WHAT, &script, Shell::Waiting, DIALOGUE_LIMIT).await?;
         if answer == "taken" {
             self.guard(&run.id);
             return Ok(Ok(HostLock::keep(held)));

@@ -1,7 +1,7 @@
 //! One Linux host: root access, scripts and facts.
 //!
 //! Nothing is installed on a host. It needs a POSIX shell, coreutils, util-linux, tar, gzip and systemd. Each step is
-//! one script and one round trip.
+//! one script and one round trip: a root shell stays on the host for the whole run.
 
 mod abilities;
 mod backup_timer;
@@ -29,6 +29,7 @@ mod resources;
 mod restore;
 mod run;
 mod script;
+mod shared;
 mod started;
 mod stream;
 mod unit;

@@ -15,6 +15,7 @@ use crate::inventory::Paths;
 use common::error::Explain as _;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::LazyLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The name to which a member's data is renamed before it is deleted.
@@ -27,6 +28,25 @@ pub const IN_MEMORY: [&str; 3] = ["tmpfs", "ramfs", "devtmpfs"];
 
 /// The number by which `ip` knows the routes and rules of the task `former_addresses`: as their protocol, table and priority.
 pub const FORMER_ROUTES: u8 = 238;
+
+/// The script without its parameters.
+pub(super) static OBSERVATION: LazyLock<String> = LazyLock::new(|| {
+    [
+        WORK,
+        RETIRE,
+        OF_DISK,
+        AS_USER,
+        STARTED,
+        include_str!("packages.sh"),
+        include_str!("input_logged.sh"),
+        include_str!("never_started.sh"),
+        LAYOUT1,
+        include_str!("layout1_observe.sh"),
+        UNTRUSTED,
+        include_str!("observe.sh"),
+    ]
+    .concat()
+});
 
 /// Observes a host, in one round trip. `ports` are the ports of interest. `addresses` are those of members, to find out
 /// from which of its own addresses the host would connect to them.
@@ -89,21 +109,7 @@ fn script(layout: &HostLayout, account: &str, ports: &[u16], addresses: &[IpAddr
             ("FORMER_ROUTES", &FORMER_ROUTES),
             ("PROPERTIES", &UnitState::PROPERTIES),
         ],
-        &[
-            WORK,
-            RETIRE,
-            OF_DISK,
-            AS_USER,
-            STARTED,
-            include_str!("packages.sh"),
-            include_str!("input_logged.sh"),
-            include_str!("never_started.sh"),
-            LAYOUT1,
-            include_str!("layout1_observe.sh"),
-            UNTRUSTED,
-            include_str!("observe.sh"),
-        ]
-        .concat(),
+        &OBSERVATION,
     )
 }
 

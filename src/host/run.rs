@@ -1,16 +1,16 @@
 //! Runs scripts as root.
 
 use super::connection::Connection;
-use super::elevate::Elevation;
+use super::elevate::{Elevation, Shell};
 use super::error::HostError;
-use super::framing::{Feed, Reply, find};
+use super::framing::{Feed, Reply, Request, find};
 use super::lock_script::{LOST, LOST_STATUS};
 use super::script::{LISTENS, with_parameters};
 use crate::inventory::Become;
 use bytes::Bytes;
 use common::boxed;
 use common::timing::round_trip;
-use ssh::{Input, Limits, Manner, Output};
+use ssh::{ErrorKind, Input, Limits, Manner, Output, Status};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,7 +33,12 @@ pub struct Script<'a> {
     limit: Duration,
     /// Whether the script may change something, so that the next run has to wait for its end.
     works: bool,
+    /// A new shell ends with the script, unless it was started to wait for others.
+    shell: Shell,
 }
+
+/// The output of a script, and that of the script after it if that succeeded.
+type Outputs = (Vec<u8>, Option<Vec<u8>>);
 
 /// The input of a script.
 enum Stdin<'a> {
@@ -57,13 +62,19 @@ impl<'a> Script<'a> {
     /// A script without input.
     #[must_use]
     pub fn new(what: &'a str, text: &'a str) -> Self {
-        Self { what, text, stdin: Stdin::Empty, limit: IDLE, works: true }
+        Self { what, text, stdin: Stdin::Empty, limit: IDLE, works: true, shell: Shell::Waiting }
     }
 
     /// A script without input that changes nothing.
     #[must_use]
     pub fn read_only(what: &'a str, text: &'a str) -> Self {
         Self { works: false, ..Self::new(what, text) }
+    }
+
+    /// Gives the script a shell of its own. A user's command may leave processes behind that print later.
+    #[must_use]
+    pub fn in_own_shell(self) -> Self {
+        Self { shell: Shell::New, ..self }
     }
 
     /// Extends the time limit.
@@ -81,7 +92,7 @@ impl<'a> Script<'a> {
     /// Adds a file of the controller as input. `progress` receives the number of bytes sent.
     #[must_use]
     pub fn with_file(self, path: &'a Path, progress: Arc<dyn Fn(u64) + Send + Sync>) -> Self {
-        Self { stdin: Stdin::File { path, progress }, ..self }
+        Self { stdin: Stdin::File { path, progress }, ..self.in_own_shell() }
     }
 }
 
@@ -90,14 +101,19 @@ impl Connection {
     ///
     /// # Errors
     /// The script failed or did not start, or the connection broke.
-    #[boxed]
     pub async fn run<'p>(&'p self, script: Script<'p>) -> Result<Vec<u8>, HostError> {
+        Ok(self.run_and(script, "").await?.0)
+    }
+
+    /// Runs a script and, if it succeeds, the read-only script `then`, in one round trip.
+    #[boxed]
+    pub(super) async fn run_and<'p>(&'p self, script: Script<'p>, then: &str) -> Result<Outputs, HostError> {
         if !matches!(script.stdin, Stdin::Empty) {
             self.check_trust()?;
         }
         let trip = round_trip(self.host(), script.what);
         trip.sent(script.stdin.length());
-        let answer = trip.of(self.run_once(script)).await;
+        let answer = trip.of(self.run_once(script, then)).await;
         if let Err(HostError::Script { .. } | HostError::Garbled { .. }) = &answer
             && self.is_guarded()
         {
@@ -105,7 +121,7 @@ impl Connection {
             self.check_lock().await?;
         }
         let answer = answer?;
-        trip.got(answer.len());
+        trip.got(answer.0.len() + answer.1.as_ref().map_or(0, Vec::len));
         Ok(answer)
     }
 
@@ -115,13 +131,25 @@ impl Connection {
     /// # Errors [`HostError::LockLost`], or the host cannot be reached.
     pub async fn check_lock(&self) -> Result<(), HostError> {
         const WHAT: &str = "check the lock";
-        let script = self.run_once(Script::read_only(WHAT, "true\n"));
+        let script = self.run_once(Script::read_only(WHAT, "true\n"), "");
         round_trip(self.host(), WHAT).of(script).await.map(drop)
     }
 
-    async fn run_once(&self, script: Script<'_>) -> Result<Vec<u8>, HostError> {
-        let text = self.guarded(script.text, script.works);
-        let mut elevation = self.elevate(script.what, &text, Feed::Data(script.stdin.length())).await?;
+    /// Starts a shell that waits for scripts. Returns false if the host allows no further session on this connection.
+    ///
+    /// # Errors
+    /// Scripts do not run, or the connection broke.
+    pub async fn start_shell(&self) -> Result<bool, HostError> {
+        match self.run(Script { shell: Shell::NewAtOnce, ..Script::read_only("start a shell", "true\n") }).await {
+            Err(HostError::Ssh { source, .. }) if matches!(source.kind, ErrorKind::ChannelRefused(_)) => Ok(false),
+            started => started.map(|_| true),
+        }
+    }
+
+    async fn run_once(&self, script: Script<'_>, then: &str) -> Result<Outputs, HostError> {
+        let (text, length) = (self.guarded(script.text, script.works), script.stdin.length());
+        let feed = if script.shell == Shell::New { Feed::Data(length) } else { Feed::Part(length) };
+        let mut elevation = self.elevate(script.what, Request { script: &text, then, feed }, script.shell).await?;
         loop {
             let output = self.send(&script, &mut elevation).await?;
             let framed = &elevation.framed;
@@ -132,12 +160,12 @@ impl Connection {
                 self.set_own_name_unknown();
             }
             match framed.reply(&output.stdout) {
-                Reply::Ended { status: 0, body, .. } => {
+                Reply::Ended { status: 0, body, then, .. } => {
                     self.set_elevated();
-                    return Ok(body);
+                    return Ok((body, then));
                 }
                 Reply::Ended { status, errors, .. } => {
-                    let errors = if together { errors } else { output.stderr };
+                    let errors = if errors.is_empty() { output.stderr } else { errors };
                     if self.is_guarded() && status == LOST_STATUS && errors.trim_ascii_end().ends_with(LOST.as_bytes())
                     {
                         return Err(HostError::LockLost { host: self.host().to_owned() });
@@ -164,13 +192,17 @@ impl Connection {
             Stdin::File { path, progress } => Input { head, file: Some(((*path).to_owned(), progress.clone())) },
         };
         let limits = Limits { idle: script.limit, max_output: MAX_OUTPUT };
-        let (command, access) = (elevation.framed.command.clone(), elevation.framed.access);
-        let mut manner = Manner { terminal: access.terminal, dialogue: None };
-        if access.has_dialogue() {
+        let (mut shell, end) = (elevation.shell().await?, elevation.framed.end());
+        let (terminal, shared) = (elevation.framed.access.terminal, elevation.framed.shared);
+        let mut manner = Manner { terminal, dialogue: None, until: (script.shell != Shell::New).then_some(&end) };
+        if elevation.framed.has_dialogue() {
             manner.dialogue = Some(elevation);
         }
-        let output = self.session().exec_in(&command, manner, input, &limits).await;
-        output.map_err(|source| self.ssh(source))
+        let output = shell.exchange(manner, input, &limits).await.map_err(|source| self.ssh(source))?;
+        if output.status == Status::Waiting {
+            shell.park(shared.0);
+        }
+        Ok(output)
     }
 }
 

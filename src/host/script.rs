@@ -4,6 +4,7 @@ use super::layout::{GENERATION, HostLayout, LAYOUT1_MARK};
 use crate::inventory::Host;
 use ssh::quote;
 use std::fmt::Display;
+use std::sync::LazyLock;
 
 /// `enter PATH [MODE]`, `only_ours PATH` and `require_own`: safe work in folders that other users control.
 pub const ENTER: &str = include_str!("enter.sh");
@@ -31,6 +32,9 @@ pub(super) const WORK: &str = include_str!("work.sh");
 pub(super) const LAYOUT1: &str = include_str!("layout1.sh");
 /// Functions to start, ask and roll back a member.
 const MEMBER: &str = include_str!("member.sh");
+/// The functions of each script that works on a member.
+pub(super) static MEMBER_FUNCTIONS: LazyLock<String> =
+    LazyLock::new(|| [ENTER, LISTENS, OPEN_ETCDCTL, MEMBER, RETIRE, LAYOUT1, include_str!("layout1_keep.sh")].concat());
 
 /// A script after assignments of its parameters, whose names are in capitals.
 #[must_use]
@@ -60,10 +64,10 @@ pub fn run_own(folder: &str, script: &str, arguments: &str) -> String {
 /// is the member's client URL. A host with layout 1 gets its generations first.
 #[must_use]
 pub fn member_script(host: &Host, endpoint: &str, parameters: &[(&str, &dyn Display)], text: &str) -> String {
-    let functions = [ENTER, LISTENS, OPEN_ETCDCTL, MEMBER, RETIRE, LAYOUT1].concat();
     // Before its takeover, a member has no folder of ours.
     let create = if host.adopted.is_some() { "[ -e \"$CONFIG\" ] || enter \"$CONFIG\" 755\n" } else { "" };
-    let text = [&functions, create, "enter_config \"$CONFIG\"\n", include_str!("layout1_keep.sh"), text].concat();
+    let text =
+        [&MEMBER_FUNCTIONS, create, "enter_config \"$CONFIG\"\nif is_layout1; then keep_found; fi\n", text].concat();
     with_member(host, endpoint, &with_parameters(parameters, &text))
 }
 

@@ -4,9 +4,9 @@
 //! A second script therefore watches each of them, and kills it when the controller stops reading or dies.
 
 use super::connection::Connection;
-use super::elevate::{Command as _, DIALOGUE_LIMIT};
+use super::elevate::{DIALOGUE_LIMIT, Shell, write};
 use super::error::HostError;
-use super::framing::Feed;
+use super::framing::{Feed, Request};
 use super::held::Held;
 use super::script::with_parameters;
 use bytes::Bytes;
@@ -30,15 +30,13 @@ impl Connection {
     /// The script did not start, or the host cannot be reached.
     pub async fn stream(&self, what: &str, script: &str) -> Result<Stream, HostError> {
         let script = [include_str!("stream.sh"), script].concat();
-        let mut elevation = self.elevate(what, &script, Feed::Stream).await?;
+        let mut elevation = self.elevate(what, Request::new(&script, Feed::Stream), Shell::New).await?;
         loop {
-            let framed = &elevation.framed;
-            let running = self.session().start(&framed.command, framed.access.terminal).await;
-            let mut running = running.map_err(|source| self.ssh(source))?;
+            let mut running = elevation.shell().await?;
             if let Some((process, early)) = elevation.begin(&mut running, DIALOGUE_LIMIT).await? {
                 let watch = self.watch(&process).await;
                 // The script waits for this.
-                running.write(b"\n").await;
+                write(&running, b"\n").await;
                 let early = Some(early).filter(|early| !early.is_empty());
                 return Ok(Stream { running, connection: self.clone(), early, _watch: watch });
             }
@@ -86,7 +84,7 @@ impl Stream {
         Some(match self.running.status()? {
             Status::Exited(status) => *status,
             Status::Signaled(signal) => 128 + signal_number(signal),
-            Status::GivenUp => 128,
+            Status::GivenUp | Status::Waiting => 128,
         })
     }
 }

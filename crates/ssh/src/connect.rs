@@ -16,9 +16,9 @@ use super::connection::{Connection, Slots};
 use super::dial::dial;
 use super::distance::Distance;
 use super::host_key::{KnownFiles, Verifier};
+use super::parked::Parked;
 use super::prompt::AuthTimer;
 use super::proxy::ProxyCommand;
-use super::spares::Spares;
 use super::text::printable;
 use super::transport::MonitoredStream;
 use crate::{ErrorKind, Hop, HostKeyFacts, Method, Peer, Proxy, Session, SshError};
@@ -165,7 +165,7 @@ async fn handshake(
                 bandwidth,
                 slots,
                 distance,
-                spares: Spares::default(),
+                parked: Parked::default(),
                 _proxy: proxy,
             });
         }

@@ -16,8 +16,8 @@ use tokio::time::{sleep, timeout};
 
 use super::client::{Client, Events};
 use super::distance::Distance;
+use super::parked::Parked;
 use super::proxy::ProxyCommand;
-use super::spares::Spares;
 use super::transport::Monitor;
 use crate::{Bandwidth, ErrorKind, Loss, Peer, SshError};
 
@@ -27,8 +27,8 @@ const MAX_COMMANDS: usize = 4;
 /// How often a refused session is requested again if no other command runs.
 const RETRIES: u32 = 8;
 
-/// The time that the host gets to free the sessions of spares.
-const SPARES_END: Duration = Duration::from_millis(500);
+/// How often a refused session is requested again after the parked commands were ended. The host needs a moment to free theirs.
+const RETRIES_AFTER_PARKED: u32 = 6;
 
 /// The value of TERM: a terminal without capabilities.
 pub(super) const TERM: &str = "dumb";
@@ -56,7 +56,7 @@ pub(super) struct Connection {
     pub(super) bandwidth: OnceLock<Bandwidth>,
     pub(super) slots: Slots,
     pub(super) distance: Distance,
-    pub(super) spares: Spares,
+    pub(super) parked: Parked,
     /// Killed when dropped.
     pub(super) _proxy: Option<ProxyCommand>,
 }
@@ -78,7 +78,7 @@ impl Default for Slots {
 /// The right to run a command until this is dropped.
 pub(super) struct Slot {
     connection: Arc<Connection>,
-    _permit: OwnedSemaphorePermit,
+    _permit: Option<OwnedSemaphorePermit>,
 }
 
 impl Drop for Slot {
@@ -102,23 +102,22 @@ impl Connection {
         self.handle.is_closed() || self.events.loss.borrow().is_some()
     }
 
-    /// Opens a session for a command, as soon as few enough other commands run. With `spare`, it may return a session in which
-    /// that command is started already, and then says so.
-    pub(super) async fn open_command(
-        self: &Arc<Self>,
-        spare: Option<&str>,
-    ) -> Result<(Channel<Msg>, Slot, bool), SshError> {
+    /// Counts a command as running. One that has its session already needs no permit.
+    pub(super) fn slot(self: &Arc<Self>, permit: Option<OwnedSemaphorePermit>) -> Slot {
+        self.slots.used.fetch_add(1, Ordering::SeqCst);
+        Slot { connection: Arc::clone(self), _permit: permit }
+    }
+
+    /// Opens a session for a command, as soon as few enough other commands run.
+    pub(super) async fn open_command(self: &Arc<Self>) -> Result<(Channel<Msg>, Slot), SshError> {
         let slots = &self.slots;
         let permit = part("waiting for a turn", Arc::clone(&slots.permits).acquire_owned()).await;
         let permit = permit.map_err(|_| self.lost())?;
         let mut retries = 0;
         loop {
             let freed = slots.freed.notified();
-            match self.session_for(spare).await? {
-                Ok((channel, is_started)) => {
-                    slots.used.fetch_add(1, Ordering::SeqCst);
-                    return Ok((channel, Slot { connection: Arc::clone(self), _permit: permit }, is_started));
-                }
+            match self.open_session().await? {
+                Ok(channel) => return Ok((channel, self.slot(Some(permit)))),
                 Err(_) if slots.used.load(Ordering::SeqCst) > 0 => {
                     let _ = timeout(Duration::from_secs(1), freed).await;
                     // The server may notice the end of a command a little later.
@@ -133,37 +132,26 @@ impl Connection {
         }
     }
 
-    /// Opens a session, and starts a command in it for later.
-    pub(super) async fn start_spare(self: Arc<Self>, command: String) -> Option<Channel<Msg>> {
-        let Ok(Ok(channel)) = self.request_session().await else {
-            self.spares.set_full();
-            return None;
-        };
-        channel.exec(true, command).await.ok()?;
-        Some(channel)
+    /// Opens a session without waiting for other commands.
+    pub(super) async fn open_apart(&self) -> Result<Channel<Msg>, SshError> {
+        self.open_session().await?.map_err(|reason| self.error(ErrorKind::ChannelRefused(reason)))
     }
 
-    /// A spare of this command (true), or else a new session (false).
-    pub(super) async fn session_for(
-        &self,
-        spare: Option<&str>,
-    ) -> Result<Result<(Channel<Msg>, bool), &'static str>, SshError> {
-        if let Some(command) = spare
-            && let Some(channel) = self.spares.take(command).await
-        {
-            return Ok(Ok((channel, true)));
+    /// Opens a session, if necessary in place of the parked commands. The inner error is the reason of a refusal that may be
+    /// temporary.
+    async fn open_session(&self) -> Result<Result<Channel<Msg>, &'static str>, SshError> {
+        // Another refused request may end them before this one has its answer.
+        let had_parked = self.parked.count() > 0;
+        let mut opened = self.request_session().await?;
+        if opened.is_err() && (self.parked.end_all() || had_parked) {
+            let mut retries = 0;
+            while opened.is_err() && retries < RETRIES_AFTER_PARKED {
+                retries += 1;
+                sleep(Duration::from_millis(10 << retries)).await;
+                opened = self.request_session().await?;
+            }
         }
-        Ok(self.open_session().await?.map(|channel| (channel, false)))
-    }
-
-    /// Opens a session, if necessary in place of the spares. The inner error is the reason of a refusal that may be temporary.
-    pub(super) async fn open_session(&self) -> Result<Result<Channel<Msg>, &'static str>, SshError> {
-        let opened = self.request_session().await?;
-        if opened.is_ok() || !self.spares.give_up().await {
-            return Ok(opened);
-        }
-        sleep(SPARES_END).await;
-        self.request_session().await
+        Ok(opened)
     }
 
     async fn request_session(&self) -> Result<Result<Channel<Msg>, &'static str>, SshError> {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use tokio::time::{Instant, sleep_until};
 
 use super::input::{Activity, PacedWriter, Source};
-use crate::{ErrorKind, Input, Said, Session, SshError, Status};
+use crate::{ErrorKind, Input, Running, Said, Session, SshError, Status};
 
 /// The maximum output during a dialogue.
 const MAX_DIALOGUE: usize = 64 << 10;
@@ -47,14 +47,16 @@ pub enum Turn {
     GiveUp,
 }
 
-/// How to start a command.
+/// How to talk to a command.
 #[derive(Default)]
 pub struct Manner<'a> {
-    /// Whether to start it on a terminal, which passes all bytes unchanged. Standard error is then part of standard
+    /// Whether it runs on a terminal, which passes all bytes unchanged. Standard error is then part of standard
     /// output, and the input has no end: the command has to know its length.
     pub terminal: bool,
     /// A dialogue before the input.
     pub dialogue: Option<&'a mut dyn Dialogue>,
+    /// The end of an answer, after which the command waits for more input. The input then has no end either.
+    pub until: Option<&'a str>,
 }
 
 /// The result of a command, which may have failed.
@@ -87,36 +89,41 @@ impl Session {
     /// The host did not start the command, the command exceeded a limit, or its end is unknown. A failed command is no
     /// error.
     pub async fn exec(&self, command: &str, input: Input, limits: &Limits) -> Result<Output, SshError> {
-        self.exec_in(command, Manner::default(), input, limits).await
+        let source = Source::open(input).await.map_err(|kind| self.0.error(kind))?;
+        self.start(command, false).await?.talk(Manner::default(), source, limits).await
     }
+}
 
-    /// Like [`exec`](Self::exec), for a command that needs a terminal or a dialogue.
+impl Running {
+    /// Sends input, and reads the output up to the end of the command or of its answer.
     ///
     /// # Errors
-    /// The errors of [`exec`](Self::exec), and [`ErrorKind::TerminalRefused`].
-    #[boxed]
-    pub async fn exec_in<'p>(
-        &'p self,
-        command: &str,
+    /// The errors of [`Session::exec`], and [`ErrorKind::TerminalRefused`].
+    pub async fn exchange<'p>(
+        &'p mut self,
         manner: Manner<'p>,
         input: Input,
         limits: &Limits,
     ) -> Result<Output, SshError> {
-        let Manner { terminal, mut dialogue } = manner;
-        let error = |kind: ErrorKind| self.0.error(kind);
-        let source = Source::open(input).await.map_err(error)?;
-        let mut running = self.start(command, terminal).await?;
-        let writer = running.writer.clone();
+        let source = Source::open(input).await.map_err(|kind| self.connection.error(kind))?;
+        self.talk(manner, source, limits).await
+    }
+
+    #[boxed]
+    async fn talk<'p>(&'p mut self, manner: Manner<'p>, source: Source, limits: &Limits) -> Result<Output, SshError> {
+        let Manner { terminal, mut dialogue, until } = manner;
+        let (connection, writer) = (self.connection.clone(), self.writer.clone());
+        let error = |kind: ErrorKind| connection.error(kind);
 
         let activity = Activity::start();
-        let input =
-            source.send(PacedWriter::new(&writer, &self.0.monitor, &activity), self.0.bandwidth.get(), !terminal);
+        let paced = PacedWriter::new(&writer, &connection.monitor, &activity);
+        let input = source.send(paced, connection.bandwidth.get(), !terminal && until.is_none());
         tokio::pin!(input);
         let mut is_sent = false;
         let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
         loop {
             tokio::select! {
-                said = running.next() => {
+                said = self.next() => {
                     let Some(said) = said? else { break };
                     let (stream, data) = match said {
                         Said::Out(data) => (&mut stdout, data),
@@ -125,6 +132,10 @@ impl Session {
                     stream.extend_from_slice(&data);
                     if stdout.len() + stderr.len() > limits.max_output {
                         return Err(error(ErrorKind::OutputTooLong(limits.max_output)));
+                    }
+                    if until.is_some_and(|end| stdout.ends_with(end.as_bytes())) {
+                        let status = if is_sent { Status::Waiting } else { Status::GivenUp };
+                        return Ok(Output { status, stdout, stderr });
                     }
                     match dialogue.as_mut().map(|dialogue| dialogue.hear(&stdout)) {
                         Some(Turn::Wait) if stdout.len() > MAX_DIALOGUE => {
@@ -152,9 +163,9 @@ impl Session {
                 }
             }
         }
-        match running.status() {
+        match self.status() {
             Some(status) => Ok(Output { status: status.clone(), stdout, stderr }),
-            None if self.0.is_closed() => Err(self.0.lost()),
+            None if connection.is_closed() => Err(connection.lost()),
             None => Err(error(ErrorKind::NoExitStatus)),
         }
     }

@@ -6,10 +6,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use russh::client::Msg;
-use russh::{ChannelMsg, ChannelReadHalf, ChannelWriteHalf, Sig};
+use russh::{Channel, ChannelMsg, ChannelReadHalf, ChannelWriteHalf, Sig};
 use tokio::io::AsyncWrite;
 
 use super::connection::{Connection, RAW, Slot, TERM};
+use super::parked::Idle;
 use super::text::printable;
 use crate::{ErrorKind, Session, SshError};
 
@@ -31,6 +32,8 @@ pub enum Status {
     Signaled(String),
     /// By the dialogue with it ([`Turn::GiveUp`](super::Turn::GiveUp)).
     GivenUp,
+    /// Not at all: it has [answered](super::Manner::until), and waits for more input.
+    Waiting,
 }
 
 impl fmt::Display for Status {
@@ -39,6 +42,7 @@ impl fmt::Display for Status {
             Self::Exited(code) => write!(f, "exited with status {code}"),
             Self::Signaled(signal) => write!(f, "was ended by signal {signal}"),
             Self::GivenUp => f.write_str("was given up"),
+            Self::Waiting => f.write_str("waits for input"),
         }
     }
 }
@@ -48,10 +52,11 @@ impl fmt::Display for Status {
 ///
 /// The owner must read all output: unread output blocks the other channels of the session.
 pub struct Running {
-    reader: ChannelReadHalf,
-    pub(super) writer: Arc<ChannelWriteHalf<Msg>>,
-    connection: Arc<Connection>,
     /// `None` after the end of the command.
+    reader: Option<ChannelReadHalf>,
+    pub(super) writer: Arc<ChannelWriteHalf<Msg>>,
+    pub(super) connection: Arc<Connection>,
+    /// `None` if no other command waits for this one.
     slot: Option<Slot>,
     status: Option<Status>,
     /// Whether the host has not answered the request for a terminal yet.
@@ -66,32 +71,78 @@ impl Session {
     /// The host does not start the command.
     #[boxed]
     pub async fn start(&self, command: &str, terminal: bool) -> Result<Running, SshError> {
-        let connection = Arc::clone(&self.0);
         if command.contains('\0') {
-            return Err(connection.error(ErrorKind::NulInCommand));
+            return Err(self.0.error(ErrorKind::NulInCommand));
         }
-        let (channel, slot, is_started) = connection.open_command((!terminal).then_some(command)).await?;
+        let (channel, slot) = self.0.open_command().await?;
+        self.start_on(channel, Some(slot), command, terminal).await
+    }
+
+    /// Like [`start`](Self::start), but the command neither waits for others nor counts towards their limit.
+    ///
+    /// # Errors
+    /// [`ErrorKind::ChannelRefused`] if the host opens no more sessions.
+    #[boxed]
+    pub async fn start_apart(&self, command: &str, terminal: bool) -> Result<Running, SshError> {
+        self.start_on(self.0.open_apart().await?, None, command, terminal).await
+    }
+
+    async fn start_on(
+        &self,
+        channel: Channel<Msg>,
+        slot: Option<Slot>,
+        command: &str,
+        terminal: bool,
+    ) -> Result<Running, SshError> {
         let (reader, writer) = channel.split();
-        let writer = Arc::new(writer);
-        let running = Running { reader, writer, connection, slot: Some(slot), status: None, awaits_terminal: terminal };
+        let mut running = self.running(reader, Arc::new(writer), slot);
+        running.awaits_terminal = terminal;
         if terminal && running.writer.request_pty(true, TERM, 80, 24, 0, 0, RAW).await.is_err() {
             return Err(self.0.lost());
         }
-        if !is_started {
-            running.writer.exec(true, command).await.map_err(|_| self.0.lost())?;
-        }
+        running.writer.exec(true, command).await.map_err(|_| self.0.lost())?;
         Ok(running)
+    }
+
+    fn running(&self, reader: ChannelReadHalf, writer: Arc<ChannelWriteHalf<Msg>>, slot: Option<Slot>) -> Running {
+        let connection = Arc::clone(&self.0);
+        Running { reader: Some(reader), writer, connection, slot, status: None, awaits_terminal: false }
+    }
+
+    /// The command that was [parked](Running::park) last and still waits, and its note.
+    pub async fn resume(&self) -> Option<(Running, u64)> {
+        let Idle { reader, writer, note } = self.0.parked.take().await?;
+        Some((self.running(reader, writer, Some(self.0.slot(None))), note))
+    }
+
+    /// The number of parked commands.
+    #[must_use]
+    pub fn parked(&self) -> usize {
+        self.0.parked.count()
     }
 }
 
 impl Running {
+    /// Leaves a command that waits for input to the session, until [`Session::resume`] returns it with this note. The command
+    /// must end with its input, and is ended if it prints something or if the host has no session for another one.
+    pub fn park(mut self, note: u64) {
+        if let Some(reader) = self.reader.take() {
+            self.connection.parked.add(Idle { reader, writer: Arc::clone(&self.writer), note });
+        }
+    }
+
+    /// From now on, no other command waits for the end of this one.
+    pub fn set_apart(&mut self) {
+        self.slot = None;
+    }
+
     /// The next output. `None` after the end of the command.
     ///
     /// # Errors
     /// The host does not start the command, or the connection ended first.
     pub async fn next(&mut self) -> Result<Option<Said>, SshError> {
-        loop {
-            match self.reader.wait().await {
+        while let Some(reader) = &mut self.reader {
+            match reader.wait().await {
                 Some(ChannelMsg::Data { data }) => return Ok(Some(Said::Out(data))),
                 // The protocol defines no other type than standard error.
                 Some(ChannelMsg::ExtendedData { data, .. }) => return Ok(Some(Said::Err(data))),
@@ -104,14 +155,12 @@ impl Running {
                     return Err(self.connection.error(ErrorKind::TerminalRefused));
                 }
                 Some(ChannelMsg::Failure) => return Err(self.connection.error(ErrorKind::ExecRefused)),
-                Some(ChannelMsg::Close) => {
-                    self.slot = None;
-                    return Ok(None);
-                }
+                Some(ChannelMsg::Close) => (self.reader, self.slot) = (None, None),
                 Some(_) => {}
                 None => return Err(self.connection.lost()),
             }
         }
+        Ok(None)
     }
 
     /// How the command ended. `None` while it runs, or if the host did not report it.
@@ -123,14 +172,16 @@ impl Running {
     /// The standard input, which ends when the writer is shut down. `None` after the end of the command.
     #[must_use]
     pub fn input(&self) -> Option<impl AsyncWrite + Send + Unpin + 'static> {
-        self.slot.as_ref().map(|_| Box::pin(self.writer.make_writer()))
+        self.reader.as_ref().map(|_| Box::pin(self.writer.make_writer()))
     }
 }
 
 impl Drop for Running {
     fn drop(&mut self) {
-        let Some(slot) = self.slot.take().filter(|_| !self.connection.is_closed()) else { return };
-        let writer = Arc::clone(&self.writer);
+        if self.reader.is_none() || self.connection.is_closed() {
+            return;
+        }
+        let (writer, slot) = (Arc::clone(&self.writer), self.slot.take());
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(async move {
                 let _ = writer.signal(Sig::TERM).await;

@@ -95,46 +95,23 @@ impl Session {
     }
 
     /// Starts `command` and returns its standard input and output, for a command that runs as long as its input is
-    /// open, such as one that holds a lock. The command does not count towards the limit of [`exec`](Self::exec). Its
+    /// open, such as a relay. The command does not count towards the limit of [`exec`](Self::exec). Its
     /// standard error and exit status are lost. On a `terminal`, standard error is part of the output, and the input
     /// ends only with the channel.
     ///
     /// # Errors
     /// [`ErrorKind::ChannelRefused`] if the host opens no more sessions.
     pub async fn pipe(&self, command: &str, terminal: bool) -> Result<Pipe, SshError> {
-        let opened = self.0.session_for((!terminal).then_some(command)).await?;
-        let (channel, is_started) = opened.map_err(|reason| self.0.error(ErrorKind::ChannelRefused(reason)))?;
+        let channel = self.0.open_apart().await?;
         if terminal && channel.request_pty(false, TERM, 80, 24, 0, 0, RAW).await.is_err() {
             return Err(self.0.lost());
         }
-        if !is_started {
-            channel.exec(false, command).await.map_err(|_| self.0.lost())?;
-        }
+        channel.exec(false, command).await.map_err(|_| self.0.lost())?;
         Ok(self.stream(channel))
-    }
-
-    /// Starts `command` for the next call that runs it without a terminal, and for the ones after that. The command must do
-    /// nothing until it gets input, and end with the input.
-    pub fn prepare(&self, command: &str) {
-        self.0.spares.refill(command, || tokio::spawn(Arc::clone(&self.0).start_spare(command.to_owned())));
     }
 
     fn stream(&self, channel: Channel<Msg>) -> ChannelStream {
         ChannelStream { channel: channel.into_stream(), connection: Arc::clone(&self.0) }
-    }
-
-    /// Whether the host opens another session now.
-    ///
-    /// # Errors
-    /// The connection has ended.
-    pub async fn has_room(&self) -> Result<bool, SshError> {
-        if self.0.spares.has_one().await {
-            return Ok(true);
-        }
-        let Ok(channel) = self.0.open_session().await? else { return Ok(false) };
-        // Fails only if the connection has ended, which the next caller notices.
-        let _ = channel.close().await;
-        Ok(true)
     }
 
     /// Closes the connection within a second, even if commands still run.

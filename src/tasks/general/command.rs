@@ -105,7 +105,7 @@ impl HostTask for Command {
             return on_controller(&argv, command).await;
         }
         let what = format!("`{command}`");
-        context.run(Script::new(&what, &apart(&format!("{command} </dev/null")))).await
+        context.run(Script::new(&what, &apart(&format!("{command} </dev/null"))).in_own_shell()).await
     }
 }
 
