@@ -1,9 +1,9 @@
 //! The files with which a member takes backups by itself.
 
 use super::config::own_address;
-use crate::host::{ENTER, HostLayout, MARK, OPEN_ETCDCTL, RECEIVE, run_own, with_parameters};
+use super::sha256;
+use crate::host::{BackupTimer, ENTER, HostLayout, MARK, OPEN_ETCDCTL, RECEIVE, run_own, with_parameters};
 use crate::inventory::{BackupSettings, Host, Inventory, Place};
-use sha2::{Digest as _, Sha256};
 use ssh::quote;
 use std::collections::BTreeMap;
 use storage::{Credentials, DEFAULT_REGION, Keys, Login, SecretSource, StorageError};
@@ -138,8 +138,7 @@ impl BackupJob {
     #[must_use]
     pub fn digest(files: &JobFiles) -> String {
         let units = files.iter().filter(|(name, _)| name.starts_with("unit."));
-        let hash = files.iter().chain(units).fold(Sha256::new(), |hash, (_, text)| hash.chain_update(text.as_bytes()));
-        data_encoding::HEXLOWER.encode(&hash.finalize())
+        BackupTimer::digest_of(files.iter().chain(units).map(|(_, text)| sha256(text.as_bytes())))
     }
 }
 

@@ -12,7 +12,7 @@ use crate::cluster::bootstrap::BootstrapError;
 use crate::cluster::bootstrap::wal_head;
 use crate::cluster::health::{ClusterHealth, Findings};
 use crate::desired::{Desired, Founding, Membership};
-use crate::host::{Connection, DataFile, HostError, HostFacts, HostLayout, OtherHost, observe};
+use crate::host::{Connection, DataFile, HostError, HostFacts, HostLayout, Observer, OtherHost};
 use crate::inventory::{Host, Inventory};
 use crate::report::{Event, Reporter};
 use common::boxed;
@@ -21,7 +21,6 @@ use etcd::identity::MemberId;
 use rand::Rng as _;
 use release::Arch;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use time::OffsetDateTime;
@@ -202,14 +201,10 @@ impl Fleet {
             return Ok(facts.clone());
         }
         let _permit = self.connections.permit().await;
-        let members =
-            self.inventory.hosts.iter().flat_map(|host| [&host.address].into_iter().chain(&host.peer_address));
-        let members = members.filter_map(|address| address.parse().ok());
-        let addresses: Vec<IpAddr> =
-            members.chain(host.listen.iter().copied().filter(|address| !address.is_unspecified())).collect();
+        let observer = self.observer(host);
         let attempt = async || {
             let connection = self.connections.connected(host).await?;
-            observe(&connection, &HostLayout::of(host), &ports(host), &addresses).await.map_err(TaskError::from)
+            observer.observe(&connection).await.map_err(TaskError::from)
         };
         let facts = match attempt().await {
             // An observation changes nothing, so it can be repeated.
@@ -221,6 +216,26 @@ impl Fleet {
             }
             facts => facts?,
         };
+        let facts = self.completed(host, facts).await;
+        *slot = Some(facts.clone());
+        self.epoch.fetch_add(1, Ordering::SeqCst);
+        *state.last.lock().await = Some(facts.clone());
+        Ok(facts)
+    }
+
+    /// How the host is observed.
+    pub(crate) fn observer(&self, host: &Host) -> Observer<'static> {
+        let members =
+            self.inventory.hosts.iter().flat_map(|host| [&host.address].into_iter().chain(&host.peer_address));
+        let members = members.filter_map(|address| address.parse().ok());
+        let addresses =
+            members.chain(host.listen.iter().copied().filter(|address| !address.is_unspecified())).collect();
+        Observer { layout: HostLayout::of(host), ports: ports(host), addresses, earlier: None }
+    }
+
+    /// New facts of a host, with what the inventory and this run know about its member.
+    pub(crate) async fn completed(&self, host: &Host, facts: HostFacts) -> Arc<HostFacts> {
+        let Some(state) = self.state(host) else { return Arc::new(facts) };
         let examined = state.examined.lock().await.filter(|(member, _)| member_in(&facts) == Some(*member));
         let facts = Arc::new(recognized(
             host,
@@ -230,10 +245,7 @@ impl Fleet {
         if let Some(ca) = facts.certificates.get("ca") {
             self.controller.see_list(Some(ca), &facts.revocation_list).await;
         }
-        *slot = Some(facts.clone());
-        self.epoch.fetch_add(1, Ordering::SeqCst);
-        *state.last.lock().await = Some(facts.clone());
-        Ok(facts)
+        facts
     }
 
     /// Fails if a newer etcd-ha manages one of the hosts. Such a host must not count as one that is down.

@@ -1,9 +1,11 @@
 //! What a host knows of the backups that its member takes.
 
+use sha2::{Digest as _, Sha256};
+
 /// The state of a host's backup timer. Times are seconds since the epoch.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BackupTimer {
-    /// The SHA-256 of all its files. Empty if the timer does not run.
+    /// The digest of all its files. Empty if the timer does not run.
     pub digest: String,
     /// Whether it is enabled, but stopped.
     pub paused: bool,
@@ -18,6 +20,12 @@ pub struct BackupTimer {
 }
 
 impl BackupTimer {
+    /// The digest of a job, from the SHA-256 of each of its files.
+    #[must_use]
+    pub fn digest_of(files: impl Iterator<Item = impl AsRef<[u8]>>) -> String {
+        data_encoding::HEXLOWER.encode(&files.fold(Sha256::new(), Sha256::chain_update).finalize())
+    }
+
     /// What to do about a job that failed for this reason.
     #[must_use]
     pub fn remedy(why: &str) -> &'static str {
@@ -43,7 +51,6 @@ impl BackupTimer {
     /// Reads a line of `observe.sh`.
     pub(super) fn read(&mut self, line: &str) {
         match line.split_once(' ') {
-            Some(("digest", digest)) => self.digest = digest.trim_end_matches([' ', '-']).to_owned(),
             Some(("good", time)) => self.good = time.parse().ok(),
             Some(("due", time)) => self.due = time.parse().ok(),
             Some(("failed", text)) => {

@@ -53,7 +53,7 @@ pub use layout::{BINARIES, FOUND, GENERATION, HostLayout, LAYOUT, LAYOUT1_MARK, 
 pub use lock::HostLock;
 pub use lock_holder::{LockHolder, RunName};
 pub use lock_script::apart;
-pub use observe::{FORMER_ROUTES, IN_MEMORY, OLD_DATA, TRASH_DIR, observe};
+pub use observe::{FORMER_ROUTES, IN_MEMORY, OLD_DATA, Observer, TRASH_DIR};
 pub use other_host::OtherHost;
 pub use privilege::{Password, Refusal};
 pub use resources::{Mount, Resources};

@@ -1,19 +1,20 @@
-//! The script that observes a host, and the parser of its output.
+//! The script that observes a host.
+
+mod parse;
+mod sections;
 
 use super::connection::Connection;
 use super::error::HostError;
-use super::facts::{DataDir, FileKind, FileState, HostFacts, OtherEtcd, Package, Process, Release, Space};
+use super::facts::HostFacts;
+use super::framing::random_text;
 use super::installer;
 use super::layout::{HostLayout, LAYOUT, LAYOUT1_MARK, MARK, USER};
-use super::other_host::OtherHost;
-use super::restore::{HostRestore, RESTORE_DATA};
+use super::restore::RESTORE_DATA;
 use super::run::Script;
 use super::script::{AS_USER, LAYOUT1, OF_DISK, RETIRE, STARTED, UNTRUSTED, WORK, with_parameters};
-use super::started::{CertificateSource, decode};
 use super::unit::UnitState;
 use crate::inventory::Paths;
 use common::error::Explain as _;
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::LazyLock;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -48,323 +49,101 @@ pub(super) static OBSERVATION: LazyLock<String> = LazyLock::new(|| {
     .concat()
 });
 
-/// Observes a host, in one round trip. `ports` are the ports of interest. `addresses` are those of members, to find out
-/// from which of its own addresses the host would connect to them.
-///
-/// # Errors
-/// The host cannot be reached, or its answer is invalid.
-pub async fn observe(
-    connection: &Connection,
-    layout: &HostLayout,
-    ports: &[u16],
-    addresses: &[IpAddr],
-) -> Result<HostFacts, HostError> {
-    let text = script(layout, USER, ports, addresses);
-    let answer = connection.run(Script::read_only("observe the host", &text)).await?;
-    let received = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0.0, |since| since.as_secs_f64());
-    let mut facts = HostFacts::of(&answer);
-    LAYOUT
-        .check(format_args!("{}/layout", layout.paths.config), facts.layout)
-        .map_err(|newer| HostError::Newer { host: connection.host().to_owned(), newer: newer.into() })?;
-    if let Some(unread) = &facts.unread_restore {
-        return Err(unread.error(connection.host(), &layout.paths.config));
+/// How a host is observed.
+pub struct Observer<'a> {
+    pub layout: HostLayout,
+    /// The ports of interest.
+    pub ports: Vec<u16>,
+    /// The addresses of members, to find out from which of its own addresses the host would connect to them.
+    pub addresses: Vec<IpAddr>,
+    /// Facts since which only the member was changed. The machine's type, its clock and the checks of a new host are taken from them.
+    pub earlier: Option<&'a HostFacts>,
+}
+
+impl Observer<'_> {
+    /// Observes the host, in one round trip.
+    ///
+    /// # Errors
+    /// The host cannot be reached, or its answer is invalid.
+    pub async fn observe(&self, connection: &Connection) -> Result<HostFacts, HostError> {
+        let answer = connection.run(Script::read_only("observe the host", &self.script(USER))).await?;
+        self.facts(connection, &answer)
     }
-    facts.clock_skew = facts.clock.map(|clock| clock - received);
-    facts.own_name_unknown = connection.own_name_unknown();
-    if facts.input_logged {
-        connection.set_input_logged();
+
+    /// Runs a script, and observes the host in the same round trip. Returns the script's output, and the facts unless their
+    /// observation failed. The next one then tells why.
+    ///
+    /// # Errors
+    /// The script failed or did not start, or the connection broke.
+    pub async fn after(
+        &self,
+        connection: &Connection,
+        script: Script<'_>,
+    ) -> Result<(Vec<u8>, Option<HostFacts>), HostError> {
+        let (output, answer) = connection.run_and(script, &self.script(USER)).await?;
+        Ok((output, answer.and_then(|answer| self.facts(connection, &answer).ok())))
     }
-    facts.distrust = connection.check_trust().err().map(|error| (common::error::line(&error), error.hint()));
-    Ok(facts)
-}
 
-fn script(layout: &HostLayout, account: &str, ports: &[u16], addresses: &[IpAddr]) -> String {
-    let Paths { install, config, data, bin, .. } = &layout.paths;
-    let ports: Vec<String> = ports.iter().map(|port| format!("{port:04X}")).collect();
-    let routes: Vec<String> = addresses.iter().map(|address| format!("route get {address}")).collect();
-    let sources = layout.certificate_sources.iter().map(|(name, path)| format!("{name}:{path} "));
-    with_parameters(
-        &[
-            ("ADOPTED", &if layout.is_adopted { "yes" } else { "" }),
-            ("SOURCES", &sources.collect::<String>()),
-            ("LOGS", &layout.logs.join(" ")),
-            ("MARK", &MARK),
-            ("LAYOUT1_MARK", &LAYOUT1_MARK),
-            ("UNIT", &layout.unit),
-            ("UNIT_FILE", &layout.unit_file()),
-            ("ACCOUNT", &account),
-            ("INSTALLERS", &installer::programs()),
-            ("INSTALL", &install),
-            ("CONFIG", &config),
-            ("DATA", &data),
-            ("WAL", &layout.wal),
-            ("BIN", &bin),
-            ("TRASH", &TRASH_DIR),
-            ("OLD_DATA", &OLD_DATA),
-            ("RESTORE_DATA", &RESTORE_DATA),
-            ("BACKUP_JOB", &layout.backup_folder()),
-            ("BACKUP_UNIT", &layout.backup_unit()),
-            ("PORTS", &ports.join(" ")),
-            ("ROUTES", &routes.join("\n")),
-            ("FORMER_ROUTES", &FORMER_ROUTES),
-            ("PROPERTIES", &UnitState::PROPERTIES),
-        ],
-        &OBSERVATION,
-    )
-}
-
-impl HostFacts {
-    /// Parses the answer of a host. The host is not trusted: invalid parts are left out, and the checks refuse what is
-    /// missing.
-    #[must_use]
-    pub fn of(answer: &[u8]) -> Self {
-        let text = String::from_utf8_lossy(answer);
-        let mut facts = Self::default();
-        let mut properties = BTreeMap::new();
-        let mut process = Process::default();
-        let mut digests = Vec::new();
-        let (mut layout, mut spaces) = (Vec::new(), Vec::new());
-        let mut unpacked: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        let mut stamps = BTreeMap::new();
-        for line in text.lines() {
-            let (key, value) = line.split_once(' ').unwrap_or((line, ""));
-            match key {
-                "uname" => {
-                    if let Some((kernel, machine)) = value.split_once(' ') {
-                        (facts.kernel, facts.machine) = (kernel.to_owned(), machine.to_owned());
-                    }
-                }
-                "machine-id" => facts.machine_id = value.to_owned(),
-                "boot-id" => facts.boot_id = value.to_owned(),
-                "clock" => facts.clock = value.parse().ok(),
-                "uid" => facts.uid = value.parse().ok(),
-                "missing" => facts.missing.push(value.to_owned()),
-                "lacks" => facts.lacks.extend(["ss", "ip"].into_iter().find(|program| *program == value)),
-                "installer" => facts.installer = Some(value.to_owned()),
-                "selinux" => facts.selinux = value == "1",
-                "boot-mount" => _ = facts.boot_mounts.insert(value.trim_end_matches('/').to_owned()),
-                "account" => facts.account = true,
-                "booted" => facts.booted_by_systemd = true,
-                "systemd" => facts.systemd = value.split_ascii_whitespace().nth(1).and_then(|v| v.parse().ok()),
-                "unit" => properties.extend(value.split_once('=')),
-                "neighbour" => {
-                    let neighbour = value.split_once(' ').map(|(unit, state)| (unit.to_owned(), state == "runs"));
-                    facts.neighbours.extend(neighbour);
-                }
-                "other-etcd" => {
-                    let parts: Vec<&str> = value.splitn(3, '|').collect();
-                    if let [process, uses, group] = parts[..]
-                        && let Ok(process) = process.parse()
-                        && facts.other_etcd.as_ref().is_none_or(|other| !other.uses_data)
-                    {
-                        facts.other_etcd =
-                            Some(OtherEtcd { process, uses_data: !uses.is_empty(), group: group.into() });
-                    }
-                }
-                "work" => facts.work = value.parse().ok(),
-                "generation" => process.generation = Some(value.to_owned()),
-                "variable" => _ = process.variables.insert(value.to_owned()),
-                "journal" => facts.journal = decode(value),
-                "restore" | "restore.previous" => match HostRestore::read(key, value) {
-                    Ok(restore) if key == "restore" => facts.restore = Some(restore),
-                    Ok(restore) => facts.previous_restore = Some(restore),
-                    Err(unread) => _ = facts.unread_restore.get_or_insert(unread),
-                },
-                "left-out" => facts.left_out.extend(OtherHost::read(value)),
-                "successors" => facts.successors.extend(OtherHost::read(value)),
-                "destroyed" => facts.destroyed = true,
-                "retired" => facts.retired = Some(value.to_owned()),
-                "old-data" => facts.old_data = true,
-                "restore-data" => facts.restore_data = true,
-                "fenced" => facts.fenced = true,
-                "backup" => facts.backup_timer.get_or_insert_default().read(value),
-                "without-wal" => facts.without_wal = true,
-                "without-database" => facts.without_database = true,
-                "exposed" => facts.exposed = Some(value.to_owned()),
-                "exposed-config" => (facts.exposed, facts.config_is_exposed) = (Some(value.to_owned()), true),
-                "closed" => _ = facts.closed_parents.insert(value.to_owned()),
-                "beside-log" => facts.beside_log = Some(value.to_owned()),
-                "ca-key" => {
-                    facts.ca_keys.extend(value.split_once(' ').map(|(ca, key)| (ca.to_owned(), key.to_owned())))
-                }
-                "not-owned" => facts.not_owned = Some(value.to_owned()),
-                "space-of" => layout.push(value.to_owned()),
-                "space" => {
-                    spaces.extend(space(value));
-                    facts.boot_mounts.extend(value.split_once(" zfs ").map(|(_, mount)| mount.trim().to_owned()));
-                }
-                "input-logged" => facts.input_logged = true,
-                "never-started" => facts.never_started = Some(value.to_owned()),
-                "replaces" => facts.replaces = Some(value.to_owned()),
-                "hides-nothing" => facts.hides_nothing = true,
-                "noexec" => _ = facts.noexec.insert(value.to_owned()),
-                "package" => facts.packages.extend(value.split_once(' ').and_then(|(by, name)| Package::new(by, name))),
-                "read-only" => facts.read_only.push(value.to_owned()),
-                "stat" => {
-                    if let Some((path, state, stamp)) = stat(value) {
-                        stamps.insert(path.clone(), stamp);
-                        facts.files.insert(path, state);
-                    }
-                }
-                "sha256" => digests.extend(value.split_once("  ")),
-                "layout" => facts.layout = value.parse().ok(),
-                "rolled-back" => facts.rolled_back = Some(value.to_owned()),
-                "odd" => facts.odd.push(value.to_owned()),
-                "unit-text" => facts.unit_text = Some(decode(value)),
-                "environment" => facts.environment = Some(decode(value)),
-                "certificate" => {
-                    let certificate = value.split_once(' ').map(|(name, text)| (name.to_owned(), decode(text)));
-                    facts.certificates.extend(certificate);
-                }
-                "revoked" => {
-                    facts.revocation_list = data_encoding::BASE64.decode(value.as_bytes()).unwrap_or_default();
-                    facts.revoked = pki::revoked_serials(&facts.revocation_list).unwrap_or_default();
-                }
-                "pki-record" => facts.pki_record.add(value),
-                "source" => {
-                    if let [name, sha256, text] = value.splitn(3, ' ').collect::<Vec<_>>()[..] {
-                        let source = CertificateSource { sha256: sha256.to_owned(), certificates: decode(text) };
-                        facts.sources_of_certificates.insert(name.to_owned(), source);
-                    }
-                }
-                "previous-plain-peers" => facts.previous_has_plain_peers = true,
-                "join" => facts.join = Some(decode(value)),
-                // etcd chooses the names in there, so they are not printed.
-                "data" => _ = facts.data.get_or_insert_with(DataDir::default),
-                "wal" => {
-                    let bytes = data_encoding::BASE64.decode(value.as_bytes()).unwrap_or_default();
-                    facts.data.get_or_insert_with(DataDir::default).wal = bytes;
-                }
-                "raft-snapshot" => {
-                    let index = value.strip_suffix(".snap").and_then(|name| name.split_once('-'));
-                    let index = index.and_then(|(_term, index)| u64::from_str_radix(index, 16).ok());
-                    facts.data.get_or_insert_with(DataDir::default).raft_snapshot = index.unwrap_or_default();
-                }
-                "release" => {
-                    if let Some((version, line)) = value.split_once(' ') {
-                        unpacked.entry(version.to_owned()).or_default().push(line.to_owned());
-                    }
-                }
-                "listen" => {
-                    let port = value.rsplit_once(':').and_then(|(_, port)| u16::from_str_radix(port, 16).ok());
-                    facts.listening.extend(port);
-                }
-                "route" => {
-                    facts.sources.extend(route(value));
-                    facts.routed.extend(routed(value));
-                }
-                "former-route" => facts.former_routes.extend(former_route(value)),
-                _ => {
-                    if let Some(key) = key.strip_prefix("started-") {
-                        facts.started.get_or_insert_default().read(key, value);
-                    }
-                }
-            }
+    fn facts(&self, connection: &Connection, answer: &[u8]) -> Result<HostFacts, HostError> {
+        let received = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0.0, |since| since.as_secs_f64());
+        let (mut facts, config) = (HostFacts::since(self.earlier, answer), &self.layout.paths.config);
+        LAYOUT
+            .check(format_args!("{config}/layout"), facts.layout)
+            .map_err(|newer| HostError::Newer { host: connection.host().to_owned(), newer: newer.into() })?;
+        if let Some(unread) = &facts.unread_restore {
+            return Err(unread.error(connection.host(), config));
         }
-        for (digest, path) in digests {
-            if let Some(FileState { kind: FileKind::File { sha256 }, .. }) = facts.files.get_mut(path) {
-                *sha256 = digest.to_owned();
-            }
+        facts.clock = facts.clock.or_else(|| Some(received + self.earlier?.clock_skew?));
+        facts.clock_skew = facts.clock.map(|clock| clock - received);
+        facts.own_name_unknown = connection.own_name_unknown();
+        if facts.input_logged {
+            connection.set_input_logged();
         }
-        generations(&mut facts);
-        facts.space = layout.into_iter().zip(spaces).collect();
-        facts.releases =
-            unpacked.into_iter().filter_map(|(version, lines)| release(version, &lines, &stamps)).collect();
-        facts.unit = UnitState::parse(&properties);
-        if facts.unit.runs() {
-            facts.process = Some(process);
-        }
-        facts
+        facts.distrust = connection.check_trust().err().map(|error| (common::error::line(&error), error.hint()));
+        Ok(facts)
     }
-}
 
-/// Finds the generations and the links to them among the files.
-fn generations(facts: &mut HostFacts) {
-    for (path, state) in &facts.files {
-        if let Some((_, rest)) = path.split_once("/generations/") {
-            if let Some((name, file)) = rest.split_once('/') {
-                facts.generations.entry(name.to_owned()).or_default().files.insert(file.to_owned(), state.clone());
-            }
-        } else if let FileKind::Link { target } = &state.kind
-            && let Some(name) = target.strip_prefix("generations/")
-        {
-            let link = match path.rsplit('/').next() {
-                Some("active") => &mut facts.active,
-                Some("fallback") => &mut facts.fallback,
-                Some("newer") => &mut facts.newer,
-                Some("previous") => &mut facts.previous,
-                _ => continue,
-            };
-            *link = Some(name.to_owned());
-        }
+    fn script(&self, account: &str) -> String {
+        let Self { layout, ports, addresses, earlier } = self;
+        let yes = |is: bool| if is { "yes" } else { "" };
+        let filter: Vec<String> = ports.iter().map(|port| format!("sport = :{port}")).collect();
+        let Paths { install, config, data, bin, .. } = &layout.paths;
+        let ports: Vec<String> = ports.iter().map(|port| format!("{port:04X}")).collect();
+        let routes: Vec<String> = addresses.iter().map(|address| format!("route get {address}")).collect();
+        let sources = layout.certificate_sources.iter().map(|(name, path)| format!("{name}:{path} "));
+        with_parameters(
+            &[
+                ("DELIMITER", &random_text()),
+                ("AGAIN", &yes(earlier.is_some())),
+                ("CHECKED", &yes(earlier.is_some_and(|earlier| earlier.systemd.is_some()))),
+                ("ADOPTED", &yes(layout.is_adopted)),
+                ("SOURCES", &sources.collect::<String>()),
+                ("LOGS", &layout.logs.join(" ")),
+                ("MARK", &MARK),
+                ("LAYOUT1_MARK", &LAYOUT1_MARK),
+                ("UNIT", &layout.unit),
+                ("UNIT_FILE", &layout.unit_file()),
+                ("ACCOUNT", &account),
+                ("INSTALLERS", &installer::programs()),
+                ("INSTALL", &install),
+                ("CONFIG", &config),
+                ("DATA", &data),
+                ("WAL", &layout.wal),
+                ("BIN", &bin),
+                ("TRASH", &TRASH_DIR),
+                ("OLD_DATA", &OLD_DATA),
+                ("RESTORE_DATA", &RESTORE_DATA),
+                ("BACKUP_JOB", &layout.backup_folder()),
+                ("BACKUP_UNIT", &layout.backup_unit()),
+                ("PORTS", &ports.join(" ")),
+                ("PORT_FILTER", &filter.join(" or ")),
+                ("ROUTES", &routes.join("\n")),
+                ("FORMER_ROUTES", &FORMER_ROUTES),
+                ("PROPERTIES", &UnitState::PROPERTIES),
+            ],
+            &OBSERVATION,
+        )
     }
-}
-
-/// A release is intact if each binary still has the size, time and mode from its installation.
-fn release(version: String, lines: &[String], stamps: &BTreeMap<String, String>) -> Option<(String, Release)> {
-    let (archive_sha256, binaries) = lines.split_first()?;
-    let stamp_of = |name: &str| {
-        let end = format!("/releases/{version}/{name}");
-        stamps.iter().find(|(path, _)| path.ends_with(&end)).map(|(_, stamp)| stamp.as_str())
-    };
-    let whole = !binaries.is_empty()
-        && binaries.iter().all(|line| line.split_once(' ').is_some_and(|(name, stamp)| stamp_of(name) == Some(stamp)));
-    Some((version, Release { archive_sha256: archive_sha256.clone(), whole }))
-}
-
-/// Parses a line of `df --output=avail,iavail,fstype,target -k`. The header has no numbers, and is left out.
-fn space(line: &str) -> Option<Space> {
-    let mut fields = line.split_ascii_whitespace();
-    let free: u64 = fields.next()?.parse().ok()?;
-    // File systems without a limit of inodes print none.
-    let free_inodes = fields.next()?.parse().ok().filter(|inodes| *inodes > 0);
-    let in_memory = IN_MEMORY.contains(&fields.next()?);
-    Some(Space { free: free.saturating_mul(1024), mount: fields.next()?.to_owned(), in_memory, free_inodes })
-}
-
-/// Parses a line of `ip -o route get` (ip-route(8)): the destination, and the address from which the host would
-/// connect. An address of the host itself is its own source.
-fn route(line: &str) -> Option<(IpAddr, IpAddr)> {
-    let own = line.strip_prefix("local ");
-    let mut words = own.unwrap_or(line).split_ascii_whitespace();
-    let to = words.next()?.parse().ok()?;
-    let from = words.skip_while(|word| *word != "src").nth(1)?.parse().ok()?;
-    Some((to, if own.is_some() { to } else { from }))
-}
-
-/// The destination of such a line, if another host passes the packets on.
-fn routed(line: &str) -> Option<IpAddr> {
-    let mut words = line.split_ascii_whitespace();
-    let to = words.next()?.parse().ok()?;
-    let router: IpAddr = words.skip_while(|word| *word != "via").nth(1)?.parse().ok()?;
-    (router != to).then_some(to)
-}
-
-/// Parses a line of `ip -o route show`: the destination, and the host's own address for connections to it.
-fn former_route(line: &str) -> Option<(IpAddr, Option<IpAddr>)> {
-    let own = line.strip_prefix("local ");
-    let to = own.unwrap_or(line).split_ascii_whitespace().next()?.parse().ok()?;
-    Some((to, if own.is_some() { Some(to) } else { route(line).map(|(_, from)| from) }))
-}
-
-/// Parses a line of our `stat`: name, type, mode, owner, group, size, time and, for links, the quoted name and target.
-/// Also returns the stamp that identifies a binary: size, time and mode.
-fn stat(line: &str) -> Option<(String, FileState, String)> {
-    let [path, kind, mode, owner, group, size, time, link] = line.splitn(8, '|').collect::<Vec<_>>()[..] else {
-        return None;
-    };
-    let kind = match kind {
-        "regular file" | "regular empty file" => FileKind::File { sha256: String::new() },
-        "directory" => FileKind::Folder,
-        "symbolic link" => {
-            let target = link.split_once(" -> ").map(|(_, target)| target.trim_matches(['\'', '"']));
-            FileKind::Link { target: target.unwrap_or_default().to_owned() }
-        }
-        _ => FileKind::Other,
-    };
-    let stamp = format!("{size} {time} {mode}");
-    let mode = u32::from_str_radix(mode, 8).ok()?;
-    Some((path.to_owned(), FileState { kind, mode, owner: format!("{owner}:{group}") }, stamp))
 }
 
 #[cfg(test)]

@@ -1,9 +1,43 @@
 # shellcheck shell=sh disable=SC2164,SC2034,SC2317,SC3013
-# Prints the facts about a host, one `key value` per line.
+# Prints the facts about a host, one `key value` per line. A program costs more than all other lines, so each one runs once, and
+# sections.rs takes its output apart. With AGAIN, the controller still has the facts that only a user or a reboot changes.
+
+# section KEY COMMAND...: prints the output of a command between two lines with DELIMITER, which no file can contain.
+section() { printf 'section %s %s\n' "$1" "$DELIMITER"; shift; "$@" 2>/dev/null || :; printf '\n%s\n' "$DELIMITER"; }
+# want KIND KEY FILE: has a file read with the others: as one fact (`file`), or as a fact for each of its `lines`.
+wanted=
+want() {
+  case $3 in *"$NEWLINE"*) return;; esac
+  if [ -s "$3" ] && [ -f "$3" ] && [ -r "$3" ]; then
+    v "$1" "$2|$3"; wanted=$wanted$3$NEWLINE
+  elif [ -f "$3" ] && [ "$1" = file ]; then
+    v "$2" ''
+  fi
+}
+# with_lines TEXT COMMAND...: runs a command with each line of a text as a further argument.
+with_lines() {
+  text=$1 separators=$IFS; shift
+  # shellcheck disable=SC2086
+  { IFS=$NEWLINE; set -f; set -- "$@" $text; set +f; IFS=$separators; }
+  "$@"
+}
+has_our_unit() { { IFS= read -r line <"$UNIT_FILE"; } 2>/dev/null && { [ "$line" = "$MARK" ] || grep -qxF "$MARK" "$UNIT_FILE"; }; }
+read_state() {
+  for line; do
+    case $line in
+      MainPID=*) pid=${line#*=};; ActiveState=*) active=${line#*=};;
+      SubState=*) sub=${line#*=};; NRestarts=*) restarts=${line#*=};;
+    esac
+  done
+}
+print_variables() { for line; do case $line in HA_GENERATION=*) v generation "${line#*=}";; ETCD_*) v variable "$line";; esac; done; }
+# is_plain FOLDER: whether `stats` shows a folder that only root can change, and that everyone can pass.
+is_plain() { case $NEWLINE$stats in *"${NEWLINE}stat $1|directory|7"[15][15]"|root|"*) :;; *) false;; esac; }
 # public FILE: its certificates, without a key that it may have, too.
 public() { sed -n '/-BEGIN CERTIFICATE-/,/-END CERTIFICATE-/p' "$1" | base64 -w 0; }
-v uname "$(uname -sm)"
-v uid "$(id -u)"
+if [ -z "$AGAIN" ]; then v uname "$(uname -sm)"; fi
+while read -r key _ id _; do if [ "$key" = Uid: ]; then break; fi; done 2>/dev/null </proc/self/status || id=$(id -u)
+v uid "$id"
 if input_logged; then v input-logged yes; fi
 if [ -r /etc/machine-id ]; then read -r id </etc/machine-id || :; v machine-id "$id"; fi
 if [ -r /proc/sys/kernel/random/boot_id ]; then read -r id </proc/sys/kernel/random/boot_id || :; v boot-id "$id"; fi
@@ -20,16 +54,23 @@ fi
 for f in /etc/systemd/system/*.mount /usr/lib/systemd/system/*.mount /run/systemd/generator*/*.mount; do
   if [ -f "$f" ]; then v boot-mount "${f##*/}"; fi
 done
-if id -u "$ACCOUNT" >/dev/null 2>&1; then v account "$ACCOUNT"; fi
+# The shell looks up the home folder of a user without a program.
+eval "home=~$ACCOUNT"
+# shellcheck disable=SC2154
+if [ "$home" != "~$ACCOUNT" ] || id -u "$ACCOUNT" >/dev/null 2>&1; then v account "$ACCOUNT"; fi
+timer=
 if [ -d /run/systemd/system ]; then
   v booted systemd
-  # A host that has our unit was checked before. Every program that is started here takes time.
-  if [ -f "$UNIT_FILE" ] && { [ -z "$ADOPTED" ] || grep -qxF "$MARK" "$UNIT_FILE"; }; then
-    if ! grep -qF "EnvironmentFile=$CONFIG/active/etcd.conf" "$UNIT_FILE"; then never_started; fi
+  # A host that has our unit was checked before.
+  checked=
+  if [ -f "$UNIT_FILE" ] && { [ -z "$ADOPTED" ] || has_our_unit; }; then
+    checked=yes
     # A package may have been installed since then.
     if [ -e "/usr/lib/systemd/system/$UNIT" ] || [ -e "/lib/systemd/system/$UNIT" ]; then packages; fi
+  elif [ -n "$CHECKED" ]; then
+    v checked before
   else
-    v systemd "$(systemctl --version | head -n 1)"
+    v systemd "$(systemctl --version)"
     sed -n 's/^[^ ]* \([^ ]*\) [^ ]* [^ ]*noexec.*/noexec \1/p' /proc/self/mounts 2>/dev/null || :
     packages
     # In some containers, systemd cannot hide files from services: it would start none that asks for it.
@@ -52,17 +93,14 @@ if [ -d /run/systemd/system ]; then
     if [ -f "$drop_in" ] && grep -q '^ExecStart=.' "$drop_in"; then v replaces "$drop_in"; fi
   done
   try=0 environ=
+  set -- "$UNIT"
+  if [ -d "$BACKUP_JOB" ]; then set -- "$UNIT" "$BACKUP_UNIT.timer"; fi
   while :; do
-    show=$(systemctl show "$UNIT" -p "$PROPERTIES" 2>/dev/null) || show=
+    show=$(exec systemctl show "$@" -p "$PROPERTIES" 2>/dev/null) || show=
+    # An empty line separates the units.
+    case $show in *"$NEWLINE$NEWLINE"*) timer=${show#*"$NEWLINE$NEWLINE"} show=${show%%"$NEWLINE$NEWLINE"*};; esac
     pid=0 active='' sub='' restarts=0 name=''
-    while IFS= read -r line; do
-      case $line in
-        MainPID=*) pid=${line#*=};; ActiveState=*) active=${line#*=};;
-        SubState=*) sub=${line#*=};; NRestarts=*) restarts=${line#*=};;
-      esac
-    done <<END
-$show
-END
+    with_lines "$show" read_state
     # Between fork and exec the process is still systemd, by that name and then as `(etcd)`, with systemd's environment.
     # A process that has just ended has none, and stays the main process until systemd has noticed.
     if [ "$pid" -gt 0 ] 2>/dev/null; then read -r name <"/proc/$pid/comm" || :; else break; fi 2>/dev/null
@@ -70,17 +108,16 @@ END
       ''|systemd*|'('*) ;;
       *)
         if [ ! -r "/proc/$pid/environ" ]; then break; fi
-        environ=$(tr '\0' '\n' 2>/dev/null <"/proc/$pid/environ") || environ=
+        environ=$(exec tr '\0' '\n' 2>/dev/null <"/proc/$pid/environ") || environ=
         if [ -n "$environ" ]; then break; fi;;
     esac
     if [ "$try" -ge 25 ]; then break; fi
     sleep 0.02; try=$((try + 1))
   done
-  printf '%s\n' "$show" | while IFS= read -r line; do v unit "$line"; done
+  section unit printf %s "$show"
+  if [ -n "$checked" ] && [ "$active" != active ] && ! grep -qF "EnvironmentFile=$CONFIG/active/etcd.conf" "$UNIT_FILE"; then never_started; fi
   if [ "$active" = activating ] && [ "$pid" -gt 0 ]; then v work "$(work)"; fi
-  printf '%s\n' "$environ" | while IFS= read -r line; do
-    case $line in HA_GENERATION=*) v generation "${line#*=}";; ETCD_*) v variable "$line";; esac
-  done
+  with_lines "$environ" print_variables
   case $ADOPTED$environ in
     yes*HA_GENERATION=*) ;;
     yes*)
@@ -96,7 +133,7 @@ END
           fi
         done
       done
-      if [ -z "$found" ] && ! grep -qsxF "$MARK" "$UNIT_FILE"; then found=$(configured "$UNIT") || found=; fi
+      if [ -z "$found" ] && ! has_our_unit; then found=$(configured "$UNIT") || found=; fi
       # shellcheck disable=SC2086
       if [ -n "$found" ]; then printf '%s\n' "$found"; shared_logs $LOGS; fi;;
   esac
@@ -104,7 +141,7 @@ END
   if [ "$pid" = 0 ] || [ "$active" = activating ]; then
     # Whatever the name of its program, etcd locks its database.
     holders=
-    if inode=$(stat -c %i "$DATA/member/snap/db" 2>/dev/null); then
+    if [ -e "$DATA/member/snap/db" ] && inode=$(stat -c %i "$DATA/member/snap/db" 2>/dev/null); then
       holders=$(sed -n "s/.* FLOCK .* \([0-9]*\) [^ ]*:$inode .*/\1/p" /proc/locks 2>/dev/null | tr '\n' ' ') || :
     fi
     for process in /proc/[0-9]*; do
@@ -125,11 +162,6 @@ END
     v journal "$(journalctl -u "$UNIT" -n 400 -o cat --no-pager -q 2>/dev/null | grep -v -e '^[[:space:]]' -e '^{"level":"info"' | tail -n 80 | base64 -w 0)"
   fi
 fi
-for entry in "exposed:$INSTALL" "exposed-config:$CONFIG"; do
-  # A link leads through other folders than those of its own path.
-  if [ ! -L "${entry#*:}" ]; then entry=${entry%/*}; fi
-  case ${entry#*:} in /etc|/opt) ;; *) p=$(exposed_part "${entry#*:}"); if [ -n "$p" ]; then v "${entry%%:*}" "$p"; fi;; esac
-done
 set --
 for p in "$INSTALL" "$CONFIG" "$DATA" "$BIN" "${WAL%/*}"; do
   at=$p; while [ ! -d "$at" ]; do at=${at%/*}; at=${at:-/}; done
@@ -137,27 +169,53 @@ for p in "$INSTALL" "$CONFIG" "$DATA" "$BIN" "${WAL%/*}"; do
   v space-of "$p"
   set -- "$@" "$at"
 done
-df --output=avail,iavail,fstype,target -k "$@" 2>/dev/null | while IFS= read -r line; do v space "$line"; done || :
+section space df --output=avail,iavail,fstype,target -k "$@"
 set -- "$UNIT_FILE" "$INSTALL" "$INSTALL/releases" "$CONFIG" "$CONFIG/generations" "$DATA" "${WAL%/*}" \
   "$BIN/etcd" "$BIN/etcdctl" "$BIN/etcdutl" "$INSTALL"/releases/*/etcd "$INSTALL"/releases/*/etcdctl "$INSTALL"/releases/*/etcdutl \
   "$CONFIG/active" "$CONFIG/fallback" "$CONFIG/newer" "$CONFIG/previous" "$CONFIG"/generations/*/* "$CONFIG"/generations/*/ssl/*
+for p in "$INSTALL" "$CONFIG" ${ADOPTED:+"$DATA" "${WAL%/*}"}; do
+  while p=${p%/*} && [ -n "$p" ]; do set -- "$@" "$p"; done
+done
 # Before the first deploy, these folders may belong to etcd's user.
 case $* in *"$NEWLINE"*) for f; do shift; case $f in *"$NEWLINE"*) ;; *) set -- "$@" "$f";; esac; done;; esac
-stat -c 'stat %n|%F|%a|%U|%G|%s|%Y|%N' "$@" 2>/dev/null || :
+stats=$(exec stat -c 'stat %n|%F|%a|%U|%G|%s|%Y|%N' "$@" 2>/dev/null) || :
+printf '%s\n' "$stats"
+for entry in "exposed:$INSTALL" "exposed-config:$CONFIG"; do
+  # A link leads through other folders than those of its own path.
+  if [ ! -L "${entry#*:}" ]; then entry=${entry%/*}; fi
+  p=${entry#*:}
+  case $p in /etc|/opt) continue;; esac
+  while [ -n "$p" ] && is_plain "$p"; do p=${p%/*}; done
+  if [ -n "$p" ]; then p=$(exposed_part "${entry#*:}"); fi
+  if [ -n "$p" ]; then v "${entry%%:*}" "$p"; fi
+done
 set --
 for f in "$UNIT_FILE" "$CONFIG"/generations/*/etcd.* "$CONFIG"/generations/*/ssl/*; do if [ -f "$f" ]; then set -- "$@" "$f"; fi; done
-[ $# = 0 ] || sha256sum "$@" 2>/dev/null | while IFS= read -r line; do v sha256 "$line"; done || :
+if [ -d "$BACKUP_JOB" ]; then
+  v backup present
+  case $timer in *UnitFileState=enabled*) ;; *) timer=;; esac
+  case $timer in
+    *ActiveState=active*)
+      for f in "$BACKUP_JOB"/* "${UNIT_FILE%/*}/$BACKUP_UNIT.service" "${UNIT_FILE%/*}/$BACKUP_UNIT.timer"; do
+        if [ -f "$f" ]; then v backup-file "$f"; set -- "$@" "$f"; fi
+      done;;
+    ?*) v backup "paused yes";;
+  esac
+  for name in good due failed untried; do
+    if [ -f "$BACKUP_JOB/.$name" ] && read -r line <"$BACKUP_JOB/.$name"; then v backup "$name $line"; fi
+  done
+fi
+if [ $# != 0 ]; then section sha256 sha256sum "$@"; fi
 if [ -f "$CONFIG/layout" ]; then read -r line <"$CONFIG/layout" || :; v layout "$line"; fi
 files=$CONFIG/active
 if is_layout1; then files=$CONFIG; each_found report_found; fi
 if [ -f "$CONFIG/rolled-back" ]; then read -r line <"$CONFIG/rolled-back" || :; v rolled-back "$line"; fi
-if [ -f "$UNIT_FILE" ]; then v unit-text "$(base64 -w 0 <"$UNIT_FILE")"; elif [ -e "$UNIT_FILE" ]; then v odd "$UNIT_FILE"; fi
+if [ -f "$UNIT_FILE" ]; then want file unit-text "$UNIT_FILE"; elif [ -e "$UNIT_FILE" ]; then v odd "$UNIT_FILE"; fi
 for name in ca peer-ca server peer; do
-  if [ ! -f "$files/ssl/$name.pem" ]; then continue; fi
-  if [ -z "$SOURCES" ]; then line=$(base64 -w 0 <"$files/ssl/$name.pem"); else line=$(public "$files/ssl/$name.pem"); fi
-  v certificate "$name $line"
+  f=$files/ssl/$name.pem
+  if [ -z "$SOURCES" ]; then want file "certificate $name" "$f"; elif [ -f "$f" ]; then v certificate "$name $(public "$f")"; fi
 done
-if [ -f "$files/ssl/crl.der" ]; then v revoked "$(base64 -w 0 <"$files/ssl/crl.der")"; fi
+want file revoked "$files/ssl/crl.der"
 for source in $SOURCES; do
   if [ -f "${source#*:}" ]; then v source "${source%%:*} $(sha256sum <"${source#*:}" | head -c 64) $(public "${source#*:}")"; fi
 done
@@ -165,11 +223,14 @@ for source in ${ADOPTED:+$SOURCES}; do
   case $source in ca.pem:*|peer-ca.pem:*) source=${source#*:};; *) continue;; esac
   for file in "${source%.*}-key.pem" "${source%.*}.key"; do if [ -f "$file" ]; then v ca-key "$source $file"; fi; done
 done
-if grep -qs '^ETCD_LISTEN_PEER_URLS=http:' "$CONFIG/previous/etcd.conf"; then v previous-plain-peers yes; fi
-if [ -f "$files/etcd.conf" ]; then v environment "$(base64 -w 0 <"$files/etcd.conf")"; fi
+want file previous-environment "$CONFIG/previous/etcd.conf"
+want file environment "$files/etcd.conf"
+for key in left-out successors pki-record; do want lines "$key" "$CONFIG/$key"; done
+for f in "$INSTALL"/releases/*/.archive; do name=${f%/*}; want lines "release ${name##*/}" "$f"; done
 # Before the data: the unit deletes the file once there is some.
 length=1024
-if [ -f "$CONFIG/join" ]; then v join "$(base64 -w 0 <"$CONFIG/join")"; length=16384; fi
+if [ -f "$CONFIG/join" ]; then want file join "$CONFIG/join"; length=16384; fi
+if [ -n "$wanted" ]; then with_lines "$wanted" section files grep -azHZ ''; fi
 if [ "$files" = "$CONFIG" ] && line=$(found_join); then v join "$(printf '%s\n' "$line" | base64 -w 0)"; length=16384; fi
 if [ -d "$DATA" ]; then
   for entry in "$DATA"/* "$DATA"/.[!.]*; do
@@ -197,33 +258,20 @@ if [ -e "$RETIRED" ]; then
   v retired "$RETIRED"
   if grep -q 'by etcd-ha destroy' "$RETIRED"; then v destroyed yes; fi
 fi
-for key in left-out successors pki-record; do
-  if [ -f "$CONFIG/$key" ]; then while IFS= read -r line; do v "$key" "$line"; done <"$CONFIG/$key"; fi
-done
 for entry in "$DATA/$OLD_DATA"*; do if [ -d "$entry" ]; then v old-data yes; break; fi; done
 for entry in "$DATA/$RESTORE_DATA"*; do if [ -d "$entry" ]; then v restore-data yes; fi; done
 if [ -e "$CONFIG/fence" ]; then v fenced yes; fi
-if [ -d "$BACKUP_JOB" ]; then
-  v backup present
-  if systemctl is-active --quiet "$BACKUP_UNIT.timer" && systemctl is-enabled --quiet "$BACKUP_UNIT.timer"; then
-    v backup "digest $(cat "$BACKUP_JOB"/* "${UNIT_FILE%/*}/$BACKUP_UNIT.service" "${UNIT_FILE%/*}/$BACKUP_UNIT.timer" | sha256sum)"
-  elif systemctl is-enabled --quiet "$BACKUP_UNIT.timer"; then
-    v backup "paused yes"
-  fi 2>/dev/null
-  for name in good due failed untried; do
-    if [ -f "$BACKUP_JOB/.$name" ] && read -r line <"$BACKUP_JOB/.$name"; then v backup "$name $line"; fi
-  done
-fi
 # Data that root restored or copied.
 case $WAL in "$DATA"/member/*) set -- "$DATA/member";; *) set -- "$DATA/member" "$WAL";; esac
-find "$@" ! -type l ! -user "$ACCOUNT" \( -type d -o -links 1 \) -print -quit 2>/dev/null | {
-  # Only the first line: etcd could put more of them into a name.
-  if IFS= read -r line; then v not-owned "$line"; fi
-}
+if [ -e "$DATA/member" ] || [ -e "$WAL" ]; then
+  line=$(exec find "$@" ! -type l ! -user "$ACCOUNT" \( -type d -o -links 1 \) -print -quit 2>/dev/null) || :
+  if [ -n "$line" ]; then v not-owned "$line"; fi
+fi
 # A folder above the data of an adopted member that our user could not pass.
 for folder in ${ADOPTED:+"$DATA" "${WAL%/*}"}; do
   while folder=${folder%/*} && [ -n "$folder" ]; do
     case $folder/ in "$DATA"/*) continue;; esac
+    if is_plain "$folder"; then continue; fi
     case $(stat -L -c '%A %U %G' "$folder" 2>/dev/null) in
       ''|?????????[xt]*|*" $ACCOUNT "*|??????[xs]*" $ACCOUNT") ;;
       *) v closed "$folder";;
@@ -234,26 +282,35 @@ wal=
 for entry in "$WAL"/*.wal; do if is_numbered "$entry"; then wal=$entry; fi; done
 if [ -z "$wal" ] && [ -e "$DATA/member" ]; then v without-wal yes; fi
 if [ -n "$wal" ] && [ ! -s "$DATA/member/snap/db" ]; then v without-database yes; fi
-# An empty log counts as one of zeros. etcd truncates such a log for a moment at each start.
-if [ -n "$wal" ]; then line=$(head -c "$length" "$wal" | base64 -w 0); v wal "${line:-AA==}"; fi
+if [ -n "$wal" ]; then section wal head -c "$length" "$wal"; fi
 # Their names are numbers of the same length, so the last one is the newest.
 snap=
 for entry in "$DATA"/member/snap/*.snap; do if is_numbered "$entry"; then snap=${entry##*/}; fi; done
 if [ -n "$snap" ]; then v raft-snapshot "$snap"; fi
-for list in "$INSTALL"/releases/*/.archive; do
-  if [ ! -f "$list" ]; then continue; fi
-  list=${list%/.archive}
-  while IFS= read -r line; do v release "${list##*/} $line"; done <"$list/.archive"
-done
-# State 0A is LISTEN.
-grep -h ' 0A ' /proc/net/tcp /proc/net/tcp6 2>/dev/null | while read -r _ local _; do
-  case " $PORTS " in *" ${local##*:} "*) v listen "$local";; esac
-done || :
+# The kernel's tables take longer to read, since it looks for connections, too. State 0A is LISTEN.
+if line=$(exec 2>/dev/null; exec ss -Hltn "$PORT_FILTER"); then
+  section socket printf %s "$line"
+else
+  grep -h ' 0A ' /proc/net/tcp /proc/net/tcp6 2>/dev/null | while read -r _ local _; do
+    case " $PORTS " in *" ${local##*:} "*) v listen "$local";; esac
+  done || :
+fi
 if [ -n "$ROUTES" ] && command -v ip >/dev/null 2>&1; then
   # The others know the member at this address. The inventory may have another one by now.
-  own=$(sed -n 's|^ETCD_INITIAL_ADVERTISE_PEER_URLS=https\{0,1\}://\[\{0,1\}\([0-9a-f.:]*[0-9a-f]\)\]\{0,1\}:[0-9]*$|route get \1|p' "$files/etcd.conf" 2>/dev/null) || :
-  printf '%s\n' "$ROUTES" "$own" | ip -o -force -batch - 2>/dev/null | while IFS= read -r line; do v route "$line"; done || :
-  ip -o route show table all proto "$FORMER_ROUTES" 2>/dev/null | while IFS= read -r line; do v former-route "$line"; done || :
+  own=
+  if [ -f "$files/etcd.conf" ] && [ -r "$files/etcd.conf" ]; then
+    while IFS= read -r line; do
+      case $line in ETCD_INITIAL_ADVERTISE_PEER_URLS=http*) own=${line#*://}; own=${own%:*}; own=${own#\[}; own=${own%\]}; break;; esac
+    done <"$files/etcd.conf"
+  fi
+  case $own in ''|*[!0-9a-f.:]*) own=;; *) own="route get $own";; esac
+  # The line about `lo` separates the two kinds of routes.
+  section routes ip -o -force -batch - <<END
+route show table all proto $FORMER_ROUTES
+link show lo
+$ROUTES
+$own
+END
 fi
 # Last, since sudo may have taken long before the first line.
-v clock "$(date +%s.%N)"
+if [ -z "$AGAIN" ]; then v clock "$(date +%s.%N)"; fi

@@ -51,7 +51,8 @@ impl OldHost {
     }
 
     fn facts(&self, shell: &str) -> HostFacts {
-        let text = self.here(&script(&HostLayout::of(&self.host), "root", &[], &[]));
+        let observer = Observer { layout: HostLayout::of(&self.host), ports: vec![], addresses: vec![], earlier: None };
+        let text = self.here(&observer.script("root"));
         let output = command(shell).args(["-euc", &text]).output().unwrap();
         assert!(output.status.success(), "{output:?}");
         HostFacts::of(&output.stdout)

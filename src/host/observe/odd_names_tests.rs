@@ -1,5 +1,6 @@
 //! The scripts that root runs, on names and links that etcd's user has chosen.
 
+use super::sections::expand;
 use super::tests::script_below;
 use crate::host::script::{ENTER, LAYOUT1, OF_DISK, RETIRE, UNTRUSTED, WORK};
 use common::testing::{SHELLS, command, shells};
@@ -47,6 +48,7 @@ fn odd_names_are_neither_evaluated_nor_read_as_facts() {
             for shell in shells(&SHELLS) {
                 let said = run(shell, root, &[parameters, RETIRE, script].concat());
                 let said = said.unwrap_or_else(|errors| panic!("{shell}, {name:?}, {line}: {errors}"));
+                let said = if script.contains("DELIMITER") { expand(said.as_bytes()) } else { said };
                 let is_forged = said.lines().any(|line| line.ends_with("forged yes"));
                 assert!(said.lines().any(|own| own.ends_with(line)) && !is_forged, "{shell}, {name:?}: {said}");
                 assert!(!root.join("ran").exists(), "{shell} has run a part of {name:?}");

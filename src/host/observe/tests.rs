@@ -1,4 +1,7 @@
+use super::parse::{former_route, route, routed};
 use super::*;
+use crate::host::facts::{FileKind, Release, Space};
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::process::Command;
 
@@ -22,7 +25,7 @@ pub(super) fn script_below(root: &str) -> String {
         is_adopted: false,
         logs: Vec::new(),
     };
-    script(&layout, "root", &[2379], &[LOOPBACK])
+    Observer { layout, ports: vec![2379], addresses: vec![LOOPBACK], earlier: None }.script("root")
 }
 
 /// A real shell on this machine runs the script: no host is needed to observe files.
