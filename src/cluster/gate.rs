@@ -10,9 +10,13 @@ use crate::host::UnitState;
 use etcd::client::NOSPACE;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::time::Duration;
 
 /// How many raft entries a voter may lag behind and still count as caught up.
 pub const MAX_LAG: u64 = 1000;
+
+/// The maximum age of the answers on which a change of a member or of the member list rests. They are asked for after the last change.
+pub const RECENT: Duration = Duration::from_millis(250);
 
 /// What to do about a member that does not serve, and that the inventory lacks.
 const PRUNE: &str = "`etcd-ha deploy --prune` removes it; or add its host to the inventory, and repair it";

@@ -1,7 +1,8 @@
 //! Runs one task on the controller: observe, check, apply, verify.
 
+use super::apply::did_not_take;
 use super::failure::Failure;
-use super::step::{Steps, did_not_take};
+use super::step::Steps;
 use super::world::World;
 use crate::cluster::Risk;
 use crate::fleet::TaskError;
@@ -45,7 +46,9 @@ impl<W: World> Steps<'_, W> {
         if let Some(host) = host.filter(|_| change.risk() != Risk::None) {
             self.pass_gate(host, change).await?;
         }
-        world.apply_on_controller(task, &cluster).await?;
+        let applied = world.apply_on_controller(task, &cluster).await;
+        self.last_change.set(Instant::now());
+        applied?;
         self.record.changed("controller", task.name(), change, &parts);
         self.record.count_votes(&cluster, host, change);
         let cluster = world.observe(None, task.needs(), Some(Instant::now())).await?;

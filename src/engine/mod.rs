@@ -2,6 +2,7 @@
 //!
 //! Only the engine uses concurrency, waits and cancellation. The order of members and the gate are pure functions.
 
+mod apply;
 mod controller;
 #[allow(clippy::module_inception, reason = "the struct that the folder is about")]
 mod engine;

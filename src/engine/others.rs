@@ -8,6 +8,7 @@ use crate::fleet::TaskError;
 use crate::inventory::Host;
 use crate::tasks::{ObservedIn, Waiting, was_turned_away};
 use common::error::ExitStatus;
+use futures::future::join_all;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -41,10 +42,13 @@ impl<W: World> Steps<'_, W> {
 
     /// Whether the members on these hosts run. Hosts that cannot be observed have another problem than this change.
     async fn are_up(&self, names: &BTreeSet<String>) -> Result<bool, TaskError> {
-        let mut up = true;
-        for host in self.engine.inventory.hosts.iter().filter(|host| names.contains(&host.name)) {
+        let hosts = self.engine.inventory.hosts.iter().filter(|host| names.contains(&host.name));
+        let observations = hosts.map(async |host| {
             self.engine.world.forget(host, false).await;
-            let Ok(facts) = self.engine.world.facts(host).await else { continue };
+            Some((host, self.engine.world.facts(host).await.ok()?))
+        });
+        let mut up = true;
+        for (host, facts) in join_all(observations).await.into_iter().flatten() {
             if was_turned_away(&facts) {
                 return Err(TaskError::TurnsAway { host: host.name.clone() });
             }

@@ -5,7 +5,7 @@ use crate::cluster::{Change, Cluster, Foreseen, HostNode, Needs};
 use crate::fleet::TaskError;
 use crate::inventory::Host;
 use crate::report::{Event, Outcome};
-use crate::tasks::{ControllerTaskKind, Decision, HostTaskKind};
+use crate::tasks::{Applied, ControllerTaskKind, Decision, HostTaskKind};
 use std::cell::RefCell;
 use tokio::time::Instant;
 
@@ -46,13 +46,13 @@ impl<W: World> World for Preview<'_, W> {
         self.world.informed(task).await
     }
 
-    async fn apply(&self, task: &HostTaskKind, node: &HostNode<'_>) -> Result<bool, TaskError> {
+    async fn apply(&self, task: &HostTaskKind, node: &HostNode<'_>) -> Result<Applied, TaskError> {
         if let Decision::Do(change, _) = task.check(node)? {
             // The activation of the active generation risks nothing, but it writes the same files.
             let change = if matches!(task, HostTaskKind::Activate(_)) { Change::Activate } else { change };
             self.foreseen.borrow_mut().change_host(node, change);
         }
-        Ok(false)
+        Ok(Applied::default())
     }
 
     async fn apply_on_controller(&self, task: &ControllerTaskKind, cluster: &Cluster<'_>) -> Result<(), TaskError> {
@@ -83,14 +83,14 @@ impl<W: World> World for Preview<'_, W> {
         true
     }
 
-    async fn roll_back(&self, host: &Host) -> Result<(), TaskError> {
+    async fn roll_back(&self, host: &Host) -> Result<Applied, TaskError> {
         for change in [Change::RollBack, Change::Start] {
             let cluster = self.observe(Some(host), Needs::default(), None).await?;
             let facts = cluster.node(host).facts().required()?;
             let node = HostNode { cluster: &cluster, host, facts, turn: None, probe: None };
             self.foreseen.borrow_mut().change_host(&node, change);
         }
-        Ok(())
+        Ok(Applied::default())
     }
 
     async fn ending_clients(&self) -> Vec<String> {

@@ -5,7 +5,7 @@ use super::failure::Failure;
 use super::step::Steps;
 use super::world::World;
 use crate::cluster::gate::{Gate, GateInput};
-use crate::cluster::{Change, Needs};
+use crate::cluster::{Change, Needs, Outdated};
 use crate::fleet::TaskError;
 use crate::host::{HostFacts, digest_of};
 use crate::inventory::Host;
@@ -146,15 +146,16 @@ impl<W: World> Steps<'_, W> {
         self.record.progress(&host.name, STEP, "rolling the change back");
         self.rolling_back.update(|members| members + 1);
         let result = self.engine.world.roll_back(host).await;
-        self.engine.world.forget(host, true).await;
+        self.update(host, Outdated::ALL, result.as_ref().ok()).await;
+        let result = result.map(drop);
         Ok(Started { host, failure, facts, begun, result })
     }
 
     /// Applies a task without a report.
     async fn verify_after(&self, host: &Host, task: &HostTaskKind) -> Result<(), TaskError> {
         let observed = self.observe(host, task, None).await?;
-        self.engine.world.apply(task, &observed.node(host)).await?;
-        self.engine.world.forget(host, true).await;
+        let applied = self.engine.world.apply(task, &observed.node(host)).await?;
+        self.update(host, Outdated::ALL, Some(&applied)).await;
         self.verify(host, task).await
     }
 

@@ -30,7 +30,7 @@ pub(super) struct Steps<'a, W> {
     pub engine: &'a Engine<'a, W>,
     pub record: Record<'a>,
     /// Tasks that put files beside the active ones. They are verified before anything else is done on the host.
-    staged: RefCell<Done>,
+    pub staged: RefCell<Done>,
     /// Tasks that started members outside of a turn.
     pub started: RefCell<Done>,
     /// Whether a rolling play is running.
@@ -56,6 +56,8 @@ pub(super) struct Steps<'a, W> {
     pub declined: Cell<bool>,
     /// A change has begun. If it failed, a part of it may have taken effect.
     pub touched: Cell<bool>,
+    /// When the last change ended, or else when the playbook began.
+    pub last_change: Cell<Instant>,
 }
 
 /// The state of a member right after it was taken down in its turn.
@@ -68,7 +70,7 @@ pub(super) struct Disrupted {
     /// The cluster's raft index at that time.
     front: Option<u64>,
     /// The process, its number of restarts by systemd, and when this was observed.
-    process: Option<(u32, u32, Instant)>,
+    pub process: Option<(u32, u32, Instant)>,
 }
 
 impl Disrupted {
@@ -111,6 +113,7 @@ impl<'a, W: World> Steps<'a, W> {
             disrupting: Mutex::default(),
             declined: Cell::default(),
             touched: Cell::default(),
+            last_change: Cell::new(Instant::now()),
         }
     }
 
@@ -180,7 +183,7 @@ impl<'a, W: World> Steps<'a, W> {
     /// Runs a task on a host.
     #[boxed(?Send)]
     pub async fn on_host(&self, host: &Host, task: &HostTaskKind) -> Result<(), Failure> {
-        // More files can be staged by what was observed before the others.
+        // Staged files are verified together, before the first other change.
         if self.has_staged(host) && !matches!(self.due(host, task).await, Ok(None | Some(Change::Stage))) {
             self.verify_staged(host).await?;
         }
@@ -197,12 +200,9 @@ impl<'a, W: World> Steps<'a, W> {
         self.staged.borrow().iter().any(|(name, _)| *name == host.name)
     }
 
-    /// Verifies what was staged on the host, with a new observation.
+    /// Verifies what was staged on the host.
     pub async fn verify_staged(&self, host: &Host) -> Result<(), Failure> {
         let done: Vec<_> = self.staged.borrow_mut().extract_if(.., |(name, _)| *name == host.name).collect();
-        if !done.is_empty() {
-            self.engine.world.forget(host, true).await;
-        }
         for (_, task) in done {
             self.verify(host, &task).await.map_err(|error| self.record.failed(&host.name, task.name(), error))?;
         }
@@ -305,7 +305,8 @@ impl<'a, W: World> Steps<'a, W> {
         if !(self.rolling.get() || change.pauses()) || change == Change::Crash {
             return Ok(());
         }
-        let observed = self.observe(host, &task, None).await?;
+        // The gate uses the same answers, unless leadership moves.
+        let observed = self.observe(host, &task, Some(self.recently())).await?;
         let node = observed.node(host);
         let Decision::Do(change, parts) = task.check(&node)? else { return Ok(()) };
         let begun = self.record.started(&host.name, task.name());
@@ -342,47 +343,4 @@ impl<'a, W: World> Steps<'a, W> {
             Decision::Nothing | Decision::Wait(_) | Decision::Probe => Ok(()),
         }
     }
-
-    async fn apply(&self, task: &HostTaskKind, change: Change, node: &HostNode<'_>) -> Result<(), TaskError> {
-        let host = node.host;
-        let applied = self.engine.world.apply(task, node).await;
-        if change == Change::Stage && applied.is_ok() {
-            self.staged.borrow_mut().push((host.name.clone(), task.clone()));
-            return Ok(());
-        }
-        self.engine.world.forget(host, true).await;
-        self.touched.set(self.touched.get() || change != Change::Stage);
-        let look_now = applied?;
-        if !task.comes_up_later() {
-            return self.verify(host, task).await;
-        }
-        if look_now {
-            // It is not waited for here, but a crash is reported at once.
-            let observed = self.observe(host, task, None).await?;
-            task.verify(&observed.node(host))?;
-        }
-        Ok(())
-    }
-
-    /// Verifies a task: the check must have nothing left to do.
-    #[boxed(?Send)]
-    pub async fn verify(&self, host: &Host, task: &HostTaskKind) -> Result<(), TaskError> {
-        let observed = self.observe(host, task, None).await?;
-        match self.engine.world.verify(task, &observed.node(host))? {
-            Decision::Nothing | Decision::Probe => Ok(()),
-            Decision::Do(_, left) => Err(did_not_take(&left)),
-            Decision::Wait(waiting) => {
-                let end = |task: &HostTaskKind, node: &HostNode<'_>| match task.verify(node)? {
-                    Decision::Do(_, left) => Err(did_not_take(&left)),
-                    decided => Ok(decided),
-                };
-                self.wait_on_host(host, task, waiting, end).await.map(drop)
-            }
-        }
-    }
-}
-
-/// The error for a task after which there are still changes to make.
-pub(super) fn did_not_take(left: &[Summary]) -> TaskError {
-    TaskError::DidNotTake(left.iter().map(|part| part.text.clone()).collect())
 }

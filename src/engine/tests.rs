@@ -11,7 +11,7 @@ use crate::host::{HostFacts, digest_of};
 use crate::inventory::Host;
 use crate::playbook::Playbook;
 use crate::tasks::tests::scene::{Scene, crash, starting, stop};
-use crate::tasks::{ControllerTaskKind, HostTaskKind};
+use crate::tasks::{Applied, ControllerTaskKind, HostTaskKind};
 use common::error::{ExitStatus, Explain as _};
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
@@ -131,18 +131,18 @@ impl World for Bench {
         Ok(0)
     }
 
-    async fn apply(&self, task: &HostTaskKind, _node: &HostNode<'_>) -> Result<bool, TaskError> {
+    async fn apply(&self, task: &HostTaskKind, _node: &HostNode<'_>) -> Result<Applied, TaskError> {
         self.does(task.name());
-        Ok(true)
+        Ok(Applied { look_now: true, ..Applied::default() })
     }
 
     async fn apply_on_controller(&self, _task: &ControllerTaskKind, _cluster: &Cluster<'_>) -> Result<(), TaskError> {
         Ok(())
     }
 
-    async fn roll_back(&self, _host: &Host) -> Result<(), TaskError> {
+    async fn roll_back(&self, _host: &Host) -> Result<Applied, TaskError> {
         self.does("rollback");
-        Ok(())
+        Ok(Applied::default())
     }
 
     async fn ending_clients(&self) -> Vec<String> {

@@ -8,7 +8,7 @@ use super::rolling_play::RollingPlay;
 use super::run::Run;
 use super::step::Steps;
 use super::world::World;
-use crate::cluster::gate::{Gate, GateInput, Margin, Process};
+use crate::cluster::gate::{Gate, GateInput, Margin, Process, RECENT};
 use crate::cluster::health::{Verdict, quorum};
 use crate::cluster::space::{quota_in_file, quota_in_settings};
 use crate::cluster::{Change, Cluster, Needs};
@@ -24,6 +24,9 @@ use tokio::time::Instant;
 
 /// The pause before the gate is asked again.
 const PAUSE: Duration = Duration::from_millis(100);
+/// The maximum age of the answers with which a turn begins: usually those that have ended the turn before. Each risky change in
+/// the turn passes the gate again.
+const LATELY: Duration = Duration::from_secs(1);
 
 /// The quota of the member's database after its next start, in bytes. `None` if that is unknown.
 fn quota(cluster: &Cluster<'_>, host: &Host, change: Change) -> Option<u64> {
@@ -181,7 +184,7 @@ impl<W: World> Steps<'_, W> {
     /// Asks the gate and, if configured, the user whether the next turn may begin. Returns the quorum margin, or `None`
     /// if the user declined.
     async fn may_begin(&self, last: Option<&Host>, next: &Host, change: Change) -> Result<Option<Margin>, TaskError> {
-        let answer = self.ask_gate(next, change).await;
+        let answer = self.ask_gate(next, change, Instant::now().checked_sub(LATELY)).await;
         let gate = match &answer {
             Ok((margin, None)) => margin.to_string(),
             Ok((_, Some(reason))) => format!("would wait: {reason}"),
@@ -274,7 +277,7 @@ impl<W: World> Steps<'_, W> {
 
     /// Waits until the gate allows the change, and returns the quorum margin.
     pub async fn pass_gate(&self, host: &Host, change: Change) -> Result<Margin, TaskError> {
-        let (margin, missing) = self.ask_gate(host, change).await?;
+        let (margin, missing) = self.ask_gate(host, change, Some(self.recently())).await?;
         let rolling = &mut self.record.plan.borrow_mut().rolling;
         if let Some(reason) = missing.filter(|_| rolling.iter().all(|turn| turn.host != host.name)) {
             rolling.push(Rolling { host: host.name.clone(), gate: format!("would wait: {reason}"), is_open: false });
@@ -283,13 +286,22 @@ impl<W: World> Steps<'_, W> {
     }
 
     /// Waits until the gate allows the change. Returns the margin, and what is still missing if the world has skipped the wait.
+    /// Known answers that are not older than `known` can only open the gate, and only with a quorum.
     #[boxed(?Send)]
-    async fn ask_gate(&self, host: &Host, change: Change) -> Result<(Margin, Option<String>), TaskError> {
+    async fn ask_gate(
+        &self,
+        host: &Host,
+        change: Change,
+        mut known: Option<Instant>,
+    ) -> Result<(Margin, Option<String>), TaskError> {
         let (world, limit) = (self.engine.world, Instant::now() + self.engine.health_timeout);
         let mut is_skipped = false;
         loop {
             let needs = Needs { members: true, hashes: true, ..Needs::default() };
-            let cluster = world.observe(None, needs, Some(Instant::now())).await?;
+            let (known, asked) = (known.take(), Instant::now());
+            let cluster = world.observe(None, needs, Some(known.unwrap_or(asked))).await?;
+            // Members that took long to answer are not asked twice.
+            let may_be_old = known.is_some() && asked.elapsed() < RECENT;
             let members = cluster.members.clone().ok_or_else(|| TaskError::unobserved(host))?;
             if (change.takes_down() || change.activates())
                 && let Err(expired) = cluster.require_valid_ca()
@@ -299,6 +311,8 @@ impl<W: World> Steps<'_, W> {
             let (processes, quota) = (self.processes(&cluster), quota(&cluster, host, change));
             match (self.engine.gate)(&GateInput { change, health: &members, processes: &processes, quota }, &host.name)
             {
+                Gate::Go(margin) if may_be_old && !margin.has_quorum() => continue,
+                Gate::Refuse { .. } | Gate::Wait(_) if may_be_old => continue,
                 Gate::Go(margin) => {
                     self.remember_serving(host, &members);
                     return Ok((margin, None));

@@ -4,12 +4,12 @@
 //! against the model of a preview, and against a simulated cluster with injected faults.
 
 use crate::cluster::handshakes::Handshakes;
-use crate::cluster::{Cluster, HostNode, Needs};
+use crate::cluster::{Cluster, HostNode, Needs, Outdated};
 use crate::fleet::{Fleet, TaskError, Why};
-use crate::host::{HostFacts, Script};
+use crate::host::{HostFacts, Observer, Script};
 use crate::inventory::Host;
-use crate::tasks::{Compact, ControllerTaskKind, Decision, HostTaskKind, TaskContext, roll_back};
-use std::cell::Cell;
+use crate::tasks::{Applied, Compact, ControllerTaskKind, Decision, HostTaskKind, TaskContext, roll_back};
+use futures::future::OptionFuture;
 use std::future::Future;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -38,6 +38,11 @@ pub trait World {
     /// Drops the cached facts about a host and, if it was changed, the members' answers.
     fn forget(&self, host: &Host, changed: bool) -> impl Future<Output = ()>;
 
+    /// Drops what a change of the host has made outdated, and keeps the facts that the change returned.
+    fn update(&self, host: &Host, _outdated: Outdated, _facts: Option<Arc<HostFacts>>) -> impl Future<Output = ()> {
+        self.forget(host, true)
+    }
+
     /// The exit status of a script that changes nothing.
     fn probe(&self, host: &Host, script: &str) -> impl Future<Output = Result<i64, TaskError>>;
 
@@ -46,8 +51,8 @@ pub trait World {
         std::future::ready(Ok(task.clone()))
     }
 
-    /// Makes the change that a task's check decided on. Returns true if the host has to be observed before the next task.
-    fn apply(&self, task: &HostTaskKind, node: &HostNode<'_>) -> impl Future<Output = Result<bool, TaskError>>;
+    /// Makes the change that a task's check decided on.
+    fn apply(&self, task: &HostTaskKind, node: &HostNode<'_>) -> impl Future<Output = Result<Applied, TaskError>>;
 
     /// Makes the change that the check of a task on the controller decided on.
     fn apply_on_controller(
@@ -72,7 +77,7 @@ pub trait World {
     }
 
     /// Has a host return to the files from before its last change, and start its member with them.
-    fn roll_back(&self, host: &Host) -> impl Future<Output = Result<(), TaskError>>;
+    fn roll_back(&self, host: &Host) -> impl Future<Output = Result<Applied, TaskError>>;
 
     /// Tests new connections to and from the host's member.
     fn handshakes(&self, _host: &Host) -> impl Future<Output = Handshakes> {
@@ -89,6 +94,24 @@ pub trait World {
     fn ending_clients(&self) -> impl Future<Output = Vec<String>> {
         std::future::ready(Vec::new())
     }
+}
+
+/// Records on a host that the run changes it, and makes the change.
+async fn change(
+    fleet: &Fleet,
+    host: &Host,
+    task: &'static str,
+    earlier: Option<&HostFacts>,
+    work: impl AsyncFnOnce(&TaskContext<'_>) -> Result<(), TaskError>,
+) -> Result<Applied, TaskError> {
+    let connection = &fleet.connection(host).await?;
+    fleet.note_begin(host, connection).await?;
+    let observer = Observer { earlier, ..fleet.observer(host) };
+    let (facts, look_now, sample) = Default::default();
+    let context = TaskContext { connection, host: &host.name, task, fleet, observer, facts, look_now, sample };
+    work(&context).await?;
+    let facts = OptionFuture::from(context.facts.take().map(|facts| fleet.completed(host, facts))).await;
+    Ok(Applied { facts, look_now: context.look_now.get(), sample: context.sample.get() })
 }
 
 impl World for Fleet {
@@ -109,6 +132,10 @@ impl World for Fleet {
         if changed { Self::forget(self, host).await } else { self.observe_again(host).await }
     }
 
+    async fn update(&self, host: &Host, outdated: Outdated, facts: Option<Arc<HostFacts>>) {
+        Self::update(self, host, outdated, facts).await;
+    }
+
     async fn probe(&self, host: &Host, script: &str) -> Result<i64, TaskError> {
         let text = format!("code=0; (\n{script}\n) >/dev/null 2>&1 || code=$?; echo \"$code\"\n");
         let answer = self.connection(host).await?.run(Script::read_only("check a condition", &text)).await?;
@@ -122,28 +149,19 @@ impl World for Fleet {
         }
     }
 
-    async fn apply(&self, task: &HostTaskKind, node: &HostNode<'_>) -> Result<bool, TaskError> {
-        let connection = self.connection(node.host).await?;
-        self.note_begin(node.host, &connection).await?;
-        let context = TaskContext {
-            connection: &connection,
-            host: &node.host.name,
-            task: task.name(),
-            fleet: self,
-            look_now: Cell::new(false),
-        };
-        task.apply(node, &context).await?;
-        Ok(context.look_now.get())
+    async fn apply(&self, task: &HostTaskKind, node: &HostNode<'_>) -> Result<Applied, TaskError> {
+        // These tasks can change anything.
+        let is_general = matches!(task, HostTaskKind::Command(_) | HostTaskKind::Copy(_) | HostTaskKind::Systemd(_));
+        let earlier = Some(node.facts).filter(|_| !is_general);
+        change(self, node.host, task.name(), earlier, async |context| task.apply(node, context).await).await
     }
 
     async fn apply_on_controller(&self, task: &ControllerTaskKind, cluster: &Cluster<'_>) -> Result<(), TaskError> {
         task.apply(cluster, self).await
     }
 
-    async fn roll_back(&self, host: &Host) -> Result<(), TaskError> {
-        let connection = self.connection(host).await?;
-        self.note_begin(host, &connection).await?;
-        roll_back(&connection, host).await
+    async fn roll_back(&self, host: &Host) -> Result<Applied, TaskError> {
+        change(self, host, "rollback", None, async |context| roll_back(context, host).await).await
     }
 
     async fn handshakes(&self, host: &Host) -> Handshakes {

@@ -7,6 +7,7 @@ use super::connections::{Connections, Link};
 use super::controller::Controller;
 use super::error::TaskError;
 use super::options::FleetOptions;
+use crate::cluster::Outdated;
 use crate::cluster::adopted::recognized;
 use crate::cluster::bootstrap::BootstrapError;
 use crate::cluster::bootstrap::wal_head;
@@ -259,15 +260,29 @@ impl Fleet {
         self.state(host)?.last.lock().await.clone()
     }
 
-    /// Drops the cached facts of a host after a change.
+    /// Drops all that a change of the host may have made outdated.
     pub async fn forget(&self, host: &Host) {
+        self.update(host, Outdated::ALL, None).await;
+    }
+
+    /// Drops what a change of the host has made outdated, and keeps the facts that the change returned.
+    pub(crate) async fn update(&self, host: &Host, outdated: Outdated, facts: Option<Arc<HostFacts>>) {
         self.changed.store(true, Ordering::Relaxed);
         self.compared.lock().await.current = None;
-        self.findings.lock().await.forget(&host.name);
-        self.observe_again(host).await;
-        // Its certificates may have changed, so the next call needs a new handshake.
-        self.forget_client(host).await;
-        *self.cluster.lock().await = None;
+        if let Some(state) = self.state(host).filter(|_| outdated.facts) {
+            state.facts.lock().await.clone_from(&facts);
+            self.epoch.fetch_add(1, Ordering::SeqCst);
+            if facts.is_some() {
+                *state.last.lock().await = facts;
+            }
+        }
+        if outdated.connection {
+            self.forget_client(host).await;
+        }
+        if outdated.answers {
+            self.findings.lock().await.forget(&host.name);
+            *self.cluster.lock().await = None;
+        }
     }
 
     /// Drops the connection to the host's member.

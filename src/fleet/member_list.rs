@@ -1,6 +1,7 @@
 //! Changes the cluster's member list.
 
 use super::{Fleet, TaskError};
+use crate::cluster::gate::RECENT;
 use crate::cluster::health::ClusterHealth;
 use common::error::ExitStatus;
 use etcd::client::{CallError, MemberClient};
@@ -24,7 +25,8 @@ impl Fleet {
         leaving: Option<&str>,
         call: impl AsyncFnOnce(MemberClient) -> Result<(), CallError>,
     ) -> Result<(), TaskError> {
-        let members = self.standing_cluster(Some(Instant::now())).await?;
+        // The gate has just asked them.
+        let members = self.standing_cluster(Instant::now().checked_sub(RECENT)).await?;
         let via = recipient(&members, leaving);
         let Some(via) = via.and_then(|via| self.inventory.hosts.iter().find(|host| host.name == via)) else {
             let hint = "`etcd-ha explain` says why no member serves";

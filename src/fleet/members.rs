@@ -241,7 +241,9 @@ impl Fleet {
     ) -> Result<(), TaskError> {
         self.connection(host).await?.check_lock().await?;
         let member = self.member(host).await?;
-        call(member).await.map_err(|source| TaskError::Member { member: host.name.clone(), source })
+        let changed = call(member).await;
+        *self.cluster.lock().await = None;
+        changed.map_err(|source| TaskError::Member { member: host.name.clone(), source })
     }
 
     /// A connection to the host's member that the run does not use. It uses an existing SSH connection, but never opens

@@ -58,7 +58,7 @@ pub use other_host::OtherHost;
 pub use privilege::{Password, Refusal};
 pub use resources::{Mount, Resources};
 pub use restore::{Former, HostRestore, RESTORE_DATA, RestoreRecord, Stage};
-pub use run::{Script, start_and_wait};
+pub use run::Script;
 pub use script::{
     AS_USER, ENTER, LISTENS, OPEN_ETCDCTL, ORIGIN, RECEIVE, RETIRE, STARTED, UNTRUSTED, enter_own, member_script,
     rollback_script, run_own, with_parameters,

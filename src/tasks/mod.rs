@@ -7,6 +7,7 @@
 mod kinds;
 mod backup;
 mod check;
+mod context;
 mod decision;
 mod engine_tasks;
 mod entry;
@@ -26,6 +27,7 @@ mod upgrade;
 pub use backup::write_keys::WriteKeys;
 pub use check::fitness;
 pub(crate) use check::tls_fit::{Issued, require_tls_fit};
+pub use context::{Applied, TaskContext};
 pub use decision::{Decision, ObservedIn, Summary, TextDiff, Waiting};
 pub use entry::Entry;
 pub use general::template::VARIABLES;
@@ -35,8 +37,9 @@ pub use install::rollback::{BUSY, GRACE, roll_back, rolled_back};
 pub(crate) use membership::remove_member::unusable;
 pub(crate) use restore::discard_old_data::DiscardOldData;
 pub(crate) use service::compact::Compact;
+pub use service::wait_healthy::STEADY;
 pub(crate) use service::wait_healthy::was_turned_away;
-pub use task::{Mode, TaskContext};
+pub use task::Mode;
 pub use task_kind::TaskKind;
 
 use crate::cluster::{Cluster, HostNode};

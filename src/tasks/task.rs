@@ -1,12 +1,9 @@
 //! The traits of tasks.
 
+use super::context::TaskContext;
 use super::decision::Decision;
 use crate::cluster::{Cluster, HostNode, Needs};
 use crate::fleet::{Fleet, TaskError};
-use crate::host::{Connection, Script};
-use crate::report::Event;
-use std::cell::Cell;
-use std::sync::Arc;
 
 /// The order in which a play works on its hosts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Deserialize)]
@@ -104,39 +101,6 @@ pub trait ControllerTask {
         Self: Sized,
     {
         std::future::ready(Ok(()))
-    }
-}
-
-/// The means by which a task changes a host.
-pub struct TaskContext<'a> {
-    /// The connection to the host.
-    pub connection: &'a Connection,
-    /// The name of the host.
-    pub host: &'a str,
-    /// The task's name, for progress messages.
-    pub task: &'static str,
-    /// Everything else.
-    pub fleet: &'a Fleet,
-    /// Whether the host has to be observed before the next task.
-    pub look_now: Cell<bool>,
-}
-
-impl TaskContext<'_> {
-    /// Runs a script on the host, and ignores its output.
-    pub(super) async fn run(&self, script: Script<'_>) -> Result<(), TaskError> {
-        self.connection.run(script).await?;
-        Ok(())
-    }
-
-    /// A function that reports how many of `total` bytes are uploaded.
-    pub(super) fn upload_progress(&self, message: String, total: u64) -> Arc<dyn Fn(u64) + Send + Sync> {
-        let (reporter, host, task) = (self.fleet.reporter.clone(), self.host.to_owned(), self.task);
-        Arc::new(move |done| reporter.emit(Event::progress(&host, task, &message, Some(done), Some(total))))
-    }
-
-    /// Reports progress.
-    pub fn progress(&self, message: impl Into<String>) {
-        self.fleet.progress(self.host, self.task, message);
     }
 }
 

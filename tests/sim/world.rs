@@ -2,6 +2,7 @@
 
 use crate::act::{Step, steps};
 use crate::controller::Sim;
+use crate::facts::observed_facts;
 use crate::host_files::place;
 use crate::machine::{Stage, Time};
 use crate::member_list::ListChange;
@@ -9,13 +10,14 @@ use crate::raft::SNAPSHOT_COUNT;
 use etcd::client::CallError;
 use etcd_ha::cluster::left_out::{left_out, outside};
 use etcd_ha::cluster::restore::Action;
-use etcd_ha::cluster::{Cluster, Fact, HostNode, MemberState, Needs};
+use etcd_ha::cluster::{Cluster, Fact, HostNode, MemberState, Needs, Outdated};
 use etcd_ha::engine::World;
 use etcd_ha::fleet::TaskError;
 use etcd_ha::host::{HostFacts, OtherHost};
 use etcd_ha::inventory::Host;
-use etcd_ha::tasks::{ControllerTaskKind, HostTaskKind};
+use etcd_ha::tasks::{Applied, ControllerTaskKind, HostTaskKind, STEADY};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use tokio::time::Instant;
 
 /// How long a start waits until the process listens, in milliseconds.
@@ -57,32 +59,9 @@ impl Sim<'_> {
             TaskError::Member { member: member.to_owned(), source }
         })
     }
-}
 
-impl World for Sim<'_> {
-    async fn observe(
-        &self,
-        host: Option<&Host>,
-        needs: Needs,
-        since: Option<Instant>,
-    ) -> Result<Cluster<'_>, TaskError> {
-        self.state(host, needs, since).await
-    }
-
-    async fn forget(&self, host: &Host, changed: bool) {
-        *self.hosts[place(&host.address)].facts.borrow_mut() = None;
-        if changed {
-            *self.cluster.borrow_mut() = None;
-        }
-    }
-
-    async fn probe(&self, host: &Host, script: &str) -> Result<i64, TaskError> {
-        self.connect(place(&host.address)).await?;
-        // Every host is due for a reboot.
-        Ok(i64::from(!script.starts_with("REQUIRED=")))
-    }
-
-    async fn apply(&self, task: &HostTaskKind, node: &HostNode<'_>) -> Result<bool, TaskError> {
+    /// Makes a change. Returns whether it has to be verified before the next task.
+    async fn change(&self, task: &HostTaskKind, node: &HostNode<'_>) -> Result<bool, TaskError> {
         let place = place(&node.host.address);
         self.call(1).await;
         self.site.borrow_mut().controller.changes += 1;
@@ -146,6 +125,62 @@ impl World for Sim<'_> {
             HostTaskKind::Restart(_) => self.until(place, Stage::Ready, patience).await.map(|_| false),
             _ => Ok(false),
         }
+    }
+}
+
+impl World for Sim<'_> {
+    async fn observe(
+        &self,
+        host: Option<&Host>,
+        needs: Needs,
+        since: Option<Instant>,
+    ) -> Result<Cluster<'_>, TaskError> {
+        self.state(host, needs, since).await
+    }
+
+    async fn forget(&self, host: &Host, changed: bool) {
+        *self.hosts[place(&host.address)].facts.borrow_mut() = None;
+        if changed {
+            *self.cluster.borrow_mut() = None;
+        }
+    }
+
+    async fn probe(&self, host: &Host, script: &str) -> Result<i64, TaskError> {
+        self.connect(place(&host.address)).await?;
+        // Every host is due for a reboot.
+        Ok(i64::from(!script.starts_with("REQUIRED=")))
+    }
+
+    async fn update(&self, host: &Host, outdated: Outdated, facts: Option<Arc<HostFacts>>) {
+        let state = &self.hosts[place(&host.address)];
+        if outdated.facts {
+            state.last.replace_with(|last| facts.clone().or(last.take()));
+            *state.facts.borrow_mut() = facts;
+        }
+        if outdated.answers {
+            *self.cluster.borrow_mut() = None;
+        }
+    }
+
+    async fn apply(&self, task: &HostTaskKind, node: &HostNode<'_>) -> Result<Applied, TaskError> {
+        use HostTaskKind::{AddMember, MoveLeadership, MoveMember, Reboot, RemoveMember, Restart};
+        let (look_now, place) = (self.change(task, node).await?, place(&node.host.address));
+        let observe = || self.reached(place).then(|| observed_facts(&mut self.site.borrow_mut(), node.host, place));
+        let mut sample = None;
+        match task {
+            AddMember(_) | MoveLeadership(_) | MoveMember(_) | Reboot(_) | RemoveMember(_) => {
+                return Ok(Applied::default());
+            }
+            Restart(_) if node.turn.is_some_and(|turn| !turn.without_quorum) => {
+                if let Some(facts) = observe().filter(|facts| facts.unit.ready()) {
+                    sample = Some((facts.unit.main_pid, facts.unit.restarts));
+                    self.wait(STEADY.as_millis().try_into().unwrap()).await;
+                    self.connect(place).await?;
+                }
+            }
+            _ => {}
+        }
+        Ok(Applied { facts: observe(), look_now, sample })
     }
 
     async fn apply_on_controller(&self, task: &ControllerTaskKind, cluster: &Cluster<'_>) -> Result<(), TaskError> {
@@ -231,7 +266,7 @@ impl World for Sim<'_> {
         Ok(())
     }
 
-    async fn roll_back(&self, host: &Host) -> Result<(), TaskError> {
-        self.script(place(&host.address), &[Step::RollBack]).await
+    async fn roll_back(&self, host: &Host) -> Result<Applied, TaskError> {
+        self.script(place(&host.address), &[Step::RollBack]).await.map(|()| Applied::default())
     }
 }

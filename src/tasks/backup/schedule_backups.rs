@@ -90,8 +90,8 @@ async fn trial(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<Option<
         &[("JOB", &job), ("RUN", &run_own(&job, "run.sh", "trial")), ("LIMIT", &LIMIT.as_secs())],
         include_str!("try_backup_job.sh"),
     );
-    let answer = context.connection.run(Script::new("try the backup job", &text).extend_limit(LIMIT)).await?;
-    Ok(String::from_utf8_lossy(&answer).lines().next().map(|why| why.chars().take(300).collect()))
+    let answer = context.output(Script::new("try the backup job", &text).extend_limit(LIMIT)).await?;
+    Ok(answer.lines().next().map(|why| why.chars().take(300).collect()))
 }
 
 impl HostTask for ScheduleBackups {

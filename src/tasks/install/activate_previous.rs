@@ -69,7 +69,7 @@ impl HostTask for ActivatePrevious {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         if node.facts.fallback.is_some() && node.facts.unconfirmed().is_some() {
-            return roll_back(context.connection, node.host).await;
+            return roll_back(context, node.host).await;
         }
         let Some(previous) = previous(node) else { return Ok(()) };
         let text = activation(node, previous, "newer", None);

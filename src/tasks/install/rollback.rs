@@ -8,8 +8,9 @@
 use crate::cluster::HostNode;
 use crate::desired::config::own_address;
 use crate::fleet::{LONGEST, TaskError};
-use crate::host::{Connection, Script, member_script, rollback_script};
+use crate::host::{Script, member_script, rollback_script};
 use crate::inventory::Host;
+use crate::tasks::TaskContext;
 use std::fmt::Display;
 use std::time::Duration;
 use time::OffsetDateTime;
@@ -45,10 +46,9 @@ pub(crate) fn renewed(node: &HostNode<'_>) -> String {
 ///
 /// # Errors
 /// The host failed to do it, or cannot be reached.
-pub async fn roll_back(connection: &Connection, host: &Host) -> Result<(), TaskError> {
+pub async fn roll_back(context: &TaskContext<'_>, host: &Host) -> Result<(), TaskError> {
     let text = parameters(host, &[], include_str!("rollback.sh"));
-    connection.run(Script::new("roll back the last change", &text).extend_limit(LIMIT)).await?;
-    Ok(())
+    context.run(Script::new("roll back the last change", &text).extend_limit(LIMIT)).await
 }
 
 /// Parses the file that the host writes after an automatic rollback: `1763953537 0123abcd failed`.

@@ -127,7 +127,8 @@ impl HostTask for Reboot {
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         context.progress("stopping etcd, and rebooting");
         let text = parameters(node.host, &[], include_str!("reboot.sh"));
-        match context.run(Script::new("reboot the host", &text)).await {
+        // Facts from before the boot are of no use.
+        match context.connection.run(Script::new("reboot the host", &text)).await.map_err(TaskError::from) {
             Err(error) if !error.is_connection_lost() => return Err(error),
             _ => {}
         }

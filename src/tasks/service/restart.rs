@@ -1,7 +1,7 @@
 //! `restart`: restarts the member if its process was not started with the active files, no matter which run changed them.
 
 use super::start::{fit, start};
-use super::wait_healthy::{crashed, readiness};
+use super::wait_healthy::{STEADY, crashed, readiness};
 use crate::cluster::{Change, HostNode};
 use crate::desired::config::{additional, options_in, runs_with_others};
 use crate::fleet::TaskError;
@@ -97,12 +97,16 @@ impl HostTask for Restart {
         let limit = context.fleet.options.health_timeout;
         // With `--direct`, the controller is a client on another machine, too.
         let hold = if context.fleet.options.direct { String::new() } else { hold_clients::before_start(node) };
+        let steady = node.turn.map(|_| STEADY.as_secs_f32().to_string()).unwrap_or_default();
         let text = parameters(
             node.host,
-            &[("LIMIT", &READY_WITHIN.min(limit).as_secs()), ("RENEW", &renewed(node))],
+            &[("LIMIT", &READY_WITHIN.min(limit).as_secs()), ("RENEW", &renewed(node)), ("STEADY", &steady)],
             &(hold + include_str!("restart.sh")),
         );
         context.progress("restarting");
-        context.run(Script::new("restart etcd", &text).extend_limit(limit)).await
+        let sample = context.output(Script::new("restart etcd", &text).extend_limit(limit)).await?;
+        let number = |name: &str| sample.lines().find_map(|line| line.strip_prefix(name)?.parse().ok());
+        context.sample.set(number("MainPID=").filter(|pid| *pid != 0).zip(number("NRestarts=")));
+        Ok(())
     }
 }

@@ -16,3 +16,5 @@ if [ "$code" = 124 ] && [ "$(systemctl show "$UNIT" -p SubState --value)" = auto
   timeout "$LIMIT" systemctl restart "$UNIT" 2>/dev/null || code=$?
 fi
 case $code in 0|1|124) ;; *) echo "systemctl restart ended with $code" >&2; exit 1;; esac
+# The facts that follow show whether the same process still runs after STEADY seconds.
+if [ "$code" = 0 ] && [ -n "$STEADY" ]; then systemctl show "$UNIT" -p MainPID,NRestarts; sleep "$STEADY"; fi

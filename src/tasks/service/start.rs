@@ -9,7 +9,7 @@ use crate::cluster::left_out::retirement;
 use crate::cluster::{Change, HostNode};
 use crate::desired::Membership;
 use crate::fleet::TaskError;
-use crate::host::{Script, start_and_wait};
+use crate::host::{Script, with_parameters};
 use crate::tasks::check::fitness::unusable_data;
 use crate::tasks::install::rollback::{parameters, renewed};
 use crate::tasks::{Decision, HostTask, Summary, TaskContext};
@@ -95,8 +95,9 @@ impl HostTask for Start {
 /// Starts the member. Returns whether its process listens on its peer port.
 pub(crate) async fn start(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<bool, TaskError> {
     context.progress("waiting for its peer port");
-    let (unit, port) = (node.layout().unit, node.host.peer_port);
-    Ok(start_and_wait(context.connection, &script(node), &unit, port, LISTEN_LIMIT).await?)
+    // Each round takes a little longer than its pause. The time limit does not have to be exact.
+    let wait = with_parameters(&[("ROUNDS", &(LISTEN_LIMIT.as_millis() / 25))], include_str!("wait_for_port.sh"));
+    Ok(context.output(Script::new("start etcd", &(script(node) + &wait))).await?.starts_with("listening"))
 }
 
 /// Fails if the member must never start with its data again.

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 /// How long the process must stay the same after a restart, so that a member that crashes right after its start does
 /// not count as healthy.
-const STEADY: Duration = Duration::from_millis(150);
+pub const STEADY: Duration = Duration::from_millis(150);
 
 /// Wait until the member is healthy.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,0 +1,72 @@
+//! Makes a change on a host, and verifies it with the facts that the change returns.
+
+use super::step::Steps;
+use super::world::World;
+use crate::cluster::gate::RECENT;
+use crate::cluster::{Change, HostNode, Outdated};
+use crate::fleet::TaskError;
+use crate::inventory::Host;
+use crate::tasks::{Applied, Decision, HostTaskKind, STEADY, Summary};
+use common::boxed;
+use tokio::time::Instant;
+
+impl<W: World> Steps<'_, W> {
+    /// The time since which the members' answers count for the gate before a risky change.
+    pub fn recently(&self) -> Instant {
+        Instant::now().checked_sub(RECENT).unwrap_or_else(Instant::now).max(self.last_change.get())
+    }
+
+    /// Tells the world what a change has made outdated, and what it has shown.
+    pub async fn update(&self, host: &Host, outdated: Outdated, applied: Option<&Applied>) {
+        self.last_change.set(Instant::now());
+        self.engine.world.update(host, outdated, applied.and_then(|applied| applied.facts.clone())).await;
+    }
+
+    pub async fn apply(&self, task: &HostTaskKind, change: Change, node: &HostNode<'_>) -> Result<(), TaskError> {
+        let host = node.host;
+        let applied = self.engine.world.apply(task, node).await;
+        let outdated = |applied: &Applied| Outdated::by(change, node.facts, applied.facts.as_deref());
+        self.update(host, applied.as_ref().map_or(Outdated::ALL, outdated), applied.as_ref().ok()).await;
+        if change == Change::Stage && applied.is_ok() {
+            self.staged.borrow_mut().push((host.name.clone(), task.clone()));
+            return Ok(());
+        }
+        self.touched.set(self.touched.get() || change != Change::Stage);
+        let Applied { look_now, sample, .. } = applied?;
+        if let (Some(mut member), Some((pid, restarts))) = (self.disrupted.get(), sample) {
+            member.process = Instant::now().checked_sub(STEADY).map(|sampled| (pid, restarts, sampled));
+            self.disrupted.set(Some(member));
+        }
+        if !task.comes_up_later() {
+            return self.verify(host, task).await;
+        }
+        if look_now {
+            // It is not waited for here, but a crash is reported at once.
+            let observed = self.observe(host, task, None).await?;
+            task.verify(&observed.node(host))?;
+        }
+        Ok(())
+    }
+
+    /// Verifies a task: the check must have nothing left to do.
+    #[boxed(?Send)]
+    pub async fn verify(&self, host: &Host, task: &HostTaskKind) -> Result<(), TaskError> {
+        let observed = self.observe(host, task, None).await?;
+        match self.engine.world.verify(task, &observed.node(host))? {
+            Decision::Nothing | Decision::Probe => Ok(()),
+            Decision::Do(_, left) => Err(did_not_take(&left)),
+            Decision::Wait(waiting) => {
+                let end = |task: &HostTaskKind, node: &HostNode<'_>| match task.verify(node)? {
+                    Decision::Do(_, left) => Err(did_not_take(&left)),
+                    decided => Ok(decided),
+                };
+                self.wait_on_host(host, task, waiting, end).await.map(drop)
+            }
+        }
+    }
+}
+
+/// The error for a task after which there are still changes to make.
+pub(super) fn did_not_take(left: &[Summary]) -> TaskError {
+    TaskError::DidNotTake(left.iter().map(|part| part.text.clone()).collect())
+}
