@@ -15,7 +15,11 @@ etcd_ha_script() {
   # raise SIGHUP twice: it is ignored there, so that the EXIT trap completes. The end of the input still ends the script.
   if [ -n "$ON_TERMINAL" ]; then trap '' HUP; else trap 'exit 1' HUP; fi
   trap 'exit 1' INT TERM PIPE
-  eval "$SCRIPT"
+  # bash 5.2 adds a message of its own if a command fails within `eval` and a function.
+  eval "etcd_ha_body() { :
+$SCRIPT
+}"
+  etcd_ha_body
 }
 
 # The input of a terminal, and of a shell that stays, has no end, so this ends it.
