@@ -19,6 +19,7 @@ use super::host_key::{KnownFiles, Verifier};
 use super::parked::Parked;
 use super::prompt::AuthTimer;
 use super::proxy::ProxyCommand;
+use super::quick_ack::with_quick_ack;
 use super::text::printable;
 use super::transport::MonitoredStream;
 use crate::{ErrorKind, Hop, HostKeyFacts, Method, Peer, Proxy, Session, SshError};
@@ -206,7 +207,7 @@ async fn open(
         },
         (_, None) => {
             let (stream, distance) = dial(peer, hop.connect_timeout).await?;
-            Ok((Box::new(stream), distance, None))
+            Ok((Box::new(with_quick_ack(stream)), distance, None))
         }
     }
 }

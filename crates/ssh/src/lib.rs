@@ -31,6 +31,7 @@ mod parked;
 mod peer;
 mod prompt;
 mod proxy;
+mod quick_ack;
 mod quote;
 mod relay;
 mod route;
