@@ -71,6 +71,31 @@ impl Fleet {
         self.cluster(since).await
     }
 
+    /// Locks the hosts, and connects to their members meanwhile. The members are asked only under the lock.
+    ///
+    /// # Errors
+    /// Another run holds a lock, or a host cannot be locked.
+    #[boxed(?Send)]
+    pub(crate) async fn lock(&self) -> Result<(), TaskError> {
+        let connect = async {
+            // The source of a password may be a command that asks the user, which must not be cancelled.
+            if self.inventory.auth.is_none()
+                && let Ok(access) = self.own_access().await
+            {
+                join_all(self.inventory.hosts.iter().map(|host| self.client(host, &access))).await;
+            }
+            std::future::pending().await
+        };
+        let locked = tokio::select! {
+            biased;
+            locked = self.connections.lock() => locked,
+            never = connect => never,
+        };
+        // Another run may have changed the PKI folder until now.
+        self.controller.forget_pki().await;
+        locked.map_err(TaskError::Host)
+    }
+
     /// Whether this run has changed a host.
     pub fn has_changed(&self) -> bool {
         self.changed.load(Ordering::Relaxed)

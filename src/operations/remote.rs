@@ -261,7 +261,7 @@ impl Site for Remote<'_> {
         for fleet in self.earlier.iter().chain([&self.fleet]) {
             fleet.refresh().await;
         }
-        self.fleet.connections.lock().await.map_err(TaskError::Host)?;
+        self.fleet.lock().await?;
         self.is_locked = true;
         Ok(())
     }

@@ -102,8 +102,7 @@ impl MemberClient {
             Err(error) if !error.is_unknown_member() => return Err(error),
             _ => {}
         }
-        self.disarm(member, AlarmType::Nospace).await?;
-        self.disarm(member, AlarmType::Corrupt).await
+        tokio::try_join!(self.disarm(member, AlarmType::Nospace), self.disarm(member, AlarmType::Corrupt)).map(drop)
     }
 
     /// Tells the other members the new peer URL of a member.
