@@ -35,6 +35,8 @@ impl<W: World> Steps<'_, W> {
         let Applied { look_now, sample, .. } = applied?;
         if let (Some(mut member), Some((pid, restarts))) = (self.disrupted.get(), sample) {
             member.process = Instant::now().checked_sub(STEADY).map(|sampled| (pid, restarts, sampled));
+            // The member is ready, so the answers show next whether the others still serve.
+            member.others_seen = Instant::now();
             self.disrupted.set(Some(member));
         }
         if !task.comes_up_later() {

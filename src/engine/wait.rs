@@ -42,9 +42,12 @@ impl<W: World> Steps<'_, W> {
             progress.goes_on(&facts, host_seen);
             limit = limit.max(host_seen + 3 * HOST_PAUSE);
         }
+        // The facts are older than the members' answers, so the first look at the host often ends the wait.
+        let mut first_look = Some(Duration::ZERO);
         loop {
             self.record.progress(&host.name, task.name(), &format!("waiting: {}", waiting.reason));
-            if let Err(error) = self.pause(PAUSE, limit, &waiting).await {
+            let pause = first_look.take_if(|_| waiting.observed_in == ObservedIn::Host).unwrap_or(PAUSE);
+            if let Err(error) = self.pause(pause, limit, &waiting).await {
                 return Err(match error {
                     TaskError::TimedOut { waited_for, .. } if limit >= longest => {
                         TaskError::StartsTooLong { waited_for, limit: patience * LONGEST }

@@ -146,11 +146,10 @@ reload() {
 
 # prune: deletes generations that no link leads to.
 prune() {
-  # The `readlink` of uutils stops at the first missing link.
-  used=$(for link in active fallback newer previous; do readlink "$link" || :; done)
   for generation in generations/* generations/.incoming.*; do
-    for link in $used generations/found-0; do if [ "$link" = "$generation" ]; then continue 2; fi; done
-    rm -rf "$generation"
+    # shellcheck disable=SC3013
+    for link in active fallback newer previous generations/found-0; do if [ "$link" -ef "$generation" ]; then continue 2; fi; done
+    if [ -e "$generation" ] || [ -L "$generation" ]; then rm -rf "$generation"; fi
   done
 }
 

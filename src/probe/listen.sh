@@ -6,10 +6,10 @@ timeout 60 systemd-socket-activate --accept --inetd -l "$ADDRESS" cat </dev/null
 pid=$!
 trap 'kill "$pid" 2>/dev/null || :; rm -f "$errors"' EXIT
 i=0
-while [ "$i" -lt 100 ]; do
+while [ "$i" -lt 300 ]; do
   if ! kill -0 "$pid" 2>/dev/null; then echo "failed $(tail -n 1 "$errors")"; exit 0; fi
   if listens "$PORT"; then echo "listening $pid"; cat >/dev/null; exit 0; fi
-  sleep 0.05
+  sleep 0.01
   i=$((i + 1))
 done
 echo 'failed nothing listens after 5 s'
