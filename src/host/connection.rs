@@ -105,7 +105,11 @@ impl Connection {
     /// Whether scripts are known to become root. Each call that sudo refuses is an incident on the host.
     #[must_use]
     pub fn becomes_root(&self) -> bool {
-        self.by == Become::No || self.has_elevated.load(Ordering::Relaxed)
+        self.by == Become::No || self.has_run_script()
+    }
+
+    pub(super) fn has_run_script(&self) -> bool {
+        self.has_elevated.load(Ordering::Relaxed)
     }
 
     /// How scripts become root on this host, as far as this is known.

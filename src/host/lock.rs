@@ -53,7 +53,12 @@ impl Connection {
     pub async fn lock(&self, run: &RunName, again: bool) -> Result<Result<HostLock, LockHolder>, HostError> {
         const WHAT: &str = "take the lock";
         let script = take(FOLDER, run, again, SILENCE, AFTERMATH);
-        let (held, answer) = self.start_held(WHAT, &script, Shell::Waiting, DIALOGUE_LIMIT).await?;
+        let started = self.start_held(WHAT, &script, Shell::Waiting, DIALOGUE_LIMIT).await;
+        if let Err(HostError::Garbled { .. }) = started {
+            // A script whose input ends finds out more.
+            self.run(Script::read_only("check whether scripts run", "true\n")).await?;
+        }
+        let (held, answer) = started?;
         if answer == "taken" {
             self.guard(&run.id);
             return Ok(Ok(HostLock::keep(held)));

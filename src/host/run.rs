@@ -21,6 +21,10 @@ const MAX_OUTPUT: usize = 4 << 20;
 /// The default time limit of a script, counted from the end of its input.
 const IDLE: Duration = Duration::from_secs(120);
 
+/// A login profile may start a program that reads all input instead of the shell. Only the end of the input shows that, so the
+/// first shell of a connection gets it after this time, and does not stay.
+const FIRST_ANSWER: Duration = Duration::from_secs(3);
+
 /// A script for a host's shell, and its input.
 pub struct Script<'a> {
     /// What the script does, for messages: `unpack etcd 3.5.16`.
@@ -193,7 +197,9 @@ impl Connection {
         let limits = Limits { idle: script.limit, max_output: MAX_OUTPUT };
         let (mut shell, end) = (elevation.shell().await?, elevation.framed.end());
         let (terminal, shared) = (elevation.framed.access.terminal, elevation.framed.shared);
-        let mut manner = Manner { terminal, dialogue: None, until: (script.shell != Shell::New).then_some(&end) };
+        let patience = (!self.has_run_script() && !elevation.framed.has_dialogue()).then_some(FIRST_ANSWER);
+        let mut manner =
+            Manner { terminal, dialogue: None, until: (script.shell != Shell::New).then_some(&end), patience };
         if elevation.framed.has_dialogue() {
             manner.dialogue = Some(elevation);
         }

@@ -57,6 +57,8 @@ pub struct Manner<'a> {
     pub dialogue: Option<&'a mut dyn Dialogue>,
     /// The end of an answer, after which the command waits for more input. The input then has no end either.
     pub until: Option<&'a str>,
+    /// The time after which the input ends nevertheless, if there is no answer.
+    pub patience: Option<Duration>,
 }
 
 /// The result of a command, which may have failed.
@@ -111,7 +113,7 @@ impl Running {
 
     #[boxed]
     async fn talk<'p>(&'p mut self, manner: Manner<'p>, source: Source, limits: &Limits) -> Result<Output, SshError> {
-        let Manner { terminal, mut dialogue, until } = manner;
+        let Manner { terminal, mut dialogue, mut until, patience } = manner;
         let (connection, writer) = (self.connection.clone(), self.writer.clone());
         let error = |kind: ErrorKind| connection.error(kind);
 
@@ -154,6 +156,10 @@ impl Running {
                 sent = &mut input, if !is_sent && dialogue.is_none() => {
                     sent.map_err(error)?;
                     is_sent = true;
+                }
+                () = sleep_until(activity.last() + patience.unwrap_or_default()), if is_sent && until.and(patience).is_some() => {
+                    until = None;
+                    let _ = writer.eof().await;
                 }
                 () = sleep_until(activity.last() + limits.idle) => {
                     // Input may have been sent since the timer started.
