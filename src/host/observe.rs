@@ -3,6 +3,8 @@
 mod parse;
 mod sections;
 
+pub use parse::IN_MEMORY;
+
 use super::connection::Connection;
 use super::error::HostError;
 use super::facts::HostFacts;
@@ -11,12 +13,11 @@ use super::installer;
 use super::layout::{HostLayout, LAYOUT, LAYOUT1_MARK, MARK, USER};
 use super::restore::RESTORE_DATA;
 use super::run::Script;
-use super::script::{AS_USER, LAYOUT1, OF_DISK, RETIRE, STARTED, UNTRUSTED, WORK, with_parameters};
+use super::script::{OBSERVATION, with_parameters};
 use super::unit::UnitState;
 use crate::inventory::Paths;
 use common::error::Explain as _;
 use std::net::IpAddr;
-use std::sync::LazyLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The name to which a member's data is renamed before it is deleted.
@@ -24,30 +25,8 @@ pub const TRASH_DIR: &str = ".etcd-ha-removed";
 /// The beginning of the names of removed members' data. The time of the removal follows.
 pub const OLD_DATA: &str = "member.old-";
 
-/// The types of file systems in memory, which are empty after a reboot.
-pub const IN_MEMORY: [&str; 3] = ["tmpfs", "ramfs", "devtmpfs"];
-
 /// The number by which `ip` knows the routes and rules of the task `former_addresses`: as their protocol, table and priority.
 pub const FORMER_ROUTES: u8 = 238;
-
-/// The script without its parameters.
-pub(super) static OBSERVATION: LazyLock<String> = LazyLock::new(|| {
-    [
-        WORK,
-        RETIRE,
-        OF_DISK,
-        AS_USER,
-        STARTED,
-        include_str!("packages.sh"),
-        include_str!("input_logged.sh"),
-        include_str!("never_started.sh"),
-        LAYOUT1,
-        include_str!("layout1_observe.sh"),
-        UNTRUSTED,
-        include_str!("observe.sh"),
-    ]
-    .concat()
-});
 
 /// How a host is observed.
 pub struct Observer<'a> {

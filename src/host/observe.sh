@@ -36,7 +36,7 @@ is_plain() { case $NEWLINE$stats in *"${NEWLINE}stat $1|directory|7"[15][15]"|ro
 # public FILE: its certificates, without a key that it may have, too.
 public() { sed -n '/-BEGIN CERTIFICATE-/,/-END CERTIFICATE-/p' "$1" | base64 -w 0; }
 if [ -z "$AGAIN" ]; then v uname "$(uname -sm)"; fi
-while read -r key _ id _; do if [ "$key" = Uid: ]; then break; fi; done 2>/dev/null </proc/self/status || id=$(id -u)
+while read -r key _ id _; do if [ "$key" = Uid: ]; then break; fi; done 2>/dev/null <"/proc/$$/status" || id=$(id -u)
 v uid "$id"
 if input_logged; then v input-logged yes; fi
 if [ -r /etc/machine-id ]; then read -r id </etc/machine-id || :; v machine-id "$id"; fi

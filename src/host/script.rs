@@ -36,6 +36,25 @@ const MEMBER: &str = include_str!("member.sh");
 pub(super) static MEMBER_FUNCTIONS: LazyLock<String> =
     LazyLock::new(|| [ENTER, LISTENS, OPEN_ETCDCTL, MEMBER, RETIRE, LAYOUT1, include_str!("layout1_keep.sh")].concat());
 
+/// The script that observes a host, without its parameters.
+pub(super) static OBSERVATION: LazyLock<String> = LazyLock::new(|| {
+    [
+        WORK,
+        RETIRE,
+        OF_DISK,
+        AS_USER,
+        STARTED,
+        include_str!("packages.sh"),
+        include_str!("input_logged.sh"),
+        include_str!("never_started.sh"),
+        LAYOUT1,
+        include_str!("layout1_observe.sh"),
+        UNTRUSTED,
+        include_str!("observe.sh"),
+    ]
+    .concat()
+});
+
 /// A script after assignments of its parameters, whose names are in capitals.
 #[must_use]
 pub fn with_parameters(parameters: &[(&str, &dyn Display)], text: &str) -> String {

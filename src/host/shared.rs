@@ -1,7 +1,6 @@
 //! The parts that many scripts share. A shell gets each of them once, and keeps it in a variable.
 
-use super::observe::OBSERVATION;
-use super::script::{ENTER, MEMBER_FUNCTIONS};
+use super::script::{ENTER, MEMBER_FUNCTIONS, OBSERVATION};
 use ssh::quote;
 
 /// A part that contains another comes before it.
@@ -24,6 +23,9 @@ impl Shared {
     /// `text` as one word, with variables in place of the parts from `index` on.
     fn word(&mut self, text: &str, index: usize, definitions: &mut String) -> String {
         let Some(part) = parts().get(index).copied() else { return quote(text) };
+        if text.len() < part.len() {
+            return self.word(text, index + 1, definitions);
+        }
         let between: Vec<String> = text.split(part).map(|rest| self.word(rest, index + 1, definitions)).collect();
         if between.len() > 1 && self.0 & (1 << index) == 0 {
             self.0 |= 1 << index;

@@ -1,6 +1,5 @@
 //! The parser of a host's facts.
 
-use super::IN_MEMORY;
 use super::sections::expand;
 use crate::host::backup_timer::BackupTimer;
 use crate::host::facts::{DataDir, FileKind, FileState, HostFacts, OtherEtcd, Package, Process, Release, Space};
@@ -10,6 +9,9 @@ use crate::host::started::{CertificateSource, decode};
 use crate::host::unit::UnitState;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+
+/// The types of file systems in memory, which are empty after a reboot.
+pub const IN_MEMORY: [&str; 3] = ["tmpfs", "ramfs", "devtmpfs"];
 
 impl HostFacts {
     /// Parses the answer of a host. The host is not trusted: invalid parts are left out, and the checks refuse what is

@@ -89,6 +89,61 @@ fn files_links_and_digests_are_observed() {
 }
 
 #[test]
+fn files_arrive_byte_for_byte_and_cannot_forge_facts() {
+    let root = tempfile::tempdir().unwrap();
+    let at = |name: &str| root.path().join(name);
+    for folder in ["conf/active/ssl", "data/member/wal"] {
+        std::fs::create_dir_all(at(folder)).unwrap();
+    }
+    let forged = format!("\nfenced yes\n\0{}\0forged\0\nsection fenced X\nyes\nX\n", at("conf/join").display());
+    for content in ["", "\n", "no line end", "two\r\nlines\n\n", "a\\b 'c' \"$d\" *", "ä\0\0ö", &forged] {
+        for file in ["conf/active/etcd.conf", "conf/active/ssl/peer.pem"] {
+            std::fs::write(at(file), content).unwrap();
+        }
+        let log = [content.as_bytes(), b"\xff\0"].concat();
+        std::fs::write(at("data/member/wal/0000000000000000-0000000000000000.wal"), &log).unwrap();
+        std::fs::write(at("conf/join"), "own").unwrap();
+        for shell in common::testing::shells(&common::testing::SHELLS) {
+            let script = script_below(root.path().to_str().unwrap());
+            let facts =
+                HostFacts::of(&common::testing::command(shell).args(["-euc", &script]).output().unwrap().stdout);
+            assert_eq!(
+                (facts.environment.as_deref(), &*facts.certificates["peer"]),
+                (Some(content), content),
+                "{shell}"
+            );
+            assert_eq!((facts.join.as_deref(), facts.fenced), (Some("own"), false), "{shell}: {content:?}");
+            assert_eq!(facts.data.unwrap().wal, log, "{shell}");
+        }
+    }
+}
+
+#[test]
+fn a_revocation_list_may_end_with_a_nul_byte() {
+    // An empty list. Its last bytes are the signature.
+    let list = b"MIGSMEYCAQEwBQYDK2VwMAwxCjAIBgNVBAMMAWEXDTI2MTIyOTA2MjYwN1oXDTI2MTIzMDA2MjYwN1qgDjAMMAoGA1UdFAQDAgEB\
+        MAUGAytlcANBAHLUeOLH8GvXospM6157fyLjsUMaA6npsW78F4s+dBgbN13TworiaRqQqJ0vkrWEdQ4Horn6j+43Dg+nRMjZlAc=";
+    let list = data_encoding::BASE64.decode(list).unwrap();
+    let root = tempfile::tempdir().unwrap();
+    std::fs::create_dir_all(root.path().join("conf/active/ssl")).unwrap();
+    for end in [[1, 1], [1, 0], [0, 0], [0, b'\n']] {
+        let der = [&list[..list.len() - 2], &end].concat();
+        std::fs::write(root.path().join("conf/active/ssl/crl.der"), &der).unwrap();
+        let output = Command::new("sh").args(["-euc", &script_below(root.path().to_str().unwrap())]).output().unwrap();
+        assert_eq!(HostFacts::of(&output.stdout).revocation_list, der, "{end:?}");
+    }
+}
+
+#[test]
+fn later_facts_keep_the_checks_of_a_new_host_until_it_has_our_unit() {
+    let earlier = HostFacts::of(format!("{FRESH}hides-nothing yes\npackage dpkg etcd-server\n").as_bytes());
+    let staged = HostFacts::since(Some(&earlier), b"checked before\n");
+    assert_eq!((staged.systemd, staged.hides_nothing, &staged.packages), (Some(252), true, &earlier.packages));
+    let active = HostFacts::since(Some(&staged), b"");
+    assert_eq!((active.machine.as_str(), active.systemd, active.packages.len()), ("x86_64", None, 0));
+}
+
+#[test]
 fn routes_are_parsed() {
     for (line, expected) in [
         ("10.19.0.55 dev eth0 src 10.19.0.56 uid 0 \\    cache ", Some(("10.19.0.55", "10.19.0.56"))),
