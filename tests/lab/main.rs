@@ -64,6 +64,7 @@ mod restore;
 mod retention;
 mod rollback;
 mod rotation;
+mod round_trips;
 mod s3;
 mod schedule;
 mod secrets;
@@ -288,6 +289,7 @@ fn main() -> ExitCode {
         quiet::patroni_keeps_its_primary_through_a_takeover_and_the_move_to_tls,
         quiet::a_release_and_a_snapshot_cross_a_slow_link_only_once_and_compressed,
         quiet::hosts_that_are_far_from_each_other_get_uploads,
+        quiet::scripts_and_queries_are_counted,
         quiet::hosts_reboot_one_after_the_other,
         quiet::the_probe_reports_failed_and_delayed_writes,
         quiet::a_used_cluster_reaches_the_newest_series,

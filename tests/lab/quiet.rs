@@ -19,6 +19,7 @@ pub use crate::far::{
 // It reads all processes of the machine in turn, and would miss short ones beside other labs.
 pub use crate::power::hosts_reboot_one_after_the_other;
 pub use crate::probe::the_probe_reports_failed_and_delayed_writes;
+pub use crate::round_trips::scripts_and_queries_are_counted;
 pub use crate::secrets::keys_and_passwords_are_only_in_their_own_files;
 pub use crate::upgrades::a_member_that_is_marked_as_removed_joins_again_before_3_6;
 pub use crate::upgrades::a_used_cluster_reaches_the_newest_series;

@@ -46,6 +46,7 @@ const CI: &[&str] = &[
     "quiet::a_power_cut",
     "quiet::hosts_reboot",
     "quiet::no_write_fails",
+    "quiet::scripts_and_queries",
     "usage::",
 ];
 
