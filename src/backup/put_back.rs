@@ -1,24 +1,28 @@
 //! Compares keys of a backup with the running cluster, and prepares their return.
 
 mod encryption;
+mod entries;
+mod keys;
 mod plan;
+mod sides;
 
 pub use plan::{Fate, Plan};
 
 use super::keys::Selection;
-use super::session::{Backups, Opened};
-use crate::fleet::{Put, TaskError, Writes};
+use super::session::{Backups, Opened, unreadable};
+use crate::fleet::TaskError;
 use crate::inventory::Inventory;
-use crate::kubernetes::{self, Group, Object, Registry};
+use crate::kubernetes::{self, Group, Registry};
 use common::boxed;
 use common::words::quoted;
-use etcd::snapshot::KeyValue;
-use plan::{Entry, Limits, REFERRED, Scene, Terminating};
-use sha2::{Digest as _, Sha256};
-use std::collections::{HashMap, HashSet};
+use entries::Entry;
+use etcd::client::{GuardedPut, Writes};
+use etcd::snapshot::{KeyValue, Location, Reader, SnapshotError};
+use plan::{Limits, REFERRED, Scene, Terminating};
+use sides::{Present, Selected};
+use std::collections::HashSet;
 use std::fs::File;
-use std::os::unix::fs::FileExt as _;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use tokio::sync::watch;
 
 /// etcd's defaults of `max-txn-ops` and `max-request-bytes`.
@@ -66,46 +70,37 @@ fn limits(inventory: &Inventory) -> Limits {
     }
 }
 
-/// The keys of a snapshot that `wants` accepts, without their values.
-async fn entries(
-    backups: &Backups<'_>,
-    snapshot: &Opened,
-    registry: &Registry,
-    mut wants: impl FnMut(&KeyValue) -> bool + Send + 'static,
-) -> Result<Vec<(Vec<u8>, Entry)>, TaskError> {
-    let registry = registry.clone();
-    let entry = move |KeyValue { key, mod_revision, value, lease }: KeyValue| {
-        let object = registry.read(&key).and_then(|key| Object::read(key.kind, &value)).map(Box::new);
-        let digest = Sha256::digest(&value).into();
-        (
-            key,
-            Entry {
-                digest,
-                size: value.len(),
-                has_lease: lease != 0,
-                revision: mod_revision,
-                object,
-                encryption: kubernetes::encryption(&value),
-            },
-        )
-    };
-    backups
-        .read("reading the keys", snapshot, move |keys| {
-            let mut found = Vec::new();
-            keys.key_values(|one| {
-                found.extend(wants(&one).then(|| entry(one)));
-                Ok(())
-            })?;
-            Ok(found)
-        })
-        .await
+/// The selected keys of a backup, whose values stay in its file.
+struct Source {
+    selected: Selected,
+    file: Reader,
+    /// The location of each row.
+    locations: Vec<Location>,
+}
+
+impl Source {
+    fn value(&self, place: usize) -> Result<Vec<u8>, SnapshotError> {
+        Ok(self.locations[self.selected.keys.row(place)].read(&mut self.file.clone())?.value)
+    }
+
+    /// Whether the backup has this key with this value.
+    fn has(&self, one: &KeyValue) -> Result<bool, SnapshotError> {
+        let place = self.selected.keys.place(&one.key).filter(|place| self.selected.size(*place) == one.value.len());
+        place.map_or(Ok(false), |place| Ok(self.value(place)? == one.value))
+    }
+
+    fn put(&self, place: usize, now: &Present, registry: &Registry) -> Result<GuardedPut, SnapshotError> {
+        let key = &self.selected.keys[place];
+        let other = self.selected.claim_key(place, registry).map(|claim| (claim.clone(), now.revision(&claim)));
+        Ok(GuardedPut { key: key.to_vec(), value: self.value(place)?, expected: now.revision(key), other })
+    }
 }
 
 /// Selects the live keys that a plan needs, so that its memory does not grow with other namespaces.
-fn matters(wanted: &Wanted, backup: &[(Vec<u8>, Entry)]) -> impl FnMut(&KeyValue) -> bool + Send + 'static {
+fn matters(wanted: &Wanted, backup: &Selected) -> impl FnMut(&KeyValue) -> bool + Send + use<> {
     let (selection, overwrite, mut seen) = (wanted.selection.clone(), wanted.overwrite, encryption::Keys::new());
     let namespaces: HashSet<_> =
-        backup.iter().filter_map(|(key, _)| Some(selection.registry.group(key)?.namespace)).collect();
+        backup.places().filter_map(|place| Some(selection.registry.group(&backup.keys[place])?.namespace)).collect();
     move |one| {
         let is_related = |Group { namespace, kind }: Group| {
             // An object of the whole cluster can own those of any namespace.
@@ -135,10 +130,13 @@ fn refusal(terminating: Terminating) -> TaskError {
 
 /// Refuses values that the API server may be unable to decrypt. Returns a warning if that cannot be ruled out.
 fn require_readable(scene: &Scene<'_>, plan: &Plan, wanted: &Wanted) -> Result<Option<String>, TaskError> {
-    let of = |key: &[u8], entry: &Entry| Some((scene.registry.read(key)?.kind.to_owned(), entry.encryption.clone()));
-    let written = plan.transactions.iter().flatten().map(|place| &scene.backup[*place]);
-    let written: encryption::Keys = written.filter_map(|(key, entry)| of(key, entry)).collect();
-    match encryption::doubt(&written, &scene.now.iter().filter_map(|(key, entry)| of(key, entry)).collect()) {
+    // Unlike `collect`, `extend` keeps no list of all items.
+    let mut written = encryption::Keys::new();
+    written.extend(plan.transactions.iter().flatten().filter_map(|place| {
+        let kind = scene.registry.read(&scene.backup.keys[*place])?.kind;
+        Some((kind.to_owned(), scene.backup.at(*place).encryption.map(str::to_owned)))
+    }));
+    match encryption::doubt(&written, &scene.now.encryption) {
         Some(doubt) if !wanted.other_encryption => {
             let hint = "an API server that cannot read one value lists none of that kind; make sure that its \
                         EncryptionConfiguration has the backup's provider and key, then add `--other-encryption`";
@@ -171,53 +169,80 @@ impl Backups<'_> {
             return Err(TaskError::refused(problem, hint));
         }
         self.check_data(&opened).await?;
-        let (registry, selected) = (&selection.registry, selection.clone());
-        let mut backup = entries(self, &opened, registry, move |one| selected.has(&one.key)).await?;
-        if backup.is_empty() {
+        let source = Arc::new(self.read_selected(&opened, selection.clone()).await?);
+        let (backup, registry) = (&source.selected, &selection.registry);
+        if backup.places().is_empty() {
             return Ok(None);
         }
-        backup.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
-        let (live, matters) = (self.take(None).await?, matters(wanted, &backup));
-        let now: HashMap<_, _> = entries(self, &live, registry, matters).await?.into_iter().collect();
+        let (now, revision) = self.read_present(&opened, Arc::clone(&source), wanted).await?;
         let mut limits = limits(&self.fleet.inventory);
         limits.keys =
-            limits.keys.saturating_sub(backup.iter().any(|(_, then)| then.claim_key(registry).is_some()).into());
-        let scene = Scene { backup: &backup, now: &now, registry, overwrite, limits };
+            limits.keys.saturating_sub(backup.places().any(|place| backup.claim_key(place, registry).is_some()).into());
+        let scene = Scene { backup, now: &now, registry, overwrite, limits };
         let mut plan = scene.plan().map_err(refusal)?;
         plan.warnings.extend(require_readable(&scene, &plan, wanted)?);
-        let mut end = 0;
-        let mut put = |place: &usize| {
-            let ((key, then), offset) = (&backup[*place], end);
-            end += then.size as u64;
-            let revision = |key: &[u8]| now.get(key).map_or(0, |now| now.revision);
-            let other = then.claim_key(registry).map(|claim| (claim.clone(), revision(&claim)));
-            Put { key: key.clone(), offset, size: then.size, expected: revision(key), other }
-        };
-        let transactions = plan.transactions.iter().map(|places| places.iter().map(&mut put).collect()).collect();
-        let values = File::options().read(true).write(true).open(self.temporary()?.path());
-        let values = values.map_err(|source| self.scratch_error(source))?;
-        let writes = Arc::new(Writes { values, transactions, stop, overtaken: OnceLock::new() });
-        if !dry && end > 0 {
-            self.copy_values(&opened, Arc::clone(&writes)).await?;
+        let written = plan.transactions.iter().flatten();
+        let bytes = written.clone().map(|place| (backup.keys[*place].len() + backup.size(*place)) as u64).sum();
+        let file = File::options().read(true).write(true).open(self.temporary()?.path());
+        let mut writes = Writes::new(file.map_err(|source| self.scratch_error(source))?, written.count(), bytes, stop);
+        if !dry {
+            // The values are copied, since the backup may change while the user thinks about the question.
+            let registry = registry.clone();
+            let copied = self.read("reading the values", &opened, move |_| {
+                for places in &plan.transactions {
+                    let puts = places.iter().map(|place| source.put(*place, &now, &registry));
+                    if let Err(error) = writes.push(puts.collect::<Result<_, _>>()?) {
+                        return Ok(Err(error));
+                    }
+                }
+                Ok(Ok((plan, writes)))
+            });
+            (plan, writes) = copied.await?.map_err(|source| self.scratch_error(source))?;
         }
-        Ok(Some(PutBack { plan, revision: live.contents.newest, writes }))
+        Ok(Some(PutBack { plan, revision, writes: Arc::new(writes) }))
     }
 
-    /// Copies the values to write into their file, since the backup has them in another order.
-    async fn copy_values(&self, backup: &Opened, writes: Arc<Writes>) -> Result<(), TaskError> {
-        let copied = self.read("reading the values", backup, move |keys| {
-            let offsets: HashMap<&[u8], u64> = writes.puts().map(|put| (put.key.as_slice(), put.offset)).collect();
-            let write = |one: KeyValue| {
-                offsets.get(&*one.key).map_or(Ok(()), |offset| writes.values.write_all_at(&one.value, *offset))
-            };
-            let mut written = Ok(());
-            keys.key_values(|one| {
-                written = std::mem::replace(&mut written, Ok(())).and_then(|()| write(one));
-                Ok(())
+    async fn read_selected(&self, backup: &Opened, selection: Selection) -> Result<Source, TaskError> {
+        let read = self.read("reading the keys", backup, move |keys| {
+            let capacity = keys.count() as usize;
+            let mut locations = Vec::with_capacity(capacity);
+            let selected = Selected::collect(capacity, |add| {
+                keys.key_values(|one, location| {
+                    if selection.has(&one.key) {
+                        add(&one.key, Entry::of(&one, &selection.registry));
+                        locations.push(location);
+                    }
+                    Ok(())
+                })
             })?;
-            Ok(written)
+            Ok(Source { selected, file: keys.file().clone(), locations })
         });
-        copied.await?.map_err(|source| self.scratch_error(source))
+        read.await
+    }
+
+    /// Compares a new snapshot of the cluster with the backup. Also returns the snapshot's revision.
+    async fn read_present(
+        &self,
+        backup: &Opened,
+        source: Arc<Source>,
+        wanted: &Wanted,
+    ) -> Result<(Present, i64), TaskError> {
+        let live = self.take(None).await?;
+        let (mut matters, registry) = (matters(wanted, &source.selected), wanted.selection.registry.clone());
+        let read = self.read("reading the keys", &live, move |keys| {
+            // An error of the backup's file must not be blamed on the snapshot.
+            let mut compared = Ok(());
+            let now = Present::collect(&source.selected, &registry, keys.count() as usize, |add| {
+                keys.key_values(|one, _| {
+                    if compared.is_ok() && matters(&one) {
+                        compared = source.has(&one).map(|is_same| add(&one.key, Entry::of(&one, &registry), is_same));
+                    }
+                    Ok(())
+                })
+            })?;
+            Ok(compared.map(|()| now))
+        });
+        Ok((read.await?.map_err(|error| unreadable(&backup.name, &error))?, live.contents.newest))
     }
 
     fn scratch_error(&self, source: std::io::Error) -> TaskError {

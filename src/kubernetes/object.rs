@@ -3,6 +3,7 @@
 use prost::Message;
 use serde::Deserialize;
 use serde_json::Value;
+use sha2::{Digest as _, Sha256};
 
 /// The kind of the definitions of custom resources.
 pub const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions";
@@ -10,13 +11,30 @@ pub const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions";
 /// The beginning of a value in protobuf, before the envelope.
 const MAGIC: &[u8] = b"k8s\0";
 
+/// A digest of an object's ID. IDs are only compared, and their text needs six times the memory.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Uid([u8; 12]);
+
+impl Uid {
+    #[must_use]
+    pub fn of(text: &str) -> Self {
+        Self(Sha256::digest(text).first_chunk().copied().unwrap_or_default())
+    }
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Object {
-    pub uid: String,
+    pub uid: Uid,
     /// The IDs of the objects with which it is deleted.
-    pub owners: Vec<String>,
-    /// The ID of the one that has made it, and makes it again.
-    pub controller: Option<String>,
+    pub owners: Vec<Uid>,
+    /// The ID of the owner that has made it, and makes it again.
+    pub controller: Option<Uid>,
+    pub details: Details,
+}
+
+/// The fields that are the same in most objects.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+pub struct Details {
     /// Whether its deletion has begun.
     pub is_deleted: bool,
     /// The ports of a service on all nodes.
@@ -39,7 +57,7 @@ pub struct Object {
     pub versions: Vec<String>,
 }
 
-#[derive(Clone, PartialEq, Eq, Message, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Message, Deserialize)]
 pub struct Claim {
     #[prost(string, tag = "2")]
     pub namespace: String,
@@ -166,31 +184,32 @@ impl Object {
         };
         let raw = Envelope::decode(envelope).ok()?.raw;
         let mut object = Self::of(Head::decode(&*raw).ok()?.metadata?);
+        let details = &mut object.details;
         let body = || Body::decode(&*raw).unwrap_or_default();
         match kind {
             "services/specs" => {
                 let ServiceSpec { ports, cluster_ip } = ServiceSpec::decode(&*body().spec).unwrap_or_default();
-                object.address = Some(cluster_ip).filter(|address| !address.is_empty());
-                object.node_ports = ports.iter().map(|port| port.node_port).filter(|port| *port != 0).collect();
+                details.address = Some(cluster_ip).filter(|address| !address.is_empty());
+                details.node_ports = ports.iter().map(|port| port.node_port).filter(|port| *port != 0).collect();
             }
             "persistentvolumeclaims" => {
                 let volume = ClaimSpec::decode(&*body().spec).unwrap_or_default().volume_name;
-                object.volume = Some(volume).filter(|volume| !volume.is_empty());
+                details.volume = Some(volume).filter(|volume| !volume.is_empty());
             }
             "persistentvolumes" => {
                 let spec = VolumeSpec::decode(&*body().spec).unwrap_or_default();
-                object.claim = spec.claim_ref.filter(|claim| !claim.uid.is_empty());
-                object.is_reclaimed = spec.reclaim_policy != "Retain";
+                details.claim = spec.claim_ref.filter(|claim| !claim.uid.is_empty());
+                details.is_reclaimed = spec.reclaim_policy != "Retain";
             }
             "statefulsets" => {
                 let StatefulSetSpec { replicas, retention } =
                     StatefulSetSpec::decode(&*body().spec).unwrap_or_default();
-                object.keeps_claims =
+                details.keeps_claims =
                     retention.is_some_and(|policy| policy.when_scaled == "Delete").then_some(replicas);
             }
             "jobs" => {
                 let conditions = JobStatus::decode(&*body().status).unwrap_or_default().conditions;
-                object.is_running_job = !conditions.iter().any(|one| ["Complete", "Failed"].contains(&&*one.kind));
+                details.is_running_job = !conditions.iter().any(|one| ["Complete", "Failed"].contains(&&*one.kind));
             }
             _ => {}
         }
@@ -199,21 +218,22 @@ impl Object {
 
     fn of_json(kind: &str, value: &Value) -> Option<Self> {
         let mut object = Self::of(Head::deserialize(value).ok()?.metadata?);
+        let details = &mut object.details;
         let spec = &value["spec"];
-        object.version = value["apiVersion"].as_str().and_then(|both| Some(both.split_once('/')?.1.to_owned()));
+        details.version = value["apiVersion"].as_str().and_then(|both| Some(both.split_once('/')?.1.to_owned()));
         let versions = spec["versions"].as_array().into_iter().flatten().filter(|_| kind == DEFINITIONS);
-        object.versions = versions.filter_map(|version| Some(version["name"].as_str()?.to_owned())).collect();
+        details.versions = versions.filter_map(|version| Some(version["name"].as_str()?.to_owned())).collect();
         // An API server can be told to store built-in kinds as JSON, too.
         let text = |value: &Value| value.as_str().map(str::to_owned);
         match kind {
             "statefulsets" if spec["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete" => {
-                object.keeps_claims = i32::deserialize(&spec["replicas"]).ok();
+                details.keeps_claims = i32::deserialize(&spec["replicas"]).ok();
             }
-            "services/specs" => object.address = text(&spec["clusterIP"]),
-            "persistentvolumeclaims" => object.volume = text(&spec["volumeName"]),
+            "services/specs" => details.address = text(&spec["clusterIP"]),
+            "persistentvolumeclaims" => details.volume = text(&spec["volumeName"]),
             "persistentvolumes" => {
-                object.claim = Claim::deserialize(&spec["claimRef"]).ok();
-                object.is_reclaimed = spec["persistentVolumeReclaimPolicy"] != "Retain";
+                details.claim = Claim::deserialize(&spec["claimRef"]).ok();
+                details.is_reclaimed = spec["persistentVolumeReclaimPolicy"] != "Retain";
             }
             _ => {}
         }
@@ -223,11 +243,10 @@ impl Object {
     fn of(metadata: Metadata) -> Self {
         let owners = metadata.owner_references;
         Self {
-            uid: metadata.uid,
-            controller: owners.iter().find(|owner| owner.controller).map(|owner| owner.uid.clone()),
-            owners: owners.into_iter().map(|owner| owner.uid).collect(),
-            is_deleted: metadata.deletion_timestamp.is_some(),
-            ..Self::default()
+            uid: Uid::of(&metadata.uid),
+            controller: owners.iter().find(|owner| owner.controller).map(|owner| Uid::of(&owner.uid)),
+            owners: owners.iter().map(|owner| Uid::of(&owner.uid)).collect(),
+            details: Details { is_deleted: metadata.deletion_timestamp.is_some(), ..Details::default() },
         }
     }
 }
@@ -240,9 +259,8 @@ mod tests {
     fn a_custom_resource_is_json_and_an_encrypted_value_is_unknown() {
         let text = br#"{"metadata":{"uid":"a","deletionTimestamp":"2026-01-01T00:00:00Z",
             "ownerReferences":[{"uid":"b"},{"uid":"c","controller":true}]},"spec":1}"#;
-        let owners = vec!["b".to_owned(), "c".to_owned()];
-        let want =
-            Object { uid: "a".into(), owners, controller: Some("c".into()), is_deleted: true, ..Object::default() };
+        let (owners, details) = (vec![Uid::of("b"), Uid::of("c")], Details { is_deleted: true, ..Details::default() });
+        let want = Object { uid: Uid::of("a"), owners, controller: Some(Uid::of("c")), details };
         assert_eq!(Object::read("x.io/things", text), Some(want));
         for value in [&b"k8s:enc:aesgcm:v1:key:\xff"[..], b"k8s\0\xff", b"", b"{}"] {
             assert_eq!(Object::read("secrets", value), None);

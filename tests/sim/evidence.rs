@@ -6,15 +6,16 @@ use crate::host_files::place;
 use crate::machine::Data;
 use crate::member_list::Member;
 use crate::site::Site;
+use etcd::client::Writes;
 use etcd::snapshot::Auth;
 use etcd::wal::Wal;
-use etcd_ha::backup::{Fate, Plan, PutBack};
-use etcd_ha::fleet::{Put, TaskError, Writes};
+use etcd_ha::backup::{Plan, PutBack};
+use etcd_ha::fleet::TaskError;
 use etcd_ha::host::OtherHost;
 use etcd_ha::inventory::Inventory;
 use etcd_ha::operations::{self, Evidence, Need, Origin, Pass, Scope, Snapshot, Step};
 use std::fs::File;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 /// Only one run exists at a time, so the hosts need no lock.
 impl operations::Site for Sim<'_> {
@@ -118,11 +119,9 @@ impl Sim<'_> {
 
     /// The plan that writes one key. The simulation has no values.
     fn plan_put_back(&self) -> PutBack {
-        let key = b"key".to_vec();
-        let put = Put { key: key.clone(), offset: 0, size: 0, expected: 0, other: None };
-        let (values, stop) = (File::open("/dev/null").unwrap(), self.stop.subscribe());
-        let writes = Arc::new(Writes { values, transactions: vec![vec![put]], stop, overtaken: OnceLock::new() });
-        let plan = Plan { keys: vec![(key, Fate::PutBack)], transactions: vec![vec![0]], warnings: Vec::new() };
+        let writes = Arc::new(Writes::new(File::open("/dev/null").unwrap(), 1, 3, self.stop.subscribe()));
+        let mut plan = Plan::default();
+        plan.transactions.push(vec![0]);
         PutBack { plan, revision: 1, writes }
     }
 

@@ -5,9 +5,13 @@
 
 mod harm;
 
-use crate::kubernetes::{DEFINITIONS, Key, Object, Registry};
+use super::entries::{EntryRef, ObjectRef};
+use super::keys::Keys;
+use super::sides::{Present, Selected};
+use crate::kubernetes::{DEFINITIONS, Key, Registry, Uid};
 use common::words::quoted;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// What controllers make again by themselves.
 const MADE: [&str; 3] = ["pods", "replicasets", "endpointslices"];
@@ -27,33 +31,11 @@ const NEEDED: [&str; 10] = [
 /// The kinds whose live objects matter in every namespace.
 pub(super) const REFERRED: [&str; 3] = ["namespaces", CLAIMS, "services/specs"];
 const VOLUMES: &str = "persistentvolumes";
-const CLAIMS: &str = "persistentvolumeclaims";
+pub(super) const CLAIMS: &str = "persistentvolumeclaims";
 /// The longest chain of owners that is followed. The limit ends cycles.
 const MAX_OWNERS: usize = 8;
 /// The bytes that a key adds to a request, besides its name and its value.
 const OVERHEAD: usize = 64;
-
-/// A key in a snapshot.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Entry {
-    pub digest: [u8; 32],
-    /// The length of its value.
-    pub size: usize,
-    pub has_lease: bool,
-    /// The revision of its last change.
-    pub revision: i64,
-    pub object: Option<Box<Object>>,
-    /// The provider and the key with which Kubernetes has encrypted it.
-    pub encryption: Option<String>,
-}
-
-impl Entry {
-    /// The key of a volume's claim. A volume is written only if that has not changed since the plan.
-    pub fn claim_key(&self, registry: &Registry) -> Option<Vec<u8>> {
-        let claim = self.object.as_ref()?.claim.as_ref()?;
-        Some(registry.key_of(CLAIMS, &format!("{}/{}", claim.namespace, claim.name)))
-    }
-}
 
 /// What one transaction can have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,11 +72,18 @@ impl Fate {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// The fate of each selected key, in the order of the keys.
-    pub keys: Vec<(Vec<u8>, Fate)>,
-    /// The places in `keys` of what each transaction writes.
+    keys: Arc<Keys>,
+    fates: Vec<Fate>,
+    /// The places in [`Plan::keys`] of what each transaction writes.
     pub transactions: Vec<Vec<usize>>,
     pub warnings: Vec<String>,
+}
+
+impl Plan {
+    /// Each selected key with its fate, sorted.
+    pub fn keys(&self) -> impl Iterator<Item = (&[u8], Fate)> {
+        self.fates.iter().enumerate().map(|(place, fate)| (&self.keys[place], *fate))
+    }
 }
 
 /// Kubernetes would delete the keys again.
@@ -105,14 +94,22 @@ pub enum Terminating {
 }
 
 /// The input of a plan.
-pub struct Scene<'a> {
-    /// The selected keys of the backup, sorted.
-    pub backup: &'a [(Vec<u8>, Entry)],
-    /// The same keys in the cluster, with the objects that they can refer to or own.
-    pub now: &'a HashMap<Vec<u8>, Entry>,
+pub(super) struct Scene<'a> {
+    pub backup: &'a Selected,
+    pub now: &'a Present,
     pub registry: &'a Registry,
     pub overwrite: bool,
     pub limits: Limits,
+}
+
+/// A key to write. The keys are written in the order of these fields.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Position {
+    /// The rank of the anchor.
+    rank: u8,
+    anchor: u32,
+    follows_anchor: bool,
+    place: u32,
 }
 
 /// The name of the definition of a kind of custom resources.
@@ -124,43 +121,36 @@ impl Scene<'_> {
     /// # Errors
     /// A namespace of the keys is being deleted.
     pub fn plan(&self) -> Result<Plan, Terminating> {
-        let by_uid = (0..self.backup.len()).filter_map(|place| Some((self.object(place)?.uid.as_str(), place)));
-        let by_uid: HashMap<&str, usize> = by_uid.collect();
-        let mut alone: Vec<Fate> = self.backup.iter().map(|(key, entry)| self.fate(key, entry)).collect();
-        let harms = self.protect(&mut alone, &by_uid);
+        let mut alone: Vec<Fate> = self.backup.places().map(|place| self.fate(place)).collect();
+        let mut warnings = self.protect(&mut alone);
         let with = |is_whole: bool| -> (Vec<Fate>, Vec<Vec<usize>>) {
             let fate = |place: usize| match alone[place] {
                 fate if !fate.writes() || !self.is_made(place) => fate,
-                _ if is_whole && self.returns_with_owner(place, &alone, &by_uid) => Fate::PutBack,
+                _ if is_whole && self.returns_with_owner(place, &alone) => Fate::PutBack,
                 _ => Fate::Made,
             };
             let mut fates: Vec<Fate> = (0..alone.len()).map(fate).collect();
-            self.skip_orphans(&mut fates, &by_uid);
-            let written = (0..fates.len()).filter(|place| fates[*place].writes());
-            let mut order: Vec<(usize, usize)> =
-                written.map(|place| (self.anchor(place, &fates, &by_uid), place)).collect();
-            order.sort_by_cached_key(|(anchor, place)| (self.rank(*anchor, &by_uid), *anchor, anchor != place));
-            let transactions = self.split(&order);
+            self.skip_orphans(&mut fates);
+            let transactions = self.split(&self.order(&fates));
             (fates, transactions)
         };
         let (fates, transactions) = Some(with(true)).filter(|(_, all)| all.len() <= 1).unwrap_or_else(|| with(false));
-        let keys: Vec<_> = self.backup.iter().map(|(key, _)| key.clone()).zip(fates).collect();
-        let warnings = [harms, self.warnings(&keys)?].concat();
-        Ok(Plan { keys, transactions, warnings })
+        warnings.extend(self.warnings(&fates)?);
+        Ok(Plan { keys: Arc::clone(&self.backup.keys), fates, transactions, warnings })
     }
 
     fn key(&self, place: usize) -> Option<Key<'_>> {
-        self.registry.read(&self.backup[place].0)
+        self.registry.read(&self.backup.keys[place])
     }
 
-    fn object(&self, place: usize) -> Option<&Object> {
-        self.backup[place].1.object.as_deref()
+    fn object(&self, place: usize) -> Option<ObjectRef<'_>> {
+        self.backup.at(place).object
     }
 
-    fn fate(&self, key: &[u8], then: &Entry) -> Fate {
-        match self.now.get(key) {
-            Some(now) if now.digest == then.digest => Fate::Same,
-            now if then.has_lease || now.is_some_and(|now| now.has_lease) => Fate::Leased,
+    fn fate(&self, place: usize) -> Fate {
+        match self.now.at(place) {
+            Some(_) if self.now.is_same(place) => Fate::Same,
+            now if self.backup.at(place).has_lease || now.is_some_and(|now| now.has_lease) => Fate::Leased,
             None => Fate::PutBack,
             Some(_) if self.overwrite => Fate::Overwrite,
             Some(_) => Fate::Changed,
@@ -174,13 +164,13 @@ impl Scene<'_> {
     }
 
     /// Whether the object is absent, and so are all its controllers, up to one that a user has made.
-    fn returns_with_owner(&self, mut place: usize, fates: &[Fate], by_uid: &HashMap<&str, usize>) -> bool {
+    fn returns_with_owner(&self, mut place: usize, fates: &[Fate]) -> bool {
         for _ in 0..MAX_OWNERS {
             if fates[place] != Fate::PutBack || !self.is_made(place) {
                 return fates[place] == Fate::PutBack;
             }
-            match self.object(place).and_then(|object| by_uid.get(object.controller.as_deref()?)) {
-                Some(owner) => place = *owner,
+            match self.object(place).and_then(|object| self.backup.place_of(object.controller?)) {
+                Some(owner) => place = owner,
                 None => return false,
             }
         }
@@ -188,13 +178,15 @@ impl Scene<'_> {
     }
 
     /// Leaves out the objects of which no owner will exist. An owner that is not selected is taken to exist.
-    fn skip_orphans(&self, fates: &mut [Fate], by_uid: &HashMap<&str, usize>) {
+    fn skip_orphans(&self, fates: &mut [Fate]) {
         for _ in 0..MAX_OWNERS {
-            let stays = |uid: &String| {
-                by_uid.get(uid.as_str()).is_none_or(|owner| fates[*owner].writes() || self.uid_now(*owner) == Some(uid))
+            let stays = |uid: &Uid| {
+                self.backup
+                    .place_of(*uid)
+                    .is_none_or(|owner| fates[owner].writes() || self.uid_now(owner) == Some(*uid))
             };
             let is_orphan = |place: &usize| {
-                let owners = self.object(*place).map(|object| object.owners.as_slice()).unwrap_or_default();
+                let owners = self.object(*place).map(|object| object.owners).unwrap_or_default();
                 fates[*place].writes() && !owners.is_empty() && !owners.iter().any(stays)
             };
             let orphans: Vec<usize> = (0..fates.len()).filter(is_orphan).collect();
@@ -208,25 +200,24 @@ impl Scene<'_> {
     }
 
     /// The ID of the object that has this key in the cluster.
-    fn uid_now(&self, place: usize) -> Option<&String> {
-        Some(&self.now.get(&self.backup[place].0)?.object.as_ref()?.uid)
+    fn uid_now(&self, place: usize) -> Option<Uid> {
+        Some(self.now.at(place)?.object?.uid)
     }
 
     /// The object in whose transaction this one is written. A claim or a secret cannot come before its owner, and after it the
     /// owner's controller would have made an empty one.
-    fn anchor(&self, place: usize, fates: &[Fate], by_uid: &HashMap<&str, usize>) -> usize {
+    fn anchor(&self, place: usize, fates: &[Fate]) -> usize {
         // Kubernetes releases a volume that comes before its claim.
-        let claim = self.object(place).and_then(|volume| by_uid.get(volume.claim.as_ref()?.uid.as_str()));
-        let place = claim.copied().filter(|claim| fates[*claim].writes()).unwrap_or(place);
-        let owners = self.object(place).into_iter().flat_map(|object| &object.owners);
-        let owner = owners.filter_map(|uid| by_uid.get(uid.as_str())).find(|owner| fates[**owner].writes());
-        owner.copied().filter(|_| self.key(place).is_some_and(|key| NEEDED.contains(&key.kind))).unwrap_or(place)
+        let claim = self.object(place).and_then(|volume| self.backup.place_of(Uid::of(&volume.claim.as_ref()?.uid)));
+        let place = claim.filter(|claim| fates[*claim].writes()).unwrap_or(place);
+        let owners = self.object(place).into_iter().flat_map(|object| object.owners);
+        let owner = owners.filter_map(|uid| self.backup.place_of(*uid)).find(|owner| fates[*owner].writes());
+        owner.filter(|_| self.key(place).is_some_and(|key| NEEDED.contains(&key.kind))).unwrap_or(place)
     }
 
     /// Lower ranks are written first. The garbage collector deletes an object whose owners are absent.
-    fn rank(&self, place: usize, by_uid: &HashMap<&str, usize>) -> usize {
-        let owner =
-            |place: &usize| self.object(*place)?.owners.iter().find_map(|uid| by_uid.get(uid.as_str())).copied();
+    fn rank(&self, place: usize) -> usize {
+        let owner = |place: &usize| self.object(*place)?.owners.iter().find_map(|uid| self.backup.place_of(*uid));
         let owners = std::iter::successors(owner(&place), owner).take(MAX_OWNERS).count();
         match self.key(place) {
             Some(Key { kind: "namespaces", .. } | Key { namespace: None, .. }) if owners == 0 => 0,
@@ -235,51 +226,62 @@ impl Scene<'_> {
         }
     }
 
-    /// Fills transactions with keys and their anchors. Keys with the same anchor stay together, if they fit into one.
-    fn split(&self, order: &[(usize, usize)]) -> Vec<Vec<usize>> {
+    fn order(&self, fates: &[Fate]) -> Vec<Position> {
+        let mut order = Vec::with_capacity(fates.len());
+        for place in self.backup.places().filter(|place| fates[*place].writes()) {
+            let anchor = self.anchor(place, fates);
+            let rank = self.rank(anchor) as u8;
+            order.push(Position { rank, anchor: anchor as u32, follows_anchor: anchor != place, place: place as u32 });
+        }
+        order.sort_unstable();
+        order
+    }
+
+    /// Fills transactions. Keys with the same anchor stay together, if they fit into one.
+    fn split(&self, order: &[Position]) -> Vec<Vec<usize>> {
         let size = |place: usize| {
-            let (key, entry) = &self.backup[place];
-            2 * key.len() + entry.size + entry.claim_key(self.registry).map_or(0, |claim| claim.len()) + OVERHEAD
+            let claim = self.backup.claim_key(place, self.registry).map_or(0, |claim| claim.len());
+            2 * self.backup.keys[place].len() + self.backup.size(place) + claim + OVERHEAD
         };
         let (mut transactions, mut bytes): (Vec<Vec<usize>>, usize) = (Vec::new(), 0);
-        for group in order.chunk_by(|one, other| one.0 == other.0) {
-            let mut needs = (group.len(), group.iter().map(|(_, place)| size(*place)).sum());
-            for (number, (_, place)) in group.iter().enumerate() {
+        for group in order.chunk_by(|one, other| one.anchor == other.anchor) {
+            let places = group.iter().map(|position| position.place as usize);
+            let mut needs = (group.len(), places.clone().map(size).sum());
+            for (number, place) in places.enumerate() {
                 if number > 0 {
-                    needs = (1, size(*place));
+                    needs = (1, size(place));
                 }
                 match transactions.last_mut() {
                     Some(last) if last.len() + needs.0 <= self.limits.keys && bytes + needs.1 <= self.limits.bytes => {
-                        last.push(*place)
+                        last.push(place)
                     }
                     _ => {
-                        transactions.push(vec![*place]);
+                        transactions.push(vec![place]);
                         bytes = 0;
                     }
                 }
-                bytes += size(*place);
+                bytes += size(place);
             }
         }
         transactions
     }
 
     /// What does not come back with the keys.
-    fn warnings(&self, keys: &[(Vec<u8>, Fate)]) -> Result<Vec<String>, Terminating> {
+    fn warnings(&self, fates: &[Fate]) -> Result<Vec<String>, Terminating> {
         // The object of the whole cluster afterwards, and whether it is that of the backup.
         let afterwards = |kind: &str, name: &str| {
             let key = self.registry.key_of(kind, name);
-            let written =
-                keys.binary_search_by(|(other, _)| other.cmp(&key)).ok().filter(|place| keys[*place].1.writes());
-            written.map(|place| (&self.backup[place].1, true)).or(self.now.get(&key).map(|entry| (entry, false)))
+            let written = self.backup.keys.place(&key).filter(|place| fates[*place].writes());
+            written.map(|place| (self.backup.at(place), true)).or(self.now.get(&key).map(|entry| (entry, false)))
         };
-        let is_deleted = |entry: &Entry| entry.object.as_ref().is_some_and(|object| object.is_deleted);
+        let is_deleted = |entry: EntryRef<'_>| entry.object.is_some_and(|object| object.is_deleted);
         let mut warnings = BTreeSet::new();
-        for (place, (_, fate)) in keys.iter().enumerate() {
+        for (place, fate) in fates.iter().enumerate() {
             let Some(Key { kind, namespace: Some(namespace), name }) = self.key(place) else { continue };
             if self.now.get(&self.registry.key_of("namespaces", namespace)).is_some_and(is_deleted) {
                 return Err(Terminating::Now(namespace.to_owned()));
             }
-            let uids = self.object(place).map(|object| &object.uid).zip(self.uid_now(place));
+            let uids = self.object(place).map(|object| object.uid).zip(self.uid_now(place));
             if *fate == Fate::Changed && kind == "persistentvolumeclaims" && uids.is_some_and(|(then, now)| then != now)
             {
                 warnings.insert(format!(
@@ -310,7 +312,7 @@ impl Scene<'_> {
             }));
             warnings.extend(object.is_running_job.then(|| format!("the job {name} had not ended, and runs again")));
             let is_taken = |address: &&String| {
-                *fate == Fate::PutBack && self.now.contains_key(&self.registry.key_of("ipaddresses", address))
+                *fate == Fate::PutBack && self.now.get(&self.registry.key_of("ipaddresses", address)).is_some()
             };
             let address = object.address.as_ref().filter(is_taken);
             warnings.extend(

@@ -201,7 +201,7 @@ impl Reviewer<'_> {
             output.warn(&format!("`{}` was written by another client meanwhile, and stays", escape(key)));
         }
         output.err(&format!("put back {}\n", count(keys - overtaken.len(), "key")));
-        if planned.plan.keys.iter().any(|(_, fate)| *fate == Fate::Overwrite) {
+        if planned.plan.keys().any(|(_, fate)| fate == Fate::Overwrite) {
             let revision = planned.revision;
             output.err(&format!(
                 "until the next compaction, `etcd-ha etcdctl get --rev {revision} KEY` reads a value that was overwritten\n"
@@ -215,15 +215,15 @@ impl Reviewer<'_> {
 fn show(context: &Context, plan: &Plan, selection: &Selection) -> Result<(), Error> {
     let column = |fate: Fate| FATES.iter().position(|(other, ..)| *other == fate).unwrap_or_default();
     if context.is_json() {
-        for (key, fate) in &plan.keys {
+        for (key, fate) in plan.keys() {
             let line =
-                json!({ "v": 1, "key": BASE64.encode(key), "state": FATES[column(*fate)].1, "writes": fate.writes() });
+                json!({ "v": 1, "key": BASE64.encode(key), "state": FATES[column(fate)].1, "writes": fate.writes() });
             context.output.out(&json(&line))?;
         }
     } else {
-        let keys = plan.keys.iter().filter_map(|(key, fate)| Some((selection.registry.group(key)?, column(*fate), 1)));
+        let keys = plan.keys().filter_map(|(key, fate)| Some((selection.registry.group(key)?, column(fate), 1)));
         let counts = FATES.iter().filter_map(|(fate, _, words)| {
-            let keys = plan.keys.iter().filter(|(_, own)| own == fate).count();
+            let keys = plan.keys().filter(|(_, own)| own == fate).count();
             (keys > 0).then(|| format!("{} {words}\n", count(keys, "key")))
         });
         let table = by_group(&FATES.map(|(_, name, _)| name), keys);

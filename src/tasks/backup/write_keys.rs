@@ -2,11 +2,12 @@
 
 use crate::cluster::space::{Database, OPTION, quota_in_settings};
 use crate::cluster::{Change, Cluster, Needs};
-use crate::fleet::{Fleet, TaskError, Writes};
+use crate::fleet::{Fleet, TaskError};
 use crate::inventory::Host;
 use crate::report::{count, human_bytes};
 use crate::tasks::{ControllerTask, Decision};
 use common::error::ExitStatus;
+use etcd::client::Writes;
 use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,6 +19,26 @@ fn serving<'c>(cluster: &'c Cluster<'_>) -> Result<&'c Host, TaskError> {
     })
 }
 
+/// Sends the transactions to the host's member, each only while the run has its lock.
+async fn send(writes: &Writes, fleet: &Fleet, host: &Host) -> Result<(), TaskError> {
+    let (mut overtaken, all) = (Vec::new(), writes.transactions().len());
+    for (number, puts) in (1..).zip(writes.transactions()) {
+        if *writes.stop.borrow() {
+            return Err(TaskError::Interrupted);
+        }
+        let puts = puts.map_err(|source| TaskError::Local { path: "the copy of the values".to_owned(), source })?;
+        let keys: Vec<_> = puts.iter().map(|put| put.key.clone()).collect();
+        let mut written = Vec::new();
+        fleet.change_member(host, async |member| member.put_guarded(puts).await.map(|each| written = each)).await?;
+        overtaken.extend(keys.into_iter().zip(written).filter(|(_, is_written)| !is_written).map(|(key, _)| key));
+        if all > 1 && (number == 1 || number % 100 == 0) {
+            fleet.progress("controller", "write_keys", format!("transaction {number} of {all}"));
+        }
+    }
+    writes.overtaken.get_or_init(|| overtaken);
+    Ok(())
+}
+
 impl ControllerTask for WriteKeys {
     fn needs(&self) -> Needs {
         Needs { members: true, ..Needs::default() }
@@ -25,7 +46,7 @@ impl ControllerTask for WriteKeys {
 
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
         // etcd does not count the writes of a nested transaction against its quota.
-        let bytes: u64 = self.0.puts().map(|put| (put.key.len() + put.size) as u64).sum();
+        let bytes = self.0.bytes;
         let mut databases =
             cluster.inventory.hosts.iter().filter_map(|host| Some((host, Database::of(cluster, host)?)));
         // A lower quota in the inventory is the one after the next deploy.
@@ -39,7 +60,7 @@ impl ControllerTask for WriteKeys {
             return Err(TaskError::refused(problem, hint));
         }
         serving(cluster)?;
-        Ok(Decision::one(Change::WriteKeys, format!("write {}", count(self.0.puts().count(), "key"))))
+        Ok(Decision::one(Change::WriteKeys, format!("write {}", count(self.0.keys, "key"))))
     }
 
     /// The member has confirmed each transaction.
@@ -51,6 +72,6 @@ impl ControllerTask for WriteKeys {
         for (host, _) in cluster.observed() {
             fleet.note_begin(host, &fleet.connection(host).await?).await?;
         }
-        self.0.send(fleet, serving(cluster)?, |message| fleet.progress("controller", "write_keys", message)).await
+        send(&self.0, fleet, serving(cluster)?).await
     }
 }

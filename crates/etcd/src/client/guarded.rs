@@ -4,6 +4,7 @@ use super::connection::MemberClient;
 use super::error::CallError;
 use etcd_client::{Compare, CompareOp, Txn, TxnOp, TxnOpResponse};
 
+#[derive(PartialEq, Eq)]
 pub struct GuardedPut {
     pub key: Vec<u8>,
     pub value: Vec<u8>,

@@ -12,6 +12,7 @@ mod public;
 mod report;
 mod space;
 mod version;
+mod writes;
 
 pub use auth::Rights;
 pub use calls::{KeyHash, LeaseId};
@@ -22,3 +23,4 @@ pub use guarded::GuardedPut;
 pub use member_list::{MemberUrl, NoMemberUrl};
 pub use public::UNNAMED;
 pub use report::{Alarm, CORRUPT, Listed, NOSPACE, Report, Status};
+pub use writes::Writes;

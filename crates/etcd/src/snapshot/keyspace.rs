@@ -160,8 +160,8 @@ impl Keyspace {
     }
 
     /// The same with all that is known of each key. An error of `visit` ends it.
-    pub fn key_values(&self, mut visit: impl FnMut(KeyValue) -> io::Result<()>) -> Result<(), SnapshotError> {
-        self.current_entries(|_, entry, _| visit(decode(entry)?))
+    pub fn key_values(&self, mut visit: impl FnMut(KeyValue, Location) -> io::Result<()>) -> Result<(), SnapshotError> {
+        self.current_entries(|_, entry, offset| visit(decode(entry)?, Location { offset, length: entry.len() }))
     }
 
     /// What fills the database, and the size of each group in which `group` puts keys.

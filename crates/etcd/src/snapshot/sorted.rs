@@ -82,7 +82,7 @@ mod tests {
         let file = concat!(env!("CARGO_MANIFEST_DIR"), "/src/snapshot/etcd-3.5.16.db");
         let keyspace = Keyspace::open(file.as_ref()).unwrap();
         let mut want = Vec::new();
-        let note = |one: KeyValue| {
+        let note = |one: KeyValue, _| {
             want.extend((one.key != b"key3").then_some((one.key, one.value)));
             Ok(())
         };

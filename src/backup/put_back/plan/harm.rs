@@ -1,7 +1,7 @@
 //! Finds the keys that would make Kubernetes delete live data, or stop serving a kind.
 
 use super::{CLAIMS, Fate, MAX_OWNERS, Scene, VOLUMES, definition_of};
-use crate::kubernetes::{DEFINITIONS, Key, Object};
+use crate::kubernetes::{DEFINITIONS, Key, Uid};
 use common::words::quoted;
 use std::collections::{HashMap, HashSet};
 
@@ -17,25 +17,24 @@ fn replica(claim: Key<'_>, set: Key<'_>) -> Option<i32> {
 #[derive(Default)]
 struct Live<'a> {
     /// The objects whose end deletes a claim or a volume, by ID.
-    holders: HashSet<&'a str>,
+    holders: HashSet<Uid>,
     /// The namespaces with a claim whose owners cannot all be read.
     opaque: HashSet<Option<&'a str>>,
     /// The key of the service at each address.
     addresses: HashMap<&'a str, &'a [u8]>,
     claims: Vec<Key<'a>>,
-    objects: HashMap<&'a str, &'a Object>,
 }
 
 impl Scene<'_> {
     /// Gives those keys the fate [`Fate::Protected`]. Returns a sentence for each.
-    pub(super) fn protect(&self, fates: &mut [Fate], by_uid: &HashMap<&str, usize>) -> Vec<String> {
+    pub(super) fn protect(&self, fates: &mut [Fate]) -> Vec<String> {
         let (live, mut harms) = (self.live(), Vec::new());
         // One key that stays out can make another one harmful.
         loop {
             let found = harms.len();
             let mut kept = fates.to_vec();
-            self.skip_orphans(&mut kept, by_uid);
-            let returns = |uid: &str| by_uid.get(uid).is_some_and(|place| kept[*place].writes());
+            self.skip_orphans(&mut kept);
+            let returns = |uid: Uid| self.backup.place_of(uid).is_some_and(|place| kept[place].writes());
             for place in (0..kept.len()).filter(|place| kept[*place].writes() && !self.is_made(*place)) {
                 let Some(key) = self.key(place) else { continue };
                 let harm = self.harm_to_live(place, &live, &returns);
@@ -51,22 +50,20 @@ impl Scene<'_> {
     }
 
     fn live(&self) -> Live<'_> {
-        let objects = self.now.values().filter_map(|entry| entry.object.as_deref());
-        let mut live = Live { objects: objects.map(|object| (&*object.uid, object)).collect(), ..Live::default() };
-        for (key, entry) in self.now {
-            let object = entry.object.as_deref();
-            let address = object.and_then(|service| service.address.as_deref()).filter(|address| *address != "None");
-            live.addresses.extend(address.map(|address| (address, key.as_slice())));
+        let mut live = Live::default();
+        for (key, entry) in self.now.named() {
+            let object = entry.object;
+            let address =
+                object.and_then(|service| service.details.address.as_deref()).filter(|address| *address != "None");
+            live.addresses.extend(address.map(|address| (address, key)));
             let Some(key @ Key { kind: CLAIMS | VOLUMES, namespace, .. }) = self.registry.read(key) else { continue };
             live.claims.extend((key.kind == CLAIMS).then_some(key));
             let around = namespace.and_then(|name| self.now.get(&self.registry.key_of("namespaces", name)));
-            let mut generation: Vec<_> =
-                around.map(|entry| entry.object.as_deref()).into_iter().chain([object]).collect();
+            let mut generation: Vec<_> = around.map(|entry| entry.object).into_iter().chain([object]).collect();
             for _ in 0..MAX_OWNERS {
-                live.opaque.extend(generation.contains(&None).then_some(namespace));
-                let owners: HashSet<&str> =
-                    generation.iter().flatten().flat_map(|one| &one.owners).map(String::as_str).collect();
-                generation = owners.iter().map(|uid| live.objects.get(uid).copied()).collect();
+                live.opaque.extend(generation.iter().any(Option::is_none).then_some(namespace));
+                let owners: HashSet<Uid> = generation.iter().flatten().flat_map(|one| one.owners).copied().collect();
+                generation = owners.iter().map(|uid| self.now.object(*uid)).collect();
                 live.holders.extend(owners);
             }
         }
@@ -74,16 +71,16 @@ impl Scene<'_> {
     }
 
     /// Why the live object with this key has to stay.
-    fn harm_to_live(&self, place: usize, live: &Live<'_>, returns: &impl Fn(&str) -> bool) -> Option<String> {
+    fn harm_to_live(&self, place: usize, live: &Live<'_>, returns: &impl Fn(Uid) -> bool) -> Option<String> {
         let key = self.key(place)?;
-        let (then, now) = (self.object(place), self.now.get(&self.backup[place].0)?.object.as_deref());
+        let (then, now) = (self.object(place), self.now.at(place)?.object);
         let both = then.zip(now);
         let is_same = both.is_some_and(|(then, now)| then.uid == now.uid && then.volume == now.volume);
-        let exists = |uid: &String| live.objects.contains_key(uid.as_str()) || returns(uid);
+        let exists = |uid: &Uid| self.now.object(*uid).is_some() || returns(*uid);
         let may_hold = live.opaque.contains(&key.namespace) && !["secrets", "configmaps"].contains(&key.kind);
         let harm = match (key.kind, both) {
             (CLAIMS, _) if !is_same => {
-                let volume = now.and_then(|claim| claim.volume.as_deref());
+                let volume = now.and_then(|claim| claim.details.volume.as_deref());
                 let volume =
                     volume.map_or("its present volume".to_owned(), |name| format!("its volume {}", quoted(name)));
                 return Some(format!("Kubernetes would release {volume}, and may delete the data"));
@@ -106,7 +103,7 @@ impl Scene<'_> {
             {
                 SCALES_DOWN
             }
-            _ if !is_same && now.is_some_and(|now| live.holders.contains(now.uid.as_str())) => {
+            _ if !is_same && now.is_some_and(|now| live.holders.contains(&now.uid)) => {
                 "it was made anew, and Kubernetes would delete its claims with their volumes"
             }
             _ if !is_same && may_hold && key.kind != "namespaces" => "it may own a claim, whose owners cannot be read",
@@ -121,15 +118,15 @@ impl Scene<'_> {
         place: usize,
         live: &Live<'_>,
         fates: &[Fate],
-        returns: &impl Fn(&str) -> bool,
+        returns: &impl Fn(Uid) -> bool,
     ) -> Option<String> {
         let key = self.key(place)?;
         let Some(object) = self.object(place) else {
             return (key.kind == VOLUMES)
                 .then(|| "its claim and policy cannot be read, and may cost the data".to_owned());
         };
-        let exists = |uid: &str| live.objects.contains_key(uid) || returns(uid);
-        if let Some(claim) = object.claim.as_ref().filter(|claim| object.is_reclaimed && !exists(&claim.uid)) {
+        let exists = |uid: Uid| self.now.object(uid).is_some() || returns(uid);
+        if let Some(claim) = object.claim.as_ref().filter(|claim| object.is_reclaimed && !exists(Uid::of(&claim.uid))) {
             let claim = quoted(&format!("{}/{}", claim.namespace, claim.name));
             return Some(format!(
                 "Kubernetes would delete the data, since the claim {claim} is gone; put that back first"
@@ -139,18 +136,14 @@ impl Scene<'_> {
             return Some(SCALES_DOWN.to_owned());
         }
         if let Some(address) = &object.address
-            && live.addresses.get(address.as_str()).is_some_and(|other| *other != self.backup[place].0)
+            && live.addresses.get(address.as_str()).is_some_and(|other| **other != self.backup.keys[place])
         {
             return Some(format!("another service has its address {}", quoted(address)));
         }
         let definition = self.registry.key_of(DEFINITIONS, &definition_of(key.kind)?);
-        let written = self
-            .backup
-            .binary_search_by(|(other, _)| other.cmp(&definition))
-            .ok()
-            .filter(|place| fates[*place].writes());
-        let definitions = [written.map(|place| &self.backup[place].1), self.now.get(&definition)];
-        let versions = &definitions.into_iter().flatten().next()?.object.as_ref()?.versions;
+        let written = self.backup.keys.place(&definition).filter(|place| fates[*place].writes());
+        let definitions = [written.map(|place| self.backup.at(place)), self.now.get(&definition)];
+        let versions = &definitions.into_iter().flatten().next()?.object?.details.versions;
         let version = object.version.as_ref().filter(|version| !versions.is_empty() && !versions.contains(version))?;
         Some(format!("its definition no longer has the version {}, so the kind could not be listed", quoted(version)))
     }

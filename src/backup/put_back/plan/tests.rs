@@ -1,4 +1,6 @@
 use super::*;
+use crate::backup::put_back::entries::Entry;
+use crate::kubernetes::{Details, Object};
 
 /// Objects as `KEY UID OWNER`, below `/registry/`.
 const SHOP: [&str; 8] = [
@@ -13,25 +15,37 @@ const SHOP: [&str; 8] = [
 ];
 
 fn entry(line: &str) -> (Vec<u8>, Entry) {
-    let mut words = line.split(' ').map(str::to_owned);
-    let (key, uid, owner) = (words.next().unwrap(), words.next().unwrap_or_default(), words.next());
-    let object = Object { uid, owners: owner.iter().cloned().collect(), controller: owner, ..Object::default() };
-    (format!("/registry/{key}").into_bytes(), Entry { size: 100, object: Some(object.into()), ..Entry::default() })
+    let mut words = line.split(' ');
+    let (key, uid, owner) =
+        (words.next().unwrap(), Uid::of(words.next().unwrap_or_default()), words.next().map(Uid::of));
+    let object = Object { uid, owners: owner.into_iter().collect(), controller: owner, ..Object::default() };
+    (format!("/registry/{key}").into_bytes(), Entry { size: 100, object: Some(object), ..Entry::default() })
 }
 
+/// A key has the same value on both sides if it has the same revision. The keys arrive unsorted, as from a snapshot.
 fn plan(
     backup: &[(Vec<u8>, Entry)],
     now: &[(Vec<u8>, Entry)],
     overwrite: bool,
     keys: usize,
 ) -> Result<Plan, Terminating> {
-    let (now, limits) = (&now.iter().cloned().collect(), Limits { keys, bytes: 10_000 });
-    Scene { backup, now, registry: &Registry::default(), overwrite, limits }.plan()
+    let (registry, limits) = (&Registry::default(), Limits { keys, bytes: 10_000 });
+    let selected = Selected::collect(0, |add| {
+        backup.iter().rev().for_each(|(key, entry)| add(key, entry.clone()));
+        Ok::<_, Terminating>(())
+    })?;
+    let present = Present::collect(&selected, registry, 0, |add| {
+        for (key, entry) in now {
+            add(key, entry.clone(), backup.iter().any(|(other, then)| other == key && then.revision == entry.revision));
+        }
+        Ok::<_, Terminating>(())
+    })?;
+    Scene { backup: &selected, now: &present, registry, overwrite, limits }.plan()
 }
 
 /// The kinds and names that are written, with `|` between two transactions.
 fn written(plan: &Plan) -> String {
-    let name = |place: &usize| String::from_utf8_lossy(&plan.keys[*place].0[10..]).replace("/shop/", "/");
+    let name = |place: &usize| String::from_utf8_lossy(&plan.keys[*place][10..]).replace("/shop/", "/");
     plan.transactions
         .iter()
         .map(|one| one.iter().map(name).collect::<Vec<_>>().join(" "))
@@ -41,7 +55,7 @@ fn written(plan: &Plan) -> String {
 
 fn changed(line: &str) -> (Vec<u8>, Entry) {
     let (key, entry) = entry(line);
-    (key, Entry { digest: [1; 32], ..entry })
+    (key, Entry { revision: 1, ..entry })
 }
 
 #[test]
@@ -77,7 +91,7 @@ fn what_controllers_make_returns_only_together_with_its_owner() {
 
 #[test]
 fn only_absent_keys_without_a_lease_are_written() {
-    let plain = |digest: u8, has_lease: bool| Entry { digest: [digest; 32], has_lease, ..Entry::default() };
+    let plain = |revision: i64, has_lease: bool| Entry { revision, has_lease, ..Entry::default() };
     for (then, now, want, with_overwrite) in [
         (plain(0, false), None, Fate::PutBack, Fate::PutBack),
         (plain(0, false), Some(plain(0, false)), Fate::Same, Fate::Same),
@@ -86,7 +100,7 @@ fn only_absent_keys_without_a_lease_are_written() {
         (plain(0, false), Some(plain(1, true)), Fate::Leased, Fate::Leased),
     ] {
         let (backup, now) = ([(b"a".to_vec(), then)], Vec::from_iter(now.map(|now| (b"a".to_vec(), now))));
-        let fates = [false, true].map(|overwrite| plan(&backup, &now, overwrite, 127).unwrap().keys[0].1);
+        let fates = [false, true].map(|overwrite| plan(&backup, &now, overwrite, 127).unwrap().fates[0]);
         assert_eq!(fates, [want, with_overwrite]);
     }
 }
@@ -100,10 +114,10 @@ fn a_transaction_stays_below_the_size_of_a_request() {
 
 #[test]
 fn a_namespace_that_is_being_deleted_is_refused_and_losses_are_named() {
-    let with = |line: &str, change: fn(&mut Object)| {
+    let with = |line: &str, change: fn(&mut Details)| {
         let (key, mut entry) = entry(line);
-        change(entry.object.as_mut().unwrap());
-        (key, Entry { digest: [2; 32], ..entry })
+        change(&mut entry.object.as_mut().unwrap().details);
+        (key, Entry { revision: 2, ..entry })
     };
     let terminating = with(SHOP[4], |namespace| namespace.is_deleted = true);
     let (shop, now) = ([entry(SHOP[0]), entry(SHOP[4])], [terminating.clone()]);
@@ -147,7 +161,7 @@ fn a_claim_comes_with_its_owner_or_not_at_all() {
     assert_eq!(whole.warnings, ["there is no definition of `things.x.io`; `--prefix` puts it back"]);
 
     let anew = [entry(lines[0]), entry(lines[1]), changed("statefulsets/shop/db other"), entry(lines[4])];
-    assert_eq!(plan(&shop, &anew, false, 127).unwrap().keys[2].1, Fate::Orphaned);
+    assert_eq!(plan(&shop, &anew, false, 127).unwrap().fates[2], Fate::Orphaned);
     assert_eq!(written(&plan(&shop, &anew, true, 127).unwrap()), "statefulsets/db persistentvolumeclaims/data");
     let with_claim = [&anew[..], &[changed("persistentvolumeclaims/shop/data another other")]].concat();
     assert_eq!(
@@ -160,8 +174,8 @@ fn a_claim_comes_with_its_owner_or_not_at_all() {
 fn nothing_is_written_that_would_cost_live_data() {
     const CLAIM: &str = "persistentvolumeclaims/shop/data claim";
     const DEFINITION: &str = "apiextensions.k8s.io/customresourcedefinitions/things.x.io d";
-    let with = |(key, mut entry): (Vec<u8>, Entry), change: fn(&mut Object)| {
-        change(entry.object.as_mut().unwrap());
+    let with = |(key, mut entry): (Vec<u8>, Entry), change: fn(&mut Details)| {
+        change(&mut entry.object.as_mut().unwrap().details);
         (key, entry)
     };
     let encrypted = |(key, entry): (Vec<u8>, Entry)| (key, Entry { object: None, ..entry });
@@ -214,10 +228,10 @@ fn nothing_is_written_that_would_cost_live_data() {
         (with(entry("x.io/things/shop/a"), |thing| thing.version = Some("v1".into())), vec![newer], "`v1`"),
     ] {
         let plan = plan(&[then], &now, true, 127).unwrap();
-        assert!(plan.keys[0].1 == Fate::Protected && plan.transactions.is_empty(), "{says}: {plan:?}");
+        assert!(plan.fates[0] == Fate::Protected && plan.transactions.is_empty(), "{says}: {plan:?}");
         assert!(plan.warnings[0].contains(says), "{says}: {plan:?}");
     }
-    assert_eq!(plan(&[bound(entry(CLAIM))], &[bound(changed(CLAIM))], true, 127).unwrap().keys[0].1, Fate::Overwrite);
+    assert_eq!(plan(&[bound(entry(CLAIM))], &[bound(changed(CLAIM))], true, 127).unwrap().fates[0], Fate::Overwrite);
     let together = plan(&[entry("namespaces/shop"), entry(CLAIM), volume], &[], false, 2).unwrap();
     assert_eq!(written(&together), "namespaces/shop | persistentvolumeclaims/data persistentvolumes/old");
 }
