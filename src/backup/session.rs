@@ -126,8 +126,11 @@ impl Backups<'_> {
         name: String,
         path: PathBuf,
         contents: Contents,
-        temporary: Option<NewSnapshot>,
+        mut temporary: Option<NewSnapshot>,
     ) -> Result<Opened, TaskError> {
+        if let Some(keys) = temporary.as_mut().and_then(NewSnapshot::take_index) {
+            return Ok(Opened { name, path, contents, manifest: None, keys: Arc::new(keys), _temporary: temporary });
+        }
         let file = Reader::open(&path).map_err(|error| unreadable(&name, &error.into()))?;
         let source = file.clone();
         let keys = self.reading("indexing the keys", &[&file], blocking(move || Keyspace::of(source))).await?;

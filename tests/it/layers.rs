@@ -261,6 +261,7 @@ const LIMITED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("pkcs8", &["pki"]),
     ("prost", &["etcd", "kubernetes"]),
     ("rcgen", &["pki"]),
+    ("ring", &["etcd"]),
     ("rlimit", &["cli"]),
     ("rsa", &["pki"]),
     ("russh", &["ssh"]),

@@ -5,7 +5,8 @@ use super::reader::Reader;
 use common::error::Explain;
 use crc32c::crc32c_append;
 use data_encoding::HEXLOWER;
-use sha2::{Digest, Sha256};
+use ring::digest::{Context, SHA256};
+use std::fmt;
 use std::fs::OpenOptions;
 use std::io::{self, BufReader, Read, Seek, Write as _};
 use std::path::{Path, PathBuf};
@@ -73,11 +74,15 @@ pub fn read<R: Read + Seek>(source: &mut R) -> Result<Contents, SnapshotError> {
     let mut checksum = Checksum::default();
     source.rewind()?;
     io::copy(&mut BufReader::with_capacity(256 << 10, &mut *source), &mut checksum)?;
-    read_pages(source, &checksum)
+    read_pages(source, &checksum, |_, _, _, _| {})
 }
 
-/// The same for a snapshot whose bytes were hashed before.
-pub(super) fn read_pages<R: Read + Seek>(source: &mut R, checksum: &Checksum) -> Result<Contents, SnapshotError> {
+/// The same for a snapshot whose bytes were hashed before. `each` gets bucket, name, value and the value's offset of all entries.
+pub(super) fn read_pages<R: Read + Seek>(
+    source: &mut R,
+    checksum: &Checksum,
+    mut each: impl FnMut(&[u8], &[u8], &[u8], u64),
+) -> Result<Contents, SnapshotError> {
     let (size, sha256) = checksum.verify()?;
     let database = size - CHECKSUM;
     let mut contents = Contents { size, sha256, hash: 0, revision: 0, newest: 1, keys: 0 };
@@ -88,7 +93,8 @@ pub(super) fn read_pages<R: Read + Seek>(source: &mut R, checksum: &Checksum) ->
                 contents.hash = crc32c_append(contents.hash, name);
                 bucket = name.to_vec();
             }
-            Item::Entry(key, value, _) => {
+            Item::Entry(key, value, offset) => {
+                each(&bucket, key, value, offset);
                 contents.hash = crc32c_append(crc32c_append(contents.hash, key), value);
                 contents.keys += 1;
                 match (bucket.as_slice(), key) {
@@ -124,11 +130,11 @@ impl Contents {
 /// # Errors
 /// The file cannot be read.
 pub fn measure(mut file: Reader) -> io::Result<(u64, String)> {
-    let (mut hash, mut buffer) = (Sha256::new(), vec![0; 256 << 10]);
+    let (mut hash, mut buffer) = (Context::new(&SHA256), vec![0; 256 << 10]);
     while let length @ 1.. = file.read(&mut buffer)? {
         hash.update(&buffer[..length]);
     }
-    Ok((file.size()?, HEXLOWER.encode(&hash.finalize())))
+    Ok((file.size()?, HEXLOWER.encode(hash.finish().as_ref())))
 }
 
 /// Makes a snapshot of a database: it appends the SHA-256.
@@ -146,13 +152,24 @@ pub(super) fn revision(key: &[u8]) -> Option<i64> {
 }
 
 /// Hashes a snapshot in parts of any size, without knowing where it ends.
-#[derive(Debug, Default)]
 pub(super) struct Checksum {
     size: u64,
-    /// The hash of all whole sectors.
-    database: Sha256,
+    /// The hash of all whole sectors. Unlike `sha2`, `ring` has assembly code for processors without SHA instructions.
+    database: Context,
     /// The bytes after them. At the end, they are the snapshot's SHA-256.
     rest: Vec<u8>,
+}
+
+impl Default for Checksum {
+    fn default() -> Self {
+        Self { size: 0, database: Context::new(&SHA256), rest: Vec::new() }
+    }
+}
+
+impl fmt::Debug for Checksum {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Checksum").field("size", &self.size).finish_non_exhaustive()
+    }
 }
 
 impl Checksum {
@@ -163,7 +180,7 @@ impl Checksum {
         self.rest.extend_from_slice(filling);
         if self.rest.len() == LENGTH {
             let (sectors, rest) = bytes.split_at(bytes.len() / LENGTH * LENGTH);
-            self.database.update(std::mem::replace(&mut self.rest, rest.to_vec()));
+            self.database.update(&std::mem::replace(&mut self.rest, rest.to_vec()));
             self.database.update(sectors);
         }
     }
@@ -174,12 +191,14 @@ impl Checksum {
         if size % SECTOR != CHECKSUM || size == CHECKSUM {
             return Err(SnapshotError::NoChecksum { size });
         }
-        let actual = self.database.clone().finalize();
-        if actual[..] != self.rest {
-            let (actual, expected) = (HEXLOWER.encode(&actual), HEXLOWER.encode(&self.rest));
+        let actual = self.database.clone().finish();
+        if actual.as_ref() != self.rest {
+            let (actual, expected) = (HEXLOWER.encode(actual.as_ref()), HEXLOWER.encode(&self.rest));
             return Err(SnapshotError::WrongChecksum { actual, expected });
         }
-        Ok((size, HEXLOWER.encode(&self.database.clone().chain_update(&self.rest).finalize())))
+        let mut whole = self.database.clone();
+        whole.update(&self.rest);
+        Ok((size, HEXLOWER.encode(whole.finish().as_ref())))
     }
 }
 
@@ -197,6 +216,7 @@ impl io::Write for Checksum {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use sha2::{Digest as _, Sha256};
 
     #[test]
     fn a_snapshot_is_hashed_in_parts_of_any_size() {

@@ -3,6 +3,7 @@
 use super::auth::Auth;
 use super::bolt::{self, Extent, Item};
 use super::contents::{SnapshotError, revision};
+use super::newest::Newest;
 use super::prefixes::Amount;
 use super::reader::Reader;
 use super::usage::{Tally, Usage};
@@ -10,8 +11,7 @@ use crc32c::{crc32c, crc32c_append};
 use prost::Message;
 use semver::Version;
 use serde::Deserialize;
-use sha2::{Digest as _, Sha256};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::io::{self, BufReader, Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 
@@ -60,30 +60,9 @@ impl Location {
     }
 }
 
-/// The offset of the newest entry of each key that exists. A digest stands for the key, which may be long.
-#[derive(Default)]
-struct Newest(HashMap<[u8; 16], u64>);
-
-impl Newest {
-    fn digest(key: &[u8]) -> [u8; 16] {
-        Sha256::digest(key).first_chunk().copied().unwrap_or_default()
-    }
-
-    /// Applies a put or a deletion.
-    fn apply(&mut self, name: &[u8], entry: &[u8], offset: u64) -> io::Result<()> {
-        let key = Self::digest(&decode::<Key>(entry)?.key);
-        match EntryName::try_from(name) {
-            Ok(_) => self.0.insert(key, offset),
-            Err(_) => self.0.remove(&key),
-        };
-        Ok(())
-    }
-
-    fn into_sorted(self) -> Vec<u64> {
-        let mut offsets: Vec<u64> = self.0.into_values().collect();
-        offsets.sort_unstable();
-        offsets
-    }
+/// The key of an entry, and the entry's offset unless it is a deletion.
+fn change(name: &[u8], entry: &[u8], offset: u64) -> io::Result<(Vec<u8>, Option<u64>)> {
+    Ok((decode::<Key>(entry)?.key, EntryName::try_from(name).is_ok().then_some(offset)))
 }
 
 /// An index of a snapshot's keys. Keys and values stay in the file.
@@ -109,6 +88,53 @@ struct Member {
     peer_urls: Vec<String>,
 }
 
+/// Builds a [`Keyspace`] from all entries of a file.
+pub(super) struct Indexer {
+    newest: Newest,
+    keys: Keyspace,
+}
+
+impl Indexer {
+    pub fn new(file: Reader) -> Self {
+        let keys = Keyspace {
+            file,
+            current: Vec::new(),
+            bump: None,
+            compacted: -1,
+            version: None,
+            peer_urls: Vec::new(),
+            auth: Auth::default(),
+        };
+        Self { newest: Newest::default(), keys }
+    }
+
+    pub fn add(&mut self, bucket: &[u8], name: &[u8], value: &[u8], offset: u64) -> io::Result<()> {
+        let keys = &mut self.keys;
+        match (bucket, name) {
+            (b"key", _) => {
+                let (key, offset) = change(name, value, offset)?;
+                self.newest.apply(&key, offset);
+                if key.is_empty() {
+                    keys.bump = offset;
+                }
+            }
+            (b"meta", b"scheduledCompactRev" | b"finishedCompactRev") => {
+                keys.compacted = revision(value).unwrap_or(-1).max(keys.compacted);
+            }
+            (b"cluster", b"clusterVersion") => keys.version = String::from_utf8_lossy(value).parse().ok(),
+            (b"members", _) => {
+                keys.peer_urls.extend(serde_json::from_slice(value).into_iter().flat_map(|one: Member| one.peer_urls));
+            }
+            _ => keys.auth.read(bucket, name, value),
+        }
+        Ok(())
+    }
+
+    pub fn finish(self) -> Keyspace {
+        Keyspace { current: self.newest.into_sorted(), ..self.keys }
+    }
+}
+
 impl Keyspace {
     /// Indexes a snapshot. Only [`read`](super::read) verifies its checksum.
     ///
@@ -120,24 +146,9 @@ impl Keyspace {
 
     /// The same for an open file.
     pub fn of(file: Reader) -> Result<Self, SnapshotError> {
-        let (mut newest, mut compacted, mut version, mut peer_urls) = (Newest::default(), -1, None, Vec::new());
-        let mut auth = Auth::default();
-        entries(&file, |bucket, name, value, offset| {
-            match (bucket, name) {
-                (b"key", _) => newest.apply(name, value, offset)?,
-                (b"meta", b"scheduledCompactRev" | b"finishedCompactRev") => {
-                    compacted = revision(value).unwrap_or(-1).max(compacted);
-                }
-                (b"cluster", b"clusterVersion") => version = String::from_utf8_lossy(value).parse().ok(),
-                (b"members", _) => {
-                    peer_urls.extend(serde_json::from_slice(value).into_iter().flat_map(|one: Member| one.peer_urls));
-                }
-                _ => auth.read(bucket, name, value),
-            }
-            Ok(())
-        })?;
-        let bump = newest.0.get(&Newest::digest(b"")).copied();
-        Ok(Self { file, current: newest.into_sorted(), bump, compacted, version, peer_urls, auth })
+        let mut indexer = Indexer::new(file.clone());
+        entries(&file, |bucket, name, value, offset| indexer.add(bucket, name, value, offset))?;
+        Ok(indexer.finish())
     }
 
     #[must_use]
@@ -210,7 +221,11 @@ impl Keyspace {
     fn keys_at(&self, at: i64) -> Result<Vec<u64>, SnapshotError> {
         let mut newest = Newest::default();
         entries(&self.file, |bucket, name, entry, offset| {
-            if bucket == b"key" && revision(name) <= Some(at) { newest.apply(name, entry, offset) } else { Ok(()) }
+            if bucket == b"key" && revision(name) <= Some(at) {
+                let (key, offset) = change(name, entry, offset)?;
+                newest.apply(&key, offset);
+            }
+            Ok(())
         })?;
         Ok(newest.into_sorted())
     }

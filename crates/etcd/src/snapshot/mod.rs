@@ -8,6 +8,7 @@ pub mod history;
 mod keyspace;
 pub mod manifest;
 mod membership;
+mod newest;
 mod prefixes;
 mod reader;
 mod sorted;
@@ -17,6 +18,7 @@ mod store;
 mod tests;
 mod unpack;
 mod usage;
+mod writeback;
 
 pub use auth::Auth;
 pub use contents::{Contents, SnapshotError, add_checksum, measure, read};

@@ -3,9 +3,10 @@
 use super::cleaner::Cleaner;
 use super::contents::{Checksum, Contents, SnapshotError, measure, read, read_pages};
 use super::history::{Condition, Entry, Step, breaks, next_step};
-use super::keyspace::Keyspace;
+use super::keyspace::{Indexer, Keyspace};
 use super::manifest::{Manifest, manifest_name};
 use super::reader::Reader;
+use super::writeback::Writeback;
 use common::files;
 use semver::Version;
 use std::collections::BTreeMap;
@@ -75,6 +76,8 @@ impl SnapshotStore {
             path: file.path().to_owned(),
             file,
             checksum: Checksum::default(),
+            writeback: Writeback::default(),
+            index: None,
             cleaner: None,
         })
     }
@@ -270,6 +273,8 @@ pub struct NewSnapshot {
     path: PathBuf,
     /// The hash of all that [`NewSnapshot::write`] has appended.
     checksum: Checksum,
+    writeback: Writeback,
+    index: Option<Keyspace>,
     cleaner: Option<Cleaner>,
 }
 
@@ -291,7 +296,8 @@ impl NewSnapshot {
     /// The file cannot be written.
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), SnapshotError> {
         self.checksum.update(bytes);
-        self.file.write_all(bytes).map_err(write_error(&self.store.folder))
+        let written = self.file.write_all(bytes).and_then(|()| self.writeback.add(self.file.as_file(), bytes.len()));
+        written.map_err(write_error(&self.store.folder))
     }
 
     /// Checks that what was written is undamaged, and contains everything up to `revision`.
@@ -299,16 +305,27 @@ impl NewSnapshot {
     /// # Errors
     /// The check failed.
     pub fn verify(&mut self, revision: i64) -> Result<Contents, SnapshotError> {
-        let file = self.file.as_file();
+        let (file, writeback) = (self.file.as_file(), &mut self.writeback);
+        let mut source = Reader::open(&self.path)?;
+        let mut indexer = Some(Indexer::new(source.clone()));
+        let index = |bucket: &[u8], name: &[u8], value: &[u8], offset| {
+            indexer.take_if(|indexer| indexer.add(bucket, name, value, offset).is_err());
+        };
         // The pages are read while the disk writes them.
         let (contents, synced) = std::thread::scope(|scope| {
-            let synced = scope.spawn(|| file.sync_all());
-            (read_pages(&mut &*file, &self.checksum), synced.join().unwrap_or(Err(io::ErrorKind::Other.into())))
+            let synced = scope.spawn(|| writeback.sync_all(file));
+            (read_pages(&mut source, &self.checksum, index), synced.join().unwrap_or(Err(io::ErrorKind::Other.into())))
         });
         synced.map_err(write_error(&self.store.folder))?;
         let contents = contents?;
         contents.reaches(revision)?;
+        self.index = indexer.map(Indexer::finish);
         Ok(contents)
+    }
+
+    /// The index that [`NewSnapshot::verify`] has built on its way. If a key cannot be decoded, there is none.
+    pub fn take_index(&mut self) -> Option<Keyspace> {
+        self.index.take()
     }
 
     /// Saves the snapshot with its manifest, and deletes the oldest ones.
@@ -327,8 +344,8 @@ impl NewSnapshot {
     /// # Errors
     /// The files cannot be written, or exist already.
     pub fn save_beside(self, manifest: &Manifest) -> Result<PathBuf, SnapshotError> {
-        let Self { store, file, .. } = self;
-        file.as_file().sync_all().map_err(write_error(&store.folder))?;
+        let Self { store, file, mut writeback, .. } = self;
+        writeback.sync_all(file.as_file()).map_err(write_error(&store.folder))?;
         let path = store.path(&manifest.file);
         let manifest_path = store.path(&manifest_name(&manifest.file));
         let error = write_error(&manifest_path);

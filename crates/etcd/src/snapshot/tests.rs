@@ -1,4 +1,5 @@
 use super::bolt::{self, Item};
+mod drafts;
 mod retention;
 
 use super::*;
