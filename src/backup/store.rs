@@ -30,6 +30,8 @@ const MAX_MANIFEST: u64 = 4096;
 pub(super) struct Store<'a> {
     backups: &'a Backups<'a>,
     pub place: Place,
+    /// Whether [`Store::put`] may keep the file itself instead of a copy.
+    pub may_link: bool,
     access: RefCell<Option<Access>>,
     /// The most bytes of one file that were sent.
     sent: Arc<AtomicU64>,
@@ -50,6 +52,7 @@ impl<'a> Store<'a> {
         Self {
             backups,
             place: place.clone(),
+            may_link: false,
             access: RefCell::default(),
             sent: Arc::default(),
             retries: (sender, receiver.into()),
@@ -198,7 +201,18 @@ impl<'a> Store<'a> {
             let (file, from, sent) = (name.to_owned(), from.to_owned(), self.sent.clone());
             let progress = move |bytes| _ = sent.fetch_max(bytes, Ordering::Relaxed);
             match access.clone() {
-                Access::Folder(folder) => on_thread(move || Ok(folder.copy(&file, &from, progress)?)).await?,
+                Access::Folder(folder) => {
+                    let (may_link, size) = (self.may_link, *size);
+                    let store = move || {
+                        if may_link && folder.link(&file, &from)? {
+                            progress(size);
+                        } else {
+                            folder.copy(&file, &from, progress)?;
+                        }
+                        Ok(())
+                    };
+                    on_thread(store).await?
+                }
                 Access::Shell(connection, folder) => {
                     shell::put(&connection, &folder, name, sha256, &from, Arc::new(progress)).await?
                 }

@@ -184,7 +184,10 @@ impl Backups<'_> {
             path = encrypted.path();
             manifest.file += ENCRYPTED;
         }
-        let stores: Vec<Store<'_>> = places.iter().map(|place| Store::new(self, place)).collect();
+        let mut stores: Vec<Store<'_>> = places.iter().map(|place| Store::new(self, place)).collect();
+        if let Some(first) = stores.iter_mut().find(|store| matches!(store.place, Place::Folder(_))) {
+            first.may_link = true;
+        }
         let put = async |store: &Store<'_>| {
             let place = &store.place;
             self.step(format!("copying it to {place}"));

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, DirEntry, File, Permissions};
 use std::io::{self, Read, Write as _};
 use std::os::fd::AsRawFd as _;
-use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tempfile::NamedTempFile;
@@ -172,6 +172,28 @@ impl SnapshotStore {
         draft.as_file().sync_all()?;
         draft.persist(self.path(name))?;
         self.sync()
+    }
+
+    /// Stores a temporary file that no longer changes, by a hard link. Returns false if the file has to be copied instead.
+    ///
+    /// # Errors
+    /// The file cannot be read, or the folder cannot be created or synced.
+    pub fn link(&self, name: &str, from: &Path) -> io::Result<bool> {
+        let file = File::open(from)?;
+        self.create_folder()?;
+        let (own, folder) = (file.metadata()?, fs::metadata(&self.folder)?);
+        // Two backups must not share a file, and a copy may inherit the folder's group.
+        if own.nlink() != 1 || (own.dev(), own.gid()) != (folder.dev(), folder.gid()) {
+            return Ok(false);
+        }
+        self.delete_leftovers();
+        file.sync_all()?;
+        if fs::hard_link(from, self.path(name)).is_err() {
+            return Ok(false);
+        }
+        // The number of links is a part of the file.
+        file.sync_all()?;
+        self.sync().map(|()| true)
     }
 
     /// Deletes a file, if it exists.
