@@ -4,6 +4,7 @@ use super::manifest::{DIFFERS, Proof};
 use super::session::{Backups, Opened};
 use crate::fleet::TaskError;
 use crate::inventory::Host;
+use etcd::client::KeyHash;
 use futures::future::join_all;
 use std::collections::BTreeMap;
 
@@ -12,6 +13,20 @@ const WITNESSES: usize = 2;
 
 /// The revisions that members had acknowledged just before a snapshot, by host.
 pub(super) type Revisions = BTreeMap<String, i64>;
+
+/// The hashes at a revision that members have computed while a snapshot arrived.
+#[derive(Default)]
+pub(super) struct EarlyHashes {
+    revision: i64,
+    by_host: BTreeMap<String, KeyHash>,
+}
+
+impl EarlyHashes {
+    /// The host's hash, if it can be compared with a snapshot at `revision` that is compacted up to `compacted`.
+    fn comparable(&self, host: &str, revision: i64, compacted: i64) -> Option<KeyHash> {
+        self.by_host.get(host).copied().filter(|hash| self.revision == revision && hash.compacted >= compacted)
+    }
+}
 
 /// Whether a member's revisions contradict that of a new snapshot, which must lie between its linearizable reads before and after.
 fn is_apart(before: i64, snapshot: i64, after: i64) -> bool {
@@ -36,27 +51,47 @@ impl Backups<'_> {
         join_all(self.witnesses(source, cluster_id).await.into_iter().map(ask)).await.into_iter().flatten().collect()
     }
 
+    /// Asks for the hashes once `source` has begun to send its snapshot.
+    ///
+    /// A hash delays the member's writes, so the members compute one after the other, and not for a guessed revision. The snapshot's
+    /// revision is known only if nothing was written since `before`. [`Backups::prove_new`] asks for what is missing, and reports errors.
+    pub(super) async fn early_hashes(&self, source: &Host, cluster_id: &str, before: &Revisions) -> EarlyHashes {
+        let now = async { self.fleet.member(source).await.ok()?.revision().await.ok() }.await;
+        let Some(revision) = now.filter(|now| before.values().all(|before| before == now)) else {
+            return EarlyHashes::default();
+        };
+        let (witnesses, mut by_host) = (self.witnesses(&source.name, cluster_id).await, BTreeMap::new());
+        for host in witnesses.into_iter().filter(|host| before.contains_key(&host.name)).take(WITNESSES) {
+            let hash = async { self.fleet.member(host).await.ok()?.hash_kv(revision).await.ok() };
+            let Some(hash) = hash.await else { break };
+            by_host.insert(host.name.clone(), hash);
+        }
+        EarlyHashes { revision, by_host }
+    }
+
     /// Compares a snapshot that was taken from `source` with the other members, if they still belong to the cluster with this ID.
     ///
     /// # Errors
     /// More of them have other data than the same.
     pub(super) async fn prove(&self, opened: &Opened, source: &str, cluster_id: &str) -> Result<Proof, TaskError> {
-        self.prove_new(opened, source, cluster_id, &Revisions::new()).await
+        let hash = self.hash(opened, opened.keys.compacted).await?;
+        self.prove_new(opened, hash, source, cluster_id, &Revisions::new(), &EarlyHashes::default()).await
     }
 
     /// The same for a snapshot that was just taken. For a stored one, revisions prove nothing: it is the members that may have lost data.
     pub(super) async fn prove_new(
         &self,
         opened: &Opened,
+        hash: u32,
         source: &str,
         cluster_id: &str,
         before: &Revisions,
+        early: &EarlyHashes,
     ) -> Result<Proof, TaskError> {
         let (revision, compacted) = (opened.contents.newest, opened.keys.compacted);
-        let hash = self.hash(opened, compacted).await?;
         let (mut confirmed_by, mut differing) = (Vec::new(), Vec::new());
         for host in self.witnesses(source, cluster_id).await {
-            match self.agrees(host, opened, hash, before.get(&host.name).copied()).await {
+            match self.agrees(host, opened, hash, before.get(&host.name).copied(), early).await {
                 Ok(Some(true)) => confirmed_by.push(host.name.clone()),
                 Ok(Some(false)) => differing.push(host.name.clone()),
                 Ok(None) => {}
@@ -109,6 +144,7 @@ impl Backups<'_> {
         opened: &Opened,
         hash: u32,
         before: Option<i64>,
+        early: &EarlyHashes,
     ) -> Result<Option<bool>, TaskError> {
         let (revision, compacted) = (opened.contents.newest, opened.keys.compacted);
         let failed = |source| TaskError::Member { member: host.name.clone(), source };
@@ -119,10 +155,11 @@ impl Backups<'_> {
             return Ok(Some(false));
         }
         let what = format!("waiting for the hash of {}", host.name);
-        let Some(theirs) = self.waiting(&what, member.comparable_hash(revision, compacted)).await.map_err(failed)?
-        else {
-            return Ok(None);
+        let theirs = match early.comparable(&host.name, revision, compacted) {
+            None => self.waiting(&what, member.comparable_hash(revision, compacted)).await.map_err(failed)?,
+            known => known,
         };
+        let Some(theirs) = theirs else { return Ok(None) };
         // The member may have compacted since then.
         let ours = if theirs.compacted == compacted { hash } else { self.hash(opened, theirs.compacted).await? };
         // Without keys, etcd's hash also covers what a running compaction has not deleted yet.
@@ -136,6 +173,26 @@ impl Backups<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_early_hash_counts_only_for_its_host_and_revision_and_not_from_before_a_compaction() {
+        let hash = KeyHash { hash: 1, compacted: 4 };
+        let early = EarlyHashes { revision: 9, by_host: [("a".to_owned(), hash)].into() };
+        for (host, revision, compacted, counts) in [
+            ("a", 9, 4, true),
+            ("a", 9, -1, true),
+            ("a", 9, 9, false),
+            ("a", 10, 4, false),
+            ("a", 8, 4, false),
+            ("b", 9, 4, false),
+        ] {
+            assert_eq!(
+                early.comparable(host, revision, compacted),
+                counts.then_some(hash),
+                "{host} {revision} {compacted}"
+            );
+        }
+    }
 
     #[test]
     fn a_source_or_a_witness_that_stays_behind_is_a_contradiction() {

@@ -12,9 +12,11 @@ use crate::inventory::{Host, Place};
 use common::boxed;
 use common::error::{ExitStatus, line};
 use etcd::snapshot::timestamp;
+use futures::future::{Either, select};
 use std::cell::Cell;
 use storage::StorageError;
 use time::OffsetDateTime;
+use tokio::sync::Notify;
 
 /// The member to take a backup from: the one that the user names, or else a follower in the cluster of most members. Without a
 /// leader, it may lack writes.
@@ -64,9 +66,17 @@ fn without_certificates(error: TaskError) -> TaskError {
 impl Backups<'_> {
     /// Downloads a member's snapshot into a temporary file.
     pub(crate) async fn snapshot_of(&self, host: &Host) -> Result<Opened, TaskError> {
+        self.download_snapshot(host, &Notify::new()).await
+    }
+
+    /// The same, and notifies `begun` when the first bytes arrive.
+    async fn download_snapshot(&self, host: &Host, begun: &Notify) -> Result<Opened, TaskError> {
         self.step(format!("taking a snapshot of {}", host.name));
         let (bytes, folder) = (Cell::default(), self.scratch());
-        let progress = |done, total| bytes.set((done, total));
+        let progress = |done, total| {
+            bytes.set((done, total));
+            begun.notify_one();
+        };
         let taken = Box::pin(self.fleet.take_snapshot(host, &folder, &progress));
         let Taken { draft, contents, .. } = self.with_progress("downloading", || bytes.get(), taken).await?;
         self.index(format!("snapshot of {}", host.name), draft.path().to_owned(), contents, Some(draft)).await
@@ -126,8 +136,21 @@ impl Backups<'_> {
         let before = self.revisions(&host.name, &cluster_id).await;
         // The time of the data, so that a timer's backup during the download counts as the later one.
         let taken = OffsetDateTime::now_utc();
-        let mut opened = self.snapshot_of(host).await?;
-        let proof = self.prove_new(&opened, &host.name, &cluster_id, &before).await?;
+        let begun = Notify::new();
+        let download = async {
+            let opened = self.download_snapshot(host, &begun).await?;
+            let hash = self.hash(&opened, opened.keys.compacted).await?;
+            Ok::<_, TaskError>((opened, hash))
+        };
+        let early = async {
+            begun.notified().await;
+            self.early_hashes(host, &cluster_id, &before).await
+        };
+        let ((mut opened, hash), early) = match select(Box::pin(download), Box::pin(early)).await {
+            Either::Left((done, early)) => (done?, self.waiting("waiting for the hashes of the members", early).await),
+            Either::Right((early, download)) => (download.await?, early),
+        };
+        let proof = self.prove_new(&opened, hash, &host.name, &cluster_id, &before, &early).await?;
         if !proof.is_confirmed() {
             self.warn(format!("no member has confirmed the data of {}", host.name));
         }
