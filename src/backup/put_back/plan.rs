@@ -76,10 +76,15 @@ pub struct Plan {
     fates: Vec<Fate>,
     /// The places in [`Plan::keys`] of what each transaction writes.
     pub transactions: Vec<Vec<usize>>,
-    pub warnings: Vec<String>,
+    harms: harm::Harms,
+    pub(super) warnings: Vec<String>,
 }
 
 impl Plan {
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        self.harms.sentences(&self.keys).chain(self.warnings.iter().cloned())
+    }
+
     /// Each selected key with its fate, sorted.
     pub fn keys(&self) -> impl Iterator<Item = (&[u8], Fate)> {
         self.fates.iter().enumerate().map(|(place, fate)| (&self.keys[place], *fate))
@@ -122,7 +127,7 @@ impl Scene<'_> {
     /// A namespace of the keys is being deleted.
     pub fn plan(&self) -> Result<Plan, Terminating> {
         let mut alone: Vec<Fate> = self.backup.places().map(|place| self.fate(place)).collect();
-        let mut warnings = self.protect(&mut alone);
+        let harms = self.protect(&mut alone);
         let with = |is_whole: bool| -> (Vec<Fate>, Vec<Vec<usize>>) {
             let fate = |place: usize| match alone[place] {
                 fate if !fate.writes() || !self.is_made(place) => fate,
@@ -135,8 +140,8 @@ impl Scene<'_> {
             (fates, transactions)
         };
         let (fates, transactions) = Some(with(true)).filter(|(_, all)| all.len() <= 1).unwrap_or_else(|| with(false));
-        warnings.extend(self.warnings(&fates)?);
-        Ok(Plan { keys: Arc::clone(&self.backup.keys), fates, transactions, warnings })
+        let warnings = self.warnings(&fates)?;
+        Ok(Plan { keys: Arc::clone(&self.backup.keys), fates, transactions, harms, warnings })
     }
 
     fn key(&self, place: usize) -> Option<Key<'_>> {

@@ -229,6 +229,6 @@ fn show(context: &Context, plan: &Plan, selection: &Selection) -> Result<(), Err
         let table = by_group(&FATES.map(|(_, name, _)| name), keys);
         context.output.out(&(table + &counts.collect::<String>()))?;
     }
-    plan.warnings.iter().for_each(|warning| context.output.warn(&visible(warning)));
+    plan.warnings().for_each(|warning| context.output.warn(&visible(&warning)));
     Ok(())
 }

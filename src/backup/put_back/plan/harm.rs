@@ -1,7 +1,7 @@
 //! Finds the keys that would make Kubernetes delete live data, or stop serving a kind.
 
-use super::{CLAIMS, Fate, MAX_OWNERS, Scene, VOLUMES, definition_of};
-use crate::kubernetes::{DEFINITIONS, Key, Uid};
+use super::{CLAIMS, Fate, Keys, MAX_OWNERS, Scene, VOLUMES, definition_of};
+use crate::kubernetes::{DEFINITIONS, Key, Registry, Uid};
 use common::words::quoted;
 use std::collections::{HashMap, HashSet};
 
@@ -11,6 +11,25 @@ const SCALES_DOWN: &str = "with `whenScaled: Delete`, Kubernetes would delete th
 fn replica(claim: Key<'_>, set: Key<'_>) -> Option<i32> {
     let (name, number) = claim.name.rsplit_once('-').filter(|_| claim.namespace == set.namespace)?;
     name.strip_suffix(set.name)?.strip_suffix('-').and(number.parse().ok())
+}
+
+/// Why keys are protected. That can be all keys, so the sentences are made only when they are shown.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Harms {
+    registry: Registry,
+    /// The place of each key, and the position of its reason.
+    found: Vec<(u32, u32)>,
+    reasons: Vec<String>,
+}
+
+impl Harms {
+    pub fn sentences(&self, keys: &Keys) -> impl Iterator<Item = String> {
+        self.found.iter().filter_map(|(place, reason)| {
+            let key = self.registry.read(&keys[*place as usize])?;
+            let name = key.namespace.map_or(key.name.to_owned(), |namespace| format!("{namespace}/{}", key.name));
+            Some(format!("{} {} is not written: {}", key.kind, quoted(&name), self.reasons[*reason as usize]))
+        })
+    }
 }
 
 /// What the running cluster depends on.
@@ -26,24 +45,27 @@ struct Live<'a> {
 }
 
 impl Scene<'_> {
-    /// Gives those keys the fate [`Fate::Protected`]. Returns a sentence for each.
-    pub(super) fn protect(&self, fates: &mut [Fate]) -> Vec<String> {
-        let (live, mut harms) = (self.live(), Vec::new());
+    /// Gives those keys the fate [`Fate::Protected`].
+    pub(super) fn protect(&self, fates: &mut [Fate]) -> Harms {
+        let (live, mut known) = (self.live(), HashMap::<String, u32>::new());
+        let mut harms = Harms { registry: self.registry.clone(), ..Harms::default() };
         // One key that stays out can make another one harmful.
         loop {
-            let found = harms.len();
+            let found = harms.found.len();
             let mut kept = fates.to_vec();
             self.skip_orphans(&mut kept);
             let returns = |uid: Uid| self.backup.place_of(uid).is_some_and(|place| kept[place].writes());
             for place in (0..kept.len()).filter(|place| kept[*place].writes() && !self.is_made(*place)) {
-                let Some(key) = self.key(place) else { continue };
                 let harm = self.harm_to_live(place, &live, &returns);
                 let Some(harm) = harm.or_else(|| self.harm_by_itself(place, &live, &kept, &returns)) else { continue };
-                let name = key.namespace.map_or(key.name.to_owned(), |namespace| format!("{namespace}/{}", key.name));
-                harms.push(format!("{} {} is not written: {harm}", key.kind, quoted(&name)));
+                let reason = known.entry(harm).or_insert_with_key(|harm| {
+                    harms.reasons.push(harm.clone());
+                    harms.reasons.len() as u32 - 1
+                });
+                harms.found.push((place as u32, *reason));
                 fates[place] = Fate::Protected;
             }
-            if harms.len() == found {
+            if harms.found.len() == found {
                 return harms;
             }
         }

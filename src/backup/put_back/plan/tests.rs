@@ -133,7 +133,7 @@ fn a_namespace_that_is_being_deleted_is_refused_and_losses_are_named() {
         with("services/specs/shop/web", |service| service.node_ports = vec![30080]),
     ];
     assert_eq!(
-        plan(&backup, &[entry("persistentvolumes/two")], false, 127).unwrap().warnings,
+        plan(&backup, &[entry("persistentvolumes/two")], false, 127).unwrap().warnings().collect::<Vec<_>>(),
         [
             "the job `shop/a` had not ended, and runs again",
             "the service `shop/web` has the node port 30080, which another one may have or get in the next minutes",
@@ -158,14 +158,17 @@ fn a_claim_comes_with_its_owner_or_not_at_all() {
         written(&whole),
         "namespaces/shop configmaps/a | statefulsets/db persistentvolumeclaims/data x.io/things/b"
     );
-    assert_eq!(whole.warnings, ["there is no definition of `things.x.io`; `--prefix` puts it back"]);
+    assert_eq!(
+        whole.warnings().collect::<Vec<_>>(),
+        ["there is no definition of `things.x.io`; `--prefix` puts it back"]
+    );
 
     let anew = [entry(lines[0]), entry(lines[1]), changed("statefulsets/shop/db other"), entry(lines[4])];
     assert_eq!(plan(&shop, &anew, false, 127).unwrap().fates[2], Fate::Orphaned);
     assert_eq!(written(&plan(&shop, &anew, true, 127).unwrap()), "statefulsets/db persistentvolumeclaims/data");
     let with_claim = [&anew[..], &[changed("persistentvolumeclaims/shop/data another other")]].concat();
     assert_eq!(
-        plan(&shop, &with_claim, false, 127).unwrap().warnings,
+        plan(&shop, &with_claim, false, 127).unwrap().warnings().collect::<Vec<_>>(),
         ["the claim `shop/data` was made anew, and lacks the old volume"]
     );
 }
@@ -229,9 +232,23 @@ fn nothing_is_written_that_would_cost_live_data() {
     ] {
         let plan = plan(&[then], &now, true, 127).unwrap();
         assert!(plan.fates[0] == Fate::Protected && plan.transactions.is_empty(), "{says}: {plan:?}");
-        assert!(plan.warnings[0].contains(says), "{says}: {plan:?}");
+        assert!(plan.warnings().next().unwrap().contains(says), "{says}: {plan:?}");
     }
     assert_eq!(plan(&[bound(entry(CLAIM))], &[bound(changed(CLAIM))], true, 127).unwrap().fates[0], Fate::Overwrite);
     let together = plan(&[entry("namespaces/shop"), entry(CLAIM), volume], &[], false, 2).unwrap();
     assert_eq!(written(&together), "namespaces/shop | persistentvolumeclaims/data persistentvolumes/old");
+}
+
+#[test]
+fn each_protected_key_is_named_with_its_own_reason() {
+    let backup = ["ipaddresses/a", "minions/b b gone", "ranges/c"].map(entry);
+    let now = ["ipaddresses/a", "minions/b b", "ranges/c"].map(changed);
+    assert_eq!(
+        plan(&backup, &now, true, 127).unwrap().warnings().collect::<Vec<_>>(),
+        [
+            "ipaddresses `a` is not written: Kubernetes would hand out addresses or ports that are in use",
+            "minions `b` is not written: its owner in the backup is gone, so Kubernetes would delete it",
+            "ranges `c` is not written: Kubernetes would hand out addresses or ports that are in use",
+        ]
+    );
 }
