@@ -1,11 +1,13 @@
-//! Fills a cluster with made-up objects of Kubernetes: `fill ADDRESS PKI_FOLDER KEYS`. For `tests/lab/bench`.
+//! Fills a cluster with made-up objects of Kubernetes: `fill ADDRESS PKI_FOLDER KEYS [bare]`. For `tests/lab/bench`.
 //!
 //! Each key takes about 4 kB of the database. Nine of ten are JSON with random IDs, and the others are secrets of random bytes.
+//! Each run writes the same keys and owners with other values. With `bare`, the objects have only their metadata.
 
 use data_encoding::{BASE64, HEXLOWER};
 use etcd::client::{Access, GuardedPut, MemberAddress, MemberClient};
 use futures::{StreamExt as _, TryStreamExt as _};
-use rand::random_range;
+use rand::rngs::SmallRng;
+use rand::{Rng as _, SeedableRng as _, random_range};
 use std::time::Duration;
 
 const PER_TRANSACTION: usize = 100;
@@ -13,13 +15,17 @@ const KINDS: [&str; 4] = ["pods", "replicasets", "deployments", "statefulsets"];
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let [address, pki, keys] = &words[..] else { return Err("usage: fill ADDRESS PKI_FOLDER KEYS".into()) };
+    let mut words: Vec<String> = std::env::args().skip(1).collect();
+    let is_bare = words.pop_if(|last| last == "bare").is_some();
+    let [address, pki, keys] = &words[..] else { return Err("usage: fill ADDRESS PKI_FOLDER KEYS [bare]".into()) };
     let read = |name: &str| std::fs::read_to_string(format!("{pki}/{name}.pem"));
     let access = Access { ca: read("ca")?, certificate: read("admin")?, key: read("admin-key")?.into(), login: None };
     let member = MemberAddress::new(address, address, 2379);
     let client = MemberClient::direct(&member, &access, Duration::from_secs(60)).await?;
-    let write = |_| client.put_guarded((0..PER_TRANSACTION).map(object).collect());
+    let write = |batch: usize| {
+        client
+            .put_guarded((0..PER_TRANSACTION).map(|number| object(batch * PER_TRANSACTION + number, is_bare)).collect())
+    };
     let writes = futures::stream::iter(0..keys.parse::<usize>()? / PER_TRANSACTION).map(write).buffer_unordered(4);
     Ok(writes.try_for_each(async |_| Ok(())).await?)
 }
@@ -34,14 +40,18 @@ fn id(length: usize) -> String {
     HEXLOWER.encode(&random(length))
 }
 
-fn object(number: usize) -> GuardedPut {
-    let (namespace, app) = (format!("team-{}", random_range(0..500)), format!("service-{}", random_range(0..5000)));
-    let name = format!("{app}-{}-{}", id(5), id(3));
-    let (kind, body) = match number % 10 {
-        0 => ("secrets", format!(r#""data":{{"tls.key":"{}"}}"#, BASE64.encode(&random(1500)))),
-        _ => (KINDS[number % KINDS.len()], workload(&app)),
+fn object(number: usize, is_bare: bool) -> GuardedPut {
+    let mut names = SmallRng::seed_from_u64(number as u64);
+    let mut below = |limit: u64| names.random_range(0..limit);
+    let (namespace, app) = (format!("team-{}", below(500)), format!("service-{}", below(5000)));
+    let name = format!("{app}-{:010x}-{:06x}", below(1 << 40), below(1 << 24));
+    let kind = if number.is_multiple_of(10) { "secrets" } else { KINDS[number % KINDS.len()] };
+    let body = match kind {
+        _ if is_bare => r#""spec":{}"#.to_owned(),
+        "secrets" => format!(r#""data":{{"tls.key":"{}"}}"#, BASE64.encode(&random(1500))),
+        _ => workload(&app),
     };
-    let (uid, owner, created) = (id(16), id(16), time());
+    let (uid, owner, created) = (id(16), format!("{:032x}", names.random::<u128>()), time());
     let value = format!(
         r#"{{"kind":"{kind}","apiVersion":"v1","metadata":{{"name":"{name}","namespace":"{namespace}","uid":"{uid}","creationTimestamp":"{created}","labels":{{"app.kubernetes.io/name":"{app}"}},"ownerReferences":[{{"apiVersion":"apps/v1","name":"{app}","uid":"{owner}","controller":true}}]}},{body}}}"#
     );
