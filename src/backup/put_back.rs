@@ -4,6 +4,7 @@ mod encryption;
 mod entries;
 mod keys;
 mod plan;
+mod protected;
 mod sides;
 
 pub use plan::{Fate, Plan};
@@ -18,8 +19,8 @@ use common::words::quoted;
 use entries::Entry;
 use etcd::client::{GuardedPut, Writes};
 use etcd::snapshot::{KeyValue, Location, Reader, SnapshotError};
-use plan::{Limits, REFERRED, Scene, Terminating};
-use sides::{Present, Selected};
+use plan::{Limits, Scene, Terminating};
+use sides::{Present, REFERRED, Selected};
 use std::collections::HashSet;
 use std::fs::File;
 use std::sync::Arc;

@@ -32,7 +32,6 @@ mod v2_keys;
 mod verdict;
 mod wals;
 mod why;
-mod writes;
 
 pub(crate) use access::admin_access;
 pub use connections::Connections;
@@ -52,4 +51,3 @@ pub use survivors::{Survivor, survivors};
 pub use v2_keys::V2Keys;
 pub use verdict::Depth;
 pub use why::{Journal, last_said, why};
-pub use writes::{Put, Writes};

@@ -7,7 +7,8 @@ mod harm;
 
 use super::entries::{EntryRef, ObjectRef};
 use super::keys::Keys;
-use super::sides::{Present, Selected};
+use super::protected::Harms;
+use super::sides::{CLAIMS, Present, Selected};
 use crate::kubernetes::{DEFINITIONS, Key, Registry, Uid};
 use common::words::quoted;
 use std::collections::BTreeSet;
@@ -28,10 +29,7 @@ const NEEDED: [&str; 10] = [
     "serviceaccounts",
     "services/specs",
 ];
-/// The kinds whose live objects matter in every namespace.
-pub(super) const REFERRED: [&str; 3] = ["namespaces", CLAIMS, "services/specs"];
 const VOLUMES: &str = "persistentvolumes";
-pub(super) const CLAIMS: &str = "persistentvolumeclaims";
 /// The longest chain of owners that is followed. The limit ends cycles.
 const MAX_OWNERS: usize = 8;
 /// The bytes that a key adds to a request, besides its name and its value.
@@ -76,7 +74,7 @@ pub struct Plan {
     fates: Vec<Fate>,
     /// The places in [`Plan::keys`] of what each transaction writes.
     pub transactions: Vec<Vec<usize>>,
-    harms: harm::Harms,
+    harms: Harms,
     pub(super) warnings: Vec<String>,
 }
 

@@ -1,7 +1,7 @@
 //! Finds the keys that would make Kubernetes delete live data, or stop serving a kind.
 
-use super::{CLAIMS, Fate, Keys, MAX_OWNERS, Scene, VOLUMES, definition_of};
-use crate::kubernetes::{DEFINITIONS, Key, Registry, Uid};
+use super::{CLAIMS, Fate, Harms, MAX_OWNERS, Scene, VOLUMES, definition_of};
+use crate::kubernetes::{DEFINITIONS, Key, Uid};
 use common::words::quoted;
 use std::collections::{HashMap, HashSet};
 
@@ -11,25 +11,6 @@ const SCALES_DOWN: &str = "with `whenScaled: Delete`, Kubernetes would delete th
 fn replica(claim: Key<'_>, set: Key<'_>) -> Option<i32> {
     let (name, number) = claim.name.rsplit_once('-').filter(|_| claim.namespace == set.namespace)?;
     name.strip_suffix(set.name)?.strip_suffix('-').and(number.parse().ok())
-}
-
-/// Why keys are protected. That can be all keys, so the sentences are made only when they are shown.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Harms {
-    registry: Registry,
-    /// The place of each key, and the position of its reason.
-    found: Vec<(u32, u32)>,
-    reasons: Vec<String>,
-}
-
-impl Harms {
-    pub fn sentences(&self, keys: &Keys) -> impl Iterator<Item = String> {
-        self.found.iter().filter_map(|(place, reason)| {
-            let key = self.registry.read(&keys[*place as usize])?;
-            let name = key.namespace.map_or(key.name.to_owned(), |namespace| format!("{namespace}/{}", key.name));
-            Some(format!("{} {} is not written: {}", key.kind, quoted(&name), self.reasons[*reason as usize]))
-        })
-    }
 }
 
 /// What the running cluster depends on.
