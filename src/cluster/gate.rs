@@ -17,6 +17,9 @@ pub const MAX_LAG: u64 = 1000;
 
 /// The maximum age of the answers on which a change of a member or of the member list rests. They are asked for after the last change.
 pub const RECENT: Duration = Duration::from_millis(250);
+/// The maximum age of the answers that outlast a change of files, and with which a turn begins. Each risky change in the turn passes
+/// the gate again.
+pub const LATELY: Duration = Duration::from_secs(1);
 
 /// What to do about a member that does not serve, and that the inventory lacks.
 const PRUNE: &str = "`etcd-ha deploy --prune` removes it; or add its host to the inventory, and repair it";

@@ -8,7 +8,7 @@ use super::rolling_play::RollingPlay;
 use super::run::Run;
 use super::step::Steps;
 use super::world::World;
-use crate::cluster::gate::{Gate, GateInput, Margin, Process, RECENT};
+use crate::cluster::gate::{Gate, GateInput, LATELY, Margin, Process, RECENT};
 use crate::cluster::health::{Verdict, quorum};
 use crate::cluster::space::{quota_in_file, quota_in_settings};
 use crate::cluster::{Change, Cluster, Needs};
@@ -24,9 +24,6 @@ use tokio::time::Instant;
 
 /// The pause before the gate is asked again.
 const PAUSE: Duration = Duration::from_millis(100);
-/// The maximum age of the answers with which a turn begins: usually those that have ended the turn before. Each risky change in
-/// the turn passes the gate again.
-const LATELY: Duration = Duration::from_secs(1);
 
 /// The quota of the member's database after its next start, in bytes. `None` if that is unknown.
 fn quota(cluster: &Cluster<'_>, host: &Host, change: Change) -> Option<u64> {

@@ -11,6 +11,7 @@ use crate::cluster::Outdated;
 use crate::cluster::adopted::recognized;
 use crate::cluster::bootstrap::BootstrapError;
 use crate::cluster::bootstrap::wal_head;
+use crate::cluster::gate::LATELY;
 use crate::cluster::health::{ClusterHealth, Findings};
 use crate::desired::{Desired, Founding, Membership};
 use crate::host::{Connection, DataFile, HostError, HostFacts, HostLayout, Observer, OtherHost};
@@ -281,8 +282,8 @@ impl Fleet {
         }
         if outdated.answers {
             self.findings.lock().await.forget(&host.name);
-            *self.cluster.lock().await = None;
         }
+        self.cluster.lock().await.take_if(|(asked, _)| outdated.answers || asked.elapsed() > LATELY);
     }
 
     /// Drops the connection to the host's member.

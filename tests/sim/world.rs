@@ -8,6 +8,7 @@ use crate::machine::{Stage, Time};
 use crate::member_list::ListChange;
 use crate::raft::SNAPSHOT_COUNT;
 use etcd::client::CallError;
+use etcd_ha::cluster::gate::LATELY;
 use etcd_ha::cluster::left_out::{left_out, outside};
 use etcd_ha::cluster::restore::Action;
 use etcd_ha::cluster::{Cluster, Fact, HostNode, MemberState, Needs, Outdated};
@@ -157,9 +158,7 @@ impl World for Sim<'_> {
             state.last.replace_with(|last| facts.clone().or(last.take()));
             *state.facts.borrow_mut() = facts;
         }
-        if outdated.answers {
-            *self.cluster.borrow_mut() = None;
-        }
+        self.cluster.borrow_mut().take_if(|(asked, _)| outdated.answers || asked.elapsed() > LATELY);
     }
 
     async fn apply(&self, task: &HostTaskKind, node: &HostNode<'_>) -> Result<Applied, TaskError> {
