@@ -3,7 +3,7 @@
 # login profiles, sudo and doas. If the script succeeds, the script THEN follows. With STAYS, the shell then waits for the next
 # request: a line with `etcd-ha-request` and a length, and so many bytes that assign these parameters again.
 #
-# INPUT is the length of the input in bytes, `held` or `stream`. ON_TERMINAL and STAYS are `yes` or empty.
+# INPUT is the length of the input in bytes, `held` or `stream`. ON_TERMINAL, HAS_DIALOGUE and STAYS are `yes` or empty.
 
 # The PATH of a non-interactive login may lack the sbin folders, where useradd is.
 PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin; LC_ALL=C; export LC_ALL PATH; umask 022
@@ -43,8 +43,12 @@ while printf '%s\n' "$MARKER"; do
     stream) (etcd_ha_run); exit;;
     held) (etcd_ha_run) 2>/dev/null; echo; exit;;
   esac
-  # Without `exec`, the shell would keep a copy of the pipe, and wait for the script's background jobs.
-  { etcd_ha_errors=$(exec 2>&1 >&3 3>&-; etcd_ha_run); etcd_ha_status=$?; } 3>&1
+  if [ -n "$STAYS$HAS_DIALOGUE" ]; then
+    # Without `exec`, the shell would keep a copy of the pipe, and wait for the script's background jobs.
+    { etcd_ha_errors=$(exec 2>&1 >&3 3>&-; etcd_ha_run); etcd_ha_status=$?; } 3>&1
+  else
+    (etcd_ha_run); etcd_ha_status=$? etcd_ha_errors=''
+  fi
   if [ "$etcd_ha_status" = 0 ] && [ -n "$THEN" ]; then
     printf '\n%s-then\n' "$MARKER"
     (SCRIPT=$THEN; etcd_ha_script; printf '\n%s-then\n' "$MARKER") </dev/null 2>/dev/null

@@ -7,8 +7,8 @@
 //! sudo and doas may ask for a password or need a terminal, and discard input that arrives too early. In that case the
 //! script is sent only once the shell behind them reports that it is ready.
 //!
-//! The shell can stay for further scripts, which `frame.sh` describes. So all output comes on stdout, with the script's stderr
-//! behind another marker.
+//! The shell can stay for further scripts, which `frame.sh` describes. Then, and after such a dialogue, all output comes on stdout,
+//! with the script's stderr behind another marker.
 
 use super::privilege::{Access, doas_prompts};
 use super::script::with_parameters;
@@ -56,7 +56,7 @@ pub(super) enum Reply {
         status: i64,
         /// Its stdout.
         body: Vec<u8>,
-        /// Its stderr.
+        /// Its stderr, if that came with stdout.
         errors: Vec<u8>,
         /// The stdout of the script that followed, if that succeeded.
         then: Option<Vec<u8>>,
@@ -94,6 +94,7 @@ impl<'a> Request<'a> {
                 ("MARKER", &marker),
                 ("INPUT", &input),
                 ("ON_TERMINAL", &yes(access.terminal)),
+                ("HAS_DIALOGUE", &yes(access.has_dialogue())),
                 ("STAYS", &yes(matches!(self.feed, Feed::Part(_)))),
             ],
             &(shared.assign("SCRIPT", self.script) + &shared.assign("THEN", self.then)),
@@ -278,6 +279,15 @@ mod tests {
             assert_eq!(&output.stdout[begin..], b"da\0ta", "{shell}");
             assert_eq!((&output.stderr[..], output.status.code()), (&b"oops\n"[..], Some(7)), "{shell}");
         }
+    }
+
+    #[test]
+    fn a_users_command_may_leave_a_process_that_keeps_stderr_open() {
+        let folder = tempfile::tempdir().unwrap();
+        let pipe = folder.path().join("pipe");
+        let script = format!("mkfifo {0}; cat {0} >/dev/null &", pipe.display());
+        assert_eq!(run("sh", &script, b"", ""), ended(0, b"", b""));
+        std::fs::write(pipe, "").unwrap();
     }
 
     #[test]
