@@ -9,6 +9,7 @@ mod host_certificates;
 mod known_hosts;
 mod login;
 mod login_rules;
+mod parked;
 mod pins;
 mod route;
 mod security_key;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::{Instant, sleep_until};
 
+use super::connection::NO_ANSWER;
 use super::input::{Activity, PacedWriter, Source};
 use crate::{ErrorKind, Input, Running, Said, Session, SshError, Status};
 
@@ -124,6 +125,7 @@ impl Running {
         let mut is_sent = false;
         let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
         loop {
+            let is_silent = self.is_resumed && stdout.is_empty();
             tokio::select! {
                 said = self.next() => {
                     let Some(said) = said? else { break };
@@ -161,6 +163,9 @@ impl Running {
                     until = None;
                     let _ = writer.eof().await;
                 }
+                () = sleep_until(activity.last() + connection.limit), if is_sent && is_silent => {
+                    return Err(error(ErrorKind::ChannelRefused(NO_ANSWER)));
+                }
                 () = sleep_until(activity.last() + limits.idle) => {
                     // Input may have been sent since the timer started.
                     if activity.last() + limits.idle <= Instant::now() {
@@ -172,6 +177,8 @@ impl Running {
         match self.status() {
             Some(status) => Ok(Output { status: status.clone(), stdout, stderr }),
             None if connection.is_closed() => Err(connection.lost()),
+            // sshd has closed the idle session (ChannelTimeout) before the input arrived.
+            None if self.is_resumed && stdout.is_empty() => Ok(Output { status: Status::GivenUp, stdout, stderr }),
             None => Err(error(ErrorKind::NoExitStatus)),
         }
     }

@@ -30,7 +30,7 @@ pub enum Status {
     Exited(u32),
     /// By this signal, such as `KILL`.
     Signaled(String),
-    /// By the dialogue with it ([`Turn::GiveUp`](super::Turn::GiveUp)).
+    /// By the dialogue with it ([`Turn::GiveUp`](super::Turn::GiveUp)), or before it had all its input.
     GivenUp,
     /// Not at all: it has [answered](super::Manner::until), and waits for more input.
     Waiting,
@@ -61,6 +61,8 @@ pub struct Running {
     status: Option<Status>,
     /// Whether the host has not answered the request for a terminal yet.
     awaits_terminal: bool,
+    /// Whether the command was parked. No request for a session has then shown that the host still answers.
+    pub(super) is_resumed: bool,
 }
 
 impl Session {
@@ -106,13 +108,24 @@ impl Session {
 
     fn running(&self, reader: ChannelReadHalf, writer: Arc<ChannelWriteHalf<Msg>>, slot: Option<Slot>) -> Running {
         let connection = Arc::clone(&self.0);
-        Running { reader: Some(reader), writer, connection, slot, status: None, awaits_terminal: false }
+        Running {
+            reader: Some(reader),
+            writer,
+            connection,
+            slot,
+            status: None,
+            awaits_terminal: false,
+            is_resumed: false,
+        }
     }
 
-    /// The command that was [parked](Running::park) last and still waits, and its note.
+    /// The command that was [parked](Running::park) last and still waits, and its note. It must begin to answer its
+    /// next input within the time limit for opening a session.
     pub async fn resume(&self) -> Option<(Running, u64)> {
         let Idle { reader, writer, note } = self.0.parked.take().await?;
-        Some((self.running(reader, writer, Some(self.0.slot(None))), note))
+        let mut running = self.running(reader, writer, Some(self.0.slot(None)));
+        running.is_resumed = true;
+        Some((running, note))
     }
 
     /// The number of parked commands.
