@@ -1,7 +1,7 @@
 //! A TCP stream that acknowledges small packets at once.
 //!
 //! Until its first command starts, sshd holds a small packet back as long as an earlier one is not acknowledged (Nagle's algorithm).
-//! Linux delays that acknowledgement by 40 ms if the client has nothing to send.
+//! Linux delays that acknowledgement by 40 ms if the client has nothing to send. A connection that only has tunnels stays so.
 
 use std::io;
 use std::pin::Pin;
@@ -11,28 +11,19 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
 
-/// The number of reads that the login and the first command take at most.
-const READS: u32 = 200;
-
-struct Reader {
-    half: OwnedReadHalf,
-    reads: u32,
-}
+struct Reader(OwnedReadHalf);
 
 pub(super) fn with_quick_ack(stream: TcpStream) -> impl AsyncRead + AsyncWrite + Unpin + Send {
     let (half, writer) = stream.into_split();
-    tokio::io::join(Reader { half, reads: 0 }, writer)
+    tokio::io::join(Reader(half), writer)
 }
 
 impl AsyncRead for Reader {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let read = ready!(Pin::new(&mut self.half).poll_read(cx, buf));
-        if self.reads < READS {
-            self.reads += 1;
-            // The option does not last (tcp(7)). Without it, the connection is only slower.
-            #[cfg(target_os = "linux")]
-            let _ = self.half.as_ref().set_quickack(true);
-        }
+        let read = ready!(Pin::new(&mut self.0).poll_read(cx, buf));
+        // The option does not last (tcp(7)). Without it, the connection is only slower.
+        #[cfg(target_os = "linux")]
+        let _ = self.0.as_ref().set_quickack(true);
         Poll::Ready(read)
     }
 }
