@@ -286,6 +286,7 @@ impl ControllerTask for Snapshot {
         let Taken { mut draft, contents, applied } = fleet.take_snapshot(host, plan.folder, &progress).await?;
         let plain = draft.path().to_owned();
         let cluster_id = report.status.cluster.to_string();
+        let index = draft.take_index();
         let mut manifest = Manifest {
             member_id: Some(report.status.member.to_string()),
             from: Some(plan.change.from),
@@ -296,7 +297,9 @@ impl ControllerTask for Snapshot {
             revision: Some(contents.revision),
             keys: Some(contents.keys),
             client_revision: Some(contents.newest),
-            client_keys: Some(on_disk(host, move || Ok(Keyspace::open(&plain)?.count())).await?),
+            client_keys: Some(
+                on_disk(host, move || Ok(index.map_or_else(|| Keyspace::open(&plain), Ok)?.count())).await?,
+            ),
             hash: Some(format!("{:08x}", contents.hash)),
             revoked: fleet.revocation_list(host).await,
             etcd_ha: Some(env!("CARGO_PKG_VERSION").to_owned()),
