@@ -5,7 +5,7 @@ use super::lock_script::{self, FOLDER};
 use super::privilege::{Access, Password, Refusal};
 use crate::inventory::{Become, Host};
 use common::boxed;
-use ssh::{Connector, Session, SshError};
+use ssh::{Connector, ErrorKind, Peer, Session, SshError};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -23,6 +23,8 @@ pub struct Connection {
     input_logged: Arc<AtomicBool>,
     /// Whether a script has become root.
     has_elevated: Arc<AtomicBool>,
+    /// The limit of output that the host has exceeded.
+    flooded: Arc<OnceLock<(Peer, usize)>>,
     /// The run that holds the lock of the host. Every script checks it first.
     guard: Arc<OnceLock<String>>,
     session: Session,
@@ -49,6 +51,7 @@ impl Connection {
             own_name_unknown: Arc::default(),
             input_logged: Arc::default(),
             has_elevated: Arc::default(),
+            flooded: Arc::default(),
             guard: Arc::default(),
             session,
         })
@@ -142,7 +145,17 @@ impl Connection {
         self.own_name_unknown.store(true, Ordering::Relaxed);
     }
 
+    /// Fails if the host answered with endless output, and has run no script. Each further attempt would cost the limit of output,
+    /// and all that the host sends until it sees the end of the session.
+    pub(super) fn check_flooded(&self) -> Result<(), HostError> {
+        let Some((peer, limit)) = self.flooded.get().filter(|_| !self.has_run_script()) else { return Ok(()) };
+        Err(self.ssh(SshError { peer: peer.clone().into(), kind: ErrorKind::OutputTooLong(*limit) }))
+    }
+
     pub(super) fn ssh(&self, source: SshError) -> HostError {
+        if let ErrorKind::OutputTooLong(limit) = source.kind {
+            self.flooded.get_or_init(|| ((*source.peer).clone(), limit));
+        }
         HostError::Ssh { host: self.host.to_string(), source: source.into() }
     }
 

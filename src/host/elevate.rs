@@ -79,13 +79,14 @@ impl Connection {
     /// it now.
     ///
     /// # Errors
-    /// The host has refused the password.
+    /// The host has refused the password, or only gives endless output.
     pub(super) async fn elevate<'a>(
         &'a self,
         what: &'a str,
         request: Request<'a>,
         shell: Shell,
     ) -> Result<Elevation<'a>, HostError> {
+        self.check_flooded()?;
         let mut state = None;
         if let Some(password) = self.password() {
             let lock =

@@ -107,6 +107,14 @@ async fn invalid_answers_cause_an_error_in_time() {
     assert!(violations.is_empty(), "{} violations: {violations:#?}", violations.len());
 }
 
+/// The amount that is under way when a session ends depends on the scheduler. The number of sessions does not.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_host_that_floods_its_first_script_gets_no_other() {
+    let (ended, host) = run_against(Attack::answer(|_| vec![flood(b"x")]), "explain -i prod.yaml").await;
+    assert_eq!(host.received.commands.load(Ordering::Relaxed), 1, "{}", ended.said());
+    assert!(ended.said().contains("4194304"), "{}", ended.said());
+}
+
 /// The endless output of two hosts must stay within the same memory limit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn exec_ends_endless_output_at_its_timeout() {
