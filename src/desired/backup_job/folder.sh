@@ -88,7 +88,8 @@ expendable() {
       [ -e ".$file.before-break" ] || mark "$file" before-break || return
     fi
     usable=yes
-    if [ -n "$broken" ] || [ -z "$intact" ] || { [ -z "$compared" ] && [ ! -e ".$file.uncompared" ]; }; then
+    case $here in *::*|*:) neighbour='';; *) neighbour=$unknown;; esac
+    if [ -n "$broken$neighbour" ] || [ -z "$intact" ] || { [ -z "$compared" ] && [ ! -e ".$file.uncompared" ]; }; then
       if is_intact "$file"; then
         intact=yes broken='' stays=yes
         if [ ! -e ".$file.uncompared" ]; then compared=yes; fi

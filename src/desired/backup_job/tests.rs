@@ -181,6 +181,13 @@ fn all_shells_sign_alike() {
     }
 }
 
+#[test]
+fn a_rotten_backup_is_not_the_one_that_stays_before_an_unknown_one() {
+    let folder = Folder::new();
+    [Plain, Rotten, Old].into_iter().enumerate().for_each(|(number, kind)| folder.add(number, (kind, 1, 9, 100)));
+    assert_eq!(folder.after("sh", "KEEP=1; rotate"), [0, 2]);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(16))]
 
