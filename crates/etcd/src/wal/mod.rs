@@ -1,8 +1,14 @@
 //! WAL files, in which a member keeps its raft log.
 
 mod end;
+mod log;
 mod newest;
 pub(crate) mod record;
+mod request;
+mod scanner;
 
 pub use end::{LogEnd, LogPosition};
+pub use log::{Log, LogEntry};
 pub use newest::Wal;
+pub use request::{Effect, Request};
+pub use scanner::{FileEnd, Scanner};

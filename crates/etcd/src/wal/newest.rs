@@ -3,11 +3,8 @@
 //! etcd appends every raft entry to the newest of its WAL files before it acknowledges the entry.
 
 use super::end::{LogEnd, LogPosition};
-use super::record::{CHECKSUM, Content, ENTRY, Entry, Next, next};
+use super::record::{CHECKSUM, Content, ENTRY, Entry, Next, SECTOR, may_be_torn, next};
 use prost::Message;
-
-/// The number of bytes that a disk writes at once.
-const SECTOR: usize = 512;
 
 /// The fields of `InternalRaftRequest` that change no key (etcd, `api/etcdserverpb/raft_internal.proto`).
 #[derive(Message)]
@@ -118,12 +115,6 @@ impl Wal {
     pub fn ends_by(&self, index: u64) -> bool {
         self.state == State::Complete && self.first <= index.saturating_add(1) && self.last_write <= index
     }
-}
-
-/// Whether a power failure may have interrupted the write of the record with which `bytes` begin. etcd allocates the file in advance,
-/// so there are zeros in the record or right behind it.
-fn may_be_torn(bytes: &[u8], length: usize) -> bool {
-    bytes[..bytes.len().min(length + SECTOR)].windows(64).any(|run| run.iter().all(|byte| *byte == 0))
 }
 
 /// Whether a raft entry is a client's write, or unknown. etcd writes entries of its own: membership changes, an empty

@@ -11,8 +11,10 @@ pub(crate) const ENTRY: u64 = 2;
 const STATE: u64 = 3;
 /// The type of the first record, which has the checksum of the file before.
 pub(crate) const CHECKSUM: u64 = 4;
-const SNAPSHOT: u64 = 5;
+pub(super) const SNAPSHOT: u64 = 5;
 
+/// The number of bytes that a disk writes at once.
+pub(super) const SECTOR: usize = 512;
 const HEADER_LENGTH: usize = 8;
 /// The maximum length of a record in bytes. etcd refuses requests above 10 MiB.
 const MAX_LENGTH: usize = 64 << 20;
@@ -123,6 +125,12 @@ pub(crate) fn next(bytes: &[u8]) -> Next {
         Ok(record) if record.kind != 0 => Next::Record { record, length: HEADER_LENGTH + length + padding },
         _ => Next::Invalid,
     }
+}
+
+/// Whether a power failure may have interrupted the write of the record with which `bytes` begin. etcd allocates the file in advance,
+/// so there are zeros in the record or right behind it.
+pub(super) fn may_be_torn(bytes: &[u8], length: usize) -> bool {
+    bytes[..bytes.len().min(length + SECTOR)].windows(64).any(|run| run.iter().all(|byte| *byte == 0))
 }
 
 /// Encodes a record of type [`STATE`] that follows a record with this checksum.
