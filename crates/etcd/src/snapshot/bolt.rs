@@ -9,15 +9,15 @@
 
 use std::io::{self, Read, Seek, SeekFrom};
 
-const MAGIC: u32 = 0xED0C_DAED;
-const VERSION: u32 = 2;
+pub(super) const MAGIC: u32 = 0xED0C_DAED;
+pub(super) const VERSION: u32 = 2;
 /// The length in bytes of the header of a page, of an element and of a bucket.
 pub(super) const HEADER: usize = 16;
 /// The length of a meta page's content in bytes.
 const META: usize = 64;
-const BRANCH_PAGE: u16 = 0x01;
-const LEAF_PAGE: u16 = 0x02;
-const BUCKET_ENTRY: u32 = 0x01;
+pub(super) const BRANCH_PAGE: u16 = 0x01;
+pub(super) const LEAF_PAGE: u16 = 0x02;
+pub(super) const BUCKET_ENTRY: u32 = 0x01;
 /// The maximum size in bytes of a page with its overflow pages. bbolt keeps up to four values on a page, and etcd only
 /// warns of requests above 10 MiB.
 const MAX_PAGE: u64 = 512 << 20;
@@ -292,6 +292,6 @@ fn u64_at(bytes: &[u8], offset: usize) -> Option<u64> {
 }
 
 /// FNV-1a with 64 bits, the checksum of a meta page.
-fn fnv1a(bytes: &[u8]) -> u64 {
+pub(super) fn fnv1a(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
 }

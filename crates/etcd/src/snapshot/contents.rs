@@ -185,6 +185,11 @@ impl Checksum {
         }
     }
 
+    /// The bytes that make a snapshot of the database so far.
+    pub fn trailer(&self) -> Vec<u8> {
+        self.database.clone().finish().as_ref().to_vec()
+    }
+
     /// Compares the hash of the database with the one that follows it. Returns the size and the SHA-256 of both together.
     fn verify(&self) -> Result<(u64, String), SnapshotError> {
         let size = self.size;

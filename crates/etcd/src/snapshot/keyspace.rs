@@ -16,7 +16,7 @@ use std::io::{self, BufReader, Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 
 /// The name of an entry in the bucket `key`: revision, `_`, and its number within the revision. A deletion has one more byte.
-type EntryName = [u8; 17];
+pub(super) type EntryName = [u8; 17];
 
 /// Fields of `mvccpb.KeyValue`.
 #[derive(Message)]
@@ -75,6 +75,9 @@ pub struct Keyspace {
     bump: Option<u64>,
     /// The revision of the last compaction, or -1.
     pub compacted: i64,
+    /// The index of the last raft entry that was applied, and its term if etcd has stored that.
+    pub index: u64,
+    pub term: Option<u64>,
     /// The minor version that the members had agreed on.
     pub version: Option<Version>,
     /// The peer URLs of the members.
@@ -101,6 +104,8 @@ impl Indexer {
             current: Vec::new(),
             bump: None,
             compacted: -1,
+            index: 0,
+            term: None,
             version: None,
             peer_urls: Vec::new(),
             auth: Auth::default(),
@@ -121,6 +126,8 @@ impl Indexer {
             (b"meta", b"scheduledCompactRev" | b"finishedCompactRev") => {
                 keys.compacted = revision(value).unwrap_or(-1).max(keys.compacted);
             }
+            (b"meta", b"consistent_index") => keys.index = value.try_into().map_or(0, u64::from_be_bytes),
+            (b"meta", b"term") => keys.term = value.try_into().ok().map(u64::from_be_bytes),
             (b"cluster", b"clusterVersion") => keys.version = String::from_utf8_lossy(value).parse().ok(),
             (b"members", _) => {
                 keys.peer_urls.extend(serde_json::from_slice(value).into_iter().flat_map(|one: Member| one.peer_urls));
@@ -218,7 +225,7 @@ impl Keyspace {
     }
 
     /// The sorted offsets of the newest entry of each key that existed at a revision.
-    fn keys_at(&self, at: i64) -> Result<Vec<u64>, SnapshotError> {
+    pub(super) fn keys_at(&self, at: i64) -> Result<Vec<u64>, SnapshotError> {
         let mut newest = Newest::default();
         entries(&self.file, |bucket, name, entry, offset| {
             if bucket == b"key" && revision(name) <= Some(at) {
@@ -239,12 +246,12 @@ impl Keyspace {
     }
 }
 
-fn decode<T: Message + Default>(entry: &[u8]) -> io::Result<T> {
+pub(super) fn decode<T: Message + Default>(entry: &[u8]) -> io::Result<T> {
     T::decode(entry).map_err(|_| bolt::invalid("a key cannot be decoded"))
 }
 
 /// Visits bucket, name, value and the value's offset of all entries.
-fn entries(
+pub(super) fn entries(
     file: &Reader,
     mut visit: impl FnMut(&[u8], &[u8], &[u8], u64) -> io::Result<()>,
 ) -> Result<Extent, SnapshotError> {

@@ -45,7 +45,9 @@ pub struct Manifest {
     /// Whether the private key of the last verification did not fit.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub wrong_key: bool,
-    /// The version of etcd-ha whose run took the snapshot. A backup has neither this field nor the following ones.
+    /// How `backup rewind` has made it.
+    pub rewound: Option<Rewound>,
+    /// The version of etcd-ha whose run took the snapshot. From here on, a backup has only `cluster_version` and `applied`.
     pub etcd_ha: Option<String>,
     /// The member's ID in hexadecimal.
     pub member_id: Option<String>,
@@ -63,6 +65,17 @@ pub struct Manifest {
     /// The fields that newer programs have added.
     #[serde(flatten)]
     pub more: Map<String, Value>,
+}
+
+/// The origin of a backup of a past moment.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rewound {
+    /// The file name of the backup that it was made from.
+    pub base: Option<String>,
+    /// Whether it comes from the history in that backup, so that its leases, users and roles are of a later moment.
+    pub keys_only: bool,
+    /// The cluster's members. The database names those of the replay.
+    pub peer_urls: Vec<String>,
 }
 
 impl Manifest {
@@ -84,6 +97,7 @@ impl Manifest {
             keys: None,
             before_break: None,
             wrong_key: false,
+            rewound: None,
             etcd_ha: None,
             member_id: None,
             from: None,

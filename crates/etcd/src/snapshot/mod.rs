@@ -2,6 +2,7 @@
 
 mod auth;
 mod bolt;
+mod bolt_writer;
 mod cleaner;
 mod contents;
 pub mod history;
@@ -9,6 +10,7 @@ mod keyspace;
 pub mod manifest;
 mod membership;
 mod newest;
+mod past;
 mod prefixes;
 mod reader;
 mod sorted;

@@ -1,5 +1,6 @@
 //! A folder on the controller where snapshots or backups are kept, each with a manifest. Only its owner has access to the files.
 
+use super::bolt;
 use super::cleaner::Cleaner;
 use super::contents::{Checksum, Contents, SnapshotError, measure, read, read_pages};
 use super::history::{Condition, Entry, Step, breaks, next_step};
@@ -320,6 +321,19 @@ impl NewSnapshot {
         self.checksum.update(bytes);
         let written = self.file.write_all(bytes).and_then(|()| self.writeback.add(self.file.as_file(), bytes.len()));
         written.map_err(write_error(&self.store.folder))
+    }
+
+    /// Writes a snapshot of a database that does not change meanwhile. bbolt makes a file longer than its pages.
+    ///
+    /// # Errors
+    /// A file cannot be read or written.
+    pub fn write_database(&mut self, database: Reader) -> Result<(), SnapshotError> {
+        let size = bolt::walk_some(database.clone(), database.size()?, |_| false, |_| Ok(()))?.all;
+        let (mut pages, mut buffer) = (database.take(size), vec![0; 1 << 20]);
+        while let length @ 1.. = pages.read(&mut buffer)? {
+            self.write(&buffer[..length])?;
+        }
+        self.write(&self.checksum.trailer())
     }
 
     /// Checks that what was written is undamaged, and contains everything up to `revision`.
