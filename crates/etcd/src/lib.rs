@@ -2,6 +2,7 @@
 
 pub mod client;
 pub mod etcdctl;
+pub mod follower;
 pub mod handshake;
 pub mod identity;
 pub mod journal;
