@@ -10,6 +10,7 @@ mod membership;
 pub mod served;
 mod sha256;
 pub mod stopovers;
+mod time_marks;
 pub mod unit;
 pub mod upgrade;
 
@@ -18,3 +19,4 @@ pub use certificates::{CertificateFile, have_expired};
 pub use files::Desired;
 pub use membership::{Founding, Membership};
 pub use sha256::sha256;
+pub use time_marks::marks_unit;

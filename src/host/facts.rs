@@ -161,6 +161,11 @@ pub struct HostFacts {
     /// Whether the next start keeps clients out.
     pub fenced: bool,
     pub backup_timer: Option<BackupTimer>,
+    /// The text of the unit that notes time marks, and whether that unit is enabled and runs.
+    pub marks_unit: Option<String>,
+    pub notes_marks: bool,
+    /// The number of WAL files.
+    pub wal_files: u64,
     /// The installed releases, by version.
     pub releases: BTreeMap<String, Release>,
     /// The ports of interest on which a process listens.

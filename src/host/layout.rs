@@ -152,6 +152,18 @@ impl HostLayout {
         format!("{}-ha-backup", self.stem())
     }
 
+    /// The unit that notes when the member applies entries.
+    #[must_use]
+    pub fn marks_unit(&self) -> String {
+        format!("{}-ha-marks.service", self.stem())
+    }
+
+    /// Its notes. They move and end with the member's data, so they are never those of another cluster.
+    #[must_use]
+    pub fn marks_file(&self) -> String {
+        format!("{}/member/time-marks", self.paths.data)
+    }
+
     /// The file that allows a member's first start.
     #[must_use]
     pub fn join_file(&self) -> String {

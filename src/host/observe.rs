@@ -114,6 +114,7 @@ impl Observer<'_> {
                 ("RESTORE_DATA", &RESTORE_DATA),
                 ("BACKUP_JOB", &layout.backup_folder()),
                 ("BACKUP_UNIT", &layout.backup_unit()),
+                ("MARKS_UNIT", &layout.marks_unit()),
                 ("PORTS", &ports.join(" ")),
                 ("PORT_FILTER", &filter.join(" or ")),
                 ("ROUTES", &routes.join("\n")),

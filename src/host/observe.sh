@@ -95,6 +95,8 @@ if [ -d /run/systemd/system ]; then
   try=0 environ=
   set -- "$UNIT"
   if [ -d "$BACKUP_JOB" ]; then set -- "$UNIT" "$BACKUP_UNIT.timer"; fi
+  marks=${UNIT_FILE%/*}/$MARKS_UNIT
+  if [ -f "$marks" ]; then set -- "$@" "$MARKS_UNIT"; want file marks-unit "$marks"; fi
   while :; do
     show=$(exec systemctl show "$@" -p "$PROPERTIES" 2>/dev/null) || show=
     # An empty line separates the units.
@@ -114,6 +116,10 @@ if [ -d /run/systemd/system ]; then
     if [ "$try" -ge 25 ]; then break; fi
     sleep 0.02; try=$((try + 1))
   done
+  if [ -f "$marks" ]; then
+    case ${timer#*"$NEWLINE$NEWLINE"} in *ActiveState=active*UnitFileState=enabled*) v notes-marks yes;; esac
+    timer=${timer%%"$NEWLINE$NEWLINE"*}
+  fi
   section unit printf %s "$show"
   if [ -n "$checked" ] && [ "$active" != active ] && ! grep -qF "EnvironmentFile=$CONFIG/active/etcd.conf" "$UNIT_FILE"; then never_started; fi
   if [ "$active" = activating ] && [ "$pid" -gt 0 ]; then v work "$(work)"; fi
@@ -278,8 +284,9 @@ for folder in ${ADOPTED:+"$DATA" "${WAL%/*}"}; do
     esac
   done
 done
-wal=
-for entry in "$WAL"/*.wal; do if is_numbered "$entry"; then wal=$entry; fi; done
+wal='' count=0
+for entry in "$WAL"/*.wal; do if is_numbered "$entry"; then wal=$entry count=$((count + 1)); fi; done
+v wal-files "$count"
 if [ -z "$wal" ] && [ -e "$DATA/member" ]; then v without-wal yes; fi
 if [ -n "$wal" ] && [ ! -s "$DATA/member/snap/db" ]; then v without-database yes; fi
 if [ -n "$wal" ]; then section wal head -c "$length" "$wal"; fi

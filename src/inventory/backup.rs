@@ -21,6 +21,8 @@ pub struct BackupSettings {
     /// The private key that decrypts them.
     pub identity: Option<SecretSource>,
     pub targets: Vec<BackupTarget>,
+    /// Whether the members keep a longer log, and note when they apply its entries.
+    pub rewind: bool,
 }
 
 impl BackupSettings {

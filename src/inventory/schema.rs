@@ -283,6 +283,8 @@ pub(super) struct Backup {
     pub(super) member_folder: Field<String>,
     /// Client certificate with which the members take backups if etcd's authentication is enabled. Its user needs the role root.
     pub(super) client: Field<Client>,
+    /// Keep 2 GB of write-ahead log, unless `max-wals` is set, and note the time for `backup rewind --at`. Default: false.
+    pub(super) rewind: Field<bool>,
 }
 
 /// A place for backups.

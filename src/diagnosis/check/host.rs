@@ -1,6 +1,7 @@
 //! Judges one host by its facts and measurements.
 
 use super::finding::{Finding, Source, Verdict};
+use super::log_space;
 use super::{disk, file_systems};
 use crate::cluster::space::quota_in_settings;
 use crate::desired::unit::OPEN_FILES;
@@ -177,7 +178,7 @@ impl HostCheck<'_> {
             let found = Finding::new(name, verdict, format!("{} free on {mount}", human_bytes(*free)));
             Some(self.or_objection(found.expected(threshold, source).whole("free_bytes", *free), &[subject]))
         };
-        rows.into_iter().filter_map(finding).collect()
+        rows.into_iter().filter_map(finding).chain(log_space::judge(host, self.facts, for_data)).collect()
     }
 
     fn objects(&self, subject: Subject) -> bool {

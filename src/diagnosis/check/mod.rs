@@ -5,6 +5,7 @@ mod file_systems;
 mod finding;
 mod gather;
 mod host;
+mod log_space;
 mod network;
 mod paths;
 

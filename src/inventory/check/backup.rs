@@ -65,6 +65,7 @@ impl Checker<'_> {
         }
         BackupSettings {
             targets,
+            rewind: written.rewind.value().unwrap_or_default(),
             schedule,
             member_folder: written
                 .member_folder

@@ -12,6 +12,9 @@ use semver::Version;
 use std::ops::Range;
 use std::path::Path;
 
+/// The number of WAL files that a member keeps with `backup.rewind`.
+const REWIND_WALS: u32 = 32;
+
 /// Checks an inventory. `span` is the place of the document. The result is only valid if there are no problems.
 pub(in crate::inventory) fn check(
     path: &Path,
@@ -58,11 +61,17 @@ pub(in crate::inventory) fn check(
     }
     let hosts = written.hosts.required("hosts", span, checker.problems).value;
     let written: Vec<_> = hosts.into_iter().filter_map(|host| host.at).collect();
-    let hosts: Vec<_> = written.iter().map(|host| checker.host(host, &defaults, known_version.as_ref())).collect();
+    let mut hosts: Vec<_> = written.iter().map(|host| checker.host(host, &defaults, known_version.as_ref())).collect();
     checker.members(&written, &hosts);
     pki.key_is_optional = hosts.iter().any(|host| !host.tls.is_issued());
     checker.warnings.extend(member_count(hosts.len()));
     let backup = checker.backup(backup, &defaults, &hosts);
+    for host in hosts.iter_mut().filter(|_| backup.rewind) {
+        host.settings.entry("max-wals".to_owned()).or_insert_with(|| REWIND_WALS.to_string());
+    }
+    if backup.rewind && version < Version::new(3, 5, 0) {
+        checker.warn("`backup.rewind` is of no use before etcd 3.5".to_owned());
+    }
     let warnings = checker.warnings;
     Inventory {
         path: path.to_path_buf(),

@@ -81,9 +81,10 @@ impl Decision<'_> {
         self.cluster.members.iter().any(|members| members.has_wrong_data(host))
     }
 
-    /// Whether only other hosts take scheduled backups. Otherwise the inventory's job is left to `deploy`.
+    /// Whether only other hosts take scheduled backups or note time marks. Otherwise the inventory's job is left to `deploy`.
     fn lacks_backup_job(&self, name: &str) -> bool {
-        let with_job = self.cluster.observed().filter(|(_, facts)| facts.backup_timer.is_some());
+        let with_job =
+            self.cluster.observed().filter(|(_, facts)| facts.backup_timer.is_some() || facts.marks_unit.is_some());
         let names: Vec<&str> = with_job.map(|(host, _)| host.name.as_str()).collect();
         !names.is_empty() && !names.contains(&name)
     }

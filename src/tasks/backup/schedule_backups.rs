@@ -1,5 +1,7 @@
 //! `schedule_backups`: installs the timer with which the member takes backups and tries its job, or removes it. The backups stay.
+//! It does the same with the unit that notes time marks.
 
+use super::time_marks::MarksChange;
 use crate::cluster::{Change, HostNode, Needs, Reason};
 use crate::desired::{BackupJob, JobFiles};
 use crate::fleet::TaskError;
@@ -60,6 +62,22 @@ impl ScheduleBackups {
         }
     }
 
+    /// The same, or another trial.
+    fn job_change(&self, node: &HostNode<'_>) -> Decision {
+        let fails = |timer: &BackupTimer| timer.untried.is_some() || timer.failed.is_some() || is_denied(node);
+        // A finished restore has nothing left to do.
+        if self.installed(node).is_some_and(fails) && node.cluster.local.restore.is_none() {
+            return Decision::one(Change::Harmless, "try the backup job again");
+        }
+        self.file_change(node)
+    }
+
+    fn with_marks(&self, node: &HostNode<'_>, job: Decision) -> Decision {
+        let mut parts = if let Decision::Do(_, parts) = job { parts } else { Vec::new() };
+        parts.extend(MarksChange::of(node, self.remove, self.optional).map(MarksChange::summary));
+        Decision::all(Change::Harmless, parts)
+    }
+
     fn lacks_credentials(&self, node: &HostNode<'_>) -> bool {
         !self.remove && node.cluster.inventory.backup.schedule.is_some() && matches!(self.job(node), Ok(None))
     }
@@ -105,16 +123,11 @@ impl HostTask for ScheduleBackups {
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         self.job(node)?;
-        let fails = |timer: &BackupTimer| timer.untried.is_some() || timer.failed.is_some() || is_denied(node);
-        // A finished restore has nothing left to do.
-        if self.installed(node).is_some_and(fails) && node.cluster.local.restore.is_none() {
-            return Ok(Decision::one(Change::Harmless, "try the backup job again"));
-        }
-        Ok(self.file_change(node))
+        Ok(self.with_marks(node, self.job_change(node)))
     }
 
     fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        Ok(if self.optional { Decision::Nothing } else { self.file_change(node) })
+        Ok(if self.optional { Decision::Nothing } else { self.with_marks(node, self.file_change(node)) })
     }
 
     fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
@@ -138,6 +151,12 @@ impl HostTask for ScheduleBackups {
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let installed = self.installed(node);
         let work = async {
+            if let Some(change) = MarksChange::of(node, self.remove, self.optional) {
+                change.apply(node, context).await?;
+                if matches!(self.job_change(node), Decision::Nothing) {
+                    return Ok(None);
+                }
+            }
             if installed.is_none() {
                 if !self.optional && !self.files(node).is_empty() {
                     context.fleet.check_identity().await?;

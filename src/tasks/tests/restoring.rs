@@ -95,7 +95,17 @@ pub(super) fn cases() -> Vec<Case> {
     let digest = BackupJob::digest(&BackupJob::default().files(&scheduled.inventory, &scheduled.inventory.hosts[0]));
     let installed = scheduled.clone().facts(|facts| facts.backup_timer = Some(BackupTimer { digest, ..BackupTimer::default() }));
     let remove = r#"{"schedule_backups": {"remove": true}}"#;
+    let mut rewinds = Scene::deployed();
+    rewinds.inventory.backup.rewind = true;
+    let unit = crate::desired::marks_unit(&crate::host::HostLayout::of(&rewinds.inventory.hosts[0]));
+    let marking = |scene: Scene, runs| scene.facts(|facts| (facts.marks_unit, facts.notes_marks) = (Some(unit.clone()), runs));
     vec![
+        case("schedule_backups", "no time marks", rewinds.clone(), changes(["note time marks for rewinds"])),
+        case("schedule_backups", "their unit runs", marking(rewinds.clone(), true), nothing()),
+        case("schedule_backups", "their unit was stopped", marking(rewinds.clone(), false), changes(["note time marks for rewinds"])),
+        case("schedule_backups", "they are turned off", marking(Scene::deployed(), true), changes(["stop noting time marks"])),
+        case(r#"{"schedule_backups": {"optional": true}}"#, "an old inventory", marking(Scene::deployed(), true), nothing()),
+        case(remove, "a host with time marks leaves", marking(rewinds, true), changes(["stop noting time marks"])),
         case("check_backup_job", "all is there", Scene { probe: Some(0), ..scheduled.clone() }, nothing()),
         case("check_backup_job", "a wrong schedule", Scene { probe: Some(1), ..scheduled.clone() },
             fails("`systemd-analyze calendar` does not accept `backup.schedule`")),

@@ -54,6 +54,7 @@ stopped() {
     case ${file##*/} in *@.service) ;; *etcd*) echo "${file##*/}";; esac
   done | { cat; grep -ls '^ExecStart=.*etcd' /etc/systemd/system/*.service /usr/lib/systemd/system/*.service | sed 's,.*/,,'
     systemctl list-units --all --plain --no-legend '*etcd*.service' | cut -d ' ' -f 1; } 2>/dev/null | sort -u | while read -r name; do
+    case $name in *-ha-marks.service) continue;; esac
     # An alias has the name of another unit.
     case " $seen " in *" $name "*) continue;; esac
     [ "$(systemctl show "$name" -p Id --value 2>/dev/null)" = "$name" ] || continue

@@ -1,0 +1,41 @@
+//! The part of `schedule_backups` that installs or removes the unit with which a member notes time marks.
+
+use crate::cluster::HostNode;
+use crate::desired::marks_unit;
+use crate::fleet::TaskError;
+use crate::host::{Script, with_parameters};
+use crate::tasks::{Summary, TaskContext};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum MarksChange {
+    Install,
+    Remove,
+}
+
+impl MarksChange {
+    /// `remove` and `optional` are the parameters of the task. Commands that set `optional` may have an old inventory, and remove nothing.
+    pub fn of(node: &HostNode<'_>, remove: bool, optional: bool) -> Option<Self> {
+        let (facts, cluster) = (&node.facts, node.cluster);
+        if cluster.inventory.backup.rewind && !remove {
+            let works =
+                facts.marks_unit == Some(marks_unit(&node.layout())) && (facts.notes_marks || !facts.unit.ready());
+            return (!works && facts.account).then_some(Self::Install);
+        }
+        let stays = cluster.leaving().is_some_and(|leaving| leaving.name != node.host.name);
+        (facts.marks_unit.is_some() && !stays && (remove || !optional)).then_some(Self::Remove)
+    }
+
+    pub fn summary(self) -> Summary {
+        Summary::new(if self == Self::Install { "note time marks for rewinds" } else { "stop noting time marks" })
+    }
+
+    pub async fn apply(self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        let layout = node.layout();
+        let unit = if self == Self::Install { marks_unit(&layout) } else { String::new() };
+        let text = with_parameters(
+            &[("NAME", &layout.marks_unit()), ("MEMBER", &layout.unit), ("TEXT", &unit)],
+            include_str!("time_marks.sh"),
+        );
+        context.run(Script::new("set up the time marks", &text)).await
+    }
+}
