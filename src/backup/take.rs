@@ -155,7 +155,14 @@ impl Backups<'_> {
             self.warn(format!("no member has confirmed the data of {}", host.name));
         }
         self.warn_of_v2_keys(host).await;
-        opened.manifest = Some(Manifest { taken, ..self.describe(&opened, host, cluster_id, proof).await? });
+        let (applied, cluster_version) =
+            (Some(opened.keys.index), opened.keys.version.as_ref().map(ToString::to_string));
+        opened.manifest = Some(Manifest {
+            taken,
+            applied,
+            cluster_version,
+            ..self.describe(&opened, host, cluster_id, proof).await?
+        });
         Ok(opened)
     }
 

@@ -75,6 +75,8 @@ take() {
   "taken": "$(date -u -d "@$now" +%Y-%m-%dT%H:%M:%SZ)",
   "revision": $revision,
   "keys": $keys,
+  "applied": $(echo "$own" | field RaftAppliedIndex | grep -x '[0-9][0-9]*' || echo null),
+  "cluster_version": "$(echo "$own" | field Version | tr -cd 0-9.)",
   "size": $(stat -c %s "$private/db"),
   "sha256": "$(digest "$private/db")"
 }
