@@ -19,6 +19,10 @@ use time::{OffsetDateTime, PrimitiveDateTime};
 /// The word for the newest backup.
 pub const LATEST: &str = "latest";
 
+/// The beginning of the names of rewound backups. No cluster has such a name, so neither `latest` nor retention sees them, also in
+/// earlier releases and in the members' job.
+pub(super) const REWOUND: &str = "_rewound-";
+
 /// A file at a place.
 #[derive(Debug, Clone)]
 pub struct Stored {
@@ -54,6 +58,14 @@ impl Stored {
             }
             Some(manifest) => match (&manifest.proof, self.content()) {
                 (proof @ (Proof::Unverified | Proof::Checksum), Some(content)) => format!("{content}, {proof}"),
+                (proof, _) if manifest.rewound.is_some() => {
+                    let keys_only = manifest.rewound.as_ref().is_some_and(|rewound| rewound.keys_only);
+                    format!(
+                        "{}{}: {proof}",
+                        if keys_only { "only the keys rewound" } else { "rewound" },
+                        if proof.is_confirmed() { "" } else { ", unconfirmed" }
+                    )
+                }
                 (proof, _) => proof.to_string(),
             },
         }
@@ -125,7 +137,7 @@ impl Listing {
     #[must_use]
     pub fn breaks(&self) -> Vec<Option<Break>> {
         let mut places: BTreeMap<String, Vec<usize>> = BTreeMap::new();
-        for (index, backup) in self.backups.iter().enumerate() {
+        for (index, backup) in self.backups.iter().enumerate().filter(|(_, backup)| !backup.file.starts_with(REWOUND)) {
             places.entry(backup.place.to_string()).or_default().push(index);
             // Members take turns, so their folders also form one series.
             if matches!(backup.place, Place::Member { .. }) {
@@ -200,6 +212,18 @@ impl Backups<'_> {
         self.gather(places, async |store| self.backups_in(store).await).await
     }
 
+    /// The same with the rewound ones.
+    #[boxed(?Send)]
+    pub async fn list_with_rewound(&self, places: &[Place]) -> Listing {
+        let find = async |store: &Store<'_>| {
+            let mut files = self.files_in(store).await?;
+            // A bucket's policy may allow only the cluster's name as a prefix.
+            files.extend(store.list(REWOUND).await.unwrap_or_default());
+            self.backups_among(store, files).await
+        };
+        self.gather(places, find).await
+    }
+
     /// The backups that `find` finds at each place.
     pub(super) async fn gather(
         &self,
@@ -226,7 +250,9 @@ impl Backups<'_> {
 
     /// The files of a place that may belong to the cluster's backups.
     pub(super) async fn files_in(&self, store: &Store<'_>) -> Result<BTreeMap<String, u64>, TaskError> {
-        store.list(&format!("{}-", self.fleet.inventory.cluster)).await
+        let mut files = store.list(&format!("{}-", self.fleet.inventory.cluster)).await?;
+        files.retain(|name, _| !name.starts_with(REWOUND));
+        Ok(files)
     }
 
     /// The copies of the cluster's backup with this name.
@@ -247,7 +273,8 @@ impl Backups<'_> {
         let has_owner = |name: &str, owner: &str| time_in_name(name).is_some_and(|(found, _)| found == owner);
         let has_snapshots = self.snapshot_places().contains(&store.place);
         let is_backup = |name: &str| {
-            (name.starts_with(&format!("{cluster}-")) || (has_snapshots && has_owner(name, "")))
+            (name.trim_start_matches(REWOUND).starts_with(&format!("{cluster}-"))
+                || (has_snapshots && has_owner(name, "")))
                 && name.trim_end_matches(ENCRYPTED).ends_with(".db")
         };
         let mut backups = files(store, listed, is_backup).await?;
@@ -262,7 +289,7 @@ impl Backups<'_> {
 
 /// The cluster and the time in the name of a backup. That of a snapshot begins with the time.
 pub(super) fn time_in_name(file: &str) -> Option<(&str, OffsetDateTime)> {
-    let name = file.trim_end_matches(ENCRYPTED).strip_suffix(".db")?;
+    let name = file.trim_start_matches(REWOUND).trim_end_matches(ENCRYPTED).strip_suffix(".db")?;
     let format = format_description!("[year][month][day]T[hour][minute][second]Z");
     name.split('-').find_map(|word| {
         let time = PrimitiveDateTime::parse(word, format).ok()?.assume_utc();

@@ -13,6 +13,7 @@ mod readable;
 mod rescue;
 mod restore;
 mod retention;
+pub mod rewind;
 mod salvage;
 mod sample;
 mod session;

@@ -36,7 +36,7 @@ impl Backups<'_> {
     /// Why a backup is not one of this cluster.
     pub(crate) async fn why_foreign(&self, opened: &Opened) -> Result<Option<String>, TaskError> {
         let cas = self.fleet.ca_digests().await?;
-        Ok(foreign(opened.manifest.as_ref(), &opened.keys.peer_urls, &self.fleet.inventory, &cas))
+        Ok(foreign(opened.manifest.as_ref(), opened.peer_urls(), &self.fleet.inventory, &cas))
     }
 
     /// The manifest of a backup and, if no host knows more of the PKI, the later ones of the same cluster.
@@ -75,6 +75,12 @@ impl Backups<'_> {
             let problem = format!("an earlier verification of `{}` found: {reason}", opened.name);
             let hint = "`etcd-ha backup list` shows the other backups; to restore this one nevertheless, copy it without its manifest";
             return Err(TaskError::refused(problem, hint));
+        }
+        if opened.manifest.iter().flat_map(|manifest| &manifest.rewound).any(|rewound| rewound.keys_only) {
+            self.warn(
+                "only the keys of this backup are rewound; its leases, users and roles are of a later moment"
+                    .to_owned(),
+            );
         }
         self.step(format!("the backup: {proof}"));
         Ok(())

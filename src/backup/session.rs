@@ -89,6 +89,12 @@ pub struct Opened {
 }
 
 impl Opened {
+    /// The members of the cluster that had this data.
+    pub(crate) fn peer_urls(&self) -> &[String] {
+        let rewound = self.manifest.as_ref().and_then(|manifest| manifest.rewound.as_ref());
+        rewound.map_or(&self.keys.peer_urls, |rewound| &rewound.peer_urls)
+    }
+
     /// Keeps the temporary file at its path for as long as it lives.
     pub(super) fn in_file(self, temporary: Option<NewSnapshot>) -> Self {
         Self { _temporary: temporary, ..self }

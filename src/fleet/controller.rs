@@ -164,7 +164,26 @@ impl Controller {
         if let Some(archive) = archives.get(&arch) {
             return Ok(archive.clone());
         }
-        let (inventory, reporter, cache) = (self.inventory.clone(), self.reporter.clone(), self.options.cache.clone());
+        let archive = self.obtain(self.inventory.clone(), arch).await?;
+        archives.insert(arch, archive.clone());
+        Ok(archive)
+    }
+
+    /// The release that members run or, if that is not available, the inventory's release of the same minor version.
+    pub(crate) async fn archive_for_data_of(
+        &self,
+        version: &semver::Version,
+        arch: Arch,
+    ) -> Result<Archive, TaskError> {
+        let desired = &self.inventory.version;
+        match self.obtain(Arc::new(self.inventory.at(version.clone())), arch).await {
+            Err(_) if desired != version && desired.minor == version.minor => self.archive(arch).await,
+            obtained => obtained,
+        }
+    }
+
+    async fn obtain(&self, inventory: Arc<Inventory>, arch: Arch) -> Result<Archive, TaskError> {
+        let (reporter, cache) = (self.reporter.clone(), self.options.cache.clone());
         let fetch = move || {
             let progress = |release::Progress { message, done, total }: release::Progress<'_>| {
                 reporter.emit(Event::progress("controller", "fetch_release", message, Some(done), total));
@@ -172,9 +191,7 @@ impl Controller {
             let network = release::Network::from_env();
             release::obtain(&network, &inventory.source(), &inventory.version, arch, &cache, &progress)
         };
-        let archive = blocking(fetch).await??;
-        archives.insert(arch, archive.clone());
-        Ok(archive)
+        Ok(blocking(fetch).await??)
     }
 
     /// The digests of the archives that this run used, by architecture. Empty if the release was packed from binaries.

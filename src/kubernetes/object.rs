@@ -216,6 +216,16 @@ impl Object {
         Some(object)
     }
 
+    /// Whether a value is an object whose deletion has begun. This is much faster than [`Object::read`].
+    #[must_use]
+    pub fn is_deleted(value: &[u8]) -> bool {
+        let head = match value.strip_prefix(MAGIC) {
+            Some(envelope) => Envelope::decode(envelope).and_then(|envelope| Head::decode(&*envelope.raw)).ok(),
+            None => serde_json::from_slice(value).ok(),
+        };
+        head.and_then(|head| head.metadata?.deletion_timestamp).is_some()
+    }
+
     fn of_json(kind: &str, value: &Value) -> Option<Self> {
         let mut object = Self::of(Head::deserialize(value).ok()?.metadata?);
         let details = &mut object.details;

@@ -227,7 +227,7 @@ impl<'a> Remote<'a> {
             compacted: keys.compacted,
             keys: keys.count(),
             version: keys.version.clone(),
-            peer_urls: keys.peer_urls.clone(),
+            peer_urls: opened.peer_urls().to_vec(),
             auth: keys.auth.clone(),
             before_upgrade_from: manifest
                 .filter(|manifest| manifest.from != manifest.to)

@@ -265,7 +265,7 @@ const LIMITED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("rlimit", &["cli"]),
     ("rsa", &["pki"]),
     ("russh", &["ssh"]),
-    ("rustix", &["cli", "files", "ssh"]),
+    ("rustix", &["backup", "cli", "files", "ssh"]),
     ("rustls", &["etcd", "pki", "storage"]),
     ("schemars", &["inventory"]),
     ("serde-saphyr", &["etcd", "report", "yaml"]),
@@ -396,6 +396,8 @@ const PROGRAMS: &[&str] = &[
     "tasks/general/command.rs",
     // The private etcd of `backup verify --drill`.
     "backup/drill.rs",
+    // The private etcd of `backup rewind` and `backup timeline`.
+    "backup/rewind/private.rs",
     // A `command` that prints credentials for backups.
     "storage/secret.rs",
 ];

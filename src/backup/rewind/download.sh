@@ -1,0 +1,15 @@
+# shellcheck shell=sh disable=SC2016
+# Reads the write-ahead log of a member, with the rights of its user. etcd may purge a file at any time.
+cd /
+
+# Prints `SIZE MODIFIED NAME` for each file, the oldest first.
+list() {
+  set --
+  for file in "$WAL"/*.wal; do if is_numbered "$file"; then set -- "$@" "$file"; fi; done
+  if [ $# != 0 ]; then stat -c '%s %Y %n' "$@" 2>/dev/null || :; fi
+}
+
+# send NAME: on a terminal, errors would become a part of the file.
+send() { as_user "$ACCOUNT" nice cat "$WAL/$1" 2>/dev/null; }
+beginning() { as_user "$ACCOUNT" head -c 65536 "$WAL/$1" | base64 -w 0; }
+marks() { as_user "$ACCOUNT" timeout 10 tail -qc 1900000 "$MARKS.old" "$MARKS" 2>/dev/null || :; }

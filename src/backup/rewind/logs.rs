@@ -1,0 +1,214 @@
+//! The logs that a run has at hand. It begins with that of one member, and reads further ones only if they are needed.
+
+use super::download::{Download, size_of_all};
+use super::marks::{Mark, Marks};
+use super::present::Present;
+use super::saved::Saved;
+use crate::backup::session::{Backups, Opened};
+use crate::fleet::TaskError;
+use crate::inventory::{Host, Place};
+use common::error::{Explain as _, line};
+use etcd::identity::ClusterId;
+use etcd::wal::Log;
+use futures::future::join_all;
+use semver::Version;
+use std::cmp::Reverse;
+use std::collections::VecDeque;
+
+/// Before this version, the index in a database does not show which entries it has.
+pub(super) const OLDEST: Version = Version::new(3, 5, 0);
+
+/// Where logs and backups come from.
+#[derive(Debug, Clone, Default)]
+pub struct Search {
+    /// The cluster's ID before a restore. Only saved logs have its writes.
+    pub cluster_id: Option<ClusterId>,
+    /// Places with backups that the inventory does not name.
+    pub places: Vec<Place>,
+    /// Whether no log is saved or deleted.
+    pub is_dry: bool,
+}
+
+/// A log, and the state of the members at its end.
+#[derive(Clone)]
+pub(super) struct Chain {
+    pub log: Log,
+    pub member: String,
+    pub present: Present,
+}
+
+pub(super) struct Logs<'a> {
+    backups: &'a Backups<'a>,
+    pub search: &'a Search,
+    /// The members' snapshot, once they were asked for it.
+    pub history: Option<Option<Opened>>,
+    pub present: Present,
+    pub marks: Marks,
+    /// Whether the log of a member was read up to the present without any gap.
+    pub has_whole: bool,
+    /// What could not be used, for the message if nothing else works.
+    pub problems: Vec<String>,
+    /// Whether a replay has failed its proof.
+    pub is_contradicted: bool,
+    /// The last part of each copy, and all parts of all.
+    ends: Vec<Chain>,
+    parts: Vec<Log>,
+    unread_hosts: VecDeque<&'a Host>,
+    /// The names of the copies of earlier runs that were read.
+    read_files: Vec<String>,
+}
+
+impl<'a> Logs<'a> {
+    /// Saves the log of a member, and the hashes that prove a replay of it.
+    pub async fn save(backups: &'a Backups<'a>, search: &'a Search) -> Result<Self, TaskError> {
+        let ((live, mut hosts), saved) = (backups.log_holders().await, backups.saved_logs());
+        let last_known = saved.first().filter(|_| live.is_empty()).map_or(&live, |saved| &saved.present.cluster_id);
+        let cluster_id = search.cluster_id.map_or_else(|| last_known.clone(), |id| id.to_string());
+        hosts.retain(|_| live.is_empty() || live == cluster_id);
+        // No mark may be later than the present.
+        let marks = join_all(hosts.iter().map(|host| backups.marks_on(host))).await;
+        marks.iter().filter_map(|marks| marks.as_ref().err()).for_each(|error| backups.warn(line(error)));
+        let mut marks: Vec<Mark> = marks.into_iter().flatten().flatten().collect();
+        if let Some(saved) = saved.iter().find(|saved| hosts.is_empty() && saved.present.cluster_id == cluster_id) {
+            marks = Mark::read_all(&backups.saved_marks(saved), 0);
+        }
+        let (present, clients) = backups.present(cluster_id, &hosts).await;
+        if present.version < OLDEST {
+            let problem = format!("a rewind needs etcd 3.5 or later, and the members run {}", present.version);
+            return Err(TaskError::refused(problem, "`etcd-ha backup put-back` gets keys back from the last backup"));
+        }
+        if present.has_quorum && !marks.is_empty() {
+            marks.push(Mark { time: present.time.unix_timestamp() + 1, index: present.index });
+        }
+        let mut marks = Marks::new(marks);
+        if !present.has_quorum && !hosts.is_empty() {
+            marks.drop_idle_end();
+        }
+        let hashes = backups.hashes(clients, present.revision.unwrap_or_default());
+        let mut logs = Self {
+            backups,
+            search,
+            history: None,
+            present,
+            marks,
+            has_whole: false,
+            problems: Vec::new(),
+            is_contradicted: false,
+            ends: Vec::new(),
+            parts: Vec::new(),
+            unread_hosts: hosts.into(),
+            read_files: Vec::new(),
+        };
+        let mut next;
+        (next, logs.present.witnesses) = tokio::join!(logs.download_next(), hashes);
+        while let Some((host, download)) = next? {
+            logs.add_download(host, download).await;
+            // Without a quorum, only the logs show which one is the newest.
+            if logs.present.has_quorum && !logs.ends.is_empty() {
+                break;
+            }
+            next = logs.download_next().await;
+        }
+        Ok(logs)
+    }
+
+    /// Warns of something that cannot be used, and remembers it.
+    pub fn note(&mut self, problem: String) {
+        if !self.problems.contains(&problem) {
+            self.backups.warn(problem.clone());
+            self.problems.push(problem);
+        }
+    }
+
+    pub fn note_inexact(&mut self, base: &str, why: &str) {
+        self.is_contradicted = true;
+        self.note(format!("the replay of {base} is not exact: {why}"));
+    }
+
+    pub fn note_error(&mut self, error: &TaskError) {
+        self.note(line(error) + &error.hint().map(|hint| format!("; {hint}")).unwrap_or_default());
+    }
+
+    async fn download_next(&mut self) -> Result<Option<(&'a Host, Download)>, TaskError> {
+        while let Some(host) = self.unread_hosts.pop_front() {
+            let download = match self.backups.wal_files(host).await {
+                Ok(files) => {
+                    // As it arrives, encrypted, and saved.
+                    self.backups.require_space("the log", 3 * size_of_all(&files))?;
+                    self.backups.download_log(host, &files).await
+                }
+                Err(error) => Err(error),
+            };
+            match download {
+                Ok(download) => return Ok(Some((host, download))),
+                Err(error) => self.note(line(&error)),
+            }
+        }
+        Ok(None)
+    }
+
+    async fn add_download(&mut self, host: &Host, download: Download) {
+        if !self.search.is_dry
+            && let Err(error) = self.backups.save_log(&host.name, &download, &self.present, self.marks.text()).await
+        {
+            self.backups.warn(format!("the log of {} is not saved: {}", host.name, line(&error)));
+        }
+        download.damage.into_iter().for_each(|problem| self.note(problem));
+        self.has_whole |= self.add(host.name.clone(), self.present.clone(), download.logs) && download.is_whole;
+    }
+
+    /// Returns whether the copy reaches its present.
+    fn add(&mut self, member: String, present: Present, parts: Vec<Log>) -> bool {
+        let end = parts.last().filter(|log| log.last().index >= present.index).cloned();
+        self.parts.extend(parts);
+        let Some(log) = end else {
+            self.note(format!("the log of {member} is damaged or behind: it ends before entry {}", present.index));
+            return false;
+        };
+        self.ends.push(Chain { log, member, present });
+        true
+    }
+
+    /// Reads the log of another member. Returns false if there is none.
+    pub async fn read_member(&mut self) -> Result<bool, TaskError> {
+        let Some((host, download)) = self.download_next().await? else { return Ok(false) };
+        self.add_download(host, download).await;
+        Ok(true)
+    }
+
+    /// Reads the next copy of an earlier run. Returns false if there is none.
+    pub async fn read_saved(&mut self) -> bool {
+        let is_unread = |Saved { present, file, .. }: &Saved| {
+            present.cluster_id == self.present.cluster_id && *present != self.present && !self.read_files.contains(file)
+        };
+        let Some(saved) = self.backups.saved_logs().into_iter().find(is_unread) else { return false };
+        match self.backups.open_saved(&saved).await {
+            Ok(parts) => _ = self.add(saved.member, saved.present, parts),
+            Err(error) => self.note_error(&error),
+        }
+        self.read_files.push(saved.file);
+        true
+    }
+
+    /// Ends a rewind that has succeeded.
+    pub fn expire(&self) {
+        if !self.search.is_dry {
+            self.backups.expire_logs(&self.read_files);
+        }
+    }
+
+    /// A sentence on saved logs from before a restore.
+    pub fn other_cluster(&self) -> Option<String> {
+        let mut ids = self.backups.saved_logs().into_iter().map(|saved| saved.present.cluster_id);
+        let id = ids.find(|id| *id != self.present.cluster_id)?;
+        Some(format!("a saved log has another cluster ID, as before a restore; `--cluster-id {id}` uses that log"))
+    }
+
+    /// The longest log up to each time at which one was saved, the newest first.
+    pub fn chains(&self) -> Vec<Chain> {
+        let (mut ends, parts) = (self.ends.clone(), self.parts.iter().collect::<Vec<_>>());
+        ends.sort_by_key(|end| Reverse((end.present.time, end.log.last())));
+        ends.dedup_by_key(|end| end.present.time);
+        ends.into_iter().map(|end| Chain { log: end.log.extended(&parts), ..end }).collect()
+    }
+}

@@ -1,0 +1,21 @@
+//! Backups of past moments. A private etcd on the controller applies the members' write-ahead log to an earlier backup.
+
+mod bases;
+mod bursts;
+mod download;
+mod history;
+mod logs;
+mod marks;
+mod moment;
+mod present;
+mod private;
+mod reach;
+mod replay;
+mod room;
+mod saved;
+mod timeline;
+
+pub use bursts::{Actor, Deletion};
+pub use logs::Search;
+pub use moment::Moment;
+pub use timeline::{Column, Timeline};

@@ -1,0 +1,121 @@
+//! The process of the private etcd. It has no port, and only this user can enter the folder with its sockets.
+
+use super::room::memory_limit;
+use crate::fleet::TaskError;
+use crate::host::with_parameters;
+use bytes::Bytes;
+use common::error::ExitStatus;
+use etcd::follower::{CLUSTER_OPTIONS, Follower, SERVER_OPTIONS};
+use etcd::snapshot::Reader;
+use rustix::process::{Pid, Signal, kill_process};
+use std::io;
+use std::path::{Path, absolute};
+use std::process::Stdio;
+use storage::StorageError;
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
+use tokio::process::{Child, ChildStdout, Command};
+
+/// It ends, and its data is deleted, when this is dropped.
+pub(super) struct PrivateEtcd {
+    script: Script,
+    process: Pid,
+    follower: Follower,
+}
+
+struct Script {
+    child: Child,
+    output: BufReader<ChildStdout>,
+    log: Vec<u8>,
+}
+
+impl Script {
+    fn start(work: &Path, archive: &Path, snapshot: Option<&Path>, memory: u64) -> io::Result<Self> {
+        let text = with_parameters(
+            &[
+                ("WORK", &absolute(work)?.display()),
+                ("ARCHIVE", &absolute(archive)?.display()),
+                ("SNAPSHOT", &snapshot.map(absolute).transpose()?.unwrap_or_default().display()),
+                ("MEMORY", &(memory >> 10)),
+                ("CLUSTER_OPTIONS", &CLUSTER_OPTIONS),
+                ("SERVER_OPTIONS", &SERVER_OPTIONS),
+            ],
+            include_str!("private.sh"),
+        );
+        let mut command = Command::new("nice");
+        // etcd would take options from the environment. Ctrl-C must not end the script before it has cleaned up.
+        command.args(["sh", "-c", &text]).env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
+        let mut child = command.process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+        let output = BufReader::new(child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?);
+        Ok(Self { child, output, log: Vec::new() })
+    }
+
+    async fn connect(&mut self, work: &Path) -> io::Result<(Pid, Follower)> {
+        let ended = || io::Error::other("it did not start");
+        self.output.read_until(b'\n', &mut self.log).await?;
+        let process =
+            String::from_utf8_lossy(&self.log).trim().parse().ok().and_then(Pid::from_raw).ok_or_else(ended)?;
+        self.log.clear();
+        tokio::select! {
+            follower = Follower::connect(work) => Ok((process, follower?)),
+            _ = self.output.fill_buf() => Err(ended()),
+        }
+    }
+
+    async fn end(&mut self) {
+        drop(self.child.stdin.take());
+        // The output ends when the folder is gone.
+        let _ = self.output.read_to_end(&mut self.log).await;
+    }
+
+    /// Adds etcd's last words to an error.
+    async fn explain<T>(&mut self, result: io::Result<T>) -> Result<T, TaskError> {
+        let error = match result {
+            Ok(done) => return Ok(done),
+            Err(error) => error,
+        };
+        self.end().await;
+        let log = String::from_utf8_lossy(&self.log);
+        let cause = log.lines().find(|line| line.contains("panic") || line.contains("fatal")).or(log.lines().last());
+        let cause =
+            cause.map(|line| format!("; its last message: {}", etcd::journal::summary(line))).unwrap_or_default();
+        let hint = "the replay needs a release that runs on this machine, and may use half of the available memory";
+        Err(TaskError::problem(ExitStatus::Failed, format!("the private etcd failed: {error}{cause}"), hint))
+    }
+}
+
+impl PrivateEtcd {
+    /// Starts the release in `archive` with the data of a verified snapshot, or without data, in a new folder below `parent`.
+    pub async fn start(parent: &Path, archive: &Path, snapshot: Option<&Path>) -> Result<Self, TaskError> {
+        let memory = memory_limit(&std::fs::read_to_string("/proc/meminfo").map_err(StorageError::Io)?)?;
+        let work = parent.join(format!("rewind-{:016x}", rand::random::<u64>()));
+        let mut script = Script::start(&work, archive, snapshot, memory).map_err(StorageError::Io)?;
+        let connected = script.connect(&work).await;
+        let (process, follower) = script.explain(connected).await?;
+        Ok(Self { script, process, follower })
+    }
+
+    /// Applies the data of entries, and returns the revision.
+    pub async fn apply(&mut self, requests: Vec<Bytes>) -> Result<i64, TaskError> {
+        let applied = async {
+            kill_process(self.process, Signal::CONT)?;
+            self.follower.apply(requests).await
+        };
+        self.script.explain(applied.await).await
+    }
+
+    /// The database with all entries. The process is stopped until the next call, since a compaction would go on writing.
+    pub async fn database(&mut self) -> Result<Reader, TaskError> {
+        let stopped = async {
+            kill_process(self.process, Signal::CONT)?;
+            self.follower.flush().await?;
+            kill_process(self.process, Signal::STOP)?;
+            Reader::open(&self.follower.database())
+        };
+        self.script.explain(stopped.await).await
+    }
+
+    /// Also waits until its data is deleted.
+    pub async fn end(mut self) {
+        self.script.end().await;
+    }
+}

@@ -1,0 +1,198 @@
+//! Applies a log to a base, step by step. etcd itself evaluates transactions, leases and permissions.
+
+use super::bases::Base;
+use super::logs::Chain;
+use super::private::PrivateEtcd;
+use crate::backup::session::{Backups, Opened, unreadable};
+use crate::fleet::{TaskError, blocking};
+use bytes::Bytes;
+use common::error::ExitStatus;
+use etcd::snapshot::{Keyspace, SnapshotError};
+use etcd::wal::{Effect, LogEntry};
+use release::Arch;
+use std::cell::Cell;
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
+use storage::StorageError;
+
+/// About so many bytes of entries are applied at once.
+const BATCH: usize = 8 << 20;
+/// The size of an entry in a WAL file without its data.
+const OVERHEAD: usize = 32;
+/// The size of the unpacked release, and of the private etcd's first WAL files.
+const OWN_FILES: u64 = 256 << 20;
+const NAME: &str = "the replayed data";
+
+pub(super) struct Replay<'a> {
+    backups: &'a Backups<'a>,
+    chain: &'a Chain,
+    etcd: PrivateEtcd,
+    /// The next entries.
+    ahead: VecDeque<LogEntry>,
+    /// The last entry that was applied, and the revision after it.
+    pub index: u64,
+    pub revision: i64,
+    /// Whether compactions are left out.
+    pub keeps_history: bool,
+    compacted: i64,
+    /// The number of transactions that read a compacted revision.
+    pub doubtful: usize,
+    /// The bytes that were applied, and all that are to be.
+    done: Rc<Cell<u64>>,
+    total: u64,
+}
+
+impl<'a> Replay<'a> {
+    pub async fn start(backups: &'a Backups<'a>, chain: &'a Chain, base: &Base) -> Result<Self, TaskError> {
+        let Some(arch) = Arch::from_uname(std::env::consts::ARCH).filter(|_| cfg!(target_os = "linux")) else {
+            return Err(TaskError::problem(
+                ExitStatus::Failed,
+                "etcd's release does not run here",
+                "run this on Linux",
+            ));
+        };
+        let (backup, total) = (base.backup.as_ref(), chain.log.size_after(base.index));
+        // The database and its snapshot. Entries take more room there, and are also in the private etcd's own log.
+        backups
+            .require_space("the replay", 2 * backup.map_or(0, |backup| backup.contents.size) + 4 * total + OWN_FILES)?;
+        let archive = backups.fleet.controller.archive_for_data_of(&chain.present.version, arch).await?;
+        let (folder, path) = (backups.scratch(), backup.map(|backup| backup.path.as_path()));
+        backups.step(format!(
+            "replaying the log from revision {} in a private etcd {}",
+            base.revision(),
+            archive.version
+        ));
+        let mut etcd =
+            backups.waiting("starting the private etcd", PrivateEtcd::start(&folder, &archive.path, path)).await?;
+        Ok(Self {
+            backups,
+            chain,
+            revision: etcd.apply(vec![Bytes::new()]).await?,
+            etcd,
+            ahead: VecDeque::new(),
+            index: base.index,
+            keeps_history: false,
+            compacted: backup.map_or(-1, |backup| backup.keys.compacted),
+            doubtful: 0,
+            done: Rc::default(),
+            total,
+        })
+    }
+
+    /// Shows a progress bar during `work`.
+    pub async fn with_bar<T>(&mut self, work: impl AsyncFnOnce(&mut Self) -> T) -> T {
+        let (backups, done, total) = (self.backups, self.done.clone(), self.total);
+        backups.with_progress("replaying the log", || (done.get(), total), work(self)).await
+    }
+
+    /// Applies a batch of the next entries, for as long as `takes` accepts them. Returns false if there was none.
+    pub async fn step(&mut self, takes: &mut dyn FnMut(&LogEntry) -> bool) -> Result<bool, TaskError> {
+        let (mut batch, mut size) = (Vec::new(), 0);
+        while size < BATCH && self.index < self.chain.log.last().index {
+            if self.ahead.is_empty() {
+                self.ahead = self.chain.log.entries_from(self.index + 1).map_err(StorageError::Io)?;
+            }
+            let Some(LogEntry { index, request, data }) = self.ahead.pop_front_if(|entry| takes(entry)) else { break };
+            (self.index, size) = (index, size + OVERHEAD + data.len());
+            self.doubtful += usize::from(request.reads_at.is_some_and(|revision| revision < self.compacted));
+            match request.effect {
+                Effect::None => continue,
+                Effect::Compaction(_) if self.keeps_history => continue,
+                Effect::Compaction(revision) => self.compacted = self.compacted.max(revision),
+                _ => {}
+            }
+            batch.push(data);
+        }
+        if !batch.is_empty() {
+            self.revision = self.etcd.apply(batch).await?;
+        }
+        self.done.set(self.done.get() + size as u64);
+        Ok(size > 0)
+    }
+
+    /// The same without passing a revision: it takes only as many entries that may write as revisions are missing.
+    pub async fn step_towards(
+        &mut self,
+        revision: i64,
+        takes: &mut dyn FnMut(&LogEntry) -> bool,
+    ) -> Result<bool, TaskError> {
+        let mut missing = revision - self.revision;
+        self.step(&mut |entry| {
+            let is_taken = missing > 0 && takes(entry);
+            missing -= i64::from(entry.request.effect.may_write());
+            is_taken
+        })
+        .await
+    }
+
+    /// Applies entries up to a revision or up to an index, whichever comes first.
+    pub async fn advance(&mut self, revision: i64, index: u64) -> Result<(), TaskError> {
+        self.with_bar(async |replay| {
+            while replay.step_towards(revision, &mut |entry| entry.index <= index).await? {}
+            Ok(())
+        })
+        .await
+    }
+
+    /// A snapshot of the data as it is now.
+    pub async fn snapshot(&mut self) -> Result<Opened, TaskError> {
+        let (database, mut file, revision) = (self.etcd.database().await?, self.backups.temporary()?, self.revision);
+        let source = database.clone();
+        let write = move || Ok((file.write_database(source).and_then(|()| file.verify(revision))?, file));
+        let written = self.backups.reading("writing the snapshot", &[&database], blocking(write)).await?;
+        let (contents, file) = written.map_err(|error: SnapshotError| unreadable(NAME, &error))?;
+        self.backups.index(NAME.to_owned(), file.path().to_owned(), contents, Some(file)).await
+    }
+
+    /// Ends the private etcd, and returns its data.
+    pub async fn into_keys(mut self) -> Result<Keyspace, TaskError> {
+        let database = self.etcd.database().await?;
+        self.etcd.end().await;
+        let source = database.clone();
+        let keys =
+            self.backups.reading("indexing the keys", &[&database], blocking(move || Keyspace::of(source))).await?;
+        keys.map_err(|error| unreadable(NAME, &error))
+    }
+
+    pub async fn end(self) {
+        self.etcd.end().await;
+    }
+
+    /// Continues to the present, and compares the data with the members' hashes. Returns the data, and the members that confirm it
+    /// or how they contradict it.
+    pub async fn prove(mut self) -> Result<(Keyspace, Result<Vec<String>, String>), TaskError> {
+        let (backups, present) = (self.backups, &self.chain.present);
+        let is_provable =
+            |revision: &i64| !present.witnesses.is_empty() && (present.has_quorum || self.revision <= *revision);
+        let Some(revision) = present.revision.filter(is_provable) else {
+            return Ok((self.into_keys().await?, Ok(Vec::new())));
+        };
+        self.advance(revision, u64::MAX).await?;
+        let (reached, keys) = (self.revision, self.into_keys().await?);
+        if reached != revision {
+            return Ok((keys, Err(format!("it ends at revision {reached}, and the members have {revision}"))));
+        }
+        let (witnesses, file) = (present.witnesses.clone(), keys.file().clone());
+        let compare = move || {
+            let (mut hashes, mut agreeing, mut differing) = (BTreeMap::new(), Vec::new(), Vec::new());
+            for witness in witnesses.into_iter().filter(|witness| witness.compacted >= keys.compacted) {
+                let known = hashes.get(&witness.compacted).copied();
+                let hash = known.map_or_else(|| keys.hash(witness.compacted), Ok)?;
+                hashes.insert(witness.compacted, hash);
+                if hash == witness.hash { &mut agreeing } else { &mut differing }.push(witness.member);
+            }
+            Ok((keys, agreeing, differing))
+        };
+        let compared = backups.reading("hashing the keys", &[&file], blocking(compare)).await?;
+        let (keys, agreeing, differing) = compared.map_err(|error: SnapshotError| unreadable(NAME, &error))?;
+        let difference = format!("at revision {revision}, its data differs from that of {}", differing.join(" and "));
+        // If the members differ among themselves, the log decides a tie.
+        if agreeing.len() < differing.len() {
+            return Ok((keys, Err(difference)));
+        }
+        if !differing.is_empty() {
+            backups.warn(format!("{} confirms the replay, but {difference}", agreeing.join(" and ")));
+        }
+        Ok((keys, Ok(agreeing)))
+    }
+}
