@@ -10,6 +10,7 @@ pub mod explain;
 pub mod finding;
 pub mod kubeadm;
 pub mod logs;
+mod rewind;
 mod status;
 pub mod survivors;
 pub mod undo;

@@ -11,7 +11,7 @@ use crate::cluster::health::{ClusterHealth, HealthIssue, Verdict, quorum};
 use crate::cluster::problem::Problem;
 use crate::cluster::restore::LastRestore;
 use crate::cluster::space::quota_in_use;
-use crate::cluster::{ExpiredCa, Needs, endpoints};
+use crate::cluster::{ExpiredCa, Needs, Reach, endpoints};
 use crate::desired::have_expired;
 use crate::fleet::{Depth, Fleet, TaskError};
 use crate::host::{HostFacts, HostLayout, Installation};
@@ -151,6 +151,8 @@ pub struct ClusterStatus {
     pub refused: Vec<String>,
     /// The members' backups, if the inventory has a schedule.
     pub backups: Option<BackupStatus>,
+    /// How far back a rewind reaches, if the inventory has `backup.rewind`.
+    pub reach: Option<Reach>,
     /// The stage of the CA rotation that is under way.
     pub rotation: Option<pki::Stage>,
     /// The time of the observation.
@@ -312,6 +314,7 @@ impl ClusterStatus {
             leader: members.iter().find(|member| leader.is_some() && member.id == leader).map(|one| one.name.clone()),
             term: terms.max(),
             backups,
+            reach: None,
             members,
             problems,
             refused: health.map(ClusterHealth::refusal_lines).unwrap_or_default(),

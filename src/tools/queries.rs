@@ -1,8 +1,8 @@
 //! Asks hosts and members for their state, their locks and their records of runs.
 
 use super::hosts::Hosts;
-use crate::cluster::Needs;
 use crate::cluster::health::ClusterHealth;
+use crate::cluster::{Needs, Reach};
 use crate::diagnosis::certificates::{PortReport, served};
 use crate::diagnosis::check::{Report, check};
 use crate::diagnosis::command::Command;
@@ -33,7 +33,16 @@ impl Hosts {
     /// `limit` is the time limit for the answer of a host.
     #[boxed(?Send)]
     pub async fn status(&self, limit: Duration) -> ClusterStatus {
-        gather(&self.fleet, limit, async |findings| verify(&mut self.site(), findings).await).await
+        let mut status = gather(&self.fleet, limit, async |findings| verify(&mut self.site(), findings).await).await;
+        if self.inventory().backup.rewind {
+            let reach =
+                self.with_backups(&drop, watch::channel(false).1, async |backups| Ok(backups.reach(limit).await));
+            status.set_reach(reach.await.unwrap_or(Reach::Unknown));
+            for host in &self.inventory().hosts {
+                self.fleet.last_facts(host).await.iter().for_each(|facts| status.check_marks(&host.name, facts));
+            }
+        }
+        status
     }
 
     /// The hosts, for a decision that changes nothing.

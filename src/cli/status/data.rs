@@ -1,5 +1,6 @@
 //! The status as JSON.
 
+use etcd_ha::cluster::Reach;
 use etcd_ha::cluster::health::Verdict;
 use etcd_ha::diagnosis::{ClusterStatus, MemberStatus};
 use serde_json::{Value, json};
@@ -27,8 +28,19 @@ pub(super) fn of(status: &ClusterStatus) -> Value {
         "problems": status.problems,
         "ca_rotation": status.rotation.map(pki::Stage::name),
         "backup": status.backups.as_ref().map(|backups| json!({ "age_seconds": backups.age, "overdue": backups.overdue })),
+        "rewind": status.reach.map(reach),
         "members": status.members.iter().map(|one| member(one, status.at)).collect::<Vec<_>>(),
     })
+}
+
+fn reach(reach: Reach) -> Value {
+    let (to, since) = match reach {
+        Reach::Creation => (Some("creation"), None),
+        Reach::Backup(taken) => (Some("backup"), rfc3339(taken)),
+        Reach::Nothing => (Some("nothing"), None),
+        Reach::Unknown => (None, None),
+    };
+    json!({ "reaches": to, "since": since })
 }
 
 fn member(member: &MemberStatus, now: OffsetDateTime) -> Value {

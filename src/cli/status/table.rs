@@ -85,6 +85,7 @@ pub(super) fn of(status: &ClusterStatus, wide: bool, style: Style, columns: usiz
     text += &table(&rows);
     let mut notes = notes(status);
     notes.extend(status.backups.as_ref().map(BackupStatus::line));
+    notes.extend(status.reach_line());
     if !notes.is_empty() {
         text.push('\n');
     }
@@ -310,6 +311,7 @@ mod tests {
     fn healthy() -> ClusterStatus {
         ClusterStatus {
             backups: None,
+            reach: None,
             rotation: None,
             refused: Vec::new(),
             cluster: "prod".into(),

@@ -204,7 +204,7 @@ node03: `127.0.0.1:3` refused the connection
             all[0],
             serde_json::json!({
                 "v": 1, "time": null, "cluster": "prod", "health": "unhealthy", "voters": 3, "healthy_members": 0,
-                "quorum": 2, "leader": null, "raft_term": null, "refused_credentials": [], "problems": [], "ca_rotation": null, "backup": null, "members": null,
+                "quorum": 2, "leader": null, "raft_term": null, "refused_credentials": [], "problems": [], "ca_rotation": null, "backup": null, "rewind": null, "members": null,
             })
         );
     }
