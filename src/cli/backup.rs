@@ -3,8 +3,11 @@
 pub(super) mod escapes;
 mod keys;
 mod put_back;
+mod replay_flags;
+mod rewind;
 mod selection;
 mod stored;
+mod timeline;
 
 use crate::cli::backups::{change_backups, place};
 use crate::cli::context::Context;
@@ -13,8 +16,6 @@ use crate::cli::query::Query;
 use clap::{Args, Subcommand};
 use common::error::{Error, ExitStatus, line};
 use etcd_ha::inventory::Place;
-use etcd_ha::report::visible;
-use std::path::PathBuf;
 
 /// Take a verified backup, or look into backups.
 ///
@@ -56,6 +57,15 @@ enum BackupCommand {
     ///
     /// It writes only keys that are absent, skips those with a lease, and leaves all other keys alone. If it is interrupted, run it again.
     PutBack(put_back::PutBack),
+    /// Show how far back a rewind reaches, and the largest deletions since then.
+    ///
+    /// It first saves the members' write-ahead log on this machine, since etcd purges that log. It changes nothing in the cluster.
+    Timeline(timeline::ShowTimeline),
+    /// Make a backup of a past moment, for `put-back`, `diff`, `get` or `restore`.
+    ///
+    /// A private etcd on this machine applies the members' write-ahead log to an earlier backup. It goes on to the present, where its
+    /// data has to be the same as that of the members. It changes nothing in the cluster.
+    Rewind(rewind::Rewind),
 }
 
 impl Backup {
@@ -69,6 +79,8 @@ impl Backup {
             Some(BackupCommand::Get(get)) => get.run(&context),
             Some(BackupCommand::Diff(diff)) => diff.run(&context),
             Some(BackupCommand::PutBack(put_back)) => put_back.run(&context),
+            Some(BackupCommand::Timeline(timeline)) => timeline.run(&context),
+            Some(BackupCommand::Rewind(rewind)) => rewind.run(&context),
         }
     }
 
@@ -78,10 +90,8 @@ impl Backup {
         let is_plain = inventory.backup.recipients.is_empty();
         change_backups("backup", self.query, context, inventory, async |backups| {
             backups.check_identity().await?;
-            for folder in backups.targets(&self.to).iter().filter(|_| is_plain).filter_map(work_tree) {
-                context.output.warn(&format!(
-                    "the backup has all secrets of the cluster, and goes into the git work tree `{}`; keep it out of commits, \
-                     or name another place with `--to`", visible(&folder.to_string_lossy())));
+            if is_plain {
+                stored::warn_of_work_trees(context, &backups.targets(&self.to));
             }
             let (snapshot, is_copy) = backups.take_or_copy(self.from.as_deref(), self.unconfirmed).await?;
             let mut exit = ExitStatus::Done;
@@ -105,11 +115,4 @@ impl Backup {
             Ok(exit)
         })
     }
-}
-
-/// The git work tree that contains a folder of this machine.
-fn work_tree(place: &Place) -> Option<PathBuf> {
-    let Place::Folder(folder) = place else { return None };
-    let existing = std::path::absolute(folder).ok()?.ancestors().find_map(|above| above.canonicalize().ok())?;
-    existing.ancestors().find(|above| above.join(".git").exists()).map(PathBuf::from)
 }

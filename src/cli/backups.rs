@@ -18,6 +18,11 @@ pub(super) struct Identity {
 }
 
 impl Identity {
+    /// The flag after a space, for a printed command. Empty if it was not given.
+    pub fn flag(&self) -> String {
+        self.identity.iter().map(|path| format!(" --identity {}", ssh::quote(&path.to_string_lossy()))).collect()
+    }
+
     pub fn applied_to(self, mut inventory: Inventory) -> Inventory {
         inventory.backup.identity = self.identity.map(SecretSource::File).or(inventory.backup.identity);
         inventory

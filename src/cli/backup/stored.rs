@@ -12,6 +12,7 @@ use etcd_ha::fleet::TaskError;
 use etcd_ha::inventory::Place;
 use etcd_ha::report::{count, human_bytes, json, table, visible, whole_seconds};
 use serde_json::json;
+use std::path::PathBuf;
 use time::OffsetDateTime;
 
 #[derive(Debug, Args)]
@@ -64,11 +65,11 @@ pub(super) struct Delete {
 fn as_json(backup: &Stored, proof: &Proof) -> serde_json::Value {
     let manifest = json!(backup.manifest);
     json!({ "v": 1, "backup": backup.to_string(), "size": backup.size, "taken": manifest["taken"], "proof": proof,
-        "cluster_id": manifest["cluster_id"], "wrong_key": manifest["wrong_key"] == true })
+        "cluster_id": manifest["cluster_id"], "wrong_key": manifest["wrong_key"] == true, "rewound": manifest["rewound"] })
 }
 
 /// Prints a line of the result, as text or as JSON.
-fn print_line(context: &Context, text: &str, value: &serde_json::Value) -> Result<(), Error> {
+pub(super) fn print_line(context: &Context, text: &str, value: &serde_json::Value) -> Result<(), Error> {
     Ok(context.output.out(&if context.is_json() { json(value) } else { visible(text) + "\n" })?)
 }
 
@@ -88,6 +89,24 @@ pub(super) fn print_deleted(context: &Context, backups: &[Stored], dry_run: bool
     })
 }
 
+/// Warns before a backup that is not encrypted goes to these places.
+pub(super) fn warn_of_work_trees(context: &Context, places: &[Place]) {
+    for folder in places.iter().filter_map(work_tree) {
+        context.output.warn(&format!(
+            "the backup has all secrets of the cluster, and goes into the git work tree `{}`; keep it out of commits, \
+             or name another place with `--to`",
+            visible(&folder.to_string_lossy())
+        ));
+    }
+}
+
+/// The git work tree that contains a folder of this machine.
+fn work_tree(place: &Place) -> Option<PathBuf> {
+    let Place::Folder(folder) = place else { return None };
+    let existing = std::path::absolute(folder).ok()?.ancestors().find_map(|above| above.canonicalize().ok())?;
+    existing.ancestors().find(|above| above.join(".git").exists()).map(PathBuf::from)
+}
+
 /// Prints an error after which the command goes on.
 pub(super) fn report(context: &Context, error: TaskError) -> ExitStatus {
     let error = Error::from(error);
@@ -99,7 +118,7 @@ impl List {
     pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
         let listing = with_backups(self.query, context, inventory, async |backups| {
-            Ok(backups.list(&backups.all_places(&self.places)).await)
+            Ok(backups.list_with_rewound(&backups.all_places(&self.places)).await)
         })?;
         let (breaks, Listing { backups, failures }) = (listing.breaks(), listing);
         let row = |(backup, found): (&Stored, Option<Break>)| {

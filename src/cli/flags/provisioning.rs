@@ -30,6 +30,14 @@ pub(crate) struct ReleaseSource {
 }
 
 impl ReleaseSource {
+    /// The flag after a space, for a printed command. A URL with a login or a query may have a secret, and is not repeated.
+    pub fn flag(&self) -> String {
+        match self.release.as_ref().filter(|source| !source.is_empty() && self.release != Self::from_env().release) {
+            Some(source) if source.contains("://") && source.contains(['@', '?']) => " --release URL".to_owned(),
+            source => source.iter().map(|source| format!(" --release {}", ssh::quote(source))).collect(),
+        }
+    }
+
     /// The source for commands without the flag.
     pub fn from_env() -> Self {
         Self { release: std::env::var("ETCD_HA_RELEASE").ok() }

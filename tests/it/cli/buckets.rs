@@ -306,7 +306,7 @@ fn an_instance_role_is_used_only_if_the_inventory_asks_for_it() {
     let log = server.log();
     let logins: Vec<_> =
         log.iter().map(|request| (signer(request).0, request.header("x-amz-security-token"))).collect();
-    assert_eq!(logins, [("of-role", Some("t/+=")); 2]);
+    assert_eq!(logins, [("of-role", Some("t/+=")); 3]);
 }
 
 #[test]
