@@ -10,6 +10,7 @@ mod user;
 
 use crate::members::node;
 use crate::repair::FAULTS;
+use crate::rewind;
 use crate::versions::default_version;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
@@ -143,6 +144,14 @@ fn play(text: &str) -> usize {
     let value = |key: &str| members.etcdctl(members.hosts[0], &format!("get {key} --print-value-only"));
     assert!(may_lose || value("late") == "kept", "an acknowledged write is lost");
     assert_eq!(value("key"), "the-truth");
+    // A replay crosses whatever has happened, except for a restore and an upgrade.
+    if may_lose || user.has_run("recover") || combination.half_done == "upgrade" {
+        site.run("backup").exits(0);
+    }
+    members.etcdctl(members.hosts[0], "put key the-last-truth");
+    let accident = rewind::revision_of(&members, "del key");
+    let rewound = rewind::rewind(&site, &format!("--before-revision {accident}"));
+    assert_eq!(rewind::value_in(&site, &rewound, "key"), "the-last-truth");
     commands
 }
 

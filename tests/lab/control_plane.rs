@@ -2,6 +2,7 @@
 
 use crate::fixture::require_micromamba;
 use crate::members::{Members, node};
+use crate::rewind;
 use crate::site::{Inventory, Site};
 use crate::terminal::Terminal;
 use crate::upgrades::newest_releases;
@@ -190,6 +191,24 @@ fn assert_is_back(kubernetes: &Kubernetes<'_>) {
         });
     }
     assert_eq!(kubernetes.call("/api/v1/namespaces/shop/secrets/db", "")["data"]["key"], "AP8A");
+}
+
+pub fn a_namespace_that_no_backup_has_comes_back() {
+    require_micromamba();
+    let site = Site::up_from(2, "clients").with_release();
+    site.write(&inventory(&site, &[1]));
+    site.run("deploy").exits(0);
+    let kubernetes = Kubernetes::start(&site, 2);
+    kubernetes.script("controllers", &[]);
+    site.run("backup").exits(0);
+    create_shop(&kubernetes);
+    delete_shop(&kubernetes);
+    rewind::compact(&Members::of(&site, 1));
+    let (deletion, name) = rewind::rewind_largest(&site, "");
+    assert_eq!(deletion["namespace"], "shop", "{deletion}");
+    site.run(&format!("backup put-back {name} --namespace shop")).exits(0);
+    assert_is_back(&kubernetes);
+    assert_eq!(kubernetes.call("/api/v1/namespaces/shop", "")["status"]["phase"], "Active");
 }
 
 pub fn a_deleted_namespace_is_put_back() {

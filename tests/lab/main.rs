@@ -62,6 +62,7 @@ mod released;
 mod repair;
 mod restore;
 mod retention;
+mod rewind;
 mod rollback;
 mod rotation;
 mod round_trips;
@@ -161,6 +162,12 @@ fn main() -> ExitCode {
         retention::the_last_good_backup_outlives_damage_wipes_and_wrong_keys,
         hashes::our_hash_is_that_of_etcd,
         usage::the_shares_follow_writes_and_a_compaction,
+        rewind::random::rewinds_equal_the_snapshots_of_a_random_history,
+        rewind::a_deleted_prefix_comes_back_without_preparation,
+        rewind::a_gap_is_closed_by_other_members_saved_logs_or_the_history,
+        rewind::a_replay_that_the_members_contradict_is_refused,
+        rewind::a_time_is_reached_with_passwords_encryption_and_a_host_down,
+        control_plane::a_namespace_that_no_backup_has_comes_back,
         backups::backups_reach_s3_and_ssh_targets_that_restart,
         buckets::s3s_fs_keeps_backups_in_parts,
         buckets::rclone_keeps_backups_in_parts,

@@ -47,6 +47,7 @@ const CI: &[&str] = &[
     "quiet::hosts_reboot",
     "quiet::no_write_fails",
     "quiet::scripts_and_queries",
+    "rewind::a_deleted_prefix",
     "usage::",
 ];
 
