@@ -11,10 +11,13 @@ use futures::future::join_all;
 use semver::Version;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
+use std::time::Duration;
 use time::OffsetDateTime;
 
 /// So many members are asked for their hashes.
 const WITNESSES: usize = 2;
+/// In this time, a client that has given up on one member is served by the next.
+const PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Present {
@@ -126,6 +129,9 @@ impl Backups<'_> {
     pub(super) async fn hashes(&self, clients: Vec<(String, MemberClient)>, revision: i64) -> Vec<Witness> {
         let mut witnesses = Vec::new();
         for (member, client) in clients {
+            if !witnesses.is_empty() {
+                tokio::time::sleep(PAUSE).await;
+            }
             match hash_at(&client, revision).await {
                 Ok(KeyHash { hash, compacted }) => witnesses.push(Witness { member, hash, compacted }),
                 Err(source) => self.warn(line(&TaskError::Member { member, source })),

@@ -19,7 +19,12 @@ exec 2>log 3<&0
 ulimit -c 0
 export GOMEMLIMIT=$((MEMORY / 2))KiB
 tar -xzf "$ARCHIVE" --strip-components=1 --no-same-owner
-if [ -n "$SNAPSHOT" ]; then ./etcdutl snapshot restore "$SNAPSHOT" --skip-hash-check $CLUSTER_OPTIONS >&2; fi
+if [ -n "$SNAPSHOT" ]; then
+  ./etcdutl snapshot restore "$SNAPSHOT" --skip-hash-check $CLUSTER_OPTIONS >&2 &
+  # etcdutl would sync its whole copy at once, and hold up the writes of a member on the same disk.
+  while kill -STOP $!; do sync -d data/member/snap/db || :; kill -CONT $! || :; sleep 0.02; done 2>/dev/null
+  wait $!
+fi
 ./etcd $CLUSTER_OPTIONS $SERVER_OPTIONS >&2 &
 etcd=$!
 { cat <&3; kill -KILL "$etcd"; } >&2 &

@@ -25,6 +25,7 @@ const MAX_SNAPSHOTS: usize = 5;
 /// The maximum size of a manifest in bytes.
 const MAX_MANIFEST: u64 = 1 << 20;
 /// The number of bytes between two reports of progress.
+/// Each piece is synced. One sync of a whole file would hold up the writes of a member on the same disk.
 const COPIED_AT_ONCE: u64 = 16 << 20;
 /// The prefix of files that are not complete yet.
 const INCOMPLETE: &str = ".incoming-";
@@ -167,6 +168,7 @@ impl SnapshotStore {
         self.create_folder()?;
         let (mut draft, mut done) = (self.incomplete_file()?, 0);
         while let length @ 1.. = io::copy(&mut (&from).take(COPIED_AT_ONCE), draft.as_file_mut())? {
+            draft.as_file().sync_data()?;
             done += length;
             progress(done);
         }
@@ -329,9 +331,10 @@ impl NewSnapshot {
     /// A file cannot be read or written.
     pub fn write_database(&mut self, database: Reader) -> Result<(), SnapshotError> {
         let size = bolt::walk_some(database.clone(), database.size()?, |_| false, |_| Ok(()))?.all;
-        let (mut pages, mut buffer) = (database.take(size), vec![0; 1 << 20]);
+        let (mut pages, mut buffer) = (database.take(size), vec![0; COPIED_AT_ONCE as usize]);
         while let length @ 1.. = pages.read(&mut buffer)? {
             self.write(&buffer[..length])?;
+            self.file.as_file().sync_data().map_err(write_error(&self.store.folder))?;
         }
         self.write(&self.checksum.trailer())
     }
