@@ -8,6 +8,7 @@ pub mod identity;
 pub mod journal;
 pub mod log;
 pub mod options;
+mod scratch;
 pub mod signature;
 pub mod snapshot;
 pub mod version;

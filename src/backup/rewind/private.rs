@@ -109,7 +109,7 @@ impl PrivateEtcd {
             kill_process(self.process, Signal::CONT)?;
             self.follower.flush().await?;
             kill_process(self.process, Signal::STOP)?;
-            Reader::open(&self.follower.database())
+            Reader::open_temporary(&self.follower.database())
         };
         self.script.explain(stopped.await).await
     }

@@ -28,5 +28,6 @@ fi
 ./etcd $CLUSTER_OPTIONS $SERVER_OPTIONS >&2 &
 etcd=$!
 { cat <&3; kill -KILL "$etcd"; } >&2 &
+while kill -0 "$etcd"; do sync -d data/member/snap/db || :; sleep 0.3; done >/dev/null 2>&1 4<&- &
 echo "$etcd" || :
 wait "$etcd"

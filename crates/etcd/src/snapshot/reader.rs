@@ -1,5 +1,6 @@
 //! Reads a file that several threads share, and counts the bytes for a progress bar.
 
+use crate::scratch::Scratch;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::fs::FileExt as _;
@@ -13,13 +14,22 @@ pub struct Reader {
     file: Arc<File>,
     position: u64,
     count: Arc<AtomicU64>,
+    _scratch: Option<Arc<Scratch>>,
 }
 
 impl Reader {
     /// # Errors
     /// The file cannot be opened.
     pub fn open(path: &Path) -> io::Result<Self> {
-        Ok(Self { file: Arc::new(File::open(path)?), position: 0, count: Arc::default() })
+        Ok(Self { file: Arc::new(File::open(path)?), position: 0, count: Arc::default(), _scratch: None })
+    }
+
+    /// Opens a temporary file of this run. If that is deleted meanwhile, the last clone frees it in pieces.
+    ///
+    /// # Errors
+    /// The file cannot be opened.
+    pub fn open_temporary(path: &Path) -> io::Result<Self> {
+        Ok(Self { _scratch: Some(Arc::new(Scratch(File::open(path)?))), ..Self::open(path)? })
     }
 
     /// The size of the file in bytes.

@@ -8,6 +8,7 @@ use super::keyspace::{Indexer, Keyspace};
 use super::manifest::{Manifest, manifest_name};
 use super::reader::Reader;
 use super::writeback::Writeback;
+use crate::scratch::Scratch;
 use common::files;
 use semver::Version;
 use std::collections::BTreeMap;
@@ -81,6 +82,7 @@ impl SnapshotStore {
             writeback: Writeback::default(),
             index: None,
             cleaner: None,
+            scratch: None,
         })
     }
 
@@ -96,7 +98,8 @@ impl SnapshotStore {
         let Ok(path) = path else { return Ok(new.with_cleaner()) };
         fs::remove_file(std::mem::replace(&mut new.path, path)).map_err(write_error(&self.folder))?;
         // Not every file system can open a deleted file again.
-        if File::open(&new.path).is_ok() { Ok(new) } else { self.create().map(NewSnapshot::with_cleaner) }
+        new.scratch = File::open(&new.path).ok().map(Scratch);
+        if new.scratch.is_some() { Ok(new) } else { self.create().map(NewSnapshot::with_cleaner) }
     }
 
     /// Creates a temporary file that only this user can read. If this run is killed, a later one deletes it.
@@ -301,6 +304,8 @@ pub struct NewSnapshot {
     writeback: Writeback,
     index: Option<Keyspace>,
     cleaner: Option<Cleaner>,
+    /// It is dropped last.
+    scratch: Option<Scratch>,
 }
 
 impl NewSnapshot {
@@ -331,10 +336,9 @@ impl NewSnapshot {
     /// A file cannot be read or written.
     pub fn write_database(&mut self, database: Reader) -> Result<(), SnapshotError> {
         let size = bolt::walk_some(database.clone(), database.size()?, |_| false, |_| Ok(()))?.all;
-        let (mut pages, mut buffer) = (database.take(size), vec![0; COPIED_AT_ONCE as usize]);
+        let (mut pages, mut buffer) = (database.take(size), vec![0; 1 << 20]);
         while let length @ 1.. = pages.read(&mut buffer)? {
             self.write(&buffer[..length])?;
-            self.file.as_file().sync_data().map_err(write_error(&self.store.folder))?;
         }
         self.write(&self.checksum.trailer())
     }

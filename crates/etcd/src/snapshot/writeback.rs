@@ -14,10 +14,11 @@ pub(super) struct Writeback {
 }
 
 impl Writeback {
-    /// Notes that the file has grown. Does not wait for the disk.
+    /// Notes that the file has grown. Waits for the disk only if that falls behind.
     pub fn add(&mut self, file: &File, bytes: usize) -> io::Result<()> {
         self.unsynced += bytes;
-        if self.unsynced >= INTERVAL && self.running.as_ref().is_none_or(JoinHandle::is_finished) {
+        let is_idle = self.running.as_ref().is_none_or(JoinHandle::is_finished);
+        if self.unsynced >= if is_idle { INTERVAL } else { 2 * INTERVAL } {
             self.join()?;
             let file = file.try_clone()?;
             *self = Self { unsynced: 0, running: Some(Builder::new().spawn(move || file.sync_data())?) };

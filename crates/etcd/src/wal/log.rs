@@ -3,9 +3,9 @@
 use super::end::LogPosition;
 use super::record::{Content, Next, next};
 use super::request::Request;
+use crate::scratch::Scratch;
 use prost::bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
-use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use std::sync::Arc;
 /// Records in a file that begin with consecutive entries of one term.
 #[derive(Debug, Clone)]
 pub(super) struct Span {
-    pub file: Arc<File>,
+    pub file: Arc<Scratch>,
     pub offset: u64,
     pub length: u64,
     pub term: u64,
@@ -92,7 +92,7 @@ impl Log {
         let mut entries = VecDeque::new();
         let Some(span) = self.span_of(index) else { return Ok(entries) };
         let mut bytes = vec![0; usize::try_from(span.length).map_err(io::Error::other)?];
-        span.file.read_exact_at(&mut bytes, span.offset)?;
+        span.file.0.read_exact_at(&mut bytes, span.offset)?;
         let mut rest = bytes.as_slice();
         while let Next::Record { record, length } = next(rest) {
             if let Some(Content::Entry(entry)) = record.content()

@@ -3,6 +3,7 @@
 use super::log::{Log, Span};
 use super::record::{CHECKSUM, Content, Entry, Next, SECTOR, may_be_torn, next};
 use super::request::{Effect, Request};
+use crate::scratch::Scratch;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
@@ -10,6 +11,8 @@ use std::sync::Arc;
 
 /// About so many bytes of a log are in memory at once.
 const SPAN: u64 = 1 << 20;
+/// One large sync would hold up a member on the same disk.
+const SYNCED_AT_ONCE: u64 = 32 << 20;
 /// An entry that sets the version is shorter than this.
 const VERSION_ENTRY: usize = 128;
 
@@ -23,7 +26,7 @@ pub enum FileEnd {
 }
 
 pub struct Scanner {
-    copy: Arc<File>,
+    copy: Arc<Scratch>,
     /// The number of intact bytes in all files, and in those before the present one.
     length: u64,
     start: u64,
@@ -40,7 +43,7 @@ impl Scanner {
     /// `copy` is an empty file that can be read and written. Its content can later be scanned like a WAL file.
     #[must_use]
     pub fn new(copy: File) -> Self {
-        let (copy, log) = (Arc::new(copy), Log::default());
+        let (copy, log) = (Arc::new(Scratch(copy)), Log::default());
         Self { copy, length: 0, start: 0, rest: Vec::new(), checksum: 0, earlier: Vec::new(), log }
     }
 
@@ -76,8 +79,11 @@ impl Scanner {
             let can_tell = part.is_empty() || rest.len() >= invalid + SECTOR;
             break can_tell.then(|| if may_be_torn(rest, invalid) { FileEnd::Torn(at) } else { FileEnd::Damaged(at) });
         };
-        self.copy.write_all_at(&self.rest[..used], offset)?;
+        self.copy.0.write_all_at(&self.rest[..used], offset)?;
         self.rest.drain(..used);
+        if offset / SYNCED_AT_ONCE != self.length / SYNCED_AT_ONCE {
+            self.copy.0.sync_data()?;
+        }
         if end.is_some() {
             (self.start, self.rest) = (self.length, Vec::new());
         }
