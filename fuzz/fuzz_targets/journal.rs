@@ -13,6 +13,7 @@ fuzz_target!(|bytes: &[u8]| {
     let _ = (exit_reason(lines.iter().copied()), most_specific(lines.iter().copied()), last_run(&lines));
     for line in lines {
         let _ = (Entry::read(line.as_bytes()), subject(line), summary(line), one_line(line));
+        let _ = ["etcd", "kernel", "chronyd"].map(|program| etcd::symptom::Event::read(program, line));
         assert!(!visible(line).contains('\u{1b}'));
         let _ = wrap(&visible(line), 80);
     }

@@ -113,7 +113,7 @@ pub fn expired_client(line: &str) -> Option<String> {
     (is_expired && line.message.contains("on client endpoint")).then(|| without_port(address))
 }
 
-fn without_port(address: &str) -> String {
+pub(crate) fn without_port(address: &str) -> String {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     host.trim_matches(['[', ']']).to_owned()
 }

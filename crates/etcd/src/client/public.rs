@@ -13,9 +13,17 @@ const HEALTH_WITHOUT_ALARMS: &str = "GET /health?exclude=NOSPACE&exclude=CORRUPT
 pub const UNNAMED: MemberId = MemberId(0);
 
 impl MemberClient {
+    /// The text of `/metrics`.
+    ///
+    /// # Errors
+    /// The member does not answer.
+    pub async fn metrics(&self) -> Result<String, CallError> {
+        Ok(String::from_utf8_lossy(&self.get_page(METRICS).await?).into_owned())
+    }
+
     /// The status without the cluster's ID and the term. A follower's leader is [`UNNAMED`].
     pub(super) async fn public_status(&self) -> Option<Status> {
-        status_in(&String::from_utf8_lossy(&self.get_page(METRICS).await.ok()?))
+        status_in(&self.metrics().await.ok()?)
     }
 
     /// The first alarm, and the result of a linearizable read that the member makes itself.
