@@ -2,8 +2,9 @@
 
 use serde_json::{Value, json};
 
-/// The panels: title, unit (as Grafana names it), legend and query. etcd 3.4 and later have these metrics.
-const PANELS: [(&str, &str, &str, &str); 12] = [
+/// The panels: title, unit (as Grafana names it), legend and query. etcd 3.4 and later have these metrics, and the
+/// backup job has those that begin with `etcd_ha`.
+const PANELS: [(&str, &str, &str, &str); 16] = [
     ("Members that can be scraped", "none", "{{instance}}", "up{job=~\"etcd-.+\", cluster=\"$cluster\"}"),
     ("Leader", "none", "{{instance}}", "etcd_server_is_leader{cluster=\"$cluster\"}"),
     (
@@ -56,6 +57,30 @@ const PANELS: [(&str, &str, &str, &str); 12] = [
         "etcd_mvcc_db_total_size_in_bytes{cluster=\"$cluster\"} / etcd_server_quota_backend_bytes{cluster=\"$cluster\"}",
     ),
     ("Memory", "bytes", "{{instance}}", "process_resident_memory_bytes{job=~\"etcd-.+\", cluster=\"$cluster\"}"),
+    (
+        "Age of the newest backup",
+        "s",
+        "{{target}}",
+        "time() - max by (target) (last_over_time(etcd_ha_backup_last_success_timestamp_seconds{etcd_cluster=\"$cluster\"}[15d]))",
+    ),
+    (
+        "Size of the newest backup",
+        "bytes",
+        "{{target}}",
+        "max by (target) (etcd_ha_backup_size_bytes and topk by (target) (1, etcd_ha_backup_last_success_timestamp_seconds{etcd_cluster=\"$cluster\"}))",
+    ),
+    (
+        "Time since the backup job ran",
+        "s",
+        "{{member}}",
+        "time() - etcd_ha_backup_job_last_run_timestamp_seconds{etcd_cluster=\"$cluster\"}",
+    ),
+    (
+        "Time until certificates expire",
+        "s",
+        "{{member}} {{certificate}}",
+        "etcd_ha_certificate_expiry_timestamp_seconds{etcd_cluster=\"$cluster\"} - time()",
+    ),
 ];
 
 /// The size of a panel. Grafana's grid has 24 columns.

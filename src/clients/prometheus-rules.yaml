@@ -1,5 +1,5 @@
 # Alert rules for etcd clusters that Prometheus scrapes with the output of `etcd-ha connect prometheus`. Add this file
-# to `rule_files` in prometheus.yml. The alerts have the names of etcd's own collection (contrib/mixin in etcd's sources), so that routes
+# to `rule_files` in prometheus.yml. The first group has the names of etcd's own collection (contrib/mixin in etcd's sources), so that routes
 # and runbooks for those apply.
 groups:
   - name: etcd
@@ -59,3 +59,37 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations: { summary: "etcd cluster {{ $labels.cluster }}: less than half of the database of member {{ $labels.instance }} is in use; defragment it" }
+  # These need `backup.metrics_folder` in the inventory, and node_exporter on the members.
+  - name: etcd-ha
+    rules:
+      - alert: etcdBackupOverdue
+        # The member that took the last backup may be down.
+        expr: 'max by (etcd_cluster, target) (last_over_time(etcd_ha_backup_due_timestamp_seconds[15d])) < time() and on (etcd_cluster, target) etcd_ha_backup_due_timestamp_seconds'
+        for: 15m
+        labels: { severity: critical }
+        annotations: { summary: "etcd cluster {{ $labels.etcd_cluster }}: two backups in a row have not reached the target {{ $labels.target }}; run `etcd-ha status`" }
+      - alert: etcdBackupJobFailed
+        expr: 'max by (etcd_cluster, member) (etcd_ha_backup_job_failed) > 0'
+        for: 15m
+        labels: { severity: warning }
+        annotations: { summary: "etcd cluster {{ $labels.etcd_cluster }}: the backup job of member {{ $labels.member }} failed; run `etcd-ha status`" }
+      - alert: etcdBackupJobSilent
+        expr: 'max by (etcd_cluster, member) (etcd_ha_backup_job_due_timestamp_seconds) < time()'
+        for: 15m
+        labels: { severity: warning }
+        annotations: { summary: "etcd cluster {{ $labels.etcd_cluster }}: the backup job of member {{ $labels.member }} has not reported for two rounds; check its timer" }
+      - alert: etcdBackupMetricsMissing
+        expr: 'count by (etcd_cluster) (count_over_time(etcd_ha_backup_job_failed[7d])) unless count by (etcd_cluster) (etcd_ha_backup_job_failed)'
+        for: 15m
+        labels: { severity: warning }
+        annotations: { summary: "etcd cluster {{ $labels.etcd_cluster }}: no member reports its backups any more; check node_exporter" }
+      - alert: etcdCertificateExpiresSoon
+        expr: 'min by (etcd_cluster, certificate) (etcd_ha_certificate_expiry_timestamp_seconds) - time() < 21 * 86400'
+        for: 15m
+        labels: { severity: warning }
+        annotations: { summary: "etcd cluster {{ $labels.etcd_cluster }}: a {{ $labels.certificate }} certificate has less than 21 days left; run `etcd-ha certs verify`" }
+      - alert: etcdCertificateExpires
+        expr: 'min by (etcd_cluster, certificate) (etcd_ha_certificate_expiry_timestamp_seconds) - time() < 3 * 86400'
+        for: 15m
+        labels: { severity: critical }
+        annotations: { summary: "etcd cluster {{ $labels.etcd_cluster }}: a {{ $labels.certificate }} certificate has less than 3 days left; run `etcd-ha certs verify`" }

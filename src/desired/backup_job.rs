@@ -10,7 +10,7 @@ use storage::{Credentials, DEFAULT_REGION, Keys, Login, SecretSource, StorageErr
 use zeroize::Zeroizing;
 
 /// The job's script, without its parameters.
-const SCRIPT: [&str; 8] = [
+const SCRIPT: [&str; 9] = [
     OPEN_ETCDCTL,
     ENTER,
     include_str!("backup_job/folder.sh"),
@@ -18,6 +18,7 @@ const SCRIPT: [&str; 8] = [
     include_str!("backup_job/turns.sh"),
     include_str!("backup_job/s3.sh"),
     include_str!("backup_job/targets.sh"),
+    include_str!("backup_job/metrics.sh"),
     include_str!("backup_job.sh"),
 ];
 
@@ -107,6 +108,7 @@ impl BackupJob {
         // A path has no spaces.
         let tls = format!("--cacert {} --cert {client}.pem --key {client}-key.pem", layout.certificate("ca.pem"));
         let tls = if host.tls.serves_http() { String::new() } else { tls };
+        let metrics = settings.metrics_folder.as_ref().map(|folder| format!("{folder}/{}.prom", layout.backup_unit()));
         let script = with_parameters(
             &[
                 ("JOB", &job),
@@ -119,6 +121,7 @@ impl BackupJob {
                 ("MEMBER", &host.name),
                 ("SCHEDULE", &schedule),
                 ("FOLDER", &settings.member_folder),
+                ("METRICS", &metrics.as_deref().unwrap_or_default()),
                 ("KEEP", &settings.keep.unwrap_or_default().last),
                 ("TARGETS", &self.senders.keys().map(|number| format!("{number} ")).collect::<String>()),
             ],
@@ -131,6 +134,8 @@ impl BackupJob {
         let timer =
             format!("{head}\n[Timer]\nOnCalendar={schedule}\nAccuracySec=1s\n\n[Install]\nWantedBy=timers.target\n");
         let own = [("run.sh", format!("{MARK}\n{script}")), ("unit.service", service), ("unit.timer", timer)];
+        // Whoever replaces or removes the job deletes that file.
+        let own = own.into_iter().chain(metrics.map(|path| ("metrics", path)));
         self.files.clone().into_iter().chain(own.map(|(name, text)| (name.to_owned(), text.into()))).collect()
     }
 

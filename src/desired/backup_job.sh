@@ -16,11 +16,13 @@ JOB=/proc/$$/fd/8
 # note NAME TEXT: for `etcd-ha status`, and for the next run.
 note() { printf '%s\n' "$2" >"$JOB/.new-$$"; mv "$JOB/.new-$$" "$JOB/.$1"; }
 
-# Notes when the second backup from now is due. systemd before 242 cannot tell.
-note_due() {
+# Prints when the second backup from now is due. systemd before 242 cannot tell.
+second_round() {
   due=$(systemd-analyze calendar --iterations=2 "$SCHEDULE" 2>/dev/null | sed -n 's/.*: [A-Za-z]* \(.* UTC\)$/\1/p' | tail -n 1)
-  if [ -n "$due" ]; then note due "$(date -d "$due" +%s)"; fi
+  if [ -n "$due" ]; then date -d "$due" +%s; fi
 }
+
+note_due() { due=$(second_round); if [ -n "$due" ]; then note due "$due"; fi; }
 
 # Sets `surplus` to the backups that have to go before the next one fits. The folder may be on the disk that etcd needs.
 plan_space() {
@@ -83,6 +85,7 @@ take() {
 END
   for target in $TARGETS; do mark "$file" "to-$target"; done
   if [ "$same" = 0 ] && [ "$endpoints" != "${endpoints#* }" ]; then mark "$file" uncompared; fi
+  stat -c %s "$private/db" >"$private/size"
   sync "$private/db" "$private/json"
   mv -T "$private/db" "$file"
   mv -T "$private/json" "$name.json"
@@ -106,8 +109,9 @@ round() {
     set +e; (set -e; take_in_turn); failed=$?; set -e
   fi
   if [ ! -e "$private/taken" ]; then end_turn; fi
+  note_arrival 0 || :
   # Earlier backups have to reach the targets all the more if the member is down.
-  for target in $TARGETS; do deliver "$target" || failed=1; done
+  for target in $TARGETS; do if deliver "$target"; then note_arrival "$target" || :; else failed=1; fi; done
   if [ -e "$private/taken" ]; then
     if [ "$failed" = 0 ]; then
       announce_backup
@@ -130,18 +134,21 @@ trial() {
   plan_space
   if [ -z "$surplus" ]; then snapshot; fi
   for target in $TARGETS; do at_target "$target" try; done
+  report
   rm -f "$JOB/.untried"
 }
 
 job_files() { cat "$JOB"/* | sha256sum; }
 
 case ${1:-} in
-  installed) note_due; exit;;
+  installed) note_due; reset_deadlines; exit;;
   denied) is_denied; exit;;
   trial) work=trial;;
   *) work=round;;
 esac
 started_with=$(job_files)
+# A backup does not fail for its metrics. Prometheus alerts if they are old.
+trap 'report || :' EXIT
 # systemd ends a run that hangs.
 trap 'note failed "$(date +%s) it was stopped, or took too long"; exit 1' TERM
 set +e

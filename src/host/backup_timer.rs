@@ -35,6 +35,8 @@ impl BackupTimer {
              (`etcd-ha certs issue --name USER`)"
         } else if has(&[": not found", "command not found", "age cannot"]) {
             "install the missing program"
+        } else if has(&["cannot write metrics"]) {
+            "set `backup.metrics_folder` to a folder that root can write to"
         } else if has(&["cannot copy to"]) {
             "check that the member reaches the target and may write there with its `member_credentials`"
         } else if has(&["MiB of space", "o space left"]) {

@@ -12,6 +12,8 @@ pub struct BackupSettings {
     pub schedule: Option<String>,
     /// Where the members keep the backups that they take.
     pub member_folder: String,
+    /// Where their job writes its metrics for node_exporter.
+    pub metrics_folder: Option<String>,
     /// The certificate and the key with which they take them, instead of their own.
     pub client: Option<(PathBuf, PathBuf)>,
     /// `None` keeps all backups at the targets.

@@ -281,6 +281,8 @@ pub(super) struct Backup {
     pub(super) encrypt: Field<Encrypt>,
     /// Folder on the members for the backups that they take. Default: /var/backups/etcd.
     pub(super) member_folder: Field<String>,
+    /// With a `schedule`: folder of node_exporter's textfile collector on the members, for metrics of backups and certificates.
+    pub(super) metrics_folder: Field<String>,
     /// Client certificate with which the members take backups if etcd's authentication is enabled. Its user needs the role root.
     pub(super) client: Field<Client>,
     /// Keep 2 GB of write-ahead log, unless `max-wals` is set, and note the time for `backup rewind --at`. Default: false.

@@ -19,13 +19,18 @@ impl Checker<'_> {
             let help = "write it as for systemd's `OnCalendar=`: `hourly`, `*:0/15` or `Mon..Fri 02:30`";
             self.refuse(&schedule.span, "`backup.schedule` is no calendar expression", help);
         }
-        if let Some(folder) = &written.member_folder.at {
+        if let (Some(folder), None) = (&written.metrics_folder.at, &written.schedule.at) {
+            let help = "the members' backup job writes the metrics: add `schedule: hourly`, for example";
+            self.refuse(&folder.span, "`backup.metrics_folder` needs `backup.schedule`", help);
+        }
+        for (key, folder) in [("member_folder", &written.member_folder), ("metrics_folder", &written.metrics_folder)] {
+            let Some(folder) = &folder.at else { continue };
             self.check(folder, rules::remote_path);
             let mut own = hosts.iter().flat_map(|host| [&host.paths.data, &host.paths.config, &host.paths.install]);
             if let Some(path) = own.find(|path| Path::new(&folder.value).starts_with(path)) {
                 self.refuse(
                     &folder.span,
-                    format!("`backup.member_folder` is in `{path}`"),
+                    format!("`backup.{key}` is in `{path}`"),
                     "choose a folder outside of `paths`",
                 );
             }
@@ -71,6 +76,7 @@ impl Checker<'_> {
                 .member_folder
                 .value()
                 .unwrap_or_else(|| format!("/var/backups/{}", defaults.service)),
+            metrics_folder: written.metrics_folder.value(),
             client,
             keep,
             recipients: recipients.into_iter().map(|key| key.value).collect(),

@@ -1,12 +1,15 @@
 # shellcheck shell=sh disable=SC2164
 # Installs the backup job from stdin. FILES has `size:name` for each file. Without files, it removes the job.
 units=/etc/systemd/system/$NAME
+# Deletes the metrics of the job in the working folder. Old ones would raise alerts.
+delete_metrics() { (require_own; path=$(cat metrics) && enter "${path%/*}" && rm -f "$NAME.prom") 2>/dev/null || :; }
 if [ -z "$FILES" ]; then
   systemctl disable --quiet --now "$NAME.timer" 2>/dev/null || :
   systemctl stop "$NAME.service" 2>/dev/null || :
   systemctl reset-failed "$NAME.service" 2>/dev/null || :
   rm -f "$units.service" "$units.timer"
   systemctl daemon-reload
+  (enter "$JOB" && delete_metrics) 2>/dev/null || :
   enter "${JOB%/*}"
   rm -rf "${JOB##*/}"
   exit
@@ -23,6 +26,7 @@ done
 # It stays until the job has worked once.
 echo "it was not tried to the end" >.untried
 sync .incoming/* .untried .
+if [ "$(cat metrics 2>/dev/null)" != "$(cat .incoming/metrics 2>/dev/null)" ]; then delete_metrics; fi
 for file in *; do if [ ! -e ".incoming/$file" ]; then rm -f "$file"; fi; done
 mv .incoming/* .
 rmdir .incoming
