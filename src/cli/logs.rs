@@ -13,7 +13,6 @@ use common::error::{self, Error, ExitStatus, Explain as _};
 use etcd::log::Level;
 use etcd_ha::diagnosis::logs::LogFormatter;
 use etcd_ha::host::{Begin, Part};
-use etcd_ha::inventory::Host;
 use etcd_ha::report::Output;
 use etcd_ha::tools::Position;
 use printer::Printer;
@@ -81,7 +80,7 @@ impl Logs {
         let renderer = LogFormatter::new(context.is_json(), context.stdout_style(), terminal, names);
         let output = &context.output;
         for host in &hosts {
-            if let Some(file) = log_file(host) {
+            if let Some(file) = host.log_file() {
                 output.err(&format!(
                     "note: the member on `{0}` logs to {file} (`log-outputs`), not to the journal: \
                      `etcd-ha exec -i {1} {0} -- tail {file}`\n",
@@ -129,13 +128,6 @@ fn report_errors(positions: &[Position], output: &Output) {
     for (index, hint) in hints.iter().enumerate() {
         output.err(&format!("{}hint: {hint}\n", if index == 0 { "\n" } else { "" }));
     }
-}
-
-/// The file to which a member logs, if nothing goes to the journal.
-fn log_file(host: &Host) -> Option<&str> {
-    let mut outputs = host.settings.get("log-outputs")?.split(',');
-    let first = outputs.clone().next()?;
-    outputs.all(|output| output.starts_with('/')).then_some(first)
 }
 
 #[cfg(test)]

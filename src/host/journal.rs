@@ -138,7 +138,7 @@ fn bytes(value: &Value) -> Vec<u8> {
 
 /// Splits a stream of bytes into lines of limited length.
 #[derive(Debug, Default)]
-struct Lines {
+pub(crate) struct Lines {
     begun: Vec<u8>,
     /// Whether the current line is too long.
     skips: bool,
@@ -146,7 +146,7 @@ struct Lines {
 
 impl Lines {
     /// The lines that end with these bytes. `None` stands for a line that is too long.
-    fn take(&mut self, mut bytes: &[u8], longest: usize) -> Vec<Option<Vec<u8>>> {
+    pub fn take(&mut self, mut bytes: &[u8], longest: usize) -> Vec<Option<Vec<u8>>> {
         let mut lines = Vec::new();
         while let Some(end) = bytes.iter().position(|byte| *byte == b'\n') {
             self.add(&bytes[..end], longest);

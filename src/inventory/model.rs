@@ -155,6 +155,14 @@ impl Inventory {
 }
 
 impl Host {
+    /// The file to which a member logs, if nothing goes to the journal.
+    #[must_use]
+    pub fn log_file(&self) -> Option<&str> {
+        let mut outputs = self.settings.get("log-outputs")?.split(',');
+        let first = outputs.clone().next()?;
+        outputs.all(|output| output.starts_with('/')).then_some(first)
+    }
+
     /// Whether the member may not listen on 127.0.0.1, or its certificate may not name that, since others have set it up.
     #[must_use]
     pub fn may_lack_loopback(&self) -> bool {
