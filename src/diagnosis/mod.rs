@@ -11,6 +11,7 @@ pub mod finding;
 pub mod kubeadm;
 pub mod logs;
 mod rewind;
+pub mod slow;
 mod status;
 pub mod survivors;
 pub mod undo;

@@ -28,7 +28,7 @@ pub use bar::Bar;
 pub use diff::diff;
 pub use error::ReportError;
 pub use event::{Event, Outcome, TripPart, Waits};
-pub use human::{count, host_names, human_bytes, human_seconds, whole_seconds};
+pub use human::{count, host_names, human_bytes, human_seconds, human_span, whole_seconds};
 pub use json::{JsonLines, json, json_line};
 pub use output::Output;
 pub use plain::Plain;

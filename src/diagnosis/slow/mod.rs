@@ -1,0 +1,26 @@
+//! Why members were slow, and why the leader changed.
+//!
+//! [`gather`] collects the [`Evidence`], and all else is pure. The logs name suspects, each with its time. Each slow request and each
+//! election goes to the first suspect that covers it. For the rest, only counters are left, which have no times: a cause is probable
+//! if it alone stands out, and otherwise the finding says that the evidence does not decide.
+
+mod bursts;
+mod cause;
+mod clocks;
+mod counters;
+mod evidence;
+mod findings;
+mod gather;
+mod incidents;
+mod outages;
+mod strains;
+mod suspects;
+mod timeline;
+
+#[cfg(test)]
+mod tests;
+
+pub use evidence::Evidence;
+pub use findings::{findings, ongoing};
+pub use gather::{Period, gather};
+pub use timeline::Timeline;
