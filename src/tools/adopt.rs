@@ -128,7 +128,7 @@ impl Hosts {
     /// There are no certificates to ask the members with.
     pub async fn explain_for(&self, inventory: Inventory) -> Result<Explanation, TaskError> {
         let hosts = Self::new(Arc::new(inventory), self.fleet.reporter.clone(), self.fleet.options.clone());
-        let explanation = hosts.explain().await;
+        let explanation = hosts.explain(None).await;
         hosts.close().await;
         explanation
     }

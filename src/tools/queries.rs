@@ -8,6 +8,7 @@ use crate::diagnosis::check::{Report, check};
 use crate::diagnosis::command::Command;
 use crate::diagnosis::explain::{self, ClusterView, Explanation};
 use crate::diagnosis::finding::Finding;
+use crate::diagnosis::slow::{self, Period};
 use crate::diagnosis::{ClusterStatus, assess, gather};
 use crate::fleet::{Depth, Note, TaskError};
 use crate::host::{LockHolder, RunName};
@@ -64,8 +65,10 @@ impl Hosts {
         if fleet.options.direct { fleet.verdict(Depth::Quick).await } else { assess(fleet, limit).await.1 }
     }
 
+    /// Without a period, only a slowness that is going on is explained.
     #[boxed(?Send)]
-    pub async fn explain(&self) -> Result<Explanation, TaskError> {
+    pub async fn explain(&self, past: Option<Period>) -> Result<Explanation, TaskError> {
+        let period = past.unwrap_or_else(Period::recent);
         let view = explain::observe(&self.fleet).await?;
         let backups = existing::finding(&self.fleet, &view).await;
         let complete = |advice| {
@@ -81,7 +84,13 @@ impl Hosts {
             }
             findings
         };
-        Ok(Explanation::of(&view, advised.unwrap_or_else(unchecked)))
+        let explanation = Explanation::of(&view, advised.unwrap_or_else(unchecked));
+        let evidence = slow::gather(&self.fleet, &view, period).await;
+        Ok(if past.is_some() {
+            explanation.with_past(&view, evidence)
+        } else {
+            explanation.with_present(&view, &evidence)
+        })
     }
 
     /// Tests whether these hosts can run etcd. `disk` is the duration of the disk measurement.

@@ -6,6 +6,7 @@ use super::view::ClusterView;
 use super::{certificates, clients, cluster, data, notices};
 use crate::cluster::health::quorum;
 use crate::diagnosis::finding::{EXPIRED, Finding, MOVED, Severity, Topic};
+use crate::diagnosis::slow::{self, Evidence};
 use crate::inventory::Host;
 
 /// Explains why a cluster is not healthy.
@@ -31,7 +32,23 @@ impl Explanation {
             ),
             false => cluster::summary(view, findings.is_empty()),
         };
-        Self { summary, findings, file: view.inventory.shell_path() }
+        Self { summary, findings, file: view.inventory.shell_path(), past: None }
+    }
+
+    /// Adds the time line of a period. The causes of slowness come right after the faults.
+    #[must_use]
+    pub fn with_past(mut self, view: &ClusterView, evidence: Evidence) -> Self {
+        let at =
+            self.findings.iter().rposition(|finding| finding.severity == Severity::Fault).map_or(0, |last| last + 1);
+        self.findings.splice(at..at, slow::findings(&evidence, &self.file));
+        Self { past: Some(evidence), ..Self::of(view, self.findings) }
+    }
+
+    /// Adds a slowness that is going on.
+    #[must_use]
+    pub fn with_present(mut self, view: &ClusterView, evidence: &Evidence) -> Self {
+        self.findings.extend(slow::ongoing(evidence, &self.file, !self.is_healthy()));
+        Self::of(view, self.findings)
     }
 }
 

@@ -7,8 +7,6 @@ use crate::diagnosis::finding::{Finding, Remedy};
 use crate::diagnosis::unfinished::{left_out_hosts, rotation};
 use crate::inventory::Host;
 use crate::report::whole_seconds;
-use etcd::journal::summary;
-use etcd::signature::known;
 use std::collections::BTreeMap;
 
 /// The maximum clock skew, in seconds. Certificates and leases depend on the clocks.
@@ -16,10 +14,6 @@ const MAX_SKEW: f64 = 2.0;
 
 /// The minimum free space, in bytes. A member creates two files of 64 MB at once.
 const MIN_SPACE: u64 = 256 << 20;
-
-/// The number of late heartbeats that make a notice, and the time in which they are counted, in seconds.
-const LATE_HEARTBEATS: usize = 3;
-const LATE_WITHIN: f64 = 900.0;
 
 /// The notices, except those that the given findings already contain.
 pub(super) fn findings(view: &ClusterView, others: &[Finding]) -> Vec<Finding> {
@@ -35,7 +29,6 @@ pub(super) fn findings(view: &ClusterView, others: &[Finding]) -> Vec<Finding> {
             not_enabled(view, host, found),
             unread(view, host, found),
             rolled_back(view, found),
-            slow(found),
         ];
         notices.extend(of_host.into_iter().flatten().map(|notice| notice.on(host)));
     }
@@ -90,21 +83,6 @@ fn rolled_back(view: &ClusterView, found: &HostView) -> Option<Finding> {
     };
     let cause = "the host rolled back its last change, because the member did not become healthy with it";
     Some(Finding::notice("rolled-back", cause).because([evidence.to_owned()]).next([view.line("plan", "")]))
-}
-
-fn slow(found: &HostView) -> Option<Finding> {
-    let is_late = |message: &str| known(&summary(message)).is_some_and(|known| known.name == "slow");
-    let recent = found.close_up.journal.iter().filter(|entry| entry.age < LATE_WITHIN);
-    let late: Vec<f64> = recent.filter(|entry| is_late(&entry.message)).map(|entry| entry.age).collect();
-    let last = late.last().filter(|_| late.len() >= LATE_HEARTBEATS)?;
-    let notice = Finding::notice("slow", "its disk or CPU is too slow for a leader").because([format!(
-        "{} late heartbeats, the last {} ago",
-        late.len(),
-        whole_seconds(*last)
-    )]);
-    Some(notice.next([Remedy::text(
-        "check what else uses that host's disk and CPU; `etcd_disk_wal_fsync_duration_seconds` should stay below 10 ms",
-    )]))
 }
 
 /// The notice if an unfinished upgrade left members with different versions, or the inventory with the old one.

@@ -1,11 +1,15 @@
 //! The findings of `explain`, as text and as JSON.
 
 use crate::diagnosis::finding::{Finding, Remedy, Severity};
+use crate::diagnosis::slow::{Evidence, Timeline};
 use crate::report::{self, Style, one_line, wrap};
 use serde_json::json;
 
+/// Below a time line, only so many notices have more than their headlines, so that all fits on a screen.
+const FULL_NOTICES: usize = 4;
+
 /// Why a cluster is not healthy.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Explanation {
     /// The state of the cluster in one line.
     pub summary: String,
@@ -13,6 +17,8 @@ pub struct Explanation {
     pub findings: Vec<Finding>,
     /// The inventory's path, quoted for a shell.
     pub(super) file: String,
+    /// What is known about the period that the user has asked for.
+    pub past: Option<Evidence>,
 }
 
 impl Explanation {
@@ -25,13 +31,41 @@ impl Explanation {
     /// Renders text that is wrapped at `columns`. Commands are not wrapped, so that they can be copied.
     #[must_use]
     pub fn text(&self, columns: usize, style: Style) -> String {
+        self.text_with(if self.past.is_some() { FULL_NOTICES } else { usize::MAX }, columns, style)
+    }
+
+    /// The same with the details of so many notices.
+    #[must_use]
+    pub fn text_with(&self, mut notices: usize, columns: usize, style: Style) -> String {
         let summary = if self.is_healthy() { style.good(&self.summary) } else { style.bad(&self.summary) };
-        let mut text = summary + "\n";
+        let (mut text, mut brief) = (summary + "\n", String::new());
+        text.extend(self.past.iter().map(|past| format!("\n{}", Timeline::of(past).text(columns, style))));
         for (number, finding) in (1..).zip(&self.findings) {
+            let is_notice = finding.severity == Severity::Notice;
+            if is_notice && notices == 0 {
+                let headline = Finding { evidence: Vec::new(), remedies: Vec::new(), ..finding.clone() };
+                brief += &self.render(&headline, number, columns, style);
+                continue;
+            }
+            notices -= usize::from(is_notice);
             text.push('\n');
             text += &self.render(finding, number, columns, style);
         }
-        text
+        if brief.is_empty() { text } else { format!("{text}\n{brief}`-v` shows the evidence of all findings\n") }
+    }
+
+    /// The report and its evidence as one JSON document.
+    #[must_use]
+    pub fn saved(&self) -> String {
+        let report = self.text_with(usize::MAX, 100, Style::default());
+        let document = json!({
+            "v": 1,
+            "report": report.lines().collect::<Vec<_>>(),
+            "findings": self.values().collect::<Vec<_>>(),
+            "timeline": self.past.as_ref().map(|past| Timeline::of(past).json()),
+            "evidence": self.past,
+        });
+        format!("{document:#}\n")
     }
 
     /// The findings as JSON.
@@ -54,8 +88,11 @@ impl Explanation {
     /// Renders one JSON line per finding, then one for the cluster.
     #[must_use]
     pub fn json(&self) -> String {
-        let cluster =
+        let mut cluster =
             json!({ "v": 1, "cluster": self.summary, "well": self.is_healthy(), "findings": self.findings.len() });
+        if let Some(past) = &self.past {
+            cluster["timeline"] = Timeline::of(past).json();
+        }
         self.values().chain([cluster]).map(|line| report::json(&line)).collect()
     }
 
