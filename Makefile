@@ -108,7 +108,7 @@ lint: ## formatting, clippy, shellcheck
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets --test runner --locked -- -D warnings
 	find src -name '*.sh' -exec shellcheck -s sh {} +
-	shellcheck -x .ci/run benches/openssh fuzz/run packaging/{packages,release} tests/lab/{baseline,bench,build-released,debian.sh,demo,existing,install-needs,kubernetes,lab,official-releases,programs,record,recording,releases,rootfs}
+	shellcheck -x .ci/run benches/openssh fuzz/run packaging/{packages,release} tests/lab/{baseline,bench,build-released,debian.sh,demo,existing,install-needs,kubernetes,lab,official-releases,programs,record,recording,releases,rootfs,slow}
 
 clean: ## what was built here, and the lab's base images and release archives
 	tests/lab/lab clean

@@ -514,6 +514,7 @@ pub fn a_static_pod_of_kubeadm_is_adopted_for_reading() {
     let (files, process) = (site.manifest(1), site.lab.read("node01", "pgrep -x etcd"));
     adopt(&site, "").says(&["Adopted for reading", "is a pod", "not copied: the CA key"]);
     assert_readable(&site);
+    crate::slowness::assert_complete_report(&site);
     site.lab.read("node01", "/root/ctl put lost found && /root/ctl del lost");
     assert_eq!(rewind::value_in(&site, &rewind::rewind_largest(&site, "--prefix lost").1, "lost"), "found");
     for command in [

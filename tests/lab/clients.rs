@@ -1,5 +1,6 @@
 //! Real clients, configured with nothing but the output of `etcd-ha connect`.
 
+use crate::alerts;
 use crate::fixture::programs;
 use crate::members::{Members, node};
 use crate::site::{Site, shell};
@@ -206,12 +207,15 @@ fn enable_authentication_under_patroni(site: Site) {
 
 pub fn prometheus_has_data_for_the_dashboard() {
     let site = Site::up_from(3, "clients").with_release();
-    site.run("deploy").exits(0);
+    alerts::deploy_with_metrics(&site);
     let section = site.run("connect prometheus").exits(0).stdout;
     copy_files(&site, 1, &section, "prometheus");
     let rules = site.run("connect prometheus --rules").exits(0).stdout;
     write(&site, 1, "/etc/prometheus/etcd.rules.yml", &rules, "prometheus");
-    let configuration = format!("global: {{ scrape_interval: 1s }}\nrule_files: [etcd.rules.yml]\n{section}");
+    let configuration = format!(
+        "global: {{ scrape_interval: 1s }}\nrule_files: [etcd.rules.yml]\n{section}{}",
+        alerts::scrape_job(&site)
+    );
     write(&site, 1, "/etc/prometheus/prometheus.yml", &configuration, "prometheus");
     let checked =
         site.lab.read("node01", "promtool check config /etc/prometheus/prometheus.yml; systemctl start prometheus");
@@ -229,9 +233,15 @@ pub fn prometheus_has_data_for_the_dashboard() {
             members.etcdctl(1, "put load 1");
             let values = site.lab.read("node01", &query);
             // A histogram without observations has no quantile.
-            (1..=3).all(|host| values.contains(&node(host))) && !values.contains("NaN")
+            let has_all = if query.contains("by (target)") {
+                values.contains(r#"target="member""#)
+            } else {
+                (1..=3).all(|host| values.contains(&node(host)))
+            };
+            has_all && !values.contains("NaN")
         });
     }
     let rules = site.lab.read("node01", "promtool query instant http://localhost:9090 'ALERTS' 2>&1");
     assert!(!rules.contains("firing"), "{rules}");
+    alerts::assert_alerts(&site);
 }

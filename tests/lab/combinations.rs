@@ -152,6 +152,7 @@ fn play(text: &str) -> usize {
     let accident = rewind::revision_of(&members, "del key");
     let rewound = rewind::rewind(&site, &format!("--before-revision {accident}"));
     assert_eq!(rewind::value_in(&site, &rewound, "key"), "the-last-truth");
+    crate::slowness::assert_complete_report(&site);
     commands
 }
 

@@ -11,6 +11,7 @@
 )]
 
 mod adoption;
+mod alerts;
 mod authentication;
 mod backups;
 mod broken;
@@ -72,6 +73,7 @@ mod secrets;
 mod side_by_side;
 mod site;
 mod sizes;
+mod slowness;
 mod snapshots;
 mod soak;
 mod sources;
@@ -296,6 +298,9 @@ fn main() -> ExitCode {
         quiet::patroni_keeps_its_primary_through_a_takeover_and_the_move_to_tls,
         quiet::a_release_and_a_snapshot_cross_a_slow_link_only_once_and_compressed,
         quiet::hosts_that_are_far_from_each_other_get_uploads,
+        quiet::nine_of_ten_causes_are_named,
+        quiet::a_frozen_leader_is_a_cause_and_a_rolling_change_is_none,
+        quiet::plain_explain_names_a_disk_that_is_slow_now,
         quiet::scripts_and_queries_are_counted,
         quiet::hosts_reboot_one_after_the_other,
         quiet::the_probe_reports_failed_and_delayed_writes,

@@ -12,6 +12,10 @@ use std::process::Command;
 use std::time::Duration;
 
 pub use crate::control_plane::a_follower_sends_an_api_server_away_before_it_stops;
+pub use crate::slowness::{
+    a_frozen_leader_is_a_cause_and_a_rolling_change_is_none, nine_of_ten_causes_are_named,
+    plain_explain_names_a_disk_that_is_slow_now,
+};
 // A busy machine may miss that a host is far.
 pub use crate::far::{
     a_release_and_a_snapshot_cross_a_slow_link_only_once_and_compressed, hosts_that_are_far_from_each_other_get_uploads,

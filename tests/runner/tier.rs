@@ -43,6 +43,7 @@ const CI: &[&str] = &[
     "one_cluster::the_mark",
     "playbooks::the_deploy_playbook",
     "probe::a_drill",
+    "quiet::a_frozen_leader",
     "quiet::a_power_cut",
     "quiet::hosts_reboot",
     "quiet::no_write_fails",
