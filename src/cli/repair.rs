@@ -11,7 +11,7 @@ use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::operations::Intent;
 
-/// Do all that loses nothing, until the cluster is healthy.
+/// Apply every fix that cannot lose data, until the cluster is healthy.
 ///
 /// It starts members, renews certificates, gives members their files back, rebuilds those whose data is lost or wrong, ends half-finished
 /// joins, and disarms alarms. Old data is kept aside. New hosts, versions and settings of the inventory are left to `deploy`. Where a step

@@ -295,7 +295,9 @@ pub fn after_refusal(findings: &[Finding], file: &str) -> Vec<String> {
         finding.remedies.retain(|remedy| finding.topic != Topic::Host || !matches!(remedy, Remedy::Choose(..)));
         text += &finding.text(file);
     }
-    let repair =
-        format!("`{}` does all that loses nothing, and lists the choices for the rest", Command::Repair.line(file));
+    let repair = format!(
+        "`{}` applies every fix that cannot lose data, and lists the choices for the rest",
+        Command::Repair.line(file)
+    );
     text.lines().map(str::to_owned).chain((!findings.is_empty()).then_some(repair)).collect()
 }

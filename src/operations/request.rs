@@ -54,7 +54,7 @@ pub enum Intent {
         host: String,
         with: Option<NamedHost>,
     },
-    /// Do all that loses nothing, until the cluster is healthy.
+    /// Apply every fix that cannot lose data, until the cluster is healthy.
     Repair,
     /// Change which certificates the members have or accept, and apply nothing else of the inventory.
     Certificates {

@@ -8,6 +8,8 @@ use etcd_ha::backup::LATEST;
 use etcd_ha::inventory::Inventory;
 use std::path::{Path, PathBuf};
 
+const USUAL_FOLDER: &str = "inventories";
+
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Target {
     /// The inventory file. The default is the only inventory in this folder.
@@ -18,8 +20,9 @@ pub(crate) struct Target {
 /// The command line names no inventory, and the folder does not have exactly one.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NoInventory {
+    /// With the inventories in `inventories/`.
     #[error("there is no inventory in this folder, and none was named")]
-    Missing,
+    Missing(Vec<String>),
     #[error("there are {} inventories in this folder: {}", .0.len(), .0.iter().map(|name| quoted(name)).collect::<Vec<_>>().join(", "))]
     Several(Vec<String>),
 }
@@ -27,7 +30,11 @@ pub(crate) enum NoInventory {
 impl Explain for NoInventory {
     fn hint(&self) -> Option<String> {
         Some(match self {
-            Self::Missing => {
+            Self::Missing(nearby) if !nearby.is_empty() => {
+                let flags: Vec<String> = nearby.iter().map(|name| quoted(&format!("-i {USUAL_FOLDER}/{name}"))).collect();
+                format!("name one with {}", flags.join(" or "))
+            }
+            Self::Missing(_) => {
                 "name one with `-i FILE`; `etcd-ha init --cluster NAME --host ADDRESS …` creates one, and `etcd-ha adopt` \
                  one for a cluster that already runs"
                     .into()
@@ -54,7 +61,7 @@ impl Target {
         }
         let mut names = inventories(Path::new("."));
         match names.len() {
-            0 => Err(NoInventory::Missing),
+            0 => Err(NoInventory::Missing(inventories(Path::new(USUAL_FOLDER)))),
             1 => Ok(names.remove(0).into()),
             _ => Err(NoInventory::Several(names)),
         }
@@ -69,7 +76,7 @@ impl Target {
     pub fn load_for<'a>(&self, backups: impl IntoIterator<Item = Option<&'a str>>) -> Result<Inventory, Error> {
         let Err(lack) = self.path() else { return self.load() };
         // One of several inventories may say where the bucket is.
-        let is_bucket = |name: &str| name.starts_with("s3://") && matches!(lack, NoInventory::Missing);
+        let is_bucket = |name: &str| name.starts_with("s3://") && matches!(lack, NoInventory::Missing(_));
         let stands_alone = |name: &str| name != LATEST && (is_bucket(name) || Path::new(name).exists());
         if backups.into_iter().all(|name| name.is_some_and(stands_alone)) {
             Ok(ReleaseSource::from_env().applied_to(Inventory::without_cluster()?))
@@ -99,7 +106,14 @@ fn is_inventory(text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::inventories;
+    use super::*;
+
+    /// Tests run in the checkout, whose inventories are in that folder.
+    #[test]
+    fn the_hint_names_the_inventories_in_the_usual_folder() {
+        let hint = Target::new(None).path().unwrap_err().hint().unwrap();
+        assert!(hint.contains("`-i inventories/lab.yaml` or `-i inventories/prod.yaml`"), "{hint}");
+    }
 
     #[test]
     fn finds_inventories() {

@@ -48,7 +48,11 @@ impl Decision<'_> {
             if is_blocked && self.evidence.done.is_empty() {
                 return Err(self.not_taken_over(hint));
             }
-            return Err(Halt::Refused(TaskError::problem(ExitStatus::Unhealthy, "the cluster needs a person", hint)));
+            return Err(Halt::Refused(TaskError::problem(
+                ExitStatus::Unhealthy,
+                "the cluster is not healthy yet: take one of the steps below",
+                hint,
+            )));
         };
         self.remarks.extend(findings.iter().map(text).map(Remark::Note));
         let subjects = findings.into_iter().filter(|finding| finding.fix() == Some(fix)).map(|finding| finding.subject);

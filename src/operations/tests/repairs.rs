@@ -242,7 +242,10 @@ fn no_restore_is_a_choice_while_the_member_of_a_silent_host_answers() {
 fn a_repair_of_hosts_with_only_their_data_ends() {
     let scene = Scene::deployed().members(&[Down, Down, Down]).facts_of_all(stop);
     let scene = scene.facts_of_all(|facts| (facts.unit_text, facts.releases) = Default::default());
-    assert_eq!(decide(&scene, Intent::Repair, None).0.unwrap_err(), "the cluster needs a person");
+    assert_eq!(
+        decide(&scene, Intent::Repair, None).0.unwrap_err(),
+        "the cluster is not healthy yet: take one of the steps below"
+    );
 }
 
 #[test]
