@@ -39,8 +39,10 @@ pub struct HostFacts {
     pub lacks: Vec<&'static str>,
     /// The program that installs packages.
     pub installer: Option<String>,
-    /// Whether SELinux enforces its policy.
-    pub selinux: bool,
+    /// Whether the host has SELinux, but not the program that makes labels permanent.
+    pub lacks_semanage: bool,
+    /// The SELinux types of the member's folders, by their paths.
+    pub labels: BTreeMap<String, String>,
     /// What a boot mounts: the mount points in /etc/fstab and of ZFS, and the names of mount units.
     pub boot_mounts: BTreeSet<String>,
     /// Whether etcd's system user exists.

@@ -18,6 +18,7 @@ pub(super) fn programs() -> String {
 fn package<'a>(installer: &str, program: &'a str) -> &'a str {
     match (program, installer) {
         ("tar" | "gzip" | "grep" | "sed" | "curl" | "age", _) => program,
+        ("semanage", _) => "policycoreutils-python-utils",
         ("find", _) => "findutils",
         ("flock", _) => "util-linux",
         ("systemctl" | "journalctl" | "systemd-run", _) => "systemd",

@@ -46,7 +46,10 @@ for c in systemctl journalctl tar gzip grep sed find sha256sum base64 stat mktem
 done
 for c in ss ip; do command -v "$c" >/dev/null 2>&1 || v lacks "$c"; done
 for c in $INSTALLERS; do if command -v "$c" >/dev/null 2>&1; then v installer "$c"; break; fi; done
-if [ -r /sys/fs/selinux/enforce ]; then read -r line </sys/fs/selinux/enforce || :; v selinux "$line"; fi
+if [ -r /sys/fs/selinux/enforce ]; then
+  if command -v semanage >/dev/null 2>&1; then v selinux semanage; else v selinux chcon; fi
+  stat -L -c 'label %C %n' "$INSTALL/releases" "$CONFIG" "$DATA" "${WAL%/*}" 2>/dev/null || :
+fi
 # What a boot mounts. The last line may lack its end.
 if [ -r /etc/fstab ]; then
   while read -r what where _ || [ -n "$what" ]; do case $what in ''|'#'*) ;; *) v boot-mount "$where";; esac; done </etc/fstab

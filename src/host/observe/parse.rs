@@ -48,7 +48,11 @@ impl HostFacts {
                 "missing" => facts.missing.push(value.to_owned()),
                 "lacks" => facts.lacks.extend(["ss", "ip"].into_iter().find(|program| *program == value)),
                 "installer" => facts.installer = Some(value.to_owned()),
-                "selinux" => facts.selinux = value == "1",
+                "selinux" => facts.lacks_semanage = value != "semanage",
+                "label" => {
+                    let (context, path) = value.split_once(' ').unwrap_or_default();
+                    facts.labels.extend(context.split(':').nth(2).map(|kind| (path.to_owned(), kind.to_owned())));
+                }
                 "boot-mount" => _ = facts.boot_mounts.insert(value.trim_end_matches('/').to_owned()),
                 "account" => facts.account = true,
                 "booted" => facts.booted_by_systemd = true,

@@ -31,13 +31,11 @@ pub(super) fn notes(host: &Host, facts: &HostFacts) -> Vec<Objection> {
         let hint = install_hint(facts.installer.as_deref(), [*program]);
         Objection::warning(Subject::Commands, format!("`{program}` is missing, {effect}; {hint}"))
     };
-    // Only programs with the types `bin_t` and `usr_t` get a service's domain.
-    let install = &host.paths.install;
-    let is_labelled = ["/opt/", "/usr/"].iter().any(|folder| install.starts_with(folder));
-    let selinux = (facts.selinux && !is_labelled && facts.unit_text.is_none()).then(|| {
+    let selinux = (facts.lacks_semanage && facts.unit_text.is_none()).then(|| {
         let message = format!(
-            "SELinux may keep systemd from running etcd from `{install}`: choose a `paths.install` below /opt, or run \
-             `semanage fcontext -a -t bin_t '{install}/releases(/.*)?'` on the host"
+            "`semanage` is missing, so relabelling the file system would undo the SELinux labels of `{}`; {}",
+            host.paths.install,
+            install_hint(facts.installer.as_deref(), ["semanage"])
         );
         Objection::warning(Subject::Writing, message)
     });

@@ -9,6 +9,7 @@ pub(super) mod confirm;
 mod copy_release;
 pub(super) mod fetch_release;
 pub(super) mod keep_found;
+mod labels;
 pub(super) mod prepare_host;
 pub(super) mod record_cluster;
 mod release_script;

@@ -1,5 +1,6 @@
 //! `prepare_host`: creates the system user and the folders.
 
+use super::labels;
 use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use crate::host::{ENTER, FileKind, Script, USER, with_parameters};
@@ -78,6 +79,7 @@ impl HostTask for PrepareHost {
                 "let others pass `{folder}`, but not list it, so that `{USER}` reaches its data"
             )));
         }
+        changes.extend(labels::changes(node.host, node.facts, !leaves_data(node)));
         Ok(Decision::all(Change::Stage, changes))
     }
 
@@ -97,5 +99,5 @@ pub(crate) fn script(host: &Host, with_data: bool) -> String {
     with_parameters(
         &[("ACCOUNT", &USER), ("DATA", &host.paths.data), ("BIN", &host.paths.bin), ("FOLDERS", &list)],
         &[ENTER, include_str!("prepare_host.sh")].concat(),
-    )
+    ) + &labels::script(host, with_data)
 }

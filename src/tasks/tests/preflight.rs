@@ -479,14 +479,13 @@ fn the_cluster_version_is_looked_up_when_it_matters() {
 
 #[test]
 fn protections_that_are_not_available_cause_warnings() {
-    let elsewhere = ["/srv/etcd", "/etc/etcd", "/var/lib/etcd", "/usr/local/bin"].map(str::to_owned);
-    let with_selinux = |scene: Scene| scene.facts(|facts| facts.selinux = true);
+    let without_semanage = |scene: Scene| scene.facts(|facts| facts.lacks_semanage = true);
     let without_ss = Scene::deployed().facts(|facts| (facts.lacks, facts.installer) = (vec!["ss"], Some("dnf".into())));
     for (scene, want) in [
         (Scene { probe: Some(66), ..Scene::fresh() }, Some("`ss -K` closes no connections there")),
         (without_ss, Some("run `dnf install iproute` on the host")),
-        (with_selinux(Scene::fresh().below(elsewhere)), Some("-t bin_t '/srv/etcd/releases(/.*)?'")),
-        (with_selinux(Scene::fresh()), None),
+        (without_semanage(Scene::fresh()), Some("install policycoreutils-python-utils")),
+        (without_semanage(Scene::deployed()), None),
     ] {
         let cluster = scene.cluster();
         let warnings = crate::tasks::check::preflight::Preflight { replaces: false, any_version: false }
