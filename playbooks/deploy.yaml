@@ -15,7 +15,7 @@ plays:
 
   - name: Check the network between the hosts
     hosts: controller
-    tasks: [check_peers]
+    tasks: [firewall, check_peers]
 
   - name: Prepare release and certificates
     hosts: controller
@@ -72,4 +72,6 @@ plays:
 
   - name: Check health
     hosts: controller
-    tasks: [health]
+    tasks:
+      - firewall: { close: unused }
+      - health

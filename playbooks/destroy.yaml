@@ -14,3 +14,8 @@ plays:
     tasks:
       - schedule_backups: { remove: true }
       - remove_member_files
+
+  - name: Close the ports
+    hosts: controller
+    tasks:
+      - firewall: { close: all }

@@ -4,7 +4,9 @@ plays:
   # Also if the host cannot be reached. The quorum gate stands before it.
   - name: Remove the member from the cluster
     hosts: controller
-    tasks: [leave_cluster]
+    tasks:
+      - leave_cluster
+      - firewall: { close: unused }
 
   # Skipped if the host cannot be reached.
   - name: Stop its etcd for good

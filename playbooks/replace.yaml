@@ -12,7 +12,7 @@ plays:
 
   - name: Check the network between the hosts
     hosts: controller
-    tasks: [check_peers]
+    tasks: [firewall, check_peers]
 
   - name: Prepare release and certificates
     hosts: controller

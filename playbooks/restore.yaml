@@ -7,7 +7,7 @@ plays:
 
   - name: Check the network, prepare the files
     hosts: controller
-    tasks: [check_peers, fetch_release, certificates]
+    tasks: [firewall, check_peers, fetch_release, certificates]
 
   # The old cluster still serves.
   - name: Restore beside the current data
@@ -47,6 +47,11 @@ plays:
 
   - name: Open to clients
     tasks: [open_fence, start_restored]
+
+  - name: Close unused ports
+    hosts: controller
+    tasks:
+      - firewall: { close: unused }
 
   - name: Schedule backups
     tasks:

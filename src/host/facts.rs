@@ -1,6 +1,7 @@
 //! The facts about a host that one observation collects.
 
 use super::backup_timer::BackupTimer;
+use super::firewall::HostFirewall;
 use super::layout::FOUND;
 use super::other_host::OtherHost;
 use super::restore::{HostRestore, UnreadRestore};
@@ -43,6 +44,7 @@ pub struct HostFacts {
     pub lacks_semanage: bool,
     /// The SELinux types of the member's folders, by their paths.
     pub labels: BTreeMap<String, String>,
+    pub firewall: HostFirewall,
     /// What a boot mounts: the mount points in /etc/fstab and of ZFS, and the names of mount units.
     pub boot_mounts: BTreeSet<String>,
     /// Whether etcd's system user exists.

@@ -152,6 +152,12 @@ impl HostLayout {
         format!("{}-ha-backup", self.stem())
     }
 
+    /// The list of the ports that were opened. It is there before the config folder, and outlasts that.
+    #[must_use]
+    pub fn firewall_record(&self) -> String {
+        format!("/etc/etcd-ha.d/{}.firewall", self.unit)
+    }
+
     /// The unit that notes when the member applies entries.
     #[must_use]
     pub fn marks_unit(&self) -> String {

@@ -12,6 +12,7 @@ mod disk;
 mod elevate;
 mod error;
 mod facts;
+mod firewall;
 mod framing;
 mod held;
 mod installation;
@@ -44,6 +45,7 @@ pub use facts::{
     DataDir, DataFile, FileKind, FileState, Generation, HostFacts, OtherEtcd, Package, Process, Release, Space,
     digest_of,
 };
+pub use firewall::{HostFirewall, OpenPort};
 pub use held::Held;
 pub use installation::Installation;
 pub use installed::{InstalledFile, InstalledFiles, InstalledKind};

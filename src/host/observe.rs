@@ -115,6 +115,7 @@ impl Observer<'_> {
                 ("BACKUP_JOB", &layout.backup_folder()),
                 ("BACKUP_UNIT", &layout.backup_unit()),
                 ("MARKS_UNIT", &layout.marks_unit()),
+                ("FIREWALL", &layout.firewall_record()),
                 ("PORTS", &ports.join(" ")),
                 ("PORT_FILTER", &filter.join(" or ")),
                 ("ROUTES", &routes.join("\n")),

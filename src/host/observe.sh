@@ -50,6 +50,17 @@ if [ -r /sys/fs/selinux/enforce ]; then
   if command -v semanage >/dev/null 2>&1; then v selinux semanage; else v selinux chcon; fi
   stat -L -c 'label %C %n' "$INSTALL/releases" "$CONFIG" "$DATA" "${WAL%/*}" 2>/dev/null || :
 fi
+if [ -L /run/systemd/units/invocation:firewalld.service ]; then
+  v firewall 'runs firewalld'
+elif [ -r /etc/ufw/ufw.conf ] && command -v ufw >/dev/null 2>&1; then
+  while read -r line; do if [ "$line" = ENABLED=yes ]; then v firewall 'runs ufw'; fi; done </etc/ufw/ufw.conf
+fi
+if [ -r "$FIREWALL" ]; then
+  while read -r line; do v firewall "$line"; done <"$FIREWALL"
+  for f in /etc/firewalld/firewalld.conf /etc/firewalld/zones /etc/firewalld/zones/*.xml /etc/ufw/user*.rules; do
+    if [ "$f" -nt "$FIREWALL" ]; then v firewall changed; fi
+  done
+fi
 # What a boot mounts. The last line may lack its end.
 if [ -r /etc/fstab ]; then
   while read -r what where _ || [ -n "$what" ]; do case $what in ''|'#'*) ;; *) v boot-mount "$where";; esac; done </etc/fstab

@@ -22,6 +22,7 @@ pub struct Inventory {
     /// SHA-256 digests of release archives by version, in lower-case hex.
     pub digests: BTreeMap<semver::Version, BTreeMap<release::Arch, String>>,
     pub pki: pki::Settings,
+    pub firewall: Firewall,
     pub backup: BackupSettings,
     /// The user as which etcd-ha calls the members, and the source of its password.
     pub auth: Option<(String, storage::SecretSource)>,
@@ -198,6 +199,18 @@ pub enum Hardening {
     Full,
     /// For hosts on which systemd cannot hide files from a service, such as unprivileged containers.
     Minimal,
+}
+
+/// What etcd-ha does with the hosts' firewalls.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[schemars(inline)]
+pub enum Firewall {
+    /// The user opens the ports.
+    #[default]
+    Ignore,
+    /// etcd-ha opens and closes its ports in firewalld or ufw.
+    Manage,
 }
 
 /// A separate port for metrics and health.

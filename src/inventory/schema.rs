@@ -1,6 +1,6 @@
 //! The keys of an inventory with their types. The doc comments are the descriptions in the JSON Schema.
 
-use super::model::{Become, Hardening};
+use super::model::{Become, Firewall, Hardening};
 use super::tls::{ClientCertificates, ClientSchemes, PeerScheme};
 use super::values::{HostKeyChecking, ReleaseDigest, Scheme, Settings, Time};
 use crate::yaml::{Entries, Field, Texts};
@@ -63,6 +63,8 @@ pub(super) struct Inventory {
     pub(super) unit: Field<Texts>,
     /// `minimal` is for hosts on which systemd cannot hide files from a service, such as unprivileged containers. Default: full.
     pub(super) hardening: Field<Hardening>,
+    /// `manage` opens the ports in firewalld or ufw, the peer port only for members, and closes them when members leave. Default: ignore.
+    pub(super) firewall: Field<Firewall>,
     /// When backups are taken, where they go, and how long they stay.
     pub(super) backup: Field<Backup>,
     /// The members' hosts. An odd number: 3 members tolerate one failure, 5 tolerate two.

@@ -147,6 +147,8 @@ tasks! {
         install::fetch_release::FetchRelease,
         /// Issue the certificates.
         install::certificates::Certificates,
+        /// With `firewall: manage`, open the members' ports on all hosts. With `close: unused` or `all`, close ports instead.
+        install::firewall::Firewall,
         /// Check that every host reaches every other's peer port.
         check::check_peers::CheckPeers,
         /// Have the member leave the cluster that `etcd-ha remove` names.

@@ -114,7 +114,7 @@ fn the_procedure_of_a_deploy() {
         [
             "parallel: preflight check_backup_job",
             "sequence: former_addresses",
-            "controller: check_peers",
+            "controller: firewall check_peers",
             "controller: fetch_release certificates",
             "controller: compare_members snapshot",
             "parallel: prepare_host stage_release stage_config",
@@ -125,7 +125,7 @@ fn the_procedure_of_a_deploy() {
             "parallel: former_addresses",
             "controller: disarm_alarm",
             "parallel: schedule_backups",
-            "controller: health",
+            "controller: firewall health",
         ]
     );
 }

@@ -7,7 +7,7 @@ use crate::cluster::{HostNode, Needs};
 use crate::desired::unit::OPEN_FILES;
 use crate::fleet::{Fleet, TaskError};
 use crate::host::{HostFacts, Resources, sync_times};
-use crate::inventory::{Host, Inventory};
+use crate::inventory::{Firewall, Host, Inventory};
 use crate::probe::{Port, misresolved, probe_and_measure};
 use crate::report::count;
 use crate::tasks::fitness::{inabilities, objections};
@@ -52,6 +52,8 @@ pub async fn check(
     let releases = releases(fleet, answers.iter().flatten().map(|answer| &*answer.facts), &progress).await;
     let paths = paths::paths(&reached, &probes, &latencies);
     let timing = paths::timing(&paths, slowest_disk(hosts, &answers));
+    let is_closed = |answer: &Answer| answer.facts.firewall.program.is_some() && !answer.facts.firewall.is_current;
+    let opens_ports = fleet.inventory.firewall == Firewall::Manage && answers.iter().flatten().any(is_closed);
     let mut report = Report { findings: Vec::new(), paths, timing };
     for (host, answer) in hosts.iter().zip(answers) {
         let findings = match answer {
@@ -62,7 +64,11 @@ pub async fn check(
                 objections.extend(resources.iter().flat_map(|resources| inabilities(resources.inabilities)));
                 let check = HostCheck { host, facts: &facts, objections, resources, disk, compared, valid_from };
                 let mut findings = check.judge();
-                findings.extend(network::judge(host, &reached, &probes));
+                findings.extend(
+                    network::judge(host, &reached, &probes)
+                        .into_iter()
+                        .map(|finding| network::before_opening(finding, opens_ports)),
+                );
                 let own = names.iter().filter(|(asked, _)| reached[*asked].name == host.name);
                 findings.extend(own.map(|(_, problem)| network::wrong_name(problem)));
                 findings.extend(Arch::from_uname(&facts.machine).and_then(|arch| releases.get(&arch).cloned()));

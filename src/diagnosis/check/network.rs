@@ -90,6 +90,18 @@ fn reaches_others(port: Port, hosts: &[&Host], probes: &[&PortProbe]) -> Finding
     }
 }
 
+/// A closed port is no failure if `deploy` is going to open ports.
+pub(super) fn before_opening(finding: Finding, opens_ports: bool) -> Finding {
+    if !opens_ports || !finding.hint.as_ref().is_some_and(|hint| hint.contains("in the firewall")) {
+        return finding;
+    }
+    Finding {
+        verdict: Verdict::Warning,
+        hint: Some("`deploy` opens the ports, and tests them again".to_owned()),
+        ..finding
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

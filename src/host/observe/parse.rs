@@ -49,6 +49,7 @@ impl HostFacts {
                 "lacks" => facts.lacks.extend(["ss", "ip"].into_iter().find(|program| *program == value)),
                 "installer" => facts.installer = Some(value.to_owned()),
                 "selinux" => facts.lacks_semanage = value != "semanage",
+                "firewall" => facts.firewall.read(value),
                 "label" => {
                     let (context, path) = value.split_once(' ').unwrap_or_default();
                     facts.labels.extend(context.split(':').nth(2).map(|kind| (path.to_owned(), kind.to_owned())));

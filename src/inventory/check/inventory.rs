@@ -55,6 +55,7 @@ pub(in crate::inventory) fn check(
     let auth = checker.auth(written.auth);
     let (release, digests) = checker.release(&written.release.value().unwrap_or_default(), &version);
     let mut pki = checker.pki(&written.pki.value().unwrap_or_default(), path);
+    let firewall = written.firewall.value().unwrap_or_default();
     let backup = written.backup.value().unwrap_or_default();
     if let Some(hosts) = written.hosts.at.as_ref().filter(|hosts| hosts.value.is_empty()) {
         checker.refuse(&hosts.span, "there are no hosts", "write each as `- { name: node01, address: 10.0.0.1 }`");
@@ -81,6 +82,7 @@ pub(in crate::inventory) fn check(
         release,
         digests,
         pki,
+        firewall,
         backup,
         auth,
         hosts,

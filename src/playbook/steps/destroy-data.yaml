@@ -13,3 +13,8 @@ plays:
     tasks:
       - schedule_backups: { remove: true }
       - remove_member_files: { data: true }
+
+  - name: Close the ports
+    hosts: controller
+    tasks:
+      - firewall: { close: all }

@@ -7,7 +7,7 @@ plays:
 
   - name: Check the network, prepare the files
     hosts: controller
-    tasks: [check_peers, fetch_release, certificates]
+    tasks: [firewall, check_peers, fetch_release, certificates]
 
   # The restored cluster still serves.
   - name: Restore beside the current data

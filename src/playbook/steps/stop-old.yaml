@@ -7,7 +7,7 @@ plays:
 
   - name: Prepare release and certificates
     hosts: controller
-    tasks: [check_peers, fetch_release, certificates]
+    tasks: [firewall, check_peers, fetch_release, certificates]
 
   # The members still serve.
   - name: Copy files to the hosts

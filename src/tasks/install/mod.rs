@@ -8,6 +8,7 @@ pub(super) mod change_pki;
 pub(super) mod confirm;
 mod copy_release;
 pub(super) mod fetch_release;
+pub(super) mod firewall;
 pub(super) mod keep_found;
 mod labels;
 pub(super) mod prepare_host;

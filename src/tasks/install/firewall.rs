@@ -1,0 +1,185 @@
+//! `firewall`: opens and closes the members' ports. A member that joins or leaves concerns all hosts, whatever the run is limited to.
+
+use crate::cluster::{Change, Cluster};
+use crate::fleet::{Fleet, TaskError};
+use crate::host::{HostFacts, HostLayout, OpenPort, Script, with_parameters};
+use crate::inventory::{self, Host};
+use crate::tasks::{ControllerTask, Decision, Summary};
+use common::error::line;
+use etcd::client::{Listed, MemberUrl};
+use futures::future::join_all;
+use serde::Deserialize;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+type Rules = BTreeSet<OpenPort>;
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Firewall {
+    #[serde(default)]
+    pub close: Option<Close>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Close {
+    Unused,
+    All,
+}
+
+fn is_managed(cluster: &Cluster<'_>) -> bool {
+    cluster.inventory.firewall == inventory::Firewall::Manage
+}
+
+fn urls(texts: &[String]) -> impl Iterator<Item = MemberUrl> {
+    texts.iter().filter_map(|text| text.parse().ok())
+}
+
+fn staying<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = &'a Host> {
+    cluster.inventory.hosts.iter().filter(|host| Some(host.name.as_str()) != cluster.local.leaving)
+}
+
+/// The rules for the inventory and for the member list, since the inventory may be old or not applied yet.
+fn needed(cluster: &Cluster<'_>, host: &Host) -> Rules {
+    let has_left = |member: &Listed| {
+        cluster.leaving().is_some_and(|gone| {
+            urls(&member.peer_urls).any(|url| url.host() == gone.peer_address() && url.port() == gone.peer_port)
+        })
+    };
+    let listed = cluster.members.iter().flat_map(|members| members.list()).filter(|member| !has_left(member));
+    let (mut peer_ports, mut client_ports, mut sources) = (vec![host.peer_port], vec![host.client_port], Vec::new());
+    for member in listed {
+        if member.name == host.name {
+            peer_ports.extend(urls(&member.peer_urls).map(|url| url.port()));
+            client_ports.extend(urls(&member.client_urls).map(|url| url.port()));
+        } else {
+            sources.extend(
+                urls(&member.peer_urls).map(|url| url.host().to_owned()).filter(|other| other != host.peer_address()),
+            );
+        }
+    }
+    for other in staying(cluster).filter(|other| other.name != host.name) {
+        // A host with several addresses may connect from another one than it listens on.
+        let source = || {
+            cluster
+                .node(other)
+                .facts()
+                .required()
+                .ok()?
+                .sources
+                .get(&host.peer_address().parse().ok()?)
+                .map(IpAddr::to_string)
+        };
+        sources.extend(source().into_iter().chain([other.peer_address().to_owned()]));
+    }
+    let public =
+        client_ports.into_iter().filter(|_| !host.is_private()).chain(host.metrics.map(|metrics| metrics.port));
+    let of_peers =
+        peer_ports.iter().flat_map(|port| sources.iter().filter_map(|source| OpenPort::for_peer(*port, source)));
+    of_peers.chain(public.map(|port| OpenPort { port, source: None })).collect()
+}
+
+impl Firewall {
+    /// The rules that the host has afterwards. Closing follows the host's record, also if the inventory no longer manages the firewall.
+    fn desired(&self, cluster: &Cluster<'_>, host: &Host, open: &Rules) -> Rules {
+        let leaving = cluster.leaving();
+        match self.close {
+            None if is_managed(cluster) => open | &needed(cluster, host),
+            None => open.clone(),
+            Some(close) if close == Close::All || leaving == Some(host) || open.is_empty() => Rules::new(),
+            Some(_) => {
+                // A host that was not observed may connect from any of the addresses.
+                let knows_all = is_managed(cluster)
+                    && staying(cluster).all(|host| cluster.node(host).is_observed())
+                    && cluster
+                        .members
+                        .as_ref()
+                        .is_some_and(|members| members.has_quorum() && members.unknown_hosts().is_empty());
+                let is_of_leaving =
+                    |rule: &OpenPort| leaving.is_some_and(|gone| rule.source.as_deref() == Some(gone.peer_address()));
+                let needed = needed(cluster, host);
+                open.iter()
+                    .filter(|rule| needed.contains(rule) || !(knows_all || is_of_leaving(rule)))
+                    .cloned()
+                    .collect()
+            }
+        }
+    }
+
+    /// The hosts to change, each with its program and its new rules.
+    fn changes<'c>(&self, cluster: &'c Cluster<'_>) -> Vec<(&'c Host, &'c HostFacts, Rules)> {
+        let all = cluster.observed().filter(|(_, facts)| facts.firewall.program.is_some());
+        let verifies = self.close.is_none() && is_managed(cluster);
+        all.map(|(host, facts)| (host, facts, self.desired(cluster, host, &facts.firewall.open)))
+            .filter(|(_, facts, rules)| {
+                *rules != facts.firewall.open || (verifies && !facts.firewall.is_current && !rules.is_empty())
+            })
+            .collect()
+    }
+}
+
+impl ControllerTask for Firewall {
+    fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        let summary = |(host, facts, rules): (&Host, &HostFacts, Rules)| {
+            let named = |rule: &OpenPort| format!("{} for {}", rule.port, rule.source.as_deref().unwrap_or("all"));
+            let ports: Vec<String> = rules.symmetric_difference(&facts.firewall.open).map(named).collect();
+            let place = format!("{} on `{}`", facts.firewall.program.unwrap_or_default(), host.name);
+            Summary::new(match self.close {
+                _ if ports.is_empty() => format!("{place} was changed: open any port again that it lacks"),
+                None => format!("{place}: open port {}", ports.join(", ")),
+                Some(_) => format!("{place}: close port {}", ports.join(", ")),
+            })
+        };
+        Ok(Decision::all(Change::Harmless, self.changes(cluster).into_iter().map(summary).collect::<Vec<_>>()))
+    }
+
+    fn verify(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        if self.close.is_some() { Ok(Decision::Nothing) } else { self.check(cluster) }
+    }
+
+    fn warnings(&self, cluster: &Cluster<'_>) -> Vec<String> {
+        let without = cluster
+            .observed()
+            .filter(|(_, facts)| self.close.is_none() && is_managed(cluster) && facts.firewall.program.is_none());
+        without
+            .map(|(host, _)| {
+                format!("`firewall: manage` does nothing on `{}`, where neither firewalld nor ufw is on", host.name)
+            })
+            .collect()
+    }
+
+    async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
+        let changes = self.changes(cluster);
+        for result in join_all(changes.iter().map(|(host, facts, rules)| set(fleet, host, facts, rules))).await {
+            match result {
+                // An open port must not hold up the rest of a removal.
+                Err(error) if self.close.is_some() && !error.is_of_lock() => {
+                    fleet.warn("controller", format!("a port stays open: {}", line(&error)))
+                }
+                result => result?,
+            }
+        }
+        Ok(())
+    }
+}
+
+async fn set(fleet: &Fleet, host: &Host, facts: &HostFacts, rules: &Rules) -> Result<(), TaskError> {
+    let layout = HostLayout::of(host);
+    let listen: String = host.listen.iter().map(|address| format!(" {address}")).collect();
+    let text = with_parameters(
+        &[
+            ("PROGRAM", &facts.firewall.program.unwrap_or_default()),
+            ("UNIT", &layout.unit),
+            ("RECORD", &layout.firewall_record()),
+            ("ADDRESSES", &format!("{} {}{listen}", host.address, host.peer_address())),
+            ("RULES", &rules.iter().map(|rule| format!("{rule} ")).collect::<String>()),
+        ],
+        include_str!("firewall.sh"),
+    );
+    let connection = fleet.connection(host).await?;
+    fleet.note_begin(host, &connection).await?;
+    connection.run(Script::new("change the firewall", &text)).await?;
+    fleet.forget(host).await;
+    Ok(())
+}

@@ -1,0 +1,77 @@
+# shellcheck shell=sh disable=SC2086
+# Makes the RULES, `PORT/SOURCE` each, the only ones that PROGRAM has for this UNIT, and notes them in RECORD. It adds before it deletes,
+# reloads nothing, and leaves the rules of others alone.
+export LC_ALL=C
+
+resolve() {
+  case $1 in
+    *:*) echo "$1";;
+    *[!0-9.]*) getent ahosts "$1" | cut -d ' ' -f 1 | sort -u | grep . || { echo "cannot resolve the name $1" >&2; return 1; };;
+    *) echo "${1:-any}";;
+  esac
+}
+# lacking LINES OTHERS: prints the lines that the others lack.
+lacking() { printf '%s\n' "$1" | grep . | grep -vxF -e "$2" || :; }
+
+with_ufw() {
+  mark="etcd-ha $UNIT" added=$(ufw show added)
+  desired=$(for rule in $resolved; do
+    if [ "${rule#*/}" = any ]; then echo "allow ${rule%/*}/tcp"; else echo "allow from ${rule#*/} to any port ${rule%/*} proto tcp"; fi
+  done)
+  # ufw would put our comment on an equal rule of the user.
+  lacking "$desired" "$(echo "$added" | sed "s/^ufw //; s/ comment '.*//")" | while read -r rule; do ufw $rule comment "$mark" </dev/null; done
+  lacking "$(echo "$added" | sed -n "s/^ufw \(.*\) comment '$mark'\$/\1/p")" "$desired" | while read -r rule; do ufw delete $rule </dev/null; done
+}
+
+# The zones of the interfaces with the member's ADDRESSES, and those that select their packets by source.
+zones() {
+  interfaces=$(for name in $ADDRESSES; do for address in $(resolve "$name"); do ip -o address show to "$address"; done; done 2>/dev/null | cut -d ' ' -f 2)
+  # Behind NAT, no interface has the address.
+  if [ -z "$interfaces" ]; then interfaces=$(ip route show default 2>/dev/null | sed -n 's/.* dev \([^ ]*\).*/\1/p'); fi
+  for interface in $(echo "${interfaces:-none}" | sort -u); do
+    echo "$1" | sed -n "s/^\([^ ]*\) interfaces:.* $interface\( .*\)\{0,1\}\$/\1/p" | grep . || sed -n 's/^DefaultZone=//p' /etc/firewalld/firewalld.conf | grep . || echo public
+  done
+  echo "$1" | sed -n 's/^\([^ ]*\) sources: [^ ].*/\1/p' | grep -vx -e drop -e block -e trusted || :
+}
+
+# settings [--permanent]: prints the settings of all zones, each after the name of its zone.
+settings() {
+  all=$(firewall-cmd "$@" --list-all-zones) || return
+  echo "$all" | sed -n '/^[^[:space:]]/{s/ .*//;h;d;}; G; s/^[[:space:]]*\(.*\)\n\(.*\)/\2 \1/p'
+}
+
+# change VERB LINES [--permanent]: one call for each zone.
+change() {
+  for zone in $(echo "$2" | cut -d ' ' -f 1 | sort -u); do
+    echo "$2" | sed -n "s/^$zone /--$1-rich-rule=/p" | tr '\n' '\0' | xargs -0 firewall-cmd ${3:-} --zone="$zone"
+  done
+}
+
+with_firewalld() {
+  # A rich rule has no comment, so its priority says whose it is. With a positive one, the user's own refusals come first.
+  mark="rule priority=\"$((10000 + $(echo "$UNIT" | cksum | cut -d ' ' -f 1) % 20000))\""
+  present=$(settings)
+  desired=$(for zone in $(zones "$present" | sort -u); do for rule in $resolved; do
+    case ${rule#*/} in (any) family=;; (*:*) family=ipv6;; (*) family=ipv4;; esac
+    echo "$zone $mark ${family:+family=\"$family\" source address=\"${rule#*/}\" }port port=\"${rule%/*}\" protocol=\"tcp\" accept"
+  done; done)
+  for scope in '' --permanent; do
+    if [ -n "$scope" ]; then present=$(settings $scope); fi
+    change add "$(lacking "$desired" "$present")" $scope
+    change remove "$(lacking "$(echo "$present" | grep -F " $mark " || :)" "$desired")" $scope
+  done
+}
+
+resolved=
+for rule in $RULES; do
+  sources=$(resolve "${rule#*/}")
+  for source in $sources; do resolved="$resolved ${rule%/*}/$source"; done
+done
+umask 022
+"with_$PROGRAM" >/dev/null
+find "/etc/$PROGRAM" ! -type l -exec sync {} +
+if [ -z "$RULES" ]; then rm -f "$RECORD"; rmdir "${RECORD%/*}" 2>/dev/null || :; exit; fi
+mkdir -p "${RECORD%/*}"
+printf '%s\n' "$PROGRAM" $RULES >"$RECORD.new"
+sync "$RECORD.new"
+mv "$RECORD.new" "$RECORD"
