@@ -3,7 +3,7 @@ SHELL := /bin/bash
 # rustup puts cargo where not every shell looks.
 export PATH := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin:$(PATH)
 
-.PHONY: help demo demo-down test test-full bench-limits official-releases faults compat soak fuzz bench build docs release lint deny clean
+.PHONY: help demo demo-down test test-full bench-limits official-releases faults compat machines manual soak fuzz bench build docs release lint deny clean
 
 ROOT = [ "$$(id -u)" = 0 ] || { echo "make $@ needs root for the lab's hosts; \`cargo test\` runs all that needs none" >&2; exit 1; }
 
@@ -55,6 +55,16 @@ compat: ## builds the released commits, deploys with each, and manages those clu
 	@tests/lab/install-needs lab build test
 	tests/lab/build-released target/released
 	ETCD_HA_LAB=1 ETCD_HA_RELEASED=$$PWD/target/released cargo test --locked --test lab released::
+
+machines: ## a cluster's life with one member in QEMU: its own kernel, SELinux enforcing, firewalld and ufw (root, x86-64)
+	@$(ROOT)
+	@tests/lab/install-needs lab build test machine
+	ETCD_HA_LAB=1 cargo test --locked --test lab systems::an_emulated -- --ignored --nocapture
+
+manual: ## runs the commands of the tutorial and the guides on lab hosts, and writes their output into docs/ (root)
+	@$(ROOT)
+	@tests/lab/install-needs lab build test
+	ETCD_HA_LAB=1 ETCD_HA_WRITE_DOCS=1 cargo test --locked --test lab manual::
 
 # `make soak N=20 SEED=7`: so many rounds, and those of that seed.
 N ?= 200
@@ -108,7 +118,7 @@ lint: ## formatting, clippy, shellcheck
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets --test runner --locked -- -D warnings
 	find src -name '*.sh' -exec shellcheck -s sh {} +
-	shellcheck -x .ci/run benches/openssh fuzz/run packaging/{packages,release} tests/lab/{baseline,bench,build-released,debian.sh,demo,existing,install-needs,kubernetes,lab,official-releases,programs,record,recording,releases,rootfs,slow}
+	shellcheck -x .ci/run benches/openssh fuzz/run packaging/{packages,release} tests/lab/{baseline,bench,build-released,debian.sh,demo,existing,install-needs,kubernetes,lab,machine,official-releases,programs,record,recording,releases,rootfs,slow}
 
 clean: ## what was built here, and the lab's base images and release archives
 	tests/lab/lab clean

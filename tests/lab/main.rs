@@ -79,6 +79,7 @@ mod soak;
 mod sources;
 mod status;
 mod surroundings;
+mod systems;
 mod takeover;
 mod terminal;
 mod unlike;
@@ -173,6 +174,8 @@ fn main() -> ExitCode {
         backups::backups_reach_s3_and_ssh_targets_that_restart,
         buckets::s3s_fs_keeps_backups_in_parts,
         buckets::rclone_keeps_backups_in_parts,
+        systems::a_cluster_lives_on_debian_11,
+        systems::a_cluster_lives_on_debian_13,
         schedule::an_accepted_schedule_produces_backups,
         schedule::repairs_set_up_the_timer_despite_a_broken_target,
         layout1::a_cluster_is_read_and_moved_with_one_restart_each,
@@ -369,8 +372,11 @@ fn main() -> ExitCode {
     let released = released.map(|test| trial(test).with_ignored_flag(!enabled || released::programs().is_none()));
     let bench = tests![maintain::benchmark];
     let bench = bench.map(|test| trial(test).with_ignored_flag(!enabled || maintain::bench_size().is_none()));
-    // `--ignored` runs it.
-    let bench = bench.into_iter().chain(tests![repair::benchmark].map(|test| trial(test).with_ignored_flag(true)));
+    // `--ignored` runs these.
+    let bench = bench.into_iter().chain(
+        tests![repair::benchmark, systems::an_emulated_machine_has_selinux_and_firewalls]
+            .map(|test| trial(test).with_ignored_flag(true)),
+    );
     let ended =
         libtest_mimic::run(&arguments, labs.chain(released).chain(bench).chain(pure.into_iter().map(trial)).collect());
     if let (Some(page), false) = (std::env::var_os("ETCD_HA_LAB_FAULTS_PAGE"), ended.has_failed()) {

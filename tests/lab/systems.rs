@@ -1,0 +1,85 @@
+//! A cluster's life on other systems than Debian 12, with the paths of `inventories/prod.yaml`.
+
+use crate::site::{Inventory, Site};
+use crate::versions::newest_of;
+
+const PATHS: &str =
+    "paths: { install: /app/etcd, config: /app/etcd/config, bin: /app/etcd/bin, data: /app/etcddata }\n";
+
+/// Runs a script on node03, over SSH.
+#[track_caller]
+fn on_last(site: &Site, script: &str) -> String {
+    let output = site.lab.command().args(["sh", "node03", script]).output().unwrap();
+    assert!(output.status.success(), "{script}: {output:?}");
+    String::from_utf8_lossy(&output.stdout).trim().to_owned()
+}
+
+/// Deploy, change, reboot, backup, restore and replace.
+fn live(site: &Site, inventory: &mut Inventory, flags: &str) {
+    let run = |words: &str| {
+        let ran = site.run(&format!("{words} {flags}")).exits(0);
+        eprintln!("{words}: {:.0?}", ran.took);
+        ran
+    };
+    inventory.sections += PATHS;
+    site.write(inventory);
+    run("deploy").is_healthy(3);
+    run("deploy").says(&["lab is up to date"]);
+    site.run_with("etcdctl put key before").exits(0);
+    inventory.settings += "snapshot-count: 1001\n";
+    site.write(inventory);
+    run("deploy").is_healthy(3);
+    on_last(site, "touch /run/before");
+    run("reboot --all --limit node03");
+    on_last(site, "test ! -e /run/before");
+    site.run("backup").exits(0);
+    site.run_with("etcdctl put key after").exits(0);
+    run("restore latest --yes-restore lab");
+    on_last(site, "systemctl stop etcd && rm -r /app/etcddata/member");
+    run("replace node03").is_healthy(3);
+    assert_eq!(site.run_with("etcdctl --on node03 get key --print-value-only").exits(0).stdout, "before\n");
+}
+
+/// Debian's builds of etcd need a newer C library than that.
+pub fn a_cluster_lives_on_debian_11() {
+    let version = newest_of(6);
+    let site = Site::up_from(3, "bullseye").with_version(3, &version);
+    live(&site, &mut site.inventory(1..=3), "");
+    crate::slowness::assert_complete_report(&site);
+}
+
+pub fn a_cluster_lives_on_debian_13() {
+    let site = Site::up_from(3, "trixie");
+    live(&site, &mut site.inventory(1..=3), "");
+    crate::slowness::assert_complete_report(&site);
+}
+
+pub fn an_emulated_machine_has_selinux_and_firewalls() {
+    let site = Site::up(2);
+    site.lab.run(&["machine", "node03"]);
+    let on = |script: &str| on_last(&site, script);
+    assert_eq!(on("systemctl start firewalld && getenforce"), "Enforcing");
+    let mut inventory = site.inventory(1..=3);
+    inventory.ssh = inventory.ssh.replace("timeout: 3s", "timeout: 30s");
+    inventory.settings = "election-timeout: 5000\nheartbeat-interval: 500\n".to_owned();
+    inventory.sections = "firewall: manage\n".to_owned();
+    live(&site, &mut inventory, "--health-timeout 300");
+    assert_eq!(on("getenforce; restorecon -Rnv /app/etcd/releases /app/etcd/config /app/etcddata"), "Enforcing");
+
+    // This machine is a client, and no member.
+    let is_open = |port| {
+        let address = format!("{}:{port}", site.lab.address(3)).parse().unwrap();
+        std::net::TcpStream::connect_timeout(&address, std::time::Duration::from_secs(3)).is_ok()
+    };
+    assert_eq!([2379, 2380].map(is_open), [true, false]);
+    site.run("remove node02").exits(0);
+    let rules = on("firewall-cmd --list-rich-rules; cat /etc/firewalld/zones/*.xml");
+    assert_eq!([1, 2].map(|host| rules.matches(&site.lab.address(host)).count()), [2, 0], "{rules}");
+
+    on("systemctl disable --now firewalld && ufw allow 22/tcp && ufw allow 2379/tcp && ufw --force enable");
+    site.run("deploy").exits(0).says(&["ufw on `node03`"]);
+    site.run("deploy").exits(0).says(&["lab is up to date"]);
+    assert_eq!([2379, 2380].map(is_open), [true, false]);
+    site.run("destroy --yes-destroy lab").exits(0);
+    assert_eq!(on("ufw show added | tail -n +2"), "ufw allow 22/tcp\nufw allow 2379/tcp", "the user's rules stay");
+}
