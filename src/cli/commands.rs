@@ -163,6 +163,31 @@ mod tests {
         assert!(count > 40, "{count}");
     }
 
+    /// A command in a sentence may lack arguments, or have placeholders for them.
+    #[test]
+    fn commands_in_sentences_exist_with_their_flags() {
+        use clap::error::ErrorKind::{InvalidSubcommand, UnknownArgument};
+        let (mut count, mut wrong) = (0, Vec::new());
+        // That page lists mistakes.
+        for page in pages().into_iter().filter(|page| !page.ends_with("faults.md")) {
+            let text = std::fs::read_to_string(&page).unwrap().replace('\n', " ");
+            let quoted = text.split("```").step_by(2).flat_map(|prose| prose.split('`').skip(1).step_by(2));
+            for words in quoted
+                .filter_map(arguments)
+                .filter(|words| words.get(1).is_some_and(|word| *word == word.to_lowercase()))
+            {
+                count += 1;
+                if parser()
+                    .try_get_matches_from(&words)
+                    .is_err_and(|error| matches!(error.kind(), InvalidSubcommand | UnknownArgument))
+                {
+                    wrong.push(format!("{}: {}", page.display(), words.join(" ")));
+                }
+            }
+        }
+        assert!(wrong.is_empty() && count > 40, "{count}: {wrong:#?}");
+    }
+
     #[test]
     fn printed_commands_are_valid() {
         use etcd_ha::diagnosis::command::{Command, Source};

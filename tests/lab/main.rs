@@ -42,6 +42,7 @@ mod lock;
 mod login;
 mod logs;
 mod maintain;
+mod manual;
 mod members;
 mod membership;
 mod metrics;
@@ -176,6 +177,9 @@ fn main() -> ExitCode {
         buckets::rclone_keeps_backups_in_parts,
         systems::a_cluster_lives_on_debian_11,
         systems::a_cluster_lives_on_debian_13,
+        manual::the_tutorial_works,
+        manual::the_guides_from_a_to_m_work,
+        manual::the_other_guides_work,
         schedule::an_accepted_schedule_produces_backups,
         schedule::repairs_set_up_the_timer_despite_a_broken_target,
         layout1::a_cluster_is_read_and_moved_with_one_restart_each,

@@ -1,0 +1,112 @@
+//! Runs the commands of the manual. `ETCD_HA_WRITE_DOCS=1` writes their output into the pages.
+//!
+//! A block of commands follows the line `<!-- recorded -->`, or `<!-- recorded after: SCRIPT -->` with a set-up that readers do not see.
+//! A command exits with 0, unless its line ends in `# exits with N`. Each page has a cluster of its own.
+
+use crate::adoption::existing;
+use crate::fixture::{release_url, releases};
+use crate::site::{Inventory, Site};
+use crate::versions::version_of;
+use std::fs;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+const MARKER: &str = "<!-- recorded ";
+/// Pages have the addresses of the demo.
+const NETWORK: &str = "10.19.0.";
+
+fn site_for(page: &str) -> Site {
+    match page {
+        "tutorial.md" => {
+            let site = Site::up_with(3, &version_of("trixie"));
+            site.write(&Inventory { settings: "quota-backend-bytes: 512MiB".to_owned(), ..site.inventory(1..=3) });
+            site
+        }
+        "deploy.md" => Site::up(3),
+        "upgrade.md" => Site::deployed_with(&version_of("bookworm")),
+        "adopt.md" | "rescue.md" => {
+            let site = Site::up(3);
+            let version = site.version.clone();
+            existing(site, "kubespray", Some(&version))
+        }
+        _ => Site::deployed(),
+    }
+}
+
+/// Runs a line in a shell, and returns its stdout and stderr as a terminal would show them.
+fn run(site: &Site, line: &str) -> String {
+    let (network, user) = (format!("10.19.{}.", site.lab.id()), site.command(""));
+    let login = format!("etcd-ha adopt --identity {} --known-hosts known_hosts", site.lab.identity().display());
+    let programs = Path::new(env!("CARGO_BIN_EXE_etcd-ha")).parent().unwrap().display();
+    let script = format!(
+        "exec 2>&1; PATH='{programs}':$PATH:'{ROOT}/tests/lab'\n{}",
+        line.replace(NETWORK, &network).replace("etcd-ha adopt", &login)
+    );
+    let mut command = Command::new("sh");
+    command.args(["-ec", &script]).current_dir(site.path("")).stdin(Stdio::null());
+    command.envs(user.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    command
+        .env("LAB_ID", site.lab.id().to_string())
+        .env("ETCD_HA_RELEASE", release_url(&releases()))
+        .env("LC_ALL", "C.UTF-8");
+    let output = command.output().unwrap();
+    let text = String::from_utf8_lossy(&output.stdout).replace(&network, NETWORK);
+    let expected = line.split_once("# exits with ").map_or(0, |(_, code)| code.parse().unwrap());
+    assert_eq!(output.status.code(), Some(expected), "{line}\n{text}");
+    let text = text
+        .replace(site.path("state").to_str().unwrap(), "~/.local/state")
+        .replace(site.path("").to_str().unwrap(), "~/");
+    text.lines().map(|line| line.trim_end().to_owned() + "\n").collect()
+}
+
+/// Returns the page with the present output.
+fn record(page: &str) -> String {
+    let (path, site) = (Path::new(ROOT).join("docs").join(page), site_for(page));
+    let (mut text, mut is_inside) = (String::new(), false);
+    for line in fs::read_to_string(&path).unwrap().lines() {
+        let command = line.strip_prefix("$ ").filter(|_| is_inside);
+        if !is_inside || command.is_some() || line.starts_with("```") {
+            text += &format!("{line}\n");
+        }
+        text.extend(command.map(|command| run(&site, command)));
+        if let Some(script) = line.strip_prefix(MARKER).and_then(|rest| rest.strip_prefix("after: ")) {
+            run(&site, script.trim_end_matches("-->"));
+        }
+        is_inside = line.starts_with(MARKER) || (is_inside && line != "```");
+    }
+    if std::env::var_os("ETCD_HA_WRITE_DOCS").is_some() {
+        fs::write(path, &text).unwrap();
+    }
+    text
+}
+
+pub fn the_tutorial_works() {
+    let text = record("tutorial.md");
+    assert!(
+        text.contains("one member at a time") && text.contains("get /config/color\n/config/color\nblue\n"),
+        "{text}"
+    );
+}
+
+/// `ETCD_HA_PAGES` names the only pages to run.
+fn guides(is_chosen: fn(&str) -> bool) {
+    let files = fs::read_dir(Path::new(ROOT).join("docs")).unwrap().flatten();
+    let marked = files.filter(|file| fs::read_to_string(file.path()).is_ok_and(|text| text.contains(MARKER)));
+    let mut pages: Vec<String> = marked
+        .map(|file| file.file_name().into_string().unwrap())
+        .filter(|page| page != "tutorial.md" && is_chosen(page))
+        .collect();
+    assert!(pages.len() > 5, "{pages:?}");
+    pages.retain(|page| std::env::var("ETCD_HA_PAGES").ok().is_none_or(|only| only.contains(page)));
+    pages.retain(|page| std::panic::catch_unwind(|| record(page)).is_err());
+    assert!(pages.is_empty(), "these pages fail: {pages:?}");
+}
+
+pub fn the_guides_from_a_to_m_work() {
+    guides(|page| page < "n");
+}
+
+pub fn the_other_guides_work() {
+    guides(|page| page >= "n");
+}
