@@ -15,7 +15,7 @@ use etcd_ha::operations::Intent;
 ///
 /// It starts members, renews certificates, gives members their files back, rebuilds those whose data is lost or wrong, ends half-finished
 /// joins, and disarms alarms. Old data is kept aside. New hosts, versions and settings of the inventory are left to `deploy`. Where a step
-/// could lose data or needs a person, it prints the choices, and exits with 3.
+/// could lose data or has to be done by hand, it prints the choices, and exits with 3.
 #[derive(Debug, Args)]
 #[command(mut_arg("limit", |limit| limit.hide(true)))]
 pub(super) struct Repair {

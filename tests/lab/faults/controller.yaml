@@ -24,7 +24,7 @@ rows:
     tested_by: ["soak::the_same_command_finishes_a_killed_run_without_data_loss"]
   - id: C08
     fault: the controller is killed while it changes the CA
-    not_covered: there is no command that changes the CA
+    tested_by: ["rotation::a_rotation_converges_after_a_kill_at_each_step"]
   - id: C09
     fault: the connection is lost while a member starts
     tested_by: ["mishaps::a_disconnected_host_rolls_back_a_bad_change_by_itself", "change::a_host_without_a_controller_rolls_back_only_a_bad_change"]
