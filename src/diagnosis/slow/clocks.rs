@@ -1,8 +1,9 @@
 //! Clocks that were wrong. They slow nothing down, but certificates and the times in the logs depend on them.
 
 use super::cause::Cause;
-use super::evidence::{Evidence, Logged, Span, chains};
+use super::evidence::{Evidence, Logged};
 use super::outages::PROBE_INTERVAL;
+use super::span::{Span, chains};
 use super::suspects::Suspect;
 use crate::report::human_seconds;
 use etcd::symptom::Symptom;

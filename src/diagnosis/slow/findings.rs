@@ -3,8 +3,9 @@
 use super::bursts::Burst;
 use super::cause::Cause;
 use super::counters::Counter;
-use super::evidence::{Evidence, Logged, chains};
+use super::evidence::{Evidence, Logged};
 use super::incidents::{GAP, Incident, incidents};
+use super::span::chains;
 use super::timeline::rfc3339;
 use crate::diagnosis::finding::{Finding, Topic};
 use crate::report::{count, human_bytes, human_seconds, human_span};

@@ -2,7 +2,8 @@
 
 use super::bursts::Bursts;
 use super::counters::Sample;
-use super::evidence::{Evidence, HostEvidence, Run, Span};
+use super::evidence::{Evidence, HostEvidence, Run};
+use super::span::Span;
 use crate::cluster::bootstrap::wal_head;
 use crate::diagnosis::explain::{ClusterView, HostView, Unreachable};
 use crate::fleet::{Excerpt, Fleet, Note};

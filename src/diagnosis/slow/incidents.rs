@@ -2,8 +2,9 @@
 
 use super::cause::Cause;
 use super::clocks;
-use super::evidence::{Evidence, Logged, Span, chains};
+use super::evidence::{Evidence, Logged};
 use super::outages::outages;
+use super::span::{Span, chains};
 use super::strains::{Strain, past, present};
 use super::suspects::{Suspect, suspects};
 use etcd::symptom::Symptom;

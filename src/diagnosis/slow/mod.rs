@@ -13,6 +13,7 @@ mod findings;
 mod gather;
 mod incidents;
 mod outages;
+mod span;
 mod strains;
 mod suspects;
 mod timeline;

@@ -2,7 +2,8 @@
 
 use super::cause::Cause;
 use super::counters::Counter;
-use super::evidence::{Evidence, Logged, Span, chains};
+use super::evidence::{Evidence, Logged};
+use super::span::{Span, chains};
 use etcd::symptom::Symptom;
 
 /// A member reports a silent peer at least this often, in seconds.

@@ -2,7 +2,8 @@
 
 use super::cause::Cause;
 use super::counters::{Counter, Link, Sample};
-use super::evidence::{Evidence, Span};
+use super::evidence::Evidence;
+use super::span::Span;
 use crate::report::{human_seconds, human_span};
 use etcd::metrics::SLOW_SYNC;
 

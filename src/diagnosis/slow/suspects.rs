@@ -3,8 +3,9 @@
 use super::bursts::Burst;
 use super::cause::Cause;
 use super::counters::Counter;
-use super::evidence::{Evidence, Logged, Span, chains};
+use super::evidence::{Evidence, Logged};
 use super::outages::{Outage, PEER_TIMEOUT, PROBE_INTERVAL, complaints};
+use super::span::{Span, chains};
 use super::strains::past;
 use crate::report::human_seconds;
 use etcd::symptom::{Symptom, Work};

@@ -2,7 +2,8 @@
 
 use super::bursts::Bursts;
 use super::counters::{Counter, Link};
-use super::evidence::{HostEvidence, Run, Span};
+use super::evidence::{HostEvidence, Run};
+use super::span::Span;
 use super::*;
 use crate::diagnosis::finding::{Finding, Severity};
 use crate::report::{Style, width};

@@ -2,8 +2,9 @@
 
 use super::cause::Cause;
 use super::counters::Counter;
-use super::evidence::{Evidence, Span, chains, moment};
+use super::evidence::{Evidence, moment};
 use super::outages::outages;
+use super::span::{Span, chains};
 use super::suspects::suspects;
 use crate::report::{Style, count, one_line, pad, width, wrap};
 use etcd::symptom::Symptom;
