@@ -422,7 +422,7 @@ fn warnings_about_certificates() {
     assert_eq!((Certificates {}).warnings(&scene.cluster()), ["the CA expires on 2027-01-01"]);
 }
 
-const CLOSE: &str = "firewall: { close: unused }";
+const CLOSE: &str = r#"{"firewall": {"close": "unused"}}"#;
 
 /// The first host has its client port open, and its peer port for the addresses with these last numbers.
 fn with_ufw(peers: &[u8]) -> Scene {
