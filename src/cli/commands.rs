@@ -152,7 +152,11 @@ mod tests {
         for page in pages() {
             let text = std::fs::read_to_string(&page).unwrap();
             // Every second part is a block of code.
-            for line in text.split("```").skip(1).step_by(2).flat_map(str::lines) {
+            let lines = text.split("```").skip(1).step_by(2).flat_map(|block| {
+                let has_output = block.contains("\n$ ");
+                block.lines().filter(move |line| !has_output || line.starts_with("$ "))
+            });
+            for line in lines {
                 let Some(arguments) = arguments(line) else { continue };
                 count += 1;
                 if let Err(error) = parser().try_get_matches_from(arguments) {
