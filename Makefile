@@ -56,7 +56,7 @@ compat: ## builds the released commits, deploys with each, and manages those clu
 	tests/lab/build-released target/released
 	ETCD_HA_LAB=1 ETCD_HA_RELEASED=$$PWD/target/released cargo test --locked --test lab released::
 
-machines: ## a cluster's life with one member in QEMU: its own kernel, SELinux enforcing, firewalld and ufw (root, x86-64)
+machines: ## a cluster's life with one member in QEMU: on arm64, and with SELinux enforcing, firewalld and ufw (root, x86-64)
 	@$(ROOT)
 	@tests/lab/install-needs lab build test machine
 	ETCD_HA_LAB=1 cargo test --locked --test lab systems::an_emulated -- --ignored --nocapture

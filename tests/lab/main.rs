@@ -378,8 +378,12 @@ fn main() -> ExitCode {
     let bench = bench.map(|test| trial(test).with_ignored_flag(!enabled || maintain::bench_size().is_none()));
     // `--ignored` runs these.
     let bench = bench.into_iter().chain(
-        tests![repair::benchmark, systems::an_emulated_machine_has_selinux_and_firewalls]
-            .map(|test| trial(test).with_ignored_flag(true)),
+        tests![
+            repair::benchmark,
+            systems::an_emulated_arm64_member_runs_beside_others,
+            systems::an_emulated_machine_has_selinux_and_firewalls
+        ]
+        .map(|test| trial(test).with_ignored_flag(true)),
     );
     let ended =
         libtest_mimic::run(&arguments, labs.chain(released).chain(bench).chain(pure.into_iter().map(trial)).collect());

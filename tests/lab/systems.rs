@@ -1,7 +1,8 @@
 //! A cluster's life on other systems than Debian 12, with the paths of `inventories/prod.yaml`.
 
+use crate::fixture::{output_of, release_url, releases};
 use crate::site::{Inventory, Site};
-use crate::versions::newest_of;
+use crate::versions::{newest_of, version_of};
 
 const PATHS: &str =
     "paths: { install: /app/etcd, config: /app/etcd/config, bin: /app/etcd/bin, data: /app/etcddata }\n";
@@ -54,14 +55,34 @@ pub fn a_cluster_lives_on_debian_13() {
     crate::slowness::assert_complete_report(&site);
 }
 
+fn for_emulation(site: &Site) -> Inventory {
+    let mut inventory = site.inventory(1..=3);
+    inventory.ssh = inventory.ssh.replace("timeout: 3s", "timeout: 30s");
+    inventory.settings = "election-timeout: 5000\nheartbeat-interval: 500\n".to_owned();
+    inventory
+}
+
+pub fn an_emulated_arm64_member_runs_beside_others() {
+    let version = version_of("trixie");
+    let site = Site::up_with(2, &version);
+    site.lab.run(&["machine", "node03", "arm64"]);
+    assert_eq!(on_last(&site, "uname -m"), "aarch64");
+    let folder = site.path(&format!("mirror/v{version}"));
+    std::fs::create_dir_all(&folder).unwrap();
+    for file in std::fs::read_dir(releases().join(format!("v{version}"))).unwrap().flatten() {
+        std::fs::copy(file.path(), folder.join(file.file_name())).unwrap();
+    }
+    output_of("machine", &["arm64", "release", folder.to_str().unwrap(), &version]);
+    let release = format!("{{ url: \"{}\" }}", release_url(&site.path("mirror")));
+    live(&site, &mut Inventory { release, ..for_emulation(&site) }, "--health-timeout 300");
+}
+
 pub fn an_emulated_machine_has_selinux_and_firewalls() {
     let site = Site::up(2);
     site.lab.run(&["machine", "node03"]);
     let on = |script: &str| on_last(&site, script);
     assert_eq!(on("systemctl start firewalld && getenforce"), "Enforcing");
-    let mut inventory = site.inventory(1..=3);
-    inventory.ssh = inventory.ssh.replace("timeout: 3s", "timeout: 30s");
-    inventory.settings = "election-timeout: 5000\nheartbeat-interval: 500\n".to_owned();
+    let mut inventory = for_emulation(&site);
     inventory.sections = "firewall: manage\n".to_owned();
     live(&site, &mut inventory, "--health-timeout 300");
     assert_eq!(on("getenforce; restorecon -Rnv /app/etcd/releases /app/etcd/config /app/etcddata"), "Enforcing");
