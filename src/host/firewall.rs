@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::net::IpAddr;
 
 /// An open TCP port.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,7 +20,9 @@ impl OpenPort {
         let is_valid = !source.is_empty()
             && !source.starts_with('-')
             && source.chars().all(|c| c.is_ascii_alphanumeric() || ".:-_".contains(c));
-        is_valid.then(|| Self { port, source: Some(source.to_owned()) })
+        // ufw prints addresses in this form.
+        let canonical = source.parse::<IpAddr>().map_or_else(|_| source.to_owned(), |address| address.to_string());
+        is_valid.then(|| Self { port, source: Some(canonical) })
     }
 }
 
@@ -35,7 +38,9 @@ pub struct HostFirewall {
     /// `firewalld` or `ufw`, if one of them is on.
     pub program: Option<&'static str>,
     pub open: BTreeSet<OpenPort>,
-    /// Whether the firewall has those rules for sure: the same program got them, and nobody has changed its files since.
+    /// The member's own addresses at that time. They select the zones of firewalld.
+    pub addresses: BTreeSet<String>,
+    /// Whether the firewall has those rules for sure: the same program got them, and neither its files nor the DNS have changed since.
     pub is_current: bool,
 }
 
@@ -46,6 +51,9 @@ impl HostFirewall {
             ("runs firewalld", _) => self.program = Some("firewalld"),
             ("runs ufw", _) => self.program = Some("ufw"),
             ("changed", _) => self.is_current = false,
+            _ if line.starts_with("on ") => {
+                self.addresses = line.split_whitespace().skip(1).map(str::to_owned).collect()
+            }
             (_, Some((port, ""))) => self.open.extend(port.parse().map(|port| OpenPort { port, source: None })),
             (_, Some((port, source))) => {
                 self.open.extend(port.parse().ok().and_then(|port| OpenPort::for_peer(port, source)))

@@ -56,7 +56,10 @@ elif [ -r /etc/ufw/ufw.conf ] && command -v ufw >/dev/null 2>&1; then
   while read -r line; do if [ "$line" = ENABLED=yes ]; then v firewall 'runs ufw'; fi; done </etc/ufw/ufw.conf
 fi
 if [ -r "$FIREWALL" ]; then
-  while read -r line; do v firewall "$line"; done <"$FIREWALL"
+  while read -r key name known; do
+    if [ "$key" != name ]; then v firewall "$key${name:+ $name $known}"; continue; fi
+    getent ahosts "$name" | while read -r address _; do case " $known " in *" $address "*) ;; *) v firewall changed;; esac; done
+  done <"$FIREWALL"
   for f in /etc/firewalld/firewalld.conf /etc/firewalld/zones /etc/firewalld/zones/*.xml /etc/ufw/user*.rules; do
     if [ "$f" -nt "$FIREWALL" ]; then v firewall changed; fi
   done

@@ -184,6 +184,11 @@ pub async fn probe_peers(fleet: &Fleet) -> Reach {
                 }
             }
         }
+        Some(_) if fleet.inventory.firewall == crate::inventory::Firewall::Manage => {
+            let hint = "look for a rule of your own or another firewall that blocks the peer port, or correct `address`; \
+                        add an address from which a host connects to its `extra_names`";
+            reach.hint.get_or_insert(hint.to_owned());
+        }
         Some(probe) => {
             let commands = firewall_commands(hosts[probe.to].peer_port);
             let closed = format!(

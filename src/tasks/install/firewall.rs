@@ -1,6 +1,7 @@
 //! `firewall`: opens and closes the members' ports. A member that joins or leaves concerns all hosts, whatever the run is limited to.
 
 use crate::cluster::{Change, Cluster};
+use crate::desired::config::options_in;
 use crate::fleet::{Fleet, TaskError};
 use crate::host::{HostFacts, HostLayout, OpenPort, Script, with_parameters};
 use crate::inventory::{self, Host};
@@ -38,6 +39,22 @@ fn urls(texts: &[String]) -> impl Iterator<Item = MemberUrl> {
 
 fn staying<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = &'a Host> {
     cluster.inventory.hosts.iter().filter(|host| Some(host.name.as_str()) != cluster.local.leaving)
+}
+
+/// The URLs in an option of the host's active files, if other hosts can reach them. After a rollback, the inventory has others.
+fn active_urls(facts: &HostFacts, option: &str) -> Vec<MemberUrl> {
+    let options = options_in(facts.environment.as_deref().unwrap_or_default());
+    let list = options.iter().find_map(|line| line.strip_prefix(option)?.strip_prefix('=')).unwrap_or_default();
+    let is_local = |name: &str| name == "localhost" || name.parse().is_ok_and(|address: IpAddr| address.is_loopback());
+    list.split(',').filter_map(|text| text.parse::<MemberUrl>().ok()).filter(|url| !is_local(url.host())).collect()
+}
+
+/// The member's addresses, also the one from which it is about to move.
+fn addresses(host: &Host, facts: &HostFacts) -> BTreeSet<String> {
+    let active = active_urls(facts, "ETCD_INITIAL_ADVERTISE_PEER_URLS");
+    let active = active.iter().filter_map(|url| OpenPort::for_peer(url.port(), url.host())?.source);
+    let own = [host.address.clone(), host.peer_address().to_owned()];
+    host.listen.iter().map(ToString::to_string).chain(own).chain(active).collect()
 }
 
 /// The rules for the inventory and for the member list, since the inventory may be old or not applied yet.
@@ -96,8 +113,9 @@ impl Firewall {
                         .members
                         .as_ref()
                         .is_some_and(|members| members.has_quorum() && members.unknown_hosts().is_empty());
-                let is_of_leaving =
-                    |rule: &OpenPort| leaving.is_some_and(|gone| rule.source.as_deref() == Some(gone.peer_address()));
+                let is_of_leaving = |rule: &OpenPort| {
+                    leaving.and_then(|gone| OpenPort::for_peer(rule.port, gone.peer_address())).as_ref() == Some(rule)
+                };
                 let needed = needed(cluster, host);
                 open.iter()
                     .filter(|rule| needed.contains(rule) || !(knows_all || is_of_leaving(rule)))
@@ -112,8 +130,10 @@ impl Firewall {
         let all = cluster.observed().filter(|(_, facts)| facts.firewall.program.is_some());
         let verifies = self.close.is_none() && is_managed(cluster);
         all.map(|(host, facts)| (host, facts, self.desired(cluster, host, &facts.firewall.open)))
-            .filter(|(_, facts, rules)| {
-                *rules != facts.firewall.open || (verifies && !facts.firewall.is_current && !rules.is_empty())
+            .filter(|(host, facts, rules)| {
+                let is_current =
+                    || facts.firewall.is_current && addresses(host, facts).is_subset(&facts.firewall.addresses);
+                *rules != facts.firewall.open || (verifies && !is_current() && !rules.is_empty())
             })
             .collect()
     }
@@ -126,7 +146,9 @@ impl ControllerTask for Firewall {
             let ports: Vec<String> = rules.symmetric_difference(&facts.firewall.open).map(named).collect();
             let place = format!("{} on `{}`", facts.firewall.program.unwrap_or_default(), host.name);
             Summary::new(match self.close {
-                _ if ports.is_empty() => format!("{place} was changed: open any port again that it lacks"),
+                _ if ports.is_empty() => {
+                    format!("{place}: check the rules, since the firewall or an address has changed")
+                }
                 None => format!("{place}: open port {}", ports.join(", ")),
                 Some(_) => format!("{place}: close port {}", ports.join(", ")),
             })
@@ -166,13 +188,12 @@ impl ControllerTask for Firewall {
 
 async fn set(fleet: &Fleet, host: &Host, facts: &HostFacts, rules: &Rules) -> Result<(), TaskError> {
     let layout = HostLayout::of(host);
-    let listen: String = host.listen.iter().map(|address| format!(" {address}")).collect();
     let text = with_parameters(
         &[
             ("PROGRAM", &facts.firewall.program.unwrap_or_default()),
             ("UNIT", &layout.unit),
             ("RECORD", &layout.firewall_record()),
-            ("ADDRESSES", &format!("{} {}{listen}", host.address, host.peer_address())),
+            ("ADDRESSES", &Vec::from_iter(addresses(host, facts)).join(" ")),
             ("RULES", &rules.iter().map(|rule| format!("{rule} ")).collect::<String>()),
         ],
         include_str!("firewall.sh"),

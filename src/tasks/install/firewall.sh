@@ -3,10 +3,11 @@
 # reloads nothing, and leaves the rules of others alone.
 export LC_ALL=C
 
+# A name that does not resolve keeps its last addresses, since a lost host may have lost its name, too.
 resolve() {
   case $1 in
     *:*) echo "$1";;
-    *[!0-9.]*) getent ahosts "$1" | cut -d ' ' -f 1 | sort -u | grep . || { echo "cannot resolve the name $1" >&2; return 1; };;
+    *[!0-9.]*) getent ahosts "$1" | cut -d ' ' -f 1 | sort -u | grep . || sed -n "s/^name $1 //p" "$RECORD" 2>/dev/null || :;;
     *) echo "${1:-any}";;
   esac
 }
@@ -18,8 +19,8 @@ with_ufw() {
   desired=$(for rule in $resolved; do
     if [ "${rule#*/}" = any ]; then echo "allow ${rule%/*}/tcp"; else echo "allow from ${rule#*/} to any port ${rule%/*} proto tcp"; fi
   done)
-  # ufw would put our comment on an equal rule of the user.
-  lacking "$desired" "$(echo "$added" | sed "s/^ufw //; s/ comment '.*//")" | while read -r rule; do ufw $rule comment "$mark" </dev/null; done
+  # ufw would put our comment and our action on the user's rule for the same port and source.
+  lacking "$desired" "$(echo "$added" | sed "s/^ufw [a-z]*\( log[-a-z]*\)*/allow/; s/ comment '.*//")" | while read -r rule; do ufw $rule comment "$mark" </dev/null; done
   lacking "$(echo "$added" | sed -n "s/^ufw \(.*\) comment '$mark'\$/\1/p")" "$desired" | while read -r rule; do ufw delete $rule </dev/null; done
 }
 
@@ -62,9 +63,10 @@ with_firewalld() {
   done
 }
 
-resolved=
+resolved='' notes="on $ADDRESSES"
 for rule in $RULES; do
   sources=$(resolve "${rule#*/}")
+  if [ "$sources" != "${rule#*/}" ] && [ "$sources" != any ]; then notes=$(echo "$notes"; echo name "${rule#*/}" $sources); fi
   for source in $sources; do resolved="$resolved ${rule%/*}/$source"; done
 done
 umask 022
@@ -72,6 +74,6 @@ umask 022
 find "/etc/$PROGRAM" ! -type l -exec sync {} +
 if [ -z "$RULES" ]; then rm -f "$RECORD"; rmdir "${RECORD%/*}" 2>/dev/null || :; exit; fi
 mkdir -p "${RECORD%/*}"
-printf '%s\n' "$PROGRAM" $RULES >"$RECORD.new"
+printf '%s\n' "$PROGRAM" $RULES "$notes" >"$RECORD.new"
 sync "$RECORD.new"
 mv "$RECORD.new" "$RECORD"

@@ -70,7 +70,7 @@ pub(super) fn cases() -> Vec<Case> {
             "firewall",
             "the user has changed rules",
             with_ufw(&[56, 57]).facts(|facts| facts.firewall.is_current = false),
-            changes(["ufw on `node01` was changed: open any port again that it lacks"]),
+            changes(["ufw on `node01`: check the rules, since the firewall or an address has changed"]),
         ),
         case(
             CLOSE,
@@ -429,8 +429,10 @@ fn with_ufw(peers: &[u8]) -> Scene {
     use crate::host::{HostFirewall, OpenPort};
     let open = peers.iter().filter_map(|last| OpenPort::for_peer(2380, &format!("10.19.0.{last}")));
     let open = open.chain([OpenPort { port: 2379, source: None }]).collect();
-    let mut scene =
-        Scene::deployed().facts(|facts| facts.firewall = HostFirewall { program: Some("ufw"), open, is_current: true });
+    let mut scene = Scene::deployed().facts(|facts| {
+        facts.firewall =
+            HostFirewall { program: Some("ufw"), open, addresses: ["10.19.0.55".to_owned()].into(), is_current: true }
+    });
     scene.inventory.firewall = crate::inventory::Firewall::Manage;
     scene
 }
