@@ -10,4 +10,4 @@ plays:
 
   - name: Check health
     hosts: controller
-    tasks: [health]
+    tasks: [firewall, health]

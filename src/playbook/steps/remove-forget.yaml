@@ -5,3 +5,4 @@ plays:
     hosts: controller
     tasks:
       - forget_left_out: { gone: true }
+      - firewall: { close: unused }

@@ -3,4 +3,6 @@ name: repair-cancel-join
 plays:
   - name: Remove the member from the cluster
     hosts: controller
-    tasks: [leave_cluster]
+    tasks:
+      - leave_cluster
+      - firewall: { close: unused }

@@ -58,7 +58,7 @@ fn addresses(host: &Host, facts: &HostFacts) -> BTreeSet<String> {
 }
 
 /// The rules for the inventory and for the member list, since the inventory may be old or not applied yet.
-fn needed(cluster: &Cluster<'_>, host: &Host) -> Rules {
+fn needed(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> Rules {
     let has_left = |member: &Listed| {
         cluster.leaving().is_some_and(|gone| {
             urls(&member.peer_urls).any(|url| url.host() == gone.peer_address() && url.port() == gone.peer_port)
@@ -89,9 +89,12 @@ fn needed(cluster: &Cluster<'_>, host: &Host) -> Rules {
                 .map(IpAddr::to_string)
         };
         sources.extend(source().into_iter().chain([other.peer_address().to_owned()]));
+        sources.extend(other.extra_addresses().map(|address| address.to_string()));
     }
     let public =
         client_ports.into_iter().filter(|_| !host.is_private()).chain(host.metrics.map(|metrics| metrics.port));
+    let active = ["ETCD_LISTEN_CLIENT_URLS", "ETCD_LISTEN_METRICS_URLS"].map(|option| active_urls(facts, option));
+    let public = public.chain(active.iter().flatten().map(MemberUrl::port));
     let of_peers =
         peer_ports.iter().flat_map(|port| sources.iter().filter_map(|source| OpenPort::for_peer(*port, source)));
     of_peers.chain(public.map(|port| OpenPort { port, source: None })).collect()
@@ -99,15 +102,16 @@ fn needed(cluster: &Cluster<'_>, host: &Host) -> Rules {
 
 impl Firewall {
     /// The rules that the host has afterwards. Closing follows the host's record, also if the inventory no longer manages the firewall.
-    fn desired(&self, cluster: &Cluster<'_>, host: &Host, open: &Rules) -> Rules {
-        let leaving = cluster.leaving();
+    fn desired(&self, cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> Rules {
+        let (open, leaving) = (&facts.firewall.open, cluster.leaving());
         match self.close {
-            None if is_managed(cluster) => open | &needed(cluster, host),
+            None if is_managed(cluster) => open | &needed(cluster, host, facts),
             None => open.clone(),
             Some(close) if close == Close::All || leaving == Some(host) || open.is_empty() => Rules::new(),
             Some(_) => {
-                // A host that was not observed may connect from any of the addresses.
+                // A host that was not observed may connect from any of the addresses. So may the hosts that `restore --undo` brings back.
                 let knows_all = is_managed(cluster)
+                    && (facts.left_out.is_empty() || !facts.restore_data)
                     && staying(cluster).all(|host| cluster.node(host).is_observed())
                     && cluster
                         .members
@@ -116,7 +120,7 @@ impl Firewall {
                 let is_of_leaving = |rule: &OpenPort| {
                     leaving.and_then(|gone| OpenPort::for_peer(rule.port, gone.peer_address())).as_ref() == Some(rule)
                 };
-                let needed = needed(cluster, host);
+                let needed = needed(cluster, host, facts);
                 open.iter()
                     .filter(|rule| needed.contains(rule) || !(knows_all || is_of_leaving(rule)))
                     .cloned()
@@ -129,7 +133,7 @@ impl Firewall {
     fn changes<'c>(&self, cluster: &'c Cluster<'_>) -> Vec<(&'c Host, &'c HostFacts, Rules)> {
         let all = cluster.observed().filter(|(_, facts)| facts.firewall.program.is_some());
         let verifies = self.close.is_none() && is_managed(cluster);
-        all.map(|(host, facts)| (host, facts, self.desired(cluster, host, &facts.firewall.open)))
+        all.map(|(host, facts)| (host, facts, self.desired(cluster, host, facts)))
             .filter(|(host, facts, rules)| {
                 let is_current =
                     || facts.firewall.is_current && addresses(host, facts).is_subset(&facts.firewall.addresses);

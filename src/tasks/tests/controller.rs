@@ -73,6 +73,34 @@ pub(super) fn cases() -> Vec<Case> {
             changes(["ufw on `node01`: check the rules, since the firewall or an address has changed"]),
         ),
         case(
+            "firewall",
+            "a port from before a rollback",
+            with_ufw(&[56, 57]).facts(|facts| {
+                facts.environment =
+                    Some("ETCD_LISTEN_METRICS_URLS=http://127.0.0.1:9,http://[::1]:8,http://0.0.0.0:2381\n".to_owned())
+            }),
+            changes(["ufw on `node01`: open port 2381 for all"]),
+        ),
+        case(
+            "firewall",
+            "another address",
+            with_ufw(&[56, 57]).facts(|facts| facts.firewall.addresses.clear()),
+            changes(["ufw on `node01`: check the rules, since the firewall or an address has changed"]),
+        ),
+        case(
+            CLOSE,
+            "a restore can be undone",
+            with_ufw(&[56, 57, 99]).facts(|facts| {
+                facts.left_out.push(crate::host::OtherHost {
+                    name: "old".to_owned(),
+                    address: "10.19.0.99".to_owned(),
+                    port: 2379,
+                });
+                facts.restore_data = true;
+            }),
+            nothing(),
+        ),
+        case(
             CLOSE,
             "a former member",
             with_ufw(&[56, 57, 99]),
