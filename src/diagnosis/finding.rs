@@ -21,6 +21,7 @@ pub enum Fix {
     /// Signs the certificates of adopted members again.
     RenewFound,
     RenewCertificates,
+    OpenPorts,
     Start,
     RollBack,
     RestoreFiles,
@@ -42,6 +43,7 @@ impl Fix {
         match self {
             Self::RenewFound => "sign them again with the same CA, in their files; no member restarts for that",
             Self::RenewCertificates => "renew the certificates",
+            Self::OpenPorts => "open the ports",
             Self::Start => "start it",
             Self::RollBack => "roll that change back",
             Self::RestoreFiles => "give it its files again",

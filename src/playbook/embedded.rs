@@ -14,7 +14,7 @@ const TEMPLATES: &[(&str, &str)] = embed!("../../playbooks":
 /// The variants and single steps that commands choose. Their names are released, too.
 const STEPS: &[(&str, &str)] = embed!("steps":
     "certs-outage" "destroy-data" "reboot-all" "reboot-if-required" "remove-forget" "repair-alarm"
-    "repair-cancel-join" "repair-certificates" "repair-files" "repair-remove" "repair-remove-wrong"
+    "repair-cancel-join" "repair-certificates" "repair-files" "repair-firewall" "repair-remove" "repair-remove-wrong"
     "restore-cancel" "restore-discard" "restore-return" "restore-undo" "stop-old" "stop-some"
 );
 

@@ -33,6 +33,7 @@ pub use entry::Entry;
 pub use general::template::VARIABLES;
 pub(crate) use install::certificates::{OTHER_ROTATION, no_other_list, require_unfrozen, same_trust};
 pub use install::change_pki::ChangePki;
+pub(crate) use install::firewall::Firewall;
 pub use install::rollback::{BUSY, GRACE, roll_back, rolled_back};
 pub(crate) use membership::remove_member::unusable;
 pub(crate) use restore::discard_old_data::DiscardOldData;

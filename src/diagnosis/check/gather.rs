@@ -53,7 +53,9 @@ pub async fn check(
     let paths = paths::paths(&reached, &probes, &latencies);
     let timing = paths::timing(&paths, slowest_disk(hosts, &answers));
     let is_closed = |answer: &Answer| answer.facts.firewall.program.is_some() && !answer.facts.firewall.is_current;
-    let opens_ports = fleet.inventory.firewall == Firewall::Manage && answers.iter().flatten().any(is_closed);
+    let lacks_rules = cluster.iter().any(|cluster| !crate::tasks::Firewall { close: None }.changes(cluster).is_empty());
+    let opens_ports =
+        fleet.inventory.firewall == Firewall::Manage && (lacks_rules || answers.iter().flatten().any(is_closed));
     let mut report = Report { findings: Vec::new(), paths, timing };
     for (host, answer) in hosts.iter().zip(answers) {
         let findings = match answer {

@@ -56,7 +56,10 @@ pub(in crate::operations) fn findings(cluster: &Cluster<'_>, evidence: &Evidence
     }
     let Some(members) = cluster.members.as_deref() else { return Ok(untried(evidence, without_answers(cluster))) };
     let hosts = hosts.filter(|host| !is_pending(cluster, host));
-    let findings = hosts.filter_map(|host| members::finding(cluster, members, host)).chain(quorum::others(members));
+    let findings = hosts
+        .flat_map(|host| [members::closed_ports(cluster, members, host), members::finding(cluster, members, host)])
+        .flatten()
+        .chain(quorum::others(members));
     let findings = findings.map(|finding| found_certificates::limited(cluster, finding));
     let findings = expired
         .into_iter()

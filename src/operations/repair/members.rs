@@ -15,7 +15,7 @@ use crate::diagnosis::starts_as_desired;
 use crate::fleet::crash_cause;
 use crate::host::{Generation, HostFacts, HostLayout, Installation};
 use crate::inventory::Host;
-use crate::tasks::unusable;
+use crate::tasks::{Firewall, unusable};
 use common::error::Explain as _;
 use etcd::client::CallError;
 use std::slice;
@@ -269,4 +269,18 @@ fn new_member(node: &HostNode<'_>, members: &ClusterHealth, finding: Finding) ->
         unusable(node).is_some() && (is_wrong || (!can_join && node.cluster.inventory.hosts.iter().all(is_known)));
     let finding = finding.run(leaves_first.then_some(Fix::Remove)).run(can_join.then_some(Fix::Rebuild));
     if can_join { finding.outside("see why the attempt above failed") } else { finding }
+}
+
+/// A change of the firewall or of the DNS is only suspected if a member is not healthy.
+pub(super) fn closed_ports(cluster: &Cluster<'_>, members: &ClusterHealth, host: &Host) -> Option<Finding> {
+    let facts = cluster.node(host).facts().required().ok()?;
+    let is_in_doubt = Firewall::has_rules(cluster, facts) && !facts.firewall.is_current && facts.unit.runs();
+    let problem = if Firewall::keeps_member_out(cluster, host, facts) {
+        "its firewall has no rule for one of the members"
+    } else if is_in_doubt && finding(cluster, members, host).is_some() {
+        "its firewall or the address of a member has changed since the ports were opened"
+    } else {
+        return None;
+    };
+    Some(Finding::of(host, problem).run([Fix::OpenPorts]))
 }

@@ -97,7 +97,7 @@ impl Decision<'_> {
         let version = |host: &String| deployed(self.cluster, Some(host)).version;
         match (fix, subjects.first().map(version)) {
             (Fix::RestoreFiles | Fix::Revoke, first) => subjects.retain(|host| Some(version(host)) == first),
-            (Fix::Start | Fix::Wait, _) => {}
+            (Fix::OpenPorts | Fix::Start | Fix::Wait, _) => {}
             _ => subjects.truncate(1),
         }
         let first = subjects.first().map_or("", String::as_str);
@@ -111,6 +111,7 @@ impl Decision<'_> {
                 return Ok(Pass { step: Step::Repair(fix, subjects), ..pass });
             }
             Fix::RenewCertificates => "repair-certificates",
+            Fix::OpenPorts => "repair-firewall",
             Fix::Start => "start",
             Fix::RollBack => "rollback",
             Fix::RestoreFiles | Fix::Revoke => "repair-files",
@@ -126,7 +127,7 @@ impl Decision<'_> {
         let playbook = if self.lacks_backup_job(first) { playbook } else { playbook.without_backup_job() };
         let pass = match (fix, first.parse::<NamedHost>()) {
             (Fix::CancelJoin, Ok(member)) => leave(&inventory, &member, playbook)?,
-            (Fix::RenewCertificates | Fix::Wait | Fix::Disarm | Fix::FreeSpace, _) => {
+            (Fix::RenewCertificates | Fix::OpenPorts | Fix::Wait | Fix::Disarm | Fix::FreeSpace, _) => {
                 Pass::new(Step::Play, playbook, &inventory)
             }
             _ => Pass { limit: subjects.clone(), ..Pass::new(Step::Play, playbook.without_health(), &inventory) },

@@ -101,6 +101,20 @@ fn needed(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> Rules {
 }
 
 impl Firewall {
+    /// Whether the host has missed the join of a member. Rules that only the inventory asks for are left to `deploy`.
+    pub(crate) fn keeps_member_out(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> bool {
+        let listed =
+            cluster.members.iter().flat_map(|members| members.list()).filter(|member| member.name != host.name);
+        let others = listed.flat_map(|member| urls(&member.peer_urls)).filter(|url| url.host() != host.peer_address());
+        let mut rules = others.filter_map(|url| OpenPort::for_peer(host.peer_port, url.host()));
+        Self::has_rules(cluster, facts)
+            && rules.any(|rule| facts.firewall.open.iter().all(|open| open.source != rule.source))
+    }
+
+    pub(crate) fn has_rules(cluster: &Cluster<'_>, facts: &HostFacts) -> bool {
+        is_managed(cluster) && facts.firewall.program.is_some() && !facts.firewall.open.is_empty()
+    }
+
     /// The rules that the host has afterwards. Closing follows the host's record, also if the inventory no longer manages the firewall.
     fn desired(&self, cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> Rules {
         let (open, leaving) = (&facts.firewall.open, cluster.leaving());
@@ -129,8 +143,9 @@ impl Firewall {
         }
     }
 
-    /// The hosts to change, each with its program and its new rules.
-    fn changes<'c>(&self, cluster: &'c Cluster<'_>) -> Vec<(&'c Host, &'c HostFacts, Rules)> {
+    /// The hosts to change, each with its new rules.
+    #[must_use]
+    pub fn changes<'c>(&self, cluster: &'c Cluster<'_>) -> Vec<(&'c Host, &'c HostFacts, Rules)> {
         let all = cluster.observed().filter(|(_, facts)| facts.firewall.program.is_some());
         let verifies = self.close.is_none() && is_managed(cluster);
         all.map(|(host, facts)| (host, facts, self.desired(cluster, host, facts)))
