@@ -47,7 +47,14 @@ done
 for c in ss ip; do command -v "$c" >/dev/null 2>&1 || v lacks "$c"; done
 for c in $INSTALLERS; do if command -v "$c" >/dev/null 2>&1; then v installer "$c"; break; fi; done
 if [ -r /sys/fs/selinux/enforce ]; then
-  if command -v semanage >/dev/null 2>&1; then v selinux semanage; else v selinux chcon; fi
+  if command -v semanage >/dev/null 2>&1; then
+    v selinux semanage
+    for f in "$INSTALL/releases" "$CONFIG" "$DATA" "${WAL%/*}"; do
+      if label=$({ cd -P "$f" && exec matchpathcon -n "$PWD"; } 2>/dev/null); then v default-label "$label $f"; fi
+    done
+  else
+    v selinux chcon
+  fi
   stat -L -c 'label %C %n' "$INSTALL/releases" "$CONFIG" "$DATA" "${WAL%/*}" 2>/dev/null || :
 fi
 if [ -L /run/systemd/units/invocation:firewalld.service ]; then

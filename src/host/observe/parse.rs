@@ -50,10 +50,8 @@ impl HostFacts {
                 "installer" => facts.installer = Some(value.to_owned()),
                 "selinux" => facts.lacks_semanage = value != "semanage",
                 "firewall" => facts.firewall.read(value),
-                "label" => {
-                    let (context, path) = value.split_once(' ').unwrap_or_default();
-                    facts.labels.extend(context.split(':').nth(2).map(|kind| (path.to_owned(), kind.to_owned())));
-                }
+                "label" => facts.labels.extend(selinux_type(value)),
+                "default-label" => facts.default_labels.extend(selinux_type(value)),
                 "boot-mount" => _ = facts.boot_mounts.insert(value.trim_end_matches('/').to_owned()),
                 "account" => facts.account = true,
                 "booted" => facts.booted_by_systemd = true,
@@ -303,4 +301,10 @@ fn stat(line: &str) -> Option<(String, FileState, String)> {
     let stamp = format!("{size} {time} {mode}");
     let mode = u32::from_str_radix(mode, 8).ok()?;
     Some((path.to_owned(), FileState { kind, mode, owner: format!("{owner}:{group}") }, stamp))
+}
+
+/// The path and the type in `CONTEXT PATH`.
+fn selinux_type(value: &str) -> Option<(String, String)> {
+    let (context, path) = value.split_once(' ')?;
+    Some((path.to_owned(), context.split(':').nth(2)?.to_owned()))
 }

@@ -21,7 +21,9 @@ fn desired(host: &Host, with_data: bool) -> Vec<(String, &'static str)> {
 
 pub(super) fn changes(host: &Host, facts: &HostFacts, with_data: bool) -> Vec<Summary> {
     let is_wrong = |(path, kind): &(String, &str)| {
-        facts.labels.get(path).is_some_and(|own| own != kind && GENERIC.split(' ').any(|generic| generic == own))
+        let is_replaced = |own: &String| own != kind && GENERIC.split(' ').any(|generic| generic == own);
+        let lacks_rule = facts.default_labels.get(path).is_some_and(is_replaced);
+        facts.labels.get(path).is_some_and(|own| is_replaced(own) || (own == kind && lacks_rule))
     };
     desired(host, with_data)
         .into_iter()
@@ -40,6 +42,16 @@ pub(super) fn script(host: &Host, with_data: bool) -> String {
 mod tests {
     use super::*;
     use crate::inventory::Inventory;
+
+    #[test]
+    fn a_label_without_a_rule_gets_one() {
+        let inventory = Inventory::parse("a.yaml".as_ref(), "cluster: a\nhosts: [192.0.2.1]\n").unwrap();
+        let of = |kind: &str| [("/opt/etcd/releases".into(), kind.into())].into();
+        for (own, default, count) in [("bin_t", "usr_t", 1), ("bin_t", "bin_t", 0), ("etcd_exec_t", "usr_t", 0)] {
+            let facts = HostFacts { labels: of(own), default_labels: of(default), ..HostFacts::default() };
+            assert_eq!(changes(&inventory.hosts[0], &facts, true).len(), count, "{own} {default}");
+        }
+    }
 
     #[test]
     fn only_generic_types_are_replaced() {

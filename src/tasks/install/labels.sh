@@ -1,24 +1,38 @@
 # shellcheck shell=sh
-# Labels each `TYPE:FOLDER` of LABELS whose type is GENERIC. The rules come first, so that the next run finishes an interrupted one.
-mislabelled() {
+# Labels each `TYPE:FOLDER` of LABELS whose type is GENERIC, and has the policy keep that label.
+is_generic() { case " $GENERIC " in *" $1 "*) :;; *) false;; esac; }
+inspect() {
   kind=${1%%:*}
   enter "${1#*:}"
   own=$(stat -c %C . | cut -d : -f 3)
-  case " $GENERIC " in *" $own "*) [ "$own" != "$kind" ];; *) false;; esac
+}
+missing_rules() {
+  known=$(cat /etc/selinux/*/contexts/files/file_contexts.local 2>/dev/null) || :
+  for label in $LABELS; do
+    inspect "$label"
+    default=$(matchpathcon -n "$(pwd -P)" | cut -d : -f 3)
+    if [ "$default" != "$kind" ] && is_generic "$default" && { [ "$own" = "$kind" ] || is_generic "$own"; }; then
+      pattern="$(pwd -P | sed 's/[^A-Za-z0-9/_@-]/./g')(/.*)?"
+      case $known in *"$pattern "*) verb=-m;; *) verb=-a;; esac
+      echo "fcontext $verb -t $kind '$pattern'"
+    fi
+  done
 }
 if [ -r /sys/fs/selinux/enforce ]; then
   if command -v semanage >/dev/null 2>&1; then
-    # Each call compiles the policy.
-    known=$(cat /etc/selinux/*/contexts/files/file_contexts.local 2>/dev/null) || :
-    rules=$(for label in $LABELS; do
-      if ! mislabelled "$label" || matchpathcon -n "$(pwd -P)" | grep -q ":$kind"; then continue; fi
-      pattern="$(pwd -P | sed 's/[^A-Za-z0-9/_@-]/./g')(/.*)?"
-      case $known in (*"$pattern "*) verb=-m;; (*) verb=-a;; esac
-      echo "fcontext $verb -t $kind '$pattern'"
-    done)
-    if [ -n "$rules" ]; then echo "$rules" | semanage import -N; fi
+    # Each call compiles the policy. The rule for a folder may make one necessary for a folder inside.
+    for _ in outer inner; do
+      rules=$(missing_rules)
+      if [ -z "$rules" ]; then break; fi
+      echo "$rules" | semanage import -N
+    done
   fi
   for label in $LABELS; do
-    if mislabelled "$label"; then chcon -R -h -t "$kind" .; fi
+    inspect "$label"
+    if [ "$own" != "$kind" ] && is_generic "$own"; then
+      # The folder itself is the last, so that the next run finishes an interrupted one.
+      PATH=/usr/bin:/bin find . -mindepth 1 -context "*:$own:*" -execdir chcon -h -t "$kind" {} +
+      chcon -t "$kind" .
+    fi
   done
 fi
