@@ -93,14 +93,17 @@ pub fn an_emulated_machine_has_selinux_and_firewalls() {
         std::net::TcpStream::connect_timeout(&address, std::time::Duration::from_secs(3)).is_ok()
     };
     assert_eq!([2379, 2380].map(is_open), [true, false]);
+    on("rm /etc/firewalld/zones/*.xml && firewall-cmd --reload");
+    assert_eq!([2379, 2380].map(is_open), [false, false]);
+    site.run("deploy").exits(0).says(&["firewalld on `node03`: check the rules"]);
     site.run("remove node02").exits(0);
     let rules = on("firewall-cmd --list-rich-rules; cat /etc/firewalld/zones/*.xml");
     assert_eq!([1, 2].map(|host| rules.matches(&site.lab.address(host)).count()), [2, 0], "{rules}");
 
-    on("systemctl disable --now firewalld && ufw allow 22/tcp && ufw allow 2379/tcp && ufw --force enable");
+    on("systemctl disable --now firewalld && ufw allow 22/tcp && ufw limit 2379/tcp && ufw --force enable");
     site.run("deploy").exits(0).says(&["ufw on `node03`"]);
     site.run("deploy").exits(0).says(&["lab is up to date"]);
     assert_eq!([2379, 2380].map(is_open), [true, false]);
     site.run("destroy --yes-destroy lab").exits(0);
-    assert_eq!(on("ufw show added | tail -n +2"), "ufw allow 22/tcp\nufw allow 2379/tcp", "the user's rules stay");
+    assert_eq!(on("ufw show added | tail -n +2"), "ufw allow 22/tcp\nufw limit 2379/tcp", "the user's rules stay");
 }
