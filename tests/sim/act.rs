@@ -18,6 +18,7 @@ pub const REBOOT_TIME: Time = 20_000;
 #[derive(Debug, Clone)]
 pub enum Step {
     Prepare,
+    OpenPorts(std::collections::BTreeSet<etcd_ha::host::OpenPort>),
     Unpack(Rc<HostFiles>),
     /// Writes the files of a generation atomically.
     Stage(String, Rc<HostFiles>),
@@ -217,6 +218,7 @@ impl Site {
                 self.stop(place);
                 self.start_member(place);
             }
+            Step::OpenPorts(rules) => disk.open_ports.clone_from(rules),
             Step::Disable => machine.unit.enabled = false,
             Step::Stop => {
                 self.check_shutdown(place, true);

@@ -60,6 +60,7 @@ pub struct Combination {
     pub style: Style,
     pub adviser: Adviser,
     pub files: Files,
+    pub has_firewall: bool,
 }
 
 impl Combination {
@@ -90,6 +91,7 @@ impl Combination {
                 Files::WrongPassword,
                 Files::ExpiredAdmin,
             ]),
+            has_firewall: random.percent(50),
         };
         std::iter::repeat_with(&mut any).find(Self::can_exist).expect("it never ends")
     }
@@ -134,13 +136,16 @@ impl Combination {
             Protocols::Tls => "",
         };
         let has_password = self.authentication == Authentication::Passwords;
-        tls.to_owned() + if has_password { "auth: { user: root, password: { file: password } }\n" } else { "" }
+        let firewall = if self.has_firewall { "firewall: manage\n" } else { "" };
+        tls.to_owned()
+            + firewall
+            + if has_password { "auth: { user: root, password: { file: password } }\n" } else { "" }
     }
 
-    fn values(&self) -> [String; 8] {
-        let Self { versions, protocols, authentication, origin, half_done, style, adviser, files } = self;
-        let values: [&dyn std::fmt::Debug; 8] =
-            [versions, protocols, authentication, origin, half_done, style, adviser, files];
+    fn values(&self) -> [String; 9] {
+        let Self { versions, protocols, authentication, origin, half_done, style, adviser, files, has_firewall } = self;
+        let values: [&dyn std::fmt::Debug; 9] =
+            [versions, protocols, authentication, origin, half_done, style, adviser, files, has_firewall];
         std::array::from_fn(|dimension| format!("{dimension}:{:?}", values[dimension]))
     }
 }
@@ -153,10 +158,10 @@ fn the_histories_of_ci_have_all_pairs_of_values() {
             (1..=histories).map(|seed| Combination::choose(&mut Random::new(seed)).values()).collect();
         values
             .into_iter()
-            .flat_map(|values| (0..64).map(move |n| (values[n / 8].clone(), values[n % 8].clone())))
+            .flat_map(|values| (0..81).map(move |n| (values[n / 9].clone(), values[n % 9].clone())))
             .collect()
     };
     let all = pairs(40_000);
-    assert_eq!(all.iter().filter(|(one, other)| one == other).count(), 31, "a value never occurs");
+    assert_eq!(all.iter().filter(|(one, other)| one == other).count(), 33, "a value never occurs");
     assert_eq!(pairs(crate::combinations(20_000)), all);
 }

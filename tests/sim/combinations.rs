@@ -35,6 +35,7 @@ impl Runner {
         let text = inventory_text(HOSTS, Variant::Base).replace("3.5.30", combination.versions.0);
         site.inventory = text.replace("hosts:", &(combination.sections() + "hosts:"));
         site.has_users = combination.authentication != Authentication::Off;
+        site.machines.iter_mut().for_each(|machine| machine.has_firewall = combination.has_firewall);
         site.trace = with_trace.then(|| format!("{combination:?}\n"));
         self.on_site(site, combination.style, async |sequence| sequence.combine(combination, &mut random).await)
     }

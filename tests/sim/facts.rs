@@ -58,6 +58,10 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
         left_out: disk.left_out.clone(),
         ..HostFacts::default()
     };
+    if machine.has_firewall {
+        let (open, addresses) = (disk.open_ports.clone(), [host.address.clone()].into());
+        facts.firewall = etcd_ha::host::HostFirewall { program: Some("ufw"), open, addresses, is_current: true };
+    }
     if !facts.revoked.is_empty() {
         facts.revocation_list.clone_from(&Folder::Revoked.pki(Variant::Base).revocations().der);
     }

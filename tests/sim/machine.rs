@@ -41,6 +41,8 @@ pub struct Machine {
     /// The facts about the host, until something changes.
     pub facts: Option<Arc<HostFacts>>,
     pub last_pid: u32,
+    /// Whether only the ports on its disk are open.
+    pub has_firewall: bool,
 }
 
 /// The state that survives a power failure.
@@ -73,6 +75,7 @@ pub struct Disk {
     /// The hosts that restores have left out.
     pub left_out: Vec<OtherHost>,
     pub restores: Restores,
+    pub open_ports: std::collections::BTreeSet<etcd_ha::host::OpenPort>,
     pub pki_record: pki::Record,
 }
 
@@ -249,6 +252,7 @@ impl Disk {
             (self.active, self.generations) = (Some(name.clone()), [(name, files)].into());
         }
         (self.data, self.retired, self.restores.folders) = (old.data, old.retired, old.restores.folders);
+        self.open_ports = old.open_ports;
     }
 
     pub fn prune(&mut self) {

@@ -37,7 +37,11 @@ impl Site {
     /// Whether `from` can reach `to`.
     pub fn reaches(&self, from: usize, to: usize) -> bool {
         let is_linked = || self.peers[from][to] && self.machines[from].up && self.machines[to].up;
-        from == to || (is_linked() && self.trust_each_other(from, to))
+        let is_open = || {
+            let mut sources = self.machines[to].disk.open_ports.iter().filter_map(|rule| rule.source.as_deref());
+            !self.machines[to].has_firewall || sources.any(|source| crate::host_files::place(source) == from)
+        };
+        from == to || (is_linked() && is_open() && self.trust_each_other(from, to))
     }
 
     /// The number of voters that can reach this member, including itself.

@@ -205,6 +205,15 @@ impl World for Sim<'_> {
                 }
                 *self.cluster.borrow_mut() = None;
             }
+            ControllerTaskKind::Firewall(firewall) => {
+                for (host, _, rules) in firewall.changes(cluster) {
+                    let result = self.script(place(&host.address), &[Step::OpenPorts(rules)]).await;
+                    self.forget(host, false).await;
+                    if firewall.close.is_none() {
+                        result?;
+                    }
+                }
+            }
             ControllerTaskKind::CheckPeers(_) => {
                 self.reach().await.check()?;
             }
