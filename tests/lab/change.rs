@@ -140,6 +140,14 @@ pub fn members_are_restarted_stopped_started_and_rolled_back() {
     writer.stop();
     assert_restarted_one_by_one(&members, &before);
 
+    // On a slow host, `systemctl` takes seconds to reach systemd.
+    let slow = r#"'#!/bin/sh' 'case $* in *restart*) touch /run/slow; sleep 2;; esac' 'exec /bin/systemctl "$@"'"#;
+    site.lab.read("node01", &format!("cd /usr/local/sbin && printf '%s\\n' {slow} >systemctl && chmod +x systemctl"));
+    let old = site.pid(1);
+    site.run("restart --limit node01").exits(0);
+    assert_ne!(site.pid(1), old);
+    site.lab.read("node01", "rm /usr/local/sbin/systemctl /run/slow");
+
     // One member can be stopped, two cannot.
     let running = site.pids();
     site.run("stop --limit node01,node02").exits(4).says(&["stops one member, not node01, node02"]);

@@ -8,12 +8,15 @@ drain
 hasten_stop &
 code=0
 timeout "$LIMIT" systemctl restart "$UNIT" 2>/dev/null || code=$?
+# On a slow host, `systemctl` may not even have asked systemd by then. `drain` has set `pid`.
+if [ "$code" = 124 ] && [ -z "$(systemctl show "$UNIT" -p Job --value)" ]; then
+  case $(systemctl show "$UNIT" -p MainPID --value) in 0|"$pid") systemctl --no-block restart "$UNIT";; esac
+fi
 # The old process may take longer to end.
 while [ "$code" = 124 ] && [ "$(systemctl show "$UNIT" -p ActiveState --value)" = deactivating ]; do sleep 0.2; done
 # If a drained process ends just as the restart begins, systemd holds the start back as after a crash. A second restart does not wait.
 if [ "$code" = 124 ] && [ "$(systemctl show "$UNIT" -p SubState --value)" = auto-restart ] && [ -n "$(systemctl show "$UNIT" -p Job --value)" ]; then
-  code=0
-  timeout "$LIMIT" systemctl restart "$UNIT" 2>/dev/null || code=$?
+  systemctl --no-block restart "$UNIT"
 fi
 case $code in 0|1|124) ;; *) echo "systemctl restart ended with $code" >&2; exit 1;; esac
 # The facts that follow show whether the same process still runs after STEADY seconds.
