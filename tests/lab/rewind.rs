@@ -175,6 +175,7 @@ pub fn a_time_is_reached_with_passwords_encryption_and_a_host_down() {
     site.write(&Inventory { sections, ..site.inventory(1..=3) });
     site.run("status").exits(0).says(&["reaches back to the creation"]).never_says(&["notes no times"]);
     site.run("backup").exits(0);
+    let written = OffsetDateTime::now_utc();
     members.etcdctl(1, "--user root:first put key a-secret-value");
     let time = time_after_a_mark(&site);
     assert!(
@@ -182,6 +183,7 @@ pub fn a_time_is_reached_with_passwords_encryption_and_a_host_down() {
     );
     members.etcdctl(1, "--user root:first user add late:third");
     members.etcdctl(1, "--user root:first del key");
+    let deleted = OffsetDateTime::now_utc();
 
     site.lab.run(&["kill", "node03"]);
     eventually("there is a leader", LIMIT, || site.run_with("etcdctl -i lab.yaml put later yes").code == Some(0));
@@ -193,7 +195,11 @@ pub fn a_time_is_reached_with_passwords_encryption_and_a_host_down() {
     );
     assert_eq!(value_in(&site, &rewind(&site, &format!("--at {time}")), "key"), "a-secret-value");
     let (deletion, name) = rewind_largest(&site, "--prefix key");
-    assert!(deletion["user"] == "root" && deletion["after"].as_str().unwrap() < &*time, "{deletion}");
+    let after = OffsetDateTime::parse(deletion["after"].as_str().unwrap(), &Rfc3339).unwrap();
+    assert!(
+        deletion["user"] == "root" && written.unix_timestamp() <= after.unix_timestamp() && after < deleted,
+        "{deletion}"
+    );
     assert_eq!(shell(&site.path(""), "grep -rl a-secret-value . || :"), "");
     site.lab.run(&["start", "node03"]);
     site.wait_until_healthy();
