@@ -31,7 +31,7 @@ test: ## the quick tier, or the tests of any tier with T=NAME in their names; la
 	  $(if $(filter-out quick,$(TIER)),built+=$$'\n'$$($(BUILD_TESTS) $(OPTIMIZED) --test sim) &&) wait && \
 	  "$$(sed -n '/"name":"runner"/s/.*"executable":"\([^"]*\)".*/\1/p' <<<"$$built")" $(T) <<<"$$built"
 
-test-full: ## all tests; PART=2/4 runs the second quarter of them (root)
+test-full: ## all tests but those of compat and machines; PART=2/4 runs the second quarter of them (root)
 	@$(ROOT)
 	@tests/lab/install-needs build
 	@# Beside running labs, its build would outlast a test's deadline.
@@ -59,7 +59,7 @@ compat: ## builds the released commits, deploys with each, and manages those clu
 machines: ## a cluster's life with one member in QEMU: on arm64, and with SELinux enforcing, firewalld and ufw (root, x86-64)
 	@$(ROOT)
 	@tests/lab/install-needs lab build test machine
-	ETCD_HA_LAB=1 cargo test --locked --test lab systems::an_emulated -- --ignored --nocapture
+	ETCD_HA_LAB=1 ETCD_HA_LAB_MINUTES=60 cargo test --locked --test lab systems::an_emulated -- --ignored --nocapture --test-threads 1
 
 manual: ## runs the commands of the tutorial and the guides on lab hosts, and writes their output into docs/ (root)
 	@$(ROOT)

@@ -9,8 +9,10 @@ use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-/// How long a test may use a lab.
-const DEADLINE: Duration = Duration::from_secs(900);
+/// How long a test may use a lab. Emulated hosts need more.
+fn deadline() -> Duration {
+    Duration::from_mins(std::env::var("ETCD_HA_LAB_MINUTES").map_or(15, |minutes| minutes.parse().unwrap()))
+}
 
 /// Whether `ETCD_HA_LAB` is set.
 pub fn enabled() -> bool {
@@ -89,9 +91,9 @@ fn save_journals(id: u8) {
 fn watchdog(id: u8) -> (Sender<()>, JoinHandle<bool>) {
     let (end, ended) = mpsc::channel();
     let watch = move || {
-        let is_late = ended.recv_timeout(DEADLINE) == Err(RecvTimeoutError::Timeout);
+        let is_late = ended.recv_timeout(deadline()) == Err(RecvTimeoutError::Timeout);
         if is_late {
-            eprintln!("the test has passed its deadline of {DEADLINE:?}");
+            eprintln!("the test has passed its deadline of {:?}", deadline());
             save_journals(id);
             let _ = lab(id).arg("down").status();
         }
