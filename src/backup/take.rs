@@ -220,7 +220,8 @@ impl Backups<'_> {
         }
         let put = async |store: &Store<'_>| {
             let place = &store.place;
-            self.step(format!("copying it to {place}"));
+            let name = place.to_string();
+            self.step(format!("copying the snapshot to {}", if name == "." { "the current folder" } else { &name }));
             let mut manifest = manifest.clone();
             // Another backup of the same second may have other data.
             let first = manifest.file.clone();

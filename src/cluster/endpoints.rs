@@ -61,7 +61,7 @@ pub fn notes(clients: &[Connected], inventory: &Inventory, hosts: &[Host]) -> Ve
     let mut notes = vec![format!("endpoints  {}", endpoints(hosts))];
     notes.extend(outdated.map(|client| format!("for `{}`, {}", client.name, remedy(client, inventory))));
     if clients.is_empty() {
-        notes.push("they go into each client's configuration; `etcd-ha connect` prints it".to_owned());
+        notes.push("each client needs these endpoints; `etcd-ha connect` prints a configuration".to_owned());
     }
     notes
 }
