@@ -22,7 +22,7 @@ impl OpenPort {
             && source.chars().all(|c| c.is_ascii_alphanumeric() || ".:-_".contains(c));
         // ufw prints addresses in this form.
         let canonical = source.parse::<IpAddr>().map_or_else(|_| source.to_owned(), |address| address.to_string());
-        is_valid.then(|| Self { port, source: Some(canonical) })
+        is_valid.then_some(Self { port, source: Some(canonical) })
     }
 }
 
