@@ -27,6 +27,9 @@ const RESTART: Duration = Duration::from_secs(5);
 /// The time limit for the answer to a large request. After 5 s, etcd itself closes the connection.
 const LARGE_LIMIT: Duration = Duration::from_secs(3);
 
+/// The time in which a listener of ours starts its program for a connection, even on a slow host.
+const ECHO_START: Duration = Duration::from_secs(20);
+
 /// The number of bytes in a large request. Ethernet has packets of 1500 bytes, and 9000 at most.
 const AMOUNT: usize = 16 << 10;
 
@@ -272,7 +275,7 @@ pub async fn probe_and_measure(
             let patience = if echoes { PAUSE } else { RESTART };
             (0..hosts.len()).filter(move |from| *from != to).map(move |from| async move {
                 let state = match connect(fleet, hosts[from], hosts[to], port, patience).await {
-                    Ok(stream) if echoes => open_or_narrow(returns_data(stream).await),
+                    Ok(stream) if echoes => state_of_listener(stream).await,
                     Ok(stream) => {
                         // A member that hangs does not answer its own host either.
                         let open = answers_large_request(stream, hosts[to], access).await
@@ -440,11 +443,40 @@ async fn answers(fleet: &Fleet, from: &Host, to: &Host, port: Port, access: Opti
 
 /// Whether a listener of ours returns more data than fits into a packet. A tunnel in the network (VPN, VXLAN) may pass small
 /// packets only.
-async fn returns_data(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> bool {
+async fn state_of_listener(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> PortState {
+    if !returns_data(&mut stream, 1, ECHO_START).await {
+        return PortState::Closed("connections open, but no data comes back".to_owned());
+    }
+    open_or_narrow(returns_data(&mut stream, AMOUNT, LARGE_LIMIT).await)
+}
+
+async fn returns_data(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), amount: usize, limit: Duration) -> bool {
     let exchange = async {
-        stream.write_all(&[b'.'; AMOUNT]).await?;
+        let mut data = vec![b'.'; amount];
+        stream.write_all(&data).await?;
         stream.flush().await?;
-        stream.read_exact(&mut [0; AMOUNT]).await
+        stream.read_exact(&mut data).await
     };
-    matches!(tokio::time::timeout(LARGE_LIMIT, exchange).await, Ok(Ok(_)))
+    matches!(tokio::time::timeout(limit, exchange).await, Ok(Ok(_)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_or_silent_listener_is_no_narrow_path() {
+        let silent = PortState::Closed("connections open, but no data comes back".to_owned());
+        for (delay, returned, expected) in
+            [(8, u64::MAX, PortState::Open), (8, 1400, PortState::Narrow), (0, 0, silent)]
+        {
+            let (near, far) = tokio::io::duplex(2 * AMOUNT);
+            let (reader, mut writer) = tokio::io::split(far);
+            let listener = async {
+                tokio::time::sleep(Duration::from_secs(delay)).await;
+                tokio::io::copy(&mut reader.take(returned), &mut writer).await
+            };
+            assert_eq!(tokio::join!(state_of_listener(near), listener).0, expected);
+        }
+    }
 }
