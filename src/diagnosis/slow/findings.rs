@@ -124,6 +124,8 @@ fn requests(evidence: &Evidence, cause: &Cause, symptoms: &[Logged<'_>]) -> Vec<
             clients.iter().filter_map(|(client, burst)| Some(((*client)?, burst.total))).collect();
         named.sort_by(|a, b| b.1.total_cmp(&a.1));
         let from = match named[..] {
+            // In a flood, the names beyond the first few hundred are not kept.
+            [] if prefix.is_empty() => "unknown clients".to_owned(),
             [] => "a client that etcd did not log".to_owned(),
             [(only, _)] => only.to_owned(),
             [(first, _), ..] => format!("{first} and {}", count(named.len() - 1, "other client")),
