@@ -130,7 +130,7 @@ fn no_history_of_a_rotation_splits_the_members() {
 
 /// The number of combinations among so many histories.
 fn combinations(histories: u64) -> u64 {
-    histories.div_ceil(40)
+    histories.div_ceil(25)
 }
 
 #[test]
