@@ -57,7 +57,10 @@ pub(in crate::operations) fn findings(cluster: &Cluster<'_>, evidence: &Evidence
     let Some(members) = cluster.members.as_deref() else { return Ok(untried(evidence, without_answers(cluster))) };
     let hosts = hosts.filter(|host| !is_pending(cluster, host));
     let findings = hosts
-        .flat_map(|host| [members::closed_ports(cluster, members, host), members::finding(cluster, members, host)])
+        .flat_map(|host| {
+            let fault = members::finding(cluster, members, host);
+            [members::closed_ports(cluster, host, fault.is_some()), fault]
+        })
         .flatten()
         .chain(quorum::others(members));
     let findings = findings.map(|finding| found_certificates::limited(cluster, finding));

@@ -272,12 +272,12 @@ fn new_member(node: &HostNode<'_>, members: &ClusterHealth, finding: Finding) ->
 }
 
 /// A change of the firewall or of the DNS is only suspected if a member is not healthy.
-pub(super) fn closed_ports(cluster: &Cluster<'_>, members: &ClusterHealth, host: &Host) -> Option<Finding> {
+pub(super) fn closed_ports(cluster: &Cluster<'_>, host: &Host, has_fault: bool) -> Option<Finding> {
     let facts = cluster.node(host).facts().required().ok()?;
     let is_in_doubt = Firewall::has_rules(cluster, facts) && !facts.firewall.is_current && facts.unit.runs();
     let problem = if Firewall::keeps_member_out(cluster, host, facts) {
         "its firewall has no rule for one of the members"
-    } else if is_in_doubt && finding(cluster, members, host).is_some() {
+    } else if is_in_doubt && has_fault {
         "its firewall or the address of a member has changed since the ports were opened"
     } else {
         return None;

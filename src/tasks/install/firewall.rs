@@ -4,7 +4,7 @@ use crate::cluster::{Change, Cluster};
 use crate::desired::config::options_in;
 use crate::fleet::{Fleet, TaskError};
 use crate::host::{HostFacts, HostLayout, OpenPort, Script, with_parameters};
-use crate::inventory::{self, Host};
+use crate::inventory::{self, Host, is_loopback};
 use crate::tasks::{ControllerTask, Decision, Summary};
 use common::error::line;
 use etcd::client::{Listed, MemberUrl};
@@ -45,8 +45,7 @@ fn staying<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = &'a Host> {
 fn active_urls(facts: &HostFacts, option: &str) -> Vec<MemberUrl> {
     let options = options_in(facts.environment.as_deref().unwrap_or_default());
     let list = options.iter().find_map(|line| line.strip_prefix(option)?.strip_prefix('=')).unwrap_or_default();
-    let is_local = |name: &str| name == "localhost" || name.parse().is_ok_and(|address: IpAddr| address.is_loopback());
-    list.split(',').filter_map(|text| text.parse::<MemberUrl>().ok()).filter(|url| !is_local(url.host())).collect()
+    list.split(',').filter_map(|text| text.parse::<MemberUrl>().ok()).filter(|url| !is_loopback(url.host())).collect()
 }
 
 /// The member's addresses, also the one from which it is about to move.
@@ -57,6 +56,12 @@ fn addresses(host: &Host, facts: &HostFacts) -> BTreeSet<String> {
     host.listen.iter().map(ToString::to_string).chain(own).chain(active).collect()
 }
 
+/// The addresses of other hosts in these entries of the member list.
+fn other_addresses<'a>(listed: impl Iterator<Item = &'a Listed>, host: &Host) -> Vec<String> {
+    let others = listed.filter(|member| member.name != host.name).flat_map(|member| urls(&member.peer_urls));
+    others.map(|url| url.host().to_owned()).filter(|address| address != host.peer_address()).collect()
+}
+
 /// The rules for the inventory and for the member list, since the inventory may be old or not applied yet.
 fn needed(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> Rules {
     let has_left = |member: &Listed| {
@@ -65,16 +70,11 @@ fn needed(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> Rules {
         })
     };
     let listed = cluster.members.iter().flat_map(|members| members.list()).filter(|member| !has_left(member));
-    let (mut peer_ports, mut client_ports, mut sources) = (vec![host.peer_port], vec![host.client_port], Vec::new());
-    for member in listed {
-        if member.name == host.name {
-            peer_ports.extend(urls(&member.peer_urls).map(|url| url.port()));
-            client_ports.extend(urls(&member.client_urls).map(|url| url.port()));
-        } else {
-            sources.extend(
-                urls(&member.peer_urls).map(|url| url.host().to_owned()).filter(|other| other != host.peer_address()),
-            );
-        }
+    let mut sources = other_addresses(listed.clone(), host);
+    let (mut peer_ports, mut client_ports) = (vec![host.peer_port], vec![host.client_port]);
+    for member in listed.filter(|member| member.name == host.name) {
+        peer_ports.extend(urls(&member.peer_urls).map(|url| url.port()));
+        client_ports.extend(urls(&member.client_urls).map(|url| url.port()));
     }
     for other in staying(cluster).filter(|other| other.name != host.name) {
         // A host with several addresses may connect from another one than it listens on.
@@ -103,10 +103,8 @@ fn needed(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> Rules {
 impl Firewall {
     /// Whether the host has missed the join of a member. Rules that only the inventory asks for are left to `deploy`.
     pub(crate) fn keeps_member_out(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> bool {
-        let listed =
-            cluster.members.iter().flat_map(|members| members.list()).filter(|member| member.name != host.name);
-        let others = listed.flat_map(|member| urls(&member.peer_urls)).filter(|url| url.host() != host.peer_address());
-        let mut rules = others.filter_map(|url| OpenPort::for_peer(host.peer_port, url.host()));
+        let others = other_addresses(cluster.members.iter().flat_map(|members| members.list()), host);
+        let mut rules = others.iter().filter_map(|address| OpenPort::for_peer(host.peer_port, address));
         Self::has_rules(cluster, facts)
             && rules.any(|rule| facts.firewall.open.iter().all(|open| open.source != rule.source))
     }
