@@ -3,13 +3,12 @@
 mod latency;
 mod names;
 mod ports;
+mod reach;
 mod writer;
 
 pub use latency::Latency;
 pub use names::{MISRESOLVED_HINT, misresolved};
-pub use ports::{
-    NARROW_HINT, Port, PortProbe, PortState, Reach, firewall_commands, narrow_paths, probe_and_measure, probe_peers,
-    probe_ports,
-};
+pub use ports::{Port, PortProbe, PortState, narrow_paths, probe_and_measure, probe_ports};
 pub(crate) use ports::{listen_address, socket};
+pub use reach::{NARROW_HINT, Reach, firewall_commands, probe_peers};
 pub use writer::{Tally, Writer};

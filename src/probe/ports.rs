@@ -4,13 +4,10 @@
 //! connections (`direct-tcpip`), so nothing is installed.
 
 use super::latency::{self, Latency};
-use super::names::{MISRESOLVED_HINT, misresolved};
 use crate::desired::config::listening_for_peers;
-use crate::desired::config::peer_url;
-use crate::fleet::{Fleet, TaskError};
-use crate::host::{Connection, Held, HostError, HostFacts, LISTENS, Script, with_parameters};
+use crate::fleet::Fleet;
+use crate::host::{Connection, Held, HostError, HostFacts, LISTENS, with_parameters};
 use crate::inventory::Host;
-use common::error::ExitStatus;
 use etcd::client::{Access, CallError, url_host};
 use etcd::handshake::probe;
 use futures::future::join_all;
@@ -37,45 +34,6 @@ const PEER_URLS: &str = "ETCD_LISTEN_PEER_URLS=";
 
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(200);
-
-/// Whether all hosts reach each other's peer ports.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Reach {
-    /// The connections and listeners that failed, one sentence each.
-    pub failures: Vec<String>,
-    /// The probes that were not possible, and the client ports that are closed, one sentence each.
-    pub warnings: Vec<String>,
-    /// What to do about a failure.
-    pub hint: Option<String>,
-}
-
-/// What to do about [`PortState::Narrow`].
-pub const NARROW_HINT: &str = "a network between the hosts, such as a VPN or VXLAN, has a smaller MTU than their interfaces: set \
-                               that MTU on the hosts (`ip link set dev eth0 mtu 1400`, and in their network settings)";
-
-/// What to do about a name that a host cannot resolve.
-const UNRESOLVED_HINT: &str =
-    "add the name to the hosts' DNS or to their /etc/hosts, or set `address` to an IP address";
-
-/// The commands that open a port in the usual firewalls.
-#[must_use]
-pub fn firewall_commands(port: u16) -> String {
-    format!("`firewall-cmd --permanent --add-port={port}/tcp && firewall-cmd --reload`, or `ufw allow {port}/tcp`")
-}
-
-impl Reach {
-    /// Fails if a host does not reach another one.
-    ///
-    /// # Errors
-    /// With all failures.
-    pub fn check(&self) -> Result<(), TaskError> {
-        if self.failures.is_empty() {
-            return Ok(());
-        }
-        let (problems, hint) = (self.failures.clone(), self.hint.clone());
-        Err(TaskError::Problems { problems, hint, exit: ExitStatus::Failed })
-    }
-}
 
 /// One of a member's ports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -135,107 +93,6 @@ pub struct PortProbe {
     pub port: Port,
     /// The result.
     pub state: PortState,
-}
-
-/// Probes whether the hosts reach each other's peer ports, which they have to, and client ports.
-pub async fn probe_peers(fleet: &Fleet) -> Reach {
-    let mut reach = Reach::default();
-    let hosts: Vec<&Host> = fleet.inventory.hosts.iter().collect();
-    let (probes, names) =
-        tokio::join!(probe_ports(fleet, &hosts, &[Port::Peer, Port::Client]), misresolved(fleet, &hosts));
-    let (peers, clients): (Vec<_>, Vec<_>) = probes.into_iter().partition(|probe| probe.port == Port::Peer);
-    for probe in &peers {
-        if let PortState::Unknown(why) = &probe.state {
-            reach.warnings.push(why.clone());
-        }
-        let Some(why) = probe.state.problem() else { continue };
-        if probe.from == probe.to {
-            reach.failures.push(why.to_owned());
-            continue;
-        }
-        let (from, to) = (hosts[probe.from], hosts[probe.to]);
-        if probe.state == PortState::Narrow {
-            reach.hint = Some(NARROW_HINT.to_owned());
-        } else if !resolves(fleet, from, to.peer_address()).await {
-            reach.hint = Some(UNRESOLVED_HINT.to_owned());
-            reach.failures.push(format!("host `{}` cannot resolve the name `{}`", from.name, to.peer_address()));
-            continue;
-        }
-        let address = to.peer_address().parse::<IpAddr>().ok();
-        let has_it = address.zip(fleet.facts(to).await.ok()).is_none_or(|(own, facts)| facts.has_address(own));
-        let elsewhere =
-            if has_it { String::new() } else { format!("; `{}` does not have that address itself", to.name) };
-        reach.failures.push(format!(
-            "host `{}` does not reach `{}` at {}:{}: {why}{elsewhere}",
-            from.name,
-            to.name,
-            to.peer_address(),
-            to.peer_port
-        ));
-    }
-    if !names.is_empty() {
-        reach.failures.splice(..0, names.into_iter().map(|(_, text)| text));
-        reach.hint = Some(MISRESOLVED_HINT.to_owned());
-    }
-    match peers.iter().find(|probe| probe.state.problem().is_some()) {
-        None => {
-            for (to, host) in hosts.iter().enumerate() {
-                if let Some(warning) = closed_client_port(&hosts, to, &clients)
-                    && !keeps_clients_out(fleet, host).await
-                {
-                    reach.warnings.push(warning);
-                }
-            }
-        }
-        Some(_) if fleet.inventory.firewall == crate::inventory::Firewall::Manage => {
-            let hint = "look for a rule of your own or another firewall that blocks the peer port, or correct `address`; \
-                        add an address from which a host connects to its `extra_names`";
-            reach.hint.get_or_insert(hint.to_owned());
-        }
-        Some(probe) => {
-            let commands = firewall_commands(hosts[probe.to].peer_port);
-            let closed = format!(
-                "open the peer port between the members' hosts in the firewall, or correct `address`: {commands}"
-            );
-            reach.hint.get_or_insert(closed);
-        }
-    }
-    reach
-}
-
-/// Whether other hosts are not meant to reach the member's client port: it is private, a restore has fenced it, or it is a learner.
-async fn keeps_clients_out(fleet: &Fleet, host: &Host) -> bool {
-    let Ok(facts) = fleet.facts(host).await else { return true };
-    let is_learner = async {
-        let members = fleet.standing_cluster(None).await;
-        members.is_ok_and(|members| {
-            members.list().iter().any(|member| member.learner && member.peer_urls.contains(&peer_url(host)))
-        })
-    };
-    host.is_private() || facts.fenced || (facts.unit.runs() && is_learner.await)
-}
-
-/// The warning if another host does not reach this one's client port. The controller would not notice: it goes through SSH.
-fn closed_client_port(hosts: &[&Host], to: usize, probes: &[PortProbe]) -> Option<String> {
-    let is_closed = |probe: &&PortProbe| probe.to == to && probe.from != to && probe.state.problem().is_some();
-    let (from, Host { name, client_port, .. }) = (&hosts[probes.iter().find(is_closed)?.from].name, hosts[to]);
-    Some(format!(
-        "host `{from}` does not reach the client port of `{name}`. Clients may not either, and each member takes its own \
-         scheduled backups. On `{name}`, run {}",
-        firewall_commands(*client_port)
-    ))
-}
-
-/// Whether the host can resolve a name. An address needs no resolving.
-async fn resolves(fleet: &Fleet, host: &Host, name: &str) -> bool {
-    if name.parse::<IpAddr>().is_ok() {
-        return true;
-    }
-    let Ok(connection) = fleet.connection(host).await else { return true };
-    // 2 means that the name is unknown.
-    let text = with_parameters(&[("NAME", &name)], "getent hosts \"$NAME\" >/dev/null || echo $?");
-    let answer = connection.run(Script::read_only("look up a name", &text)).await;
-    !answer.is_ok_and(|answer| answer.trim_ascii() == b"2")
 }
 
 /// The hosts whose large packets do not reach the running member of another, each with that other host.
