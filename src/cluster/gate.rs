@@ -129,7 +129,7 @@ pub fn gate(scene: &GateInput<'_>, host: &str) -> Gate {
 #[must_use]
 pub fn why_keep_old_data(member: Option<&MemberHealth>) -> Option<String> {
     (!member.is_some_and(MemberHealth::serves))
-        .then(|| "its member does not serve, so the old data may be the only good one".to_owned())
+        .then(|| "the member does not serve, so the old data may be the only good one".to_owned())
 }
 
 /// Why a downgrade must wait: no member could be changed afterwards, and the cluster would stay between two versions.

@@ -55,5 +55,5 @@ pub fn retirement(host: &Host, facts: &HostFacts) -> Option<(String, String)> {
         "if this inventory is an old copy, get the current one, in which `etcd-ha replace {name}` gives the host a new member. Only if no \
          other cluster has taken the place of this one: `etcd-ha exec {name} -- rm {mark}`, then `etcd-ha start`"
     );
-    Some((format!("its member was retired{went_on}"), hint))
+    Some((format!("the member was retired{went_on}"), hint))
 }

@@ -41,17 +41,21 @@ impl Fix {
     #[must_use]
     pub fn describe(self) -> &'static str {
         match self {
-            Self::RenewFound => "sign them again with the same CA, in their files; no member restarts for that",
+            Self::RenewFound => {
+                "sign the certificates again with the same CA, in their files; no member restarts for that"
+            }
             Self::RenewCertificates => "renew the certificates",
             Self::OpenPorts => "open the ports",
-            Self::Start => "start it",
+            Self::Start => "start the member",
             Self::RollBack => "roll that change back",
-            Self::RestoreFiles => "give it its files again",
-            Self::Restart => "restart it",
-            Self::Revoke => "restart it with the revocation list",
-            Self::Wait => "wait for it",
-            Self::CancelJoin => "take it off the member list",
-            Self::Remove => "remove it, and put its data aside; a new member follows once all other voters serve",
+            Self::RestoreFiles => "write the member's files again",
+            Self::Restart => "restart the member",
+            Self::Revoke => "restart the member with the revocation list",
+            Self::Wait => "wait for the member",
+            Self::CancelJoin => "take the member off the member list",
+            Self::Remove => {
+                "remove the member, and put its data aside; a new member follows once all other voters serve"
+            }
             Self::FreeSpace => "compact and defragment the database, and disarm the alarm if that makes room",
             Self::Disarm => "disarm the alarm",
             Self::Rebuild => "give the host a member with the data of the others; old data is kept aside",

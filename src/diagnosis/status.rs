@@ -447,7 +447,7 @@ fn state(host: &Host, facts: &Facts, health: Option<&ClusterHealth>) -> (MemberS
     } else if (unit.load == "not-found" || unit.load.is_empty()) && !facts.installation().is_foreign() {
         (MemberState::NotDeployed, format!("there is no unit {name} on the host"))
     } else if found.retired {
-        (MemberState::Removed, "its member was removed from the cluster".to_owned())
+        (MemberState::Removed, "the member was removed from the cluster".to_owned())
     } else if let Some(damage) = found.damage {
         (MemberState::NoData, format!("the member has {}, so etcd does not start", damage.describe()))
     } else if found.is_lost() {

@@ -42,7 +42,7 @@ pub fn a_host_specific_setting_restarts_only_that_host() {
         site.lab.read("node03", "systemctl is-active etcd || true") == "active"
             && members.variable(3, "ETCD_LOG_LEVEL").as_deref() == Some("debug")
     });
-    let altered = "restart etcd: it runs with options that were changed on the host";
+    let altered = "restart etcd: the member runs with options that were changed on the host";
     site.run("plan --detailed-exitcode").exits(10).says(&["-ETCD_LOG_LEVEL=debug", altered]);
     site.run("deploy").exits(0).says(&[altered]).never_says(&["node01 restart: changed", "node02 restart: changed"]);
     assert_eq!(members.variable(3, "ETCD_LOG_LEVEL"), None);

@@ -22,7 +22,7 @@ pub fn a_member_that_lost_its_disk_does_not_vote_and_can_rejoin() {
 
     // The command that `explain` prints brings the member back.
     let said = site.run("explain").exits(3);
-    assert!(said.contains("node01: it has lost its data: there is no write-ahead log"), "{}", said.report());
+    assert!(said.contains("node01: the member has lost its data: there is no write-ahead log"), "{}", said.report());
     let [replace] = &commands(&said.stdout)[..] else { panic!("{}", said.report()) };
     site.run_printed_line(replace).exits(0).says(&["3 of 3 members"]);
     assert_eq!(members.etcdctl(1, "get written --print-value-only"), "acknowledged");

@@ -132,7 +132,7 @@ pub fn explain_names_the_cause_of_each_fault_and_its_remedy() {
         ),
         fault(
             "systemctl stop etcd; rm -r /var/lib/etcd/member; systemctl start --no-block etcd",
-            "node03: it has lost its data",
+            "node03: the member has lost its data",
             REPAIR,
             Heal::RepairOr("replace node03"),
         ),
@@ -140,7 +140,7 @@ pub fn explain_names_the_cause_of_each_fault_and_its_remedy() {
         fault(
             "systemctl stop etcd; db=/var/lib/etcd/member/snap/db; size=$(stat -c %s $db); \
              truncate -s 8192 $db; truncate -s $size $db; systemctl start --no-block etcd",
-            "node03: its database file is damaged",
+            "node03: the database file is damaged",
             REPAIR,
             Heal::RepairOr("replace node03"),
         ),
@@ -210,13 +210,18 @@ fn remove_and_add_member(site: &Site) {
     };
     let remove = format!("etcdctl -i lab.yaml --on node01 member remove {id}");
     until("the member is removed", &remove, &|listed| !listed.contains(&id));
-    wait_for_cause(site, "node03: it was removed from the cluster", REPAIR);
+    wait_for_cause(site, "node03: the member was removed from the cluster", REPAIR);
     // The message is also in the journals of the other members.
-    site.run("explain").exits(3).never_says(&["node01: it was", "node02: it was"]);
+    site.run("explain").exits(3).never_says(&[
+        "node01: the member was",
+        "node02: the member was",
+        "node01: the host was",
+        "node02: the host was",
+    ]);
     site.run("deploy").exits(4).says(&[
         "which was removed from cluster",
         "`etcd-ha replace node03`",
-        "node03: the cluster has no member for it",
+        "node03: the cluster has no member for this host",
         REPAIR,
     ]);
     site.run("replace node03").exits(0).is_healthy(3);
@@ -232,7 +237,7 @@ fn remove_and_add_member(site: &Site) {
     let url = format!("https://{}:2380", site.lab.address(3));
     let add = format!("etcdctl -i lab.yaml --on node01 member add node03 --learner --peer-urls={url}");
     until("the member is added", &add, &|listed| listed.contains(&url));
-    wait_for_cause(site, "node03: it was added to the cluster as a new member", REPAIR);
+    wait_for_cause(site, "node03: the host was added to the cluster as a new member", REPAIR);
     site.run("repair").exits(0).is_healthy(3);
     site.wait_until_healthy();
 }
@@ -277,12 +282,12 @@ pub fn damaged_files_are_found_without_a_journal() {
     for (damage, cause, evidence) in [
         (
             "size=$(stat -c %s snap/db); truncate -s 8192 snap/db; truncate -s $size snap/db",
-            "its database file is damaged",
+            "the database file is damaged",
             "the check of its pages fails",
         ),
         (
             "at=$(grep -abo https wal/*.wal | head -n 1); printf x | dd of=$(ls wal/*.wal) bs=1 seek=${at%:*} conv=notrunc",
-            "its write-ahead log in",
+            "the write-ahead log in",
             "has an invalid record",
         ),
     ] {

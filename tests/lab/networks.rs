@@ -14,7 +14,7 @@ pub fn a_member_behind_nat_listens_on_the_addresses_of_its_host() {
     let mut wrong = site.inventory(1..=3);
     wrong.hosts[1].2 = format!("listen: [10.19.{id}.99]");
     site.write(&wrong);
-    site.run("deploy").exits(1).says(&[&format!("it does not have the address 10.19.{id}.99 of its `listen`")]);
+    site.run("deploy").exits(1).says(&[&format!("the host does not have the address 10.19.{id}.99 of its `listen`")]);
     wrong.hosts[1].1 = "etcd2.example".to_owned();
     wrong.hosts[1].2 = format!("ssh: {{ address: {} }}", site.lab.address(2));
     site.write(&wrong);

@@ -119,9 +119,9 @@ pub fn a_restore_disables_hosts_that_were_deleted_from_the_inventory() {
     // With an inventory of the retired hosts, as a cron job may have it.
     site.write(&site.inventory(2..=3));
     for (words, exit) in [("repair --yes", 3), ("explain", 3), ("start", 4), ("deploy", 4), ("deploy --dry-run", 4)] {
-        site.run(words).exits(exit).says(&["its member was retired, and the cluster went on with", "node01="]);
+        site.run(words).exits(exit).says(&["the member was retired, and the cluster went on with", "node01="]);
     }
-    site.run(&format!("{RECOVER} --from node02")).exits(4).says(&["its member was retired"]);
+    site.run(&format!("{RECOVER} --from node02")).exits(4).says(&["the member was retired"]);
     site.lab.read("node02", "systemctl enable etcd");
     site.lab.run(&["reboot", "node02"]);
     assert!(!site.lab.exec("node02", "systemctl start etcd").status.success());

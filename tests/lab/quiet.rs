@@ -54,7 +54,7 @@ fn deploy_under_load(members: &Members<'_>, inventory: &Inventory, prefix: &str)
     let writers = members.hosts.iter().map(|&host| members.writer(&format!("{prefix}{host}"))).collect::<Vec<_>>();
     let ran = site.run("deploy --probe --one-pass");
     let written: usize = writers.into_iter().map(crate::writer::Writer::stop).sum();
-    without_failed_writes(ran).says(&["move leadership to", "restart etcd: its "]);
+    without_failed_writes(ran).says(&["move leadership to", "restart etcd: the "]);
     assert!(written > members.hosts.len() * 5, "only {written} writes got through");
     assert_eq!(assert_restarted_one_by_one(members, &pids), leader, "the former leader was not last");
     members.assert_healthy();
@@ -74,7 +74,7 @@ pub fn no_write_fails_in_a_rolling_change() {
     let plan = site.run("plan --detailed-exitcode").exits(10).says(&[
         "+ETCD_HEARTBEAT_INTERVAL=150",
         "+ETCD_ELECTION_TIMEOUT=1500",
-        "restart etcd: its configuration was changed",
+        "restart etcd: the configuration was changed",
         "nothing was changed",
     ]);
     assert_order(&plan, leader);

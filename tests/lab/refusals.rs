@@ -166,7 +166,7 @@ fn failed_connections_change_nothing(site: &Site) {
     let keys: Vec<&str> = known.lines().map(|line| line.split_once(' ').unwrap().1).collect();
     let known_twice = known.clone() + &format!("{second} {}\n", keys[0]);
     fs::write(site.path("known_hosts"), known_twice).unwrap();
-    refused(site, 1, &["it is the same machine as `node0"]);
+    refused(site, 1, &["the host is the same machine as `node0"]);
     site.lab.read("node01", &format!("ip addr del {second}/24 dev eth0"));
     fs::write(site.path("known_hosts"), &known).unwrap();
 

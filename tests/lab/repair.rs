@@ -306,7 +306,7 @@ pub fn repair_leaves_the_pending_changes_of_the_inventory_to_deploy() {
     Data("rm -r member").set(&members, 3);
     site.run("repair --dry-run")
         .exits(0)
-        .says(&["node03: its member has lost its data", "repair: give the host a member"]);
+        .says(&["node03: the member has lost its data", "repair: give the host a member"]);
     assert!(!site.lab.exec("node03", "test -e /var/lib/etcd/member").status.success());
     site.run("repair --yes").exits(0).is_healthy(3);
     assert_eq!(site.pids()[..2], pids[..2]);

@@ -86,9 +86,9 @@ pub fn members_without_a_database_or_a_log_count_as_lost() {
     );
     is_replaced(&members, 2, "its data differs from the majority's");
     tamper(&site, 3, "rm -r ./*");
-    is_replaced(&members, 3, "it has lost its data: there is a write-ahead log, but no database");
+    is_replaced(&members, 3, "the member has lost its data: there is a write-ahead log, but no database");
     tamper(&site, 1, "dd if=/dev/zero of=$(ls member/wal/*.wal) bs=256K count=1 conv=notrunc; touch notes.txt");
-    is_replaced(&members, 1, "its write-ahead log in /var/lib/etcd/member/wal is damaged");
+    is_replaced(&members, 1, "the write-ahead log in /var/lib/etcd/member/wal is damaged");
 
     site.lab.read("node02", "rm /var/lib/etcd/member/snap/db");
     site.run("explain").exits(3).says(&["node02: it serves from deleted files", REPAIR]);

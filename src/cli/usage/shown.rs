@@ -56,7 +56,7 @@ pub(super) fn text(space: &Space, file: &str, style: Style, symbols: Symbols, co
     rows.extend(Some(usage.rest()).filter(|rest| rest.bytes() > 0).map(|rest| row("(all others)".to_owned(), rest)));
     let mut advice: Vec<String> = space.advice().iter().map(|advice| words(advice, file).1).collect();
     if advice.is_empty() {
-        advice.push("nothing to do".to_owned());
+        advice.push("nothing to do: the database has room".to_owned());
     }
     let paragraph = |text: &str| wrap(text, columns).join("\n") + "\n";
     let prefixes = (rows.len() > 1).then(|| table(&rows));
@@ -222,7 +222,7 @@ you do not need and run `etcd-ha maintain -i prod.yaml`, or write
     #[test]
     fn an_empty_database_has_no_prefixes() {
         let text = plain(&Space { quota: 1 << 30, ..Space::default() });
-        assert!(text.ends_with("overhead    0 B    0 %\n\nnothing to do\n"), "{text}");
+        assert!(text.ends_with("overhead    0 B    0 %\n\nnothing to do: the database has room\n"), "{text}");
     }
 
     #[test]

@@ -329,7 +329,7 @@ fn deleting_data_and_downgrading_are_gated() {
         (Change::DeleteData, [NoLeader, Down, Down], "refuse: there is no quorum"),
         (Change::DeleteData, [Leads, Follows, Follows], "refuse: member `node03` is still a voter"),
         (Change::DiscardOld, [Leads, Down, Follows], "go: "),
-        (Change::DiscardOld, [Leads, Follows, Down], "refuse: its member does not serve"),
+        (Change::DiscardOld, [Leads, Follows, Down], "refuse: the member does not serve"),
         (Change::Downgrade, [Leads, Follows, Follows], "go: "),
         (Change::Downgrade, [Leads, Down, Follows], "wait: a downgrade starts only if all members are healthy"),
     ] {

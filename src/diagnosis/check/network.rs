@@ -44,7 +44,7 @@ fn can_listen(probe: &PortProbe) -> Option<Finding> {
         ),
         // Only other hosts find that out.
         PortState::Narrow => None,
-        PortState::Restarting => Some(untested("its member keeps restarting")),
+        PortState::Restarting => Some(untested("the member keeps restarting")),
         PortState::Unknown(why) => Some(untested(why)),
     }
 }
@@ -172,7 +172,7 @@ mod tests {
             found,
             [
                 ("peer port", Verdict::Failed, "Cannot assign requested address"),
-                ("client port", Verdict::Warning, "not tested from other hosts: its member keeps restarting"),
+                ("client port", Verdict::Warning, "not tested from other hosts: the member keeps restarting"),
             ]
         );
     }

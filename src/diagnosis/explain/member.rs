@@ -221,7 +221,7 @@ fn not_startable(view: &ClusterView, host: &Host, found: &HostView) -> Option<Fi
             .because([format!("systemd says: {} {}", unit.load, unit.describe())])
             .next([view.exec(host, &format!("systemctl unmask {name}")), Remedy::REPAIR])
     } else if has_no_unit(facts) && facts.installation().is_foreign() {
-        let finding = Finding::fault("not-set-up", "its unit is missing").because([format!("there is no {name}")]);
+        let finding = Finding::fault("not-set-up", "the unit is missing").because([format!("there is no {name}")]);
         finding.next(view.remedy_or_repair(host))
     } else if has_no_unit(facts) {
         Finding::fault("not-set-up", "no member is deployed on this host")
@@ -309,7 +309,7 @@ pub(super) fn unexplained(view: &ClusterView, host: &Host) -> Option<Finding> {
     let issue = view.member(host).and_then(|member| member.issue.as_ref());
     let finding = match relevant_message(view, host, &found.facts) {
         Some(why) => remedy::finding(view, host, found, &why),
-        None => unknown(view, host, found, "it does not serve, for an unknown reason", found.unit_state()),
+        None => unknown(view, host, found, "the member does not serve, for an unknown reason", found.unit_state()),
     };
     Some(finding.because(issue.map(|issue| format!("health check: {issue}"))))
 }

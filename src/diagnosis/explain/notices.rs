@@ -49,14 +49,16 @@ fn little_space(view: &ClusterView, host: &Host, found: &HostView) -> Option<Fin
     if space.free >= MIN_SPACE.min(size / 10) && space.free_inodes.is_none_or(|inodes| inodes >= 100) {
         return None;
     }
-    let notice = Finding::notice("little-space", "its disk is nearly full; etcd stops when the disk is full");
+    let notice = Finding::notice("little-space", "the disk is nearly full; etcd stops when the disk is full");
     Some(notice.because(usage(host, found)).next([view.exec(host, &format!("df -h {}", host.paths.data))]))
 }
 
 fn unread(view: &ClusterView, host: &Host, found: &HostView) -> Option<Finding> {
     let is_due = host.adopted?.unread && found.facts.active.is_none() && found.facts.unit.load == "loaded";
-    let notice =
-        Finding::notice("unread", "it did not answer at the adoption, so the inventory only guesses its options");
+    let notice = Finding::notice(
+        "unread",
+        "the member did not answer at the adoption, so the inventory only guesses its options",
+    );
     is_due.then(|| {
         notice.next([
             Remedy::text("this reads it, and completes the inventory:"),

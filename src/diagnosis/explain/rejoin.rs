@@ -13,7 +13,7 @@ use etcd::identity::MemberId;
 pub(super) fn data_lost(view: &ClusterView, host: &Host, found: &HostView) -> Finding {
     if found.facts.is_retired() && !view.is_listed(host) {
         let advice = "take the host out of the inventory, or give the cluster a new member there:";
-        return Finding::fault("removed", "it was removed from the cluster")
+        return Finding::fault("removed", "the member was removed from the cluster")
             .on(host)
             .next([Remedy::run(advice, Command::Replace(host.name.clone()))]);
     }
@@ -22,16 +22,16 @@ pub(super) fn data_lost(view: &ClusterView, host: &Host, found: &HostView) -> Fi
         let finding = Finding::fault(kind, cause).on(host).because([evidence.to_owned(), found.unit_state()]);
         finding.next(replace(view, host))
     };
-    let broken_log = |evidence| broken("broken-wal", format!("its write-ahead log in {wal} is damaged"), evidence);
+    let broken_log = |evidence| broken("broken-wal", format!("the write-ahead log in {wal} is damaged"), evidence);
     let cause = match Found::on(host, &found.facts).damage {
-        None => format!("it has lost its data: there is no write-ahead log in {wal}"),
+        None => format!("the member has lost its data: there is no write-ahead log in {wal}"),
         Some(Damage::NoDatabase) => {
-            format!("it has lost its data: there is a write-ahead log, but no database in {data}")
+            format!("the member has lost its data: there is a write-ahead log, but no database in {data}")
         }
         Some(Damage::UnreadableLog) => return broken_log("the newest file does not begin with the member's ID"),
         Some(Damage::Within(DataFile::Log)) => return broken_log("the newest file has an invalid record"),
         Some(Damage::Within(DataFile::Database)) => {
-            return broken("broken-db", "its database file is damaged".to_owned(), "the check of its pages fails");
+            return broken("broken-db", "the database file is damaged".to_owned(), "the check of its pages fails");
         }
     };
     Finding::fault("data-lost", cause).on(host).because([found.unit_state()]).next(replace_lost(view, host))
@@ -39,7 +39,7 @@ pub(super) fn data_lost(view: &ClusterView, host: &Host, found: &HostView) -> Fi
 
 /// The finding for a member that was added to the cluster, but never started.
 pub(super) fn added(view: &ClusterView, host: &Host, found: &HostView, id: MemberId) -> Finding {
-    Finding::fault("awaited", "it was added to the cluster as a new member, but has not started yet")
+    Finding::fault("awaited", "the host was added to the cluster as a new member, but has not started yet")
         .on(host)
         .because([format!("the cluster lists {id} with its peer URL, but without a name"), found.unit_state()])
         .next(view.remedy_or_repair(host))

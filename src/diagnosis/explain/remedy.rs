@@ -86,11 +86,11 @@ fn remedy(view: &ClusterView, host: &Host, found: &HostView, why: &Why) -> (Opti
         }
         "other-count" if found.close_up.data_empty == Some(false) => (None, replace_lost(view, host)),
         "bootstrapped" | "data-lost" | "other-count" => {
-            let cause = format!("it has lost its data: {data} is empty, or older than the data of the others");
+            let cause = format!("the member has lost its data: {data} is empty, or older than the data of the others");
             (Some(cause), replace_lost(view, host))
         }
         "removed" => {
-            let cause = "it was removed from the cluster, but still has its old data";
+            let cause = "the member was removed from the cluster, but still has its old data";
             let rejoin = || {
                 [
                     vec![Remedy::text("remove the host from the inventory if it is no longer wanted")],

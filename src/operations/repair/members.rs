@@ -21,7 +21,7 @@ use etcd::client::CallError;
 use std::slice;
 
 const REVOKE_AGAIN: &str = "run `etcd-ha certs revoke` again, with the PKI folder that has the revocation";
-const NETWORK: &str = "check the network between it and the other hosts: `etcd-ha check`, `etcd-ha explain`";
+const NETWORK: &str = "check the network between this host and the other hosts: `etcd-ha check`, `etcd-ha explain`";
 
 /// Why the host needs a new member, if it does.
 pub(super) fn needs_new_member(node: &HostNode<'_>) -> Option<String> {
@@ -31,14 +31,14 @@ pub(super) fn needs_new_member(node: &HostNode<'_>) -> Option<String> {
     let is_cleared =
         node.member().is_some_and(MemberHealth::serves) && !Found::runs_without_files(node.host, node.facts);
     Some(match (unusable(node).filter(|_| !is_cleared), node.member_state()) {
-        (Some((_, why)), _) => format!("its member {why}"),
-        (_, MemberState::Removed(_) | MemberState::New) => "the cluster has no member for it".to_owned(),
-        (_, MemberState::Added(_) | MemberState::Learner(_)) => "its member has not finished joining".to_owned(),
-        (_, MemberState::Unknown) if is_stray() => "its data belongs to a separate cluster".to_owned(),
+        (Some((_, why)), _) => format!("the member {why}"),
+        (_, MemberState::Removed(_) | MemberState::New) => "the cluster has no member for this host".to_owned(),
+        (_, MemberState::Added(_) | MemberState::Learner(_)) => "the member has not finished joining".to_owned(),
+        (_, MemberState::Unknown) if is_stray() => "the data belongs to a separate cluster".to_owned(),
         (_, MemberState::Unknown) if !node.facts.can_start() || Found::on(node.host, node.facts).is_lost() => {
-            "its member has lost its data".to_owned()
+            "the member has lost its data".to_owned()
         }
-        (_, MemberState::Unknown) => format!("its member cannot start: {}", crash()?.cause),
+        (_, MemberState::Unknown) => format!("the member cannot start: {}", crash()?.cause),
         (_, MemberState::Voter(_) | MemberState::Lost { .. }) => return None,
     })
 }
@@ -83,17 +83,17 @@ pub(super) fn finding(cluster: &Cluster<'_>, members: &ClusterHealth, host: &Hos
     let logs = format!("`etcd-ha explain` and `etcd-ha logs {}` may show the cause", host.name);
     Some(if !has_files && node.member().is_some_and(MemberHealth::serves) {
         let finding =
-            Finding::fault("files-missing", "its member serves, but the files for its next start are missing");
+            Finding::fault("files-missing", "the member serves, but the files for its next start are missing");
         finding.on(host).choose(Command::DEPLOY, APPLIES_CHANGES)
     } else if !has_files {
-        Finding::of(host, "its unit, configuration or release is missing").run([Fix::RestoreFiles]).outside(logs)
+        Finding::of(host, "the unit, configuration or release is missing").run([Fix::RestoreFiles]).outside(logs)
     } else if have_expired(facts, cluster.local.begun) {
         // A member that was restarted with them does not get as far as a handshake.
         Finding::of(host, "its certificates have expired").run([Fix::RestoreFiles]).outside(logs)
     } else if facts.unit.fails_to_start() {
         crashing(cluster, host, facts, logs)
     } else if facts.unit.stopped() {
-        Finding::of(host, "its member is stopped").run([Fix::Start]).outside(logs)
+        Finding::of(host, "the member is stopped").run([Fix::Start]).outside(logs)
     } else {
         match issue {
             None if facts.unit.enabled != "enabled" && !is_foreign => {
@@ -101,7 +101,7 @@ pub(super) fn finding(cluster: &Cluster<'_>, members: &ClusterHealth, host: &Hos
             }
             None if cluster.observed().any(|(_, other)| facts.lacks_revocations_of(other)) => Finding::fault(
                 "half-revoked",
-                "its member still accepts a certificate that other members refuse as revoked",
+                "the member still accepts a certificate that other members refuse as revoked",
             )
             .on(host)
             .run([Fix::Revoke])
@@ -115,10 +115,10 @@ pub(super) fn finding(cluster: &Cluster<'_>, members: &ClusterHealth, host: &Hos
             Some(HealthIssue::Unreachable(CallError::Timeout { .. })) if facts.unit.ready() => {
                 let restart =
                     format!("`etcd-ha exec {} -- systemctl restart {}` needs no quorum", host.name, host.service);
-                Finding::of(host, "its member runs, but does not answer").run([Fix::Restart]).outside(restart)
+                Finding::of(host, "the member runs, but does not answer").run([Fix::Restart]).outside(restart)
             }
             Some(issue) => {
-                Finding::of(host, format!("its member does not serve: {issue}")).run([Fix::Wait]).outside(NETWORK)
+                Finding::of(host, format!("the member does not serve: {issue}")).run([Fix::Wait]).outside(NETWORK)
             }
         }
     })
@@ -138,11 +138,11 @@ pub(super) fn obstacle(cluster: &Cluster<'_>, host: &Host) -> Option<Finding> {
     let others_are_ready = cluster.observed().any(|(_, other)| other.unit.ready());
     match blocked(host, facts) {
         None if facts.unit.keeps_crashing() => Some(
-            Finding::of(host, "its member does not stay up")
+            Finding::of(host, "the member does not stay up")
                 .outside(format!("`etcd-ha logs {}` may show the cause", host.name)),
         ),
         None if facts.unit.runs() && !facts.unit.ready() && others_are_ready => {
-            Some(Finding::of(host, "its member is not ready").outside(NETWORK))
+            Some(Finding::of(host, "the member is not ready").outside(NETWORK))
         }
         finding => finding,
     }
@@ -184,7 +184,7 @@ fn blocked(host: &Host, facts: &HostFacts) -> Option<Finding> {
 
 fn crashing(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts, logs: String) -> Finding {
     let finding = match crash_cause(facts).filter(|_| facts.unconfirmed().is_none()) {
-        Some(cause) => Finding::of(host, format!("its member does not stay up: {}", cause.cause))
+        Some(cause) => Finding::of(host, format!("the member does not stay up: {}", cause.cause))
             .run([Fix::RestoreFiles])
             .outside(cause.next),
         None => {
@@ -193,7 +193,7 @@ fn crashing(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts, logs: String)
             } else {
                 [Fix::RestoreFiles, Fix::Wait]
             };
-            Finding::of(host, "its member does not stay up").run(fixes).outside(logs)
+            Finding::of(host, "the member does not stay up").run(fixes).outside(logs)
         }
     };
     if starts_as_desired(cluster.inventory, host, facts) {
@@ -276,9 +276,9 @@ pub(super) fn closed_ports(cluster: &Cluster<'_>, host: &Host, has_fault: bool) 
     let facts = cluster.node(host).facts().required().ok()?;
     let is_in_doubt = Firewall::has_rules(cluster, facts) && !facts.firewall.is_current && facts.unit.runs();
     let problem = if Firewall::keeps_member_out(cluster, host, facts) {
-        "its firewall has no rule for one of the members"
+        "the firewall has no rule for one of the members"
     } else if is_in_doubt && has_fault {
-        "its firewall or the address of a member has changed since the ports were opened"
+        "the firewall or the address of a member has changed since the ports were opened"
     } else {
         return None;
     };

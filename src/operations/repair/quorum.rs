@@ -120,7 +120,7 @@ pub(super) fn others(members: &ClusterHealth) -> Vec<Finding> {
     let can_decide = members.has_undisputed_quorum();
     for (id, host) in members.outside().into_iter().filter(|(_, host)| !host.serves) {
         let never_started = members.list().iter().any(|member| member.id == id && member.name.is_empty());
-        let cause = if never_started { "it was added, but never started" } else { "it does not serve" };
+        let cause = if never_started { "the member was added, but never started" } else { "the member does not serve" };
         let mut finding = Finding {
             subject: host.to_string(),
             ..Finding::new(Topic::Outsider, format!("{cause}, and the inventory lacks it"))

@@ -220,8 +220,8 @@ fn explain_knows_what_repair_finds_on_members_that_serve() {
     let serving = || Scene::deployed().members(&[Leads, Follows, Follows]);
     let half_revoked = serving().facts(|facts| _ = facts.revoked.insert("1f".to_owned()));
     for (scene, cause, command) in [
-        (half_revoked, "node02: its member still accepts", "etcd-ha repair"),
-        (serving().facts(|facts| facts.releases.clear()), "node01: its member serves, but", "etcd-ha deploy"),
+        (half_revoked, "node02: the member still accepts", "etcd-ha repair"),
+        (serving().facts(|facts| facts.releases.clear()), "node01: the member serves, but", "etcd-ha deploy"),
         (serving().facts(|facts| facts.unit.enabled = "disabled".into()), "a reboot would not", "etcd-ha repair"),
     ] {
         let said = explained(&scene);

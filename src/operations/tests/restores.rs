@@ -56,7 +56,7 @@ fn no_host_discards_old_data_while_a_member_does_not_serve() {
     assert_eq!(discard(&[Leads, Follows, Follows]), "restore-discard");
     let intent = || Intent::Restore { data: Data::Current, without: Vec::new() };
     let silent = at(Stage::Done, scene(&[Leads, Follows, Down], 3)).unobserved("node03");
-    assert!(said(&silent, intent()).starts_with("host `node03`: its member does not serve"));
+    assert!(said(&silent, intent()).starts_with("host `node03`: the member does not serve"));
     assert!(said(&at(Stage::Stopped, scene(&[Down, Down, Down], 3)), intent()).ends_with("is not finished"));
-    assert!(discard(&[Leads, Follows, Down]).starts_with("host `node03`: its member does not serve"));
+    assert!(discard(&[Leads, Follows, Down]).starts_with("host `node03`: the member does not serve"));
 }

@@ -204,7 +204,7 @@ pub(crate) fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
         failed(Subject::Architecture, "etcd 3.4 refuses to start on arm64".to_owned(), Some(hint));
     }
     if !facts.booted_by_systemd {
-        let message = "it was not booted by systemd (/run/systemd/system is not there)";
+        let message = "the host was not booted by systemd (/run/systemd/system is not there)";
         failed(Subject::Systemd, message.to_owned(), None);
     } else if let Some(version) = facts.systemd.filter(|version| *version < OLDEST_SYSTEMD) {
         failed(Subject::Systemd, format!("its systemd {version} is older than {OLDEST_SYSTEMD}"), None);
@@ -241,7 +241,7 @@ pub(crate) fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
         failed(Subject::Writing, message, Some("choose another `paths.install`, or mount it without `noexec`"));
     }
     for address in host.listen.iter().filter(|address| !address.is_unspecified() && !facts.has_address(**address)) {
-        let message = format!("it does not have the address {address} of its `listen`");
+        let message = format!("the host does not have the address {address} of its `listen`");
         failed(
             Subject::ClientPort,
             message,
@@ -281,7 +281,7 @@ pub(crate) fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
     }
     let mut others = node.cluster.observed().filter(|(other, _)| other.name != host.name);
     if let Some((other, _)) = others.find(|(_, other)| same_machine(facts, other)) {
-        failed(Subject::Machine, format!("it is the same machine as `{}`", other.name), None);
+        failed(Subject::Machine, format!("the host is the same machine as `{}`", other.name), None);
     }
     unfit
 }

@@ -37,7 +37,7 @@ impl HostTask for MoveMember {
         // Up to 3.5.30 and 3.6.11, etcd gives a learner a vote when any member is updated.
         if node.cluster.members.as_deref().is_some_and(|members| members.list().iter().any(|member| member.learner)) {
             let hint = "deploy the new member first, with the old address in the inventory";
-            return Err(TaskError::refused("it cannot move while another member has no vote", hint));
+            return Err(TaskError::refused("the member cannot move while another member has no vote", hint));
         }
         if let Some(source) = unnamed_source(node) {
             let problem = format!("it connects to the others from {source}, which its new certificate would not name");

@@ -84,7 +84,7 @@ impl HostTask for CheckRestore {
                 } else {
                     format!("mount its disks. If they are lost, add `--without {name}`")
                 };
-                return Err(TaskError::refused("it does not have the data from before the restore", hint));
+                return Err(TaskError::refused("the host does not have the data from before the restore", hint));
             }
         } else if !cluster.restore_reached(Stage::Stopped) {
             check_host(node, restore)?;
@@ -92,7 +92,7 @@ impl HostTask for CheckRestore {
             let hint = format!(
                 "mount its disks. If they are lost, add `--without {name}`, or begin anew: `etcd-ha restore FILE --again`"
             );
-            return Err(TaskError::refused("it does not have the restored data", hint));
+            return Err(TaskError::refused("the host does not have the restored data", hint));
         } else if restore.record.version != cluster.inventory.version {
             let hint = format!("set `etcd.version` to {} until it is finished", restore.record.version);
             return Err(TaskError::refused("the restore began with another version", hint));

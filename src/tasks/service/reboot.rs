@@ -93,7 +93,7 @@ impl HostTask for Reboot {
             },
             (Some(_), None) => {
                 let hint = "`etcd-ha reboot --all` reboots it in any case";
-                return Err(TaskError::problem(ExitStatus::Failed, "it does not say when it booted", hint));
+                return Err(TaskError::problem(ExitStatus::Failed, "the host does not say when it booted", hint));
             }
         };
         let hint = format!(
@@ -111,7 +111,9 @@ impl HostTask for Reboot {
     fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
         match node.probe {
             Some(RECENT) => {
-                return vec!["it booted less than an hour ago, and is left out; `--all` reboots it, too".to_owned()];
+                return vec![
+                    "the host booted less than an hour ago, and is left out; `--all` reboots it, too".to_owned(),
+                ];
             }
             Some(NOT_REQUIRED) => return Vec::new(),
             _ => {}
@@ -135,7 +137,7 @@ impl HostTask for Reboot {
         if context.fleet.wait_for_boot(node.host, &node.facts.boot_id, LIMIT).await? {
             return Ok(());
         }
-        let problem = format!("it did not come back within {} min after its reboot", LIMIT.as_secs() / 60);
+        let problem = format!("the host did not come back within {} min after its reboot", LIMIT.as_secs() / 60);
         let hint = "look at its console. Once it is up, the same command continues with the other hosts";
         Err(TaskError::problem(ExitStatus::Failed, problem, hint))
     }

@@ -35,9 +35,9 @@ pub(crate) fn outdated(node: &HostNode<'_>) -> Option<&'static str> {
     match facts.running_generation().filter(|_| facts.installation() != Installation::TakingOver) {
         _ if facts.installation() == (Installation::Foreign { runs: true }) => None,
         None => Some("its process was not started by our unit"),
-        Some(_) if !facts.runs_active() && altered() => Some("its configuration was changed"),
-        Some(_) if !facts.runs_active() => Some("its binary, unit or CA was changed"),
-        Some(_) if altered() => Some("it runs with options that were changed on the host"),
+        Some(_) if !facts.runs_active() && altered() => Some("the configuration was changed"),
+        Some(_) if !facts.runs_active() => Some("the binary, unit or CA was changed"),
+        Some(_) if altered() => Some("the member runs with options that were changed on the host"),
         // An interrupted run wrote the unit, but did not reload systemd.
         Some(_) if facts.unit.needs_reload => Some("systemd has not read its unit file since it was changed"),
         Some(_) => None,

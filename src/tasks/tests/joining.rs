@@ -153,7 +153,7 @@ pub(super) fn cases() -> Vec<Case> {
             "move_member",
             "another member has no vote",
             moved(Scene::deployed().members(&[Follows, Leads, Learner]).rolling()),
-            fails("it cannot move while another member has no vote"),
+            fails("the member cannot move while another member has no vote"),
         ),
         case(
             "move_member",
@@ -229,7 +229,7 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         case(
             "remove_member",
-            "it has lost its data",
+            "the member has lost its data",
             lost().rolling(),
             changes(["remove its member from the cluster, which has lost its data"]),
         ),
@@ -237,7 +237,7 @@ pub(super) fn cases() -> Vec<Case> {
             "remove_member",
             "its data is damaged",
             damaged().rolling(),
-            changes(["remove its member from the cluster, which cannot start: its write-ahead log is damaged"]),
+            changes(["remove its member from the cluster, which cannot start: the write-ahead log is damaged"]),
         ),
         case(
             "remove_member",
@@ -348,7 +348,7 @@ pub(super) fn cases() -> Vec<Case> {
         case("retire_data", "it has its mark", disabled(Some("/mark")), nothing()),
         case(
             "preflight",
-            "it has lost its data",
+            "the member has lost its data",
             lost(),
             fails(
                 "host `node01`: data dir `/var/lib/etcd` has no write-ahead log, but cluster 3031b7d57c33bbb has a member for \
@@ -364,7 +364,7 @@ pub(super) fn cases() -> Vec<Case> {
             ),
         ),
         case("preflight", "a new host", added_host(), nothing()),
-        case(REPLACES, "it has lost its data", lost(), nothing()),
+        case(REPLACES, "the member has lost its data", lost(), nothing()),
         case(REPLACES, "it was removed", removed(), nothing()),
         case(REPLACES, "it serves", Scene::deployed(), nothing()),
         case(

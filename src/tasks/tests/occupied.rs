@@ -81,7 +81,7 @@ pub(super) fn cases() -> Vec<Case> {
         facts.sources = [(elsewhere, "10.19.0.55".parse().unwrap())].into();
     });
     listens.inventory.hosts[0].listen = vec![elsewhere];
-    foreign("an address of another host", listens, "it does not have the address 10.19.0.99 of its `listen`");
+    foreign("an address of another host", listens, "the host does not have the address 10.19.0.99 of its `listen`");
     let other = |uses_data, group: &str| {
         let other = OtherEtcd { process: 5896, uses_data, group: group.into() };
         Scene {

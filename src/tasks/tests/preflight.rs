@@ -77,7 +77,7 @@ pub(super) fn cases() -> Vec<Case> {
         unfit(
             "no systemd",
             |facts| facts.booted_by_systemd = false,
-            "it was not booted by systemd (/run/systemd/system is not there)",
+            "the host was not booted by systemd (/run/systemd/system is not there)",
         ),
         unfit("an old systemd", |facts| facts.systemd = Some(237), "its systemd 237 is older than 239"),
         case(
@@ -123,7 +123,7 @@ pub(super) fn cases() -> Vec<Case> {
                 facts.booted_by_systemd = false;
                 facts.missing = vec!["tar".into()];
             },
-            "it was not booted by systemd (/run/systemd/system is not there)\n    commands are missing: tar",
+            "the host was not booted by systemd (/run/systemd/system is not there)\n    commands are missing: tar",
         ),
         case(
             "preflight",
@@ -134,7 +134,7 @@ pub(super) fn cases() -> Vec<Case> {
                 scene.facts.insert("node03".into(), twin);
                 scene
             },
-            fails("it is the same machine as `node03`"),
+            fails("the host is the same machine as `node03`"),
         ),
         case(
             "preflight",
@@ -338,7 +338,7 @@ fn how_a_run_ends_and_what_to_do_next() {
                      etcd belong into the inventory's `etcd.settings`",
                 ),
             ),
-            "it has lost its data" => (
+            "the member has lost its data" => (
                 ExitStatus::Refused,
                 Some(
                     "if the disk is not mounted, mount it; if the data is gone, `etcd-ha replace node01` has the other members \

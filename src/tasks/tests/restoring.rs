@@ -139,9 +139,9 @@ pub(super) fn cases() -> Vec<Case> {
         case("check_restore", "no space", asking(at(&[]), |restore| restore.record.size = 30 << 30),
             fails("60.00 GiB are free on /, and the restore needs 60.50 GiB")),
         case("check_restore", "the disk was lost meanwhile", at(&[Swapped; 3]).facts(unmounted),
-            fails("it does not have the restored data")),
+            fails("the host does not have the restored data")),
         case("check_restore", "an undo without the disk", undo(&[Swapped; 3]).facts(unmounted),
-            fails("it does not have the data from before the restore")),
+            fails("the host does not have the data from before the restore")),
         case("check_restore", "a new restore after clients had access", asking(at(&[Verified]), |restore| restore.record.number = 3), nothing()),
         case("check_restore", "the unfinished one is given up",
             asking(at(&[Swapped]), |restore| (restore.record.number, restore.supersedes) = (3, true)), nothing()),
@@ -182,7 +182,7 @@ pub(super) fn cases() -> Vec<Case> {
         case("swap_back", "complete", undo(&[Undone]), nothing()),
         case("discard_old_data", "there is none", Scene::deployed(), nothing()),
         case("discard_old_data", "the member is down", at(&[Done]).members(&[Down, Leads, Follows]),
-            fails("its member does not serve, so the old data may be the only good one")),
+            fails("the member does not serve, so the old data may be the only good one")),
     ]
 }
 
@@ -228,9 +228,9 @@ pub(super) fn guard_cases() -> Vec<Case> {
         restore.record.former.left_out.extend(OtherHost::new("gone", "10.19.0.9", 2379))
     });
     vec![
-        case("start", "a retired member", retired(), fails("its member was retired")),
-        case("restart", "a retired member", retired(), fails("its member was retired")),
-        case("preflight", "a retired member", retired(), fails("its member was retired")),
+        case("start", "a retired member", retired(), fails("the member was retired")),
+        case("restart", "a retired member", retired(), fails("the member was retired")),
+        case("preflight", "a retired member", retired(), fails("the member was retired")),
         case("readmit_left_out", "all hosts took part", undo(&[Done]), nothing()),
         case("readmit_left_out", "one was left out", without, changes(["allow etcd on `gone` to start again"])),
         case("check_logs", "a restore", at(&[Stopped; 3]), nothing()),

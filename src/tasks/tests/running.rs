@@ -38,7 +38,7 @@ fn unconfirmed(facts: &mut HostFacts) {
     facts.fallback = Some("older-1".into());
 }
 
-const OUTDATED: &str = "restart etcd: its binary, unit or CA was changed";
+const OUTDATED: &str = "restart etcd: the binary, unit or CA was changed";
 const CRASHED: &str = "etcd does not stay up: activating (auto-restart), last result exit-code with status 1, \
     restarted 3 times by systemd; last message: discovery failed: listen tcp 10.19.0.55:2380: bind: address already in use; \
     cause: another program listens on that port";
@@ -131,7 +131,7 @@ fn restart() -> Vec<Case> {
             "restart",
             "someone changed an option on the host",
             Scene::deployed().facts(debug),
-            changes(["restart etcd: it runs with options that were changed on the host"]),
+            changes(["restart etcd: the member runs with options that were changed on the host"]),
         ),
         case(
             "restart",

@@ -100,7 +100,10 @@ fn risks_of(member: &Member, runs: &Version, has_users: bool, now: OffsetDateTim
         (tls.peers == PeerScheme::Auto, "peers do not verify each other (`peer-auto-tls`)"),
         (is_on(options, "force-new-cluster"), "`force-new-cluster` is set: its next start removes all other members"),
         (is_on(options, "unsafe-no-fsync"), "`unsafe-no-fsync` is set: a power cut loses acknowledged writes"),
-        (member.listed.as_ref().is_some_and(|listed| listed.learner), "it is a learner; a deploy gives it a vote"),
+        (
+            member.listed.as_ref().is_some_and(|listed| listed.learner),
+            "the member is a learner; a deploy gives it a vote",
+        ),
         (
             member.process.started.file_is_newer,
             "its configuration file was changed after its start: the inventory has the file's options, and some may not be in effect",
@@ -135,7 +138,8 @@ pub fn changes(read: &[(&Member, &Host, Arc<HostFacts>)], inventory: &Inventory,
         _ => "restart each member once, with the same version, data and addresses".to_owned(),
     }];
     changes.push(
-        "run it as the user `etcd` in a sandbox; the old unit and its drop-ins are kept for a rollback".to_owned(),
+        "run each member as the user `etcd` in a sandbox; the old unit and its drop-ins are kept for a rollback"
+            .to_owned(),
     );
     if inventory.hosts.iter().any(|host| host.tls.files.is_some()) {
         changes.push(

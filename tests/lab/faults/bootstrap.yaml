@@ -73,7 +73,7 @@ rows:
           - node03: "systemctl stop etcd; mv /var/lib/etcd /var/lib/etcd.away; install -d -o etcd -g etcd -m 700 /var/lib/etcd; systemctl start --no-block etcd"
         command: explain
         exit: 3
-        says: ["there is no quorum: 1 of 3 members can vote", "node02: it has lost its data", "leave every data dir as it is"]
+        says: ["there is no quorum: 1 of 3 members can vote", "node02: the member has lost its data", "leave every data dir as it is"]
         never_says: ["member remove"]
         heal:
           - node02: "systemctl stop etcd; rmdir /var/lib/etcd; mv /var/lib/etcd.away /var/lib/etcd"

@@ -29,7 +29,7 @@ rows:
           - here: "sed -n 's/^$IP1 /$NETWORK.155 /p' known_hosts >second; cat second >>known_hosts"
         command: deploy
         exit: 1
-        says: ["it is the same machine as `node0"]
+        says: ["the host is the same machine as `node0"]
         heal: [node01: ip addr del $NETWORK.155/24 dev eth0]
   - id: I03
     fault: the number of members is even, so the last one adds no fault tolerance

@@ -114,7 +114,7 @@ rows:
         set: [node03: "systemctl stop etcd; mv /var/lib/etcd /var/lib/etcd.away; install -d -o etcd -g etcd -m 700 /var/lib/etcd; systemctl start --no-block etcd"]
         command: explain
         exit: 3
-        says: ["node03: it has lost its data", "etcd-ha repair -i lab.yaml"]
+        says: ["node03: the member has lost its data", "etcd-ha repair -i lab.yaml"]
         heal: [node03: "systemctl stop etcd; rmdir /var/lib/etcd; mv /var/lib/etcd.away /var/lib/etcd"]
         then: { command: deploy, restarts: [node03] }
     tested_by: ["disks::a_member_that_lost_its_disk_does_not_vote_and_can_rejoin"]

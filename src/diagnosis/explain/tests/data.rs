@@ -92,7 +92,7 @@ fn lost_data() {
         text(&explanation),
         "cluster prod is degraded: 2 of 3 members healthy, quorum is 2
 
-1. node03: it has lost its data: /var/lib/etcd is empty, or older than the data
+1. node03: the member has lost its data: /var/lib/etcd is empty, or older than the data
    of the others
    because: node03 logged 2 s ago: panic: tocommit(41) is out of range
             [lastIndex(0)]. Was the raft log corrupted, truncated, or lost?
@@ -109,7 +109,7 @@ fn lost_data() {
     facts.environment = Some(format!("{MARK}\n{CLUSTER_ID}=1\n"));
     let explanation = explain(&view(&[Leads, Follows, Down], vec![Ok(runs()), Ok(runs()), Ok(host.clone())]));
     let said = text(&explanation);
-    assert!(said.contains("1. node03: it has lost its data: there is no write-ahead log in\n"), "{said}");
+    assert!(said.contains("1. node03: the member has lost its data: there is no write-ahead log in\n"), "{said}");
     assert!(!said.contains("tocommit") && said.contains("etcd-ha repair -i prod.yaml\n"), "{said}");
     let host = says(host, &[(1.0, "etcd is not started: the disk for /var/lib/etcd cannot be mounted")]);
     let explanation = explain(&view(&[Leads, Follows, Down], vec![Ok(runs()), Ok(runs()), Ok(host)]));

@@ -93,7 +93,7 @@ fn a_stopped_or_masked_unit() {
 
 1. node02: etcd was stopped, and does not start again by itself
    because: systemd says: inactive (dead) for 13 min 00 s
-   do: repair will start it:
+   do: repair will start the member:
        etcd-ha repair -i prod.yaml
 "
     );
