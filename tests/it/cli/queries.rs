@@ -177,7 +177,7 @@ node03: `127.0.0.1:3` refused the connection
         desk.run("status -i prod.yaml"),
         said(
             3,
-            &asked("unhealthy, 0 of 3 voters, no quorum (2 needed)", ""),
+            &asked("unhealthy, 0 of 3 voters, the quorum is unknown", ""),
             "hint: `etcd-ha explain -i prod.yaml` says why\n"
         )
     );
