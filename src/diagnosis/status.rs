@@ -329,6 +329,19 @@ impl ClusterStatus {
         quorum(self.voters)
     }
 
+    /// Whether the members that do not answer may serve all the same.
+    fn may_have_quorum(&self) -> bool {
+        // Otherwise a member has reported what the cluster is like.
+        let all_silent = self.members.iter().all(|member| member.report.is_none());
+        let may_serve = |member: &&MemberStatus| match member.state {
+            // Its open connections may still work.
+            _ if member.is_shut(self.at) => true,
+            MemberState::Unreachable | MemberState::Unhealthy(HealthIssue::Unreachable(_)) => all_silent,
+            _ => false,
+        };
+        self.members.iter().filter(may_serve).count() + self.serving >= self.needed()
+    }
+
     /// The headline: `cluster prod: healthy, 3 of 3 voters, tolerates 1 failure`.
     #[must_use]
     pub fn head(&self) -> String {
@@ -340,10 +353,7 @@ impl ClusterStatus {
             None => return format!("cluster {cluster}: the members were not asked"),
         };
         let spare = match serving.checked_sub(self.needed()) {
-            // Their open connections may still work.
-            None if self.members.iter().filter(|member| member.is_shut(self.at)).count() + serving >= self.needed() => {
-                "the quorum is unknown".to_owned()
-            }
+            None if self.may_have_quorum() => "the quorum is unknown".to_owned(),
             None => format!("no quorum ({} needed)", self.needed()),
             Some(0) => "tolerates no failure".to_owned(),
             Some(1) => "tolerates 1 failure".to_owned(),

@@ -127,6 +127,7 @@ fn headlines() {
         (&[Follows, Leads, Down], "degraded, 2 of 3 voters, tolerates no failure; leader node02"),
         (&[Follows, Leads, Stuck], "degraded, 2 of 3 voters, tolerates no failure; leader node02"),
         (&[NoLeader, Down, Down], "unhealthy, 0 of 3 voters, no quorum (2 needed)"),
+        (&[Down, Down, Down], "unhealthy, 0 of 3 voters, the quorum is unknown"),
     ] {
         let status = status(&Scene::deployed().members(states));
         assert_eq!(status.head(), format!("cluster prod: {want}"), "{states:?}");
