@@ -331,12 +331,12 @@ impl ClusterStatus {
 
     /// Whether the members that do not answer may serve all the same.
     fn may_have_quorum(&self) -> bool {
-        // Otherwise a member has reported what the cluster is like.
-        let all_silent = self.members.iter().all(|member| member.report.is_none());
+        // A member that answers, but serves no read, shows that the quorum is lost.
+        let is_open = self.serving > 0 || self.members.iter().all(|member| member.report.is_none());
         let may_serve = |member: &&MemberStatus| match member.state {
             // Its open connections may still work.
             _ if member.is_shut(self.at) => true,
-            MemberState::Unreachable | MemberState::Unhealthy(HealthIssue::Unreachable(_)) => all_silent,
+            MemberState::Unreachable | MemberState::Unhealthy(HealthIssue::Unreachable(_)) => is_open,
             _ => false,
         };
         self.members.iter().filter(may_serve).count() + self.serving >= self.needed()

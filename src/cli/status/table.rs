@@ -390,8 +390,8 @@ node03  voter   healthy  3.5.16   24K of 2G  364 d  no
     fn lists_problems() {
         assert_eq!(
             of(&unhealthy(), false, Style::default(), 80),
-            "cluster prod: unhealthy, 1 of 3 voters, no quorum (2 needed); WRITES ARE REFUSED
-  (NOSPACE)
+            "cluster prod: unhealthy, 1 of 3 voters, the quorum is unknown; WRITES ARE
+  REFUSED (NOSPACE)
 
 MEMBER  ROLE    STATE        VERSION  DB         CERTS    DRIFT
 node01  voter   unreachable  -        -          364 d    -

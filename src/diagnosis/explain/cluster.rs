@@ -101,6 +101,11 @@ pub(super) fn no_quorum(view: &ClusterView, faulty: &[&str]) -> Option<Finding> 
     } else if view.advice.is_empty() {
         next.push(Remedy::run("if they are gone for good, this lists the choices:", Command::Repair));
     }
+    let unreached = view.hosts.iter().filter(|found| found.is_err()).count();
+    if unreached >= needed && view.health.reports().next().is_none() {
+        let cause = format!("the quorum is unknown: {unreached} hosts cannot be reached, and no member answers");
+        return Some(Finding::fault("no-quorum", cause).next(next));
+    }
     let cause = format!("there is no quorum: {} of {voters} members can vote, {needed} are needed", able.len());
     let effect = "the cluster serves no requests except serializable reads and snapshots";
     Some(Finding::fault("no-quorum", cause).because([effect.to_owned()]).next(next))
