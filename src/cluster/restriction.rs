@@ -42,7 +42,7 @@ impl Explain for Restriction {
                     .to_owned()
             }
             Self::Rewritten { file, .. } => {
-                format!("turn off the tool that set the members up; `etcd-ha repair -i {file}` puts our unit back")
+                format!("turn off the tool that set the members up; `etcd-ha repair -i {file}` puts etcd-ha's unit back")
             }
             Self::NotTakenOver { file, .. } => format!(
                 "`etcd-ha deploy -i {file} --take-over` does that, with one restart each; `--dry-run` shows what changes"

@@ -85,7 +85,7 @@ fn ranking(inventory: &Inventory, survivors: &[Survivor<'_>]) -> String {
             .hosts
             .iter()
             .filter(is_empty)
-            .map(|host| row(&host.name, "-", "none; if its disk is only not mounted, mount it")),
+            .map(|host| row(&host.name, "-", "none; check that the data disk is mounted")),
     );
     table(&rows) + "\n"
 }

@@ -22,7 +22,8 @@ use etcd::version;
 use std::sync::Arc;
 
 const TURN_OFF: &str = "turn off the tool that set the members up, for these hosts. If it writes its unit again, the next restart may fail";
-const FOLLOWS: &str = "The takeover follows these steps: each member that lacks our unit gets it, and restarts once.\n";
+const FOLLOWS: &str =
+    "The takeover follows these steps: each member that lacks etcd-ha's unit gets it, and restarts once.\n";
 
 /// The hosts whose members are not taken over.
 pub(super) fn found<'c>(cluster: &'c Cluster<'_>) -> Vec<(&'c Host, &'c HostFacts)> {
@@ -174,7 +175,7 @@ impl Decision<'_> {
         require_read(self.cluster, host, facts)?;
         if let Some(other) = &facts.beside_log {
             let problem = format!(
-                "our unit would give the folder of the log on `{}` to the member, and {} with it",
+                "etcd-ha's unit would give the folder of the log on `{}` to the member, and {} with it",
                 host.name,
                 quoted(other)
             );
@@ -294,7 +295,7 @@ fn require_own_drop_ins(host: &Host, facts: &HostFacts) -> Result<(), Halt> {
     };
     match facts.unit.drop_ins.split(' ').find(|path| is_of_unit(path) && !path.starts_with(&own)) {
         Some(path) => Err(refused(
-            format!("the drop-in `{path}` on `{name}` would change our unit, too"),
+            format!("the drop-in `{path}` on `{name}` would change etcd-ha's unit, too"),
             format!(
                 "move it to `{own}` and run `systemctl daemon-reload` there; the takeover then keeps it for a rollback"
             ),

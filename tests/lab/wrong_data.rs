@@ -91,7 +91,7 @@ pub fn members_without_a_database_or_a_log_count_as_lost() {
     is_replaced(&members, 1, "the write-ahead log in /var/lib/etcd/member/wal is damaged");
 
     site.lab.read("node02", "rm /var/lib/etcd/member/snap/db");
-    site.run("explain").exits(3).says(&["node02: it serves from deleted files", REPAIR]);
+    site.run("explain").exits(3).says(&["node02: the member serves from deleted files", REPAIR]);
     site.run("restart").exits(4).says(&["the data files of `node02` are gone"]);
     site.run("replace node02").exits(0).is_healthy(3);
     site.run("status --strict").exits(0);

@@ -62,7 +62,7 @@ impl User for Dialogue<'_> {
             return Ok(false);
         }
         let _quiet = self.execution.reporter.hold();
-        let question = "This changes files of the old installation, so etcd-ha has to take the members over: each gets our unit, and \
+        let question = "This changes files of the old installation, so etcd-ha has to take the members over: each gets etcd-ha's unit, and \
                         restarts once. The old units are kept.\nTake the members over? [y/N] ";
         Ok(is_yes(&self.answer(question).await?))
     }

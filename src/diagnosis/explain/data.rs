@@ -57,7 +57,7 @@ pub(super) fn files_gone(view: &ClusterView, host: &str) -> Finding {
             view.ctl("get '' --from-key -w json"),
         ]
     };
-    Finding::fault("files-gone", format!("{host}: it serves from deleted files")).next(next)
+    Finding::fault("files-gone", format!("{host}: the member serves from deleted files")).next(next)
 }
 
 /// The notice if a member that serves did not report its hash.

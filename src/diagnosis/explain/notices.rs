@@ -61,7 +61,7 @@ fn unread(view: &ClusterView, host: &Host, found: &HostView) -> Option<Finding> 
     );
     is_due.then(|| {
         notice.next([
-            Remedy::text("this reads it, and completes the inventory:"),
+            Remedy::text("this command reads the member's options, and completes the inventory:"),
             Remedy::Shell(adopt_again(&view.inventory, "")),
         ])
     })

@@ -78,7 +78,7 @@ fn adopted_members_change_only_by_a_takeover() {
             "a shared folder for logs",
             found(TLS).facts(|facts| facts.beside_log = Some("/var/log/db/a".to_owned())),
             rolling(),
-            "our unit would give",
+            "etcd-ha's unit would give",
         ),
         ("a drop-in of the unit", drop_in("/etc/systemd/system/etcd.service.d/a.conf"), rolling(), "deploy"),
         ("one of all units", drop_in("/usr/lib/systemd/system/service.d/a.conf"), rolling(), "deploy"),

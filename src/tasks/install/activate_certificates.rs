@@ -41,7 +41,7 @@ impl HostTask for ActivateCertificates {
                 && !desired.certificates.iter().all(|file| file.is_in(active))
         });
         if is_free && facts.has_wal() && facts.installation().has_other_unit() {
-            return Ok(Decision::one(Change::Activate, "activate our unit and its certificates"));
+            return Ok(Decision::one(Change::Activate, "activate etcd-ha's unit and its certificates"));
         }
         Ok(if is_settled && is_due {
             Decision::one(Change::Activate, "activate certificates")

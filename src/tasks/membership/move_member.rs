@@ -40,7 +40,8 @@ impl HostTask for MoveMember {
             return Err(TaskError::refused("the member cannot move while another member has no vote", hint));
         }
         if let Some(source) = unnamed_source(node) {
-            let problem = format!("it connects to the others from {source}, which its new certificate would not name");
+            let problem =
+                format!("the host connects to the others from {source}, which its new certificate would not name");
             let hint = format!(
                 "add `extra_names: [\"{source}\"]` to the host in the inventory, at least until that address is gone"
             );

@@ -34,7 +34,7 @@ pub(crate) fn outdated(node: &HostNode<'_>) -> Option<&'static str> {
     let altered = || runs_with_others(&process.variables, &options, !facts.unit.drop_ins.is_empty());
     match facts.running_generation().filter(|_| facts.installation() != Installation::TakingOver) {
         _ if facts.installation() == (Installation::Foreign { runs: true }) => None,
-        None => Some("its process was not started by our unit"),
+        None => Some("its process was not started by etcd-ha's unit"),
         Some(_) if !facts.runs_active() && altered() => Some("the configuration was changed"),
         Some(_) if !facts.runs_active() => Some("the binary, unit or CA was changed"),
         Some(_) if altered() => Some("the member runs with options that were changed on the host"),

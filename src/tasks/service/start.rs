@@ -120,7 +120,10 @@ pub(crate) fn fit(node: &HostNode<'_>) -> Result<(), TaskError> {
     }
     require_not_retired(node)?;
     if node.facts.installation().is_foreign() && node.facts.unit.load == "not-found" {
-        return Err(TaskError::refused("the member has no unit", "`etcd-ha repair --take-over` gives it ours"));
+        return Err(TaskError::refused(
+            "the member has no unit",
+            "`etcd-ha repair --take-over` installs etcd-ha's unit",
+        ));
     }
     if !node.facts.installation().has_other_unit()
         && (node.facts.unit_text.is_none() || node.facts.environment.is_none())

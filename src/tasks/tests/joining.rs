@@ -162,7 +162,7 @@ pub(super) fn cases() -> Vec<Case> {
                 let (other, old) = ("10.19.0.56".parse().unwrap(), "10.19.0.55".parse().unwrap());
                 moved(Scene::deployed().rolling()).facts(|facts| _ = facts.sources.insert(other, old))
             },
-            fails("it connects to the others from 10.19.0.55, which its new certificate would not name"),
+            fails("the host connects to the others from 10.19.0.55, which its new certificate would not name"),
         ),
         case(
             "former_addresses",

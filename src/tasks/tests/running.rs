@@ -125,7 +125,7 @@ fn restart() -> Vec<Case> {
             "restart",
             "it was started by hand",
             Scene::deployed().facts(|facts| run(facts, None)),
-            changes(["restart etcd: its process was not started by our unit"]),
+            changes(["restart etcd: its process was not started by etcd-ha's unit"]),
         ),
         case(
             "restart",

@@ -336,7 +336,7 @@ impl Member {
 
     /// The lines of its unit that ours does not have.
     pub fn unit_lines(&self) -> Sorted<Vec<String>> {
-        const LACKS: &str = "our unit lacks that";
+        const LACKS: &str = "etcd-ha's unit lacks that";
         let mut sorted = Sorted::<Vec<String>>::default();
         let (text, mut is_service) = (self.process.unit_text.replace("\\\n", " "), false);
         for line in text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with(['#', ';'])) {

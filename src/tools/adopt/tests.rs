@@ -126,7 +126,7 @@ fn the_tuning_of_a_unit_is_kept_and_its_hooks_are_named() {
     let encode = |text: &str| data_encoding::BASE64.encode(text.as_bytes());
     let member = member("", &format!("unit-text {}\nstarted-variables {}", encode(unit), encode("GOMAXPROCS=4\n")));
     assert_eq!(host(&member).unit, ["Nice=-10", "Environment=GOMAXPROCS=4"]);
-    assert_eq!(member.unit_lines().dropped, [("ExecStartPost=".into(), "our unit lacks that".into())]);
+    assert_eq!(member.unit_lines().dropped, [("ExecStartPost=".into(), "etcd-ha's unit lacks that".into())]);
 }
 
 #[test]
