@@ -197,7 +197,7 @@ pub(crate) fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
     }
     if Arch::from_uname(&facts.machine).is_none() {
         let message = format!("there is no etcd release for its architecture `{}`", facts.machine);
-        failed(Subject::Architecture, message, None);
+        failed(Subject::Architecture, message, Some("use a host with amd64 or arm64"));
     }
     if Arch::from_uname(&facts.machine) == Some(Arch::Arm64) && node.cluster.inventory.version.minor < 5 {
         let hint = "set `etcd.version` to 3.5 or later";
@@ -205,9 +205,17 @@ pub(crate) fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
     }
     if !facts.booted_by_systemd {
         let message = "the host was not booted by systemd (/run/systemd/system is not there)";
-        failed(Subject::Systemd, message.to_owned(), None);
+        failed(
+            Subject::Systemd,
+            message.to_owned(),
+            Some("use a host, or a container, with systemd as its init system"),
+        );
     } else if let Some(version) = facts.systemd.filter(|version| *version < OLDEST_SYSTEMD) {
-        failed(Subject::Systemd, format!("its systemd {version} is older than {OLDEST_SYSTEMD}"), None);
+        failed(
+            Subject::Systemd,
+            format!("its systemd {version} is older than {OLDEST_SYSTEMD}"),
+            Some("upgrade the host's distribution"),
+        );
     }
     if facts.uid != Some(0) {
         let hint = "log in as root, or set `become: sudo` or `become: doas`";
@@ -265,12 +273,13 @@ pub(crate) fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
     let data = data.map(|path| (Subject::DataSpace, path, DATA_SPACE, "etcd's data"));
     for (subject, path, needed, what) in release.into_iter().chain(data) {
         let Some(space) = facts.space.get(path) else { continue };
+        let hint = "delete files there, or choose another disk with `paths` in the inventory";
         if space.free < needed {
             let (free, needed) = (space.free >> 20, needed >> 20);
             let message = format!("{free} MiB are free on {} for {what}, {needed} MiB are needed", space.mount);
-            failed(subject, message, None);
+            failed(subject, message, Some(hint));
         } else if space.free_inodes.is_some_and(|inodes| inodes < 1000) {
-            failed(subject, format!("inodes are nearly used up on {}", space.mount), None);
+            failed(subject, format!("inodes are nearly used up on {}", space.mount), Some(hint));
         }
     }
     if let Some(skew) = facts.clock_skew.filter(|skew| skew.abs() > MAX_SKEW) {
@@ -281,7 +290,11 @@ pub(crate) fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
     }
     let mut others = node.cluster.observed().filter(|(other, _)| other.name != host.name);
     if let Some((other, _)) = others.find(|(_, other)| same_machine(facts, other)) {
-        failed(Subject::Machine, format!("the host is the same machine as `{}`", other.name), None);
+        failed(
+            Subject::Machine,
+            format!("the host is the same machine as `{}`", other.name),
+            Some("correct `address` or `ssh.address`, so that each member has a machine of its own"),
+        );
     }
     unfit
 }
