@@ -346,3 +346,33 @@ fn the_folders_are_created() {
         assert!(root.log().contains(&"chown etcd:etcd .".to_owned()));
     });
 }
+
+/// `systemctl restart` runs into its time limit in each case. The old process has the ID 7.
+#[test]
+fn a_restart_is_requested_again_only_if_systemd_has_not_begun_it() {
+    Root::in_each_shell(|root| {
+        root.program("timeout", "exit 124");
+        let script = format!(
+            "RENEW= STEADY= LIMIT=1 UNIT=etcd; reload() {{ :; }}; hasten_stop() {{ :; }}; drain() {{ pid=7; }}\n{}",
+            include_str!("../service/restart.sh")
+        );
+        for (case, job, pid, state, expected) in [
+            ("the old process still runs", "", 7, "running", 1),
+            ("the member was stopped before", "", 0, "dead", 1),
+            ("the start is held back", "12", 0, "auto-restart", 1),
+            ("the new process is starting", "12", 8, "start", 0),
+            ("the new process has just become ready", "", 8, "running", 0),
+        ] {
+            root.program(
+                "systemctl",
+                &format!("case $* in *Job*) echo {job};; *MainPID*) echo {pid};; *SubState*) echo {state};; esac"),
+            );
+            assert_eq!(root.run(&script, b"").status, 0, "{case}");
+            assert_eq!(
+                root.log().iter().filter(|call| call.contains("--no-block restart")).count(),
+                expected,
+                "{case}"
+            );
+        }
+    });
+}
