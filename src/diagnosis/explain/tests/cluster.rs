@@ -82,7 +82,7 @@ fn all_members_are_faulty() {
         [("", "no-quorum"), ("node01", "unreachable"), ("node02", "stopped"), ("node03", "unreachable")]
     );
     let text = text(&explanation);
-    assert!(text.contains("there is no quorum: 0 of 3 members can vote, 2 are needed"), "{text}");
+    assert!(text.contains("the quorum is unknown: 2 hosts cannot be reached, and no member answers"), "{text}");
     assert!(text.contains("do: repair 2 of these members, as described below: node01, node02, node03;"), "{text}");
 }
 
