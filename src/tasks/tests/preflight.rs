@@ -275,6 +275,16 @@ fn how_a_run_ends_and_what_to_do_next() {
                      has no privileges, and changes only its own files",
                 ),
             ),
+            "an architecture without releases" => (ExitStatus::Failed, Some("use a host with amd64 or arm64")),
+            "no systemd" => (ExitStatus::Failed, Some("use a host, or a container, with systemd as its init system")),
+            "an old systemd" => (ExitStatus::Failed, Some("upgrade the host's distribution")),
+            "no room for the release" | "no room for the data" | "no inodes" => {
+                (ExitStatus::Failed, Some("delete files there, or choose another disk with `paths` in the inventory"))
+            }
+            "a machine that is there twice" => (
+                ExitStatus::Failed,
+                Some("correct `address` or `ssh.address`, so that each member has a machine of its own"),
+            ),
             "programs cannot be run" => {
                 (ExitStatus::Failed, Some("choose another `paths.install`, or mount it without `noexec`"))
             }
