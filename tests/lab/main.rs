@@ -31,6 +31,7 @@ mod disks;
 mod explain;
 mod far;
 mod faults;
+mod firewalls;
 mod fixture;
 mod harm;
 mod hashes;
@@ -175,6 +176,7 @@ fn main() -> ExitCode {
         backups::backups_reach_s3_and_ssh_targets_that_restart,
         buckets::s3s_fs_keeps_backups_in_parts,
         buckets::rclone_keeps_backups_in_parts,
+        firewalls::the_peer_port_is_open_for_members_only,
         systems::a_cluster_lives_on_debian_11,
         systems::a_cluster_lives_on_debian_13,
         manual::the_tutorial_works,

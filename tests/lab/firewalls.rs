@@ -1,0 +1,89 @@
+//! `firewall: manage` with real firewalld and ufw. The members talk over IPv6, and clients over IPv4.
+
+use crate::site::{Inventory, Site};
+use crate::terminal::Terminal;
+
+/// The peer address of node02.
+const NAME: &str = "second.lab.test";
+const OWN_RULES: &str = "ufw allow 22/tcp\nufw allow 2379/tcp";
+
+fn ipv6(site: &Site, host: usize) -> String {
+    format!("fd19:{}::{}", site.lab.id(), 54 + host)
+}
+
+#[track_caller]
+fn on(site: &Site, host: usize, script: &str) -> String {
+    site.lab.read(&format!("node0{host}"), &format!("set -e; {script}"))
+}
+
+/// node01 has firewalld with its interface in another zone than the default, and node02 with a zone for the members' network. node03 has
+/// ufw, with a rule that etcd-ha also needs. node04 has no firewall.
+fn hosts() -> Site {
+    let site = Site::up_from(4, "firewalls");
+    for host in 1..=4 {
+        let (own, second) = (ipv6(&site, host), ipv6(&site, 2));
+        on(&site, host, &format!("ip address add {own}/64 dev eth0 nodad; echo '{second} {NAME}' >>/etc/hosts"));
+    }
+    let zones = [
+        "--zone=internal --add-interface=eth0".to_owned(),
+        format!("--zone=work --add-source=fd19:{}::/64", site.lab.id()),
+    ];
+    for (host, zone) in (1..).zip(zones) {
+        on(&site, host, &format!("firewall-offline-cmd {zone}; systemctl start firewalld"));
+    }
+    on(&site, 3, &format!("{OWN_RULES}; ufw logging off; ufw --force enable"));
+    site
+}
+
+fn write_inventory(site: &Site, hosts: usize, sections: &str) {
+    let mut inventory = Inventory { sections: sections.to_owned(), ..site.inventory(1..=hosts) };
+    for (host, (_, _, keys)) in (1..).zip(&mut inventory.hosts) {
+        *keys = format!("peer_address: '{}'", if host == 2 { NAME.to_owned() } else { ipv6(site, host) });
+    }
+    site.write(&inventory);
+}
+
+/// Whether node04 reaches the client port and the peer port of each of the other hosts.
+fn open_for_fourth(site: &Site) -> [[bool; 2]; 3] {
+    let is_open = |address: String, port: u16| {
+        site.lab.exec("node04", &format!("timeout 5 bash -c ': </dev/tcp/{address}/{port}'")).status.success()
+    };
+    [1, 2, 3].map(|host| [is_open(site.lab.address(host), 2379), is_open(ipv6(site, host), 2380)])
+}
+
+#[track_caller]
+fn assert_only_own_rules(site: &Site) {
+    for host in [1, 2] {
+        let rules = on(site, host, "firewall-cmd --list-all-zones; cat /etc/firewalld/zones/*.xml");
+        assert!(!rules.contains("rule priority"), "{rules}");
+    }
+    assert_eq!(on(site, 3, "ufw show added | tail -n +2"), OWN_RULES);
+}
+
+pub fn the_peer_port_is_open_for_members_only() {
+    let site = hosts();
+    write_inventory(&site, 3, "firewall: manage\n");
+    site.run("plan").exits(0).says(&["firewalld on `node01`: open port", "ufw on `node03`: open port"]);
+    assert_only_own_rules(&site);
+    site.run("deploy").exits(0).is_healthy(3);
+    site.run("deploy").exits(0).is_unchanged(3);
+    assert_eq!(open_for_fourth(&site), [[true, false]; 3]);
+
+    site.write_file("password", "secret\n");
+    for words in ["user add root:secret", "user grant-role root root", "auth enable"] {
+        site.run_with(&format!("etcdctl {words}")).exits(0);
+    }
+    write_inventory(&site, 4, "firewall: manage\nauth: { user: root, password: { file: password } }\n");
+    let (code, screen) = Terminal::open(&site, "etcd-ha deploy").answer(&[("[Y/n]", "y\n"), ("[y/N]", "y\n")]);
+    assert!(code == Some(0) && screen.contains("does nothing on `node04`"), "{screen}");
+    assert_eq!(open_for_fourth(&site), [[true, true]; 3]);
+
+    // A member leaves while its host is down.
+    site.lab.run(&["hide", "node04"]);
+    on(&site, 4, "systemctl stop etcd");
+    site.run("remove node04").exits(0);
+    assert_eq!(open_for_fourth(&site), [[true, false]; 3]);
+
+    site.run("destroy --yes-destroy lab").exits(0);
+    assert_only_own_rules(&site);
+}
