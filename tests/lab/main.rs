@@ -124,6 +124,7 @@ fn main() -> ExitCode {
         repair::previews_accept_a_stopped_member_without_data,
         repair::the_files_of_a_failed_join_block_no_command,
         combinations::rescue::the_advice_rescues_a_cluster_that_something_else_set_up,
+        combinations::rescue::the_advice_rescues_such_a_cluster_after_the_loss_of_a_host,
         takeover::expired_certificates_are_renewed_before_any_member_restarts,
         takeover::no_guessed_file_of_an_unread_host_is_renewed,
         takeover::an_expired_ca_and_a_dead_host_have_a_way_out,

@@ -13,12 +13,10 @@ use etcd_client::AlarmType;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
-const PLAYS: [&str; 5] = [
+const PLAYS: [&str; 3] = [
     "kubespray,not-adopted,key,yes,explain,quorum-lost@1",
     "cfssl,not-adopted,no-key,terminal,repair,certificates-expired@1",
     "debian,adopted,no-key,dry-run,repair,data-gone@2",
-    "yaml,not-adopted,no-key,yes,explain,power-off@3",
-    "kubespray,adopted,no-key,yes,explain,host-wiped@2",
 ];
 
 /// The values of each word of a combination.
@@ -275,4 +273,9 @@ fn random_plays(rounds: usize, seed: u64) -> Vec<String> {
 
 pub fn the_advice_rescues_a_cluster_that_something_else_set_up() {
     play_all("RESCUES", &PLAYS, random_plays, play);
+}
+
+pub fn the_advice_rescues_such_a_cluster_after_the_loss_of_a_host() {
+    play("yaml,not-adopted,no-key,yes,explain,power-off@3");
+    play("kubespray,adopted,no-key,yes,explain,host-wiped@2");
 }
