@@ -44,3 +44,12 @@ pub fn late_3_5() -> String {
 pub fn minor_before(version: &str) -> String {
     format!("3.{}.30", version.parse::<semver::Version>().unwrap().minor - 1)
 }
+
+/// The releases from 3.4 to the newest at hand. Each can be upgraded to the next.
+pub fn upgrade_path() -> Vec<String> {
+    let later = (6..).map_while(|minor| at_hand().into_iter().rfind(|version| version.minor == minor));
+    [version_of("bookworm"), version_of("trixie"), late_3_5()]
+        .into_iter()
+        .chain(later.map(|version| version.to_string()))
+        .collect()
+}

@@ -22,7 +22,7 @@ mod runs;
 pub mod schedule;
 mod watched;
 
-use crate::versions::{late_3_5, version_of};
+use crate::versions::upgrade_path;
 use report::{Outcome, Report};
 use schedule::{Operation, Round, schedule};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -86,7 +86,7 @@ fn sweep(rounds: Vec<Round>, operations: &[Operation], labs: usize, command: Str
     });
     let mut outcomes = outcomes.into_inner().unwrap();
     outcomes.sort_by_key(|outcome: &Outcome| outcome.round.number);
-    let versions = [version_of("bookworm"), version_of("trixie"), late_3_5()].to_vec();
+    let versions = upgrade_path();
     let report = Report { command, versions, labs, took: begun.elapsed(), outcomes };
     eprintln!("{}", report.markdown());
     report

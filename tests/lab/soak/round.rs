@@ -11,7 +11,7 @@ use crate::broken::{assert_no_leftovers, reset_hosts};
 use crate::members::{Members, node};
 use crate::membership::lose_disk;
 use crate::site::Site;
-use crate::versions::{late_3_5, version_of};
+use crate::versions::upgrade_path;
 use crate::waiting::eventually;
 use common::testing::is_timed;
 use std::sync::{Arc, Mutex};
@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 pub struct Cluster<'a> {
     members: Members<'a>,
     /// From the oldest to the newest.
-    versions: [String; 3],
+    versions: Vec<String>,
     /// The index of the current version.
     version: usize,
     setting_changes: usize,
@@ -43,7 +43,7 @@ impl<'a> Cluster<'a> {
     pub fn begin(site: &'a Site, operations: &[Operation]) -> Self {
         let mut cluster = Self {
             members: Members::of(site, HOSTS),
-            versions: [version_of("bookworm"), version_of("trixie"), late_3_5()],
+            versions: upgrade_path(),
             version: 0,
             setting_changes: 0,
             exists: false,
@@ -103,8 +103,8 @@ impl<'a> Cluster<'a> {
         let newest = self.version + 1 == self.versions.len();
         if !self.exists || operation == Operation::FirstDeploy || (operation == Operation::Upgrade && newest) {
             reset_hosts(self.members.site);
-            let oldest = matches!(operation, Operation::FirstDeploy | Operation::Upgrade);
-            (self.version, self.hosts) = (usize::from(!oldest), HOSTS);
+            let choices = self.versions.len() - usize::from(operation == Operation::Upgrade);
+            (self.version, self.hosts) = (round % choices, HOSTS);
             self.ledger = Arc::default();
             self.write_inventory();
             if operation != Operation::FirstDeploy {
