@@ -127,7 +127,7 @@ fn headlines() {
         (&[Follows, Leads, Down], "degraded, 2 of 3 voters, tolerates no failure; leader node02"),
         (&[Follows, Leads, Stuck], "degraded, 2 of 3 voters, tolerates no failure; leader node02"),
         (&[NoLeader, Down, Down], "unhealthy, 0 of 3 voters, no quorum (2 needed)"),
-        (&[Follows, Down, Down], "unhealthy, 1 of 3 voters, the quorum is unknown"),
+        (&[Leads, Down, Down], "unhealthy, 1 of 3 voters, the quorum is unknown"),
         (&[Down, Down, Down], "unhealthy, 0 of 3 voters, the quorum is unknown"),
     ] {
         let status = status(&Scene::deployed().members(states));

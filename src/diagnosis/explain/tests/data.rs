@@ -92,8 +92,8 @@ fn lost_data() {
         text(&explanation),
         "cluster prod is degraded: 2 of 3 members healthy, quorum is 2
 
-1. node03: the member has lost its data: /var/lib/etcd is empty, or older than the data
-   of the others
+1. node03: the member has lost its data: /var/lib/etcd is empty, or older than
+   the data of the others
    because: node03 logged 2 s ago: panic: tocommit(41) is out of range
             [lastIndex(0)]. Was the raft log corrupted, truncated, or lost?
    because: etcd does not stay up: activating (auto-restart), last result
