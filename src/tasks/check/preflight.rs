@@ -132,7 +132,13 @@ pub(crate) fn refuse(objections: Vec<Objection>, exit: ExitStatus) -> Result<(),
     if objections.is_empty() {
         return Ok(());
     }
-    let hint = objections.iter().find_map(|objection| objection.hint.clone());
+    let mut hints: Vec<&str> = objections.iter().filter_map(|objection| objection.hint.as_deref()).collect();
+    hints.dedup();
+    // Refusals are signs of one cause, such as another etcd. Each failure needs a remedy of its own.
+    if exit == ExitStatus::Refused {
+        hints.truncate(1);
+    }
+    let hint = (!hints.is_empty()).then(|| hints.join("; "));
     let problems = objections.into_iter().map(|objection| objection.message).collect();
     Err(TaskError::Problems { problems, hint, exit })
 }

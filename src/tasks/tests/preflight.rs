@@ -236,7 +236,10 @@ fn how_a_run_ends_and_what_to_do_next() {
                 (ExitStatus::Failed, Some("log in as root, or set `become: sudo` or `become: doas`"))
             }
             "commands are missing" => (ExitStatus::Failed, Some("install gzip, tar on the host")),
-            "several at once" => (ExitStatus::Failed, Some("install tar on the host")),
+            "several at once" => (
+                ExitStatus::Failed,
+                Some("use a host, or a container, with systemd as its init system; install tar on the host"),
+            ),
             "read-only places" => (ExitStatus::Failed, Some("mount it writable, or set another `paths.install`")),
             "an mv that replaces no link" => {
                 (ExitStatus::Failed, Some("install GNU coreutils, or uutils 0.2 or later"))
