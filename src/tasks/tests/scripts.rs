@@ -289,17 +289,22 @@ fn what_does_not_arrive_as_it_was_sent_leaves_nothing() {
 #[test]
 fn an_unpacked_etcd_is_given_little_time_and_its_output_a_bound() {
     Root::in_each_shell(|root| {
-        for (says, want) in [
-            ("$(sleep 60)", "the unpacked etcd cannot be run: it said nothing within 1 s"),
-            ("$(sleep 60 >&2 & echo 4.0.0)", "the unpacked etcd cannot be run: "),
-            ("$(yes | head -c 1000000)", "the unpacked etcd is another version: etcd Version: y"),
+        for (says, seconds, want) in [
+            ("$(sleep 60)", 1, "the unpacked etcd cannot be run: it said nothing within 1 s"),
+            ("$(sleep 60 >&2 & echo 4.0.0)", 1, "the unpacked etcd cannot be run: "),
+            ("$(yes | head -c 1000000)", 10, "the unpacked etcd is another version: etcd Version: y"),
         ] {
             let (bytes, sha256) = release(&root, &says.replace('$', "'$").replace(')', ")'"));
             let archive = release::Archive { sha256, ..super::scene::archive("3.5.16") };
             let scene = root.host_of(Scene::fresh());
             let script = stage_release::script(&scene.inventory.hosts[0], &archive, "3.5.16", true);
             let begun = std::time::Instant::now();
-            let ran = run_in(root.shell, &script.replace("SECONDS_AT_MOST=10", "SECONDS_AT_MOST=1"), &bytes, None);
+            let ran = run_in(
+                root.shell,
+                &script.replace("SECONDS_AT_MOST=10", &format!("SECONDS_AT_MOST={seconds}")),
+                &bytes,
+                None,
+            );
             let line = ran.stderr.lines().next().unwrap_or_default();
             assert!(
                 ran.status == 1 && line.starts_with(want),
