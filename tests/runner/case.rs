@@ -86,11 +86,13 @@ impl Case {
         let prefix = format!("{}-", self.name.replace("::", "-"));
         let own = tempfile::Builder::new().prefix(&prefix).tempdir_in(logs).unwrap();
         let log = own.path().join("output");
-        // A lab ends its test after 900 s, and cleans up.
+        // The longest tests of the full tier take five minutes of CPU time, and get less than half of a core.
+        let minutes: u32 = if Tier::Ci.includes(self) { 15 } else { 30 };
         let (deadline, prefix) = match self.group {
-            Group::Plain => ("300", ""),
-            Group::Simulation => ("3600", "nice -n 19"),
-            Group::Lab | Group::Quiet => ("1000", ""),
+            Group::Plain => (300, ""),
+            Group::Simulation => (3600, "nice -n 19"),
+            // A lab ends its test earlier, and cleans up.
+            Group::Lab | Group::Quiet => (60 * minutes + 100, ""),
         };
         // The kernel shares the CPU between sessions, and each service of a host has one. The test ends with the runner.
         let script = format!(
@@ -105,7 +107,7 @@ impl Case {
             "-v",
             "-k",
             "10",
-            deadline,
+            &deadline.to_string(),
             "bash",
             "-c",
             &script,
@@ -115,6 +117,7 @@ impl Case {
         command.current_dir(&self.folder).env("CARGO_MANIFEST_DIR", &self.folder).env_remove("ETCD_HA_LAB");
         if matches!(self.group, Group::Lab | Group::Quiet) {
             command.env("ETCD_HA_LAB", "1").env("ETCD_HA_LAB_SHARED", shared).env("ETCD_HA_LAB_LOGS", own.path());
+            command.env("ETCD_HA_LAB_MINUTES", minutes.to_string());
         }
         command.envs((tier == Tier::Limits).then_some(("ETCD_HA_TIMED", "1")));
         if std::env::var_os("ETCD_HA_SIM_HISTORIES").is_none() {
