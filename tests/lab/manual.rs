@@ -24,6 +24,7 @@ fn site_for(page: &str) -> Site {
             site
         }
         "deploy.md" => Site::up(3),
+        "firewall.md" => Site::up_from(3, "firewalls"),
         "upgrade.md" => Site::deployed_with(&version_of("bookworm")),
         "adopt.md" | "rescue.md" => {
             let site = Site::up(3);
