@@ -143,7 +143,10 @@ impl<'a> Cluster<'a> {
             Operation::Upgrade => {
                 self.write_inventory();
                 self.version += 1;
-                format!("upgrade {}", self.versions[self.version])
+                let (from, to) = (&self.versions[self.version - 1], &self.versions[self.version]);
+                // The usual stopover before 3.6 may not be at hand.
+                let via = if to.starts_with("3.6.") { format!(" --via {from}") } else { String::new() };
+                format!("upgrade {to}{via}")
             }
             Operation::Restore | Operation::Undo | Operation::Recover => {
                 self.restore.insert(self.scene(round).prepare(operation, host, gone)).words.clone()
