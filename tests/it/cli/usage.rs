@@ -12,7 +12,7 @@ fn a_backup_is_read_without_any_host() {
     let said = desk.run("usage old.db -i prod.yaml");
     assert_eq!(said.status, 0, "{said:?}");
     assert!(said.stdout.contains("old.db, revision 9: 20.00 KiB, 0 % of the quota of 2.00 GiB\n"), "{said:?}");
-    assert!(said.stdout.ends_with("\nnothing to do\n"), "{said:?}");
+    assert!(said.stdout.ends_with("\nnothing to do: the database has room\n"), "{said:?}");
 
     let data: Value = serde_json::from_str(&desk.run("usage old.db -i prod.yaml -o json").stdout).unwrap();
     let parts = ["live", "history", "free", "overhead"].map(|part| data[part].as_u64().unwrap());
