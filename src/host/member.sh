@@ -134,7 +134,7 @@ install_found_unit() {
   fi
   sync "${UNIT_FILE%/*}"
   systemctl reenable --quiet --no-reload "$UNIT" 2>/dev/null || :
-  # A process of ours still gets the stop of etcd-ha's unit, which closes the connections of clients first.
+  # A process of ours still gets the stop of our unit, which closes the connections of clients first.
   case $(running) in ''|found) systemctl daemon-reload;; esac
   if [ -s active/held ]; then xargs apt-mark unhold <active/held >/dev/null 2>&1 || :; fi
 }

@@ -85,7 +85,7 @@ if [ "$home" != "~$ACCOUNT" ] || id -u "$ACCOUNT" >/dev/null 2>&1; then v accoun
 timer=
 if [ -d /run/systemd/system ]; then
   v booted systemd
-  # A host that has etcd-ha's unit was checked before.
+  # A host that has our unit was checked before.
   checked=
   if [ -f "$UNIT_FILE" ] && { [ -z "$ADOPTED" ] || has_our_unit; }; then
     checked=yes

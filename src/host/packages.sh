@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2153
-# packages: prints the packages that have a unit by etcd-ha's unit's name, own our paths, or delete the data when they are purged.
+# packages: prints the packages that have a unit by our unit's name, own our paths, or delete the data when they are purged.
 packages() {
   if [ -d /var/lib/dpkg/info ]; then
     # A removed package keeps its scripts until it is purged.
