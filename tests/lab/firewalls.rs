@@ -1,5 +1,6 @@
 //! `firewall: manage` with real firewalld and ufw. The members talk over IPv6, and clients over IPv4.
 
+use crate::members::node;
 use crate::site::{Inventory, Site};
 use crate::terminal::Terminal;
 
@@ -13,7 +14,7 @@ fn ipv6(site: &Site, host: usize) -> String {
 
 #[track_caller]
 fn on(site: &Site, host: usize, script: &str) -> String {
-    site.lab.read(&format!("node0{host}"), &format!("set -e; {script}"))
+    site.lab.read(&node(host), &format!("set -e; {script}"))
 }
 
 /// node01 has firewalld with its interface in another zone than the default, and node02 with a zone for the members' network. node03 has

@@ -1,6 +1,7 @@
 //! The releases of etcd that the tests run. All of them are real: a test that needs a missing one is skipped.
 
 use crate::fixture::{output_of, releases, skip};
+use crate::upgrades::newest_releases;
 use semver::Version;
 use std::collections::BTreeSet;
 use std::fs;
@@ -47,9 +48,9 @@ pub fn minor_before(version: &str) -> String {
 
 /// The releases from 3.4 to the newest at hand. Each can be upgraded to the next.
 pub fn upgrade_path() -> Vec<String> {
-    let later = (6..).map_while(|minor| at_hand().into_iter().rfind(|version| version.minor == minor));
+    let later = newest_releases(&late_3_5().parse().unwrap());
     [version_of("bookworm"), version_of("trixie"), late_3_5()]
         .into_iter()
-        .chain(later.map(|version| version.to_string()))
+        .chain(later.iter().map(Version::to_string))
         .collect()
 }
