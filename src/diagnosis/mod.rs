@@ -10,6 +10,7 @@ pub mod explain;
 pub mod finding;
 pub mod kubeadm;
 pub mod logs;
+mod member_status;
 mod rewind;
 pub mod slow;
 mod status;
@@ -23,4 +24,5 @@ mod tests;
 
 pub use backups::BackupStatus;
 pub use drift::{Drift, drift, starts_as_desired};
-pub use status::{ClusterStatus, MemberState, MemberStatus, assess, gather};
+pub use member_status::{MemberState, MemberStatus};
+pub use status::{ClusterStatus, assess, gather};

@@ -11,7 +11,7 @@ use crate::cluster::space::{has_room, setting_for};
 use crate::diagnosis::command::Command;
 use crate::diagnosis::finding::Topic;
 use crate::diagnosis::finding::{Finding, Remedy, Severity};
-use crate::diagnosis::status::quota;
+use crate::diagnosis::member_status::quota;
 use crate::inventory::Host;
 use crate::probe::NARROW_HINT;
 use crate::report::human_bytes;
