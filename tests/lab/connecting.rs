@@ -159,12 +159,6 @@ pub fn unusual_sshd_settings_are_supported() {
 
 pub fn hosts_with_only_ipv6_addresses_can_be_deployed() {
     let site = Site::up(3);
-    // Both addresses end in the same number.
-    let v6 = |number: usize| {
-        let v4 = site.lab.address(number);
-        let parts: Vec<&str> = v4.split('.').collect();
-        format!("fd19:{}::{}", parts[2], parts[3])
-    };
     for number in 1..=3 {
         site.lab.run(&["ipv6", &node(number)]);
     }
@@ -172,8 +166,8 @@ pub fn hosts_with_only_ipv6_addresses_can_be_deployed() {
     let known = fs::read_to_string(site.path("known_hosts")).unwrap();
     let mut renamed = known.clone();
     for number in 1..=3 {
-        renamed = renamed.replace(&site.lab.address(number), &v6(number));
-        inventory.hosts[number - 1].1 = v6(number);
+        renamed = renamed.replace(&site.lab.address(number), &site.lab.ipv6(number));
+        inventory.hosts[number - 1].1 = site.lab.ipv6(number);
     }
     fs::write(site.path("known_hosts"), renamed).unwrap();
     fs::set_permissions(site.path("known_hosts"), fs::Permissions::from_mode(0o600)).unwrap();

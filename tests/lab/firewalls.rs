@@ -8,10 +8,6 @@ use crate::terminal::Terminal;
 const NAME: &str = "second.lab.test";
 const OWN_RULES: &str = "ufw allow 22/tcp\nufw allow 2379/tcp";
 
-fn ipv6(site: &Site, host: usize) -> String {
-    format!("fd19:{}::{}", site.lab.id(), 54 + host)
-}
-
 #[track_caller]
 fn on(site: &Site, host: usize, script: &str) -> String {
     site.lab.read(&node(host), &format!("set -e; {script}"))
@@ -22,7 +18,7 @@ fn on(site: &Site, host: usize, script: &str) -> String {
 fn hosts() -> Site {
     let site = Site::up_from(4, "firewalls");
     for host in 1..=4 {
-        let (own, second) = (ipv6(&site, host), ipv6(&site, 2));
+        let (own, second) = (site.lab.ipv6(host), site.lab.ipv6(2));
         on(&site, host, &format!("ip address add {own}/64 dev eth0 nodad; echo '{second} {NAME}' >>/etc/hosts"));
     }
     let zones = [
@@ -39,7 +35,7 @@ fn hosts() -> Site {
 fn write_inventory(site: &Site, hosts: usize, sections: &str) {
     let mut inventory = Inventory { sections: sections.to_owned(), ..site.inventory(1..=hosts) };
     for (host, (_, _, keys)) in (1..).zip(&mut inventory.hosts) {
-        *keys = format!("peer_address: '{}'", if host == 2 { NAME.to_owned() } else { ipv6(site, host) });
+        *keys = format!("peer_address: '{}'", if host == 2 { NAME.to_owned() } else { site.lab.ipv6(host) });
     }
     site.write(&inventory);
 }
@@ -49,7 +45,7 @@ fn open_for_fourth(site: &Site) -> [[bool; 2]; 3] {
     let is_open = |address: String, port: u16| {
         site.lab.exec("node04", &format!("timeout 5 bash -c ': </dev/tcp/{address}/{port}'")).status.success()
     };
-    [1, 2, 3].map(|host| [is_open(site.lab.address(host), 2379), is_open(ipv6(site, host), 2380)])
+    [1, 2, 3].map(|host| [is_open(site.lab.address(host), 2379), is_open(site.lab.ipv6(host), 2380)])
 }
 
 #[track_caller]

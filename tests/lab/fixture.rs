@@ -183,6 +183,11 @@ impl Lab {
         format!("10.19.{}.{}", self.id, 54 + number)
     }
 
+    /// The IPv6 address that `lab ipv6` gives that host.
+    pub fn ipv6(&self, number: usize) -> String {
+        format!("fd19:{}::{}", self.id, 54 + number)
+    }
+
     /// `tests/lab/lab` for this lab, for commands without a method here.
     pub fn command(&self) -> Command {
         lab(self.id)
