@@ -28,6 +28,7 @@ mod ctl;
 mod deploy;
 mod destroy;
 mod disks;
+mod elections;
 mod explain;
 mod far;
 mod faults;
@@ -241,6 +242,7 @@ fn main() -> ExitCode {
         certs::only_clients_of_the_issuing_ca_are_accepted,
         secrets::no_key_is_sent_to_a_host_that_logs_the_input_of_sudo,
         explain::explain_names_the_cause_of_each_fault_and_its_remedy,
+        elections::an_election_is_not_reported_as_a_lost_quorum,
         health::health_reports_the_state_of_each_member,
         certs::client_certificates_work_and_served_certificates_are_verified,
         health::a_full_database_gets_a_higher_quota,

@@ -6,7 +6,9 @@ use super::report::{CORRUPT, NOSPACE};
 use crate::identity::MemberId;
 use common::boxed;
 use common::units::disk_time;
-use etcd_client::{AlarmAction, AlarmOptions, AlarmType, DowngradeOptions, GetOptions, PutOptions, ResponseHeader};
+use etcd_client::{
+    AlarmAction, AlarmOptions, AlarmType, DowngradeOptions, GetOptions, GetResponse, PutOptions, ResponseHeader,
+};
 use futures::future::try_join_all;
 use semver::Version;
 use std::time::Duration;
@@ -64,9 +66,23 @@ impl MemberClient {
     /// # Errors
     /// The call failed, for example without a quorum.
     pub async fn acknowledged_revision(&self) -> Result<i64, CallError> {
-        let mut kv = self.client.kv_client();
-        let read = self.call("linearizable read", kv.get("health", None)).await?;
+        let read = self.read("linearizable read", "health", GetOptions::new()).await?;
         Ok(read.header().map_or(0, ResponseHeader::revision))
+    }
+
+    /// Reads keys. etcd gives up the reads that wait during an election, and expects its clients to send them again.
+    #[boxed]
+    pub(super) async fn read(
+        &self,
+        call: &'static str,
+        key: &str,
+        options: GetOptions,
+    ) -> Result<GetResponse, CallError> {
+        let mut kv = self.client.kv_client();
+        match self.call(call, kv.get(key, Some(options.clone()))).await {
+            Err(error) if error.is_leader_change() => self.call(call, kv.get(key, Some(options))).await,
+            answer => answer,
+        }
     }
 
     /// The hash of all keys up to `revision`, or up to the newest revision if it is 0.
@@ -126,7 +142,7 @@ impl MemberClient {
     #[boxed]
     pub async fn count_keys(&self, revision: i64) -> Result<u64, CallError> {
         let options = GetOptions::new().with_all_keys().with_count_only().with_revision(revision);
-        let range = self.call("count keys", self.client.kv_client().get("", Some(options))).await?;
+        let range = self.read("count keys", "", options).await?;
         Ok(range.count().unsigned_abs())
     }
 

@@ -60,6 +60,11 @@ impl CallError {
         texts.iter().any(|text| self.is_refused_with(text))
     }
 
+    /// Whether the member gave up a read because a new leader was elected.
+    pub(super) fn is_leader_change(&self) -> bool {
+        self.is_refused_with("leader changed")
+    }
+
     #[must_use]
     pub fn is_wrong_password(&self) -> bool {
         self.is_refused_with("authentication failed")

@@ -101,8 +101,14 @@ impl MemberClient {
     ///
     /// # Errors
     /// The member does not report its status.
-    #[boxed]
     pub async fn report(&self) -> Result<Report, CallError> {
+        let report = self.report_once().await?;
+        // A quorum has just elected a leader, so the failed read and the leader in the status are both out of date.
+        if report.read.as_ref().is_err_and(CallError::is_leader_change) { self.report_once().await } else { Ok(report) }
+    }
+
+    #[boxed]
+    async fn report_once(&self) -> Result<Report, CallError> {
         let start = Instant::now();
         let mut answers = self.ask().await;
         if answers.denial().is_some() {

@@ -22,7 +22,7 @@ impl MemberClient {
             return Ok(false);
         }
         let options = GetOptions::new().with_count_only().with_revision(revision);
-        match self.call("read a revision", self.client.kv_client().get("health", Some(options))).await {
+        match self.read("read a revision", "health", options).await {
             Err(error) if error.is_compacted_revision() => Ok(false),
             read => read.map(|_| true),
         }
@@ -34,7 +34,7 @@ impl MemberClient {
     /// The call failed.
     pub async fn has_api_server(&self) -> Result<bool, CallError> {
         let options = GetOptions::new().with_count_only();
-        Ok(self.call("read a key", self.client.kv_client().get(API_SERVER_KEY, Some(options))).await?.count() > 0)
+        Ok(self.read("read a key", API_SERVER_KEY, options).await?.count() > 0)
     }
 
     /// Has the cluster drop the revisions before this one, unless it has already. Waits until this member has deleted them.
