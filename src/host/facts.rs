@@ -343,6 +343,12 @@ impl HostFacts {
         self.generations.get(self.active.as_ref()?)
     }
 
+    /// Whether systemd is still preparing the unit's process, whose environment is then unknown.
+    #[must_use]
+    pub fn is_spawning(&self) -> bool {
+        self.unit.comes_up() && self.process == Some(Process::default())
+    }
+
     /// Whether the process was started with the active generation.
     #[must_use]
     pub fn runs_active(&self) -> bool {

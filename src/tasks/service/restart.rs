@@ -81,7 +81,7 @@ impl HostTask for Restart {
                         daemon-reexec` on the host, then deploy again; options of etcd belong into the inventory's `etcd.settings`";
             return Err(TaskError::refused(problem, hint));
         }
-        let decided = if self.always { Decision::Nothing } else { self.check(node)? };
+        let decided = if self.always || node.facts.is_spawning() { Decision::Nothing } else { self.check(node)? };
         let alone = node.turn.is_some_and(|turn| turn.without_quorum);
         match decided {
             Decision::Nothing if !node.facts.unit.ready() && !alone => readiness(node),

@@ -403,3 +403,12 @@ fn a_start_that_was_under_way_does_not_count_as_the_new_one() {
 fn a_host_that_got_no_files_is_not_waited_for() {
     assert_eq!(verified(NEW, &Scene::fresh()), nothing());
 }
+
+#[test]
+fn a_restart_waits_for_a_process_that_systemd_still_prepares() {
+    let spawning = Scene::deployed().facts(|facts| {
+        starting(facts, None);
+        facts.process.as_mut().unwrap().variables.clear();
+    });
+    assert_eq!(verified("restart", &spawning), not_yet("etcd serves, but systemd reports activating (start)"));
+}
