@@ -19,8 +19,7 @@ running() {
   [ "$pid" -gt 0 ] && read -r name 2>/dev/null <"/proc/$pid/comm" && tr '\0' '\n' <"/proc/$pid/environ" 2>/dev/null | {
     started=
     while IFS= read -r line; do
-      # Between fork and exec, the process has the name and the environment of systemd.
-      case $name in systemd*|'('*) ;; *) started=found;; esac
+      is_spawning "$name" || started=found
       case $line in HA_GENERATION=*) started=${line#*=}; break;; esac
     done
     echo "$started"

@@ -132,4 +132,6 @@ mod layout1_tests;
 #[cfg(test)]
 mod odd_names_tests;
 #[cfg(test)]
+mod spawning_tests;
+#[cfg(test)]
 mod tests;

@@ -127,16 +127,13 @@ if [ -d /run/systemd/system ]; then
     case $show in *"$NEWLINE$NEWLINE"*) timer=${show#*"$NEWLINE$NEWLINE"} show=${show%%"$NEWLINE$NEWLINE"*};; esac
     pid=0 active='' sub='' restarts=0 name=''
     with_lines "$show" read_state
-    # Between fork and exec the process is still systemd, by that name and then as `(etcd)`, with systemd's environment.
     # A process that has just ended has none, and stays the main process until systemd has noticed.
     if [ "$pid" -gt 0 ] 2>/dev/null; then read -r name <"/proc/$pid/comm" || :; else break; fi 2>/dev/null
-    case $name in
-      ''|systemd*|'('*) ;;
-      *)
-        if [ ! -r "/proc/$pid/environ" ]; then break; fi
-        environ=$(exec tr '\0' '\n' 2>/dev/null <"/proc/$pid/environ") || environ=
-        if [ -n "$environ" ]; then break; fi;;
-    esac
+    if ! is_spawning "$name"; then
+      if [ ! -r "/proc/$pid/environ" ]; then break; fi
+      environ=$(exec tr '\0' '\n' 2>/dev/null <"/proc/$pid/environ") || environ=
+      if [ -n "$environ" ]; then break; fi
+    fi
     if [ "$try" -ge 25 ]; then break; fi
     sleep 0.02; try=$((try + 1))
   done

@@ -31,7 +31,7 @@ pub(super) const WORK: &str = include_str!("work.sh");
 /// `is_layout1` and `each_found`: the generations of a host with layout 1.
 pub(super) const LAYOUT1: &str = include_str!("layout1.sh");
 /// Functions to start, ask and roll back a member.
-const MEMBER: &str = include_str!("member.sh");
+pub(super) const MEMBER: &str = concat!(include_str!("spawning.sh"), include_str!("member.sh"));
 /// The functions of each script that works on a member.
 pub(super) static MEMBER_FUNCTIONS: LazyLock<String> =
     LazyLock::new(|| [ENTER, LISTENS, OPEN_ETCDCTL, MEMBER, RETIRE, LAYOUT1, include_str!("layout1_keep.sh")].concat());
@@ -47,6 +47,7 @@ pub(super) static OBSERVATION: LazyLock<String> = LazyLock::new(|| {
         include_str!("packages.sh"),
         include_str!("input_logged.sh"),
         include_str!("never_started.sh"),
+        include_str!("spawning.sh"),
         LAYOUT1,
         include_str!("layout1_observe.sh"),
         UNTRUSTED,
