@@ -1,6 +1,6 @@
 //! Commands that start while the members still follow a dead leader.
 
-use crate::members::Members;
+use crate::members::{Members, node};
 use crate::site::{Inventory, Ran, Site};
 use crate::waiting::eventually;
 use serde_json::Value;
@@ -33,6 +33,16 @@ pub fn an_election_is_not_reported_as_a_lost_quorum() {
     assert_status_names_the_new_leader(&site);
     for command in ["health", "explain"] {
         without_leader(&site, command).0.says(&["is degraded"]);
+    }
+
+    // With other clients, the command's read is not the one that etcd gives up.
+    for host in 1..=3 {
+        let get = format!("{} --command-timeout 30s get key", Members::of(&site, 3).etcdctl_line(host));
+        site.lab.read(&node(host), &format!("systemd-run -q --unit reader sh -c 'while :; do {get}; done'"));
+    }
+    assert_status_names_the_new_leader(&site);
+    for host in 1..=3 {
+        site.lab.read(&node(host), "systemctl stop reader");
     }
 
     eventually("the cluster is healthy", Duration::from_secs(90), || site.run("health").code == Some(0));

@@ -60,7 +60,12 @@ impl CallError {
         texts.iter().any(|text| self.is_refused_with(text))
     }
 
-    /// Whether the member gave up a read because a new leader was elected.
+    /// The error of a call that got lost in an election, in etcd's words.
+    pub(super) fn leader_change(call: &'static str) -> Self {
+        Self::Refused { call, message: "leader changed".to_owned() }
+    }
+
+    /// Whether the call failed because a new leader was elected.
     pub(super) fn is_leader_change(&self) -> bool {
         self.is_refused_with("leader changed")
     }

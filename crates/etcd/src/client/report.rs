@@ -103,8 +103,12 @@ impl MemberClient {
     /// The member does not report its status.
     pub async fn report(&self) -> Result<Report, CallError> {
         let report = self.report_once().await?;
-        // A quorum has just elected a leader, so the failed read and the leader in the status are both out of date.
-        if report.read.as_ref().is_err_and(CallError::is_leader_change) { self.report_once().await } else { Ok(report) }
+        // A quorum has just elected a leader, so the failure and the leader in the status are both out of date.
+        let is_outdated = [report.read.as_ref().err(), report.alarms.as_ref().err()]
+            .into_iter()
+            .flatten()
+            .any(CallError::is_leader_change);
+        if is_outdated { self.report_once().await } else { Ok(report) }
     }
 
     #[boxed]
@@ -166,6 +170,10 @@ impl MemberClient {
             self.call_if_led("alarm list", alarms, told.clone()),
             self.call_if_led("linearizable read", read, told),
         );
+        // A read that waits behind those of other clients outlasts an election. The request for the alarms is lost with the old leader.
+        let term = read.as_ref().ok().and_then(|read| read.header()).map_or(0, ResponseHeader::raft_term);
+        let has_new_term = status.as_ref().is_ok_and(|status| term > status.raft_term());
+        let alarms = alarms.map_err(|error| if has_new_term { CallError::leader_change("alarm list") } else { error });
         Answers {
             status: status.map(|status| to_status(&status)),
             members: members.map(|list| {
