@@ -2,13 +2,11 @@
 
 use crate::members::{Members, node};
 use crate::site::{Inventory, Ran, Site};
-use crate::waiting::eventually;
 use serde_json::Value;
-use std::time::Duration;
 
 /// Kills the leader and runs the command at once. Returns the run and the name of the killed member.
 fn without_leader(site: &Site, command: &str) -> (Ran, String) {
-    eventually("the cluster is healthy", Duration::from_secs(90), || site.run("health").code == Some(0));
+    site.wait_until_healthy();
     let status: Value = serde_json::from_str(&site.run("status --timeout 30 -o json").exits(0).stdout).unwrap();
     let leader = status["members"].as_array().unwrap().iter().find(|member| member["role"] == "leader").unwrap();
     let leader = leader["member"].as_str().unwrap().to_owned();
@@ -45,7 +43,7 @@ pub fn an_election_is_not_reported_as_a_lost_quorum() {
         site.lab.read(&node(host), "systemctl stop reader");
     }
 
-    eventually("the cluster is healthy", Duration::from_secs(90), || site.run("health").code == Some(0));
+    site.wait_until_healthy();
     for words in ["user add root:first", "user grant-role root root", "auth enable"] {
         Members::of(&site, 3).etcdctl(1, words);
     }
