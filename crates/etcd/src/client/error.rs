@@ -56,8 +56,8 @@ impl CallError {
     /// seconds, and a learner has caught up.
     #[must_use]
     pub fn is_temporary(&self) -> bool {
-        let texts = ["unhealthy cluster", "learner member which is in sync with leader", "leader changed", "no leader"];
-        texts.iter().any(|text| self.is_refused_with(text))
+        let texts = ["unhealthy cluster", "learner member which is in sync with leader", "no leader"];
+        self.is_leader_change() || texts.iter().any(|text| self.is_refused_with(text))
     }
 
     /// The error of a call that got lost in an election, in etcd's words.
