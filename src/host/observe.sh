@@ -127,7 +127,7 @@ if [ -d /run/systemd/system ]; then
     case $show in *"$NEWLINE$NEWLINE"*) timer=${show#*"$NEWLINE$NEWLINE"} show=${show%%"$NEWLINE$NEWLINE"*};; esac
     pid=0 active='' sub='' restarts=0 name=''
     with_lines "$show" read_state
-    # A process that has just ended has none, and stays the main process until systemd has noticed.
+    # A process that has just ended has no environment, and stays the main process until systemd has noticed.
     if [ "$pid" -gt 0 ] 2>/dev/null; then read -r name <"/proc/$pid/comm" || :; else break; fi 2>/dev/null
     if ! is_spawning "$name"; then
       if [ ! -r "/proc/$pid/environ" ]; then break; fi
