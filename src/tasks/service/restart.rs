@@ -8,7 +8,7 @@ use crate::fleet::TaskError;
 use crate::host::{Installation, Script};
 use crate::tasks::install::rollback::{parameters, renewed};
 use crate::tasks::membership::hold_clients;
-use crate::tasks::{Decision, HostTask, TaskContext};
+use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
 use serde::Deserialize;
 use std::time::Duration;
 
@@ -81,10 +81,12 @@ impl HostTask for Restart {
                         daemon-reexec` on the host, then deploy again; options of etcd belong into the inventory's `etcd.settings`";
             return Err(TaskError::refused(problem, hint));
         }
-        let decided = if self.always || node.facts.is_spawning() { Decision::Nothing } else { self.check(node)? };
+        let spawning = node.facts.is_spawning();
+        let decided = if self.always || spawning { Decision::Nothing } else { self.check(node)? };
         let alone = node.turn.is_some_and(|turn| turn.without_quorum);
         match decided {
             Decision::Nothing if !node.facts.unit.ready() && !alone => readiness(node),
+            _ if spawning => Ok(Decision::unhealthy("systemd still prepares etcd's process", ObservedIn::Host)),
             decided => Ok(decided),
         }
     }

@@ -411,4 +411,5 @@ fn a_restart_waits_for_a_process_that_systemd_still_prepares() {
         facts.process.as_mut().unwrap().variables.clear();
     });
     assert_eq!(verified("restart", &spawning), not_yet("etcd serves, but systemd reports activating (start)"));
+    assert_eq!(verified("restart", &spawning.without_quorum()), not_yet("systemd still prepares etcd's process"));
 }

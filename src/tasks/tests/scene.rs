@@ -161,6 +161,12 @@ impl Scene {
         Self { turn: Some(Turn { patience, without_quorum: false, disruption: None }), ..self }
     }
 
+    /// The same in the member's turn while the cluster has no quorum.
+    pub fn without_quorum(self) -> Self {
+        let scene = self.rolling();
+        Self { turn: scene.turn.map(|turn| Turn { without_quorum: true, ..turn }), ..scene }
+    }
+
     /// The same with the files of this release and PKI as the desired ones.
     pub fn desiring(mut self, version: &str, pki: &Pki) -> Self {
         let Some(Ok(membership)) = &self.membership else { panic!("no membership") };
