@@ -57,6 +57,9 @@ pub fn the_shares_follow_writes_and_a_compaction() {
     site.lab.read("node01", &puts(4, "/registry/pods/shop/$i"));
     site.lab.read("node01", &puts(21, "/registry/leases/one"));
 
+    agreed_usage(&site, &members, [5, 20]);
+    // The advice compares the history with the free pages, whose number depends on the timing of etcd's commits.
+    site.lab.read("node01", &format!("{etcdctl} defrag --cluster"));
     let before = agreed_usage(&site, &members, [5, 20]);
     let [leases, pods] = [0, 1].map(|index| &before["prefixes"][index]);
     assert_eq!((leases["prefix"].as_str(), values(leases)), (Some("/registry/leases/"), [1, 20]));
