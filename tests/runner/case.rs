@@ -90,6 +90,8 @@ impl Case {
         let minutes: u32 = if Tier::Ci.includes(self) { 15 } else { 30 };
         let (deadline, prefix) = match self.group {
             Group::Plain => (300, ""),
+            // The simulation gets almost no CPU until the lab tests end, which takes up to two hours in the full tier.
+            Group::Simulation if tier == Tier::Full => (3 * 3600, "nice -n 19"),
             Group::Simulation => (3600, "nice -n 19"),
             // A lab ends its test earlier, and cleans up.
             Group::Lab | Group::Quiet => (60 * minutes + 100, ""),
