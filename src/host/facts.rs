@@ -44,7 +44,7 @@ pub struct HostFacts {
     pub lacks_semanage: bool,
     /// The SELinux types of the member's folders, by their paths.
     pub labels: BTreeMap<String, String>,
-    /// The types that relabelling would give them. Empty without `semanage`.
+    /// The types that relabelling would give them. Empty without `semanage`, and without the folders that can have no rule.
     pub default_labels: BTreeMap<String, String>,
     pub firewall: HostFirewall,
     /// What a boot mounts: the mount points in /etc/fstab and of ZFS, and the names of mount units.

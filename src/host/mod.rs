@@ -63,8 +63,8 @@ pub use resources::{Mount, Resources};
 pub use restore::{Former, HostRestore, RESTORE_DATA, RestoreRecord, Stage};
 pub use run::Script;
 pub use script::{
-    AS_USER, ENTER, LISTENS, OPEN_ETCDCTL, ORIGIN, RECEIVE, RETIRE, STARTED, UNTRUSTED, enter_own, member_script,
-    rollback_script, run_own, with_parameters,
+    AS_USER, ENTER, LISTENS, OPEN_ETCDCTL, ORIGIN, RECEIVE, RETIRE, SELINUX, STARTED, UNTRUSTED, enter_own,
+    member_script, rollback_script, run_own, with_parameters,
 };
 pub use started::{CertificateSource, Started, decode};
 pub use stream::Stream;

@@ -49,8 +49,9 @@ for c in $INSTALLERS; do if command -v "$c" >/dev/null 2>&1; then v installer "$
 if [ -r /sys/fs/selinux/enforce ]; then
   if command -v semanage >/dev/null 2>&1; then
     v selinux semanage
+    contexts=$(file_contexts)
     for f in "$INSTALL/releases" "$CONFIG" "$DATA" "${WAL%/*}"; do
-      if label=$({ cd -P "$f" && exec matchpathcon -n "$PWD"; } 2>/dev/null); then v default-label "$label $f"; fi
+      if label=$({ cd -P "$f" && path_in_policy "$contexts" "$PWD" >/dev/null && exec matchpathcon -n "$PWD"; } 2>/dev/null); then v default-label "$label $f"; fi
     done
   else
     v selinux chcon

@@ -24,6 +24,8 @@ pub const RECEIVE: &str = include_str!("receive.sh");
 pub const STARTED: &str = include_str!("started.sh");
 /// `retire CAUSE` and `unretire`: write and remove the mark at `$RETIRED`.
 pub const RETIRE: &str = include_str!("retire.sh");
+/// `file_contexts` and `path_in_policy`: where and under which path the SELinux policy has the rule for a folder.
+pub const SELINUX: &str = include_str!("selinux.sh");
 /// `of_disk NAME`: whether a file belongs to the disk that is mounted at its folder.
 pub(super) const OF_DISK: &str = include_str!("of_disk.sh");
 /// `work`: how much process `$pid` has worked.
@@ -44,6 +46,7 @@ pub(super) static OBSERVATION: LazyLock<String> = LazyLock::new(|| {
         OF_DISK,
         AS_USER,
         STARTED,
+        SELINUX,
         include_str!("packages.sh"),
         include_str!("input_logged.sh"),
         include_str!("never_started.sh"),

@@ -1,6 +1,6 @@
 //! The part of `prepare_host` that labels the folders for SELinux. New files inherit the label of their folder.
 
-use crate::host::{HostFacts, with_parameters};
+use crate::host::{HostFacts, SELINUX, with_parameters};
 use crate::inventory::Host;
 use crate::tasks::Summary;
 
@@ -35,13 +35,70 @@ pub(super) fn changes(host: &Host, facts: &HostFacts, with_data: bool) -> Vec<Su
 /// It needs the function `enter`, and the folders.
 pub(super) fn script(host: &Host, with_data: bool) -> String {
     let labels: String = desired(host, with_data).iter().map(|(path, kind)| format!("{kind}:{path} ")).collect();
-    with_parameters(&[("LABELS", &labels), ("GENERIC", &GENERIC)], include_str!("labels.sh"))
+    with_parameters(&[("LABELS", &labels), ("GENERIC", &GENERIC)], &[SELINUX, include_str!("labels.sh")].concat())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::inventory::Inventory;
+    use common::testing::{SHELLS, run_in, shells};
+
+    /// What the script asks of semanage for the folder `@/app/data`, if the policy has these lists. `@` is a temporary folder.
+    fn rules(shell: &str, lists: &[(&str, &str)]) -> String {
+        let folder = tempfile::Builder::new().prefix("labels").tempdir().unwrap();
+        let root = folder.path().canonicalize().unwrap().display().to_string();
+        let write =
+            |name: &str, text: &str| std::fs::write(format!("{root}/{name}"), text.replace('@', &root)).unwrap();
+        for name in ["app/data", "selinux/targeted/contexts/files", "selinux/mls/contexts/files"] {
+            std::fs::create_dir_all(format!("{root}/{name}")).unwrap();
+        }
+        write("selinux/config", "# SELINUXTYPE=mls\nSELINUXTYPE=targeted\n");
+        for (name, text) in lists {
+            write(&format!("selinux/{}", name.replace('/', "/contexts/files/file_contexts")), text);
+        }
+        let stand_ins = r#"enter() { cd "$1"; }; stat() { echo u:r:usr_t:s0; }; matchpathcon() { stat; }"#;
+        let functions = [SELINUX, include_str!("labels.sh")]
+            .concat()
+            .replace("/etc/selinux", &format!("{root}/selinux"))
+            .replace("/sys/fs/selinux", &format!("{root}/absent"));
+        let labels = format!("var_lib_t:{root}/app/data");
+        let text = format!("{stand_ins}\n{functions}\nmissing_rules >&2");
+        let ran = run_in(shell, &with_parameters(&[("LABELS", &labels), ("GENERIC", &GENERIC)], &text), b"", None);
+        assert_eq!(ran.status, 0, "{}", ran.stderr);
+        ran.stderr.replace(&root, "@")
+    }
+
+    #[test]
+    fn a_rule_fits_the_other_rules_of_the_policy() {
+        let added = Some(("-a", "@/app/data"));
+        let cases: [(&[(&str, &str)], _); 12] = [
+            (&[], added),
+            (&[("targeted/.local", "@/app/data(/.*)?    u:r:usr_t:s0\n")], Some(("-m", "@/app/data"))),
+            (&[("targeted/", "@/app/data(/.*)?\tu:r:usr_t:s0\n")], Some(("-m", "@/app/data"))),
+            (&[("targeted/.local", "/srv@/app/data(/.*)?    u:r:usr_t:s0\n")], added),
+            (&[("targeted/.local", "@/app/data(/.*)?    -d    u:r:usr_t:s0\n")], added),
+            (&[("mls/.local", "@/app/data(/.*)?    u:r:usr_t:s0\n"), ("mls/.subs", "@/app /opt\n")], added),
+            (&[("targeted/.subs", "# a comment\n\n@/ap /opt\n")], added),
+            (&[("targeted/.subs", "@/app /opt\n")], Some(("-a", "/opt/data"))),
+            (&[("targeted/.subs_dist", "@/app /\n")], Some(("-a", "/data"))),
+            (
+                &[("targeted/.subs", "@/app /lib\n"), ("targeted/.subs_dist", "/lib /usr/lib\n")],
+                Some(("-a", "/usr/lib/data")),
+            ),
+            (
+                &[("targeted/.subs", "@/app /opt\n"), ("targeted/.local", "/opt/data(/.*)? u:r:usr_t:s0\n")],
+                Some(("-m", "/opt/data")),
+            ),
+            (&[("targeted/.subs", "@/app/data /opt\n")], None),
+        ];
+        for shell in shells(&SHELLS) {
+            for (lists, rule) in cases {
+                let expected = rule.map(|(verb, path)| format!("fcontext {verb} -t var_lib_t '{path}(/.*)?'\n"));
+                assert_eq!(rules(shell, lists), expected.unwrap_or_default(), "{shell}: {lists:?}");
+            }
+        }
+    }
 
     #[test]
     fn a_label_without_a_rule_gets_one() {

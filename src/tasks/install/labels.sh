@@ -6,14 +6,19 @@ inspect() {
   enter "${1#*:}"
   own=$(stat -c %C . | cut -d : -f 3)
 }
+# has_rule PATTERN: whether the policy has a rule for all kinds of files with this pattern. semanage adds none then, and modifies no other.
+has_rule() {
+  grep -hsF "$1" "$contexts" "$contexts.local" | { while read -r known _ more; do [ "$known$more" != "$1" ] || exit 0; done; exit 1; }
+}
 missing_rules() {
-  known=$(cat /etc/selinux/*/contexts/files/file_contexts.local 2>/dev/null) || :
+  contexts=$(file_contexts)
   for label in $LABELS; do
     inspect "$label"
+    path=$(path_in_policy "$contexts" "$(pwd -P)") || continue
     default=$(matchpathcon -n "$(pwd -P)" | cut -d : -f 3)
     if [ "$default" != "$kind" ] && is_generic "$default" && { [ "$own" = "$kind" ] || is_generic "$own"; }; then
-      pattern="$(pwd -P | sed 's/[^A-Za-z0-9/_@-]/./g')(/.*)?"
-      case $known in *"$pattern "*) verb=-m;; *) verb=-a;; esac
+      pattern="$(printf '%s\n' "$path" | sed 's/[^A-Za-z0-9/_@-]/./g')(/.*)?"
+      if has_rule "$pattern"; then verb=-m; else verb=-a; fi
       echo "fcontext $verb -t $kind '$pattern'"
     fi
   done
