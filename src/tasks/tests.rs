@@ -3,6 +3,7 @@
 pub(crate) mod adopted;
 mod attacker;
 mod controller;
+mod firewall;
 mod general;
 mod joining;
 mod nodes;

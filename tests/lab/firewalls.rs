@@ -13,13 +13,27 @@ fn on(site: &Site, host: usize, script: &str) -> String {
     site.lab.read(&node(host), &format!("set -e; {script}"))
 }
 
-/// node01 has firewalld with its interface in another zone than the default, and node02 with a zone for the members' network. node03 has
-/// ufw, with a rule that etcd-ha also needs. node04 has no firewall.
+/// An address in a second network of node01, which has node01 as 1 and a client as 2.
+fn in_second_network(site: &Site, number: u8) -> String {
+    format!("fd19:{}:0:1::{number}", site.lab.id())
+}
+
+/// node01 has firewalld with its two interfaces in other zones than the default, and node02 with a zone for the members' network. node03
+/// has ufw, with a rule that etcd-ha also needs. node04 has no firewall.
 fn hosts() -> Site {
     let site = Site::up_from(4, "firewalls");
     for host in 1..=4 {
         let (own, second) = (site.lab.ipv6(host), site.lab.ipv6(2));
         on(&site, host, &format!("ip address add {own}/64 dev eth0 nodad; echo '{second} {NAME}' >>/etc/hosts"));
+    }
+    let [own, client] = [1, 2].map(|number| in_second_network(&site, number));
+    for command in [
+        "ip netns add client; ip link add eth1 type veth peer name eth0 netns client".to_owned(),
+        format!("ip address add {own}/64 dev eth1 nodad; ip link set eth1 up"),
+        format!("ip -n client address add {client}/64 dev eth0 nodad; ip -n client link set eth0 up"),
+        "firewall-offline-cmd --zone=dmz --add-interface=eth1".to_owned(),
+    ] {
+        on(&site, 1, &command);
     }
     let zones = [
         "--zone=internal --add-interface=eth0".to_owned(),
@@ -37,7 +51,16 @@ fn write_inventory(site: &Site, hosts: usize, sections: &str) {
     for (host, (_, _, keys)) in (1..).zip(&mut inventory.hosts) {
         *keys = format!("peer_address: '{}'", if host == 2 { NAME.to_owned() } else { site.lab.ipv6(host) });
     }
+    inventory.hosts[0].2 += &format!(", extra_names: ['{}']", in_second_network(site, 1));
     site.write(&inventory);
+}
+
+/// Whether the client in the second network of node01 reaches the client port and the peer port.
+fn open_in_second_network(site: &Site) -> [bool; 2] {
+    let address = in_second_network(site, 1);
+    let connect =
+        |port: u16| format!("nsenter --net=/run/netns/client timeout 5 bash -c ': </dev/tcp/{address}/{port}'");
+    [2379, 2380].map(|port| site.lab.exec("node01", &connect(port)).status.success())
 }
 
 /// Whether node04 reaches the client port and the peer port of each of the other hosts.
@@ -65,6 +88,7 @@ pub fn the_peer_port_is_open_for_members_only() {
     site.run("deploy").exits(0).is_healthy(3);
     site.run("deploy").exits(0).is_unchanged(3);
     assert_eq!(open_for_fourth(&site), [[true, false]; 3]);
+    assert_eq!(open_in_second_network(&site), [true, false]);
 
     site.write_file("password", "secret\n");
     for words in ["user add root:secret", "user grant-role root root", "auth enable"] {

@@ -48,12 +48,18 @@ fn active_urls(facts: &HostFacts, option: &str) -> Vec<MemberUrl> {
     list.split(',').filter_map(|text| text.parse::<MemberUrl>().ok()).filter(|url| !is_loopback(url.host())).collect()
 }
 
-/// The member's addresses, also the one from which it is about to move.
+/// The addresses at which other machines reach the member, also the one from which it is about to move.
 fn addresses(host: &Host, facts: &HostFacts) -> BTreeSet<String> {
     let active = active_urls(facts, "ETCD_INITIAL_ADVERTISE_PEER_URLS");
     let active = active.iter().filter_map(|url| OpenPort::for_peer(url.port(), url.host())?.source);
     let own = [host.address.clone(), host.peer_address().to_owned()];
-    host.listen.iter().map(ToString::to_string).chain(own).chain(active).collect()
+    let further = host.listen.iter().copied().chain(host.extra_addresses()).filter(|address| !address.is_unspecified());
+    further
+        .map(|address| address.to_string())
+        .chain(own)
+        .chain(active)
+        .filter(|address| !is_loopback(address))
+        .collect()
 }
 
 /// The addresses of other hosts in these entries of the member list.

@@ -24,11 +24,22 @@ with_ufw() {
   lacking "$(echo "$added" | sed -n "s/^ufw \(.*\) comment '$mark'\$/\1/p")" "$desired" | while read -r rule; do ufw delete $rule </dev/null; done
 }
 
-# The zones of the interfaces with the member's ADDRESSES, and those that select their packets by source.
+# route ARGUMENTS...: prints the interfaces of the routes that `ip route` finds.
+route() { ip route "$@" | sed -n 's/.* dev \([^ ]*\).*/\1/p'; }
+
+# Prints the interfaces at which other machines reach a name or an address.
+interfaces_of() {
+  for address in $(resolve "$1"); do
+    # No interface has the address behind NAT, or while a floating address is on another host.
+    ip -o address show to "$address" | cut -d ' ' -f 2 | grep . || route get "$address"
+  done | grep -vx lo ||
+    # A host may resolve its own name to its loopback.
+    route show default
+}
+
+# The zones of the interfaces for the member's ADDRESSES, and those that select their packets by source.
 zones() {
-  interfaces=$(for name in $ADDRESSES; do for address in $(resolve "$name"); do ip -o address show to "$address"; done; done 2>/dev/null | cut -d ' ' -f 2)
-  # Behind NAT, no interface has the address.
-  if [ -z "$interfaces" ]; then interfaces=$(ip route show default 2>/dev/null | sed -n 's/.* dev \([^ ]*\).*/\1/p'); fi
+  interfaces=$(for name in $ADDRESSES; do interfaces_of "$name"; done 2>/dev/null)
   for interface in $(echo "${interfaces:-none}" | sort -u); do
     echo "$1" | sed -n "s/^\([^ ]*\) interfaces:.* $interface\( .*\)\{0,1\}\$/\1/p" | grep . || sed -n 's/^DefaultZone=//p' /etc/firewalld/firewalld.conf | grep . || echo public
   done

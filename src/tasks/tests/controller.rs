@@ -88,6 +88,13 @@ pub(super) fn cases() -> Vec<Case> {
             changes(["ufw on `node01`: check the rules, since the firewall or an address has changed"]),
         ),
         case(
+            "firewall",
+            "a further address for clients",
+            with_addresses(&["10.20.0.55"], &[]),
+            changes(["ufw on `node01`: check the rules, since the firewall or an address has changed"]),
+        ),
+        case("firewall", "addresses of no interface", with_addresses(&["::1"], &["127.0.0.1", "0.0.0.0"]), nothing()),
+        case(
             CLOSE,
             "a restore can be undone",
             with_ufw(&[56, 57, 99]).facts(|facts| {
@@ -462,5 +469,14 @@ fn with_ufw(peers: &[u8]) -> Scene {
             HostFirewall { program: Some("ufw"), open, addresses: ["10.19.0.55".to_owned()].into(), is_current: true }
     });
     scene.inventory.firewall = crate::inventory::Firewall::Manage;
+    scene
+}
+
+/// The first host has all its rules, and then gets these keys in the inventory.
+fn with_addresses(extra_names: &[&str], listen: &[&str]) -> Scene {
+    let mut scene = with_ufw(&[56, 57]);
+    let host = &mut scene.inventory.hosts[0];
+    host.extra_names = extra_names.iter().map(|name| (*name).to_owned()).collect();
+    host.listen = listen.iter().map(|address| address.parse().unwrap()).collect();
     scene
 }
