@@ -130,12 +130,12 @@ mod tests {
     use super::parser;
     use std::path::{Path, PathBuf};
 
-    /// The README and the pages of the documentation.
+    /// The README, the security page and the pages of the documentation.
     fn pages() -> Vec<PathBuf> {
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
         let pages = std::fs::read_dir(root.join("docs")).unwrap().map(|entry| entry.unwrap().path());
         let pages = pages.filter(|path| path.extension().is_some_and(|extension| extension == "md"));
-        pages.chain([root.join("README.md")]).collect()
+        pages.chain(["README.md", "SECURITY.md"].map(|name| root.join(name))).collect()
     }
 
     /// The arguments of a command line, up to a comment, a pipe or a redirection.
