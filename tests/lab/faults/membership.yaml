@@ -9,7 +9,7 @@ rows:
     tested_by: ["membership::a_cluster_grows_from_one_host_to_five"]
   - id: M03
     fault: a member should be added with a wrong address
-    not_covered: not tried yet; `deploy` first checks that the hosts reach each other
+    not_covered: no test; `deploy` first checks that the hosts reach each other
   - id: M04
     fault: the host of a learner fails before the learner is promoted
     tested_by: ["membership::a_cluster_grows_from_one_host_to_five"]
