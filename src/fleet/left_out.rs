@@ -15,8 +15,14 @@ use std::sync::Arc;
 impl Fleet {
     /// The hosts that were observed, with their latest facts.
     pub(super) async fn observed_hosts(&self) -> Vec<(&Host, Arc<HostFacts>)> {
-        let hosts = self.inventory.hosts.iter().map(async |host| Some((host, self.last_facts(host).await?)));
-        join_all(hosts).await.into_iter().flatten().collect()
+        // Each host's observation asks for this list, and the facts are at hand: a task per host would cost more than the rest.
+        let mut hosts = Vec::new();
+        for host in &self.inventory.hosts {
+            if let Some(facts) = self.last_facts(host).await {
+                hosts.push((host, facts));
+            }
+        }
+        hosts
     }
 
     /// The hosts with data of another cluster. None during a restore, when that is expected.
