@@ -23,7 +23,7 @@ pub struct Started {
     pub program: Option<String>,
     /// The version of that program.
     pub version: Option<Version>,
-    /// The unit's working folder.
+    /// The working folder of the process or the unit.
     pub folder: String,
 }
 

@@ -5,7 +5,9 @@ is_binary() { [ -f "$1" ] && [ "$(head -c 4 "$1" | tail -c 3 | tr -d '\0')" = EL
 started_version() {
   v started-version "$(as_user "$2" timeout 5 env -i /proc/self/fd/6 --version 6<"$1" </dev/null 2>/dev/null | sed -n 's/^etcd Version: //p')"
 }
-# started PID: prints how a process of etcd was started. It may have a root folder of its own.
+# is_running PID: a process loses its arguments first when it ends, and its folder in /proc last.
+is_running() { grep -qsa . "/proc/$1/cmdline"; }
+# started PID: prints how a process of etcd was started. It may have a root folder of its own. Fails if the process ends meanwhile.
 started() {
   v started-pid "$1"
   v started-owner "$(stat -c %u:%g "/proc/$1")"
@@ -30,6 +32,7 @@ started() {
   for file in "${program%/*}/etcdctl" "/proc/$1/root${program%/*}/etcdctl" "$(command -v etcdctl || :)"; do
     if [ -x "$file" ]; then v started-etcdctl "$file"; break; fi
   done
+  is_running "$1"
 }
 # configured UNIT: prints how a unit would start etcd, directly or through a script. Fails if it does not.
 configured() (

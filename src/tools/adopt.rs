@@ -10,6 +10,8 @@ mod member;
 mod process;
 mod search;
 #[cfg(test)]
+mod survey_tests;
+#[cfg(test)]
 mod tests;
 
 use super::hosts::Hosts;

@@ -29,10 +29,10 @@ async fn ask(connection: &Connection, calls: &str) -> Result<String, TaskError> 
 fn calls_for(member: &Member) -> String {
     let (started, options) = (&member.process.started, &member.options);
     let whole = |path: &str| {
-        if path.starts_with('/') || member.process.runs() {
+        if path.starts_with('/') {
             path.to_owned()
         } else {
-            format!("{}/{path}", started.folder)
+            format!("{}/{}", started.folder, path.trim_start_matches("./"))
         }
     };
     let files = FILE_OPTIONS

@@ -3,7 +3,6 @@
 
 # on_host PID PATH: prints the host's path of a file that a process, which may be in a container, has at this one.
 on_host() {
-  case $2 in /*) ;; *) set -- "$1" "$(readlink "/proc/$1/cwd")/${2#./}";; esac
   # shellcheck disable=SC3013
   if [ "/proc/$1/root" -ef / ] && [ -L "$2" ] || [ "/proc/$1/root$2" -ef "$2" ]; then printf '%s\n' "$2" | tr -s /; return; fi
   while read -r _ _ device root at _; do
@@ -29,23 +28,39 @@ unit() {
   systemctl show "$1" -p MainPID,FragmentPath,UnitFileState | while IFS= read -r line; do v unit "$line"; done
   v unit-text "$(systemctl cat "$1" 2>/dev/null | base64 -w 0)"
 }
-# member PID DATABASE WAL
+# member PID DATABASE WAL GROUP UNIT: fails if the process ends meanwhile.
 member() {
-  v member "$(head -c 1024 "$3" | base64 -w 0)"
   started "$1"
-  data=$(on_host "$1" "$(readlink "$2")") wal=$(on_host "$1" "$(readlink "$3")")
+  v started-folder "$(readlink "/proc/$1/cwd")"
+  data=$(on_host "$1" "$2") wal=$(on_host "$1" "$3")
   folders "${data%/member/snap/db}" "${wal%/*}"
   v program "$(readlink "/proc/$1/exe")"
   v user "$(stat -c %U "/proc/$1")"
   if grep -qa HA_GENERATION= "/proc/$1/environ"; then v ours yes; fi
   # shellcheck disable=SC3013
   if [ ! "/proc/$1/root" -ef / ]; then v own-root yes; fi
+  v group "$4"
+  if [ -n "$5" ]; then unit "$5"; fi
+  is_running "$1"
+}
+# running PID: prints the member whose files a process has open. A process that ends meanwhile leaves its member to `stopped`.
+running() {
+  database='' log=''
+  for file in "/proc/$1"/fd/*; do
+    if [ ! -f "$file" ]; then continue; fi
+    target=$(readlink "$file") || continue
+    case $target in
+      */member/snap/db) database=$target;;
+      *.wal) bytes=$(head -c 1024 "$file" | base64 -w 0); if [ -n "$bytes" ]; then log=$target identity=$bytes; fi;;
+    esac
+  done
+  if [ -z "$database" ] || [ -z "$log" ]; then return 0; fi
   group=$(sed -n -e 's/^[0-9]*:name=systemd://p' -e 's/^0:://p' "/proc/$1/cgroup" | head -n 1)
-  v group "$group"
-  case $group in
-    */user@*) ;;
-    *.service) unit "${group##*/}"; seen="$seen ${group##*/}";;
-  esac
+  case $group in */user@*) service='';; *.service) service=${group##*/};; *) service='';; esac
+  found=$(member "$1" "$database" "$log" "$group" "$service") || return 0
+  v member "$identity"
+  printf '%s\n' "$found"
+  seen="$seen $service"
   case $group in *kubepods*) seen="$seen pod";; esac
 }
 # The members that do not run: units that would start etcd, and the static pod of kubeadm.
@@ -86,12 +101,7 @@ survey() {
   for process in /proc/[0-9]*; do
     { read -r name <"$process/comm"; } 2>/dev/null || continue
     case $name in k3s*|pd-server) v sign "$name"; continue;; *etcd*) ;; *) continue;; esac
-    database='' log=''
-    for file in "$process"/fd/*; do
-      if [ ! -f "$file" ]; then continue; fi
-      case $(readlink "$file") in */member/snap/db) database=$file;; *.wal) log=$file;; esac
-    done
-    if [ -n "$database" ] && [ -n "$log" ]; then member "${process#/proc/}" "$database" "$log"; fi
+    running "${process#/proc/}"
   done
   stopped
   for path in /var/lib/*etcd* /var/lib/*etcd*/* /data/*etcd*; do if [ -d "$path/member" ]; then v data-folder "$path"; fi; done
@@ -104,7 +114,8 @@ survey() {
 certificates() {
   pid=$1; shift
   for file in "$@"; do
-    found=$(on_host "$pid" "${file#*=}")
+    # Without a process, the paths are those of the host.
+    found=$(on_host "$pid" "${file#*=}") && is_running "$pid" || found=$(on_host 1 "${file#*=}")
     if [ ! -f "$found" ]; then continue; fi
     v file "${file%%=*} $(sed -n '/-BEGIN CERTIFICATE-/,/-END CERTIFICATE-/p' "$found" | base64 -w 0) $found"
     entries beside "${found%/*}/"

@@ -1,0 +1,106 @@
+//! `survey.sh` with a real process that has a member's files open, and that ends at a chosen moment.
+
+use super::process::Survey;
+use crate::host::{STARTED, UNTRUSTED};
+use common::testing::{SHELLS, command, shells};
+use std::fs::{self, File};
+use std::os::unix::{fs::symlink, process::CommandExt as _};
+use std::process::{Child, Command};
+use tempfile::TempDir;
+
+/// `v` ends the process after it has printed the key `$LAST`. The stand-in for `stopped` shows that the units are still read.
+const STAND_INS: &str = r#"
+v() {
+  printf '%s %s\n' "$1" "$2"
+  if [ "$1" = "$LAST" ]; then end; fi
+}
+end() { kill -9 "$PID"; while [ -e "/proc/$PID/root" ]; do sleep 0.01; done; }
+as_user() { :; }
+systemctl() { :; }
+stopped() { v data-folder units; }
+"#;
+
+struct Etcd {
+    folder: TempDir,
+    process: Child,
+}
+
+impl Etcd {
+    fn start() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let at = |name: &str| folder.path().join(name);
+        for name in ["member/snap", "member/wal"] {
+            fs::create_dir_all(at(name)).unwrap();
+        }
+        let [database, log, _] = ["member/snap/db", "member/wal/0.wal", "ca.pem"].map(|name| {
+            fs::write(at(name), "bytes").unwrap();
+            File::open(at(name)).unwrap()
+        });
+        symlink("/bin/sleep", at("etcd")).unwrap();
+        let mut sleep = Command::new(at("etcd"));
+        let process = sleep.arg0("sleep").arg("300").current_dir(at("")).stdin(database).stdout(log).spawn().unwrap();
+        Self { folder, process }
+    }
+
+    fn path(&self) -> String {
+        self.folder.path().canonicalize().unwrap().display().to_string()
+    }
+
+    /// The output of these calls, which see no other process than this one.
+    fn ask(&self, shell: &str, last: &str, calls: &str) -> String {
+        let functions =
+            include_str!("survey.sh").replace("/proc/[0-9]*", "/proc/$PID").replace("on_host 1 ", "on_host $$ ");
+        let script = [STARTED, UNTRUSTED, &functions, STAND_INS, calls].concat();
+        let mut shell = command(shell);
+        let output =
+            shell.args(["-euc", &script]).env("PID", self.process.id().to_string()).env("LAST", last).output().unwrap();
+        assert!(output.status.success(), "{calls}, ended after `{last}`: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    }
+}
+
+impl Drop for Etcd {
+    fn drop(&mut self) {
+        self.process.kill().unwrap();
+        self.process.wait().unwrap();
+    }
+}
+
+#[test]
+fn a_running_member_is_described() {
+    for shell in shells(&SHELLS) {
+        let etcd = Etcd::start();
+        let survey = Survey::read(&etcd.ask(shell, "", "survey"));
+        let [process] = &survey.processes[..] else { panic!("{shell}: {survey:?}") };
+        assert_eq!(process.started.arguments, ["300"]);
+        assert_eq!([&process.data, &process.started.folder], [&etcd.path(); 2]);
+        assert_eq!(process.wal, format!("{}/member/wal", etcd.path()));
+    }
+}
+
+#[test]
+fn a_member_that_ends_is_left_to_its_unit() {
+    for shell in shells(&SHELLS) {
+        for last in ["hostname", "started-pid", "started-arguments", "started-version", "data", "group"] {
+            let survey = Survey::read(&Etcd::start().ask(shell, last, "survey"));
+            assert!(survey.processes.is_empty(), "{shell}, {last}: {survey:?}");
+            assert_eq!(survey.data_folders.first().map(String::as_str), Some("units"), "{shell}, {last}");
+        }
+        let half = Etcd::start().ask(shell, "started-owner", r#"found=$(started "$PID") || found=none; echo "$found""#);
+        assert_eq!(half, "none\n", "{shell}");
+    }
+}
+
+#[test]
+fn the_files_of_a_member_that_has_ended_are_found() {
+    for shell in shells(&SHELLS) {
+        let mut etcd = Etcd::start();
+        let file = format!("{}/ca.pem", etcd.path());
+        let calls = format!("certificates $PID trusted-ca-file={file}");
+        let running = etcd.ask(shell, "", &calls);
+        assert!(running.starts_with(&format!("file trusted-ca-file  {file}\n")), "{shell}: {running}");
+        assert_eq!(etcd.ask(shell, "", &format!("end; {calls}")), running, "{shell}: not yet reaped");
+        etcd.process.wait().unwrap();
+        assert_eq!(etcd.ask(shell, "", &calls), running, "{shell}: reaped");
+    }
+}
