@@ -32,14 +32,16 @@ interfaces_of() {
   for address in $(resolve "$1"); do
     # No interface has the address behind NAT, or while a floating address is on another host.
     ip -o address show to "$address" | cut -d ' ' -f 2 | grep . || route get "$address"
-  done | grep -vx lo ||
+  done | while read -r interface; do
     # A host may resolve its own name to its loopback.
-    route show default
+    if [ "$interface" = lo ]; then route show default; else echo "$interface"; fi
+  done
 }
 
 # The zones of the interfaces for the member's ADDRESSES, and those that select their packets by source.
 zones() {
   interfaces=$(for name in $ADDRESSES; do interfaces_of "$name"; done 2>/dev/null)
+  if [ -z "$interfaces" ]; then interfaces=$(route show default 2>/dev/null); fi
   for interface in $(echo "${interfaces:-none}" | sort -u); do
     echo "$1" | sed -n "s/^\([^ ]*\) interfaces:.* $interface\( .*\)\{0,1\}\$/\1/p" | grep . || sed -n 's/^DefaultZone=//p' /etc/firewalld/firewalld.conf | grep . || echo public
   done

@@ -12,6 +12,7 @@ ip() {
     *'show to 192.168.0.5') echo '2: eth0    inet 192.168.0.5/24';;
     *'show to 10.0.1.5') echo '3: eth1    inet 10.0.1.5/24';;
     *'show to ::1') echo '1: lo    inet6 ::1/128';;
+    'route get 2001:'*) return 2;;
     'route get 127.'*) echo "local $3 dev lo src 127.0.0.1";;
     'route get 10.0.1.'*) echo "$3 dev eth1 src 10.0.1.5";;
     route*) echo "$3 via 192.168.0.1 dev eth0 src 192.168.0.5";;
@@ -32,6 +33,9 @@ fn each_address_of_a_member_has_its_zone() {
         ("a floating address that another host has", "10.0.1.9 192.168.0.5", "external internal"),
         ("a floating address in the member's own network", "10.0.1.5 10.0.1.9", "internal"),
         ("a name of the IPv4 loopback, with a private peer address", "10.0.1.5 own.test", "external internal"),
+        ("an address without a route", "10.0.1.5 2001:db8::5", "internal"),
+        ("an unknown name, with a private peer address", "10.0.1.5 unknown.test", "internal"),
+        ("only an unknown name", "unknown.test", "external"),
         ("a name of the IPv6 loopback", "local.test", "external"),
     ] {
         let script = with_parameters(&[("ADDRESSES", &addresses), ("SETTINGS", &SETTINGS), ("RECORD", &"")], &text);
