@@ -30,7 +30,7 @@ pub struct Process {
     pub user: String,
     /// Whether etcd-ha has started it.
     pub is_ours: bool,
-    has_own_root: bool,
+    pub(super) has_own_root: bool,
     /// Its control group.
     group: String,
     main_pid: u32,

@@ -41,8 +41,9 @@ fn calls_for(member: &Member) -> String {
     let logs = log_files(options.get("log-outputs")).into_iter().map(|file| ssh::quote(&file));
     // Without a process, the paths are those of the host.
     let mut calls = format!(
-        "certificates {} {}\nshared_logs {}",
+        "certificates {} {} {}\nshared_logs {}",
         started.pid.max(1),
+        if member.process.has_own_root { "own" } else { "host" },
         files.collect::<Vec<_>>().join(" "),
         logs.collect::<Vec<_>>().join(" ")
     );

@@ -110,12 +110,15 @@ survey() {
   done
 }
 
-# certificates PID NAME=PATH...: where these files of a process are, their certificates, and the files beside them.
+# certificates PID ROOT NAME=PATH...: where these files of a process are, their certificates, and the files beside them. ROOT is `own`
+# for a process in a container.
 certificates() {
-  pid=$1; shift
+  pid=$1 whose=$2; shift 2
   for file in "$@"; do
-    # Without a process, the paths are those of the host.
-    found=$(on_host "$pid" "${file#*=}") && is_running "$pid" || found=$(on_host 1 "${file#*=}")
+    if ! { found=$(on_host "$pid" "${file#*=}" 2>/dev/null) && is_running "$pid"; }; then
+      if [ "$whose" = own ]; then echo 'the container of etcd has ended meanwhile; run this command again' >&2; exit 1; fi
+      found=$(on_host 1 "${file#*=}")
+    fi
     if [ ! -f "$found" ]; then continue; fi
     v file "${file%%=*} $(sed -n '/-BEGIN CERTIFICATE-/,/-END CERTIFICATE-/p' "$found" | base64 -w 0) $found"
     entries beside "${found%/*}/"

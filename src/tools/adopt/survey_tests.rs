@@ -39,6 +39,10 @@ impl Etcd {
         symlink("/bin/sleep", at("etcd")).unwrap();
         let mut sleep = Command::new(at("etcd"));
         let process = sleep.arg0("sleep").arg("300").current_dir(at("")).stdin(database).stdout(log).spawn().unwrap();
+        // `spawn` may return before the kernel has given the process its name and its arguments.
+        while fs::read(format!("/proc/{}/cmdline", process.id())).unwrap() != b"sleep\x00300\0" {
+            std::thread::yield_now();
+        }
         Self { folder, process }
     }
 
@@ -96,11 +100,14 @@ fn the_files_of_a_member_that_has_ended_are_found() {
     for shell in shells(&SHELLS) {
         let mut etcd = Etcd::start();
         let file = format!("{}/ca.pem", etcd.path());
-        let calls = format!("certificates $PID trusted-ca-file={file}");
+        let calls = format!("certificates $PID host trusted-ca-file={file}");
         let running = etcd.ask(shell, "", &calls);
         assert!(running.starts_with(&format!("file trusted-ca-file  {file}\n")), "{shell}: {running}");
         assert_eq!(etcd.ask(shell, "", &format!("end; {calls}")), running, "{shell}: not yet reaped");
         etcd.process.wait().unwrap();
         assert_eq!(etcd.ask(shell, "", &calls), running, "{shell}: reaped");
+        let in_container =
+            etcd.ask(shell, "", &format!("(certificates $PID own trusted-ca-file={file}) 2>&1 || echo failed"));
+        assert!(in_container.ends_with("run this command again\nfailed\n"), "{shell}: {in_container}");
     }
 }
