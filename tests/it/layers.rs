@@ -146,6 +146,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "release",
             "report",
             "ssh",
+            "testing",
             "words",
         ],
     ),
