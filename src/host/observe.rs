@@ -134,4 +134,6 @@ mod odd_names_tests;
 #[cfg(test)]
 mod spawning_tests;
 #[cfg(test)]
+mod started_since_tests;
+#[cfg(test)]
 mod tests;

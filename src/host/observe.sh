@@ -318,6 +318,8 @@ for entry in "$DATA"/member/snap/*.snap; do if is_numbered "$entry"; then snap=$
 if [ -n "$snap" ]; then v raft-snapshot "$snap"; fi
 # The kernel's tables take longer to read, since it looks for connections, too. State 0A is LISTEN.
 if line=$(exec 2>/dev/null; exec ss -Hltn "$PORT_FILTER"); then
+  # The listeners must be those of the moment at which the unit was read.
+  if [ "${pid:-}" = 0 ] && [ -n "$line" ] && only_new_process_listens; then line=''; fi
   section socket printf %s "$line"
 else
   grep -h ' 0A ' /proc/net/tcp /proc/net/tcp6 2>/dev/null | while read -r _ local _; do

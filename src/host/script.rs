@@ -51,6 +51,7 @@ pub(super) static OBSERVATION: LazyLock<String> = LazyLock::new(|| {
         include_str!("input_logged.sh"),
         include_str!("never_started.sh"),
         include_str!("spawning.sh"),
+        include_str!("started_since.sh"),
         LAYOUT1,
         include_str!("layout1_observe.sh"),
         UNTRUSTED,
