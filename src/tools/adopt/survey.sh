@@ -28,7 +28,7 @@ unit() {
   systemctl show "$1" -p MainPID,FragmentPath,UnitFileState | while IFS= read -r line; do v unit "$line"; done
   v unit-text "$(systemctl cat "$1" 2>/dev/null | base64 -w 0)"
 }
-# member PID DATABASE WAL GROUP UNIT: fails if the process ends meanwhile.
+# member PID DATABASE WAL GROUP UNIT
 member() {
   started "$1"
   v started-folder "$(readlink "/proc/$1/cwd")"
@@ -41,7 +41,6 @@ member() {
   if [ ! "/proc/$1/root" -ef / ]; then v own-root yes; fi
   v group "$4"
   if [ -n "$5" ]; then unit "$5"; fi
-  is_running "$1"
 }
 # running PID: prints the member whose files a process has open. A process that ends meanwhile leaves its member to `stopped`.
 running() {
@@ -57,7 +56,10 @@ running() {
   if [ -z "$database" ] || [ -z "$log" ]; then return 0; fi
   group=$(sed -n -e 's/^[0-9]*:name=systemd://p' -e 's/^0:://p' "/proc/$1/cgroup" | head -n 1)
   case $group in */user@*) service='';; *.service) service=${group##*/};; *) service='';; esac
-  found=$(member "$1" "$database" "$log" "$group" "$service") || return 0
+  # Before `||`, the shell would go on after a failure inside `member`.
+  set +e; found=$(set -e; member "$1" "$database" "$log" "$group" "$service"); status=$?; set -e
+  if ! is_running "$1"; then return 0; fi
+  if [ "$status" != 0 ]; then return "$status"; fi
   v member "$identity"
   printf '%s\n' "$found"
   seen="$seen $service"

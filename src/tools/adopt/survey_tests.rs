@@ -96,6 +96,17 @@ fn a_member_that_ends_is_left_to_its_unit() {
 }
 
 #[test]
+fn a_member_that_runs_and_cannot_be_read_ends_the_survey() {
+    for shell in shells(&SHELLS) {
+        for function in ["started", "on_host", "folders"] {
+            let calls = format!(r#"{function}() {{ return 3; }}; set +e; (set -e; survey); echo "status $?""#);
+            let said = Etcd::start().ask(shell, "", &calls);
+            assert!(said.ends_with("\nstatus 3\n") && !said.contains("member"), "{shell}, {function}: {said}");
+        }
+    }
+}
+
+#[test]
 fn the_files_of_a_member_that_has_ended_are_found() {
     for shell in shells(&SHELLS) {
         let mut etcd = Etcd::start();
