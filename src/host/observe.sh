@@ -316,15 +316,15 @@ if [ -n "$wal" ]; then section wal head -c "$length" "$wal"; fi
 snap=
 for entry in "$DATA"/member/snap/*.snap; do if is_numbered "$entry"; then snap=${entry##*/}; fi; done
 if [ -n "$snap" ]; then v raft-snapshot "$snap"; fi
-# The kernel's tables take longer to read, since it looks for connections, too. State 0A is LISTEN.
-if line=$(exec 2>/dev/null; exec ss -Hltn "$PORT_FILTER"); then
-  # The listeners must be those of the moment at which the unit was read.
-  if [ "${pid:-}" = 0 ] && [ -n "$line" ] && only_new_process_listens; then line=''; fi
+# The kernel's tables take longer to read, since it looks for connections, too.
+has_ss=yes
+line=$(exec 2>/dev/null; exec ss -Hltn "$PORT_FILTER") || has_ss='' line=$(listeners)
+# The listeners must be those of the moment at which the unit was read.
+if [ "${pid:-}" = 0 ] && [ -n "$line" ] && only_new_process_listens; then line=''; fi
+if [ -n "$has_ss" ]; then
   section socket printf %s "$line"
-else
-  grep -h ' 0A ' /proc/net/tcp /proc/net/tcp6 2>/dev/null | while read -r _ local _; do
-    case " $PORTS " in *" ${local##*:} "*) v listen "$local";; esac
-  done || :
+elif [ -n "$line" ]; then
+  printf '%s\n' "$line" | while read -r local _; do v listen "$local"; done
 fi
 if [ -n "$ROUTES" ] && command -v ip >/dev/null 2>&1; then
   # The others know the member at this address. The inventory may have another one by now.

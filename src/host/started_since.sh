@@ -1,10 +1,16 @@
 # shellcheck shell=sh
-# Whether systemd has started UNIT since it was seen without a process, and nothing else listens on the ports of PORT_FILTER.
-# The last `pid=` of a line is the kernel's, and any other line counts as a foreign listener.
+# Prints the address and the inode of each socket that listens on one of PORTS. State 0A is LISTEN.
+listeners() {
+  grep -h ' 0A ' /proc/net/tcp /proc/net/tcp6 2>/dev/null | while read -r _ local _ _ _ _ _ _ _ inode _; do
+    case " $PORTS " in *" ${local##*:} "*) echo "$local $inode";; esac
+  done || :
+}
+# Whether systemd has started UNIT since it was seen without a process, and nothing else listens on PORTS.
 only_new_process_listens() {
   case $(systemctl show "$UNIT" -p MainPID --value 2>/dev/null) in ''|0) return 1;; esac
-  owners=$(ss -Hltnp "$PORT_FILTER" 2>/dev/null) || return 1
-  for owner in $(printf '%s\n' "$owners" | sed '/./{s/.*pid=\([0-9]*\),fd=[0-9]*))[[:space:]]*$/\1/; s/.*[^0-9].*/other/;}'); do
-    grep -qs "/$UNIT\$" "/proc/$owner/cgroup" || return 1
+  inodes=$(listeners | cut -d ' ' -f 2)
+  held=$(grep -ls "/$UNIT\$" /proc/[0-9]*/cgroup | while read -r file; do stat -L -c '<%F %i>' "${file%/*}"/fd/* 2>/dev/null || :; done) || :
+  for inode in $inodes; do
+    case $held in *"<socket $inode>"*) ;; *) return 1;; esac
   done
 }
