@@ -98,6 +98,7 @@ fn all() -> Vec<Case> {
         general::cases(),
         joining::cases(),
         controller::cases(),
+        firewall::cases(),
         removing::cases(),
         restoring::cases(),
         restoring::guard_cases(),

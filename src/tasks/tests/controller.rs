@@ -63,84 +63,6 @@ pub(super) fn cases() -> Vec<Case> {
             Scene { ca: "-----BEGIN CERTIFICATE-----\n".into(), ..Scene::fresh() },
             nothing(),
         ),
-        case("firewall", "not managed", Scene::fresh().facts(|facts| facts.firewall.program = Some("ufw")), nothing()),
-        case("firewall", "all are open", with_ufw(&[56, 57, 99]), nothing()),
-        case("firewall", "a new member", with_ufw(&[56]), changes(["ufw on `node01`: open port 2380 for 10.19.0.57"])),
-        case(
-            "firewall",
-            "the user has changed rules",
-            with_ufw(&[56, 57]).facts(|facts| facts.firewall.is_current = false),
-            changes(["ufw on `node01`: check the rules, since the firewall or an address has changed"]),
-        ),
-        case(
-            "firewall",
-            "a port from before a rollback",
-            with_ufw(&[56, 57]).facts(|facts| {
-                facts.environment =
-                    Some("ETCD_LISTEN_METRICS_URLS=http://127.0.0.1:9,http://[::1]:8,http://0.0.0.0:2381\n".to_owned())
-            }),
-            changes(["ufw on `node01`: open port 2381 for all"]),
-        ),
-        case(
-            "firewall",
-            "another address",
-            with_ufw(&[56, 57]).facts(|facts| facts.firewall.addresses.clear()),
-            changes(["ufw on `node01`: check the rules, since the firewall or an address has changed"]),
-        ),
-        case(
-            "firewall",
-            "a further address for clients",
-            with_addresses(&["10.20.0.55"], &[]),
-            changes(["ufw on `node01`: check the rules, since the firewall or an address has changed"]),
-        ),
-        case("firewall", "addresses of no interface", with_addresses(&["::1"], &["127.0.0.1", "0.0.0.0"]), nothing()),
-        case(
-            CLOSE,
-            "a restore can be undone",
-            with_ufw(&[56, 57, 99]).facts(|facts| {
-                facts.left_out.push(crate::host::OtherHost {
-                    name: "old".to_owned(),
-                    address: "10.19.0.99".to_owned(),
-                    port: 2379,
-                });
-                facts.restore_data = true;
-            }),
-            nothing(),
-        ),
-        case(
-            CLOSE,
-            "a former member",
-            with_ufw(&[56, 57, 99]),
-            changes(["ufw on `node01`: close port 2380 for 10.19.0.99"]),
-        ),
-        case(
-            CLOSE,
-            "a host that is down may use that address",
-            with_ufw(&[56, 57, 99]).unobserved("node02"),
-            nothing(),
-        ),
-        case(
-            CLOSE,
-            "an old inventory lacks a member",
-            {
-                let mut scene = with_ufw(&[56, 57]);
-                scene.inventory.hosts.pop();
-                scene
-            },
-            nothing(),
-        ),
-        case(
-            CLOSE,
-            "a member leaves while another is down",
-            Scene { leaving: Some("node03".into()), ..with_ufw(&[56, 57]).unobserved("node02") },
-            changes(["ufw on `node01`: close port 2380 for 10.19.0.57"]),
-        ),
-        case(
-            CLOSE,
-            "the host itself leaves",
-            Scene { leaving: Some("node01".into()), ..with_ufw(&[56]) },
-            changes(["ufw on `node01`: close port 2379 for all, 2380 for 10.19.0.56"]),
-        ),
         case("check_peers", "always", Scene::fresh(), probe()),
         case("health", "all are healthy", Scene::deployed(), probe()),
         case("health", "no member was called", Scene::fresh(), nothing()),
@@ -455,28 +377,4 @@ fn a_missing_comparison_or_snapshot_is_reported() {
 fn warnings_about_certificates() {
     let scene = Scene { pki_warnings: vec!["the CA expires on 2027-01-01".into()], ..Scene::fresh() };
     assert_eq!((Certificates {}).warnings(&scene.cluster()), ["the CA expires on 2027-01-01"]);
-}
-
-const CLOSE: &str = r#"{"firewall": {"close": "unused"}}"#;
-
-/// The first host has its client port open, and its peer port for the addresses with these last numbers.
-fn with_ufw(peers: &[u8]) -> Scene {
-    use crate::host::{HostFirewall, OpenPort};
-    let open = peers.iter().filter_map(|last| OpenPort::for_peer(2380, &format!("10.19.0.{last}")));
-    let open = open.chain([OpenPort { port: 2379, source: None }]).collect();
-    let mut scene = Scene::deployed().facts(|facts| {
-        facts.firewall =
-            HostFirewall { program: Some("ufw"), open, addresses: ["10.19.0.55".to_owned()].into(), is_current: true }
-    });
-    scene.inventory.firewall = crate::inventory::Firewall::Manage;
-    scene
-}
-
-/// The first host has all its rules, and then gets these keys in the inventory.
-fn with_addresses(extra_names: &[&str], listen: &[&str]) -> Scene {
-    let mut scene = with_ufw(&[56, 57]);
-    let host = &mut scene.inventory.hosts[0];
-    host.extra_names = extra_names.iter().map(|name| (*name).to_owned()).collect();
-    host.listen = listen.iter().map(|address| address.parse().unwrap()).collect();
-    scene
 }

@@ -1,10 +1,13 @@
-//! The zones that the script of `firewall` chooses. Stand-ins describe a host with a public and a private interface.
+//! The rules that `firewall` changes, and the zones that its script chooses.
 
+use super::scene::Scene;
+use super::{Case, case, changes, nothing};
 use crate::host::with_parameters;
 use common::testing::{SHELLS, run_in, shells};
 
 const SCRIPT: &str = include_str!("../install/firewall.sh");
 const SETTINGS: &str = "external interfaces: eth0\ninternal interfaces: eth1\n";
+/// Stand-ins for a host with a public and a private interface.
 const HOST: &str = r#"
 getent() { case $2 in own.test) echo '127.0.1.1 STREAM';; local.test) echo '::1 STREAM';; inside.test) echo '10.0.1.5 STREAM';; esac; }
 ip() {
@@ -44,4 +47,111 @@ fn each_address_of_a_member_has_its_zone() {
             assert_eq!((ran.status, ran.stderr.trim_end()), (0, zones), "{what}, in {shell}");
         }
     }
+}
+
+pub(super) fn cases() -> Vec<Case> {
+    vec![
+        case("firewall", "not managed", Scene::fresh().facts(|facts| facts.firewall.program = Some("ufw")), nothing()),
+        case("firewall", "all are open", with_ufw(&[56, 57, 99]), nothing()),
+        case("firewall", "a new member", with_ufw(&[56]), changes(["ufw on `node01`: open port 2380 for 10.19.0.57"])),
+        case(
+            "firewall",
+            "the user has changed rules",
+            with_ufw(&[56, 57]).facts(|facts| facts.firewall.is_current = false),
+            changes(["ufw on `node01`: check the rules, since the firewall or an address has changed"]),
+        ),
+        case(
+            "firewall",
+            "a port from before a rollback",
+            with_ufw(&[56, 57]).facts(|facts| {
+                facts.environment =
+                    Some("ETCD_LISTEN_METRICS_URLS=http://127.0.0.1:9,http://[::1]:8,http://0.0.0.0:2381\n".to_owned())
+            }),
+            changes(["ufw on `node01`: open port 2381 for all"]),
+        ),
+        case(
+            "firewall",
+            "another address",
+            with_ufw(&[56, 57]).facts(|facts| facts.firewall.addresses.clear()),
+            changes(["ufw on `node01`: check the rules, since the firewall or an address has changed"]),
+        ),
+        case(
+            "firewall",
+            "a further address for clients",
+            with_addresses(&["10.20.0.55"], &[]),
+            changes(["ufw on `node01`: check the rules, since the firewall or an address has changed"]),
+        ),
+        case("firewall", "addresses of no interface", with_addresses(&["::1"], &["127.0.0.1", "0.0.0.0"]), nothing()),
+        case(
+            CLOSE,
+            "a restore can be undone",
+            with_ufw(&[56, 57, 99]).facts(|facts| {
+                facts.left_out.push(crate::host::OtherHost {
+                    name: "old".to_owned(),
+                    address: "10.19.0.99".to_owned(),
+                    port: 2379,
+                });
+                facts.restore_data = true;
+            }),
+            nothing(),
+        ),
+        case(
+            CLOSE,
+            "a former member",
+            with_ufw(&[56, 57, 99]),
+            changes(["ufw on `node01`: close port 2380 for 10.19.0.99"]),
+        ),
+        case(
+            CLOSE,
+            "a host that is down may use that address",
+            with_ufw(&[56, 57, 99]).unobserved("node02"),
+            nothing(),
+        ),
+        case(
+            CLOSE,
+            "an old inventory lacks a member",
+            {
+                let mut scene = with_ufw(&[56, 57]);
+                scene.inventory.hosts.pop();
+                scene
+            },
+            nothing(),
+        ),
+        case(
+            CLOSE,
+            "a member leaves while another is down",
+            Scene { leaving: Some("node03".into()), ..with_ufw(&[56, 57]).unobserved("node02") },
+            changes(["ufw on `node01`: close port 2380 for 10.19.0.57"]),
+        ),
+        case(
+            CLOSE,
+            "the host itself leaves",
+            Scene { leaving: Some("node01".into()), ..with_ufw(&[56]) },
+            changes(["ufw on `node01`: close port 2379 for all, 2380 for 10.19.0.56"]),
+        ),
+    ]
+}
+
+const CLOSE: &str = r#"{"firewall": {"close": "unused"}}"#;
+
+/// The first host has its client port open, and its peer port for the addresses with these last numbers.
+fn with_ufw(peers: &[u8]) -> Scene {
+    use crate::host::{HostFirewall, OpenPort};
+    let open = peers.iter().filter_map(|last| OpenPort::for_peer(2380, &format!("10.19.0.{last}")));
+    let open = open.chain([OpenPort { port: 2379, source: None }]).collect();
+    let mut scene = Scene::deployed().facts(|facts| {
+        facts.firewall =
+            HostFirewall { program: Some("ufw"), open, addresses: ["10.19.0.55".to_owned()].into(), is_current: true }
+    });
+    scene.inventory.firewall = crate::inventory::Firewall::Manage;
+    scene
+}
+
+/// The first host has all its rules, and then gets these keys in the inventory.
+fn with_addresses(extra_names: &[&str], listen: &[&str]) -> Scene {
+    let mut scene = with_ufw(&[56, 57]);
+    let host = &mut scene.inventory.hosts[0];
+    host.extra_names = extra_names.iter().map(|name| (*name).to_owned()).collect();
+    host.listen = listen.iter().map(|address| address.parse().unwrap()).collect();
+    scene
 }
