@@ -298,8 +298,12 @@ fn exec_leaves_no_processes(site: &Site) {
     };
     assert_eq!(exec("--timeout 2 -- sleep 300").status.code(), Some(124));
     gone();
-    for signal in ["INT", "KILL"] {
-        let mut command = site.command("exec --become-pass-command cat<password -i lab.yaml -- sleep 300");
+    let stubborn = "env --ignore-signal=TERM sleep 300";
+    // One host at a time, so that the controller still runs after it has dropped the sessions behind sudo's terminal.
+    assert_eq!(exec(&format!("node02 node03 --forks 1 --timeout 4 -- {stubborn}")).status.code(), Some(124));
+    gone();
+    for (signal, words) in [("INT", "sleep 300"), ("KILL", "sleep 300"), ("KILL", stubborn)] {
+        let mut command = site.command(&format!("exec --become-pass-command cat<password -i lab.yaml -- {words}"));
         let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         for host in 1..=3 {
             let sleeping = || sleeps(host).contains("sleep 300");
