@@ -121,11 +121,13 @@ pub fn no_write_fails_in_a_replacement_and_silent_hosts_cost_only_a_timeout() {
     without_failed_writes(site.run(&format!("replace {follower} --probe")));
     writer.stop();
     members.assert_healthy();
+    // Without other labs, the default timeout is enough.
+    site.run_with("status -i lab.yaml").exits(0);
 
     site.lab.read(&follower, "systemctl kill -s STOP etcd");
     in_time(site.run("health --timeout 2").exits(3).says(&["no answer to `connect` within 2 s"]).took, 15);
     site.lab.run(&["kill", &follower]);
-    in_time(site.run("status").exits(3).says(&["unreachable"]).took, 8);
+    in_time(site.run_with("status -i lab.yaml").exits(3).says(&["unreachable"]).took, 8);
     in_time(site.run("health").exits(3).says(&["2 of 3 members healthy"]).took, 15);
     in_time(site.run("deploy").exits(1).says(&[&format!("{follower} preflight: failed")]).took, 15);
 }

@@ -230,14 +230,19 @@ impl Site {
 }
 
 /// Adds the inventory, and for commands that change the cluster the option to print each task.
+///
+/// `status` gets a longer timeout: beside other labs, a host can need more than the default 2 s to answer.
 fn with_defaults(words: &str) -> String {
     const OPERATIONS: [&str; 13] = [
         "deploy", "upgrade", "restart", "reboot", "start", "stop", "rollback", "destroy", "playbook", "plan",
         "restore", "recover", "repair",
     ];
-    let operation =
-        words.split(' ').next().is_some_and(|command| OPERATIONS.contains(&command)) && !words.contains("--quiet");
-    format!("{words} -i lab.yaml{}", if operation { " -v" } else { "" })
+    let option = match words.split(' ').next() {
+        Some("status") if !words.contains("--timeout") => " --timeout 20",
+        Some(command) if OPERATIONS.contains(&command) && !words.contains("--quiet") => " -v",
+        _ => "",
+    };
+    format!("{words} -i lab.yaml{option}")
 }
 
 #[track_caller]

@@ -5,6 +5,7 @@ use crate::combinations::rescue::LAYOUTS;
 use crate::members::node;
 use crate::site::{Site, assert_same_files, shell};
 use crate::versions::{default_version, version_of};
+use common::testing::in_time;
 
 fn on_all(site: &Site, script: &str) -> Vec<String> {
     (1..=3).map(|host| site.lab.read(&node(host), script)).collect()
@@ -17,7 +18,7 @@ pub fn expired_certificates_are_renewed_before_any_member_restarts() {
     LAYOUTS[2].expire(&site);
     let pids = site.pids();
     adopt(&site, "").says(&["1. restart no member", "repair -i lab.yaml --take-over"]).never_says(&["no quorum"]);
-    site.run("status").exits(3).says(&["restart no member"]).never_says(&["no quorum"]);
+    in_time(site.run("status").exits(3).says(&["restart no member"]).never_says(&["no quorum"]).took, 2);
     site.run("backup").exits(0).says(&["unconfirmed copy"]);
     site.run("certs renew").exits(4).says(&["--take-over"]);
     site.run("deploy --take-over").exits(4).says(&["restart no member"]);

@@ -77,6 +77,7 @@ const TIMED: &[&str] = &[
     "ssh::connect::",
     "ssh::exec::",
     "status::",
+    "takeover::expired_certificates",
     "tasks::tests::scripts::an_unpacked_etcd",
 ];
 
