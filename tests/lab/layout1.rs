@@ -57,11 +57,7 @@ pub fn read_and_move(site: &Site) {
     let members = Members::of(site, 3);
     let before = site.host_states(1..=3);
     site.run_with("etcdctl -i lab.yaml put old kept").exits(0);
-    site.run("status --timeout 20").exits(0).says(&["host layout 1"]).never_says(&[
-        "options",
-        "the unit file",
-        "did not",
-    ]);
+    site.run("status").exits(0).says(&["host layout 1"]).never_says(&["options", "the unit file", "did not"]);
     for command in ["health", "explain", "logs", "backup", "rollback --dry-run", "destroy --data --dry-run"] {
         site.run(command).exits(0).never_says(&["not created by", "aside"]);
     }
@@ -110,7 +106,7 @@ pub fn a_cluster_is_read_and_moved_with_one_restart_each() {
     for command in ["plan", "deploy --limit node01", "restart", "remove node02", "restore latest --yes-restore lab"] {
         site.run(command).exits(4).says(&[words, "use a newer etcd-ha"]);
     }
-    for command in ["status --timeout 20", "health --timeout 20", "explain"] {
+    for command in ["status", "health --timeout 20", "explain"] {
         let ran = site.run(command);
         assert!(ran.code != Some(0) && ran.contains(words), "{}", ran.report());
     }
