@@ -20,7 +20,7 @@ pub struct LogEnd {
     term: u64,
     /// Each record's checksum continues that of the one before.
     checksum: u32,
-    torn: bool,
+    pub(super) torn: bool,
 }
 
 impl LogEnd {

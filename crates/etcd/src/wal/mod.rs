@@ -1,6 +1,7 @@
 //! WAL files, in which a member keeps its raft log.
 
 mod end;
+mod fingerprints;
 mod log;
 mod newest;
 pub(crate) mod record;
@@ -8,6 +9,7 @@ mod request;
 mod scanner;
 
 pub use end::{LogEnd, LogPosition};
+pub use fingerprints::LogRelation;
 pub use log::{Log, LogEntry};
 pub use newest::Wal;
 pub use request::{Effect, Request};

@@ -3,6 +3,7 @@
 //! etcd appends every raft entry to the newest of its WAL files before it acknowledges the entry.
 
 use super::end::{LogEnd, LogPosition};
+use super::fingerprints::{Fingerprints, LogRelation};
 use super::record::{CHECKSUM, Content, ENTRY, Entry, Next, SECTOR, may_be_torn, next};
 use prost::Message;
 
@@ -42,6 +43,7 @@ pub struct Wal {
     /// The checksum of the last record. Each one continues that of the one before.
     checksum: u32,
     is_damaged: bool,
+    fingerprints: Fingerprints,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -74,6 +76,11 @@ impl Wal {
                     self.checksum = record.checksum;
                     let content = record.content();
                     self.end.add(&record, content.as_ref(), length);
+                    if let Some(content) = &content
+                        && !self.end.torn
+                    {
+                        self.fingerprints.add(content);
+                    }
                     match content {
                         Some(Content::Entry(entry)) if is_client_write(&entry) => {
                             self.last_write = self.last_write.max(entry.index);
@@ -102,6 +109,22 @@ impl Wal {
     #[must_use]
     pub fn is_damaged(&self) -> bool {
         self.is_damaged
+    }
+
+    /// Compares this log with another member's, as far as both files reach back.
+    #[must_use]
+    pub fn relation_to(&self, other: &Self) -> LogRelation {
+        match self.fingerprints.relation_to(&other.fingerprints) {
+            // The damage hides the end of the log.
+            LogRelation::Contained if self.is_damaged => LogRelation::Unknown,
+            relation => relation,
+        }
+    }
+
+    /// Whether the file has a client's write after this raft index.
+    #[must_use]
+    pub fn has_write_after(&self, index: u64) -> bool {
+        self.last_write > index
     }
 
     /// Whether the log has got a write of a client since it ended at this place. A file that began later hides what came before.
