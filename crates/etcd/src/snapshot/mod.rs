@@ -19,6 +19,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 mod unpack;
+mod unshared;
 mod usage;
 mod writeback;
 
@@ -33,4 +34,5 @@ pub use sorted::Sorted;
 pub use status::reports_damage;
 pub use store::{NewSnapshot, SnapshotStore, file_name, timestamp};
 pub use unpack::{UnpackError, Unpacked, database_in, needs_unpacking, unpack};
+pub use unshared::Unshared;
 pub use usage::Usage;
