@@ -14,6 +14,7 @@ use common::error::{ExitStatus, line};
 use common::units::disk_time;
 use data_encoding::BASE64;
 use etcd::snapshot::add_checksum;
+use etcd::wal::Wal;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -24,6 +25,15 @@ fn limit(host: &Host) -> Duration {
 
 fn copy_folder(host: &Host) -> String {
     format!("{}/{RESTORE_DATA}salvage", host.paths.data)
+}
+
+/// A file that begins with zeros has no damaged record, but no intact one either.
+fn is_intact(log: &Wal) -> bool {
+    !log.is_damaged() && log.end.length > 0
+}
+
+fn has_more_than(log: &Wal, database: &Opened) -> bool {
+    is_intact(log) && log.has_write_after(database.keys.index)
 }
 
 /// The folders of a member's data, and the program that reads them.
@@ -89,16 +99,10 @@ impl Backups<'_> {
     /// # Errors
     /// The member's data is damaged, or cannot be copied.
     pub async fn salvage(&self, host: &Host) -> Result<Opened, TaskError> {
-        let replayed = self.replay(&Files::current(host, &*self.fleet.facts(host).await?)).await;
-        let mut opened = match replayed {
+        let facts = self.fleet.facts(host).await?;
+        let mut opened = match self.replay(&Files::current(host, &facts)).await {
             Ok(opened) => opened,
-            Err(error) => {
-                let hint = "`--from HOST` takes another survivor, and `etcd-ha restore latest` the last backup";
-                let failed = |_| TaskError::problem(ExitStatus::Failed, line(&error), hint);
-                let opened = self.snapshot_of(host).await.map_err(failed)?;
-                self.warn(format!("{}. Its snapshot is used instead, which may lack the last writes", line(&error)));
-                opened
-            }
+            Err(error) => self.salvage_database(host, &facts, &error).await?,
         };
         self.describe_copy(&mut opened, host).await?;
         if let Err(error) = self.fleet.check_identity().await {
@@ -108,6 +112,38 @@ impl Backups<'_> {
             opened.name = stored?.to_string();
         }
         Ok(opened)
+    }
+
+    /// The member's database alone, after the replay of its log has failed.
+    async fn salvage_database(&self, host: &Host, facts: &HostFacts, failure: &TaskError) -> Result<Opened, TaskError> {
+        let database = self.database_on(host).await.map_err(|error| {
+            let problem = format!("{}; its database alone cannot be used either: {}", line(failure), line(&error));
+            let hint = "remove the cause, and run this again; `--from HOST` takes another survivor. Only if no database is \
+                        intact: `etcd-ha restore latest` loses the writes since the last backup";
+            TaskError::problem(ExitStatus::Failed, problem, hint)
+        })?;
+        let log = self.fleet.wal(host).await.ok().flatten();
+        // A member that serves has applied all that it knows to be committed.
+        if !facts.unit.ready() && log.as_ref().is_some_and(|log| has_more_than(log, &database)) {
+            let hint = format!(
+                "its log has writes that its database lacks, so remove the cause, and run this again. To do without them, restore \
+                 the file from `etcd-ha backup --unconfirmed --from {}`",
+                host.name
+            );
+            return Err(TaskError::problem(ExitStatus::Failed, line(failure), hint));
+        }
+        Ok(self.without_replay(database, host, log.as_ref(), failure))
+    }
+
+    /// Notes what a database may lack, to which its log could not be applied. After a power cut, it can be ahead of the log.
+    fn without_replay(&self, mut database: Opened, host: &Host, log: Option<&Wal>, failure: &TaskError) -> Opened {
+        if log.is_some_and(|log| is_intact(log) && log.ends_by(database.keys.index)) {
+            self.step(format!("the database of {} has all writes of its log, and is used as it is", host.name));
+        } else {
+            database.warning =
+                Some(format!("{}. Its snapshot is used instead, which may lack the last writes", line(failure)));
+        }
+        database
     }
 
     /// Gives a snapshot of the host's files its manifest, in which no member confirms it.
@@ -133,10 +169,7 @@ impl Backups<'_> {
         let mut opened = match replayed {
             Some(opened) => opened,
             None => {
-                let opened = match self.snapshot_of(host).await {
-                    Ok(opened) => opened,
-                    Err(_) => self.database_of(&files).await?,
-                };
+                let opened = self.database_on(host).await?;
                 self.warn(format!(
                     "this is the database of {} without its log, so it may lack the last writes",
                     host.name
@@ -146,6 +179,21 @@ impl Backups<'_> {
         };
         self.describe_copy(&mut opened, host).await?;
         Ok(opened)
+    }
+
+    /// The member's snapshot or, if it gives none, its database file. Nothing is written on the host.
+    pub(super) async fn database_on(&self, host: &Host) -> Result<Opened, TaskError> {
+        match self.snapshot_of(host).await {
+            Ok(snapshot) => Ok(snapshot),
+            Err(_) => self.database_of(&Files::current(host, &*self.fleet.facts(host).await?)).await,
+        }
+    }
+
+    /// The size of the member's database file in bytes, or 0 if there is none.
+    pub(super) async fn database_size(&self, host: &Host) -> Result<u64, TaskError> {
+        let text = script(&Files::current(host, &*self.fleet.facts(host).await?), "database_size");
+        let size = self.fleet.connection(host).await?.run(Script::read_only("measure the database", &text)).await?;
+        String::from_utf8_lossy(&size).trim().parse().map_err(|_| TaskError::unobserved(host))
     }
 
     /// Downloads the database file as it is.
@@ -178,12 +226,20 @@ impl Backups<'_> {
         for host in &self.fleet.inventory.hosts {
             let Some(release) = holders.get(&host.name) else { continue };
             let files = Files::before(record, host, release);
-            logs.extend(self.fleet.wal_in(host, &files.wal).await?.map(|wal| (wal.end.last(), files)));
+            logs.extend(self.fleet.wal_in(host, &files.wal).await?.map(|wal| (wal, files)));
         }
-        let Some((_, files)) = logs.iter().max_by_key(|(last, _)| *last) else {
+        let Some((log, files)) = logs.iter().max_by_key(|(log, _)| log.end.last()) else {
             return Err(TaskError::refused("no log from before the restore can be read", "restore a backup"));
         };
-        self.replay(files).await
+        match self.replay(files).await {
+            Ok(opened) => Ok(opened),
+            Err(error) => match self.database_of(files).await {
+                Ok(database) if !has_more_than(log, &database) => {
+                    Ok(self.without_replay(database, files.host, Some(log), &error))
+                }
+                _ => Err(error),
+            },
+        }
     }
 
     /// Describes a backup with later writes than the host's member has, or than `revision` if that is known.
@@ -193,13 +249,19 @@ impl Backups<'_> {
         let revisions = backups.iter().filter_map(|backup| {
             let manifest =
                 backup.manifest.as_ref().filter(|manifest| !matches!(manifest.proof, Proof::Damaged { .. }))?;
+            // The member's own log has the writes of such a copy, although its database may not show them yet.
+            if revision.is_none() && manifest.member == host.name && !manifest.proof.is_confirmed() {
+                return None;
+            }
             Some((manifest.point().revision.filter(|_| manifest.cluster_id == cluster)?, backup))
         });
         let (newest, backup) = revisions.max_by_key(|(revision, _)| *revision)?;
-        let own = if revision.is_some() { revision } else { self.revision_on(host).await };
-        let has = own.map_or("an unknown one".to_owned(), |own| format!("only {own}"));
-        (own < Some(newest))
-            .then(|| format!("the backup `{backup}` has revision {newest}, and {} has {has}", host.name))
+        // An unknown revision is not an older one. The copy of the data shows it later.
+        let own = match revision {
+            Some(revision) => revision,
+            None => self.revision_on(host).await?,
+        };
+        (own < newest).then(|| format!("the backup `{backup}` has revision {newest}, and {} has only {own}", host.name))
     }
 
     /// The revision of a member, whether it runs or not. Its log may have later ones.

@@ -9,7 +9,7 @@ discard() {
   if [ -e "$COPY" ]; then as_user "$ACCOUNT" rm -rf "$COPY"; fi
 }
 
-# The database first: the log may be ahead of it, but not behind.
+# The database first: etcd can only apply a log that is not behind it.
 copy() {
   discard
   # shellcheck disable=SC2046
@@ -36,7 +36,7 @@ replay() {
 }
 
 send() { as_user "$ACCOUNT" cat "$COPY/member/snap/db"; }
-database_size() { as_user "$ACCOUNT" stat -c %s "$MEMBER/snap/db"; }
+database_size() { if [ -e "$MEMBER/snap/db" ]; then as_user "$ACCOUNT" stat -c %s "$MEMBER/snap/db"; else echo 0; fi; }
 send_database() { as_user "$ACCOUNT" cat "$MEMBER/snap/db"; }
 
 # Prints the revision in the database of a stopped member. It only reads.

@@ -83,6 +83,8 @@ pub struct Opened {
     pub path: PathBuf,
     pub contents: Contents,
     pub manifest: Option<Manifest>,
+    /// What the user has to know before a restore of it.
+    pub(crate) warning: Option<String>,
     pub(crate) keys: Arc<Keyspace>,
     /// Deletes the file when it is dropped.
     _temporary: Option<NewSnapshot>,
@@ -135,13 +137,21 @@ impl Backups<'_> {
         mut temporary: Option<NewSnapshot>,
     ) -> Result<Opened, TaskError> {
         if let Some(keys) = temporary.as_mut().and_then(NewSnapshot::take_index) {
-            return Ok(Opened { name, path, contents, manifest: None, keys: Arc::new(keys), _temporary: temporary });
+            return Ok(Opened {
+                name,
+                path,
+                contents,
+                manifest: None,
+                warning: None,
+                keys: Arc::new(keys),
+                _temporary: temporary,
+            });
         }
         let file = Reader::open(&path).map_err(|error| unreadable(&name, &error.into()))?;
         let source = file.clone();
         let keys = self.reading("indexing the keys", &[&file], blocking(move || Keyspace::of(source))).await?;
         let keys = Arc::new(keys.map_err(|error| unreadable(&name, &error))?);
-        Ok(Opened { name, path, contents, manifest: None, keys, _temporary: temporary })
+        Ok(Opened { name, path, contents, manifest: None, warning: None, keys, _temporary: temporary })
     }
 
     /// The hash of a member that is compacted up to this revision.

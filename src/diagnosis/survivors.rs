@@ -85,7 +85,14 @@ mod tests {
         let scene = Scene::deployed().members(&[NoLeader, Down, Down]);
         let cluster = scene.cluster();
         let last = Some(LogPosition { term: 2, index: 9 });
-        let one = Survivor { host: &scene.inventory.hosts[0], last, damage: None, cluster: None, moved: false };
+        let one = Survivor {
+            host: &scene.inventory.hosts[0],
+            last,
+            damage: None,
+            has_database: true,
+            cluster: None,
+            moved: false,
+        };
         let other = || Survivor { host: &scene.inventory.hosts[1], ..one.clone() };
         for (survivors, from, want) in [
             (vec![], None, "`etcd-ha restore latest`"),

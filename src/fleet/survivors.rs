@@ -19,9 +19,16 @@ pub struct Survivor<'a> {
     pub last: Option<LogPosition>,
     /// Why etcd cannot start with the data.
     pub damage: Option<&'static str>,
+    /// Whether its database may be readable, whatever the state of its log.
+    pub has_database: bool,
     pub(crate) cluster: Option<ClusterId>,
     /// Whether the inventory has another address for it than its member.
     pub(crate) moved: bool,
+}
+
+/// Whether the member has lost the disk with its log. A failed first start also leaves a database, which is empty.
+fn has_only_database(facts: &HostFacts) -> bool {
+    facts.without_wal && facts.join.is_none()
 }
 
 /// The survivors, the best one first: by the end of their logs, as raft would elect them.
@@ -34,12 +41,19 @@ pub fn survivors<'a>(cluster: &Cluster<'a>, wals: &BTreeMap<String, Wal>) -> Vec
         Survivor {
             host,
             last: wals.get(&host.name).map(|wal| wal.end.last()),
-            damage: found.damage.map(Damage::describe).or(crash),
+            damage: found
+                .damage
+                .map(Damage::describe)
+                .or(crash)
+                .or(has_only_database(facts).then_some("the write-ahead log is gone")),
+            has_database: facts.may_have_database()
+                && crash_cause(facts).is_none_or(|cause| !["broken-db", "db-missing"].contains(&cause.name)),
             cluster: found.cluster(),
             moved: url.is_some_and(|url| url != peer_url(host)),
         }
     };
-    let mut survivors: Vec<_> = cluster.observed().filter(|(_, facts)| facts.has_data()).map(survivor).collect();
-    survivors.sort_by_key(|survivor| (survivor.damage.is_some(), Reverse(survivor.last)));
+    let mut survivors: Vec<_> =
+        cluster.observed().filter(|(_, facts)| facts.has_data() || has_only_database(facts)).map(survivor).collect();
+    survivors.sort_by_key(|survivor| (survivor.damage.is_some(), !survivor.has_database, Reverse(survivor.last)));
     survivors
 }

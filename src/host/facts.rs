@@ -295,6 +295,12 @@ impl HostFacts {
         self.has_wal() && !self.without_database
     }
 
+    /// Whether a member's database may be there and readable, with or without its log.
+    #[must_use]
+    pub fn may_have_database(&self) -> bool {
+        (self.has_data() || self.without_wal) && self.damaged != Some(DataFile::Database)
+    }
+
     /// The options of the member's process, if it runs and they could be read.
     #[must_use]
     pub fn process_variables(&self) -> Option<&BTreeSet<String>> {

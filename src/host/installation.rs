@@ -46,7 +46,10 @@ impl HostFacts {
     pub fn data_user(&self, host: &Host) -> String {
         let owns_folder =
             self.files.get(&host.paths.data).is_some_and(|data| data.owner.starts_with(&format!("{USER}:")));
-        if !self.installation().has_other_unit() || !self.has_wal() || (owns_folder && self.not_owned.is_none()) {
+        if !self.installation().has_other_unit()
+            || !(self.has_wal() || self.without_wal)
+            || (owns_folder && self.not_owned.is_none())
+        {
             return USER.to_owned();
         }
         self.started.as_ref().map_or(0, |started| started.owner.0).to_string()

@@ -18,7 +18,7 @@ use etcd::client::CORRUPT;
 
 /// The hosts that do not answer, which a restore has to leave out. `None` if none answers, or the member of one answers the others: a restore would
 /// refuse that only after it has opened its snapshot.
-fn silent(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Option<Vec<String>>, Halt> {
+pub(super) fn silent(cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Option<Vec<String>>, Halt> {
     let hosts = cluster.inventory.hosts.iter().filter(|host| !cluster.node(host).is_observed());
     let silent: Vec<OtherHost> = hosts.map(OtherHost::of).collect();
     let can_restore = silent.len() < cluster.inventory.hosts.len() && evidence.answering(&silent)?.is_empty();
@@ -107,7 +107,12 @@ pub(super) fn beyond_repair(
     if intact.peek().is_some() && best(cluster, &survivors, 0, None).is_ok() {
         finding = finding.choose(recover(None), "loses the writes that only the lost members had");
     } else {
-        for name in intact.map(|survivor| &survivor.host.name) {
+        // A database with a damaged or shorter log still has more than a backup.
+        let has_intact = intact.peek().is_some();
+        let usable = survivors
+            .iter()
+            .filter(|survivor| if has_intact { survivor.damage.is_none() } else { survivor.has_database });
+        for name in usable.map(|survivor| &survivor.host.name) {
             finding = finding.choose(recover(Some(name)), format!("loses the writes that {name} lacks"));
         }
     }
