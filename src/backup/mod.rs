@@ -5,6 +5,7 @@ mod choose;
 mod drill;
 mod keys;
 mod latest;
+mod own_writes;
 mod progress;
 mod proof;
 mod prune;

@@ -16,6 +16,7 @@ pub mod left_out;
 mod member_state;
 mod node;
 mod outdated;
+pub mod own_writes;
 pub mod problem;
 mod reach;
 pub mod replacement;

@@ -1,0 +1,109 @@
+//! Compares a member's data with another's before a command drops it, and saves it if it has writes of its own.
+
+use super::manifest::Manifest;
+use super::session::{Backups, Opened};
+use crate::cluster::bootstrap::wal_head;
+use crate::cluster::own_writes::{Effort, OwnWrites, Side, Sides, Suspect, Suspicion, keys_at_risk};
+use crate::fleet::TaskError;
+use crate::inventory::{Host, Place};
+use common::boxed;
+use common::error::line;
+use etcd::wal::LogRelation;
+use std::time::Duration;
+
+/// The limits of [`Effort::Quick`]: the size of a database in bytes, and the time.
+const QUICK_SIZE: u64 = 128 << 20;
+const QUICK_TIME: Duration = Duration::from_secs(8);
+
+fn side(host: &Host, data: &Opened) -> Side {
+    Side { host: host.name.clone(), keys: data.keys.count(), revision: data.contents.newest }
+}
+
+impl Backups<'_> {
+    /// Finds out whether the suspect has writes that the other member lacks. `there` reaches the suspect, which the inventory may lack.
+    #[boxed(?Send)]
+    pub(crate) async fn own_writes(&self, there: &Backups<'_>, suspect: &Suspect, effort: Effort) -> OwnWrites {
+        let comparison = self.compare_data(there, suspect, effort);
+        let compared = match effort {
+            Effort::Quick => tokio::time::timeout(QUICK_TIME, comparison).await.unwrap_or(Ok(OwnWrites::NotCompared)),
+            Effort::Compare | Effort::CompareAndSave => comparison.await,
+        };
+        compared.unwrap_or_else(|error| OwnWrites::Unknown(line(&error)))
+    }
+
+    async fn compare_data(
+        &self,
+        there: &Backups<'_>,
+        suspect: &Suspect,
+        effort: Effort,
+    ) -> Result<OwnWrites, TaskError> {
+        let Suspect { host, other, suspicion } = suspect;
+        // No command changes the data on a host that it cannot reach.
+        let Ok(facts) = there.fleet.facts(host).await else { return Ok(OwnWrites::None) };
+        if !facts.may_have_database() {
+            return Ok(OwnWrites::None);
+        }
+        let heads = wal_head(&facts).zip(wal_head(&*self.fleet.facts(other).await?));
+        let is_other_cluster = heads.is_some_and(|(own, other)| own.cluster != other.cluster);
+        if is_other_cluster && *suspicion != Suspicion::Differs {
+            return Ok(OwnWrites::None);
+        }
+        // The other member is always read second, so that it has the writes that arrive meanwhile.
+        let own_log = there.fleet.wal(host).await.ok().flatten();
+        let logs = match &own_log {
+            _ if is_other_cluster => LogRelation::Conflict,
+            Some(own) => {
+                self.fleet.wal(other).await.ok().flatten().map_or(LogRelation::Unknown, |log| own.relation_to(&log))
+            }
+            None => LogRelation::Unknown,
+        };
+        if !suspicion.needs_databases(logs) {
+            return Ok(OwnWrites::None);
+        }
+        let size = there.database_size(host).await?;
+        if size == 0 {
+            return Ok(OwnWrites::None);
+        }
+        if effort == Effort::Quick && size.max(self.database_size(other).await?) > QUICK_SIZE {
+            return Ok(OwnWrites::NotCompared);
+        }
+        self.step(format!("comparing the data of {} with that of {}", host.name, other.name));
+        let own = match there.database_on(host).await {
+            // The file of a member that serves may only have changed while it was read.
+            Err(TaskError::BadBackup { .. }) if !facts.unit.ready() => return Ok(OwnWrites::None),
+            own => own?,
+        };
+        let others = self.database_on(other).await?;
+        let others_keys = others.keys.clone();
+        let unshared = self.read("comparing the keys", &own, move |keys| keys.unshared(&others_keys)).await?;
+        let unshared_keys = keys_at_risk(unshared, logs);
+        let is_behind_log = !facts.unit.ready() && own_log.is_some_and(|log| log.has_write_after(own.keys.index));
+        let has_own_entries = matches!(logs, LogRelation::Conflict | LogRelation::Ahead);
+        if unshared_keys == 0 && !(is_behind_log && has_own_entries) {
+            return Ok(OwnWrites::None);
+        }
+        let mut sides = Sides { own: side(host, &own), other: side(other, &others), unshared_keys, backup: None };
+        drop(others);
+        if effort == Effort::CompareAndSave {
+            let whole = if is_behind_log { there.copy_of(host).await.unwrap_or(own) } else { own };
+            sides.backup = Some(self.save_own_writes(whole, host).await.map_err(|error| line(&error)));
+        }
+        Ok(OwnWrites::Found(sides))
+    }
+
+    /// Stores the data on the controller, unless an earlier run has done that. Returns the path of the backup.
+    async fn save_own_writes(&self, mut data: Opened, host: &Host) -> Result<String, TaskError> {
+        let places = [Place::Folder(self.state.join("recovered"))];
+        let proof = self.prove(&data, &host.name, "").await?;
+        let is_same = |manifest: &Manifest| manifest.member == host.name && manifest.proof == proof;
+        for earlier in self.list(&places).await.backups {
+            if earlier.manifest.as_ref().is_some_and(|manifest| is_same(manifest) && manifest.size == earlier.size) {
+                return Ok(earlier.to_string());
+            }
+        }
+        // With the cluster's ID, a verification would let the majority declare this backup damaged.
+        data.manifest = Some(self.describe(&data, host, String::new(), proof).await?);
+        let stored = self.store(&data, &places).await?.pop().ok_or_else(|| TaskError::unobserved(host))?;
+        Ok(stored?.to_string())
+    }
+}
