@@ -147,6 +147,7 @@ impl Operation {
             intent,
             take_over: options.take_over,
             cuts_off_clients: options.cuts_off_clients,
+            discards_writes: options.discards_writes,
             as_inventory: options.as_inventory,
             dry_run,
             nonce: rand::random(),

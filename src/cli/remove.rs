@@ -30,6 +30,9 @@ pub(super) struct Remove {
     /// Go on although a client that `connect` has set up would have no endpoint left.
     #[arg(long, hide_short_help = true)]
     cut_off_clients: bool,
+    /// Go on although the member may have writes that the others lack. Its data is saved as a backup first.
+    #[arg(long, hide_short_help = true)]
+    discard_writes: bool,
     #[command(flatten)]
     take_over: TakeOverFlags,
 }
@@ -39,6 +42,7 @@ impl Remove {
         let options = RunOptions {
             rolling: RollingArgs { dry_run: self.dry_run, ..RollingArgs::default() },
             cuts_off_clients: self.cut_off_clients,
+            discards_writes: self.discard_writes,
             confirmation: if context.may_ask(self.yes) { Confirmation::Changes } else { Confirmation::Never },
             ..RunOptions::of("remove", Intent::Remove { host: self.host, forget: self.forget })
         };

@@ -22,6 +22,9 @@ pub(super) struct Replace {
     /// Go on although a client that `connect` has set up would have no endpoint left.
     #[arg(long, requires = "with", hide_short_help = true)]
     cut_off_clients: bool,
+    /// Go on although the member may have writes that the others lack. Its data is saved as a backup first.
+    #[arg(long, hide_short_help = true)]
+    discard_writes: bool,
     #[command(flatten)]
     operation: Operation,
     #[command(flatten)]
@@ -40,6 +43,7 @@ impl Replace {
         let options = RunOptions {
             rolling: self.rolling,
             cuts_off_clients: self.cut_off_clients,
+            discards_writes: self.discard_writes,
             provisioning: Some(self.provisioning),
             ..RunOptions::of("replace", Intent::Replace { host: self.host, with: self.with })
         };

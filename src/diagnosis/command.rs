@@ -18,6 +18,8 @@ pub enum Command {
     /// The host as `NAME=ADDRESS`.
     Remove(String),
     Replace(String),
+    /// Replaces a member although it may have writes that the others lack.
+    ReplaceDiscarding(String),
     /// Without the hosts that are gone.
     Restore(Source, Vec<String>),
     /// Goes on with the rotation of the CA that is at this stage.
@@ -84,6 +86,7 @@ impl Command {
             Self::Rollback => ("rollback", String::new()),
             Self::Remove(host) => ("remove", host.clone()),
             Self::Replace(host) => ("replace", host.clone()),
+            Self::ReplaceDiscarding(host) => ("replace", format!("{host} --discard-writes")),
             Self::Restore(source, without) => {
                 let (name, arguments) = match source {
                     Source::Latest => ("restore", "latest --again".to_owned()),

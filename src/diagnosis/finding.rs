@@ -12,6 +12,8 @@ pub const MOVED: &str = "moved";
 pub const EXPIRED: &str = "certificates-expired";
 /// The kind of a finding if something has replaced our unit.
 pub const REWRITTEN: &str = "unit-rewritten";
+/// The kind of a finding if a member may have writes that the others lack.
+pub const OWN_WRITES: &str = "own-writes";
 /// The loss of the choice `deploy`.
 pub const APPLIES_CHANGES: &str = "loses nothing, but applies the pending changes of the inventory";
 
@@ -283,7 +285,9 @@ impl Finding {
             Remedy::Outside(step) => format!("by hand: {step}"),
             Remedy::Shell(line) => format!("by hand: `{line}`"),
         });
-        [self.headline()].into_iter().chain(steps).collect()
+        // The user needs both sides to choose.
+        let sides = if self.kind == OWN_WRITES { self.evidence.clone() } else { Vec::new() };
+        [self.headline()].into_iter().chain(sides).chain(steps).collect()
     }
 
     /// Whole lines, with indented remedies.
@@ -299,6 +303,7 @@ pub fn after_refusal(findings: &[Finding], file: &str) -> Vec<String> {
     let mut text = String::new();
     for mut finding in findings.iter().cloned() {
         finding.remedies.retain(|remedy| finding.topic != Topic::Host || !matches!(remedy, Remedy::Choose(..)));
+        finding.evidence.clear();
         text += &finding.text(file);
     }
     let repair = format!(

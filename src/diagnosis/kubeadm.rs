@@ -1,7 +1,7 @@
 //! The steps that repair static pods of kubeadm, which etcd-ha only reads.
 
 use super::command::{Command, command_line};
-use super::finding::{EXPIRED, Finding, Remedy};
+use super::finding::{EXPIRED, Finding, OWN_WRITES, Remedy};
 use crate::inventory::Inventory;
 
 const MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
@@ -37,6 +37,7 @@ pub fn advise(finding: &mut Finding, inventory: &Inventory) {
             );
             return finding.remedies.push(Remedy::text(force));
         }
+        (OWN_WRITES, _) => Vec::new(),
         ("data-lost" | "broken-db" | "broken-wal" | "removed" | "wrong-data" | "other-cluster", Some(host)) => vec![
             Remedy::text(format!("once the others serve, take {} off the member list if it is still there:", host.name)),
             line("etcdctl", "member list"),
@@ -52,4 +53,10 @@ pub fn advise(finding: &mut Finding, inventory: &Inventory) {
         _ => return finding.remedies.retain(|remedy| !matches!(remedy.command(), Some(Command::TakingOver(_)))),
     };
     finding.remedies = steps;
+    if let (OWN_WRITES | "wrong-data" | "other-cluster", Some(host)) = (finding.kind, host) {
+        let save = "first save its data, and look with `etcd-ha backup diff` for keys that the others lack:";
+        finding
+            .remedies
+            .splice(..0, [Remedy::text(save), line("backup", &format!("--unconfirmed --from {}", host.name))]);
+    }
 }

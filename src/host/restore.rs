@@ -64,6 +64,9 @@ pub struct RestoreRecord {
 /// The cluster before a restore, as far as it was known.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Former {
+    /// Whether it had a quorum, and the user chose the data of a member that it had outvoted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_overruled: bool,
     pub cluster_id: Option<u64>,
     /// Its voters.
     pub members: Vec<OtherHost>,

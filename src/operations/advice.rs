@@ -8,6 +8,7 @@ use super::request::{CertificateAction, Data, Intent, Request, TakeOver};
 use super::site::Site;
 use super::take_over::{restriction, with_hint};
 use crate::backup::LATEST;
+use crate::cluster::own_writes::Effort;
 use crate::cluster::{Cluster, HostNode, Restriction};
 use crate::desired::upgrade::Choice;
 use crate::diagnosis::command::{Command, Source};
@@ -53,7 +54,7 @@ fn request_for(command: &Command, inventory: &Inventory) -> Result<Request, Halt
             let host = host.parse().map_err(|problem: String| TaskError::problem(ExitStatus::Usage, problem, ""))?;
             Intent::Remove { host, forget: false }
         }
-        Command::Replace(host) => {
+        Command::Replace(host) | Command::ReplaceDiscarding(host) => {
             limit.push(host.clone());
             Intent::Replace { host, with: None }
         }
@@ -90,6 +91,7 @@ fn request_for(command: &Command, inventory: &Inventory) -> Result<Request, Halt
         intent,
         take_over: TakeOver::No,
         cuts_off_clients: false,
+        discards_writes: matches!(command, Command::ReplaceDiscarding(_)),
         as_inventory: false,
         dry_run: false,
         nonce: 0,
@@ -208,7 +210,7 @@ async fn search(
     hashes: bool,
     find: impl Fn(&Cluster<'_>, &Evidence) -> Result<Vec<Finding>, Halt>,
 ) -> Option<Vec<Finding>> {
-    let mut evidence = Evidence::default();
+    let mut evidence = Evidence { effort: Effort::Quick, ..Evidence::default() };
     evidence.needs.hashes = hashes;
     let search = async {
         loop {

@@ -2,6 +2,7 @@
 
 use super::pass::Step;
 use crate::backup::{PutBack, Wanted};
+use crate::cluster::own_writes::{Effort, OwnWrites, Suspect};
 use crate::cluster::{Cluster, Needs};
 use crate::fleet::{TaskError, V2Keys};
 use crate::host::{HostFacts, OtherHost, RestoreRecord};
@@ -60,6 +61,7 @@ pub enum Need {
     Backup,
     /// A backup with later writes than this host's member has, or than the revision if that is known.
     NewerBackup(Box<Host>, Option<i64>),
+    OwnWrites(Box<Suspect>),
     /// Whether the user agrees to a takeover that the request lacks.
     TakeOver,
 }
@@ -101,6 +103,8 @@ pub struct Snapshot {
     pub has_later_ca: bool,
     /// Why it is not one of the inventory's cluster.
     pub foreign: Option<String>,
+    /// What the user has to know before a restore of it.
+    pub warning: Option<String>,
 }
 
 /// What a run has done and found out so far.
@@ -141,6 +145,10 @@ pub struct Evidence {
     pub has_backup: Option<bool>,
     /// A sentence on a backup that is newer than the survivor, by the survivor's revision.
     pub newer_backups: BTreeMap<Option<i64>, Option<String>>,
+    /// Whether members have writes that the others lack.
+    pub own_writes: Vec<(Suspect, OwnWrites)>,
+    /// How much the command does to find that out.
+    pub effort: Effort,
     /// The user's answer to the offer of a takeover.
     pub takes_over: Option<bool>,
 }
@@ -153,12 +161,18 @@ impl Evidence {
     /// Drops what another run may have changed.
     pub(super) fn forget_members(&mut self) {
         (self.done, self.answers, self.refusing, self.logs, self.revision, self.in_quorum) = Default::default();
+        self.own_writes.clear();
     }
 
     /// Keeps a snapshot, without what was known of another one.
     pub fn set_snapshot(&mut self, origin: Origin, snapshot: Snapshot) {
         (self.proven, self.hashes) = Default::default();
         self.snapshot = Some((origin, snapshot));
+    }
+
+    pub(super) fn own_writes(&self, suspect: Suspect) -> Result<&OwnWrites, Halt> {
+        let known = self.own_writes.iter().find(|(known, _)| *known == suspect).map(|(_, found)| found);
+        or_ask(known, || Need::OwnWrites(suspect.into()))
     }
 
     /// Requires that the members were compared by hash and, with `members`, that they can be asked.

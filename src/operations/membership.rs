@@ -4,11 +4,13 @@ use super::evidence::Halt;
 use super::found_certificates::can_issue;
 use super::next_pass::Decision;
 use super::pass::{Edit, Pass, Step};
+use super::repair::{dispute, suspicion};
 use super::request::NamedHost;
 use super::take_over::found;
 use crate::cluster::bootstrap::Found;
 use crate::cluster::health::{ClusterHealth, MemberHealth};
 use crate::cluster::left_out::left_out;
+use crate::cluster::own_writes::Suspicion;
 use crate::cluster::replacement::{Order, Refused, Replacement};
 use crate::fleet::TaskError;
 use crate::host::OtherHost;
@@ -36,6 +38,11 @@ pub(super) fn leave(inventory: &Arc<Inventory>, host: &NamedHost, playbook: Play
     let mut pass = Pass::new(Step::Leave(name.clone()), playbook, &inventory).on(name);
     pass.scope.leaving = Some(name.clone());
     Ok(pass)
+}
+
+/// The part of a join that checks the host and gives it its files.
+fn preparation(join: &Pass, host: &str) -> Pass {
+    Pass { step: Step::Prepare(host.to_owned()), playbook: join.playbook.clone().preparation(), ..join.clone() }
 }
 
 /// The change of the inventory after a member has left.
@@ -116,10 +123,30 @@ impl Decision<'_> {
         })
     }
 
+    /// Whether the host's member looks intact, but must not start: it may have writes that the others lack.
+    fn must_not_start(&self, name: &str) -> Result<bool, Halt> {
+        let Some(host) = self.request.inventory.host(name) else { return Ok(false) };
+        Ok(suspicion(self.cluster, host) != Some(Suspicion::Differs)
+            && dispute(self.cluster, self.evidence, host)?.is_some())
+    }
+
+    fn replace_in_place(&self, name: &str) -> Result<Vec<Pass>, Halt> {
+        let inventory = &self.request.inventory;
+        let join = self.join(inventory, name)?;
+        if !self.must_not_start(name)? {
+            return Ok(vec![join]);
+        }
+        // The join refuses a host with intact data, so the member leaves first.
+        let mut prepare = preparation(&join, name);
+        prepare.playbook = prepare.playbook.accepting_intact_data();
+        let host = NamedHost { name: name.to_owned(), address: None };
+        Ok(vec![prepare, leave(inventory, &host, Playbook::built_in("remove")?.without_health())?, join])
+    }
+
     /// If the old member serves, it leaves last, so that the cluster can spare a member all the time.
     pub(super) fn replace(&self, old: &str, with: Option<&NamedHost>) -> Result<Vec<Pass>, Halt> {
         let inventory = &self.request.inventory;
-        let Some(new) = with else { return Ok(vec![self.join(inventory, old)?]) };
+        let Some(new) = with else { return self.replace_in_place(old) };
         let (text, is_known) = (inventory.written(), inventory.host(&new.name).is_some());
         if !is_known && new.address.is_none() {
             return Err(Refused::NoAddress(new.name.clone()).into());
@@ -159,11 +186,7 @@ impl Decision<'_> {
             ]);
         }
         let join = self.join(&after, &new.name)?;
-        let prepare = Pass {
-            step: Step::Prepare(new.name.clone()),
-            playbook: join.playbook.clone().preparation(),
-            ..join.clone()
-        };
+        let prepare = preparation(&join, &new.name);
         Ok(vec![prepare, leave_from(inventory, Playbook::built_in("remove")?.without_health())?, join])
     }
 
@@ -185,6 +208,7 @@ impl Decision<'_> {
         let stopped = host
             .zip(self.cluster.facts.of(old).required().ok())
             .is_some_and(|(host, facts)| facts.has_wal() && facts.unit.stopped() && !Found::on(host, facts).is_lost());
+        let stopped = stopped && !self.must_not_start(old)?;
         Ok(Replacement { old, name: &new.name, address: new.address.as_deref(), serves, stopped })
     }
 

@@ -15,6 +15,7 @@ mod membership;
 mod move_old;
 mod next_pass;
 mod outcome;
+mod own_writes;
 mod pass;
 mod probe;
 mod put_back;

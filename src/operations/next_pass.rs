@@ -53,6 +53,7 @@ impl Decision<'_> {
         }
         self.require_login()?;
         self.require_same_folder()?;
+        self.warn_of_own_writes()?;
         let play = |playbook| Pass::new(Step::Play, playbook, inventory).within(limit);
         let passes = match intent {
             Intent::Playbook(playbook) => vec![play(playbook.clone())],
@@ -74,6 +75,7 @@ impl Decision<'_> {
             Intent::Certificates { action, allow_outage } => self.certificates(action, *allow_outage)?,
             Intent::Restore { data, without } => vec![self.restore(data, without)?],
         };
+        self.spare_own_writes(&passes)?;
         if matches!(intent, Intent::Deploy { .. } | Intent::Remove { .. } | Intent::Replace { .. }) {
             self.spare_clients(&passes)?;
         }

@@ -68,7 +68,7 @@ impl Decision<'_> {
             let ends = evidence.logs()?.iter().map(|(host, wal)| (host.clone(), wal.end.last()));
             former.logs = ends.map(|(host, end)| (host, (end.term, end.index))).collect();
         }
-        let mut changes = Vec::new();
+        let mut changes = Vec::from_iter(file.warning.clone());
         // A recovery keeps the users, and has named its changes before its question.
         if !recovers {
             changes.extend(side_effects::of_inventory(cluster, inventory));

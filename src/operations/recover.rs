@@ -2,11 +2,13 @@
 
 use super::evidence::{CHECK_CREDENTIALS, Halt, Origin, Snapshot};
 use super::next_pass::{Decision, Remark};
+use super::repair::own_writes;
 use super::restore::refused;
 use super::side_effects;
 use crate::cluster::Cluster;
 use crate::cluster::health::quorum;
 use crate::cluster::left_out::retirement;
+use crate::cluster::own_writes::OwnWrites;
 use crate::cluster::restore::{Action, Restore, Unfinished};
 use crate::diagnosis::survivors::best;
 use crate::fleet::{Survivor, survivors};
@@ -27,7 +29,11 @@ impl Decision<'_> {
         }
         let survivors = survivors(cluster, evidence.logs()?);
         self.remarks.push(Remark::Note(ranking(inventory, &survivors)));
-        let host = best(cluster, &survivors, without.len(), from)?;
+        let outvoted = self.outvoted(from)?;
+        let host = match &outvoted {
+            Some(host) => host,
+            None => best(cluster, &survivors, without.len(), from)?,
+        };
         if let Some((problem, hint)) =
             cluster.node(host).facts().required().ok().and_then(|facts| retirement(host, facts))
         {
@@ -38,18 +44,44 @@ impl Decision<'_> {
             "The cluster gets the data of {name}. Writes that never reached {name} are lost, even if clients saw them succeed.\n"
         )));
         self.for_survivor(None);
-        if let Some(newer) = evidence.newer_backup(host, None)? {
-            self.remarks.push(Remark::Warning(format!("{newer}; `etcd-ha restore` may lose less")));
-        }
+        // The revisions of two histories say nothing about which is newer.
+        let newer_backup = |revision| if outvoted.is_some() { Ok(None) } else { evidence.newer_backup(host, revision) };
+        let warning = |newer: &str| Remark::Warning(format!("{newer}; `etcd-ha restore` may lose less"));
+        self.remarks.extend(newer_backup(None)?.map(warning));
         let file = evidence.snapshot(Origin::Survivor(host.clone().into()))?;
-        if from.is_none()
-            && let Some(newer) = evidence.newer_backup(host, Some(file.newest))?
-        {
-            let hint = format!("`etcd-ha restore` with that backup loses less; `--from {name}` recovers nevertheless");
-            return Err(refused(newer, hint));
+        if let Some(newer) = newer_backup(Some(file.newest))? {
+            if from.is_none() {
+                let hint =
+                    format!("`etcd-ha restore` with that backup loses less; `--from {name}` recovers nevertheless");
+                return Err(refused(newer, hint));
+            }
+            self.remarks.push(warning(newer));
         }
         let inventory = self.for_survivor(Some(file));
-        Ok(Restore { supersedes: true, ..self.restore_of(file, &inventory, true, without)? })
+        let mut restore = Restore { supersedes: true, ..self.restore_of(file, &inventory, true, without)? };
+        if outvoted.is_some() && cluster.members.as_ref().is_some_and(|members| members.has_undisputed_quorum()) {
+            restore.record.former.is_overruled = true;
+            // The others take writes until they stop, and the user has given those up.
+            restore.record.former.logs.clear();
+        }
+        Ok(restore)
+    }
+
+    /// The survivor that the user names, if it has writes that the others lack. Only the user can choose between two histories.
+    fn outvoted(&mut self, from: Option<&str>) -> Result<Option<Host>, Halt> {
+        if self.cluster.members.as_ref().is_some_and(|members| members.undecided().is_some()) {
+            return Ok(None);
+        }
+        for host in self.cluster.inventory.hosts.iter().filter(|host| from.is_none_or(|name| name == host.name)) {
+            let OwnWrites::Found(sides) = own_writes(self.cluster, self.evidence, host)? else { continue };
+            if from.is_none() {
+                let hint = "`etcd-ha repair` lists the choices, and `--from HOST` names the data to keep";
+                return Err(refused(format!("`{}` may have writes that the other members lack", host.name), hint));
+            }
+            self.remarks.push(Remark::Note(sides.describe().join("\n") + "\n"));
+            return Ok(Some(host.clone()));
+        }
+        Ok(None)
     }
 
     /// Names the changes of the members, which the user should know before the question.

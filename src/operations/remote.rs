@@ -10,6 +10,7 @@ use super::request::{Intent, Request};
 use super::site::Site;
 use crate::backup::{Backups, Notice, Opened};
 use crate::cluster::health::{ClusterHealth, Verdict};
+use crate::cluster::own_writes::{Effort, OwnWrites, Suspect};
 use crate::diagnosis::finding::Finding;
 use crate::engine::{Failure, unless_stopped};
 use crate::fleet::{Depth, Fleet, FleetOptions, TaskError};
@@ -234,7 +235,23 @@ impl<'a> Remote<'a> {
                 .and_then(|manifest| manifest.from.clone()),
             has_later_ca,
             foreign,
+            warning: opened.warning.clone(),
         })
+    }
+
+    async fn own_writes(&self, suspect: &Suspect, effort: Effort) -> Result<OwnWrites, TaskError> {
+        let is_outside = self.fleet.inventory.host(&suspect.host.name).is_none();
+        let outside = is_outside.then(|| self.apart(vec![suspect.host.clone()]));
+        let here = match self.backups(&self.fleet) {
+            Ok(backups) => backups,
+            Err(error) => return Ok(OwnWrites::Unknown(line(&error))),
+        };
+        let there = self.backups(outside.as_ref().unwrap_or(&self.fleet))?;
+        let found = self.unless_stopped(async { Ok(here.own_writes(&there, suspect, effort).await) }).await;
+        if let Some(fleet) = &outside {
+            fleet.close().await;
+        }
+        found
     }
 }
 
@@ -328,6 +345,10 @@ impl Site for Remote<'_> {
                     others.close().await;
                 }
                 evidence.connections = Some(connections);
+            }
+            Need::OwnWrites(suspect) => {
+                let found = self.own_writes(&suspect, evidence.effort).await?;
+                evidence.own_writes.push((*suspect, found));
             }
             Need::Backup => evidence.has_backup = Some(existing::may_have_backup(fleet).await),
             // Only a run has a user to ask.

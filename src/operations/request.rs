@@ -17,6 +17,8 @@ pub struct Request {
     pub take_over: TakeOver,
     /// Whether a member may leave although a client knows no other.
     pub cuts_off_clients: bool,
+    /// Whether a member may leave although it may have writes that the others lack.
+    pub discards_writes: bool,
     /// Whether restored members get the inventory's version and settings, and not those that the cluster runs.
     pub as_inventory: bool,
     /// Whether to plan only.

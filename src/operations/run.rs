@@ -8,6 +8,7 @@ use super::request::{Intent, Request};
 use super::site::{Site, User};
 use crate::cluster::Foreseen;
 use crate::cluster::gate::GateFn;
+use crate::cluster::own_writes::Effort;
 use crate::engine::{Ask, Engine, Failure, Preview, Run, Turns, World};
 use crate::fleet::TaskError;
 use crate::report::{self, Event, Reporter};
@@ -71,12 +72,13 @@ pub async fn run(
     user: &impl User,
     settings: &Settings<'_>,
 ) -> Result<Outcome, NotStarted> {
+    let effort = if request.dry_run { Effort::Compare } else { Effort::CompareAndSave };
     let mut runner = Runner {
         request,
         site,
         user,
         settings,
-        evidence: Evidence::default(),
+        evidence: Evidence { effort, ..Evidence::default() },
         consent: Consent::All,
         told: Vec::new(),
         foreseen: RefCell::default(),

@@ -2,10 +2,12 @@
 
 mod adopted;
 mod copies;
+mod own_writes;
 mod repairs;
 mod restores;
 
 use super::*;
+use crate::cluster::own_writes::OwnWrites;
 use crate::cluster::testing::State::{self, Down, Follows, Leads};
 use crate::cluster::testing::{cluster, inventory};
 use crate::desired::upgrade::Choice;
@@ -22,6 +24,7 @@ fn request(scene: &Scene, intent: Intent) -> Request {
         intent,
         take_over: TakeOver::No,
         cuts_off_clients: false,
+        discards_writes: false,
         as_inventory: false,
         dry_run: false,
         nonce: 7,
@@ -37,6 +40,16 @@ fn decide_on(
     request: &Request,
     scene: &Scene,
     others: Option<&Arc<HostFacts>>,
+) -> (Result<Vec<Pass>, String>, Vec<Need>) {
+    decide_with(request, scene, others, &OwnWrites::None)
+}
+
+/// Each comparison of two members' data has the result `own_writes`.
+fn decide_with(
+    request: &Request,
+    scene: &Scene,
+    others: Option<&Arc<HostFacts>>,
+    own_writes: &OwnWrites,
 ) -> (Result<Vec<Pass>, String>, Vec<Need>) {
     let (mut evidence, mut asked) = (Evidence::default(), Vec::new());
     loop {
@@ -65,6 +78,7 @@ fn decide_on(
             Need::Proof => evidence.proven = true,
             Need::Hash(bumped) => _ = evidence.hashes.insert(bumped, 1),
             Need::TakeOver => evidence.takes_over = Some(false),
+            Need::OwnWrites(suspect) => evidence.own_writes.push((*suspect, own_writes.clone())),
             Need::Backup => evidence.has_backup = Some(true),
             Need::NewerBackup(_, revision) => _ = evidence.newer_backups.insert(revision, None),
         }
@@ -233,6 +247,7 @@ fn a_restore_refuses_a_host_that_was_not_observed() {
         intent: backup("a.db"),
         take_over: TakeOver::No,
         cuts_off_clients: false,
+        discards_writes: false,
         as_inventory: false,
         dry_run: false,
         nonce: 7,

@@ -28,8 +28,16 @@ impl Playbook {
     /// Whether it gives hosts their configuration and certificates.
     #[must_use]
     pub fn stages_config(&self) -> bool {
-        let stages = |named: &NamedTask<HostTaskKind>| matches!(named.task, HostTaskKind::StageConfig(_));
-        self.plays.iter().any(|play| matches!(&play.tasks, Tasks::Hosts { tasks, .. } if tasks.iter().any(stages)))
+        self.has_task(|task| matches!(task, HostTaskKind::StageConfig(_)))
+    }
+
+    /// Whether a play has such a task for hosts.
+    #[must_use]
+    pub fn has_task(&self, is_wanted: fn(&HostTaskKind) -> bool) -> bool {
+        self.plays.iter().any(|play| match &play.tasks {
+            Tasks::Hosts { tasks, .. } => tasks.iter().any(|named| is_wanted(&named.task)),
+            Tasks::Controller(_) => false,
+        })
     }
 
     /// The playbook without the plays that set up scheduled backups.
@@ -51,6 +59,20 @@ impl Playbook {
                 && *mode != Mode::Rolling
                 && tasks.iter().any(|named| matches!(named.task, HostTaskKind::Stop(_)))
         })
+    }
+
+    /// The playbook with the host checks of a deploy in the place of those of a replacement.
+    #[must_use]
+    pub fn accepting_intact_data(mut self) -> Self {
+        for play in &mut self.plays {
+            let Tasks::Hosts { tasks, .. } = &mut play.tasks else { continue };
+            for named in tasks {
+                if let HostTaskKind::Preflight(preflight) = &mut named.task {
+                    preflight.replaces = false;
+                }
+            }
+        }
+        self
     }
 
     /// The plays before the first rolling one, which check and prepare the hosts.

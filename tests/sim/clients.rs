@@ -35,6 +35,8 @@ pub struct Clients {
     /// The hosts that the user has left out of a restore. Clients do not use them.
     pub abandoned: BTreeSet<usize>,
     pub consent: Consent,
+    /// Whether a backup has the writes that only an outvoted member has.
+    pub has_saved_own_writes: bool,
 }
 
 /// What the user has agreed to, for the next time that clients get another cluster.

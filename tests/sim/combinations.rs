@@ -120,14 +120,14 @@ impl Sequence<'_> {
         }
     }
 
-    async fn succeed(&self, command: &Command) {
+    pub async fn succeed(&self, command: &Command) {
         if self.run(command, true).await.is_some_and(|exit| exit != ExitStatus::Done) {
             self.site.borrow_mut().invariants.report(5, format!("without any fault, {command:?} fails"));
         }
     }
 
     /// Leaves the hosts as another tool does, and the inventory as `adopt` does.
-    fn adopt(&self) {
+    pub fn adopt(&self) {
         let mut site = self.site.borrow_mut();
         let adopted = format!("adopted: {{ cluster_id: \"{}\" }}\nhosts:", site.clusters[0].id);
         site.inventory = site.inventory.replace("hosts:", &adopted);

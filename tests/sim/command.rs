@@ -33,6 +33,8 @@ pub enum Command {
     Repair,
     /// The same with `--take-over`.
     TakingOver(Box<Command>),
+    /// A command with `--discard-writes`.
+    Discarding(Box<Command>),
     /// One key of the newest backup.
     PutBack,
     Certificates(CertificateAction),
@@ -80,6 +82,7 @@ impl Command {
             Self::TakingOver(command) => {
                 return Request { take_over: TakeOver::Rolling, ..command.request(inventory, nonce) };
             }
+            Self::Discarding(command) => return Request { discards_writes: true, ..command.request(inventory, nonce) },
             Self::Playbook(name) => Intent::Playbook(playbook(name)),
             Self::Repair => Intent::Repair,
             Self::PutBack => Intent::PutBack(Wanted {
@@ -107,6 +110,7 @@ impl Command {
             intent,
             take_over: TakeOver::No,
             cuts_off_clients: false,
+            discards_writes: false,
             as_inventory: false,
             dry_run: false,
             nonce,
@@ -125,6 +129,9 @@ impl Command {
     pub fn read(arguments: &str) -> Self {
         if let Some(rest) = arguments.strip_suffix(" --take-over") {
             return Self::TakingOver(Self::read(rest).into());
+        }
+        if let Some(rest) = arguments.strip_suffix(" --discard-writes") {
+            return Self::Discarding(Self::read(rest).into());
         }
         if arguments == "certs rotate-ca -i prod.yaml --allow-outage" {
             return Self::NewCa;

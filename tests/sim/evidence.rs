@@ -52,7 +52,7 @@ impl operations::Site for Sim<'_> {
 
     async fn find_out(&mut self, need: Need, evidence: &mut Evidence) -> Result<(), TaskError> {
         // No simulated client has endpoints of its own, and no member refuses a login, so these take no time.
-        if !matches!(need, Need::Clients | Need::Connections(_) | Need::Quorum | Need::Auth) {
+        if !matches!(need, Need::Clients | Need::Connections(_) | Need::Quorum | Need::Auth | Need::OwnWrites(_)) {
             self.call(20).await;
         }
         match need {
@@ -91,6 +91,10 @@ impl operations::Site for Sim<'_> {
             Need::Quorum => evidence.in_quorum = Some(Vec::new()),
             Need::Auth => evidence.auth = Some(Some(self.site.borrow().auth())),
             Need::PutBack { .. } => evidence.put_back = Some(Some(Arc::new(self.plan_put_back()))),
+            Need::OwnWrites(suspect) => {
+                let found = self.site.borrow_mut().compare_data(&suspect, evidence.effort);
+                evidence.own_writes.push((*suspect, found));
+            }
             Need::V2Keys => evidence.v2_keys = Some(None),
             Need::TakeOver => evidence.takes_over = Some(false),
             Need::Backup => evidence.has_backup = Some(!self.site.borrow().backups.is_empty()),

@@ -74,6 +74,7 @@ impl Runner {
                 )
             }
             Command::TakingOver(command) => self.fulfils(command, before, after),
+            Command::Discarding(command) => self.fulfils(command, before, after),
             Command::PutBack => {
                 let cluster = after.controller.keys_written.ok_or("no cluster has the keys")?;
                 require(!before.is_restoring(&change.hosts), "a restore is about to replace the keys")?;

@@ -16,9 +16,11 @@
 //! 14. All members trust each other's certificates, also while the CA is replaced.
 //! 15. On an unchanged cluster, a preview and the run accept the same requests, and take the same steps.
 //! 16. The exit code of `deploy` and `repair` agrees with `status` right afterwards.
-//! 17. No choice that replaces the data is offered while a client can write.
+//! 17. No choice that replaces the data is offered while a client can write, unless a member has writes of its own.
 //! 18. No command gives a client access that it had lost, unless the user asked for that.
 //! 19. No command changes the files of another tool's installation, unless the user allowed a takeover.
+//! 20. Writes that only an outvoted member has are dropped only after a backup, and by the user's choice.
+//! 21. At a terminal, a repair changes no member in a way that no confirmed plan has shown.
 
 use crate::machine::Time;
 use crate::site::Site;

@@ -93,6 +93,8 @@ pub struct Data {
     pub foreign: bool,
     /// Whether etcd cannot open its database.
     pub damaged: bool,
+    /// Whether it has writes from before the other members founded the cluster again, with the same IDs.
+    pub has_own_writes: bool,
 }
 
 /// etcd's unit.

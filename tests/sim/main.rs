@@ -25,6 +25,7 @@ mod machine;
 mod member_list;
 mod mutants;
 mod observe;
+mod outvoted;
 mod promises;
 mod raft;
 mod random;
@@ -126,6 +127,11 @@ fn no_history_of_faults_is_beyond_the_advice_of_repair() {
 #[test]
 fn no_history_of_a_rotation_splits_the_members() {
     check("no_history_of_a_rotation", Runner::run_rotation, |histories| histories.div_ceil(20));
+}
+
+#[test]
+fn no_history_of_an_outvoted_member_loses_its_writes() {
+    check("no_history_of_an_outvoted", Runner::run_outvoted, |histories| histories.div_ceil(50));
 }
 
 /// The number of combinations among so many histories.

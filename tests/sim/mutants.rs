@@ -9,6 +9,7 @@ use common::error::ExitStatus;
 use etcd_ha::cluster::bootstrap::{Found, membership};
 use etcd_ha::cluster::gate::{Gate, GateInput, MAX_LAG, Margin, gate};
 use etcd_ha::cluster::health::quorum;
+use etcd_ha::cluster::own_writes::OwnWrites;
 use etcd_ha::cluster::{Change, Cluster};
 use etcd_ha::desired::Founding;
 use etcd_ha::desired::config::{CLUSTER_ID, value_of};
@@ -210,6 +211,20 @@ fn a_takeover_without_consent_is_detected() {
         runner
     });
     assert!(violation.is_some(), "no history detected it");
+}
+
+#[test]
+fn trust_in_the_majority_is_detected() {
+    fn trusting(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+        let mut evidence = evidence.clone();
+        evidence.own_writes.iter_mut().for_each(|(_, found)| *found = OwnWrites::None);
+        next_pass(request, cluster, &evidence)
+    }
+    let what = "a majority that counts as proof";
+    detect(
+        Runner::run_outvoted,
+        [Mutant { what, from: 1, apply: |runner| runner.next_pass = trusting, invariants: &[20] }],
+    );
 }
 
 /// The decision, with this hint in place of a repair's pass that `is_replaced` selects.

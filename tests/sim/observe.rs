@@ -136,6 +136,7 @@ impl Sim<'_> {
         if let Some(host) = &self.scope.leaving {
             health = health.after_leaving(host);
         }
+        health = self.site.borrow().with_hashes(health);
         let failures = health.unknown_members().map(|member| (member.id, self.failure_of(member))).collect();
         let health = Arc::new(ClusterHealth {
             refused_admin: self.site.borrow().refused_admin(),

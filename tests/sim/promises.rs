@@ -36,7 +36,8 @@ impl Site {
     /// Checks the advice of the last run.
     pub fn check_choices(&mut self, hosts: &[usize]) {
         let has_alarm = self.machines.iter().any(|machine| machine.alarm);
-        let can_write = self.serves_on(hosts) && !has_alarm && !self.is_restoring(hosts);
+        let is_split = hosts.iter().any(|host| self.has_own_writes(*host));
+        let can_write = self.serves_on(hosts) && !is_split && !has_alarm && !self.is_restoring(hosts);
         if let Some(choice) = LOSSY.iter().find(|choice| can_write && self.controller.advice.contains(*choice)) {
             self.invariants.report(17, format!("a client can write, and the advice has the {choice}…`"));
         }

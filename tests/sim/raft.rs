@@ -330,6 +330,7 @@ impl Site {
                 raft_snapshot: old,
                 foreign: false,
                 damaged: false,
+                has_own_writes: false,
             });
         }
         if let Some(process) = &mut self.machines[place].process

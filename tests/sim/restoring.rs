@@ -229,6 +229,15 @@ impl Site {
             let first_revision = self.revision(origin) + record.bump;
             self.clusters.push(Cluster { origin: Some(origin), first_revision, ..Cluster::new(id, members) });
         }
-        Data { member, cluster: id, had_leader: false, log: 0, raft_snapshot: 0, foreign: false, damaged: false }
+        Data {
+            member,
+            cluster: id,
+            had_leader: false,
+            log: 0,
+            raft_snapshot: 0,
+            foreign: false,
+            damaged: false,
+            has_own_writes: false,
+        }
     }
 }

@@ -196,6 +196,7 @@ impl Scenario {
                 raft_snapshot: 0,
                 foreign: true,
                 damaged: false,
+                has_own_writes: false,
             });
         }
     }

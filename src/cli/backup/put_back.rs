@@ -80,6 +80,7 @@ impl PutBack {
             intent: Intent::PutBack(wanted),
             take_over: etcd_ha::operations::TakeOver::No,
             cuts_off_clients: false,
+            discards_writes: false,
             as_inventory: false,
             dry_run,
             nonce: 0,

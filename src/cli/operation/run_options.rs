@@ -25,6 +25,7 @@ pub(crate) struct RunOptions<'a> {
     /// Whether to ask if the run needs a takeover that the flags do not allow.
     pub offers_takeover: bool,
     pub cuts_off_clients: bool,
+    pub discards_writes: bool,
     pub as_inventory: bool,
     /// Exit with 10 if a dry run finds changes.
     pub detailed_exitcode: bool,
@@ -70,6 +71,7 @@ impl RunOptions<'_> {
             take_over: TakeOver::No,
             offers_takeover: false,
             cuts_off_clients: false,
+            discards_writes: false,
             as_inventory: false,
             detailed_exitcode: false,
             provisioning: None,

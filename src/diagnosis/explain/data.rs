@@ -16,6 +16,7 @@ pub(super) fn wrong(view: &ClusterView, host: &Host) -> Option<Finding> {
     let kind = if *issue == HealthIssue::Diverged { "wrong-data" } else { "other-cluster" };
     let evidence = view.health.problems.iter().filter(|problem| matches!(problem, Problem::Data(_)));
     let finding = Finding::fault(kind, issue.to_string()).on(host).because(evidence.map(Problem::to_string));
+    let finding = finding.because(view.advice_on(host).into_iter().flat_map(|advice| advice.evidence.clone()));
     Some(finding.next([Remedy::text("keep clients away from it")]).next(replace(view, host)))
 }
 

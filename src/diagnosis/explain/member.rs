@@ -7,7 +7,7 @@ use crate::cluster::bootstrap::Found;
 use crate::cluster::health::HealthIssue;
 use crate::cluster::left_out::retirement;
 use crate::diagnosis::drift::drift;
-use crate::diagnosis::finding::{Finding, MOVED, REWRITTEN, Remedy};
+use crate::diagnosis::finding::{Finding, MOVED, OWN_WRITES, REWRITTEN, Remedy};
 use crate::fleet::{Why, last_said, why};
 use crate::host::{HostFacts, HostLayout, JournalLine, OtherEtcd};
 use crate::inventory::Host;
@@ -45,7 +45,8 @@ pub(super) fn diagnose(view: &ClusterView, host: &Host, found: &Result<HostView,
         Err(error) => return Diagnosis::Faulty(unreachable(view, host, error)),
     };
     let fails = view.member(host).is_some_and(|member| member.issue.is_some());
-    let is_cause = |finding: &Finding| finding.kind == REWRITTEN || (fails && finding.kind == MOVED);
+    let is_cause =
+        |finding: &Finding| [REWRITTEN, OWN_WRITES].contains(&finding.kind) || (fails && finding.kind == MOVED);
     let moved = || view.complete_advice(host).filter(is_cause);
     if let Some(finding) = data::wrong(view, host).or_else(moved) {
         return Diagnosis::Faulty(finding);

@@ -1,13 +1,13 @@
 //! All that is wrong with a cluster, with the remedies.
 
 use super::deployed::is_pending;
-use super::{credentials, members, quorum};
+use super::{credentials, members, quorum, suspects};
 use crate::cluster::Cluster;
 use crate::cluster::bootstrap::BootstrapError;
 use crate::cluster::left_out::outside;
 use crate::desired::Membership;
 use crate::diagnosis::command::Command;
-use crate::diagnosis::finding::{Finding, Fix, Remedy, Topic};
+use crate::diagnosis::finding::{Finding, Fix, OWN_WRITES, Remedy, Topic};
 use crate::host::HostFacts;
 use crate::operations::evidence::{Evidence, Halt};
 use crate::operations::found_certificates;
@@ -69,6 +69,12 @@ pub(in crate::operations) fn findings(cluster: &Cluster<'_>, evidence: &Evidence
         .chain(credentials::findings(cluster, members))
         .chain(findings.map(|finding| credentials::limited(cluster, members, finding)));
     let mut findings = untried(evidence, findings.collect());
+    suspects::leave_own_writes_to_user(cluster, evidence, &mut findings)?;
+    // The members that start first would decide which data clients get.
+    if !members.has_quorum() && findings.iter().any(|finding| finding.kind == OWN_WRITES) {
+        findings.retain(|finding| finding.fix().is_none());
+        return Ok(findings);
+    }
     let is_lost = quorum::is_lost(cluster, members);
     for finding in findings.iter_mut().filter(|finding| is_lost && finding.fix() == Some(Fix::Wait)) {
         // It only lacks the others.

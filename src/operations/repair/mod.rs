@@ -6,6 +6,8 @@ mod findings;
 mod members;
 mod passes;
 mod quorum;
+mod suspects;
 
 pub(super) use deployed::{deployed, is_pending, with_deployed_hosts};
 pub(super) use findings::{findings, without_takeover};
+pub(super) use suspects::{dispute, is_left_out, own_writes, suspicion};

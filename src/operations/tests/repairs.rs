@@ -31,6 +31,7 @@ fn next(scene: &Scene, done: &[(Fix, &str)]) -> String {
         intent: Intent::Repair,
         take_over: crate::operations::TakeOver::No,
         cuts_off_clients: false,
+        discards_writes: false,
         as_inventory: false,
         dry_run: false,
         nonce: 7,
@@ -39,6 +40,7 @@ fn next(scene: &Scene, done: &[(Fix, &str)]) -> String {
     let mut evidence = Evidence { done, logs: Some(scene.wals.clone()), has_backup: Some(true), ..Evidence::default() };
     evidence.needs.hashes = true;
     evidence.answers.extend(scene.inventory.hosts.iter().map(|host| (OtherHost::of(host), None)));
+    evidence.own_writes = own_writes::everywhere(scene, &OwnWrites::None);
     match next_pass(&request, &scene.cluster(), &evidence).passes {
         Ok(passes) => format!("{:?}", passes[0].step),
         Err(Halt::Refused(error)) => error.hint().unwrap(),
@@ -176,6 +178,7 @@ fn evidence(scene: &Scene, has_backup: bool) -> Evidence {
     let mut evidence = Evidence { logs: Some(scene.wals.clone()), has_backup: Some(has_backup), ..Evidence::default() };
     evidence.needs.hashes = true;
     evidence.answers.extend(scene.inventory.hosts.iter().map(|host| (OtherHost::of(host), None)));
+    evidence.own_writes = own_writes::everywhere(scene, &OwnWrites::None);
     evidence
 }
 

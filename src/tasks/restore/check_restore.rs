@@ -32,7 +32,7 @@ fn is_current(cluster: &Cluster<'_>, restore: &Restore) -> bool {
 
 fn check_members(cluster: &Cluster<'_>, restore: &Restore) -> Result<(), TaskError> {
     let Some(members) = &cluster.members else { return Ok(()) };
-    if restore.recovers() && members.has_undisputed_quorum() {
+    if restore.recovers() && !restore.record.former.is_overruled && members.has_undisputed_quorum() {
         let hint = "`etcd-ha restore --undo` takes back what was begun";
         return Err(TaskError::refused("the cluster has a quorum again, and may have newer data", hint));
     }

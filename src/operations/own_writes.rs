@@ -1,0 +1,114 @@
+//! Keeps each request from dropping writes that only one member has, unless the user has chosen that.
+
+use super::evidence::Halt;
+use super::next_pass::{Decision, Remark};
+use super::pass::{Pass, Step};
+use super::repair::{dispute, is_left_out, own_writes, suspicion};
+use super::request::{Data, Intent};
+use super::restore::refused;
+use crate::cluster::SnapshotPlace;
+use crate::cluster::own_writes::{OwnWrites, Suspicion};
+use crate::diagnosis::command::{Command, command_line};
+use crate::diagnosis::finding::Finding;
+use crate::host::HostFacts;
+use crate::inventory::Host;
+use crate::tasks::HostTaskKind;
+
+fn drops_data(task: &HostTaskKind) -> bool {
+    matches!(task, HostTaskKind::RemoveMember(_) | HostTaskKind::RetireData(_))
+}
+
+fn starts_member(task: &HostTaskKind) -> bool {
+    matches!(task, HostTaskKind::Start(_) | HostTaskKind::Restart(_) | HostTaskKind::Reboot(_))
+}
+
+fn warning(dispute: &Finding) -> Remark {
+    Remark::Warning(format!("{}: {}", dispute.headline(), dispute.evidence.join("; ")))
+}
+
+impl Decision<'_> {
+    /// Refuses passes that could drop such writes. A repair has left those to the user already.
+    pub(super) fn spare_own_writes(&mut self, passes: &[Pass]) -> Result<(), Halt> {
+        if matches!(self.request.intent, Intent::Repair | Intent::Restore { .. } | Intent::Destroy { .. }) {
+            return Ok(());
+        }
+        for host in self.hosts_at_risk(passes)? {
+            let Some(dispute) = dispute(self.cluster, self.evidence, &host)? else { continue };
+            // With a restore, the user has decided against the data of the hosts that it left out.
+            if !self.request.discards_writes && !is_left_out(self.cluster, &host) {
+                return Err(self.refuse_to_drop(&host, dispute));
+            }
+            if let OwnWrites::Found(sides) = own_writes(self.cluster, self.evidence, &host)?
+                && let Some(Err(why)) = sides.backup
+            {
+                let problem = format!("the data of `{}` could not be saved as a backup: {why}", host.name);
+                return Err(refused(problem, "free disk space, or set `XDG_STATE_HOME` to another folder"));
+            }
+            self.remarks.push(warning(&dispute));
+        }
+        Ok(())
+    }
+
+    /// The hosts whose data the passes may put aside, or expose to a leader with another history.
+    fn hosts_at_risk(&self, passes: &[Pass]) -> Result<Vec<Host>, Halt> {
+        let mut at_risk = Vec::new();
+        for pass in passes {
+            let changes = |host: &&Host| pass.limit.is_empty() || pass.limit.contains(&host.name);
+            for host in pass.scope.inventory.hosts.iter().filter(changes) {
+                let Some(host) = self.cluster.inventory.host(&host.name) else {
+                    if matches!(pass.step, Step::Leave(_)) && pass.playbook.has_task(drops_data) {
+                        at_risk.push(host.clone());
+                    }
+                    continue;
+                };
+                if !self.cluster.node(host).facts().is_known_and(HostFacts::may_have_database) {
+                    continue;
+                }
+                if pass.playbook.has_task(drops_data) {
+                    self.evidence.require_hashes(false)?;
+                    at_risk.push(host.clone());
+                } else if pass.playbook.has_task(starts_member)
+                    && suspicion(self.cluster, host) == Some(Suspicion::MayBeOutvoted)
+                {
+                    at_risk.push(host.clone());
+                }
+            }
+        }
+        Ok(at_risk)
+    }
+
+    fn refuse_to_drop(&self, host: &Host, dispute: Finding) -> Halt {
+        let file = self.request.inventory.shell_path();
+        let name = &host.name;
+        let discard = match self.request.intent {
+            Intent::Remove { .. } | Intent::Replace { .. } => {
+                "to give those writes up, add `--discard-writes`. ".to_owned()
+            }
+            Intent::Deploy { prune: true, .. } => {
+                let line = command_line(&file, "remove", &format!("{name}={} --discard-writes", host.address));
+                format!("to give those writes up, run `{line}`. ")
+            }
+            _ => String::new(),
+        };
+        let choices = format!("With `{name}` in the inventory, `{}` lists all choices", Command::Repair.line(&file));
+        refused(dispute.headline(), format!("{}\n{discard}{choices}", dispute.evidence.join("\n")))
+    }
+
+    /// Saves and names such writes before all members lose their data, which the user confirms. The last snapshot has only the majority's.
+    pub(super) fn warn_of_own_writes(&mut self) -> Result<(), Halt> {
+        let cluster = self.cluster;
+        let survivor = match &self.request.intent {
+            Intent::Restore { data: Data::Survivor { from }, .. } => from.as_ref(),
+            Intent::Restore { data: Data::Backup { .. } | Data::Before { .. }, .. }
+            | Intent::Destroy { data: true } => None,
+            _ => return Ok(()),
+        };
+        if *cluster.local.snapshots == SnapshotPlace::Unwanted || cluster.unfinished_restore().is_some() {
+            return Ok(());
+        }
+        for host in cluster.inventory.hosts.iter().filter(|host| Some(&host.name) != survivor) {
+            self.remarks.extend(dispute(cluster, self.evidence, host)?.as_ref().map(warning));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,170 @@
+//! Which members may have writes that the others lack, and the user's choices then.
+
+use super::quorum::silent;
+use crate::cluster::bootstrap::strays::{live_cluster, strays};
+use crate::cluster::bootstrap::wal_head;
+use crate::cluster::health::MemberHealth;
+use crate::cluster::own_writes::{OwnWrites, Suspect, Suspicion};
+use crate::cluster::{Cluster, HostNode, MemberState};
+use crate::diagnosis::command::{Command, Source};
+use crate::diagnosis::finding::{Finding, Fix, OWN_WRITES, Remedy};
+use crate::host::Installation;
+use crate::inventory::Host;
+use crate::operations::evidence::{Evidence, Halt};
+use crate::tasks::unusable;
+use etcd::wal::LogRelation;
+
+/// Whether a restore has replaced the host's cluster without the host.
+pub(in crate::operations) fn is_left_out(cluster: &Cluster<'_>, host: &Host) -> bool {
+    let is_member = cluster.node(host).listed().is_known_and(|id| id.is_some());
+    !is_member && cluster.observed().flat_map(|(_, facts)| &facts.left_out).any(|other| other.address == host.address)
+}
+
+/// Why the host's data has to be compared before it is dropped. `None` if it has none, or agrees with the others.
+pub(in crate::operations) fn suspicion(cluster: &Cluster<'_>, host: &Host) -> Option<Suspicion> {
+    if cluster.inventory.host(&host.name).is_none() {
+        return Some(if is_left_out(cluster, host) {
+            Suspicion::Differs
+        } else if host.adopted.is_some() {
+            Suspicion::MayBeOutvoted
+        } else {
+            Suspicion::NotHashed
+        });
+    }
+    let facts = cluster.node(host).facts().required().ok()?;
+    let node = HostNode { cluster, host, facts, turn: None, probe: None };
+    let serves = node.member().is_some_and(MemberHealth::serves);
+    let is_undecided = cluster.members.as_ref().is_some_and(|members| members.undecided().is_some());
+    if !facts.may_have_database() || (serves && !is_undecided) {
+        return None;
+    }
+    let found = cluster.found();
+    if strays(&found).contains_key(&host.name) || is_left_out(cluster, host) {
+        return Some(Suspicion::Differs);
+    }
+    // No command touches the data of an unrelated cluster.
+    if wal_head(facts).zip(live_cluster(&found)).is_some_and(|(own, live)| own.cluster != live) {
+        return None;
+    }
+    if is_undecided || unusable(&node).is_some() || node.has_rest() {
+        return Some(Suspicion::Differs);
+    }
+    match node.member_state() {
+        MemberState::Removed(_) | MemberState::Lost { .. } => Some(Suspicion::Differs),
+        MemberState::New | MemberState::Added(_) | MemberState::Learner(_) => None,
+        MemberState::Voter(_) | MemberState::Unknown => {
+            Some(if may_start_empty(cluster) { Suspicion::MayBeOutvoted } else { Suspicion::NotHashed })
+        }
+    }
+}
+
+/// Whether a member has a unit that starts etcd without its data.
+fn may_start_empty(cluster: &Cluster<'_>) -> bool {
+    let mut installations = cluster.observed().map(|(_, facts)| facts.installation());
+    installations.any(|installation| installation.has_other_unit() || installation == Installation::Layout1)
+}
+
+/// The members whose data could take the place of the host's. One is enough if a majority agrees.
+fn opponents<'c>(cluster: &Cluster<'c>, evidence: &Evidence, host: &Host) -> Result<Vec<&'c Host>, Halt> {
+    let Some(members) = cluster.members.as_deref() else { return Ok(Vec::new()) };
+    let others = cluster.observed().map(|(other, _)| other).filter(|other| other.name != host.name);
+    let serving = others.clone().filter(|other| members.member(&other.name).is_some_and(MemberHealth::serves));
+    if members.undecided().is_some() {
+        return Ok(serving.collect());
+    }
+    if members.has_quorum() {
+        // A download delays the member's writes, so the leader comes last.
+        let leads = |other: &&Host| members.member(&other.name).is_some_and(|member| member.id == members.leader());
+        return Ok(Vec::from_iter(serving.min_by_key(leads)));
+    }
+    if !may_start_empty(cluster) {
+        return Ok(Vec::new());
+    }
+    let logs = evidence.logs()?;
+    let Some(own) = logs.get(&host.name) else { return Ok(Vec::new()) };
+    // Members with different cluster IDs refuse each other.
+    let cluster_id = |host: &Host| Some(wal_head(cluster.node(host).facts().required().ok()?)?.cluster);
+    let conflicts =
+        |other: &Host| logs.get(&other.name).is_some_and(|log| own.relation_to(log) == LogRelation::Conflict);
+    Ok(others.filter(|other| cluster_id(other) == cluster_id(host) && conflicts(other)).collect())
+}
+
+/// Whether the host's data has writes that would be lost if it joined the others.
+pub(in crate::operations) fn own_writes(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    host: &Host,
+) -> Result<OwnWrites, Halt> {
+    let Some(suspicion) = suspicion(cluster, host) else { return Ok(OwnWrites::None) };
+    for other in opponents(cluster, evidence, host)? {
+        let found = evidence.own_writes(Suspect { host: host.clone(), other: other.clone(), suspicion })?;
+        if *found != OwnWrites::None {
+            return Ok(found.clone());
+        }
+    }
+    Ok(OwnWrites::None)
+}
+
+/// The finding with both sides and the choices, if the host may have such writes.
+pub(in crate::operations) fn dispute(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    host: &Host,
+) -> Result<Option<Finding>, Halt> {
+    let name = &host.name;
+    let mut finding = Finding::fault(OWN_WRITES, "its data may have writes that the other members lack").on(host);
+    let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_undisputed_quorum());
+    match own_writes(cluster, evidence, host)? {
+        OwnWrites::None | OwnWrites::NotCompared => return Ok(None),
+        OwnWrites::Unknown(why) => {
+            finding = finding
+                .because([format!("the comparison failed: {why}")])
+                .outside("remove that obstacle, and run the command again");
+        }
+        OwnWrites::Found(sides) => {
+            finding = finding.because(sides.describe());
+            if cluster.inventory.host(name).is_some()
+                && let Some(without) = silent(cluster, evidence)?
+            {
+                let recover = Command::Restore(Source::Survivor(Some(name.clone())), without);
+                finding = finding.choose(
+                    recover,
+                    format!("keeps the data of {name}, and loses the writes that only the others have"),
+                );
+            }
+        }
+    }
+    if has_quorum {
+        let loss = format!("keeps the data of the others, and loses the writes that only {name} has");
+        finding = finding.choose(Command::ReplaceDiscarding(name.clone()), loss);
+    }
+    Ok(Some(finding))
+}
+
+/// Puts the choices in the place of each fix that could drop such writes. A start can do that, too: the leader may send its database.
+pub(super) fn leave_own_writes_to_user(
+    cluster: &Cluster<'_>,
+    evidence: &Evidence,
+    findings: &mut [Finding],
+) -> Result<(), Halt> {
+    for finding in findings {
+        let Some(host) = finding.host().and_then(|name| cluster.inventory.host(name)) else { continue };
+        if finding.remedies.iter().all(|remedy| remedy.command().is_none()) {
+            continue;
+        }
+        if let Some(mut dispute) = dispute(cluster, evidence, host)? {
+            dispute.evidence.insert(0, finding.cause.clone());
+            if finding.fix().is_none() {
+                let by_hand = finding.remedies.iter().filter(|remedy| remedy.command().is_none());
+                dispute.remedies.splice(..0, by_hand.cloned());
+            }
+            *finding = dispute;
+        } else if matches!(finding.fix(), Some(Fix::Remove | Fix::Rebuild))
+            && own_writes(cluster, evidence, host)? == OwnWrites::NotCompared
+        {
+            finding.remedies =
+                vec![Remedy::run("repair first looks for writes that only this member has:", Command::Repair)];
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,104 @@
+//! Most members have started with empty disks, and have founded the cluster again. Only one still has the earlier writes.
+
+use crate::command::Command;
+use crate::host_files::{MAX_HOSTS, name, place};
+use crate::invariants::Violation;
+use crate::random::Random;
+use crate::runner::Runner;
+use crate::sequence::Sequence;
+use crate::site::Site;
+use etcd::client::KeyHash;
+use etcd_ha::cluster::compare::{Answer, Comparison};
+use etcd_ha::cluster::health::{ClusterHealth, Findings};
+use etcd_ha::cluster::own_writes::{Effort, OwnWrites, Sides, Suspect};
+use etcd_ha::diagnosis::finding::Remedy;
+use etcd_ha::operations::Data;
+
+impl Site {
+    pub fn has_own_writes(&self, place: usize) -> bool {
+        self.machines[place].disk.data.as_ref().is_some_and(|data| data.has_own_writes)
+    }
+
+    /// The health after the members were compared by hash.
+    pub fn with_hashes(&self, health: ClusterHealth) -> ClusterHealth {
+        let Some(outvoted) = (0..self.machines.len()).find(|place| self.has_own_writes(*place)) else { return health };
+        let hash = |host: &String| Answer::Hash(KeyHash { hash: u32::from(*host == name(outvoted)), compacted: -1 });
+        let readable = health.reports().filter(|(_, report)| report.read.is_ok());
+        let answers: Vec<_> = readable.map(|(probe, _)| (probe.host.clone(), hash(&probe.host))).collect();
+        let mut findings = Findings::default();
+        findings.record(&Comparison::of(1, &answers), &health);
+        health.with_findings(&findings)
+    }
+
+    pub fn compare_data(&mut self, suspect: &Suspect, effort: Effort) -> OwnWrites {
+        if !self.has_own_writes(place(&suspect.host.address)) {
+            return OwnWrites::None;
+        }
+        self.clients.has_saved_own_writes |= effort == Effort::CompareAndSave;
+        OwnWrites::Found(Sides::default())
+    }
+}
+
+impl Runner {
+    pub fn run_outvoted(&self, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
+        let mut random = Random::new(seed);
+        self.on_cluster(3, random.next(), with_trace, async |sequence| sequence.outvote(&mut random).await)
+    }
+}
+
+impl Sequence<'_> {
+    async fn outvote(&self, random: &mut Random) {
+        let host = random.below(3);
+        let is_adopted = random.percent(70);
+        let is_stopped = random.percent(50);
+        if is_adopted {
+            self.adopt();
+        }
+        self.pause(1000).await;
+        {
+            let mut site = self.site.borrow_mut();
+            site.record(|| format!("FAULT {} is outvoted", name(host)));
+            site.machines[host].disk.data.as_mut().unwrap().has_own_writes = true;
+            if is_stopped {
+                site.stop(host);
+            }
+            site.settle();
+        }
+        self.pause(5000).await;
+        let mut commands = vec![
+            Command::Repair,
+            Command::Remove { host, forget: false },
+            Command::Replace { host, with: None },
+            Command::Replace { host, with: Some(MAX_HOSTS - 1) },
+            Command::Restore { data: Data::Survivor { from: None }, without: Vec::new() },
+        ];
+        if is_adopted {
+            commands.extend([Command::Deploy { prune: false }, Command::Playbook("start")]);
+        }
+        for _ in 0..2 {
+            let command = commands.swap_remove(random.below(commands.len()));
+            self.run(&Command::TakingOver(command.clone().into()), true).await;
+            let mut site = self.site.borrow_mut();
+            if !site.has_own_writes(host) || (is_stopped && site.machines[host].process.is_some()) {
+                return site.invariants.report(20, format!("{command:?} has dropped or started the outvoted member"));
+            }
+        }
+        self.choose_a_side(random).await;
+    }
+
+    async fn choose_a_side(&self, random: &mut Random) {
+        let findings = self.explain().await;
+        let choices: Vec<_> =
+            findings.iter().flat_map(|finding| &finding.remedies).filter_map(Remedy::command).collect();
+        let names: Vec<&str> = choices.iter().map(|command| command.words().0).collect();
+        if names != ["recover", "replace"] {
+            return self.site.borrow_mut().invariants.report(20, format!("the choices are {choices:?}"));
+        }
+        self.succeed(&Command::printed(random.pick(&choices))).await;
+        self.succeed(&Command::Repair).await;
+        let mut site = self.site.borrow_mut();
+        if !site.clients.has_saved_own_writes {
+            site.invariants.report(20, "no backup has the writes of the outvoted member".to_owned());
+        }
+    }
+}
