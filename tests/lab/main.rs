@@ -54,6 +54,7 @@ mod old_commands;
 mod old_playbooks;
 mod one_cluster;
 mod outage;
+mod outvoted;
 mod packages;
 mod playbooks;
 mod power;
@@ -289,6 +290,9 @@ fn main() -> ExitCode {
         surroundings::a_drop_in_that_replaces_etcd_is_found,
         status::status_shows_the_state_and_drift_of_each_member,
         playbooks::a_custom_playbook_changes_each_host_once,
+        outvoted::the_only_member_with_the_old_data_can_overrule_the_others,
+        outvoted::a_stopped_member_is_not_started_into_another_history,
+        outvoted::a_database_that_is_ahead_of_its_log_is_recovered,
         metrics::metrics_are_served_only_if_configured,
         sources::a_release_is_downloaded_over_http_and_a_wrong_one_is_refused,
         deploy::the_first_deploy_creates_a_cluster,
