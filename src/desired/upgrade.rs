@@ -13,7 +13,7 @@ pub use targets::{Target, targets};
 
 /// The first minor version whose clusters can agree on a downgrade
 /// (<https://etcd.io/docs/v3.6/downgrades/downgrade_3_6/>).
-const DOWNGRADES_FROM: u64 = 6;
+pub(crate) const DOWNGRADES_FROM: u64 = 6;
 
 /// The releases that a minor version needs before an upgrade to the next one.
 fn before(minor: u64) -> Option<&'static BeforeNext> {

@@ -6,6 +6,7 @@ use super::activate::activation;
 use super::rollback::{LIMIT, roll_back};
 use crate::cluster::health::MemberHealth;
 use crate::cluster::{Change, HostNode};
+use crate::desired::upgrade::DOWNGRADES_FROM;
 use crate::fleet::{TaskError, below_cluster_version};
 use crate::host::{FOUND, Script};
 use crate::tasks::{Decision, HostTask, TaskContext};
@@ -48,8 +49,15 @@ impl HostTask for ActivatePrevious {
             return Err(TaskError::problem(ExitStatus::Failed, problem, hint));
         }
         if let Some(cluster) = node.cluster.agreed_version.as_ref().filter(|cluster| cluster.minor > then.minor) {
-            let hint = "install a newer patch release of the current version instead; only a restore of the snapshot from \
-                        before the upgrade leads back, and loses all later writes";
+            let hint = if cluster.minor >= DOWNGRADES_FROM {
+                format!(
+                    "a rollback cannot cross a minor version; `etcd-ha upgrade {then} --allow-downgrade` returns, and keeps all data"
+                )
+            } else {
+                "install a newer patch release of the current version instead; only a restore of the snapshot from before the \
+                 upgrade leads back, and loses all later writes"
+                    .to_owned()
+            };
             return Err(TaskError::refused(below_cluster_version(&then, cluster), hint));
         }
         let version = match facts.active_version() {

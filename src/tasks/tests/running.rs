@@ -195,6 +195,12 @@ fn rollback() -> Vec<Case> {
         ),
         case(
             "activate_previous",
+            "the cluster has left a version to which etcd can downgrade",
+            kept("3.6.14").agreed("3.7.0"),
+            fails("`etcd-ha upgrade 3.6.14 --allow-downgrade` returns, and keeps all data"),
+        ),
+        case(
+            "activate_previous",
             "it had another minor version, and a member still runs it",
             kept("3.4.23").agreed("3.4.0"),
             return_to("etcd 3.4.23 instead of 3.5.16"),

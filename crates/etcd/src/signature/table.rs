@@ -82,10 +82,10 @@ pub(super) const SIGNATURES: &[Signature] = &[
     // Versions.
     cause("downgrade", &["invalid downgrade", "version \"…\" is not supported"],
         "all members ran a newer minor version, and since then etcd does not start an older one on their data",
-        "deploy the newer version again; data for the older one comes from the snapshot that was taken before the upgrade"),
+        "deploy the newer version again; from 3.6 on, `etcd-ha upgrade VERSION --allow-downgrade` then returns with all data"),
     cause("downgraded", &["cluster cannot be downgraded"],
         "all members ran a newer minor version, and since then etcd does not start an older one on their data",
-        "deploy the newer version again; data for the older one comes from the snapshot that was taken before the upgrade"),
+        "deploy the newer version again; from 3.6 on, `etcd-ha upgrade VERSION --allow-downgrade` then returns with all data"),
     cause("older-version", &["incompatible with current running cluster"],
         "the other members run a newer minor version and reject older ones",
         "deploy the version that the others run"),
