@@ -22,7 +22,7 @@ pub(super) struct Stop {
 
 impl Stop {
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
-        let inventory = self.operation.target.load()?;
+        let mut inventory = self.operation.target.load()?;
         let hosts = select_hosts(&inventory, &self.operation.limit)?;
         let whole_cluster = self.operation.limit.is_empty();
         if !whole_cluster && hosts.len() > 1 {
@@ -31,7 +31,7 @@ impl Stop {
             let hint = "while one member is down, the others have to run; `etcd-ha stop` stops the whole cluster";
             return Err(TaskError::refused(problem, hint).into());
         }
-        if whole_cluster && !self.yes && !confirm_stop(&context, hosts.len(), &inventory.cluster)? {
+        if whole_cluster && !self.yes && !confirm_stop(&context, &mut inventory)? {
             context.output.err("That is not the cluster's name; nothing was changed.\n");
             return Ok(ExitStatus::Interrupted);
         }

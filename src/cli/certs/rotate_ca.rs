@@ -26,7 +26,7 @@ pub(super) struct RotateCa {
 
 impl RotateCa {
     pub fn run(mut self, context: &Context) -> Result<ExitStatus, Error> {
-        let inventory = self.change.operation.target.load()?;
+        let mut inventory = self.change.operation.target.load()?;
         let (before, clients) = (Stage::read(&inventory.pki)?, pki::client_names(&inventory.pki)?);
         if self.finish && before == Some(Stage::Clients) && !self.change.yes && !self.change.rolling.dry_run {
             let question = format!(
@@ -34,7 +34,7 @@ impl RotateCa {
                 client_files(&inventory)?.join("\n")
             );
             let instead = "without a terminal, confirm with `--yes` that all clients use their new files";
-            if !is_yes(&ask_first(context, "certs rotate-ca --finish", instead, &question)?) {
+            if !is_yes(&ask_first(context, &mut inventory, "certs rotate-ca --finish", instead, &question)?) {
                 context.output.err("Nothing was changed.\n");
                 return Ok(ExitStatus::Interrupted);
             }

@@ -5,7 +5,7 @@ use crate::cli::failure::{Aborted, IoFailure};
 use common::error::Error;
 use etcd_ha::report::{Hold, Output, Reporter};
 use futures::future::BoxFuture;
-use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
+use rustix::termios::{LocalModes, OptionalActions, QueueSelector, Termios, tcflush, tcgetattr, tcsetattr};
 use ssh::{Prompt, Question};
 use std::fs::File;
 use std::io::{self, Read};
@@ -69,6 +69,7 @@ impl Asker {
                 State::Idle | State::Cancelled => return None,
             }
         }
+        discard_earlier_input();
         self.output.err(&question.text);
         // The reading thread cannot be cancelled; it ends with the process.
         let typed = tokio::task::spawn_blocking(move || read_line(terminal)).await;
@@ -147,8 +148,14 @@ pub(crate) fn secret(output: &Output, question: &str) -> Result<Option<Zeroizing
     }
 }
 
+/// Drops what the user has typed so far. Keys that were pressed while waiting are no answer to the next question.
+pub(super) fn discard_earlier_input() {
+    // This fails only without a terminal, and then no answer can be read.
+    let _ = tcflush(io::stdin(), QueueSelector::IFlush);
+}
+
 /// The terminal on stdin, without the buffer of `std::io::stdin`, which would keep a copy of the secret.
-fn terminal() -> io::Result<File> {
+pub(super) fn terminal() -> io::Result<File> {
     Ok(File::from(io::stdin().as_fd().try_clone_to_owned()?))
 }
 

@@ -2,12 +2,13 @@
 
 use crate::cli::context::Context;
 use crate::cli::failure::usage;
+use crate::cli::terminal::ask;
 use crate::cli::terminal::interrupt::unless_stopped;
 use common::error::Error;
 use common::words::quoted;
 use etcd_ha::engine::{Ask, Between};
+use etcd_ha::inventory::Inventory;
 use etcd_ha::report::{Output, Reporter};
-use std::io::BufRead as _;
 use tokio::sync::watch;
 
 /// Checks that a user can answer; `instead` says what to do without a terminal.
@@ -42,19 +43,30 @@ pub(crate) fn require_name(
 }
 
 /// Has the user type the cluster's name before all its members stop. Returns false for any other answer.
-pub(crate) fn confirm_stop(context: &Context, members: usize, cluster: &str) -> Result<bool, Error> {
+pub(crate) fn confirm_stop(context: &Context, inventory: &mut Inventory) -> Result<bool, Error> {
+    let members = inventory.hosts.len();
+    let cluster = &inventory.cluster.clone();
     let effect = format!(
         "This stops all {members} members of cluster {cluster}. No client can read or write until `etcd-ha start`."
     );
-    let answer = ask_first(context, "stop", "without a terminal, use `--yes`", &name_question(&effect, cluster))?;
+    let answer =
+        ask_first(context, inventory, "stop", "without a terminal, use `--yes`", &name_question(&effect, cluster))?;
     Ok(answer.trim() == cluster)
 }
 
-/// Asks a question before a run begins, and returns the answer; `instead` says what to do without a terminal.
-pub(crate) fn ask_first(context: &Context, what: &str, instead: &str, question: &str) -> Result<String, Error> {
+/// Asks a question before a run begins, and returns the answer; `instead` says what to do without a terminal. The inventory's
+/// warnings come first, and the run does not repeat them.
+pub(crate) fn ask_first(
+    context: &Context,
+    inventory: &mut Inventory,
+    what: &str,
+    instead: &str,
+    question: &str,
+) -> Result<String, Error> {
     require_terminal(context, what, instead)?;
-    context.output.err(question);
-    Ok(read_line())
+    inventory.warnings.drain(..).for_each(|warning| context.output.warn(&warning));
+    show(&context.output, question);
+    Ok(read_line().unwrap_or_default())
 }
 
 /// The question whose right answer is the cluster's name.
@@ -67,10 +79,15 @@ pub(crate) async fn confirm(output: &Output, question: &str, stop: watch::Receiv
     answer(output, question, stop).await.is_some_and(|answer| is_yes(&answer))
 }
 
-/// Asks a question and returns the answer; `None` after Ctrl-C.
+/// Asks a question and returns the answer; `None` after Ctrl-C, or if the input ends.
 pub(crate) async fn answer(output: &Output, question: &str, stop: watch::Receiver<bool>) -> Option<String> {
+    show(output, question);
+    unless_stopped(stop, tokio::task::spawn_blocking(read_line)).await?.ok()?
+}
+
+fn show(output: &Output, question: &str) {
+    ask::discard_earlier_input();
     output.err(question);
-    unless_stopped(stop, tokio::task::spawn_blocking(read_line)).await?.ok()
 }
 
 /// The engine's callback for `--pause`, which asks before the next member of a rolling play.
@@ -93,11 +110,10 @@ pub(crate) fn is_yes(answer: &str) -> bool {
     matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes")
 }
 
-/// Reads a line from stdin. A read error counts as an empty answer.
-fn read_line() -> String {
-    let mut line = String::new();
-    let _ = std::io::stdin().lock().read_line(&mut line);
-    line
+/// Reads a line from stdin. Ctrl-D and a closed terminal are no answer, so they never choose the default.
+fn read_line() -> Option<String> {
+    let line = ask::terminal().and_then(ask::read_line).ok()??;
+    Some(line.as_str().to_owned())
 }
 
 #[cfg(test)]
