@@ -5,6 +5,7 @@ mod advice;
 mod as_running;
 mod certificates;
 mod clients;
+mod consent;
 mod credentials;
 mod deploy;
 mod evidence;

@@ -12,7 +12,7 @@ use crate::backup::{Backups, Notice, Opened};
 use crate::cluster::health::{ClusterHealth, Verdict};
 use crate::cluster::own_writes::{Effort, OwnWrites, Suspect};
 use crate::diagnosis::finding::Finding;
-use crate::engine::{Failure, unless_stopped};
+use crate::engine::{Failure, Plan, unless_stopped};
 use crate::fleet::{Depth, Fleet, FleetOptions, TaskError};
 use crate::host::OtherHost;
 use crate::inventory::{Host, Inventory};
@@ -80,9 +80,7 @@ impl<'a> Remote<'a> {
     /// Checks the cluster's health, notes the end of the run on the hosts, and releases them.
     pub async fn finish(mut self, request: &Request, outcome: Option<&Outcome>) -> Finished {
         let fleet = self.fleet.clone();
-        // The newest first. Those in which a member leaves come last, since their inventories are not the user's.
-        let mut fleets: Vec<Arc<Fleet>> = [&fleet].into_iter().chain(self.earlier.iter().rev()).cloned().collect();
-        fleets.sort_by_key(|fleet| fleet.options.leaving.is_some());
+        let fleets = self.fleets();
         let mut finished = Finished::default();
         if let Some(Outcome { run, dry, .. }) = outcome {
             if request.intent.ends_in_service() && !dry && run.exit() == ExitStatus::Done {
@@ -95,7 +93,6 @@ impl<'a> Remote<'a> {
                 finished.findings = self.findings(request).await;
             }
             if matches!(request.intent, Intent::Deploy { .. }) {
-                let undoes = if request.dry_run { fleets[0].would_undo(&run.plan.hosts()).await } else { None };
                 let backups = if run.founded { existing::warning(&fleet).await } else { None };
                 let has_job =
                     fleet.inventory.backup.schedule.is_some() && run.changes > 0 && run.exit() == ExitStatus::Done;
@@ -103,7 +100,7 @@ impl<'a> Remote<'a> {
                     Ok(backups) if has_job && !dry => Backups { tell: &drop, ..backups }.unreadable_targets().await,
                     _ => Vec::new(),
                 };
-                for message in undoes.into_iter().chain(backups).chain(unreadable) {
+                for message in backups.into_iter().chain(unreadable) {
                     fleet.reporter.emit(Event::Warning { host: None, message });
                 }
             }
@@ -121,6 +118,13 @@ impl<'a> Remote<'a> {
         }
         let snapshot = fleets.iter().find_map(|fleet| fleet.controller.snapshot.get().cloned());
         Finished { snapshot, waits: self.waits.clone(), digests: fleet.controller.archive_digests().await, ..finished }
+    }
+
+    /// The fleets of all scopes, the newest first. Those in which a member leaves come last, since their inventories are not the user's.
+    fn fleets(&self) -> Vec<Arc<Fleet>> {
+        let mut fleets: Vec<Arc<Fleet>> = [&self.fleet].into_iter().chain(self.earlier.iter().rev()).cloned().collect();
+        fleets.sort_by_key(|fleet| fleet.options.leaving.is_some());
+        fleets
     }
 
     /// What `repair` would find, if the cluster is not healthy. The errors of a restore have their own way out.
@@ -360,6 +364,13 @@ impl Site for Remote<'_> {
             }
         }
         Ok(())
+    }
+
+    async fn warning_about(&self, request: &Request, plan: &Plan) -> Option<String> {
+        if !matches!(request.intent, Intent::Deploy { .. }) {
+            return None;
+        }
+        self.fleets().first()?.would_undo(&plan.hosts()).await
     }
 
     /// The client would also write to a member that leaves, or is not there yet.

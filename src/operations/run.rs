@@ -1,14 +1,15 @@
 //! Runs a request: previews it, asks, locks the hosts, and runs one pass after the other.
 
+use super::consent::Consent;
 use super::evidence::{Evidence, Halt, Need, Origin};
 use super::next_pass::{Next, NextPassFn, Remark};
 use super::outcome::{NotStarted, Outcome, Planned};
 use super::pass::{Pass, Scope, Step};
-use super::request::{Intent, Request};
+use super::request::{Intent, Request, TakeOver};
 use super::site::{Site, User};
-use crate::cluster::Foreseen;
 use crate::cluster::gate::GateFn;
 use crate::cluster::own_writes::Effort;
+use crate::cluster::{Cluster, Foreseen};
 use crate::engine::{Ask, Engine, Failure, Preview, Run, Turns, World};
 use crate::fleet::TaskError;
 use crate::report::{self, Event, Reporter};
@@ -42,14 +43,6 @@ enum Ended {
     Refused(#[from] TaskError),
 }
 
-/// What the user has agreed to.
-enum Consent {
-    All,
-    Steps(Vec<Step>),
-    /// This copy, and the restore of it.
-    Copy(Origin),
-}
-
 struct Runner<'a, S, U> {
     request: &'a Request,
     site: &'a mut S,
@@ -58,6 +51,7 @@ struct Runner<'a, S, U> {
     evidence: Evidence,
     consent: Consent,
     told: Vec<Remark>,
+    has_warned_since_question: bool,
     /// The model of the current preview.
     foreseen: RefCell<Foreseen>,
 }
@@ -81,19 +75,21 @@ pub async fn run(
         evidence: Evidence { effort, ..Evidence::default() },
         consent: Consent::All,
         told: Vec::new(),
+        has_warned_since_question: false,
         foreseen: RefCell::default(),
     };
     if request.dry_run {
-        return runner.passes(true).await;
+        return runner.preview().await;
     }
     // The lock is taken after the question, so that an open question blocks no other run.
     if user.reviews() {
-        let preview = runner.passes(true).await?;
+        let preview = runner.preview().await?;
         runner.consent = match &preview.copy {
             Some(origin) => runner.accept(origin).await?,
             None if !user.confirm(&preview).await? => return Ok(preview),
-            None => Consent::Steps(agreed(preview)),
+            None => Consent::to(&preview),
         };
+        runner.has_warned_since_question = false;
         runner.evidence.forget_members();
         runner.foreseen.take();
     }
@@ -102,13 +98,16 @@ pub async fn run(
     runner.passes(false).await
 }
 
-/// The steps of a preview that the user has agreed to. No question comes with an empty plan.
-fn agreed(preview: Outcome) -> Vec<Step> {
-    let steps = preview.passes.into_iter().map(|planned| planned.pass.step);
-    steps.filter(|step| !step.repairs() || !preview.run.plan.is_empty()).collect()
-}
-
 impl<S: Site, U: User> Runner<'_, S, U> {
+    /// The whole run on a model, with all its warnings.
+    async fn preview(&mut self) -> Result<Outcome, NotStarted> {
+        let preview = self.passes(true).await?;
+        if let Some(message) = self.site.warning_about(self.request, &preview.run.plan).await {
+            self.emit(Event::Warning { host: None, message });
+        }
+        Ok(preview)
+    }
+
     async fn passes(&mut self, dry: bool) -> Result<Outcome, NotStarted> {
         let mut outcome = Outcome { dry, ..Outcome::default() };
         let source = match self.until_fulfilled(&mut outcome).await {
@@ -152,14 +151,15 @@ impl<S: Site, U: User> Runner<'_, S, U> {
             // Outside of a preview, nothing is foreseen.
             let world = Preview { world: self.site.world(), foreseen: &self.foreseen };
             let cluster = world.observe(None, self.evidence.needs, None).await?;
-            let Next { passes, remarks } = (self.settings.next_pass)(request, &cluster, &self.evidence);
-            drop(cluster);
-            for remark in remarks {
-                if !self.told.contains(&remark) {
-                    self.user.tell(&remark);
-                    self.told.push(remark);
-                }
+            let Next { passes, mut remarks } = (self.settings.next_pass)(request, &cluster, &self.evidence);
+            if matches!(passes, Err(Halt::Needs(Need::TakeOver)))
+                && !request.dry_run
+                && self.user.is_asked_about_takeover()
+            {
+                remarks.extend(self.warnings_of_takeover(request, &cluster));
             }
+            drop(cluster);
+            self.tell(remarks);
             let need = match passes {
                 Ok(passes) => return Ok(passes),
                 Err(Halt::Refused(error)) => return Err(error.into()),
@@ -184,30 +184,57 @@ impl<S: Site, U: User> Runner<'_, S, U> {
         }
     }
 
-    async fn accept(&self, origin: &Origin) -> Result<Consent, NotStarted> {
+    /// Tells the user what is new.
+    fn tell(&mut self, remarks: impl IntoIterator<Item = Remark>) {
+        for remark in remarks {
+            if !self.told.contains(&remark) {
+                self.has_warned_since_question |= matches!(remark, Remark::Warning(_));
+                self.user.tell(&remark);
+                self.told.push(remark);
+            }
+        }
+    }
+
+    /// The warnings that would follow if the user agreed to a takeover.
+    fn warnings_of_takeover(&self, request: &Request, cluster: &Cluster<'_>) -> Vec<Remark> {
+        let evidence = Evidence { takes_over: Some(true), ..self.evidence.clone() };
+        let mut remarks = (self.settings.next_pass)(request, cluster, &evidence).remarks;
+        remarks.retain(|remark| matches!(remark, Remark::Warning(_)));
+        remarks
+    }
+
+    async fn accept(&mut self, origin: &Origin) -> Result<Consent, NotStarted> {
         self.user.accept(&origin.loss().unwrap_or_default()).await?;
+        self.has_warned_since_question = false;
         Ok(Consent::Copy(origin.clone()))
     }
 
-    /// Whether the pass loses a member or data that the user has not been asked about. The cluster may have changed since then.
-    fn lacks_consent(&self, pass: &Pass) -> bool {
-        let loses = matches!(pass.step, Step::Leave(_) | Step::Restore { .. });
-        match &self.consent {
-            Consent::All => false,
-            // One question covers a whole repair.
-            Consent::Steps(steps) if pass.step.repairs() => !steps.iter().any(Step::repairs),
-            Consent::Steps(steps) => loses && !steps.contains(&pass.step),
-            Consent::Copy(agreed) => self.evidence.snapshot.as_ref().is_none_or(|(origin, _)| origin != agreed),
+    /// The preview of the pass, if the user has to be asked again: about a new step, new changes, or a new warning.
+    async fn preview_to_confirm(&self, pass: &Pass, is_first: bool) -> Result<Option<Outcome>, NotStarted> {
+        if matches!(self.consent, Consent::All) {
+            return Ok(None);
         }
+        let must_ask = self.consent.lacks_step(pass, &self.evidence) || (is_first && self.has_warned_since_question);
+        let takes_over =
+            pass.step == Step::TakeOver || (self.request.take_over != TakeOver::No && pass.version().is_some());
+        if !must_ask && !pass.step.repairs() && !takes_over {
+            return Ok(None);
+        }
+        let mut preview = Outcome { dry: true, ..Outcome::default() };
+        self.play(pass.clone(), &mut preview).await?;
+        self.foreseen.take();
+        Ok((must_ask || self.consent.lacks_changes(&preview)).then_some(preview))
     }
 
     /// Runs a pass, and returns whether the next one may follow.
     async fn pass(&mut self, pass: Pass, outcome: &mut Outcome) -> Result<bool, Ended> {
         self.site.enter(&pass.scope).await?;
-        if !outcome.dry && self.lacks_consent(&pass) {
-            let mut preview = Outcome { dry: true, ..Outcome::default() };
-            self.play(pass.clone(), &mut preview).await?;
-            self.foreseen.take();
+        for message in pass.warnings.iter().cloned() {
+            self.emit(Event::Warning { host: None, message });
+        }
+        if !outcome.dry
+            && let Some(preview) = self.preview_to_confirm(&pass, outcome.passes.is_empty()).await?
+        {
             if self.has_failed_remedy(&preview) {
                 self.evidence.done.push(pass.step);
                 return Ok(true);
@@ -216,12 +243,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
                 outcome.run.add(preview.run);
                 return Ok(false);
             }
-            if let Consent::Steps(steps) = &mut self.consent {
-                steps.extend(agreed(preview));
-            }
-        }
-        for message in pass.warnings.iter().cloned() {
-            self.emit(Event::Warning { host: None, message });
+            self.consent.add(&preview);
         }
         if let Some(version) = pass.version() {
             outcome.run.passes += 1;

@@ -4,7 +4,8 @@ use super::evidence::{Evidence, Need};
 use super::next_pass::Remark;
 use super::outcome::{NotStarted, Outcome};
 use super::pass::{Pass, Scope};
-use crate::engine::World;
+use super::request::Request;
+use crate::engine::{Plan, World};
 use crate::fleet::TaskError;
 use crate::inventory::Inventory;
 use common::error::Error;
@@ -29,6 +30,11 @@ pub trait Site {
     /// Adds what a decision needs to the evidence.
     fn find_out(&mut self, need: Need, evidence: &mut Evidence) -> impl Future<Output = Result<(), TaskError>>;
 
+    /// The warning if the hosts' history suggests that this plan comes from an old copy of the inventory.
+    fn warning_about(&self, _request: &Request, _plan: &Plan) -> impl Future<Output = Option<String>> {
+        std::future::ready(None)
+    }
+
     /// Called before a pass changes anything.
     fn begin(&mut self, _pass: &Pass) -> impl Future<Output = ()> {
         std::future::ready(())
@@ -45,6 +51,11 @@ pub trait User {
 
     /// Asks whether the cluster may lose this. No plan can be shown before that.
     fn accept(&self, loss: &str) -> impl Future<Output = Result<(), NotStarted>>;
+
+    /// Whether [`User::allows_takeover`] shows a question.
+    fn is_asked_about_takeover(&self) -> bool {
+        false
+    }
 
     /// Asks whether members that something else has set up may be taken over. Returns false if there is nobody to ask.
     fn allows_takeover(&self) -> impl Future<Output = Result<bool, NotStarted>> {

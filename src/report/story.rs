@@ -35,6 +35,8 @@ pub struct Story {
     /// Named at the end of a run that failed.
     run_log: Option<PathBuf>,
     play: Option<Play>,
+    /// The warnings so far, with their hosts. A run repeats those of its preview.
+    warned: Vec<(Option<String>, String)>,
 }
 
 /// The current play.
@@ -68,7 +70,7 @@ impl Failure {
 impl Story {
     #[must_use]
     pub fn new(style: Style, symbols: Symbols, detail: Detail, run_log: Option<PathBuf>) -> Self {
-        Self { style, symbols, detail, run_log, play: None }
+        Self { style, symbols, detail, run_log, play: None, warned: Vec::new() }
     }
 
     pub(super) fn is_quiet(&self) -> bool {
@@ -122,7 +124,8 @@ impl Story {
                 let text = format!("{}  {}", one_line(host), one_line(&changes.join(", ")));
                 lines.push(self.done(&text, *seconds));
             }
-            Event::Warning { host, message } => {
+            Event::Warning { host, message } if !self.warned.contains(&(host.clone(), message.clone())) => {
+                self.warned.push((host.clone(), message.clone()));
                 let hosts: Vec<String> = host.iter().cloned().collect();
                 let warning = Failure { hosts, error: message.clone(), hint: None };
                 match &mut self.play {

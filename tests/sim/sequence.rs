@@ -198,7 +198,8 @@ impl<'a> Sequence<'a> {
             site.prepare_for(command, &hosts, agrees, self.shared.clock);
             site.without_trace()
         };
-        let user = Operator { site: &self.site, command, hosts: &hosts, agrees, style: self.style };
+        let user =
+            Operator { site: &self.site, command, hosts: &hosts, agrees, style: self.style, seen: RefCell::default() };
         let preview = match user.style {
             Style::DryRunFirst if agrees => Some(self.dry_run(&request, &user).await?),
             _ => None,
@@ -206,6 +207,9 @@ impl<'a> Sequence<'a> {
         let ended = self.runner.execute(&self.site, &request, Variant::Base, &user, &self.shared).await?;
         let exit = exit_of(&ended);
         let is_quiet = self.judge(command, &before, preview.as_ref(), &ended, agrees);
+        if is_quiet && let Ok(outcome) = &ended {
+            user.check_consent(outcome);
+        }
         let ends_healthy = matches!(command, Command::Deploy { .. } | Command::Repair);
         if is_quiet && ends_healthy && (exit == ExitStatus::Done || !self.site.borrow().is_settling()) {
             let needs = Needs { hashes: true, ..Needs::default() };

@@ -25,7 +25,7 @@ pub fn exit_of(ended: &Ended) -> ExitStatus {
 }
 
 /// The changes of members. Their order follows the leader, which may change at any time.
-fn steps(outcome: &Outcome) -> BTreeSet<String> {
+pub fn steps(outcome: &Outcome) -> BTreeSet<String> {
     use Change::{Confirm, DisarmCorrupt, Fetch, Harmless, MoveLeadership, Stage};
     // A simulated alarm ends with its member. That of etcd has to be disarmed.
     let is_step = |change| !matches!(change, Fetch | Harmless | Stage | MoveLeadership | Confirm | DisarmCorrupt);

@@ -3,10 +3,11 @@
 use crate::command::Command;
 use crate::fault::Trigger;
 use crate::site::Site;
-use crate::style::Style;
+use crate::style::{Style, steps};
 use common::error::Error;
 use etcd_ha::operations::{NotStarted, Outcome, Pass, Remark, User};
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 
 pub struct Operator<'a> {
     pub site: &'a RefCell<Site>,
@@ -16,9 +17,21 @@ pub struct Operator<'a> {
     /// The answer to every question.
     pub agrees: bool,
     pub style: Style,
+    /// The changes of members in the plans that the user has seen.
+    pub seen: RefCell<BTreeSet<String>>,
 }
 
 impl Operator<'_> {
+    /// Checks that a repair has asked about each of its changes.
+    pub fn check_consent(&self, outcome: &Outcome) {
+        if !matches!(self.command, Command::Repair) || !self.reviews() || outcome.dry {
+            return;
+        }
+        if let Some(change) = steps(outcome).difference(&self.seen.borrow()).next() {
+            self.site.borrow_mut().invariants.report(21, format!("no plan has shown {change}"));
+        }
+    }
+
     fn answer(&self, loses_writes: bool) -> Result<(), NotStarted> {
         if !self.agrees {
             return Err(NotStarted::Declined);
@@ -43,6 +56,7 @@ impl User for Operator<'_> {
         if preview.is_final() {
             return Ok(false);
         }
+        self.seen.borrow_mut().extend(steps(preview));
         self.answer(preview.passes.iter().any(|planned| planned.pass.loss.is_some())).map(|()| true)
     }
 

@@ -4,7 +4,8 @@ use crate::cli::operation::execution::{Dialogue, Execution};
 use crate::cli::operation::plan_text;
 use crate::cli::operation::run_options::Confirmation;
 use crate::cli::terminal::confirm::{answer, is_yes, name_question};
-use etcd_ha::operations::{NotStarted, Outcome, Step};
+use etcd_ha::operations::{Finished, NotStarted, Outcome, Step};
+use etcd_ha::report::visible;
 
 impl Confirmation {
     pub fn is_wanted(&self) -> bool {
@@ -43,7 +44,10 @@ impl Confirmation {
         plan_text::pending(&preview.run.plan).into_iter().for_each(|event| reporter.emit(event));
         let _quiet = reporter.hold();
         if !context.is_json() {
-            let text = format!("{}\n", plan_text::all_passes(preview, context.stdout_style(), false));
+            let mut text = format!("{}\n", plan_text::all_passes(preview, context.stdout_style(), false));
+            for note in dialogue.execution.notes_on_endpoints(preview, &Finished::default()) {
+                text += &format!("{}\n", visible(&note));
+            }
             // The user has to see the plan to agree to it, so it must not go to a file.
             if question.is_some() && !context.around.stdout_tty {
                 context.output.err(&text);

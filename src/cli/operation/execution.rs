@@ -57,8 +57,12 @@ impl User for Dialogue<'_> {
         self.require_name(&name_question(loss, &self.execution.request.inventory.cluster)).await
     }
 
+    fn is_asked_about_takeover(&self) -> bool {
+        self.execution.options.offers_takeover
+    }
+
     async fn allows_takeover(&self) -> Result<bool, NotStarted> {
-        if !self.execution.options.offers_takeover {
+        if !self.is_asked_about_takeover() {
             return Ok(false);
         }
         let _quiet = self.execution.reporter.hold();
@@ -158,7 +162,7 @@ impl Execution<'_> {
     }
 
     /// The endpoints after a change of the members, and where they go.
-    fn notes_on_endpoints(&self, outcome: &Outcome, finished: &Finished) -> Vec<String> {
+    pub fn notes_on_endpoints(&self, outcome: &Outcome, finished: &Finished) -> Vec<String> {
         let inventory = &self.request.inventory;
         let removes =
             |planned: &Planned| matches!(planned.pass.step, Step::Leave(_)) || planned.pass.leaves_hosts_out();
