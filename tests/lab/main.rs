@@ -61,6 +61,7 @@ mod power;
 mod prepared;
 mod privilege;
 mod probe;
+mod questions;
 mod quiet;
 mod refusals;
 mod released;
@@ -293,6 +294,7 @@ fn main() -> ExitCode {
         outvoted::the_only_member_with_the_old_data_can_overrule_the_others,
         outvoted::a_stopped_member_is_not_started_into_another_history,
         outvoted::a_database_that_is_ahead_of_its_log_is_recovered,
+        questions::only_an_answer_after_the_plan_and_its_warnings_counts,
         metrics::metrics_are_served_only_if_configured,
         sources::a_release_is_downloaded_over_http_and_a_wrong_one_is_refused,
         deploy::the_first_deploy_creates_a_cluster,
@@ -380,7 +382,8 @@ fn main() -> ExitCode {
     let released = tests![
         released::a_cluster_of_5154f56_is_managed,
         released::a_cluster_of_b637715_is_managed,
-        released::a_cluster_of_0e1f788_is_managed
+        released::a_cluster_of_0e1f788_is_managed,
+        released::a_cluster_of_0d8ec60_is_managed
     ];
     let released = released.map(|test| trial(test).with_ignored_flag(!enabled || released::programs().is_none()));
     let bench = tests![maintain::benchmark];

@@ -94,3 +94,7 @@ pub fn a_cluster_of_b637715_is_managed() {
 pub fn a_cluster_of_0e1f788_is_managed() {
     manage_after_a_restore_by("0e1f788");
 }
+
+pub fn a_cluster_of_0d8ec60_is_managed() {
+    manage_after_a_restore_by("0d8ec60");
+}

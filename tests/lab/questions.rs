@@ -1,0 +1,47 @@
+//! Questions at a terminal: what comes before them, and which input answers them.
+
+use crate::members::Members;
+use crate::site::Site;
+use crate::terminal::Terminal;
+
+const QUESTION: &str = "Continue? [Y/n]";
+
+pub fn only_an_answer_after_the_plan_and_its_warnings_counts() {
+    let site = Site::deployed();
+    let members = Members::of(&site, 3);
+    for (words, early, question, answer) in [
+        ("remove node03", "\n", QUESTION, "n\n"),
+        ("remove node03", "y\ny\n", QUESTION, "\u{4}"),
+        ("stop", "lab\n", "to continue: ", "\n"),
+        ("stop", "lab", "to continue: ", "\n"),
+    ] {
+        // The first line starts the program, so the early keys wait in the terminal by then.
+        let mut terminal = Terminal::open(&site, &format!("read line; etcd-ha {words} -i lab.yaml"));
+        terminal.press(&format!("\n{early}"));
+        terminal.wait_for(question, 1);
+        terminal.press(answer);
+        let (code, screen) = terminal.end();
+        assert_eq!(code, Some(130), "{screen}");
+        assert_eq!(members.etcdctl(3, "member list").lines().count(), 3);
+    }
+
+    site.write_settings("heartbeat-interval: 150");
+    site.run("deploy").exits(0);
+    site.write(&site.inventory(1..=3));
+    let (code, screen) = Terminal::open(&site, "etcd-ha deploy -i lab.yaml").answer(&[(QUESTION, "y\n")]);
+    let (before, after) = screen.split_once(QUESTION).unwrap();
+    assert!(code == Some(0) && before.contains("reverts later changes") && !after.contains("reverts"), "{screen}");
+
+    // No preview can know what the first member answers once it runs.
+    site.lab.read("node01", "systemctl stop etcd");
+    site.lab.read("node03", "systemctl stop etcd; rm -r /var/lib/etcd/member");
+    let mut terminal = Terminal::open(&site, "etcd-ha repair -i lab.yaml");
+    for (number, answer) in [(1, "y\n"), (2, "n\n")] {
+        terminal.wait_for(QUESTION, number);
+        terminal.press(answer);
+    }
+    let (code, screen) = terminal.end();
+    assert_eq!(code, Some(130), "{screen}");
+    members.etcdctl(1, "put key value");
+    assert_eq!(site.lab.read("node03", "ls /var/lib/etcd"), "");
+}
