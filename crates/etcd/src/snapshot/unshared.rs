@@ -56,6 +56,8 @@ struct Last {
     /// The key has this value there now.
     is_current: bool,
     has_other_value: bool,
+    /// The key still has a value there from before this write, which no compaction explains.
+    is_outdated: bool,
 }
 
 /// Takes all own writes, and then all of the other database, each in the order of their revisions.
@@ -70,7 +72,8 @@ impl Search {
     fn add_own(&mut self, key: Digest, write: Write) {
         self.own_revision = write.revision;
         let is_current = write.value.is_none();
-        self.own.insert(key, Last { write, is_in_history: false, is_current, has_other_value: false });
+        self.own
+            .insert(key, Last { write, is_in_history: false, is_current, has_other_value: false, is_outdated: false });
     }
 
     fn add_other(&mut self, key: Digest, other: Write) {
@@ -83,6 +86,7 @@ impl Search {
         last.is_current = own.value == other.value;
         last.is_in_history |= last.is_current && other.revision >= own.revision;
         last.has_other_value |= !last.is_current && own.revision == other.revision && own.created == other.created;
+        last.is_outdated = other.revision < own.revision;
         self.found.shares_a_write |= own == other;
         if existed && other.revision > own.revision {
             self.found.is_contradicted |= other.revision <= self.own_revision || other.created != own.created;
@@ -93,7 +97,7 @@ impl Search {
         for last in self.own.values().filter(|last| !last.is_in_history && !last.is_current) {
             if last.has_other_value {
                 self.found.other_value += 1;
-            } else if last.write.revision <= other_compacted {
+            } else if last.write.revision <= other_compacted && !last.is_outdated {
                 self.found.compacted += 1;
             } else {
                 self.found.missing += 1;
@@ -169,6 +173,7 @@ mod tests {
             ("a majority that has written more", "a1 b1", "c1 d1 e1", 0, [2, 0, 0], true),
             ("and has compacted", "a1 b1", "a1 d1 d2", 3, [0, 1, 0], true),
             ("later writes reach both", "a1 c1", "b1 d1 c1", 0, [1, 0, 0], true),
+            ("a majority with old disks, compacted", "s1 a1 b1 a2", "s1 a1 b1 b2 b3", 5, [1, 1, 0], false),
             ("a deletion", "a1 b1 a", "a1 b1", 0, [1, 0, 0], false),
             ("back to an earlier value", "a1 a2 a1", "a1 a2", 0, [1, 0, 0], false),
             ("a damaged value", "a1 b9", "a1 b1", 0, [0, 0, 1], false),
