@@ -3,7 +3,7 @@
 use super::quorum::silent;
 use crate::cluster::bootstrap::strays::{live_cluster, strays};
 use crate::cluster::bootstrap::wal_head;
-use crate::cluster::health::MemberHealth;
+use crate::cluster::health::{MemberHealth, quorum};
 use crate::cluster::own_writes::{OwnWrites, Suspect, Suspicion};
 use crate::cluster::{Cluster, HostNode, MemberState};
 use crate::diagnosis::command::{Command, Source};
@@ -81,12 +81,21 @@ fn opponents<'c>(cluster: &Cluster<'c>, evidence: &Evidence, host: &Host) -> Res
         return Ok(Vec::new());
     }
     let logs = evidence.logs()?;
-    let Some(own) = logs.get(&host.name) else { return Ok(Vec::new()) };
     // Members with different cluster IDs refuse each other.
     let cluster_id = |host: &Host| Some(wal_head(cluster.node(host).facts().required().ok()?)?.cluster);
-    let conflicts =
-        |other: &Host| logs.get(&other.name).is_some_and(|log| own.relation_to(log) == LogRelation::Conflict);
-    Ok(others.filter(|other| cluster_id(other) == cluster_id(host) && conflicts(other)).collect())
+    let relation = |one: &Host, other: &Host| match logs.get(&one.name).zip(logs.get(&other.name)) {
+        Some((own, others)) if cluster_id(one) == cluster_id(other) => own.relation_to(others),
+        _ => LogRelation::Unknown,
+    };
+    // In one history, each quorum has a member with all committed entries. This shows two even if the files do not overlap.
+    let is_ahead_of_quorum = |one: &Host| {
+        let behind = cluster.inventory.hosts.iter().filter(|other| relation(one, other) == LogRelation::Ahead);
+        behind.count() >= quorum(members.voters())
+    };
+    let is_opponent = |other: &&Host| {
+        relation(host, other) == LogRelation::Conflict || is_ahead_of_quorum(host) || is_ahead_of_quorum(other)
+    };
+    Ok(others.filter(is_opponent).collect())
 }
 
 /// Whether the host's data has writes that would be lost if it joined the others.
@@ -114,7 +123,8 @@ pub(in crate::operations) fn dispute(
     let name = &host.name;
     let mut finding = Finding::fault(OWN_WRITES, "its data may have writes that the other members lack").on(host);
     let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_undisputed_quorum());
-    match own_writes(cluster, evidence, host)? {
+    let found = own_writes(cluster, evidence, host)?;
+    match &found {
         OwnWrites::None | OwnWrites::NotCompared => return Ok(None),
         OwnWrites::Unknown(why) => {
             finding = finding
@@ -137,6 +147,10 @@ pub(in crate::operations) fn dispute(
     if has_quorum {
         let loss = format!("keeps the data of the others, and loses the writes that only {name} has");
         finding = finding.choose(Command::ReplaceDiscarding(name.clone()), loss);
+    }
+    // A single key is more likely damage than another history.
+    if matches!(found, OwnWrites::Found(sides) if sides.unshared_keys == 1) {
+        finding.remedies.reverse();
     }
     Ok(Some(finding))
 }

@@ -117,6 +117,7 @@ impl Wal {
         match self.fingerprints.relation_to(&other.fingerprints) {
             // The damage hides the end of the log.
             LogRelation::Contained if self.is_damaged => LogRelation::Unknown,
+            LogRelation::Ahead if other.is_damaged => LogRelation::Unknown,
             relation => relation,
         }
     }
