@@ -8,6 +8,7 @@ use crate::fleet::TaskError;
 use crate::inventory::{Host, Place};
 use common::boxed;
 use common::error::line;
+use etcd::snapshot::Unshared;
 use etcd::wal::LogRelation;
 use std::time::Duration;
 
@@ -28,7 +29,7 @@ impl Backups<'_> {
             Effort::Quick => tokio::time::timeout(QUICK_TIME, comparison).await.unwrap_or(Ok(OwnWrites::NotCompared)),
             Effort::Compare | Effort::CompareAndSave => comparison.await,
         };
-        compared.unwrap_or_else(|error| OwnWrites::Unknown(line(&error)))
+        compared.unwrap_or_else(|error| OwnWrites::Unknown(format!("{}; no backup was saved", line(&error))))
     }
 
     async fn compare_data(
@@ -73,22 +74,43 @@ impl Backups<'_> {
             Err(TaskError::BadBackup { .. }) if !facts.unit.ready() => return Ok(OwnWrites::None),
             own => own?,
         };
-        let others = self.database_on(other).await?;
-        let others_keys = others.keys.clone();
-        let unshared = self.read("comparing the keys", &own, move |keys| keys.unshared(&others_keys)).await?;
+        let log_has_more = |data: &Opened| {
+            !facts.unit.ready() && own_log.as_ref().is_some_and(|log| log.has_write_after(data.keys.index))
+        };
+        let (other_side, unshared) = match self.look_up(&own, other).await {
+            Ok(found) => found,
+            Err(error) if effort == Effort::CompareAndSave => {
+                let path = self.save_own_writes(own, host).await?;
+                return Ok(OwnWrites::Unknown(format!(
+                    "{}; the database of {} is saved as {path}",
+                    line(&error),
+                    host.name
+                )));
+            }
+            Err(error) => return Err(error),
+        };
         let unshared_keys = keys_at_risk(unshared, logs);
-        let is_behind_log = !facts.unit.ready() && own_log.is_some_and(|log| log.has_write_after(own.keys.index));
         let has_own_entries = matches!(logs, LogRelation::Conflict | LogRelation::Ahead);
-        if unshared_keys == 0 && !(is_behind_log && has_own_entries) {
+        if unshared_keys == 0 && !(has_own_entries && log_has_more(&own)) {
             return Ok(OwnWrites::None);
         }
-        let mut sides = Sides { own: side(host, &own), other: side(other, &others), unshared_keys, backup: None };
-        drop(others);
+        let mut sides = Sides { own: side(host, &own), other: other_side, unshared_keys, ..Sides::default() };
         if effort == Effort::CompareAndSave {
-            let whole = if is_behind_log { there.copy_of(host).await.unwrap_or(own) } else { own };
-            sides.backup = Some(self.save_own_writes(whole, host).await.map_err(|error| line(&error)));
+            // A replay works on the host, which needs the lock.
+            let replays = log_has_more(&own) && there.fleet.connections.holds_lock(host).await;
+            let data = if replays { there.copy_of(host).await.unwrap_or(own) } else { own };
+            sides.backup_lacks_log = log_has_more(&data);
+            sides.backup = Some(self.save_own_writes(data, host).await.map_err(|error| line(&error)));
         }
         Ok(OwnWrites::Found(sides))
+    }
+
+    /// Looks for the writes of `own` in the database on `other`.
+    async fn look_up(&self, own: &Opened, other: &Host) -> Result<(Side, Unshared), TaskError> {
+        let others = self.database_on(other).await?;
+        let others_keys = others.keys.clone();
+        let unshared = self.read("comparing the keys", own, move |keys| keys.unshared(&others_keys)).await?;
+        Ok((side(other, &others), unshared))
     }
 
     /// Stores the data on the controller, unless an earlier run has done that. Returns the path of the backup.

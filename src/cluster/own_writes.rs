@@ -67,6 +67,8 @@ pub struct Sides {
     pub unshared_keys: u64,
     /// The path of the backup of the own side, or why saving it failed. `None` if the command saves nothing.
     pub backup: Option<Result<String, String>>,
+    /// Whether the backup lacks writes that are only in the log.
+    pub backup_lacks_log: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -96,6 +98,9 @@ impl Sides {
             number => format!("the last change of {} on {}", keys(number), own.host),
         };
         let backup = match &self.backup {
+            Some(Ok(path)) if self.backup_lacks_log => {
+                format!("the data of {} is saved as a backup, without the last entries of its log: {path}", own.host)
+            }
             Some(Ok(path)) => format!(
                 "the data of {} is saved as a backup, for `etcd-ha backup diff` and `etcd-ha backup put-back`: {path}",
                 own.host

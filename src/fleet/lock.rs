@@ -63,7 +63,7 @@ impl Connections {
     }
 
     /// Whether this run has taken the lock of the host.
-    pub(super) async fn holds_lock(&self, host: &Host) -> bool {
+    pub(crate) async fn holds_lock(&self, host: &Host) -> bool {
         let Some(link) = self.link(host) else { return false };
         link.lock.lock().await.is_some()
     }

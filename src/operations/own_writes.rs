@@ -7,7 +7,7 @@ use super::repair::{dispute, is_left_out, own_writes, suspicion};
 use super::request::{Data, Intent};
 use super::restore::refused;
 use crate::cluster::SnapshotPlace;
-use crate::cluster::own_writes::{OwnWrites, Suspicion};
+use crate::cluster::own_writes::{OwnWrites, Sides, Suspicion};
 use crate::diagnosis::command::{Command, command_line};
 use crate::diagnosis::finding::Finding;
 use crate::host::HostFacts;
@@ -22,8 +22,10 @@ fn starts_member(task: &HostTaskKind) -> bool {
     matches!(task, HostTaskKind::Start(_) | HostTaskKind::Restart(_) | HostTaskKind::Reboot(_))
 }
 
-fn warning(dispute: &Finding) -> Remark {
-    Remark::Warning(format!("{}: {}", dispute.headline(), dispute.evidence.join("; ")))
+fn require_saved(host: &Host, found: &OwnWrites) -> Result<(), Halt> {
+    let OwnWrites::Found(Sides { backup: Some(Err(why)), .. }) = found else { return Ok(()) };
+    let problem = format!("the data of `{}` could not be saved as a backup: {why}", host.name);
+    Err(refused(problem, "free disk space, or set `XDG_STATE_HOME` to another folder"))
 }
 
 impl Decision<'_> {
@@ -34,19 +36,21 @@ impl Decision<'_> {
         }
         for host in self.hosts_at_risk(passes)? {
             let Some(dispute) = dispute(self.cluster, self.evidence, &host)? else { continue };
+            let found = own_writes(self.cluster, self.evidence, &host)?;
             // With a restore, the user has decided against the data of the hosts that it left out.
-            if !self.request.discards_writes && !is_left_out(self.cluster, &host) {
+            let is_decided = is_left_out(self.cluster, &host) && matches!(found, OwnWrites::Found(_));
+            if !self.request.discards_writes && !is_decided {
                 return Err(self.refuse_to_drop(&host, dispute));
             }
-            if let OwnWrites::Found(sides) = own_writes(self.cluster, self.evidence, &host)?
-                && let Some(Err(why)) = sides.backup
-            {
-                let problem = format!("the data of `{}` could not be saved as a backup: {why}", host.name);
-                return Err(refused(problem, "free disk space, or set `XDG_STATE_HOME` to another folder"));
-            }
-            self.remarks.push(warning(&dispute));
+            require_saved(&host, &found)?;
+            self.warn_with_sides(dispute.headline(), &dispute.evidence);
         }
         Ok(())
+    }
+
+    /// The figures change while clients write, so they are no part of the warning: a new warning causes a new question.
+    pub(super) fn warn_with_sides(&mut self, warning: String, sides: &[String]) {
+        self.remarks.extend([Remark::Warning(warning), Remark::Note(sides.join("\n") + "\n")]);
     }
 
     /// The hosts whose data the passes may put aside, or expose to a leader with another history.
@@ -106,8 +110,22 @@ impl Decision<'_> {
         if *cluster.local.snapshots == SnapshotPlace::Unwanted || cluster.unfinished_restore().is_some() {
             return Ok(());
         }
+        // A restore keeps the old data on the hosts, and compares the hashes itself.
+        let deletes = matches!(self.request.intent, Intent::Destroy { .. });
+        if deletes {
+            self.evidence.require_hashes(false)?;
+        }
         for host in cluster.inventory.hosts.iter().filter(|host| Some(&host.name) != survivor) {
-            self.remarks.extend(dispute(cluster, self.evidence, host)?.as_ref().map(warning));
+            let Some(dispute) = dispute(cluster, self.evidence, host)? else { continue };
+            if deletes {
+                let found = own_writes(cluster, self.evidence, host)?;
+                if let OwnWrites::Unknown(why) = &found {
+                    let hint = format!("the comparison failed: {why}. `--no-snapshot` deletes the data nevertheless");
+                    return Err(refused(dispute.headline(), hint));
+                }
+                require_saved(host, &found)?;
+            }
+            self.warn_with_sides(dispute.headline(), &dispute.evidence);
         }
         Ok(())
     }

@@ -351,7 +351,13 @@ impl Site for Remote<'_> {
                 evidence.connections = Some(connections);
             }
             Need::OwnWrites(suspect) => {
-                let found = self.own_writes(&suspect, evidence.effort).await?;
+                // A second time-out would leave no time for any advice.
+                let is_too_slow = evidence.own_writes.iter().any(|(_, found)| *found == OwnWrites::NotCompared);
+                let found = if is_too_slow {
+                    OwnWrites::NotCompared
+                } else {
+                    self.own_writes(&suspect, evidence.effort).await?
+                };
                 evidence.own_writes.push((*suspect, found));
             }
             Need::Backup => evidence.has_backup = Some(existing::may_have_backup(fleet).await),
