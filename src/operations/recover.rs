@@ -8,7 +8,7 @@ use super::side_effects;
 use crate::cluster::Cluster;
 use crate::cluster::health::quorum;
 use crate::cluster::left_out::retirement;
-use crate::cluster::own_writes::OwnWrites;
+use crate::cluster::own_writes::{OwnWrites, Suspect, Suspicion};
 use crate::cluster::restore::{Action, Restore, Unfinished};
 use crate::diagnosis::survivors::best;
 use crate::fleet::{Survivor, survivors};
@@ -43,6 +43,7 @@ impl Decision<'_> {
         self.remarks.push(Remark::Note(format!(
             "The cluster gets the data of {name}. Writes that never reached {name} are lost, even if clients saw them succeed.\n"
         )));
+        self.warn_of_newer_databases(&survivors, host)?;
         self.for_survivor(None);
         // The revisions of two histories say nothing about which is newer.
         let newer_backup = |revision| if outvoted.is_some() { Ok(None) } else { evidence.newer_backup(host, revision) };
@@ -82,6 +83,21 @@ impl Decision<'_> {
             return Ok(Some(host.clone()));
         }
         Ok(None)
+    }
+
+    /// Survivors with a damaged log rank last, although their databases may be the newest.
+    fn warn_of_newer_databases(&mut self, survivors: &[Survivor<'_>], chosen: &Host) -> Result<(), Halt> {
+        for Survivor { host, damage, has_database, .. } in survivors {
+            if damage.is_none() || !has_database || host.name == chosen.name {
+                continue;
+            }
+            let suspect = Suspect { host: Host::clone(host), other: chosen.clone(), suspicion: Suspicion::Differs };
+            if let OwnWrites::Found(sides) = self.evidence.own_writes(suspect)? {
+                let warning = format!("the database of {0} may be newer; `--from {0}` takes that one", host.name);
+                self.warn_with_sides(warning, &sides.describe());
+            }
+        }
+        Ok(())
     }
 
     /// Names the changes of the members, which the user should know before the question.

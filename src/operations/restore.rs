@@ -23,7 +23,7 @@ const RERUN_WITHIN: time::Duration = time::Duration::DAY;
 const SINCE_BACKUP: &str = "The cluster loses everything that was written since the backup.";
 const SINCE_RESTORE: &str = "The cluster loses everything that was written since that restore.";
 pub(super) const OF_LOST_MEMBERS: &str =
-    "This stops all members. Writes that only the lost members had are gone after this.";
+    "This stops all members. Writes that only the other members had are gone after this.";
 const LOWERS: &str = "this undo cannot raise the revision, so clients that have seen the restored data miss all further changes. \
     Restart them afterwards: for Kubernetes, all API servers, controller managers, schedulers, kubelets and operators";
 

@@ -60,9 +60,16 @@ pub fn the_only_member_with_the_old_data_can_overrule_the_others() {
     assert_eq!(site.lab.read("node01", "ls /var/lib/etcd"), "member");
 
     site.lab.read("node02", "systemd-run -q sh -c 'while sleep 1; do /root/ctl put busy x; done'");
-    let (code, screen) = Terminal::open(&site, &format!("etcd-ha {KEEP_OLD}")).answer(&[(", to continue: ", "lab\n")]);
-    assert_eq!(code, Some(0), "{screen}");
+    for words in [KEEP_OLD, "remove etcd1 --discard-writes --take-over"] {
+        let terminal = Terminal::open(&site, &format!("etcd-ha {words}"));
+        let (_, screen) = terminal.answer(&[(", to continue: ", "no\n"), ("[Y/n] ", "n\n")]);
+        assert!(screen.contains("of 5 keys on etcd1") && screen.contains("nothing was changed"), "{screen}");
+    }
+    let ran = site.run_with(&format!("{KEEP_OLD} --yes-restore lab")).exits(0);
     assert_eq!([1, 2, 3].map(|host| count(&site, host, "old/")), [5; 3]);
+    let of_others = ran.line_with("snapshot from before");
+    site.run(&format!("backup put-back {} --prefix new/", of_others.rsplit(' ').next().unwrap())).exits(0);
+    assert_eq!(count(&site, 1, "new/"), 20);
 }
 
 pub fn a_stopped_member_is_not_started_into_another_history() {

@@ -1,7 +1,7 @@
 //! `snapshot`: saves the cluster's data on the controller.
 
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
-use crate::cluster::restore::{Action, Restore};
+use crate::cluster::restore::Action;
 use crate::cluster::{Change, Cluster, Needs, Reason, SnapshotPlace};
 use crate::fleet::{Fleet, Taken, TaskError, main_cluster, on_disk};
 use crate::host::{DataDir, HostFacts, Stage};
@@ -159,7 +159,10 @@ impl Snapshot {
                 // An interrupted run has taken it before it stopped the members.
                 let stopping = cluster.restore_reached(Stage::Stopped)
                     && cluster.observed().any(|(_, facts)| facts.unit.active == "deactivating");
-                let recovers = cluster.local.restore.is_some_and(Restore::recovers);
+                let recovers = cluster
+                    .local
+                    .restore
+                    .is_some_and(|restore| restore.recovers() && !restore.record.former.is_overruled);
                 let is_late = stopping || recovers || !cluster.is_before_swap();
                 // Its member may serve.
                 if let Some(host) = silent(cluster).filter(|_| !answers && !is_late) {
