@@ -42,7 +42,7 @@ pub fn advise(finding: &mut Finding, inventory: &Inventory) {
             Remedy::text(format!("once the others serve, take {} off the member list if it is still there:", host.name)),
             line("etcdctl", "member list"),
             line("etcdctl", "member remove ID"),
-            Remedy::text(format!("move {MANIFEST} and {}/member aside on that host, and let it join again there:", host.paths.data)),
+            Remedy::text(format!("on that host, move {MANIFEST} out of its folder. Once the pod is gone, move {}/member aside, and let it join again there:", host.paths.data)),
             Remedy::Shell("kubeadm join phase control-plane-join etcd --control-plane".to_owned()),
         ],
         ("not-running", Some(_)) => vec![

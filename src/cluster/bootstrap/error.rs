@@ -8,6 +8,9 @@ use std::fmt;
 pub(super) const DATA_DIR: &str = "data dir";
 pub(super) const WAL_DIR: &str = "write-ahead log";
 
+/// The step before data is moved. Most units start etcd again and again, and one that finds no data serves an empty cluster.
+const STOP_FIRST: &str = "stop and disable any unit of etcd there";
+
 /// What to do if the inventory has only hosts that were removed.
 pub const STALE_INVENTORY: &str =
     "this inventory may be an old copy, and the cluster may run on other hosts by now: get the current inventory";
@@ -134,7 +137,8 @@ impl Explain for BootstrapError {
                 format!("set the inventory's {what} to `{was}` again: a deploy does not move a member")
             }
             DataProblem::NotEtcd => format!(
-                "a deploy never deletes data: look at `{data_dir}` on `{host}`, move it aside or set another `paths.data`"
+                "a deploy never deletes data: look at `{data_dir}` on `{host}`. Set another `paths.data`; or {STOP_FIRST}, and \
+                 then move the folder aside"
             ),
             DataProblem::Retired => STALE_INVENTORY.to_owned(),
             DataProblem::Stray { .. } => {
@@ -145,8 +149,9 @@ impl Explain for BootstrapError {
                  cluster. If all hosts are this cluster's, `etcd-ha recover --from HOST` gives them the data of that one"
             ),
             DataProblem::Foreign(_) => format!(
-                "to keep that cluster, `etcd-ha adopt` writes an inventory for it; a deploy never deletes data: if it is no longer \
-                 needed, move `{data_dir}` on `{host}` aside and run again"
+                "to keep that cluster, `etcd-ha adopt` writes an inventory for it, with which `restore` works, too; a deploy never \
+                 deletes data: if the member on `{host}` is no longer needed, {STOP_FIRST}, then move `{data_dir}` aside and \
+                 run again"
             ),
             DataProblem::Unrecorded { other_host, .. } => format!(
                 "leave `{data_dir}` on `{host}` as it is, and restore `active/etcd.conf` in its config folder; without a \
@@ -154,10 +159,11 @@ impl Explain for BootstrapError {
                  the rest"
             ),
             DataProblem::Abandoned(_) => format!(
-                "no data was ever written to it: move `{data_dir}` on `{host}` aside and run again, or restore the inventory"
+                "no data was ever written to it: {STOP_FIRST}, then move `{data_dir}` on `{host}` aside and run again, \
+                 or restore the inventory"
             ),
             DataProblem::SameMember { .. } => {
-                "do not start either: one of the data dirs is a copy; move the copy aside".to_owned()
+                format!("do not start either: one of the data dirs is a copy; {STOP_FIRST}, then move the copy aside")
             }
             DataProblem::Lost { quorum: false, .. } => format!(
                 "leave every data dir as it is. If the disk is not mounted, mount it at `{data_dir}`; `etcd-ha explain` says \
@@ -176,5 +182,21 @@ impl Explain for BootstrapError {
 
     fn exit(&self) -> ExitStatus {
         ExitStatus::Refused
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hint_stops_the_unit_before_it_moves_data() {
+        let twin = DataProblem::SameMember { member: MemberId(1), other_host: "b".to_owned() };
+        for problem in
+            [DataProblem::NotEtcd, DataProblem::Foreign(ClusterId(1)), DataProblem::Abandoned(String::new()), twin]
+        {
+            let hint = BootstrapError { host: "a".to_owned(), data_dir: "/data".to_owned(), problem }.hint().unwrap();
+            assert!(hint.split_once(" move ").unwrap().0.contains("stop and disable"), "{hint}");
+        }
     }
 }

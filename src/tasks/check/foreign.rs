@@ -81,7 +81,7 @@ pub(crate) fn foreign(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     let layout = HostLayout::of(host);
     let mut foreign = Vec::new();
     let mut found = |subject, message| {
-        let hint = "etcd-ha touches nothing that it did not set up: stop and move aside what is there, \
+        let hint = "etcd-ha touches nothing that it did not set up: stop and disable what is there before you move it aside, \
                     or choose other `paths` and ports; `etcd-ha adopt` writes an inventory for an etcd that is to stay";
         foreign.push(Objection::failed(subject, message).hint(hint.to_owned()));
     };

@@ -97,9 +97,15 @@ fn intact(node: &HostNode<'_>) -> Result<(), TaskError> {
     }
     let (name, data) = (&node.host.name, &node.host.paths.data);
     let problem = "its member is down, but nothing says that its data is damaged";
+    // Unlike ours, other units start etcd without data.
+    let stop = if node.facts.installation().has_other_unit() {
+        format!("`etcd-ha exec {name} -- systemctl disable --now {}`, then ", node.host.service)
+    } else {
+        String::new()
+    };
     let hint = format!(
         "`etcd-ha start --limit {name}` starts it, and `etcd-ha explain` says why it is down. To replace it nevertheless, move \
-         its data aside first: `etcd-ha exec {name} -- mv {data}/member {data}/{OLD_DATA}1`"
+         its data aside first: {stop}`etcd-ha exec {name} -- mv {data}/member {data}/{OLD_DATA}1`"
     );
     Err(TaskError::refused(problem, hint))
 }

@@ -229,7 +229,7 @@ fn how_a_run_ends_and_what_to_do_next() {
     {
         let cluster = case.scene.cluster();
         let (exit, hint) = refusal(case, &cluster);
-        let stop_and_move = "etcd-ha touches nothing that it did not set up: stop and move aside what is there, \
+        let stop_and_move = "etcd-ha touches nothing that it did not set up: stop and disable what is there before you move it aside, \
                              or choose other `paths` and ports; `etcd-ha adopt` writes an inventory for an etcd that is to stay";
         let want = match case.what {
             "no privilege" | "nobody knows who it is" => {
@@ -300,8 +300,8 @@ fn how_a_run_ends_and_what_to_do_next() {
             "something in the data dir" => (
                 ExitStatus::Refused,
                 Some(
-                    "a deploy never deletes data: look at `/var/lib/etcd` on `node01`, move it aside or set another \
-                     `paths.data`",
+                    "a deploy never deletes data: look at `/var/lib/etcd` on `node01`. Set another `paths.data`; or \
+                     stop and disable any unit of etcd there, and then move the folder aside",
                 ),
             ),
             "data of the cluster without our file" => (
@@ -322,18 +322,22 @@ fn how_a_run_ends_and_what_to_do_next() {
             "data of a foreign member" => (
                 ExitStatus::Refused,
                 Some(
-                    "to keep that cluster, `etcd-ha adopt` writes an inventory for it; \
-                     a deploy never deletes data: if it is no longer needed, move `/var/lib/etcd` on `node01` aside \
-                     and run again",
+                    "to keep that cluster, `etcd-ha adopt` writes an inventory for it, with which `restore` works, too; \
+                     a deploy never deletes data: if the member on `node01` is no longer needed, stop and disable any \
+                     unit of etcd there, then move `/var/lib/etcd` aside and run again",
                 ),
             ),
-            "the same member twice" => {
-                (ExitStatus::Refused, Some("do not start either: one of the data dirs is a copy; move the copy aside"))
-            }
+            "the same member twice" => (
+                ExitStatus::Refused,
+                Some(
+                    "do not start either: one of the data dirs is a copy; stop and disable any unit of etcd there, then move the copy aside",
+                ),
+            ),
             "a bootstrap with other members" => (
                 ExitStatus::Refused,
                 Some(
-                    "no data was ever written to it: move `/var/lib/etcd` on `node01` aside and run again, or restore \
+                    "no data was ever written to it: stop and disable any unit of etcd there, then \
+                     move `/var/lib/etcd` on `node01` aside and run again, or restore \
                      the inventory",
                 ),
             ),
@@ -361,7 +365,8 @@ fn how_a_run_ends_and_what_to_do_next() {
             "its host is added again with the rest of the old data" => (
                 ExitStatus::Refused,
                 Some(
-                    "a deploy never deletes data: look at `/var/lib/etcd` on `node01`, move it aside or set another `paths.data`",
+                    "a deploy never deletes data: look at `/var/lib/etcd` on `node01`. Set another `paths.data`; or \
+                     stop and disable any unit of etcd there, and then move the folder aside",
                 ),
             ),
             "it was removed" => (
