@@ -1,5 +1,6 @@
 //! Adds hosts to an inventory's text, and removes them. Comments and layout stay the same.
 
+use super::rules::canonical_address;
 use super::spellings;
 use crate::yaml::{At, Node, parse};
 use std::ops::Range;
@@ -15,6 +16,7 @@ struct Written {
 /// Adds a host after the last one. `None` if the text has no hosts that can be changed.
 #[must_use]
 pub fn with_host(text: &str, name: &str, address: &str) -> Option<String> {
+    let text = &without_adopted_name(text, address);
     let before = hosts(text)?;
     let (last, written) = (before.last()?, scalar(address));
     let entry = if last.key.is_some() { format!("{name}: {written}") } else { in_braces(name, address) };
@@ -49,6 +51,7 @@ pub fn without_host(text: &str, name: &str) -> Option<String> {
 /// Changes the address of a host, and keeps its name and its other keys. `None` if the address is not written there as one word.
 #[must_use]
 pub fn with_address(text: &str, name: &str, address: &str) -> Option<String> {
+    let text = &without_adopted_name(text, address);
     let hosts = hosts(text)?;
     let host = hosts.iter().find(|host| host.name == name)?;
     let (key, old) = match &host.value.value {
@@ -94,6 +97,36 @@ pub fn without_certificates(text: &str, is_meant: impl Fn(&str) -> bool) -> Opti
         new.replace_range(range, "");
     }
     checked(new, hosts.iter().map(Written::pair))
+}
+
+/// Takes an address out of the `extra_names` that `adopt` has written. The certificates of other tools often name former and spare
+/// hosts, and no member may have the address of another one among its names.
+fn without_adopted_name(text: &str, address: &str) -> String {
+    let mut new = text.to_owned();
+    if !parse(text).is_ok_and(|root| value_of(&root, "adopted").is_some()) {
+        return new;
+    }
+    let is_address = |name: &At<Node>| canonical_address(name.value.text()) == canonical_address(address);
+    for host in hosts(text).unwrap_or_default().iter().rev() {
+        let Some(At { value: Node::List(names), .. }) = value_of(&host.value, "extra_names") else { continue };
+        let Some(place) = names.iter().position(is_address) else { continue };
+        let own = &names[place].span;
+        let range = match (names[..place].last(), names.get(place + 1)) {
+            (_, Some(next)) => own.start..next.span.start,
+            (Some(previous), None) => previous.span.end..own.end,
+            (None, None) => own.clone(),
+        };
+        // A list that the host only refers to is written elsewhere.
+        if range.start > host.start() && new.get(range.clone()).is_some() {
+            new.replace_range(range, "");
+        }
+    }
+    new
+}
+
+fn value_of<'n>(map: &'n At<Node>, name: &str) -> Option<&'n At<Node>> {
+    let Node::Map(entries) = &map.value else { return None };
+    entries.iter().find(|(key, _)| key.value.is_key(name)).map(|(_, value)| value)
 }
 
 fn scalar(address: &str) -> String {
@@ -295,6 +328,27 @@ mod tests {
             ("x: &x 10.0.0.1\nhosts: [{ name: a, address: *x }]", None),
         ] {
             assert_eq!(with_address(old, "a", "b").as_deref(), new);
+        }
+    }
+
+    #[test]
+    fn an_adopted_inventory_loads_with_a_host_that_the_certificates_name() {
+        let load = |text: &str| crate::inventory::Inventory::parse(std::path::Path::new("prod.yaml"), text);
+        for (names, address, left) in [
+            ("[10.0.0.3]", "10.0.0.3", ""),
+            ("[10.0.0.3, db]", "10.0.0.3", "db"),
+            ("[db, Spare]", "spare", "db"),
+            ("[db, \"fd00::3\"]", "fd00:0::3", "db"),
+        ] {
+            let host = |n| format!("  - name: n{n}\n    address: 10.0.0.{n}\n    extra_names: {names}\n");
+            let own = format!("cluster: prod\nhosts:\n{}{}", host(1), host(2));
+            let adopted = format!("adopted: {{ cluster_id: \"1a\" }}\n{own}");
+            for new in [with_host(&adopted, "n3", address), with_address(&adopted, "n2", address)] {
+                assert_eq!(load(&new.unwrap()).unwrap().hosts[0].extra_names.join(" "), left);
+            }
+            // The user's own names stay, and even an error of one line says what is wrong.
+            let error = load(&with_host(&own, "n3", address).unwrap()).unwrap_err().to_string();
+            assert!(error.contains("line 5: ") && error.contains("is another host's address"), "{error}");
         }
     }
 

@@ -48,8 +48,18 @@ pub enum DocumentError {
     #[error("cannot use {file}: {}", finding.message)]
     Unusable { file: File, finding: Finding },
     /// The problems are in the order of the text.
-    #[error("{file} has {} problem{}", problems.len(), if problems.len() == 1 { "" } else { "s" })]
+    #[error("{}: {}", heading(file, problems), in_one_line(text, problems))]
     Invalid { file: File, text: String, problems: Vec<Problem> },
+}
+
+fn heading(file: &File, problems: &[Problem]) -> String {
+    format!("{file} has {} problem{}", problems.len(), if problems.len() == 1 { "" } else { "s" })
+}
+
+/// The problems for places that cannot show an excerpt, such as advice and the events of a run.
+fn in_one_line(text: &str, problems: &[Problem]) -> String {
+    let with_line = |problem: &Problem| format!("line {}: {}", problem.position(text).0, problem.message);
+    problems.iter().take(MAX_SHOWN).map(with_line).collect::<Vec<_>>().join("; ")
 }
 
 impl Format {
@@ -134,7 +144,7 @@ impl Explain for DocumentError {
 
     fn excerpt(&self) -> Option<String> {
         let Self::Invalid { file, text, problems } = self else { return None };
-        let mut excerpt = format!("error: {self}\n");
+        let mut excerpt = format!("error: {}\n", heading(file, problems));
         let name = printable(&file.path.display().to_string());
         let text = printable(text);
         for problem in problems.iter().take(MAX_SHOWN) {
