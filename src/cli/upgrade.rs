@@ -12,6 +12,7 @@ use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::fleet::TaskError;
 use etcd_ha::inventory::{Inventory, with_digests, with_version};
+use etcd_ha::operations::Intent;
 use semver::Version;
 use std::cell::RefCell;
 use std::path::PathBuf;
@@ -80,7 +81,10 @@ impl Upgrade {
             return Err(usage(problem, format!("{}, then `etcd-ha deploy`", by_hand(&version))));
         };
         let inventory = Inventory::parse(&path, &new)?;
-        let (operation, options) = self.deploy.into_run("upgrade", &inventory, &context)?;
+        let (operation, mut options) = self.deploy.into_run("upgrade", &inventory, &context)?;
+        if let Intent::Deploy { upgrade, .. } = &mut options.intent {
+            upgrade.is_requested = true;
+        }
         let rewrite = Rewrite { path, version, text: RefCell::new(old) };
         let on_success = Box::new(|summary: &RunSummary| rewrite.write(summary));
         let on_stopover = Box::new(|version: &Version| rewrite.write_stopover(version));

@@ -36,7 +36,12 @@ pub fn options_of(process: &Started) -> Result<etcd::options::Started, String> {
 fn is_member(host: &Host, adopted: Adopted, cluster: &str, facts: &HostFacts) -> bool {
     let has_place = || {
         let options = options_of(facts.started.as_ref()?).ok()?.options;
-        let urls: Vec<String> = options.get("initial-advertise-peer-urls")?.split(',').map(str::to_owned).collect();
+        let urls = match options.get("initial-advertise-peer-urls") {
+            Some(urls) => urls,
+            None if wal_head(facts).is_none() => options.get("listen-peer-urls")?,
+            None => return None,
+        };
+        let urls: Vec<String> = urls.split(',').map(str::to_owned).collect();
         Some(has_place_of(&urls, &peer_url(host)) && options.get("name") == Some(&host.name))
     };
     let is_recorded = facts.environment.as_deref().is_some_and(|text| value_of(text, CLUSTER) == Some(cluster));

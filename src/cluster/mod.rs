@@ -9,6 +9,7 @@ pub mod downgrade;
 pub mod endpoints;
 mod fact;
 mod foreseen;
+pub mod found_version;
 pub mod gate;
 pub mod handshakes;
 pub mod health;

@@ -5,6 +5,7 @@ use super::fact::{Fact, Reason};
 use super::health::{MemberHealth, UnknownHost};
 use super::member_state::entry;
 use super::state::Cluster;
+use crate::desired::config::{has_place_of, peer_url};
 use crate::host::HostFacts;
 use crate::inventory::Host;
 use etcd::identity::MemberId;
@@ -77,8 +78,14 @@ impl<'a> Node<'a> {
         };
         // Without the ID in its data, its answer, its address or its name identifies it.
         let wal = self.facts().required().ok().and_then(|facts| Found::on(host, facts).wal).map(|wal| wal.member);
-        match self.cluster.members.as_deref().and_then(|members| entry(host, wal, members)) {
-            Some((_, listed)) => Fact::Known(listed.map(|member| member.id)),
+        let Some(members) = self.cluster.members.as_deref() else { return Fact::Unknown(Reason::NoMemberList) };
+        // The host of a member that never started may still have the data of a former one. Commands name such a member by its ID.
+        let awaited = members.list().iter().find(|member| {
+            member.name.is_empty()
+                && (has_place_of(&member.peer_urls, &peer_url(host)) || member.id.to_string() == host.name)
+        });
+        match entry(host, wal, members) {
+            Some((_, listed)) => Fact::Known(listed.or(awaited).map(|member| member.id)),
             None => Fact::Unknown(Reason::NoMemberList),
         }
     }

@@ -24,9 +24,18 @@ pub fn member_version(host: &str, members: Option<&ClusterHealth>, facts: Option
 impl Cluster<'_> {
     /// The members' versions, with their hosts. A member is left out if neither it nor its host answers.
     fn versions_by_host(&self) -> impl Iterator<Item = (&Host, Runs)> {
-        self.inventory.hosts.iter().filter_map(|host| {
+        let found = self.found_version();
+        self.inventory.hosts.iter().filter_map(move |host| {
             let facts = self.node(host).facts().required().ok();
-            Some((host, member_version(&host.name, self.members.as_deref(), facts)?))
+            let mut runs = member_version(&host.name, self.members.as_deref(), facts)?;
+            // The program of another unit may never have run with this data.
+            if let Some(found) = &found
+                && !runs.answers
+                && facts.is_some_and(|facts| facts.installation().is_foreign())
+            {
+                runs.version.clone_from(found);
+            }
+            Some((host, runs))
         })
     }
 
@@ -53,7 +62,7 @@ impl Cluster<'_> {
     }
 
     /// Whether the cluster version matters: a member runs another minor version than the inventory's, or a rollback
-    /// would lead to one.
+    /// or the program of another unit would lead to one.
     #[must_use]
     pub fn has_other_minors(&self) -> bool {
         let other = |version: &Version| version.minor != self.inventory.version.minor;
@@ -61,6 +70,7 @@ impl Cluster<'_> {
             let names = [&facts.active, &facts.fallback, &facts.newer, &facts.previous];
             names.into_iter().flatten().filter_map(|name| facts.version_of(name))
         });
-        self.answering().next().is_some() && self.answering().chain(kept).any(|version| other(&version))
+        let programs = self.observed().filter_map(|(_, facts)| facts.started.as_ref()?.version.clone());
+        self.answering().next().is_some() && self.answering().chain(kept).chain(programs).any(|version| other(&version))
     }
 }

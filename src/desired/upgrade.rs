@@ -45,6 +45,8 @@ pub struct Choice {
     /// Whether members may go down to an earlier patch release, or to an earlier minor version by etcd's downgrade
     /// procedure.
     pub downgrade: bool,
+    /// Whether the command line names the version, and not only the inventory.
+    pub is_requested: bool,
 }
 
 /// Why the upgrade has to take one pass.

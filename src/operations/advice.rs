@@ -45,7 +45,8 @@ fn request_for(command: &Command, inventory: &Inventory) -> Result<Request, Halt
         Command::TakingOver(command) => return taking_over(&command),
         Command::Upgrade(version) => {
             inventory = inventory.at(version);
-            deploy(false)?
+            let upgrade = Choice { is_requested: true, ..Choice::default() };
+            Intent::Deploy { playbook: Playbook::built_in("deploy")?, upgrade, prune: false }
         }
         Command::Repair => Intent::Repair,
         Command::Maintain => Intent::Maintain,

@@ -34,6 +34,7 @@ impl Decision<'_> {
     pub(super) fn as_running(&self, written: &Inventory, anew: Option<&str>) -> (Inventory, Option<String>) {
         let versions = self.deployed_versions(anew);
         let version = versions.get(&written.version).or(versions.last()).unwrap_or(&written.version).clone();
+        let version = self.cluster.found_version().unwrap_or(version);
         let version = self.joinable_version(&written.at(version.clone()), anew).unwrap_or(version);
         let at_version = written.at(version);
         let running = with_deployed_hosts(self.cluster, at_version.clone(), anew);

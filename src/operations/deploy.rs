@@ -32,6 +32,12 @@ impl Decision<'_> {
             hosts.into_iter().map(pass).collect()
         };
         let mut passes = leaving(first)?;
+        // Whether a takeover is an outage depends on the number of members that stay.
+        if self.takes_over()
+            && let Some(last) = passes.last_mut()
+        {
+            last.decides_again = true;
+        }
         if !is_deployed {
             passes.extend(self.transitions(playbook)?);
             passes.extend(self.versions(playbook, upgrade, prune).map_err(TaskError::from)?);

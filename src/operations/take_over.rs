@@ -84,7 +84,10 @@ impl Decision<'_> {
                 found.iter().try_for_each(|(host, facts)| require_read(self.cluster, host, facts))?;
                 self.require_consent()?
             }
-            Intent::Deploy { .. } if request.take_over != TakeOver::No || request.dry_run => {
+            Intent::Deploy { upgrade, .. } if request.take_over != TakeOver::No || request.dry_run => {
+                if !upgrade.is_requested {
+                    self.refuse_stray_version()?;
+                }
                 if request.take_over == TakeOver::No {
                     let file = request.inventory.shell_path();
                     self.remarks
@@ -98,6 +101,42 @@ impl Decision<'_> {
             _ => return Err(restriction.into()),
         }
         Ok(None)
+    }
+
+    /// Refuses an upgrade that nobody may have asked for. Earlier releases of `adopt` wrote the version of the newest program on any host.
+    fn refuse_stray_version(&self) -> Result<(), Halt> {
+        let written = &self.request.inventory.version;
+        let Some(kept) = self.cluster.found_version().filter(|kept| kept < written) else { return Ok(()) };
+        let has_written = |host: &Host| self.cluster.program_version(host).is_some_and(|runs| runs.version == *written);
+        let Some((host, _)) = found(self.cluster).into_iter().find(|(host, _)| has_written(host)) else {
+            return Ok(());
+        };
+        Err(refused(
+            format!(
+                "the cluster runs etcd {kept}, but the inventory has {written}, like the program on `{}`",
+                host.name
+            ),
+            format!("set `etcd.version` to {kept}; or upgrade all members: `etcd-ha upgrade {written} --take-over`"),
+        ))
+    }
+
+    /// Names what differs from the version that a rescue keeps: the inventory, and the programs of the old units.
+    fn warn_of_other_versions(&mut self) {
+        let Some(kept) = self.cluster.found_version() else { return };
+        for (host, _) in found(self.cluster) {
+            if let Some(own) = self.cluster.program_version(host).filter(|own| own.version != kept) {
+                self.remarks.push(Remark::Warning(format!(
+                    "`{}` has etcd {}, but the takeover keeps the cluster at {kept}",
+                    host.name, own.version
+                )));
+            }
+        }
+        let written = &self.request.inventory.version;
+        if *written > kept {
+            self.remarks.push(Remark::Warning(format!(
+                "the cluster keeps etcd {kept}. Set `etcd.version` to that, or the next `deploy` upgrades it to {written}"
+            )));
+        }
     }
 
     /// Refuses members that were set up anew since the adoption, in the same place.
@@ -151,6 +190,10 @@ impl Decision<'_> {
     pub(super) fn require_takeover(&mut self, hosts: &[(&Host, &HostFacts)]) -> Result<(), Halt> {
         if !hosts.is_empty() {
             self.require_consent()?;
+            // `replace` and `restore` have warnings of their own.
+            if matches!(self.request.intent, Intent::Repair) {
+                self.warn_of_other_versions();
+            }
         }
         self.require_replaceable(hosts)
     }
@@ -248,6 +291,7 @@ impl Decision<'_> {
     fn rest(&mut self) -> Result<Pass, Halt> {
         self.require_replaceable(&found(self.cluster))?;
         self.require_rolling()?;
+        self.warn_of_other_versions();
         let (playbook, inventory) =
             (Playbook::built_in("deploy")?.without_backup_job(), Arc::new(deployed(self.cluster, None)));
         Ok(Pass {

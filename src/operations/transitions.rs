@@ -73,7 +73,8 @@ impl Decision<'_> {
     /// The version of the members or, if etcd-ha does not install that, the nearest one that it does.
     fn present_version(&self) -> Version {
         let desired = &self.request.inventory.version;
-        let Some(runs) = self.cluster.versions().into_iter().map(|runs| runs.version).max() else {
+        let newest = || self.cluster.versions().into_iter().map(|runs| runs.version).max();
+        let Some(runs) = self.cluster.found_version().or_else(newest) else {
             return desired.clone();
         };
         let next = version::series(&runs).map_or_else(version::oldest, |series| series.newest.clone());

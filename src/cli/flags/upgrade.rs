@@ -31,6 +31,6 @@ impl UpgradeArgs {
         }
         let fixed = inventory.release.fixed_by().map(OnePass::FixedRelease);
         let one_pass = if self.one_pass { Some(OnePass::Asked) } else { fixed };
-        Ok(Choice { via: self.via.clone(), one_pass, downgrade: self.allow_downgrade })
+        Ok(Choice { via: self.via.clone(), one_pass, downgrade: self.allow_downgrade, is_requested: false })
     }
 }

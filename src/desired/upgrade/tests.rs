@@ -13,7 +13,7 @@ fn members(text: &str) -> Vec<Runs> {
 }
 
 fn said(from: &str, to: &str, via: &str, one_pass: Option<OnePass>) -> String {
-    words(from, to, &Choice { via: via.split_whitespace().map(version).collect(), one_pass, downgrade: false })
+    words(from, to, &Choice { via: via.split_whitespace().map(version).collect(), one_pass, ..Choice::default() })
 }
 
 fn words(from: &str, to: &str, choice: &Choice) -> String {
@@ -271,7 +271,7 @@ proptest! {
         downgrade in prop::bool::ANY,
     ) {
         prop_assume!(check_stopovers(&via, &desired).is_ok());
-        let choice = Choice { via, one_pass: one_pass.then_some(OnePass::Asked), downgrade };
+        let choice = Choice { via, one_pass: one_pass.then_some(OnePass::Asked), downgrade, ..Choice::default() };
         let Ok(Route { passes, .. }) = route(&members, &desired, &choice) else { return Ok(()) };
         prop_assert_eq!(passes.last(), Some(&desired));
         prop_assert!(passes.len() == 1 || !one_pass);

@@ -15,12 +15,13 @@ pub(in crate::operations) fn is_pending(cluster: &Cluster<'_>, host: &Host) -> b
     node.listed() == Fact::Known(None) && node.facts().is_unknown_or(is_unused)
 }
 
-/// The inventory without pending hosts, with the hosts as they were deployed, and with the version of the host `of` or else the newest.
+/// The inventory without pending hosts, with the hosts as they were deployed, and with the version of the host `of` or else
+/// the cluster's.
 pub(in crate::operations) fn deployed(cluster: &Cluster<'_>, of: Option<&str>) -> Inventory {
-    let with_data = |facts: &&HostFacts| facts.has_data();
-    let own = of.and_then(|host| cluster.facts.of(host).required().ok()).map(AsRef::as_ref).filter(with_data);
+    let has_our_member = |facts: &&HostFacts| facts.has_data() && !facts.installation().is_foreign();
+    let own = of.and_then(|host| cluster.facts.of(host).required().ok()).map(AsRef::as_ref).filter(has_our_member);
     let newest = || cluster.versions().into_iter().map(|member| member.version).max();
-    let version = own.and_then(HostFacts::active_version).or_else(newest);
+    let version = own.and_then(HostFacts::active_version).or_else(|| cluster.found_version()).or_else(newest);
     // A takeover finds versions that etcd-ha does not install.
     let has_found = cluster.observed().any(|(_, facts)| facts.installation().is_foreign());
     let version = version.filter(|version| !has_found || etcd::version::supported(version).is_ok());
@@ -40,6 +41,11 @@ pub(in crate::operations) fn with_deployed_hosts(
     for host in &mut inventory.hosts {
         let own = known.iter().find(|(other, _)| other.name == host.name);
         *host = own.map_or_else(|| like_others(host, &known), |(_, deployed)| deployed.clone());
+        // Before the takeover, the settings come from the inventory, which spells them for its own version.
+        let is_foreign = cluster.node(host).facts().is_known_and(|facts| facts.installation().is_foreign());
+        if is_foreign && inventory.version.minor != cluster.inventory.version.minor {
+            host.settings = etcd::options::resolve(&inventory.version, &host.settings).settings;
+        }
     }
     inventory
 }

@@ -92,6 +92,10 @@ pub(super) fn finding(cluster: &Cluster<'_>, members: &ClusterHealth, host: &Hos
         Finding::of(host, "its certificates have expired").run([Fix::RestoreFiles]).outside(logs)
     } else if facts.unit.fails_to_start() {
         crashing(cluster, host, facts, logs)
+    } else if facts.unit.stopped() && is_foreign && cluster.start_would_upgrade() {
+        Finding::of(host, "the member is stopped, and its program would upgrade the cluster")
+            .run([Fix::RestoreFiles])
+            .outside(logs)
     } else if facts.unit.stopped() {
         Finding::of(host, "the member is stopped").run([Fix::Start]).outside(logs)
     } else {

@@ -237,3 +237,77 @@ fn no_advice_is_a_command_that_adopted_members_refuse() {
         lost(true)
     );
 }
+
+/// Members of 3.5.16. The first one fails with a program of this version.
+fn with_stray_program(version: &str) -> Scene {
+    use crate::cluster::testing::State::{Down, Follows, Leads};
+    let scene = found(TLS).members(&[Down, Leads, Follows]).facts(crate::tasks::tests::scene::crash);
+    scene.facts(|facts| facts.started.as_mut().unwrap().version = version.parse().ok())
+}
+
+/// The versions that the passes of a takeover install.
+fn installed_by(scene: &Scene, intent: Intent) -> Vec<String> {
+    let request = crate::operations::Request { take_over: TakeOver::Rolling, ..super::request(scene, intent) };
+    let passes = super::decide_on(&request, scene, None).0.unwrap();
+    passes.iter().map(|pass| pass.scope.inventory.version.to_string()).collect()
+}
+
+#[test]
+fn a_rescue_keeps_the_version_that_the_cluster_runs() {
+    let data = crate::operations::Data::Backup { name: Some("a.db".to_owned()), again: false, other_cluster: false };
+    let restore = Intent::Restore { data, without: Vec::new() };
+    for stray in ["3.7.1", "3.6.14", "3.5.30", "3.4.30"] {
+        for written in ["3.5.16", stray] {
+            for intent in [Intent::Repair, replace("node02", ""), restore.clone()] {
+                let scene = with_stray_program(stray).wanting_version(written);
+                assert_eq!(installed_by(&scene, intent.clone()), ["3.5.16"], "{stray} {written} {intent:?}");
+            }
+        }
+        assert_eq!(installed_by(&with_stray_program(stray), deploy(false)), ["3.5.16"], "{stray}");
+    }
+    let half_upgraded = found(TLS).running(["3.7.1", "3.7.1", "3.6.14"]).wanting_version("3.7.1");
+    assert_eq!(installed_by(&half_upgraded, Intent::Repair), ["3.6.14"]);
+}
+
+#[test]
+fn a_repair_starts_no_programs_that_would_upgrade_the_data() {
+    use crate::cluster::testing::State::Down;
+    let stopped = |data: &str| {
+        let scene = found(TLS).members(&[Down, Down, Down]).facts_of_all(stop).agreed(data);
+        scene.facts_of_all(|facts| facts.started.as_mut().unwrap().version = "3.6.14".parse().ok())
+    };
+    assert!(said(&stopped("3.6.0"), Intent::Repair).starts_with("Start"));
+    assert!(said_with(&stopped("3.5.0"), Intent::Repair, TakeOver::Rolling).starts_with("RestoreFiles"));
+    assert_eq!(installed_by(&stopped("3.5.0"), Intent::Repair), ["3.5.16"]);
+}
+
+#[test]
+fn only_upgrade_takes_a_cluster_to_the_version_of_a_stray_program() {
+    let scene = with_stray_program("3.5.30").wanting_version("3.5.30");
+    let mut intent = deploy(false);
+    assert!(said_with(&scene, intent.clone(), TakeOver::Rolling).starts_with("the cluster runs etcd 3.5.16, but"));
+    if let Intent::Deploy { upgrade, .. } = &mut intent {
+        upgrade.is_requested = true;
+    }
+    assert_eq!(installed_by(&scene, intent), ["3.5.16", "3.5.30"]);
+}
+
+#[test]
+fn a_member_that_was_added_again_by_hand_belongs_to_the_host_with_the_old_data() {
+    use crate::cluster::testing::State::{Down, Follows, Leads};
+    use crate::cluster::testing::{id, listing, probes};
+    for learner in [false, true] {
+        for scene in [found(TLS), Scene::deployed()] {
+            let health = listing(probes(&[Down, Leads, Follows]), |list| {
+                list[0].id = id(9);
+                list[0].learner = learner;
+                list[0].name.clear();
+                list[0].client_urls.clear();
+            });
+            let scene = Scene { members: Some(health.into()), ..scene.facts(stop) };
+            let listed = scene.cluster().node(&scene.inventory.hosts[0]).listed();
+            assert_eq!(listed, crate::cluster::Fact::Known(Some(id(9))));
+            assert_eq!(said_with(&scene, Intent::Repair, TakeOver::Rolling), "Rebuild node01");
+        }
+    }
+}
