@@ -5,6 +5,7 @@ mod again;
 mod assessment;
 mod census;
 mod guess;
+mod initial;
 mod inventory_text;
 mod member;
 mod process;
@@ -15,19 +16,23 @@ mod survey_tests;
 mod tests;
 
 use super::hosts::Hosts;
+use crate::cluster::found_version::prevailing_version;
 use crate::cluster::health::ClusterHealth;
+use crate::desired::upgrade::Runs;
 use crate::diagnosis::explain::Explanation;
-use crate::fleet::{Fleet, TaskError, blocking};
+use crate::fleet::{Fleet, TaskError, blocking, stored_cluster};
 use crate::host::Connection;
 use crate::inventory::{DocumentError, Inventory, Tls};
 use crate::report::one_line;
 use access::{Answer, Credentials, ca_key, key_paths, needs_password, untried};
 pub use again::Completion;
+pub use census::ListSource;
 use census::{Census, List};
 use common::boxed;
-use common::error::{Error, ExitStatus};
+use common::error::Error;
 use etcd::version;
 use futures::future::join_all;
+use initial::initial_cluster_id;
 use inventory_text::{Given, for_ssh, inventory_text};
 pub use inventory_text::{Keys, key, text};
 use member::Member;
@@ -38,6 +43,9 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use time::OffsetDateTime;
+
+const LIST_OF_OPTIONS: &str = "no database can be read, so the members are those of the first start (`initial-cluster`). If others have \
+    joined since, delete the new inventory and its PKI folder, and adopt from one of their hosts";
 
 /// What the user says about the cluster.
 pub struct Search {
@@ -62,8 +70,7 @@ pub struct Adoption {
     pub inventory: Inventory,
     /// In the inventory's order.
     pub members: Vec<Described>,
-    /// The member and the data folder that have the member list, if no member has told it.
-    pub list_from: Option<(String, String)>,
+    pub list_source: ListSource,
     /// Why it cannot be taken over.
     pub read_only: Option<String>,
     /// Whether the members have certificates, and the PKI folder lacks the key of their CA.
@@ -145,18 +152,17 @@ impl Hosts {
         let found = census.members(&list)?;
         let mut credentials = credentials(census.answer.as_ref(), &found).await?;
         let key_on_host = take_ca_key(search, &found, &mut credentials).await?;
-        let runs = newest(&found, &list)?;
+        let runs = cluster_version(&found, &list).await?;
         let members: Vec<Member> = found.into_iter().map(|(member, _)| member.running(&runs)).collect();
         require_same_tls(&members)?;
         let read = || members.iter().filter(|member| member.source.is_read());
         let read_only = read().find_map(|member| Some(format!("`{}` {}", member.name(), member.why_read_only()?)));
         let version = version_for(&runs, read_only.is_some())?;
-        let Some(cluster_id) =
-            list.cluster.or_else(|| read().find_map(|member| Some(member.process.identity?.cluster)))
-        else {
-            let hint = "mount the disks with the logs; or restore a snapshot into a new cluster: `etcd-ha init`, then `etcd-ha restore FILE`";
-            return Err(TaskError::problem(ExitStatus::Failed, "no member has a write-ahead log", hint).into());
-        };
+        let cluster_id = list
+            .cluster
+            .or_else(|| read().find_map(|member| Some(member.process.identity?.cluster)))
+            .or_else(|| read().next().map(initial_cluster_id))
+            .unwrap_or_default();
         let draft = Given {
             keys: &search.keys,
             cluster_id,
@@ -195,6 +201,9 @@ impl Hosts {
         let text = inventory_text(&members, &Given { enables_v2, ..draft });
         let inventory = search.parse(&text)?;
         let mut risks = assessment::risks(&members, &runs, v2_keys.as_ref(), has_login, OffsetDateTime::now_utc());
+        if list.source == ListSource::Options {
+            risks.insert(0, LIST_OF_OPTIONS.to_owned());
+        }
         risks.extend(inventory.warnings.iter().cloned());
         let read: Vec<_> = read()
             .zip(facts)
@@ -207,7 +216,7 @@ impl Hosts {
             text,
             inventory,
             members,
-            list_from: list.read_from,
+            list_source: list.source,
             read_only,
             lacks_ca_key,
             ca_key: key_on_host,
@@ -222,16 +231,29 @@ fn describe(Member { process, source, .. }: &Member) -> Described {
     Described { version: process.started.version.clone(), user: one_line(user), source: source.clone() }
 }
 
-/// The newest version of the members' programs or, if they are lost, the newest release of the minor version in the data.
-fn newest(found: &[(Member, Option<Connection>)], list: &List) -> Result<Version, TaskError> {
-    let told = list.version.clone().filter(|_| list.read_from.is_none());
-    let programs = found.iter().filter_map(|(member, _)| member.process.started.version.clone());
-    let stored =
-        || list.version.as_ref().map(|minor| version::series(minor).map_or(minor, |series| &series.newest).clone());
-    let newest = programs.chain(told).max().or_else(stored);
-    let newest = newest
-        .ok_or_else(|| TaskError::refused("no member shows its version", "put the program of one member back"))?;
-    Ok(Version::new(newest.major, newest.minor, newest.patch))
+/// The release that the cluster runs or, if no host has a program for its data, the newest release of that minor version.
+async fn cluster_version(found: &[(Member, Option<Connection>)], list: &List) -> Result<Version, TaskError> {
+    let program = |(member, _): &(Member, _)| {
+        Some(Runs { version: member.process.started.version.clone()?, answers: member.process.runs() })
+    };
+    let mut programs: Vec<Runs> = found.iter().filter_map(program).collect();
+    let mut agreed = list.version.clone();
+    if list.source == ListSource::Answer {
+        let told = agreed.take().map(|version| Runs { version, answers: true });
+        programs.extend(told.filter(|told| !programs.contains(told)));
+    }
+    if programs.iter().any(|other| other.version.minor != programs[0].version.minor) {
+        for (member, connection) in found {
+            let Some(connection) = connection else { continue };
+            let stored = stored_cluster(connection, &member.process.data).await?;
+            agreed = agreed.max(stored.and_then(|stored| stored.version));
+        }
+    }
+    let of_data = || agreed.as_ref().map(|minor| version::series(minor).map_or(minor, |series| &series.newest).clone());
+    let runs = prevailing_version(&programs, agreed.as_ref()).or_else(of_data).ok_or_else(|| {
+        TaskError::refused("no member shows its version", "stop the unit of one member, and put its program back")
+    })?;
+    Ok(Version::new(runs.major, runs.minor, runs.patch))
 }
 
 /// The files with which a member has answered, or else those that it should accept.
@@ -247,7 +269,10 @@ async fn credentials(
             return Ok(credentials);
         }
     }
-    Err(TaskError::refused("no host has the certificate of the members' CA", "put it back on one of them"))
+    Err(TaskError::refused(
+        "no host has the certificate of the members' CA",
+        "put it back on one of them; if that host has lost its data, stop its unit first",
+    ))
 }
 
 /// Copies the CA key if the user wants that. Otherwise it is not even read: returns where it seems to be.

@@ -128,6 +128,8 @@ fn main() -> ExitCode {
         repair::the_files_of_a_failed_join_block_no_command,
         combinations::rescue::the_advice_rescues_a_cluster_that_something_else_set_up,
         combinations::rescue::the_advice_rescues_such_a_cluster_after_the_loss_of_a_host,
+        combinations::rescue::the_advice_rescues_such_a_cluster_without_a_readable_database,
+        combinations::rescue::the_advice_rescues_such_a_cluster_from_work_that_was_begun_by_hand,
         takeover::expired_certificates_are_renewed_before_any_member_restarts,
         takeover::no_guessed_file_of_an_unread_host_is_renewed,
         takeover::an_expired_ca_and_a_dead_host_have_a_way_out,

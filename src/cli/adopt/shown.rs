@@ -5,7 +5,7 @@ use etcd_ha::desired::config::{advertised_url, peer_url};
 use etcd_ha::diagnosis::explain::Explanation;
 use etcd_ha::inventory::Host;
 use etcd_ha::report::{Style, count, json, one_line, table};
-use etcd_ha::tools::adopt::{Adoption, Described, Source};
+use etcd_ha::tools::adopt::{Adoption, Described, ListSource, Source};
 use serde_json::json;
 
 fn cluster_id(adoption: &Adoption) -> String {
@@ -23,10 +23,13 @@ fn sources(adoption: &Adoption) -> Vec<String> {
         };
         Some(format!("{}: {how}", host.name))
     };
-    let list = adoption
-        .list_from
-        .iter()
-        .map(|(name, data)| format!("no member told the member list, so it is from {data} on {name}"));
+    let list = match &adoption.list_source {
+        ListSource::Data { member, folder } => {
+            Some(format!("no member told the member list, so it is from {folder} on {member}"))
+        }
+        // A list from the options is among the risks.
+        ListSource::Answer | ListSource::Options => None,
+    };
     adoption.inventory.hosts.iter().zip(&adoption.members).filter_map(of).chain(list).collect()
 }
 
@@ -67,6 +70,10 @@ pub(super) fn next_steps(adoption: &Adoption, is_broken: bool) -> String {
     }
     if adoption.lacks_ca_key && adoption.read_only.is_none() {
         text += "the CA key is needed for a new or reinstalled host, and for new clients; `adopt` with `--take-ca-key` can add it later\n";
+    }
+    if adoption.list_source == ListSource::Options && is_broken {
+        // No database can be read, so there is nothing to back up.
+        return text;
     }
     text += &format!("next: etcd-ha backup -i {file}\n");
     if adoption.read_only.is_none() && !is_broken {

@@ -12,6 +12,7 @@ use crate::diagnosis::command::Command;
 use crate::diagnosis::finding::Topic;
 use crate::diagnosis::finding::{Finding, Remedy, Severity};
 use crate::diagnosis::member_status::quota;
+use crate::host::DataFile;
 use crate::inventory::Host;
 use crate::probe::NARROW_HINT;
 use crate::report::human_bytes;
@@ -82,7 +83,13 @@ pub(super) fn no_quorum(view: &ClusterView, faulty: &[&str]) -> Option<Finding> 
         return None;
     }
     let mut next = Vec::new();
-    if view.has_foreign_members() && view.hosts.iter().flatten().any(|found| found.facts.has_data()) {
+    if view.has_foreign_members()
+        && view
+            .hosts
+            .iter()
+            .flatten()
+            .any(|found| found.facts.has_data() && found.facts.damaged != Some(DataFile::Database))
+    {
         next.extend([Remedy::text("first save a copy of the best data folder:"), view.line("backup", "")]);
     } else if let Some((probe, _)) = view.health.reports().next() {
         let (host, cluster) = (&probe.host, &view.inventory.cluster);

@@ -39,9 +39,11 @@ pub(super) fn data_lost(view: &ClusterView, host: &Host, found: &HostView) -> Fi
 
 /// The finding for a member that was added to the cluster, but never started.
 pub(super) fn added(view: &ClusterView, host: &Host, found: &HostView, id: MemberId) -> Finding {
+    let former = Found::on(host, &found.facts).wal.filter(|wal| wal.member != id);
     Finding::fault("awaited", "the host was added to the cluster as a new member, but has not started yet")
         .on(host)
         .because([format!("the cluster lists {id} with its peer URL, but without a name"), found.unit_state()])
+        .because(former.map(|wal| format!("{} still has the data of member {}", host.paths.data, wal.member)))
         .next(view.remedy_or_repair(host))
 }
 

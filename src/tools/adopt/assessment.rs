@@ -130,10 +130,18 @@ fn risks_of(member: &Member, runs: &Version, has_users: bool, now: OffsetDateTim
 /// One phrase for each change of a takeover. `read` has the members that were read, with their hosts.
 pub fn changes(read: &[(&Member, &Host, Arc<HostFacts>)], inventory: &Inventory, runs: &Version) -> Vec<String> {
     let (members, facts) = (|| read.iter().map(|(member, ..)| *member), || read.iter().map(|(.., facts)| facts));
+    let others: Vec<String> = members()
+        .filter_map(|member| Some((member.name(), member.process.started.version.as_ref()?)))
+        .filter(|(_, own)| (own.minor, own.patch) != (runs.minor, runs.patch))
+        .map(|(name, own)| format!("{own} on {name}"))
+        .collect();
     let mut changes = vec![match runs.minor {
         ..3 => "stop all members, and move the data into a later version by a snapshot".to_owned(),
         _ if *runs != inventory.version => {
             format!("restart each member once, with etcd {} instead of {runs}", inventory.version)
+        }
+        _ if !others.is_empty() => {
+            format!("restart each member once, with the cluster's etcd {runs} instead of {}", others.join(", "))
         }
         _ => "restart each member once, with the same version, data and addresses".to_owned(),
     }];

@@ -3,6 +3,7 @@
 use super::Search;
 use super::access::{Answer, call};
 use super::guess::{Absent, like};
+use super::initial::initial_members;
 use super::member::{Member, Source, public_url};
 use super::search::Visit;
 use crate::desired::config::has_place_of;
@@ -10,6 +11,7 @@ use crate::fleet::stored_cluster;
 use crate::fleet::{Fleet, TaskError};
 use crate::host::Connection;
 use common::error::{Error, ExitStatus, Explain as _, line};
+use common::words::quoted;
 use etcd::client::{Listed, Login};
 use etcd::identity::{ClusterId, MemberId};
 use futures::future::join_all;
@@ -17,18 +19,37 @@ use semver::Version;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// Where a member list comes from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ListSource {
+    /// A member has told it.
+    Answer,
+    Data {
+        member: String,
+        folder: String,
+    },
+    /// The options for the first start, which lack all later changes.
+    Options,
+}
+
 /// A member list.
 #[derive(Clone)]
 pub struct List {
     pub members: Vec<Listed>,
-    /// The member and the data folder that it was read from, unless a member has told it.
-    pub read_from: Option<(String, String)>,
+    pub source: ListSource,
     pub cluster: Option<ClusterId>,
     /// The version of the member that told it, or the minor version in its data.
     pub version: Option<Version>,
     has_leader: bool,
     /// The last raft entry that it includes.
     index: u64,
+}
+
+impl List {
+    fn is_better_than(&self, other: &Self) -> bool {
+        other.cluster.is_none()
+            || (self.cluster == other.cluster && (self.has_leader, self.index) > (false, other.index))
+    }
 }
 
 /// A search on several hosts.
@@ -45,32 +66,21 @@ pub struct Census<'a> {
 }
 
 /// Whether a member that was found is this entry of the list. One that has lost its data has only its options to show.
+/// An entry has no name until its member has started.
 pub fn is_listed_as(member: &Member, listed: &Listed) -> bool {
     let has_url = |option: &str| {
         member.options.get(option).is_some_and(|urls| urls.split(',').any(|url| has_place_of(&listed.peer_urls, url)))
     };
     member.process.identity.is_some_and(|identity| identity.member == listed.id)
-        || ((has_url("initial-advertise-peer-urls") || has_url("listen-peer-urls")) && member.name() == listed.name)
-}
-
-/// The members that the options name for the first start.
-fn initial(member: &Member) -> Vec<Listed> {
-    let entries = member.options.get("initial-cluster").into_iter().flat_map(|list| list.split(','));
-    let listed = |(name, url): (&str, &str)| Listed {
-        id: MemberId(0),
-        name: name.trim().to_owned(),
-        peer_urls: vec![url.to_owned()],
-        client_urls: Vec::new(),
-        learner: false,
-    };
-    entries.filter_map(|entry| entry.split_once('=')).map(listed).collect()
+        || ((has_url("initial-advertise-peer-urls") || has_url("listen-peer-urls"))
+            && (listed.name.is_empty() || member.name() == listed.name))
 }
 
 async fn stored(connection: &Connection, name: &str, data: &str) -> Result<Option<List>, TaskError> {
     let stored = stored_cluster(connection, data).await?.filter(|stored| !stored.members.is_empty());
     Ok(stored.map(|stored| List {
         members: stored.members,
-        read_from: Some((name.to_owned(), data.to_owned())),
+        source: ListSource::Data { member: name.to_owned(), folder: data.to_owned() },
         cluster: None,
         version: stored.version,
         has_leader: false,
@@ -81,10 +91,13 @@ async fn stored(connection: &Connection, name: &str, data: &str) -> Result<Optio
 impl Census<'_> {
     /// Where SSH reaches a member's host.
     fn destination(&self, listed: &Listed) -> Option<String> {
-        let is_there = |visit: &&Visit| {
-            visit.members.iter().any(|member| member.process.identity.is_some_and(|own| own.member == listed.id))
+        let is_incomplete = listed.name.is_empty() || listed.id == MemberId(0);
+        let is_it = |member: &Member| {
+            member.process.identity.is_some_and(|own| own.member == listed.id)
+                || (is_incomplete && is_listed_as(member, listed))
         };
-        let visited = self.visits.values().flatten().find(is_there).map(|visit| visit.ssh.clone());
+        let visited =
+            self.visits.values().flatten().find(|visit| visit.members.iter().any(is_it)).map(|visit| visit.ssh.clone());
         let url = public_url(&listed.client_urls).or_else(|| public_url(&listed.peer_urls));
         visited.or_else(|| self.search.destinations.get(&listed.name).cloned()).or(url.map(|url| url.host().to_owned()))
     }
@@ -92,8 +105,15 @@ impl Census<'_> {
     /// Visits the hosts of these members that are new, all at once.
     async fn visit(&mut self, members: &[Listed]) -> Result<(), Error> {
         let mut new = BTreeMap::new();
-        for ssh in members.iter().filter(|listed| !listed.name.is_empty()).filter_map(|listed| self.destination(listed))
-        {
+        let (nameless, named): (Vec<_>, Vec<_>) = members.iter().partition(|listed| listed.name.is_empty());
+        let required: Vec<String> = named.iter().filter_map(|listed| self.destination(listed)).collect();
+        // The address of a member that never started may be a mistake, so nothing there ends the search.
+        let mut optional: Vec<String> = nameless.iter().filter_map(|listed| self.destination(listed)).collect();
+        if !nameless.is_empty() {
+            optional.extend(self.search.destinations.values().cloned());
+        }
+        optional.retain(|ssh| self.search.inventory_of(ssh).is_ok());
+        for ssh in required.iter().cloned().chain(optional) {
             if !self.visits.contains_key(&ssh) {
                 let inventory = Arc::new(self.search.inventory_of(&ssh)?);
                 new.insert(
@@ -106,7 +126,10 @@ impl Census<'_> {
         let visit = async |(ssh, fleet): (&String, &Arc<Fleet>)| {
             let Some(host) = fleet.inventory.hosts.first() else { return Err(TaskError::Interrupted) };
             Ok(match fleet.connection(host).await {
-                Ok(connection) => (ssh.clone(), Ok(Visit::of(connection, ssh).await?)),
+                Ok(connection) => match Visit::of(connection, ssh).await {
+                    Err(error) if required.contains(ssh) => return Err(error),
+                    visit => (ssh.clone(), visit.map_err(|error| line(&error))),
+                },
                 Err(error) => {
                     (ssh.clone(), Err([line(&error)].into_iter().chain(error.hint()).collect::<Vec<_>>().join("; ")))
                 }
@@ -139,7 +162,7 @@ impl Census<'_> {
             let status = &report.status;
             Some(List {
                 members: report.members.clone().ok()?,
-                read_from: None,
+                source: ListSource::Answer,
                 cluster: Some(status.cluster),
                 version: status.version.parse().ok(),
                 has_leader: status.leader.is_some() && !status.learner,
@@ -186,30 +209,52 @@ impl Census<'_> {
             .iter()
             .filter_map(|member| Some(format!("; it has `{}`", member.process.service()?)))
             .collect();
+        let unreadable = match &visit.data_folders[..] {
+            [data] if visit.members.is_empty() => Some(data.clone()),
+            _ => None,
+        };
         self.visits.insert(ssh.clone(), Ok(visit));
-        let mut others =
-            best.as_ref().map(|list| list.members.clone()).or(first.as_ref().map(initial)).unwrap_or_default();
-        others.retain(|listed| {
-            !listed.name.is_empty() && first.as_ref().is_none_or(|first| !is_listed_as(first, listed))
-        });
-        self.visit(&others).await?;
-        for listed in &others {
-            if !best.as_ref().is_some_and(|list| list.has_leader)
-                && let Some((member, connection)) = self.found(listed)?
-                && let Some(list) = self.list_of(&member, &connection, login).await?
-                && best.as_ref().is_none_or(|best| {
-                    best.cluster.is_none()
-                        || (list.cluster == best.cluster && (list.has_leader, list.index) > (false, best.index))
-                })
-            {
-                best = Some(list);
+        let mut named =
+            best.as_ref().map(|list| list.members.clone()).or(first.as_ref().map(initial_members)).unwrap_or_default();
+        named.retain(|listed| !listed.name.is_empty());
+        let mut asked = 0;
+        while let Some(listed) = named.get(asked).cloned()
+            && !best.as_ref().is_some_and(|list| list.has_leader)
+        {
+            asked += 1;
+            if first.as_ref().is_some_and(|first| is_listed_as(first, &listed)) {
+                continue;
+            }
+            self.visit(&named).await?;
+            let Some((member, connection)) = self.found(&listed)? else { continue };
+            match self.list_of(&member, &connection, login).await? {
+                Some(list) if best.as_ref().is_none_or(|best| list.is_better_than(best)) => best = Some(list),
+                // A member that joined later names more hosts.
+                None if best.is_none() => {
+                    let mut further = initial_members(&member);
+                    further
+                        .retain(|new| named.iter().all(|old| old.name != new.name && old.peer_urls != new.peer_urls));
+                    named.extend(further);
+                }
+                _ => {}
             }
         }
-        let Some(list) = best else {
-            let (problem, hint) = match first {
-                Some(member) => (
-                    format!("neither the member `{}` nor the others that it names have data", member.name()),
-                    "mount their disks; or restore a snapshot into a new cluster: `etcd-ha init`, then `etcd-ha restore FILE`",
+        let of_options = first.map(|first| List {
+            members: named,
+            source: ListSource::Options,
+            cluster: first.process.identity.map(|identity| identity.cluster),
+            version: None,
+            has_leader: false,
+            index: 0,
+        });
+        let Some(list) = best.or(of_options) else {
+            let (problem, hint) = match unreadable {
+                Some(data) => (
+                    format!(
+                        "`{ssh}` has no process or unit of etcd, and the database in {} cannot be read",
+                        quoted(&data)
+                    ),
+                    "name another member's host, or put the unit back without starting it",
                 ),
                 None if search.client_port.is_some() || search.unit.is_some() => (
                     format!("`{ssh}` has no member of etcd with that port or unit{units}"),
@@ -226,7 +271,8 @@ impl Census<'_> {
         Ok(list)
     }
 
-    /// The members of the list that have ever started, by their names. Those that were read have the connections to their hosts.
+    /// The members of the list by their names, without those that never started and have no host that is set up for them.
+    /// Those that were read have the connections to their hosts.
     ///
     /// # Errors
     /// None of them could be read.
@@ -245,8 +291,19 @@ impl Census<'_> {
             let hostname = visit.as_ref().ok().map(|visit| visit.hostname.clone());
             absent.push(Absent { ssh: ssh.clone(), listed, hostname, source });
         }
+        for listed in list.members.iter().filter(|listed| listed.name.is_empty()) {
+            let Ok(Some((member, connection))) = self.found(listed) else { continue };
+            let is_taken = list.members.iter().any(|other| other.name == member.name())
+                || members.iter().any(|(other, _)| other.name() == member.name() || other.ssh == member.ssh);
+            let is_of_other_cluster =
+                member.process.identity.zip(list.cluster).is_some_and(|(own, cluster)| own.cluster != cluster);
+            if !is_taken && !is_of_other_cluster {
+                let listed = Listed { name: member.name().to_owned(), ..listed.clone() };
+                members.push((Member { listed: Some(listed), ..member }, Some(connection)));
+            }
+        }
         let Some((example, _)) = members.first().cloned() else {
-            let hint = "put the unit of one member back, or bring another host back; the data stays as it is";
+            let hint = "put the unit of one member back without starting it, or bring another host back; the data stays as it is";
             return Err(TaskError::problem(
                 ExitStatus::Failed,
                 "no host has a process or a unit that shows the members' options",

@@ -23,6 +23,11 @@ pub fn like(example: &Member, absent: Absent) -> Member {
     let moved = |url: &MemberUrl| {
         let pairs = || client.iter().chain(&peer);
         let host = pairs().find(|(old, _)| old.host() == url.host()).map_or(url.host(), |(_, new)| new.host());
+        let host = match &peer {
+            // Only its address for peers is known.
+            Some((_, new)) if listed.client_urls.is_empty() && host == example.client().0 => new.host(),
+            _ => host,
+        };
         let port = pairs().find(|(old, _)| old.port() == url.port()).map_or(url.port(), |(_, new)| new.port());
         format!("{}://{}:{port}", if url.has_tls() { "https" } else { "http" }, url_host(host))
     };

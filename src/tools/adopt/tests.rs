@@ -226,3 +226,34 @@ fn a_host_that_does_not_answer_is_described_like_the_others() {
     );
     assert_eq!((&two.settings, two.adopted.unwrap().unread, one.adopted.unwrap().unread), (&one.settings, true, false));
 }
+
+#[test]
+fn without_a_database_the_options_name_the_members() {
+    use super::initial::{initial_cluster_id, initial_members};
+    for (flags, want) in [
+        ("--name a", "a=http://localhost:2380"),
+        ("--name a --initial-advertise-peer-urls http://a:1", "a=http://a:1"),
+        ("--name a --initial-cluster b=http://b:1,a=http://a:1,b=http://b:2", "a=http://a:1 b=http://b:1,http://b:2"),
+        ("--name a --initial-advertise-peer-urls http://a:1 --initial-cluster old=http://a:1", "a=http://a:1"),
+    ] {
+        let members = initial_members(&member(flags, "")).into_iter();
+        let members: Vec<_> = members.map(|listed| format!("{}={}", listed.name, listed.peer_urls.join(","))).collect();
+        assert_eq!(members.join(" "), want);
+    }
+    // The ID of every etcd that is started without options.
+    assert_eq!(initial_cluster_id(&member("", "")).to_string(), "cdf818194e3a8c32");
+}
+
+#[test]
+fn an_entry_without_a_name_is_matched_by_its_peer_url() {
+    let member = member("--name a --initial-advertise-peer-urls http://192.0.2.1:2380", "");
+    for (name, url, want) in [
+        ("", "http://192.0.2.1:2380", true),
+        ("", "http://192.0.2.1:2390", false),
+        ("b", "http://192.0.2.1:2380", false),
+    ] {
+        let listed =
+            Listed { name: name.to_owned(), peer_urls: vec![url.to_owned()], ..member.listed.clone().unwrap() };
+        assert_eq!(super::census::is_listed_as(&member, &listed), want, "{name} {url}");
+    }
+}

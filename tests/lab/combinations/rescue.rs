@@ -5,13 +5,15 @@
 use super::user::User;
 use super::{MAX_COMMANDS, play_all};
 use crate::adoption::{adopt_from, existing, inventory};
+use crate::fixture::releases;
 use crate::members::node;
 use crate::repair::{FAULTS, Fault, raise_alarm_with};
 use crate::site::{Site, shell};
-use crate::versions::default_version;
+use crate::versions::{at_hand, default_version};
 use etcd_client::AlarmType;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
+use semver::Version;
 
 const PLAYS: [&str; 3] = [
     "kubespray,not-adopted,key,yes,explain,quorum-lost@1",
@@ -29,7 +31,18 @@ const DIMENSIONS: [&[&str]; 5] = [
 ];
 
 /// The faults beside those of `repair`.
-const FURTHER: [&str; 3] = ["all-stopped", "quorum-lost", "all-data-lost"];
+const FURTHER: [&str; 7] = [
+    "all-stopped",
+    "quorum-lost",
+    "all-data-lost",
+    "all-databases-cut",
+    "added-again",
+    "added-again-as-learner",
+    "stray-program",
+];
+
+/// The faults after which only a snapshot from before helps.
+const TOTAL_LOSSES: [&str; 2] = ["all-data-lost", "all-databases-cut"];
 
 /// Where a layout has its member.
 pub struct Layout {
@@ -134,9 +147,14 @@ impl Layout {
         let (Self { program, options: (file, line), certificates, .. }, run) =
             (self, |script: &str| self.run(site, host, script));
         let no_unit = "systemctl disable -q --now etcd; rm -rf /etc/systemd/system/etcd.service* /lib/systemd/system/etcd.service";
-        let add = |flag: &str| {
+        let add = |flag: &str, at: usize| {
             let scheme = if self.name == "debian" { "http" } else { "https" };
-            run(&format!("sleep 6; $CTL member add other {flag} --peer-urls {scheme}://{}:2380", site.lab.address(6)));
+            let asked = if at == host { host % 3 + 1 } else { host };
+            self.run(
+                site,
+                asked,
+                &format!("sleep 6; $CTL member add other {flag} --peer-urls {scheme}://{}:2380", site.lab.address(at)),
+            );
         };
         match fault {
             "unit-deleted" => run(&format!("{no_unit}; systemctl daemon-reload")),
@@ -150,8 +168,29 @@ impl Layout {
             "restored-by-hand" => self.while_stopped(site, host, "/root/.ctl/etcdctl snapshot restore --skip-hash-check member/snap/db --data-dir /root/r; rm -r member; mv /root/r/member ."),
             "alarm-nospace" => raise_alarm_with(site, "given", host, AlarmType::Nospace),
             "alarm-corrupt" => raise_alarm_with(site, "given", host, AlarmType::Corrupt),
-            "learner-added" => add("--learner"),
-            "voter-added" => add(""),
+            "learner-added" => add("--learner", 6),
+            "voter-added" => add("", 6),
+            "added-again" | "added-again-as-learner" => {
+                let id = format!("$($CTL member list | grep //{}:2380 | cut -d, -f1)", site.lab.address(host));
+                run("systemctl stop etcd");
+                self.run(site, host % 3 + 1, &format!("sleep 6; $CTL member remove {id}"));
+                add(if fault == "added-again" { "" } else { "--learner" }, host);
+                run("systemctl start --no-block etcd");
+                let list = site.lab.read(&node(host % 3 + 1), "/root/ctl member list");
+                assert!(list.contains("unstarted"), "{list}");
+            }
+            "stray-program" => {
+                let runs = running_version(site, host);
+                let stray = at_hand().into_iter().rfind(|other| other.minor.abs_diff(runs.minor) == 1).unwrap();
+                let disk = site.lab.folder().join(node(host)).join("m");
+                let unpack = format!("tar -xzOf v{stray}/*.tar.gz --wildcards '*/etcd' >'{}/root/stray'", disk.display());
+                shell(&releases(), &unpack);
+                run(&format!("systemctl stop etcd; cp /root/stray {program}; echo '{line}' >>{file}; systemctl start --no-block etcd"));
+            }
+            "all-databases-cut" => {
+                self.set(site, "all-stopped", host);
+                (1..=3).for_each(|host| self.while_stopped(site, host, "truncate -s 8192 member/snap/db"));
+            }
             "all-stopped" => (1..=3).for_each(|host| self.run(site, host, "systemctl stop etcd")),
             "quorum-lost" | "all-data-lost" => {
                 let hosts: Vec<usize> = (1..=3).filter(|other| *other != host || fault == "all-data-lost").collect();
@@ -177,21 +216,23 @@ impl Layout {
     }
 }
 
+/// The version that the host's member tells a client.
+fn running_version(site: &Site, host: usize) -> Version {
+    let status = site.lab.read(&node(host), "/root/ctl endpoint status");
+    status.split(", ").nth(2).unwrap().parse().unwrap()
+}
+
 fn known(fault: &str) -> Option<&'static Fault> {
     static ALL: [(&str, Fault); FAULTS.len()] = FAULTS;
     ALL.iter().find(|(name, _)| *name == fault).map(|(_, fault)| fault)
 }
 
 fn can_exist(words: &[&str]) -> bool {
-    let [layout, origin, key, _, _, fault, _] = words[..] else {
-        panic!("{words:?} is not of the form `{}`", PLAYS[0])
-    };
+    let [layout, _, key, _, _, fault, _] = words[..] else { panic!("{words:?} is not of the form `{}`", PLAYS[0]) };
     // The two others have no CA key on their hosts, and their alarms take a call without TLS or with a password.
     let has_key = ["cfssl", "kubespray"].contains(&layout);
     (has_key || (key == "no-key" && !fault.starts_with("alarm")))
         && (layout != "debian" || !fault.starts_with("certificates"))
-        // Only a backup from before helps then.
-        && (origin == "adopted" || fault != "all-data-lost")
 }
 
 /// Returns the number of commands that it took until the cluster was healthy.
@@ -210,19 +251,31 @@ fn play(text: &str) -> usize {
     if origin == "adopted" {
         adopt_from(&site, host, flags);
         site.run("backup").exits(0);
+    } else if TOTAL_LOSSES.contains(&fault) {
+        site.lab.read("node01", "/root/ctl snapshot save /root/own.db");
+        std::fs::copy(site.lab.folder().join("node01/m/root/own.db"), site.path("given/own.db")).unwrap();
     }
+    let version = running_version(&site, 1);
     site.lab.read("node01", "/root/ctl put late kept");
     // A linearizable read waits until the member has it, so that any survivor does.
     (1..=3).for_each(|host| assert_eq!(site.lab.read(&node(host), "/root/ctl get late --print-value-only"), "kept"));
     layout.set(&site, fault, host);
+    let mut user = User::new(&site, style, adviser);
     if origin == "not-adopted" {
         // A host that does not answer, or has no trace of the cluster, cannot show the way.
         let is_blank = ["power-off", "cable-pulled", "host-wiped", "restored-by-hand"].contains(&fault);
         adopt_from(&site, if is_blank { host % 3 + 1 } else { host }, flags);
-        site.run("backup").exits(0);
+        if TOTAL_LOSSES.contains(&fault) {
+            let advice = site.run(adviser).exits(3).report().split_whitespace().collect::<Vec<_>>().join(" ");
+            assert!(advice.contains("etcd-ha restore FILE --take-over"), "{advice}");
+            let ran = site.run("restore given/own.db --take-over --yes-restore lab").exits(0);
+            user.commands.push(format!("restore given/own.db\n{}", ran.report()));
+        } else {
+            site.run("backup").exits(0);
+        }
     }
     let member = if name == "kubespray" { format!("etcd{host}") } else { node(host) };
-    let (mut user, mut is_outside) = (User::new(&site, style, adviser), true);
+    let mut is_outside = true;
     while let Some(advice) = user.advice() {
         if is_outside && advice.names(&member) && layout.end(&site, fault, host) {
             is_outside = false;
@@ -248,6 +301,10 @@ fn play(text: &str) -> usize {
             };
             assert!(user.has_run("restore") || value("late") == "kept", "an acknowledged write is lost");
             assert_eq!(value("key"), "the-truth");
+            assert!(
+                user.has_run("certs rotate-ca") || running_version(&site, *host) == version,
+                "the version has changed"
+            );
         }
     };
     check(&user);
@@ -278,4 +335,13 @@ pub fn the_advice_rescues_a_cluster_that_something_else_set_up() {
 pub fn the_advice_rescues_such_a_cluster_after_the_loss_of_a_host() {
     play("yaml,not-adopted,no-key,yes,explain,power-off@3");
     play("kubespray,adopted,no-key,yes,explain,host-wiped@2");
+}
+
+pub fn the_advice_rescues_such_a_cluster_without_a_readable_database() {
+    play("kubespray,not-adopted,no-key,yes,explain,all-databases-cut@1");
+}
+
+pub fn the_advice_rescues_such_a_cluster_from_work_that_was_begun_by_hand() {
+    play("kubespray,not-adopted,no-key,dry-run,explain,added-again@3");
+    play("yaml,not-adopted,no-key,terminal,repair,stray-program@1");
 }
