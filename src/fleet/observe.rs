@@ -64,6 +64,11 @@ impl Fleet {
         }
         if cluster.has_other_minors() {
             cluster.agreed_version = self.cluster_version().await;
+        } else if host.is_none()
+            && cluster.answering().next().is_none()
+            && cluster.observed().any(|(_, facts)| facts.installation().is_foreign())
+        {
+            cluster.agreed_version = self.stored_version(&cluster).await;
         }
         Ok(cluster)
     }
@@ -168,6 +173,15 @@ impl Fleet {
     fn current_facts(&self) -> BTreeMap<&str, Arc<HostFacts>> {
         let facts = |(host, state): (_, &Arc<HostState>)| Some((host, state.facts.try_lock().ok()?.clone()?));
         self.hosts.iter().map(|(host, state)| (host.as_str(), state)).filter_map(facts).collect()
+    }
+
+    /// The highest cluster version in the databases that can be read. The program of another unit may not fit its data.
+    async fn stored_version(&self, cluster: &Cluster<'_>) -> Option<Version> {
+        let read = async |host: &Host| {
+            super::stored_cluster(&self.connection(host).await.ok()?, &host.paths.data).await.ok()??.version
+        };
+        let versions = futures::future::join_all(cluster.observed().map(|(host, _)| read(host))).await;
+        versions.into_iter().flatten().max()
     }
 
     /// The cluster version, from the first member that answers.
