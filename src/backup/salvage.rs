@@ -5,7 +5,7 @@ use super::session::{Backups, Opened};
 use super::store::{download, on_thread};
 use crate::cluster::bootstrap::Found;
 use crate::cluster::space::quota_in_settings;
-use crate::fleet::TaskError;
+use crate::fleet::{TaskError, stored_cluster};
 use crate::host::{
     AS_USER, Generation, HostFacts, HostLayout, RESTORE_DATA, RestoreRecord, Script, USER, with_parameters,
 };
@@ -100,7 +100,7 @@ impl Backups<'_> {
     /// The member's data is damaged, or cannot be copied.
     pub async fn salvage(&self, host: &Host) -> Result<Opened, TaskError> {
         let facts = self.fleet.facts(host).await?;
-        let mut opened = match self.replay(&Files::current(host, &facts)).await {
+        let mut opened = match self.replay_current(host, &facts).await {
             Ok(opened) => opened,
             Err(error) => self.salvage_database(host, &facts, &error).await?,
         };
@@ -163,7 +163,7 @@ impl Backups<'_> {
         let (files, mut replayed) = (Files::current(host, &facts), None);
         // Nothing is written on the hosts of such a cluster.
         if !host.adopted.is_some_and(|adopted| adopted.read_only) {
-            replayed = self.replay(&files).await.inspect_err(|error| self.warn(line(error))).ok();
+            replayed = self.replay_current(host, &facts).await.inspect_err(|error| self.warn(line(error))).ok();
             self.fleet.connection(host).await?.run(Script::new("delete the copy", &script(&files, "discard"))).await?;
         }
         let mut opened = match replayed {
@@ -295,6 +295,19 @@ impl Backups<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Applies the member's log, unless the program on its host would raise the version of the data.
+    async fn replay_current(&self, host: &Host, facts: &HostFacts) -> Result<Opened, TaskError> {
+        if facts.installation().is_foreign()
+            && let Some(program) = facts.started.as_ref().and_then(|started| started.version.as_ref())
+            && let Ok(Some(stored)) = stored_cluster(&self.fleet.connection(host).await?, &host.paths.data).await
+            && let Some(data) = stored.version.filter(|data| (1..program.minor).contains(&data.minor))
+        {
+            let problem = format!("etcd {program} on {} would upgrade the data of 3.{}", host.name, data.minor);
+            return Err(TaskError::refused(problem, "put the earlier program back"));
+        }
+        self.replay(&Files::current(host, facts)).await
     }
 
     async fn replay(&self, files: &Files<'_>) -> Result<Opened, TaskError> {
