@@ -13,6 +13,23 @@ pub(super) const HOST_KEY: &str = "host key";
 /// The keyword in [`ErrorKind::NoAlgorithmAllowed`] for host keys.
 pub(super) const HOST_KEY_ALGORITHMS: &str = "HostKeyAlgorithms";
 
+/// In OpenSSH's order, followed by two groups that OpenSSH lacks. Hosts in FIPS mode allow only the NIST curves and the groups,
+/// and a large group takes seconds of CPU time.
+const KEY_EXCHANGES: [kex::Name; 12] = [
+    kex::MLKEM768X25519_SHA256,
+    kex::CURVE25519,
+    kex::CURVE25519_PRE_RFC_8731,
+    kex::ECDH_SHA2_NISTP256,
+    kex::ECDH_SHA2_NISTP384,
+    kex::ECDH_SHA2_NISTP521,
+    kex::DH_GEX_SHA256,
+    kex::DH_G16_SHA512,
+    kex::DH_G18_SHA512,
+    kex::DH_G14_SHA256,
+    kex::DH_G15_SHA512,
+    kex::DH_G17_SHA512,
+];
+
 /// AES-GCM is the fastest with AES instructions, which servers have.
 const CIPHERS: [cipher::Name; 5] =
     [cipher::AES_256_GCM, cipher::CHACHA20_POLY1305, cipher::AES_256_CTR, cipher::AES_192_CTR, cipher::AES_128_CTR];
@@ -41,11 +58,11 @@ pub(super) fn preferred(
     expected: &Expected,
     rejected: &[HostKeyFacts],
 ) -> Result<Preferred, ErrorKind> {
-    let mut kex = Preferred::DEFAULT.kex.into_owned();
+    let mut kex = KEY_EXCHANGES.to_vec();
     if !allowed.kex.is_empty() {
         kex = restrict("KexAlgorithms", &allowed.kex, kex::ALL_KEX_ALGORITHMS, &[kex::NONE])?;
-        kex.extend(KEX_EXTENSIONS);
     }
+    kex.extend(KEX_EXTENSIONS);
     let mut ciphers = CIPHERS.to_vec();
     if !allowed.ciphers.is_empty() {
         ciphers = restrict("Ciphers", &allowed.ciphers, cipher::ALL_CIPHERS, &[cipher::NONE, cipher::CLEAR])?;
@@ -203,6 +220,14 @@ mod tests {
         let allowed = Algorithms { host_keys: list("ssh-ed25519-cert-v01@openssh.com"), ..Algorithms::default() };
         let [.., keys, certificates] = offered(&allowed, &Expected::default(), &[]).unwrap();
         assert_eq!((keys.as_str(), certificates.as_str()), ("", "ssh-ed25519-cert-v01@openssh.com"));
+    }
+
+    #[test]
+    fn the_nist_curves_come_before_all_groups() {
+        let [kex, ..] = offered(&Algorithms::default(), &Expected::default(), &[]).unwrap();
+        let (curves, _) = kex.split_once(",diffie-hellman").unwrap();
+        assert!(curves.ends_with("@libssh.org,ecdh-sha2-nistp256,ecdh-sha2-nistp384,ecdh-sha2-nistp521"), "{kex}");
+        assert!(kex.ends_with(",ext-info-c,kex-strict-c-v00@openssh.com") && !kex.contains("sha1"), "{kex}");
     }
 
     #[test]
