@@ -8,7 +8,7 @@ use std::net::IpAddr;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OpenPort {
     pub port: u16,
-    /// An address or a DNS name. `None` stands for everyone.
+    /// A member's address or DNS name, or a network of clients as `ADDRESS/LENGTH`. `None` stands for everyone.
     pub source: Option<String>,
 }
 
@@ -23,6 +23,24 @@ impl OpenPort {
         // ufw prints addresses in this form.
         let canonical = source.parse::<IpAddr>().map_or_else(|_| source.to_owned(), |address| address.to_string());
         is_valid.then_some(Self { port, source: Some(canonical) })
+    }
+
+    /// Reads a line of the host's record.
+    #[must_use]
+    pub fn from_record(line: &str) -> Option<Self> {
+        let (port, source) = line.split_once('/')?;
+        let port = port.parse().ok()?;
+        if let Some((address, length)) = source.split_once('/') {
+            let network = format!("{}/{}", address.parse::<IpAddr>().ok()?, length.parse::<u8>().ok()?);
+            return Some(Self { port, source: Some(network) });
+        }
+        if source.is_empty() { Some(Self { port, source: None }) } else { Self::for_peer(port, source) }
+    }
+
+    /// Whether it admits everyone or a network, rather than one member.
+    #[must_use]
+    pub fn is_for_clients(&self) -> bool {
+        self.source.as_ref().is_none_or(|source| source.contains('/'))
     }
 }
 
@@ -47,17 +65,14 @@ pub struct HostFirewall {
 impl HostFirewall {
     /// Reads a line of `observe.sh`.
     pub(super) fn read(&mut self, line: &str) {
-        match (line, line.split_once('/')) {
+        match (line, OpenPort::from_record(line)) {
             ("runs firewalld", _) => self.program = Some("firewalld"),
             ("runs ufw", _) => self.program = Some("ufw"),
             ("changed", _) => self.is_current = false,
             _ if line.starts_with("on ") => {
                 self.addresses = line.split_whitespace().skip(1).map(str::to_owned).collect()
             }
-            (_, Some((port, ""))) => self.open.extend(port.parse().map(|port| OpenPort { port, source: None })),
-            (_, Some((port, source))) => {
-                self.open.extend(port.parse().ok().and_then(|port| OpenPort::for_peer(port, source)))
-            }
+            (_, Some(rule)) => _ = self.open.insert(rule),
             _ => self.is_current |= Some(line) == self.program,
         }
     }

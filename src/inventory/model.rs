@@ -5,7 +5,7 @@ use super::tls::Tls;
 use etcd::identity::ClusterId;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::PathBuf;
 
@@ -23,6 +23,7 @@ pub struct Inventory {
     pub digests: BTreeMap<semver::Version, BTreeMap<release::Arch, String>>,
     pub pki: pki::Settings,
     pub firewall: Firewall,
+    pub client_networks: Option<ClientNetworks>,
     pub backup: BackupSettings,
     /// The user as which etcd-ha calls the members, and the source of its password.
     pub auth: Option<(String, storage::SecretSource)>,
@@ -199,6 +200,14 @@ pub enum Hardening {
     Full,
     /// For hosts on which systemd cannot hide files from a service, such as unprivileged containers.
     Minimal,
+}
+
+/// For whom a managed firewall opens the ports for clients and metrics.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ClientNetworks {
+    All,
+    /// At least one, each as `ADDRESS/LENGTH`.
+    Only(BTreeSet<String>),
 }
 
 /// What etcd-ha does with the hosts' firewalls.

@@ -65,6 +65,8 @@ pub(super) struct Inventory {
     pub(super) hardening: Field<Hardening>,
     /// `manage` opens the ports in firewalld or ufw, the peer port only for members, and closes them when members leave. Default: ignore.
     pub(super) firewall: Field<Firewall>,
+    /// Networks and addresses for which `firewall: manage` opens the ports for clients and metrics, or `all`. Default: all, unless the hosts' firewalls limit the port already.
+    pub(super) client_networks: Field<Texts>,
     /// When backups are taken, where they go, and how long they stay.
     pub(super) backup: Field<Backup>,
     /// The members' hosts. An odd number: 3 members tolerate one failure, 5 tolerate two.

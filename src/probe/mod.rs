@@ -10,5 +10,5 @@ pub use latency::Latency;
 pub use names::{MISRESOLVED_HINT, misresolved};
 pub use ports::{Port, PortProbe, PortState, narrow_paths, probe_and_measure, probe_ports};
 pub(crate) use ports::{listen_address, socket};
-pub use reach::{NARROW_HINT, Reach, firewall_commands, probe_peers};
+pub use reach::{LIMITED_HINT, NARROW_HINT, Reach, firewall_commands, probe_peers};
 pub use writer::{Tally, Writer};

@@ -5,7 +5,7 @@ use super::ports::{Port, PortProbe, PortState, probe_ports};
 use crate::desired::config::peer_url;
 use crate::fleet::{Fleet, TaskError};
 use crate::host::{Script, with_parameters};
-use crate::inventory::Host;
+use crate::inventory::{Firewall, Host};
 use common::error::ExitStatus;
 use std::net::IpAddr;
 
@@ -23,6 +23,10 @@ pub struct Reach {
 /// What to do about [`PortState::Narrow`].
 pub const NARROW_HINT: &str = "a network between the hosts, such as a VPN or VXLAN, has a smaller MTU than their interfaces: set \
                                that MTU on the hosts (`ip link set dev eth0 mtu 1400`, and in their network settings)";
+
+/// What to do about a client port that a managed firewall keeps closed.
+pub const LIMITED_HINT: &str =
+    "set `client_networks`, which admits the members, too, or change your own firewall rules";
 
 /// What to do about a name that a host cannot resolve.
 const UNRESOLVED_HINT: &str =
@@ -91,14 +95,14 @@ pub async fn probe_peers(fleet: &Fleet) -> Reach {
     match peers.iter().find(|probe| probe.state.problem().is_some()) {
         None => {
             for (to, host) in hosts.iter().enumerate() {
-                if let Some(warning) = closed_client_port(&hosts, to, &clients)
+                if let Some(warning) = closed_client_port(&hosts, to, &clients, fleet.inventory.firewall)
                     && !keeps_clients_out(fleet, host).await
                 {
                     reach.warnings.push(warning);
                 }
             }
         }
-        Some(_) if fleet.inventory.firewall == crate::inventory::Firewall::Manage => {
+        Some(_) if fleet.inventory.firewall == Firewall::Manage => {
             let hint = "look for a rule of your own or another firewall that blocks the peer port, or correct `address`; \
                         add an address from which a host connects to its `extra_names`";
             reach.hint.get_or_insert(hint.to_owned());
@@ -127,13 +131,17 @@ async fn keeps_clients_out(fleet: &Fleet, host: &Host) -> bool {
 }
 
 /// The warning if another host does not reach this one's client port. The controller would not notice: it goes through SSH.
-fn closed_client_port(hosts: &[&Host], to: usize, probes: &[PortProbe]) -> Option<String> {
+fn closed_client_port(hosts: &[&Host], to: usize, probes: &[PortProbe], firewall: Firewall) -> Option<String> {
     let is_closed = |probe: &&PortProbe| probe.to == to && probe.from != to && probe.state.problem().is_some();
     let (from, Host { name, client_port, .. }) = (&hosts[probes.iter().find(is_closed)?.from].name, hosts[to]);
+    let advice = if firewall == Firewall::Manage {
+        format!("To change that, {LIMITED_HINT}")
+    } else {
+        format!("On `{name}`, run {}", firewall_commands(*client_port))
+    };
     Some(format!(
         "host `{from}` does not reach the client port of `{name}`. Clients may not either, and each member takes its own \
-         scheduled backups. On `{name}`, run {}",
-        firewall_commands(*client_port)
+         scheduled backups. {advice}"
     ))
 }
 

@@ -513,7 +513,10 @@ fn the_schema_describes_every_key() {
     assert_eq!(schema["required"], serde_json::json!(["cluster", "hosts"]));
     assert_eq!(schema["$defs"]["Host"]["required"], serde_json::json!(["name", "address"]));
     for (definition, want) in [
-        (None, "adopted auth backup cluster etcd firewall hardening hosts paths pki release service ssh tls unit"),
+        (
+            None,
+            "adopted auth backup client_networks cluster etcd firewall hardening hosts paths pki release service ssh tls unit",
+        ),
         (Some("Tls"), "client_certificates clients peers"),
         (Some("Auth"), "password user"),
         (Some("Adopted"), "cluster_id read_only"),

@@ -108,3 +108,62 @@ pub fn the_peer_port_is_open_for_members_only() {
     site.run("destroy --yes-destroy lab").exits(0);
     assert_only_own_rules(&site);
 }
+
+/// node03 is a client with two addresses, of which the user has admitted only the first.
+pub fn limits_of_the_user_hold_and_rules_survive_a_reboot() {
+    let site = Site::up_from(3, "firewalls").with_release();
+    let clients = [site.lab.address(3), site.lab.address(40)];
+    let [admitted, stranger] = &clients;
+    on(&site, 3, &format!("ip address add {stranger}/32 dev eth0"));
+    // For each of the two addresses, whether it reaches the client ports of the two members.
+    let reached = || {
+        clients.each_ref().map(|from| {
+            [1, 2].map(|host| {
+                let to = site.lab.address(host);
+                on(&site, 3, &format!("ip route replace {to} dev eth0 src {from}"));
+                site.lab.exec("node03", &format!("timeout 5 bash -c ': </dev/tcp/{to}/2379'")).status.success()
+            })
+        })
+    };
+    let write = |more: &str| {
+        let sections = format!("tls: {{ clients: http }}\nfirewall: manage\n{more}\n");
+        site.write(&Inventory { sections, ..site.inventory(1..=2) });
+    };
+    for command in [
+        format!("firewall-offline-cmd --zone=work --add-source={admitted}"),
+        "firewall-offline-cmd --zone=work --add-service=etcd-client".to_owned(),
+        "systemctl enable --now firewalld; firewall-cmd --zone=internal --change-interface=eth0".to_owned(),
+    ] {
+        on(&site, 1, &command);
+    }
+    on(&site, 2, r"printf '[db]\ntitle=db\ndescription=db\nports=2370:2379/tcp\n' >/etc/ufw/applications.d/db");
+    on(
+        &site,
+        2,
+        &format!("ufw allow 22/tcp; ufw allow from {admitted} to any app db; ufw logging off; ufw --force enable"),
+    );
+    write("");
+    site.run("deploy").exits(0).says(&["your setting on `node01`", "your setting on `node02`"]);
+    assert_eq!(reached(), [[true; 2], [false; 2]]);
+
+    write("client_networks: all");
+    site.run("plan").exits(0).says(&["clients need no credentials"]).never_says(&["more change"]);
+    site.run("deploy").exits(0);
+    site.lab.run(&["reboot", "node01"]);
+    site.wait_until_healthy();
+    assert_eq!(on(&site, 1, "systemctl start firewalld; firewall-cmd --zone=internal --list-interfaces"), "");
+    assert_eq!(reached(), [[true; 2]; 2]);
+
+    write("client_networks: [192.0.2.0/24, 'fd00::/32', 198.51.100.1]");
+    site.run("plan").exits(0).says(&["2379 for 192.0.2.0/24", "close port 2379 for all"]).never_says(&["credentials"]);
+    site.run("deploy").exits(0);
+    site.run("deploy").exits(0).is_unchanged(2);
+    assert_eq!(reached(), [[true; 2], [false; 2]]);
+
+    // No file shows this change.
+    on(&site, 1, "firewall-cmd --zone=home --change-interface=eth0");
+    site.run("deploy").exits(0).says(&["firewalld on `node01`: check the rules"]);
+    write(&format!("client_networks: {stranger}/31"));
+    site.run("deploy").exits(0);
+    assert_eq!(reached(), [[true; 2]; 2]);
+}

@@ -182,6 +182,7 @@ fn main() -> ExitCode {
         backups::backups_reach_s3_and_ssh_targets_that_restart,
         buckets::s3s_fs_keeps_backups_in_parts,
         buckets::rclone_keeps_backups_in_parts,
+        firewalls::limits_of_the_user_hold_and_rules_survive_a_reboot,
         firewalls::the_peer_port_is_open_for_members_only,
         systems::a_cluster_lives_on_debian_11,
         systems::a_cluster_lives_on_debian_13,

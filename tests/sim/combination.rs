@@ -136,7 +136,11 @@ impl Combination {
             Protocols::Tls => "",
         };
         let has_password = self.authentication == Authentication::Passwords;
-        let firewall = if self.has_firewall { "firewall: manage\n" } else { "" };
+        let firewall = match (self.has_firewall, self.protocols) {
+            (false, _) => "",
+            (true, Protocols::Tls) => "firewall: manage\n",
+            (true, _) => "firewall: manage\nclient_networks: [10.20.0.0/16]\n",
+        };
         tls.to_owned()
             + firewall
             + if has_password { "auth: { user: root, password: { file: password } }\n" } else { "" }

@@ -38,7 +38,8 @@ impl Site {
     pub fn reaches(&self, from: usize, to: usize) -> bool {
         let is_linked = || self.peers[from][to] && self.machines[from].up && self.machines[to].up;
         let is_open = || {
-            let mut sources = self.machines[to].disk.open_ports.iter().filter_map(|rule| rule.source.as_deref());
+            let of_peers = self.machines[to].disk.open_ports.iter().filter(|rule| rule.port == 2380);
+            let mut sources = of_peers.filter_map(|rule| rule.source.as_deref());
             !self.machines[to].has_firewall || sources.any(|source| crate::host_files::place(source) == from)
         };
         from == to || (is_linked() && is_open() && self.trust_each_other(from, to))

@@ -128,12 +128,13 @@ fn plan(plan: &Plan, inventory: &Inventory, style: Style, full: bool) -> String 
     text
 }
 
-/// Keeps the first of several changes that one task makes on the same hosts. Settings have no task and are all kept.
+/// Keeps the first of several changes that one task makes on the same hosts. Settings, which have no task, and firewall rules
+/// are all kept.
 fn shorten(changes: Vec<Change<'_>>) -> Vec<Change<'_>> {
     let mut kept: Vec<Change<'_>> = Vec::new();
     for change in changes {
         let similar = |known: &&mut Change<'_>| (known.task, &known.hosts) == (change.task, &change.hosts);
-        match kept.iter_mut().find(similar).filter(|known| !known.task.is_empty()) {
+        match kept.iter_mut().find(similar).filter(|known| !["", "firewall"].contains(&known.task)) {
             Some(known) => known.more += 1,
             None => kept.push(change),
         }

@@ -53,7 +53,11 @@ pub async fn check(
     let paths = paths::paths(&reached, &probes, &latencies);
     let timing = paths::timing(&paths, slowest_disk(hosts, &answers));
     let is_closed = |answer: &Answer| answer.facts.firewall.program.is_some() && !answer.facts.firewall.is_current;
-    let lacks_rules = cluster.iter().any(|cluster| !crate::tasks::Firewall { close: None }.changes(cluster).is_empty());
+    let mut firewall = crate::tasks::Firewall::default();
+    if all && let Ok(informed) = Box::pin(firewall.informed(fleet)).await {
+        firewall = informed;
+    }
+    let lacks_rules = cluster.iter().any(|cluster| !firewall.changes(cluster).is_empty());
     let opens_ports =
         fleet.inventory.firewall == Firewall::Manage && (lacks_rules || answers.iter().flatten().any(is_closed));
     let mut report = Report { findings: Vec::new(), paths, timing };
@@ -69,7 +73,10 @@ pub async fn check(
                 findings.extend(
                     network::judge(host, &reached, &probes)
                         .into_iter()
-                        .map(|finding| network::before_opening(finding, opens_ports)),
+                        .map(|finding| network::before_opening(finding, opens_ports))
+                        .map(|finding| {
+                            network::without_widening(finding, fleet.inventory.firewall == Firewall::Manage)
+                        }),
                 );
                 let own = names.iter().filter(|(asked, _)| reached[*asked].name == host.name);
                 findings.extend(own.map(|(_, problem)| network::wrong_name(problem)));

@@ -2,7 +2,9 @@
 
 use super::finding::{Finding, Source, Verdict};
 use crate::inventory::Host;
-use crate::probe::{MISRESOLVED_HINT, NARROW_HINT, Port, PortProbe, PortState, firewall_commands};
+use crate::probe::{LIMITED_HINT, MISRESOLVED_HINT, NARROW_HINT, Port, PortProbe, PortState, firewall_commands};
+
+const CLIENT_PORTS: &str = "client ports";
 
 /// Judges the probes of one host. `hosts` are all probed hosts.
 pub(super) fn judge(host: &Host, hosts: &[&Host], probes: &[PortProbe]) -> Vec<Finding> {
@@ -52,7 +54,7 @@ fn can_listen(probe: &PortProbe) -> Option<Finding> {
 fn reaches_others(port: Port, hosts: &[&Host], probes: &[&PortProbe]) -> Finding {
     let (subject, name) = match port {
         Port::Peer => ("peer ports", "peer"),
-        Port::Client => ("client ports", "client"),
+        Port::Client => (CLIENT_PORTS, "client"),
     };
     let others = hosts.len() - 1;
     let open = probes.iter().filter(|probe| probe.state == PortState::Open).count();
@@ -88,6 +90,18 @@ fn reaches_others(port: Port, hosts: &[&Host], probes: &[&PortProbe]) -> Finding
         hint: (verdict == Verdict::Failed).then_some(hint),
         ..Finding::new(subject, verdict, measured.join(", ")).expected("all other hosts, within 3 s", Source::ETCD_HA)
     }
+}
+
+/// With a managed firewall, the usual commands would undo the user's limit of the client port.
+pub(super) fn without_widening(mut finding: Finding, is_managed: bool) -> Finding {
+    if is_managed
+        && finding.subject == CLIENT_PORTS
+        && finding.verdict == Verdict::Failed
+        && finding.hint.as_deref() != Some(NARROW_HINT)
+    {
+        finding.hint = Some(LIMITED_HINT.to_owned());
+    }
+    finding
 }
 
 /// A closed port is no failure if `deploy` is going to open ports.

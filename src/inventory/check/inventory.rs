@@ -56,6 +56,7 @@ pub(in crate::inventory) fn check(
     let (release, digests) = checker.release(&written.release.value().unwrap_or_default(), &version);
     let mut pki = checker.pki(&written.pki.value().unwrap_or_default(), path);
     let firewall = written.firewall.value().unwrap_or_default();
+    let client_networks = written.client_networks.at.map(|networks| checker.client_networks(&networks, firewall));
     let backup = written.backup.value().unwrap_or_default();
     if let Some(hosts) = written.hosts.at.as_ref().filter(|hosts| hosts.value.is_empty()) {
         checker.refuse(&hosts.span, "there are no hosts", "write each as `- { name: node01, address: 10.0.0.1 }`");
@@ -83,6 +84,7 @@ pub(in crate::inventory) fn check(
         digests,
         pki,
         firewall,
+        client_networks,
         backup,
         auth,
         hosts,

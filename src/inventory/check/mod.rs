@@ -7,5 +7,6 @@ mod existing;
 mod host;
 mod inventory;
 mod members;
+mod networks;
 
 pub(super) use inventory::check;

@@ -3,7 +3,7 @@
 use crate::cluster::Cluster;
 use crate::fleet::{Fleet, TaskError};
 use crate::probe::probe_peers;
-use crate::tasks::{ControllerTask, Decision};
+use crate::tasks::{ControllerTask, Decision, Firewall};
 use serde::Deserialize;
 
 /// Check that every host reaches every other's peer port.
@@ -16,8 +16,11 @@ impl ControllerTask for CheckPeers {
         Ok(Decision::Probe)
     }
 
-    async fn apply(&self, _cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
-        let reach = probe_peers(fleet).await;
+    async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
+        let mut reach = probe_peers(fleet).await;
+        if !reach.failures.is_empty() && Firewall::set_again(cluster, fleet).await? {
+            reach = Box::pin(probe_peers(fleet)).await;
+        }
         for message in &reach.warnings {
             fleet.warn("controller", message.clone());
         }

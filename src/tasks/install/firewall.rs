@@ -1,25 +1,35 @@
 //! `firewall`: opens and closes the members' ports. A member that joins or leaves concerns all hosts, whatever the run is limited to.
 
+mod clients;
+mod inspection;
+mod urls;
+
+pub use clients::Inspections;
+pub use inspection::Inspection;
+
 use crate::cluster::{Change, Cluster};
-use crate::desired::config::options_in;
 use crate::fleet::{Fleet, TaskError};
 use crate::host::{HostFacts, HostLayout, OpenPort, Script, with_parameters};
 use crate::inventory::{self, Host, is_loopback};
 use crate::tasks::{ControllerTask, Decision, Summary};
 use common::error::line;
-use etcd::client::{Listed, MemberUrl};
+use etcd::client::Listed;
 use futures::future::join_all;
 use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use urls::{active_urls, urls};
 
 type Rules = BTreeSet<OpenPort>;
 
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Firewall {
     #[serde(default)]
     pub close: Option<Close>,
+    /// Empty before [`Firewall::informed`].
+    #[serde(skip)]
+    pub inspections: Inspections,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -33,19 +43,8 @@ fn is_managed(cluster: &Cluster<'_>) -> bool {
     cluster.inventory.firewall == inventory::Firewall::Manage
 }
 
-fn urls(texts: &[String]) -> impl Iterator<Item = MemberUrl> {
-    texts.iter().filter_map(|text| text.parse().ok())
-}
-
 fn staying<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = &'a Host> {
     cluster.inventory.hosts.iter().filter(|host| Some(host.name.as_str()) != cluster.local.leaving)
-}
-
-/// The URLs in an option of the host's active files, if other hosts can reach them. After a rollback, the inventory has others.
-fn active_urls(facts: &HostFacts, option: &str) -> Vec<MemberUrl> {
-    let options = options_in(facts.environment.as_deref().unwrap_or_default());
-    let list = options.iter().find_map(|line| line.strip_prefix(option)?.strip_prefix('=')).unwrap_or_default();
-    list.split(',').filter_map(|text| text.parse::<MemberUrl>().ok()).filter(|url| !is_loopback(url.host())).collect()
 }
 
 /// The addresses at which other machines reach the member, also the one from which it is about to move.
@@ -77,10 +76,9 @@ fn needed(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> Rules {
     };
     let listed = cluster.members.iter().flat_map(|members| members.list()).filter(|member| !has_left(member));
     let mut sources = other_addresses(listed.clone(), host);
-    let (mut peer_ports, mut client_ports) = (vec![host.peer_port], vec![host.client_port]);
+    let mut peer_ports = vec![host.peer_port];
     for member in listed.filter(|member| member.name == host.name) {
         peer_ports.extend(urls(&member.peer_urls).map(|url| url.port()));
-        client_ports.extend(urls(&member.client_urls).map(|url| url.port()));
     }
     for other in staying(cluster).filter(|other| other.name != host.name) {
         // A host with several addresses may connect from another one than it listens on.
@@ -97,16 +95,50 @@ fn needed(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> Rules {
         sources.extend(source().into_iter().chain([other.peer_address().to_owned()]));
         sources.extend(other.extra_addresses().map(|address| address.to_string()));
     }
-    let public =
-        client_ports.into_iter().filter(|_| !host.is_private()).chain(host.metrics.map(|metrics| metrics.port));
-    let active = ["ETCD_LISTEN_CLIENT_URLS", "ETCD_LISTEN_METRICS_URLS"].map(|option| active_urls(facts, option));
-    let public = public.chain(active.iter().flatten().map(MemberUrl::port));
     let of_peers =
         peer_ports.iter().flat_map(|port| sources.iter().filter_map(|source| OpenPort::for_peer(*port, source)));
-    of_peers.chain(public.map(|port| OpenPort { port, source: None })).collect()
+    of_peers.chain(clients::client_rules(cluster, host, facts, &sources)).collect()
 }
 
 impl Firewall {
+    /// The task with the rules that the firewalls really have, if it may open ports.
+    pub(crate) async fn informed(&self, fleet: &Fleet) -> Result<Self, TaskError> {
+        if self.close.is_some() || fleet.inventory.firewall != inventory::Firewall::Manage {
+            return Ok(self.clone());
+        }
+        let cluster = fleet.observe(None, self.needs(), None).await?;
+        let hosts = cluster.observed().filter(|(_, facts)| facts.firewall.program.is_some());
+        let inspections = join_all(hosts.map(|(host, facts)| inspect(fleet, host, facts))).await;
+        Ok(Self { close: None, inspections: Inspections(inspections.into_iter().collect::<Result<_, _>>()?) })
+    }
+
+    /// Sets the recorded rules for members and networks again. Returns whether any host has such a record.
+    pub(crate) async fn set_again(cluster: &Cluster<'_>, fleet: &Fleet) -> Result<bool, TaskError> {
+        let hosts = cluster.observed().filter(|(_, facts)| Self::has_rules(cluster, facts));
+        let results = join_all(hosts.map(|(host, facts)| {
+            let for_all = facts.firewall.open.iter().filter(|rule| rule.source.is_none());
+            set(fleet, host, facts, &facts.firewall.open, for_all.cloned().collect())
+        }));
+        Ok(!results.await.into_iter().collect::<Result<Vec<()>, _>>()?.is_empty())
+    }
+
+    /// The rules for everyone that may stay where the firewall has them, but must not be added anywhere.
+    fn frozen(&self, cluster: &Cluster<'_>, host: &Host, facts: &HostFacts, rules: &Rules) -> Rules {
+        let needed = needed(cluster, host, facts);
+        let may_be_added = |rule: &OpenPort| {
+            self.close.is_none()
+                && needed.contains(rule)
+                && self.inspections.overridden_by(rule, cluster, host, facts).is_none()
+        };
+        rules.iter().filter(|rule| rule.source.is_none() && !may_be_added(rule)).cloned().collect()
+    }
+
+    /// The recorded rules that have to be added again.
+    fn lost(&self, cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> Rules {
+        let missing: Rules = self.inspections.0.get(&host.name).into_iter().flat_map(Inspection::missing).collect();
+        &missing - &self.frozen(cluster, host, facts, &missing)
+    }
+
     /// Whether the host has missed the join of a member. Rules that only the inventory asks for are left to `deploy`.
     pub(crate) fn keeps_member_out(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> bool {
         let others = other_addresses(cluster.members.iter().flat_map(|members| members.list()), host);
@@ -123,7 +155,14 @@ impl Firewall {
     fn desired(&self, cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> Rules {
         let (open, leaving) = (&facts.firewall.open, cluster.leaving());
         match self.close {
-            None if is_managed(cluster) => open | &needed(cluster, host, facts),
+            None if is_managed(cluster) => {
+                let mut rules = open | &needed(cluster, host, facts);
+                rules.retain(|rule| {
+                    self.inspections.overridden_by(rule, cluster, host, facts).is_none()
+                        || self.inspections.access(host, rule.port).is_opened_by_us
+                });
+                rules
+            }
             None => open.clone(),
             Some(close) if close == Close::All || leaving == Some(host) || open.is_empty() => Rules::new(),
             Some(_) => {
@@ -139,10 +178,15 @@ impl Firewall {
                     leaving.and_then(|gone| OpenPort::for_peer(rule.port, gone.peer_address())).as_ref() == Some(rule)
                 };
                 let needed = needed(cluster, host, facts);
-                open.iter()
-                    .filter(|rule| needed.contains(rule) || !(knows_all || is_of_leaving(rule)))
-                    .cloned()
-                    .collect()
+                let may_close = |rule: &OpenPort| {
+                    if !rule.is_for_clients() {
+                        return knows_all || is_of_leaving(rule);
+                    }
+                    // A removal has not opened the port for the networks that replace this rule.
+                    let is_replaced = is_managed(cluster) && needed.iter().any(|other| other.port == rule.port);
+                    if is_replaced { leaving.is_none() } else { knows_all }
+                };
+                open.iter().filter(|rule| needed.contains(rule) || !may_close(rule)).cloned().collect()
             }
         }
     }
@@ -154,8 +198,11 @@ impl Firewall {
         let verifies = self.close.is_none() && is_managed(cluster);
         all.map(|(host, facts)| (host, facts, self.desired(cluster, host, facts)))
             .filter(|(host, facts, rules)| {
-                let is_current =
-                    || facts.firewall.is_current && addresses(host, facts).is_subset(&facts.firewall.addresses);
+                let is_current = || {
+                    facts.firewall.is_current
+                        && addresses(host, facts).is_subset(&facts.firewall.addresses)
+                        && self.lost(cluster, host, facts).is_empty()
+                };
                 *rules != facts.firewall.open || (verifies && !is_current() && !rules.is_empty())
             })
             .collect()
@@ -166,13 +213,17 @@ impl ControllerTask for Firewall {
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
         let summary = |(host, facts, rules): (&Host, &HostFacts, Rules)| {
             let named = |rule: &OpenPort| format!("{} for {}", rule.port, rule.source.as_deref().unwrap_or("all"));
-            let ports: Vec<String> = rules.symmetric_difference(&facts.firewall.open).map(named).collect();
+            let open = &facts.firewall.open;
+            let changed = if self.close.is_some() { open - &rules } else { &rules - open };
+            let ports: Vec<String> = changed.iter().map(named).collect();
+            let lost: Vec<String> = self.lost(cluster, host, facts).iter().map(named).collect();
+            let again = if lost.is_empty() { String::new() } else { format!("; set port {} again", lost.join(", ")) };
             let place = format!("{} on `{}`", facts.firewall.program.unwrap_or_default(), host.name);
             Summary::new(match self.close {
                 _ if ports.is_empty() => {
-                    format!("{place}: check the rules, since the firewall or an address has changed")
+                    format!("{place}: check the rules, since the firewall or an address has changed{again}")
                 }
-                None => format!("{place}: open port {}", ports.join(", ")),
+                None => format!("{place}: open port {}{again}", ports.join(", ")),
                 Some(_) => format!("{place}: close port {}", ports.join(", ")),
             })
         };
@@ -180,23 +231,33 @@ impl ControllerTask for Firewall {
     }
 
     fn verify(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
-        if self.close.is_some() { Ok(Decision::Nothing) } else { self.check(cluster) }
+        if self.close.is_some() {
+            return Ok(Decision::Nothing);
+        }
+        let mut applied = self.clone();
+        applied.inspections.0.values_mut().for_each(Inspection::forget_missing);
+        applied.check(cluster)
     }
 
     fn warnings(&self, cluster: &Cluster<'_>) -> Vec<String> {
-        let without = cluster
-            .observed()
-            .filter(|(_, facts)| self.close.is_none() && is_managed(cluster) && facts.firewall.program.is_none());
+        if self.close.is_some() || !is_managed(cluster) {
+            return Vec::new();
+        }
+        let without = cluster.observed().filter(|(_, facts)| facts.firewall.program.is_none());
         without
             .map(|(host, _)| {
                 format!("`firewall: manage` does nothing on `{}`, where neither firewalld nor ufw is on", host.name)
             })
+            .chain(self.inspections.client_warnings(cluster))
             .collect()
     }
 
     async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
         let changes = self.changes(cluster);
-        for result in join_all(changes.iter().map(|(host, facts, rules)| set(fleet, host, facts, rules))).await {
+        let scripts = changes
+            .iter()
+            .map(|(host, facts, rules)| set(fleet, host, facts, rules, self.frozen(cluster, host, facts, rules)));
+        for result in join_all(scripts).await {
             match result {
                 // An open port must not hold up the rest of a removal.
                 Err(error) if self.close.is_some() && !error.is_of_lock() => {
@@ -209,18 +270,30 @@ impl ControllerTask for Firewall {
     }
 }
 
-async fn set(fleet: &Fleet, host: &Host, facts: &HostFacts, rules: &Rules) -> Result<(), TaskError> {
+fn script(host: &Host, facts: &HostFacts, rules: &Rules, frozen: &Rules, body: &str) -> String {
+    let words = |rules: &Rules| rules.iter().map(|rule| format!("{rule} ")).collect::<String>();
     let layout = HostLayout::of(host);
-    let text = with_parameters(
+    with_parameters(
         &[
             ("PROGRAM", &facts.firewall.program.unwrap_or_default()),
             ("UNIT", &layout.unit),
             ("RECORD", &layout.firewall_record()),
             ("ADDRESSES", &Vec::from_iter(addresses(host, facts)).join(" ")),
-            ("RULES", &rules.iter().map(|rule| format!("{rule} ")).collect::<String>()),
+            ("RULES", &words(rules)),
+            ("FROZEN", &words(frozen)),
         ],
-        include_str!("firewall.sh"),
-    );
+        &[include_str!("firewall.sh"), body].concat(),
+    )
+}
+
+async fn inspect(fleet: &Fleet, host: &Host, facts: &HostFacts) -> Result<(String, Inspection), TaskError> {
+    let text = script(host, facts, &facts.firewall.open, &Rules::new(), include_str!("firewall/inspect.sh"));
+    let answer = fleet.connection(host).await?.run(Script::read_only("read the firewall's rules", &text)).await?;
+    Ok((host.name.clone(), Inspection(String::from_utf8_lossy(&answer).into_owned())))
+}
+
+async fn set(fleet: &Fleet, host: &Host, facts: &HostFacts, rules: &Rules, frozen: Rules) -> Result<(), TaskError> {
+    let text = script(host, facts, rules, &frozen, include_str!("firewall/set.sh"));
     let connection = fleet.connection(host).await?;
     fleet.note_begin(host, &connection).await?;
     connection.run(Script::new("change the firewall", &text)).await?;

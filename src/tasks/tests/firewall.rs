@@ -2,7 +2,10 @@
 
 use super::scene::Scene;
 use super::{Case, case, changes, nothing};
-use crate::host::with_parameters;
+use crate::host::{OpenPort, with_parameters};
+use crate::inventory::{ClientNetworks, ClientSchemes};
+use crate::tasks::install::firewall::{Inspection, Inspections};
+use crate::tasks::{ControllerTask as _, Firewall};
 use common::testing::{SHELLS, run_in, shells};
 
 const SCRIPT: &str = include_str!("../install/firewall.sh");
@@ -49,8 +52,94 @@ fn each_address_of_a_member_has_its_zone() {
     }
 }
 
+#[test]
+fn rules_go_into_the_zones_of_both_configurations_but_no_blocklist() {
+    let (functions, _) = SCRIPT.split_once("\nresolved=").unwrap();
+    let text = format!(
+        r#"{HOST}{functions}
+settings() {{
+  if [ "$1" = --permanent ]; then echo 'boot interfaces: eth1'; else echo 'now interfaces: eth1'; fi
+  printf '%s sources: 10.0.0.0/8\n' apps bad hardened
+  printf '%s\n' 'now target: default' 'bad target: %%REJECT%%' 'bad services: ' 'hardened target: DROP' 'hardened services: ssh'
+}}
+read_firewalld
+for one in 2379/any 2380/10.0.1.6; do for scope in "$runtime" "$permanent"; do
+  missing_in_zones "$scope" $one | cut -d ' ' -f 1 | xargs >&2
+done; done"#
+    );
+    let script = with_parameters(&[("ADDRESSES", &"10.0.1.5"), ("UNIT", &"etcd.service")], &text);
+    for shell in shells(&SHELLS) {
+        let want = "apps now\napps boot now\napps hardened now\napps boot hardened now";
+        assert_eq!(run_in(shell, &script, b"", None).stderr.trim_end(), want, "{shell}");
+    }
+}
+
+#[test]
+fn a_limit_of_the_user_is_not_widened() {
+    let limit = "mark m\ntuple allow tcp 2379 0.0.0.0/0 any 10.0.0.0/8 in";
+    let with_ours = &*format!("{limit}\ntuple allow tcp 2379 0.0.0.0/0 any 0.0.0.0/0 in comment=6d");
+    let old = || with_ufw(&[56, 57]);
+    let new = || old().facts(|facts| facts.firewall.open.clear());
+    let mut for_all = new();
+    for_all.inventory.client_networks = Some(ClientNetworks::All);
+    for (what, mut scene, host, inspection, is_open, warning) in [
+        ("no limit", new(), "node01", "", true, ""),
+        ("a limit", new(), "node01", limit, false, "is not opened"),
+        ("on another host", new(), "node02", limit, false, "is not opened"),
+        ("a rule of an earlier run", old(), "node01", with_ours, true, "stays open for all"),
+        ("the user has deleted that rule", old(), "node01", limit, false, "is not opened"),
+        ("the inventory admits all", for_all, "node01", limit, true, ""),
+        ("a list of networks", with_network(new()), "node01", limit, false, ""),
+    ] {
+        scene.inventory.hosts[0].tls.clients = ClientSchemes::Both;
+        let task = Firewall {
+            close: None,
+            inspections: Inspections([(host.to_owned(), Inspection(inspection.to_owned()))].into()),
+        };
+        let cluster = scene.cluster();
+        let recorded = cluster.observed().next().unwrap().1.firewall.open.clone();
+        let rules = task.changes(&cluster).pop().map_or(recorded, |(_, _, rules)| rules);
+        assert_eq!(rules.contains(&OpenPort { port: 2379, source: None }), is_open, "{what}");
+        let warnings = task.warnings(&cluster).join("\n");
+        assert!(warnings.contains(warning) && warnings.contains("no credentials") == is_open, "{what}: {warnings}");
+    }
+}
+
+fn with_network(mut scene: Scene) -> Scene {
+    scene.inventory.client_networks = Some(ClientNetworks::Only(["10.20.0.0/16".to_owned()].into()));
+    scene
+}
+
 pub(super) fn cases() -> Vec<Case> {
     vec![
+        case(
+            "firewall",
+            "a list of networks",
+            with_network(with_ufw(&[56, 57])),
+            changes(["ufw on `node01`: open port 2379 for 10.19.0.56, 2379 for 10.19.0.57, 2379 for 10.20.0.0/16"]),
+        ),
+        case(
+            CLOSE,
+            "the list replaces the rule for all, also with a host down",
+            with_network(with_ufw(&[56, 57])).unobserved("node02"),
+            changes(["ufw on `node01`: close port 2379 for all"]),
+        ),
+        case(
+            CLOSE,
+            "a removal does not apply the list",
+            Scene { leaving: Some("node03".into()), ..with_network(with_ufw(&[56])) },
+            nothing(),
+        ),
+        case(
+            "firewall",
+            "an old inventory lacks the list",
+            with_ufw(&[56, 57]).facts(|facts| {
+                let rules = ["2379/10.19.0.56", "2379/10.19.0.57", "2379/10.20.0.0/16"];
+                facts.firewall.open.retain(|rule| rule.source.is_some());
+                facts.firewall.open.extend(rules.into_iter().filter_map(OpenPort::from_record));
+            }),
+            nothing(),
+        ),
         case("firewall", "not managed", Scene::fresh().facts(|facts| facts.firewall.program = Some("ufw")), nothing()),
         case("firewall", "all are open", with_ufw(&[56, 57, 99]), nothing()),
         case("firewall", "a new member", with_ufw(&[56]), changes(["ufw on `node01`: open port 2380 for 10.19.0.57"])),
@@ -136,7 +225,7 @@ const CLOSE: &str = r#"{"firewall": {"close": "unused"}}"#;
 
 /// The first host has its client port open, and its peer port for the addresses with these last numbers.
 fn with_ufw(peers: &[u8]) -> Scene {
-    use crate::host::{HostFirewall, OpenPort};
+    use crate::host::HostFirewall;
     let open = peers.iter().filter_map(|last| OpenPort::for_peer(2380, &format!("10.19.0.{last}")));
     let open = open.chain([OpenPort { port: 2379, source: None }]).collect();
     let mut scene = Scene::deployed().facts(|facts| {

@@ -1,0 +1,70 @@
+//! The key `client_networks`.
+
+use super::checker::Checker;
+use crate::inventory::{ClientNetworks, Firewall};
+use crate::yaml::{At, Problem, Texts};
+use common::words::{Finding, quoted};
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+const HELP: &str = "write a list of networks and addresses, such as `[10.0.0.0/24, 10.0.1.5]`, or only `all`";
+
+/// An address or a network as `ADDRESS/LENGTH`, in the spelling that the firewalls print.
+fn network(text: &str) -> Result<String, Finding> {
+    let invalid = || Finding::new(format!("{} is not a network", quoted(text))).help(HELP);
+    let (address, length) = text.split_once('/').map_or((text, None), |(address, length)| (address, Some(length)));
+    let address: IpAddr = address.parse().map_err(|_| invalid())?;
+    let bits: u32 = if address.is_ipv4() { 32 } else { 128 };
+    let length = length.map_or(Ok(bits), str::parse).map_err(|_| invalid())?;
+    let host_bits = bits.checked_sub(length).ok_or_else(invalid)?;
+    if length == 0 || (host_bits == 0 && address.is_unspecified()) {
+        let finding = Finding::new(format!("{} names no particular network", quoted(text)));
+        return Err(finding.help("`client_networks: all` admits everyone"));
+    }
+    let first = match address {
+        IpAddr::V4(address) => IpAddr::V4((address.to_bits() >> host_bits << host_bits).into()),
+        IpAddr::V6(address) => IpAddr::V6((address.to_bits() >> host_bits << host_bits).into()),
+    };
+    if first != address {
+        let finding = Finding::new(format!("{} is an address within a network", quoted(text)));
+        return Err(finding.help(format!("write `{first}/{length}` for the network, or `{address}` for one client")));
+    }
+    Ok(format!("{first}/{length}"))
+}
+
+impl Checker<'_> {
+    pub(super) fn client_networks(&mut self, written: &At<Texts>, firewall: Firewall) -> ClientNetworks {
+        if firewall != Firewall::Manage {
+            let message = "`client_networks` has no effect without `firewall: manage`";
+            self.refuse(&written.span, message, "add that line, or remove this one");
+        }
+        match &written.value.0[..] {
+            [] => self.refuse(&written.span, "`client_networks` is empty", HELP),
+            [only] if only.value == "all" => return ClientNetworks::All,
+            _ => {}
+        }
+        let mut networks = BTreeSet::new();
+        for text in &written.value.0 {
+            match network(&text.value) {
+                Ok(network) => _ = networks.insert(network),
+                Err(finding) => self.add(Problem::from_finding(finding, text.span.clone())),
+            }
+        }
+        ClientNetworks::Only(networks)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_network_has_one_spelling() {
+        for (text, want) in [("10.0.0.0/8", "10.0.0.0/8"), ("10.0.0.1", "10.0.0.1/32"), ("FD00:0::/8", "fd00::/8")] {
+            assert_eq!(network(text).ok().as_deref(), Some(want));
+        }
+        for text in ["", "all", "a.test", "10.0.0.1/8", "10.0.0.0/33", "10.0.0.0/", "::/0", "0.0.0.0", "10.0.0.0/8 x"] {
+            assert!(network(text).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! Decides who may reach the ports for clients and metrics.
+
+use super::inspection::{Inspection, PortAccess};
+use super::urls::{active_urls, urls};
+use crate::cluster::Cluster;
+use crate::host::{HostFacts, OpenPort};
+use crate::inventory::{ClientCertificates, ClientNetworks, Host, is_loopback};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The client ports in the inventory, the member list and the active files.
+fn client_ports(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> BTreeSet<u16> {
+    let mut ports: BTreeSet<u16> = active_urls(facts, "ETCD_LISTEN_CLIENT_URLS").iter().map(|url| url.port()).collect();
+    if !host.is_private() {
+        let own = cluster.members.iter().flat_map(|members| members.list()).filter(|member| member.name == host.name);
+        ports.extend(own.flat_map(|member| urls(&member.client_urls)).map(|url| url.port()));
+        ports.insert(host.client_port);
+    }
+    ports
+}
+
+fn metrics_ports(host: &Host, facts: &HostFacts) -> BTreeSet<u16> {
+    let active = active_urls(facts, "ETCD_LISTEN_METRICS_URLS");
+    active.iter().map(|url| url.port()).chain(host.metrics.map(|metrics| metrics.port)).collect()
+}
+
+/// The networks of the clients. Empty if there is no list. An inventory without the key may be old, so the hosts' records count then.
+fn networks(cluster: &Cluster<'_>) -> BTreeSet<String> {
+    match &cluster.inventory.client_networks {
+        Some(ClientNetworks::All) => BTreeSet::new(),
+        Some(ClientNetworks::Only(networks)) => networks.clone(),
+        None => {
+            let recorded = cluster.observed().flat_map(|(_, facts)| &facts.firewall.open);
+            recorded.filter(|rule| rule.is_for_clients()).filter_map(|rule| rule.source.clone()).collect()
+        }
+    }
+}
+
+/// The rules for clients, without regard to those of the user. The `members` use each other's client ports for scheduled backups.
+pub(super) fn client_rules(
+    cluster: &Cluster<'_>,
+    host: &Host,
+    facts: &HostFacts,
+    members: &[String],
+) -> BTreeSet<OpenPort> {
+    let networks = networks(cluster);
+    let client_ports = client_ports(cluster, host, facts);
+    let mut rules = BTreeSet::new();
+    for port in &client_ports | &metrics_ports(host, facts) {
+        rules.extend(networks.iter().map(|network| OpenPort { port, source: Some(network.clone()) }));
+        if networks.is_empty() {
+            rules.insert(OpenPort { port, source: None });
+        } else if client_ports.contains(&port) {
+            rules.extend(members.iter().filter_map(|member| OpenPort::for_peer(port, member)));
+        }
+    }
+    rules
+}
+
+fn needs_no_credentials(cluster: &Cluster<'_>, host: &Host) -> bool {
+    // A new cluster has no authentication, whatever the inventory says.
+    let has_passwords = cluster.inventory.auth.is_some() && cluster.observed().any(|(_, facts)| facts.has_wal());
+    !has_passwords && (host.tls.serves_http() || host.tls.client_certificates == ClientCertificates::Ignore)
+}
+
+/// The firewall of each host, by the host's name.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Inspections(pub BTreeMap<String, Inspection>);
+
+impl Inspections {
+    pub(super) fn access(&self, host: &Host, port: u16) -> PortAccess {
+        self.0.get(&host.name).map(|inspection| inspection.access(port)).unwrap_or_default()
+    }
+
+    /// The user's setting, with its host, that this rule would override. All members serve the same keys, so a limit that is in force
+    /// on another host counts, too. So does one for the port from which the member moves.
+    pub(super) fn overridden_by(
+        &self,
+        rule: &OpenPort,
+        cluster: &Cluster<'_>,
+        host: &Host,
+        facts: &HostFacts,
+    ) -> Option<String> {
+        if rule.source.is_some() || cluster.inventory.client_networks == Some(ClientNetworks::All) {
+            return None;
+        }
+        let is_for_metrics = metrics_ports(host, facts).contains(&rule.port);
+        for (other, facts) in [(host, facts)].into_iter().chain(cluster.observed()) {
+            for port in if is_for_metrics { metrics_ports(other, facts) } else { client_ports(cluster, other, facts) } {
+                let access = self.access(other, port);
+                let is_in_force = !access.is_opened_by_us && !access.is_opened_by_user;
+                if let Some(limit) = access.limit
+                    && (is_in_force || other.name == host.name)
+                {
+                    return Some(format!("your setting on `{}` ({limit})", other.name));
+                }
+            }
+        }
+        None
+    }
+
+    pub(super) fn client_warnings(&self, cluster: &Cluster<'_>) -> Vec<String> {
+        let networks = Vec::from_iter(networks(cluster));
+        let mut warnings = Vec::new();
+        if cluster.inventory.client_networks.is_none() && !networks.is_empty() {
+            warnings.push(format!(
+                "the inventory has no `client_networks`, so clients stay limited to {}; `client_networks: all` admits everyone",
+                networks.join(", ")
+            ));
+        }
+        let mut unprotected = Vec::new();
+        for (host, facts) in cluster.observed() {
+            let name = &host.name;
+            let has_firewall = facts.firewall.program.is_some();
+            for port in &client_ports(cluster, host, facts) | &metrics_ports(host, facts) {
+                let access = self.access(host, port);
+                if let Some(zone) = &access.opened_blocklist
+                    && networks.is_empty()
+                {
+                    warnings.push(format!(
+                        "an earlier run has opened port {port} in your blocking zone `{zone}` on `{name}`; delete that rich rule, \
+                         or set `client_networks`"
+                    ));
+                }
+                let mut is_open = access.is_opened_by_user || !has_firewall;
+                if !networks.is_empty() && access.is_opened_by_user {
+                    warnings.push(format!(
+                        "a setting of yours keeps port {port} on `{name}` open for all, despite `client_networks`"
+                    ));
+                } else if networks.is_empty() && !is_open {
+                    let limit = self.overridden_by(&OpenPort { port, source: None }, cluster, host, facts);
+                    is_open = limit.is_none() || access.is_opened_by_us;
+                    let state =
+                        if is_open { "stays open for all, which overrides" } else { "is not opened, to respect" };
+                    warnings.extend(limit.map(|limit| {
+                        format!("port {port} on `{name}` {state} {limit}; list the clients in `client_networks`")
+                    }));
+                }
+                if is_open
+                    && port == host.client_port
+                    && !is_loopback(&host.address)
+                    && needs_no_credentials(cluster, host)
+                {
+                    unprotected.push(format!("`{name}`"));
+                }
+            }
+        }
+        if !unprotected.is_empty() {
+            warnings.push(format!(
+                "the client port is open for all on {}, and clients need no credentials: anyone who reaches it can read and write \
+                 all keys; see `client_networks`, `tls` and `auth`",
+                unprotected.join(", ")
+            ));
+        }
+        warnings
+    }
+}
