@@ -102,11 +102,13 @@ fn matters(wanted: &Wanted, backup: &Selected) -> impl FnMut(&KeyValue) -> bool 
     let (selection, overwrite, mut seen) = (wanted.selection.clone(), wanted.overwrite, encryption::Keys::new());
     let namespaces: HashSet<_> =
         backup.places().filter_map(|place| Some(selection.registry.group(&backup.keys[place])?.namespace)).collect();
+    let mut owners = backup.places().filter_map(|place| backup.at(place).object).flat_map(|object| object.owners);
+    let needs_owners = overwrite || owners.any(|owner| backup.place_of(*owner).is_none());
     move |one| {
         let is_related = |Group { namespace, kind }: Group| {
             // An object of the whole cluster can own those of any namespace.
             let is_near = namespaces.contains(&namespace) || namespaces.contains(&None);
-            (overwrite && is_near)
+            (needs_owners && is_near)
                 || namespace.is_none()
                 || REFERRED.contains(&&*kind)
                 || seen.insert((kind, kubernetes::encryption(&one.value)))
@@ -124,6 +126,17 @@ fn refusal(terminating: Terminating) -> TaskError {
         Terminating::InBackup(name) => (
             format!("the namespace {} was being deleted when the backup was taken", quoted(&name)),
             "name an earlier one: `etcd-ha backup list` shows them",
+        ),
+        Terminating::DefinitionNow(name) => (
+            format!("Kubernetes is still deleting the definition {}, and would delete the keys again", quoted(&name)),
+            "run this again once `kubectl get crds` no longer lists it",
+        ),
+        Terminating::DefinitionInBackup(name) => (
+            format!(
+                "the definition {} was being deleted in this backup, so Kubernetes would delete all its objects",
+                quoted(&name)
+            ),
+            "name an earlier backup: `etcd-ha backup timeline` prints the command that makes one",
         ),
     };
     TaskError::refused(problem, hint)

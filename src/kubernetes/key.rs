@@ -14,6 +14,18 @@ pub struct Key<'a> {
     pub name: &'a str,
 }
 
+impl Key<'_> {
+    /// The name of the definition of a custom resource. A definition counts as a part of itself.
+    #[must_use]
+    pub fn definition(&self) -> Option<String> {
+        if self.kind == super::DEFINITIONS {
+            return Some(self.name.to_owned());
+        }
+        let (group, plural) = self.kind.split_once('/').filter(|(group, _)| group.contains('.'))?;
+        Some(format!("{plural}.{group}"))
+    }
+}
+
 /// The objects of one kind in one namespace.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Group {

@@ -7,6 +7,7 @@ use sha2::{Digest as _, Sha256};
 
 /// The kind of the definitions of custom resources.
 pub const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions";
+pub const AUTOSCALERS: &str = "horizontalpodautoscalers";
 
 /// The beginning of a value in protobuf, before the envelope.
 const MAGIC: &[u8] = b"k8s\0";
@@ -51,6 +52,14 @@ pub struct Details {
     pub is_reclaimed: bool,
     /// The number of claims that a StatefulSet keeps, if it deletes those of further replicas.
     pub keeps_claims: Option<i32>,
+    /// The number in the name of a StatefulSet's first replica.
+    pub first_replica: i32,
+    /// The name of the StatefulSet that an autoscaler scales, and the fewest replicas that it leaves.
+    pub scales: Option<(String, i32)>,
+    /// Whether it is a node with a taint that evicts pods.
+    pub evicts_pods: bool,
+    /// Whether a secret is among its owners. Secrets are often the only encrypted objects.
+    pub is_owned_by_secret: bool,
     /// The version in which a custom resource is stored.
     pub version: Option<String>,
     /// The versions that a definition of custom resources has.
@@ -73,6 +82,58 @@ struct StatefulSetSpec {
     replicas: i32,
     #[prost(message, optional, tag = "10")]
     retention: Option<Retention>,
+    #[prost(message, optional, tag = "11")]
+    ordinals: Option<Ordinals>,
+}
+
+#[derive(Message)]
+struct Ordinals {
+    #[prost(int32, tag = "1")]
+    start: i32,
+}
+
+/// That of a HorizontalPodAutoscaler, or of KEDA's ScaledObject.
+#[derive(Message, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct AutoscalerSpec {
+    #[prost(message, optional, tag = "1")]
+    scale_target_ref: Option<ScaleTarget>,
+    #[prost(int32, optional, tag = "2")]
+    #[serde(alias = "minReplicaCount")]
+    min_replicas: Option<i32>,
+}
+
+impl AutoscalerSpec {
+    fn scaled_set(self) -> Option<(String, i32)> {
+        let target = self.scale_target_ref.filter(|target| target.kind == "StatefulSet")?;
+        Some((target.name, self.min_replicas.unwrap_or_default()))
+    }
+}
+
+#[derive(Message, Deserialize)]
+struct ScaleTarget {
+    #[prost(string, tag = "1")]
+    kind: String,
+    #[prost(string, tag = "2")]
+    name: String,
+}
+
+#[derive(Message, Deserialize)]
+struct NodeSpec {
+    #[prost(message, repeated, tag = "5")]
+    taints: Vec<Taint>,
+}
+
+impl NodeSpec {
+    fn evicts_pods(self) -> bool {
+        self.taints.iter().any(|taint| taint.effect == "NoExecute")
+    }
+}
+
+#[derive(Message, Deserialize)]
+struct Taint {
+    #[prost(string, tag = "3")]
+    effect: String,
 }
 
 #[derive(Message)]
@@ -121,6 +182,8 @@ fn present<'de, D: serde::Deserializer<'de>>(value: D) -> Result<Option<()>, D::
 #[derive(Message, Deserialize)]
 #[serde(default)]
 struct Owner {
+    #[prost(string, tag = "1")]
+    kind: String,
     #[prost(string, tag = "4")]
     uid: String,
     #[prost(bool, tag = "6")]
@@ -202,11 +265,14 @@ impl Object {
                 details.is_reclaimed = spec.reclaim_policy != "Retain";
             }
             "statefulsets" => {
-                let StatefulSetSpec { replicas, retention } =
+                let StatefulSetSpec { replicas, retention, ordinals } =
                     StatefulSetSpec::decode(&*body().spec).unwrap_or_default();
                 details.keeps_claims =
                     retention.is_some_and(|policy| policy.when_scaled == "Delete").then_some(replicas);
+                details.first_replica = ordinals.unwrap_or_default().start;
             }
+            AUTOSCALERS => details.scales = AutoscalerSpec::decode(&*body().spec).unwrap_or_default().scaled_set(),
+            "minions" => details.evicts_pods = NodeSpec::decode(&*body().spec).is_ok_and(NodeSpec::evicts_pods),
             "jobs" => {
                 let conditions = JobStatus::decode(&*body().status).unwrap_or_default().conditions;
                 details.is_running_job = !conditions.iter().any(|one| ["Complete", "Failed"].contains(&&*one.kind));
@@ -238,7 +304,12 @@ impl Object {
         match kind {
             "statefulsets" if spec["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete" => {
                 details.keeps_claims = i32::deserialize(&spec["replicas"]).ok();
+                details.first_replica = i32::deserialize(&spec["ordinals"]["start"]).unwrap_or_default();
             }
+            AUTOSCALERS | "keda.sh/scaledobjects" => {
+                details.scales = AutoscalerSpec::deserialize(spec).unwrap_or_default().scaled_set();
+            }
+            "minions" => details.evicts_pods = NodeSpec::deserialize(spec).is_ok_and(NodeSpec::evicts_pods),
             "services/specs" => details.address = text(&spec["clusterIP"]),
             "persistentvolumeclaims" => details.volume = text(&spec["volumeName"]),
             "persistentvolumes" => {
@@ -256,7 +327,11 @@ impl Object {
             uid: Uid::of(&metadata.uid),
             controller: owners.iter().find(|owner| owner.controller).map(|owner| Uid::of(&owner.uid)),
             owners: owners.iter().map(|owner| Uid::of(&owner.uid)).collect(),
-            details: Details { is_deleted: metadata.deletion_timestamp.is_some(), ..Details::default() },
+            details: Details {
+                is_deleted: metadata.deletion_timestamp.is_some(),
+                is_owned_by_secret: owners.iter().any(|owner| owner.kind == "Secret"),
+                ..Details::default()
+            },
         }
     }
 }

@@ -211,6 +211,65 @@ pub fn a_namespace_that_no_backup_has_comes_back() {
     assert_eq!(kubernetes.call("/api/v1/namespaces/shop", "")["status"]["phase"], "Active");
 }
 
+pub fn a_put_back_sets_off_no_deletion() {
+    const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
+    const SCALERS: &str = "/apis/autoscaling/v2/namespaces/default/horizontalpodautoscalers";
+    const SETS: &str = "/apis/apps/v1/namespaces/default/statefulsets";
+    const CLAIMS: &str = "/api/v1/namespaces/default/persistentvolumeclaims";
+    const THINGS: &str = "/apis/x.io/v1/things";
+    require_micromamba();
+    let site = Site::up_from(2, "clients").with_release();
+    site.write(&inventory(&site, &[1]));
+    site.run("deploy").exits(0);
+    let kubernetes = Kubernetes::start(&site, 2);
+    kubernetes.script("controllers", &[]);
+    let named = |name: &str, spec: Value| json!({ "metadata": { "name": name }, "spec": spec });
+    let labels = json!({ "app": "db" });
+    let claim =
+        named("d", json!({ "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1" } } }));
+    let set = json!({ "replicas": 1, "ordinals": { "start": 5 }, "podManagementPolicy": "Parallel", "volumeClaimTemplates": [claim],
+        "persistentVolumeClaimRetentionPolicy": { "whenScaled": "Delete" }, "selector": { "matchLabels": labels },
+        "template": { "metadata": { "labels": labels }, "spec": { "containers": [{ "name": "db", "image": "none" }] } } });
+    kubernetes.create(SETS, &named("s", set));
+    let target = json!({ "apiVersion": "apps/v1", "kind": "StatefulSet", "name": "s" });
+    kubernetes.create(SCALERS, &named("a", json!({ "scaleTargetRef": target, "maxReplicas": 1 })));
+    kubernetes.create("/api/v1/nodes", &named("n", json!({ "taints": [{ "key": "k", "effect": "NoExecute" }] })));
+    eventually("there is a claim", LIMIT, || kubernetes.names(CLAIMS) == ["d-s-5"]);
+    site.run("backup").exits(0);
+    kubernetes.call("/api/v1/nodes/n", "-X DELETE");
+    kubernetes.create("/api/v1/nodes", &named("n", json!({})));
+    site.run("backup put-back latest --prefix /registry/minions/ --overwrite --dry-run").exits(0).says(&["NoExecute"]);
+    kubernetes.call(&format!("{SCALERS}/a"), "-X DELETE");
+    site.run("backup put-back latest --namespace default --dry-run").exits(0).never_says(&["is not written"]);
+    kubernetes.call(&format!("{SETS}/s/scale"), &format!("-X PUT -d '{}'", named("s", json!({ "replicas": 3 }))));
+    eventually("there are three claims", LIMIT, || kubernetes.names(CLAIMS).len() == 3);
+    for selection in ["--namespace default", "--prefix /registry/horizontalpodautoscalers/"] {
+        site.run(&format!("backup put-back latest {selection}")).exits(0).says(&["`default/a` is not written"]);
+    }
+
+    let version =
+        json!({ "name": "v1", "served": true, "storage": true, "schema": { "openAPIV3Schema": { "type": "object" } } });
+    let spec = json!({ "group": "x.io", "scope": "Namespaced", "names": { "plural": "things", "kind": "Thing" }, "versions": [version] });
+    kubernetes.create(DEFINITIONS, &named("things.x.io", spec));
+    eventually("the kind is served", LIMIT, || kubernetes.call(THINGS, "")["items"].is_array());
+    for namespace in ["default", "kube-public"] {
+        let thing = json!({ "apiVersion": "x.io/v1", "kind": "Thing", "metadata": { "name": "t" } });
+        kubernetes.create(&format!("/apis/x.io/v1/namespaces/{namespace}/things"), &thing);
+    }
+    kubernetes.call(&format!("{DEFINITIONS}/things.x.io"), "-X DELETE");
+    eventually("the definition is gone", LIMIT, || kubernetes.names(DEFINITIONS).is_empty());
+    let (deletion, before) = rewind::rewind_largest(&site, "");
+    assert!(deletion["definition"] == "things.x.io" && deletion["keys"] == 3, "{deletion}");
+    let within = rewind::rewind(&site, &format!("--before-revision {}", deletion["last_revision"]));
+    let put_back = |name: &str, group: &str| site.run(&format!("backup put-back {name} --prefix /registry/{group}/"));
+    put_back(&before, "x.io").exits(0);
+    put_back(&within, "apiextensions.k8s.io").exits(4).says(&["`things.x.io` was being deleted"]);
+    put_back(&before, "apiextensions.k8s.io").exits(0);
+    eventually("the objects are back", LIMIT, || kubernetes.names(THINGS).len() == 2);
+    assert!(kubernetes.call(&format!("{DEFINITIONS}/things.x.io"), "")["metadata"]["deletionTimestamp"].is_null());
+    assert_eq!((kubernetes.names(CLAIMS).len(), kubernetes.names(SCALERS).len()), (3, 0));
+}
+
 pub fn a_deleted_namespace_is_put_back() {
     require_micromamba();
     let site = Site::up_from(2, "clients").with_release();

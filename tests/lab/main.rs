@@ -147,6 +147,7 @@ fn main() -> ExitCode {
         adoption::a_cluster_without_its_ca_key_gets_a_ca_of_etcd_ha,
         control_plane::an_api_server_lives_through_all_changes_of_its_etcd,
         control_plane::a_deleted_namespace_is_put_back,
+        control_plane::a_put_back_sets_off_no_deletion,
         control_plane::a_put_back_spares_volumes_and_encrypted_kinds,
         harm::a_change_that_refuses_new_connections_ends_at_the_first_member,
         harm::a_recovery_loses_no_write_of_a_quorum_that_came_back,

@@ -4,6 +4,7 @@
 //! controller has made comes back only together with its owner: otherwise the controller has made it anew by then.
 
 mod harm;
+mod scaling;
 
 use super::entries::{EntryRef, ObjectRef};
 use super::keys::Keys;
@@ -94,6 +95,8 @@ impl Plan {
 pub enum Terminating {
     Now(String),
     InBackup(String),
+    DefinitionNow(String),
+    DefinitionInBackup(String),
 }
 
 /// The input of a plan.
@@ -115,16 +118,12 @@ struct Position {
     place: u32,
 }
 
-/// The name of the definition of a kind of custom resources.
-fn definition_of(kind: &str) -> Option<String> {
-    kind.split_once('/').filter(|(group, _)| group.contains('.')).map(|(group, plural)| format!("{plural}.{group}"))
-}
-
 impl Scene<'_> {
     /// # Errors
-    /// A namespace of the keys is being deleted.
+    /// A namespace or a definition of the keys is being deleted.
     pub fn plan(&self) -> Result<Plan, Terminating> {
         let mut alone: Vec<Fate> = self.backup.places().map(|place| self.fate(place)).collect();
+        self.require_lasting_definitions(&alone)?;
         let harms = self.protect(&mut alone);
         let with = |is_whole: bool| -> (Vec<Fate>, Vec<Vec<usize>>) {
             let fate = |place: usize| match alone[place] {
@@ -140,6 +139,22 @@ impl Scene<'_> {
         let (fates, transactions) = Some(with(true)).filter(|(_, all)| all.len() <= 1).unwrap_or_else(|| with(false));
         let warnings = self.warnings(&fates)?;
         Ok(Plan { keys: Arc::clone(&self.backup.keys), fates, transactions, harms, warnings })
+    }
+
+    /// Kubernetes deletes all custom resources together with their definition.
+    fn require_lasting_definitions(&self, fates: &[Fate]) -> Result<(), Terminating> {
+        let is_deleted = |entry: EntryRef<'_>| entry.object.is_some_and(|object| object.is_deleted);
+        for (place, fate) in fates.iter().enumerate() {
+            let Some(key) = self.key(place).filter(|key| fate.writes() || key.kind == DEFINITIONS) else { continue };
+            let Some(name) = key.definition() else { continue };
+            if self.now.get(&self.registry.key_of(DEFINITIONS, &name)).is_some_and(is_deleted) {
+                return Err(Terminating::DefinitionNow(name));
+            }
+            if key.kind == DEFINITIONS && *fate == Fate::PutBack && is_deleted(self.backup.at(place)) {
+                return Err(Terminating::DefinitionInBackup(name));
+            }
+        }
+        Ok(())
     }
 
     fn key(&self, place: usize) -> Option<Key<'_>> {
@@ -180,7 +195,7 @@ impl Scene<'_> {
         false
     }
 
-    /// Leaves out the objects of which no owner will exist. An owner that is not selected is taken to exist.
+    /// Leaves out the objects of which no owner will exist. [`Scene::protect`] looks for the owners that are not selected.
     fn skip_orphans(&self, fates: &mut [Fate]) {
         for _ in 0..MAX_OWNERS {
             let stays = |uid: &Uid| {
@@ -280,7 +295,7 @@ impl Scene<'_> {
         let is_deleted = |entry: EntryRef<'_>| entry.object.is_some_and(|object| object.is_deleted);
         let mut warnings = BTreeSet::new();
         for (place, fate) in fates.iter().enumerate() {
-            let Some(Key { kind, namespace: Some(namespace), name }) = self.key(place) else { continue };
+            let Some(key @ Key { kind, namespace: Some(namespace), name }) = self.key(place) else { continue };
             if self.now.get(&self.registry.key_of("namespaces", namespace)).is_some_and(is_deleted) {
                 return Err(Terminating::Now(namespace.to_owned()));
             }
@@ -295,7 +310,7 @@ impl Scene<'_> {
             if !fate.writes() {
                 continue;
             }
-            let definition = definition_of(kind);
+            let definition = key.definition();
             if let Some(definition) = definition.filter(|definition| afterwards(DEFINITIONS, definition).is_none()) {
                 warnings.insert(format!("there is no definition of {}; `--prefix` puts it back", quoted(&definition)));
             }
@@ -324,7 +339,6 @@ impl Scene<'_> {
             let volume = object.volume.as_ref().filter(|volume| afterwards("persistentvolumes", volume).is_none());
             warnings
                 .extend(volume.map(|volume| format!("the volume {} of the claim {name} was deleted", quoted(volume))));
-            warnings.extend(object.is_deleted.then(|| format!("{kind} {name} was being deleted, and goes away again")));
         }
         Ok(warnings.into_iter().collect())
     }

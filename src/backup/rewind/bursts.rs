@@ -1,6 +1,6 @@
 //! Groups deleted keys into events. A script deletes key by key, and so does Kubernetes with a namespace.
 
-use crate::kubernetes::{Object, Registry};
+use crate::kubernetes::{DEFINITIONS, Object, Registry};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -40,6 +40,8 @@ pub struct Deletion {
     pub prefix: Vec<u8>,
     /// The namespace of Kubernetes that has all keys.
     pub namespace: Option<String>,
+    /// The definition of custom resources with which all keys were deleted.
+    pub definition: Option<String>,
     pub actor: Actor,
     /// The times between which the keys were deleted, in seconds since the epoch.
     pub after: Option<i64>,
@@ -50,6 +52,7 @@ impl Deletion {
     fn add(&mut self, later: &Self) {
         self.prefix.truncate(self.prefix.iter().zip(&later.prefix).take_while(|(own, other)| own == other).count());
         self.namespace.take_if(|own| Some(&*own) != later.namespace.as_ref());
+        self.definition.take_if(|own| Some(&*own) != later.definition.as_ref());
         if self.actor != later.actor {
             self.actor = Actor::Unknown;
         }
@@ -61,7 +64,7 @@ impl Deletion {
 /// The deletions that can belong together.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Scope {
-    /// Those in a namespace that was marked as deleted at this revision, however long they take.
+    /// Those of a namespace or a definition that was marked as deleted at this revision, however long they take.
     Terminating(i64),
     /// Those in one namespace or below one first part of a key, by one actor, and the gap in revisions that ends them.
     Near(Vec<u8>, Actor, i64),
@@ -79,7 +82,7 @@ pub(super) struct Bursts {
     registry: Registry,
     /// The revision at which each object was marked as deleted.
     marked: BTreeMap<Vec<u8>, i64>,
-    /// The deletions of the newest revision, and when their namespace was marked.
+    /// The deletions of the newest revision, and when their namespace or definition was marked.
     request: Option<(Deletion, Option<i64>)>,
     open: BTreeMap<Scope, Deletion>,
     ended: Vec<Deletion>,
@@ -104,9 +107,15 @@ impl Bursts {
             (origin, self.registry.read(key).and_then(|key| key.namespace));
         let terminating =
             namespace.and_then(|name| self.marked.get(&self.registry.key_of("namespaces", name)).copied());
+        let definition = self.registry.read(key).and_then(|key| key.definition());
+        let marked = definition.as_ref().and_then(|name| self.marked.get(&self.registry.key_of(DEFINITIONS, name)));
+        let (terminating, definition) = match marked {
+            Some(&since) if terminating.is_none_or(|namespace| since < namespace) => (Some(since), definition),
+            _ => (terminating, None),
+        };
         let first = terminating.or(self.marked.remove(key)).unwrap_or(revision);
         let (prefix, namespace) = (key.to_vec(), namespace.map(str::to_owned));
-        let one = Deletion { first, last: revision, keys: 1, prefix, namespace, actor, after, before };
+        let one = Deletion { first, last: revision, keys: 1, prefix, namespace, definition, actor, after, before };
         match &mut self.request {
             _ if !is_selected => {}
             Some((request, _)) if request.last == revision => request.add(&one),
@@ -121,6 +130,7 @@ impl Bursts {
         let Some((request, terminating)) = self.request.take() else { return };
         let gap = if request.keys >= BULK { BULK_GAP } else { GAP.0 };
         let scope = match (&request.namespace, terminating) {
+            (_, Some(since)) if request.definition.is_some() => Scope::Terminating(since),
             (Some(_), Some(since)) if request.actor != Actor::Lease => Scope::Terminating(since),
             (Some(name), _) => Scope::Near(name.clone().into(), request.actor.clone(), gap),
             (None, _) => {
@@ -175,7 +185,7 @@ mod tests {
             (0..number('x').unwrap_or(1)).for_each(|_| bursts.delete(revision, key, origin.clone(), true));
         }
         let text = |one: Deletion| {
-            let place = one.namespace.unwrap_or(String::from_utf8(one.prefix).unwrap());
+            let place = one.definition.or(one.namespace).unwrap_or(String::from_utf8(one.prefix).unwrap());
             format!("{}-{} {} {place}", one.first, one.last, one.keys)
         };
         bursts.finish().into_iter().map(text).collect::<Vec<_>>().join(", ")
@@ -190,6 +200,13 @@ mod tests {
             ("an accident in a queue", "5 /q/1, 6 /q/ x50, 7 /q/2", "6-6 50 /q/, 5-7 2 /q/"),
             ("several actors", "5 a app, 6 b lease, 7 c lease, 8 d", "8-8 1 d, 5-5 1 a, 6-7 2 "),
             ("a pod", "5 /registry/pods/a/b marked, 9 /registry/pods/a/b", "5-9 1 a"),
+            (
+                "a definition with objects in two namespaces",
+                "5 /registry/apiextensions.k8s.io/customresourcedefinitions/things.x.io marked, 7 /registry/x.io/things/a/1, \
+                 400 /registry/x.io/things/b/1, 401 /registry/apiextensions.k8s.io/customresourcedefinitions/things.x.io, \
+                 405 /registry/x.io/things/a/2",
+                "5-401 3 things.x.io, 405-405 1 a",
+            ),
             ("two namespaces", "5 /registry/pods/a/b, 5 /registry/pods/c/d", "5-5 2 /registry/pods/"),
             (
                 "a namespace, between other deletions in it",

@@ -59,7 +59,8 @@ fn as_json(timeline: &Timeline, flags: &str) -> Value {
     let deletion = |one: &Deletion| {
         let user = if let Actor::User(name) = &one.actor { Some(name) } else { None };
         json!({ "first_revision": one.first, "last_revision": one.last, "keys": one.keys, "prefix": escape(&one.prefix),
-            "namespace": one.namespace, "user": user, "by_lease": one.actor == Actor::Lease, "after": time(one.after),
+            "namespace": one.namespace, "definition": one.definition,
+            "user": user, "by_lease": one.actor == Actor::Lease, "after": time(one.after),
             "before": time(one.before), "command": command(one, flags) })
     };
     json!({ "v": 1, "first_revision": timeline.first, "last_revision": timeline.last, "replayed_from": timeline.replayed_from,
@@ -83,8 +84,12 @@ fn event(deletion: &Deletion) -> String {
     let what = match &deletion.namespace {
         _ if keys == 1 => format!("the key `{prefix}`"),
         Some(name) => format!("{many} in the namespace `{}`", escape(name.as_bytes())),
-        None if prefix.is_empty() => many,
+        None if prefix.is_empty() => many.clone(),
         None => format!("{many} with the prefix `{prefix}`"),
+    };
+    let what = match &deletion.definition {
+        Some(name) => format!("{many} of the definition `{}`", escape(name.as_bytes())),
+        None => what,
     };
     let by = match &deletion.actor {
         Actor::Unknown => String::new(),

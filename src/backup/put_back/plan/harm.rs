@@ -1,17 +1,10 @@
 //! Finds the keys that would make Kubernetes delete live data, or stop serving a kind.
 
-use super::{CLAIMS, Fate, Harms, MAX_OWNERS, Scene, VOLUMES, definition_of};
+use super::scaling::{SCALES_DOWN, Scaling};
+use super::{CLAIMS, Fate, Harms, MAX_OWNERS, Scene, VOLUMES};
 use crate::kubernetes::{DEFINITIONS, Key, Uid};
 use common::words::quoted;
 use std::collections::{HashMap, HashSet};
-
-const SCALES_DOWN: &str = "with `whenScaled: Delete`, Kubernetes would delete the claims of further replicas";
-
-/// The number of the replica to which a claim belongs. A StatefulSet names its claims `TEMPLATE-SET-NUMBER`.
-fn replica(claim: Key<'_>, set: Key<'_>) -> Option<i32> {
-    let (name, number) = claim.name.rsplit_once('-').filter(|_| claim.namespace == set.namespace)?;
-    name.strip_suffix(set.name)?.strip_suffix('-').and(number.parse().ok())
-}
 
 /// What the running cluster depends on.
 #[derive(Default)]
@@ -22,7 +15,8 @@ struct Live<'a> {
     opaque: HashSet<Option<&'a str>>,
     /// The key of the service at each address.
     addresses: HashMap<&'a str, &'a [u8]>,
-    claims: Vec<Key<'a>>,
+    /// The kinds with objects whose IDs cannot be read, in the cluster or among the selected keys.
+    encrypted: HashSet<&'a str>,
 }
 
 impl Scene<'_> {
@@ -30,6 +24,7 @@ impl Scene<'_> {
     pub(super) fn protect(&self, fates: &mut [Fate]) -> Harms {
         let (live, mut known) = (self.live(), HashMap::<String, u32>::new());
         let mut harms = Harms { registry: self.registry.clone(), ..Harms::default() };
+        let scaling = Scaling::of(self);
         // One key that stays out can make another one harmful.
         loop {
             let found = harms.found.len();
@@ -37,7 +32,8 @@ impl Scene<'_> {
             self.skip_orphans(&mut kept);
             let returns = |uid: Uid| self.backup.place_of(uid).is_some_and(|place| kept[place].writes());
             for place in (0..kept.len()).filter(|place| kept[*place].writes() && !self.is_made(*place)) {
-                let harm = self.harm_to_live(place, &live, &returns);
+                let harm =
+                    self.harm_to_live(place, &live, &returns).or_else(|| scaling.harm(place, &kept).map(str::to_owned));
                 let Some(harm) = harm.or_else(|| self.harm_by_itself(place, &live, &kept, &returns)) else { continue };
                 let reason = known.entry(harm).or_insert_with_key(|harm| {
                     harms.reasons.push(harm.clone());
@@ -54,13 +50,16 @@ impl Scene<'_> {
 
     fn live(&self) -> Live<'_> {
         let mut live = Live::default();
+        live.encrypted
+            .extend(self.now.encryption.iter().filter(|(_, key)| key.is_some()).map(|(kind, _)| kind.as_str()));
+        let selected = self.backup.places().filter(|place| self.backup.at(*place).encryption.is_some());
+        live.encrypted.extend(selected.filter_map(|place| Some(self.key(place)?.kind)));
         for (key, entry) in self.now.named() {
             let object = entry.object;
             let address =
                 object.and_then(|service| service.details.address.as_deref()).filter(|address| *address != "None");
             live.addresses.extend(address.map(|address| (address, key)));
-            let Some(key @ Key { kind: CLAIMS | VOLUMES, namespace, .. }) = self.registry.read(key) else { continue };
-            live.claims.extend((key.kind == CLAIMS).then_some(key));
+            let Some(Key { kind: CLAIMS | VOLUMES, namespace, .. }) = self.registry.read(key) else { continue };
             let around = namespace.and_then(|name| self.now.get(&self.registry.key_of("namespaces", name)));
             let mut generation: Vec<_> = around.map(|entry| entry.object).into_iter().chain([object]).collect();
             for _ in 0..MAX_OWNERS {
@@ -106,6 +105,9 @@ impl Scene<'_> {
             {
                 SCALES_DOWN
             }
+            (_, Some((then, now))) if then.evicts_pods && !now.evicts_pods => {
+                "it has a taint with `NoExecute` in the backup, so Kubernetes would delete the node's pods"
+            }
             _ if !is_same && now.is_some_and(|now| live.holders.contains(&now.uid)) => {
                 "it was made anew, and Kubernetes would delete its claims with their volumes"
             }
@@ -135,15 +137,23 @@ impl Scene<'_> {
                 "Kubernetes would delete the data, since the claim {claim} is gone; put that back first"
             ));
         }
-        if object.keeps_claims.is_some_and(|kept| live.claims.iter().any(|claim| replica(*claim, key) >= Some(kept))) {
-            return Some(SCALES_DOWN.to_owned());
+        if object.is_deleted && key.kind != "namespaces" {
+            return Some("it was being deleted in the backup, and Kubernetes would go on with that".to_owned());
+        }
+        let may_be_hidden = live.encrypted.iter().any(|kind| *kind != "secrets" || object.is_owned_by_secret);
+        let lasts = |uid: &Uid| returns(*uid) || self.now.object(*uid).map_or(may_be_hidden, |owner| !owner.is_deleted);
+        if fates[place] == Fate::PutBack && !object.owners.is_empty() && !object.owners.iter().any(lasts) {
+            return Some("its owner was deleted, so Kubernetes would delete it again; put that back first".to_owned());
         }
         if let Some(address) = &object.address
             && live.addresses.get(address.as_str()).is_some_and(|other| **other != self.backup.keys[place])
         {
             return Some(format!("another service has its address {}", quoted(address)));
         }
-        let definition = self.registry.key_of(DEFINITIONS, &definition_of(key.kind)?);
+        if key.kind == DEFINITIONS {
+            return None;
+        }
+        let definition = self.registry.key_of(DEFINITIONS, &key.definition()?);
         let written = self.backup.keys.place(&definition).filter(|place| fates[*place].writes());
         let definitions = [written.map(|place| self.backup.at(place)), self.now.get(&definition)];
         let versions = &definitions.into_iter().flatten().next()?.object?.details.versions;

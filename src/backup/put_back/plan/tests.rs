@@ -252,3 +252,62 @@ fn each_protected_key_is_named_with_its_own_reason() {
         ]
     );
 }
+
+/// An object as an API server stores it in JSON. Its ID is its key.
+fn stored(key: &str, metadata: &str, spec: &str) -> (Vec<u8>, Entry) {
+    let value = format!("{{'metadata':{{'uid':'{key}'{metadata}}},'spec':{{{spec}}}}}").replace('\'', "\"");
+    let key = format!("/registry/{key}").into_bytes();
+    let object = Object::read(Registry::default().read(&key).unwrap().kind, value.as_bytes()).unwrap();
+    (key, Entry { revision: value.len() as i64, object: Some(object), ..Entry::default() })
+}
+
+#[test]
+fn no_key_sets_off_a_deletion() {
+    const MARKED: &str = ",'deletionTimestamp':'now'";
+    let set = |policy: &str, first: u8| {
+        let policy = format!("'persistentVolumeClaimRetentionPolicy':{{'whenScaled':'{policy}'}}");
+        stored("statefulsets/db/s", "", &format!("'replicas':3,'ordinals':{{'start':{first}}},{policy}"))
+    };
+    let target = "'scaleTargetRef':{'kind':'StatefulSet','name':'s'}";
+    let scaler = |fewest: u8| stored("horizontalpodautoscalers/db/a", "", &format!("{target},'minReplicas':{fewest}"));
+    let encrypted = |(key, _): (Vec<u8>, Entry)| (key, Entry { encryption: Some("key".into()), ..Entry::default() });
+    let definition = |metadata| stored(&format!("{DEFINITIONS}/things.x.io"), metadata, "");
+    let thing = |metadata| stored("x.io/things/db/a", metadata, "");
+    let owned = || stored("persistentvolumeclaims/db/c", ",'ownerReferences':[{'uid':'x.io/things/db/a'}]", "");
+    let node = |spec| stored("minions/a", "", spec);
+    let (written, protected, refused) = (Some(Fate::PutBack), Some(Fate::Protected), None);
+    let mut wrong = Vec::new();
+    for (what, then, mut now, want) in [
+        ("an autoscaler", vec![scaler(1)], vec![set("Delete", 0)], protected),
+        ("it leaves all replicas", vec![scaler(3)], vec![set("Delete", 0)], written),
+        ("the set keeps its claims", vec![scaler(1)], vec![set("Retain", 0)], written),
+        ("it returns with its set", vec![scaler(1), set("Delete", 0)], vec![], protected),
+        ("it is encrypted", vec![encrypted(scaler(1))], vec![set("Delete", 0)], protected),
+        ("that of KEDA", vec![stored("keda.sh/scaledobjects/db/a", "", target)], vec![set("Delete", 0)], protected),
+        ("a set", vec![set("Delete", 0)], vec![], written),
+        ("a set below a live autoscaler", vec![set("Delete", 0)], vec![scaler(1)], protected),
+        ("a set with other ordinals", vec![set("Delete", 5)], vec![], protected),
+        ("an encrypted set with a later claim", vec![encrypted(set("Delete", 0))], vec![], protected),
+        ("a definition", vec![definition("")], vec![thing("")], written),
+        ("it was being deleted", vec![definition(MARKED)], vec![thing("")], refused),
+        ("it is being deleted", vec![thing("")], vec![definition(MARKED)], refused),
+        (
+            "with an object of the whole cluster",
+            vec![stored("x.io/things/a", "", "")],
+            vec![definition(MARKED)],
+            refused,
+        ),
+        ("an owner that was being deleted", vec![thing(MARKED)], vec![owned()], protected),
+        ("the owner exists", vec![owned()], vec![thing("")], written),
+        ("the owner is encrypted", vec![owned()], vec![encrypted(thing(""))], written),
+        ("the owner is gone", vec![owned()], vec![encrypted(entry("secrets/db/a"))], protected),
+        ("the owner is being deleted", vec![owned()], vec![thing(MARKED)], protected),
+        ("a node that was unreachable", vec![node("'taints':[{'effect':'NoExecute'}]")], vec![node("")], protected),
+    ] {
+        now.push(entry("persistentvolumeclaims/db/d-s-2 claim"));
+        if plan(&then, &now, true, 127).ok().map(|plan| plan.fates[0]) != want {
+            wrong.push(what);
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:?}");
+}
