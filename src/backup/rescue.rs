@@ -34,7 +34,11 @@ impl Backups<'_> {
         }
         let strays = strays(&cluster.observed().map(|(host, facts)| Found::on(host, facts)).collect::<Vec<_>>());
         let is_wanted = |name: &String| from.map_or(!strays.contains_key(name), |from| from == name);
-        let hosts = survivors(&cluster, &self.fleet.wals().await).into_iter().map(|survivor| survivor.host);
+        let (wals, refusal) = self.fleet.wals_and_refusal().await;
+        if let Some(refusal) = refusal {
+            self.warn(format!("the member with the newest data is unknown: {}", line(&refusal)));
+        }
+        let hosts = survivors(&cluster, &wals).into_iter().map(|survivor| survivor.host);
         for host in hosts.filter(|host| is_wanted(&host.name)) {
             match self.copy_of(host).await {
                 Ok(opened) => {

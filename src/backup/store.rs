@@ -181,10 +181,7 @@ impl<'a> Store<'a> {
             let (name, to) = (name.to_owned(), to.to_owned());
             match access {
                 Access::Folder(folder) => on_thread(move || Ok(std::fs::copy(folder.path(&name), to).map(drop)?)).await,
-                Access::Shell(connection, folder) => {
-                    download(&connection, &format!("cat {}\n", ssh::quote(&format!("{folder}/{name}"))), size, &to)
-                        .await
-                }
+                Access::Shell(connection, folder) => shell::get(&connection, &folder, &name, size, &to).await,
                 Access::S3(bucket) => {
                     let mut file = tokio::fs::File::create(to).await.map_err(StorageError::Io)?;
                     Ok(bucket.get(&name, size, &mut file).await?)

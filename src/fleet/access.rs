@@ -7,9 +7,10 @@ use super::{Fleet, TaskError};
 use crate::cluster::bootstrap::Found;
 use crate::cluster::health::Refusal;
 use crate::desired::sha256;
-use crate::host::{ENTER, HostLayout, LAYOUT1_MARK, Script, with_parameters};
+use crate::host::{ENTER, HostLayout, LAYOUT1_MARK, SUDO_LOG, Script, with_parameters};
 use crate::inventory::Host;
 use common::boxed;
+use common::error::{Explain as _, line};
 use etcd::client::Access;
 use futures::future::select_ok;
 use pki::{Pair, Pki, PkiError};
@@ -17,6 +18,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use time::OffsetDateTime;
 use zeroize::Zeroizing;
+
+/// The last line of `access.sh` if it has left out the key.
+const WITHHELD: &str = "key-withheld";
 
 fn is_refused(error: &PkiError) -> bool {
     matches!(error, PkiError::AdminExpired { .. } | PkiError::AdminRevoked(_))
@@ -46,7 +50,7 @@ impl Fleet {
     pub async fn standing_access(&self) -> Result<Access, TaskError> {
         match self.borrowed_access().await {
             Some(access) => self.with_login(access).await,
-            None => self.own_access().await,
+            None => self.own_access().await.map_err(|error| self.with_withheld_key(error)),
         }
     }
 
@@ -71,7 +75,7 @@ impl Fleet {
         }
         match self.access_of(host).await {
             Ok(access) => self.with_login(access).await,
-            Err(_) => own,
+            Err(_) => own.map_err(|error| self.with_withheld_key(error)),
         }
     }
 
@@ -133,6 +137,13 @@ impl Fleet {
         select_ok(attempts).await.ok().map(|(access, _)| access)
     }
 
+    /// Adds to an error of the PKI folder why no member's key takes its place, if sudo's log is the reason.
+    fn with_withheld_key(&self, error: TaskError) -> TaskError {
+        let (TaskError::Pki(_), Some(withheld)) = (&error, self.withheld_key.get()) else { return error };
+        let hint = format!("put the current PKI folder back, or {}", withheld.hint().unwrap_or_default());
+        TaskError::problem(error.exit(), format!("{}; {}", line(&error), line(withheld)), hint)
+    }
+
     async fn access_of(&self, host: &Host) -> Result<Access, TaskError> {
         if !self.options.may_borrow && !self.is_rotating() {
             let facts = self.facts(host).await?;
@@ -152,12 +163,13 @@ impl Fleet {
             &[
                 ("CONFIG", &host.paths.config),
                 ("JOB", &job),
+                ("WITHHELD", &WITHHELD),
                 ("LAYOUT1_MARK", &LAYOUT1_MARK),
                 ("FOUND_CA", &found("ca.pem")),
                 ("FOUND_CERTIFICATE", &found("server.pem")),
                 ("FOUND_KEY", &found("server-key.pem")),
             ],
-            &[ENTER, include_str!("access.sh")].concat(),
+            &[ENTER, SUDO_LOG, include_str!("access.sh")].concat(),
         );
         let connection = self.connection(host).await?;
         let answer = Zeroizing::new(connection.run(Script::new("read the member's certificate", &text)).await?);
@@ -174,6 +186,10 @@ impl Fleet {
             folder.as_ref().and_then(|pki| pki.new_admin()).filter(|admin| pki::is_issued_by(&admin.certificate, ca));
         let (certificate, key) = match stored.or_else(|| new.cloned()) {
             Some(admin) => (admin.certificate, Zeroizing::new(admin.key.expose().to_owned())),
+            None if answer.trim_ascii_end().ends_with(WITHHELD.as_bytes()) => {
+                let error = self.withheld_key.get_or_init(|| connection.output_logged("read the member's key").into());
+                return Err(TaskError::explained(error));
+            }
             None => (pki::only_certificates(certificate), key.clone()),
         };
         Ok(Access { ca: ca.to_string(), certificate, key, login: None })

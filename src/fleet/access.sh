@@ -1,9 +1,18 @@
 # shellcheck shell=sh disable=SC2154
 # Prints the member's CA, a certificate that it accepts from a client, and its key, each as one line of base64.
+# If sudo logs the output, all keys are left out, and a fourth line has WITHHELD. The CA alone may be enough for the controller.
+is_logged=
+if output_logged; then is_logged=yes; fi
+encode() {
+  if [ -n "$is_logged" ]; then sed '/-BEGIN .*PRIVATE KEY-/,/-END .*PRIVATE KEY-/d' | base64 -w 0; else base64 -w 0; fi
+  echo
+}
+encode_key() { if [ -n "$is_logged" ]; then printf '\n%s\n' "$WITHHELD"; else encode; fi; }
 ssl=$CONFIG/active/ssl
 if [ ! -d "$ssl" ] && [ -n "$FOUND_CA" ]; then
   # The member is not taken over. Its files may be links of the tool that set it up.
-  for file in "$FOUND_CA" "$FOUND_CERTIFICATE" "$FOUND_KEY"; do read_file "$file" | base64 -w 0; echo; done
+  for file in "$FOUND_CA" "$FOUND_CERTIFICATE"; do read_file "$file" | encode; done
+  read_file "$FOUND_KEY" | encode_key
   exit
 fi
 if [ ! -d "$ssl" ]; then
@@ -17,6 +26,7 @@ if [ -f "$ssl/peer-ca.pem" ]; then own=$ssl/server; fi
 if [ -f "$JOB/client.pem" ]; then own=$JOB/client; fi
 for file in "$ssl/ca.pem" "$own.pem" "$own-key.pem"; do
   if [ -L "$file" ]; then echo "$file is a link" >&2; exit 1; fi
-  base64 -w 0 <"$file"
-  echo
 done
+encode <"$ssl/ca.pem"
+encode <"$own.pem"
+encode_key <"$own-key.pem"

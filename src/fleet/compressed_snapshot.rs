@@ -38,7 +38,7 @@ impl CompressedSnapshot {
             &[("ACTIVE", &HostLayout::of(host).active()), ("ENDPOINT", &endpoint.url())],
             &[UNTRUSTED, &credentials, include_str!("compressed_snapshot.sh")].concat(),
         );
-        let stream = connection.stream("send a snapshot", &text).await?;
+        let stream = connection.stream_secrets("send a snapshot", &text).await?;
         if let Some(access) = access {
             connection.check_trust()?;
             let no_input =

@@ -51,7 +51,7 @@ pub async fn stored_cluster(connection: &Connection, data: &str) -> Result<Optio
     let (file, mut parts, mut next) = (format!("{data}/member/snap/db"), Parts::default(), 0);
     for _ in 0..PARTS {
         let text = with_parameters(&[("FILE", &file), ("SIZE", &PART), ("PART", &next)], READ);
-        let answer = connection.run(Script::read_only("read the member list", &text)).await?;
+        let answer = connection.run(Script::read_only("read the member list", &text).printing_secrets()).await?;
         let answer = String::from_utf8_lossy(&answer);
         let Some((Ok(size @ ..LARGEST), bytes)) = answer.split_once('\n').map(|(size, rest)| (size.parse(), rest))
         else {

@@ -190,6 +190,11 @@ impl TaskError {
         matches!(self, Self::Host(error) if error.is_connection_lost())
     }
 
+    /// Whether a host has withheld secrets, because sudo would log them.
+    pub(crate) fn is_output_logged(&self) -> bool {
+        matches!(self, Self::Host(error) if matches!(**error, HostError::OutputLogged { .. }))
+    }
+
     /// Whether a host or a server is gone, and may be back soon.
     pub(crate) fn is_out_of_reach(&self) -> bool {
         match self {

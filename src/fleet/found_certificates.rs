@@ -32,7 +32,10 @@ impl Fleet {
                 let text =
                     with_parameters(&[("FILE", key)], &[ENTER, "read_file \"$FILE\" | head -c 65536\n"].concat());
                 let key = Zeroizing::new(
-                    self.connection(host).await?.run(Script::read_only("read the CA key", &text)).await?,
+                    self.connection(host)
+                        .await?
+                        .run(Script::read_only("read the CA key", &text).printing_secrets())
+                        .await?,
                 );
                 found.push((ca.certificates.clone(), String::from_utf8_lossy(&key).into_owned().into()));
             }

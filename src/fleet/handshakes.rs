@@ -107,13 +107,9 @@ impl Fleet {
         {
             return Some(access(&own.certificate, own.key.expose()));
         }
-        // Such a sudo may log the output, too.
-        if facts.input_logged {
-            return None;
-        }
         let text = format!("{ENTER}read_file \"$CERTIFICATE\"; printf '\\0'; read_file \"$KEY\"\n");
         let text = with_parameters(&[("CERTIFICATE", &certificate), ("KEY", &key)], &text);
-        let script = Script::new("read the peer certificate", &text);
+        let script = Script::new("read the peer certificate", &text).printing_secrets();
         let answer = Zeroizing::new(self.connection(host).await.ok()?.run(script).await.ok()?);
         let (certificate, key) = str::from_utf8(&answer).ok()?.split_once('\0')?;
         Some(access(certificate, key))

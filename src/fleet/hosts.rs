@@ -68,6 +68,8 @@ pub struct Fleet {
     pub(super) cluster: Mutex<Option<(Instant, Arc<ClusterHealth>)>>,
     /// What the hosts have given in place of the admin certificate, once they were asked.
     pub(super) borrowed: Mutex<Option<Arc<Option<etcd::client::Access>>>>,
+    /// The error of a host that has not given its member's key, because sudo would log it.
+    pub(super) withheld_key: OnceLock<TaskError>,
     pub(super) findings: Mutex<Findings>,
     pub(super) compared: Mutex<Compared>,
     /// Held while a release is uploaded to a host with a running member.
@@ -126,6 +128,7 @@ impl Fleet {
             options,
             cluster: Mutex::default(),
             borrowed: Mutex::default(),
+            withheld_key: OnceLock::new(),
             findings: Mutex::default(),
             compared: Mutex::default(),
             staging: Mutex::default(),

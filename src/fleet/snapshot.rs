@@ -89,6 +89,8 @@ impl Fleet {
             // The host may lack etcdctl, or its certificate the right to take snapshots. Any other fault shows again below.
             match Box::pin(compressed).await {
                 Ok(taken) => return Ok(taken),
+                // The plain snapshot comes through a tunnel, of which sudo sees nothing.
+                Err(error) if error.is_output_logged() => {}
                 Err(error) => {
                     self.warn(
                         &host.name,

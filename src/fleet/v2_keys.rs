@@ -1,7 +1,7 @@
 //! Finds the keys of etcd's v2 store. No snapshot of the database has them, and etcd 3.6 does not start with them.
 
 use super::{Fleet, TaskError};
-use crate::host::{HostLayout, Script, UNTRUSTED, with_parameters};
+use crate::host::{HostLayout, SUDO_LOG, Script, UNTRUSTED, with_parameters};
 use crate::inventory::Host;
 use crate::report::{count, one_line};
 use std::collections::BTreeSet;
@@ -10,6 +10,13 @@ use std::fmt;
 /// The maximum number of paths from the snapshot, and from the log.
 const MOST: usize = 10_000;
 const SHOWN: usize = 3;
+/// Most clusters have no such keys, and then the output has nothing that sudo must not log.
+const SCRIPT: &str = concat!(
+    "v2_changes() {\n",
+    include_str!("v2_keys.sh"),
+    "}\nchanges=$(v2_changes)\n",
+    "if [ -n \"$changes\" ]; then refuse_logged_output; printf '%s\\n' \"$changes\"; fi\n"
+);
 
 /// The paths of keys, without their folders. Those that have expired since the last raft snapshot may be among them.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,7 +59,7 @@ impl Fleet {
         let wal = HostLayout::of(host).wal;
         let text = with_parameters(
             &[("DATA", &host.paths.data), ("WAL", &wal), ("MOST", &MOST)],
-            &[UNTRUSTED, include_str!("v2_keys.sh")].concat(),
+            &[UNTRUSTED, SUDO_LOG, SCRIPT].concat(),
         );
         let answer = self.connection(host).await?.run(Script::read_only("look for v2 keys", &text)).await?;
         Ok(V2Keys::read(&String::from_utf8_lossy(&answer)))

@@ -25,6 +25,11 @@ pub enum HostError {
     /// Private keys would be in that log.
     #[error("host `{host}`: sudo logs the input of commands (`log_input`), and would log private keys")]
     InputLogged { host: String, user: String },
+    /// `what` is the purpose of the script that would have printed them.
+    #[error(
+        "host `{host}`: {what}: sudo logs the output of commands (`log_output`), and would log private keys or etcd's data"
+    )]
+    OutputLogged { host: String, user: String, what: String },
     /// A script failed. `what` is its purpose.
     #[error("host `{host}`: {what} exited with status {status}{}", last_lines(.stderr))]
     Script { host: String, what: String, status: i64, stderr: String },
@@ -122,6 +127,10 @@ impl Explain for HostError {
                 "exempt that user: write `NOLOG_INPUT:` before the commands in its last rule, as in \
                  `{user} ALL=(ALL) NOPASSWD: NOLOG_INPUT: ALL` (`visudo`)"
             )),
+            Self::OutputLogged { user, .. } => Some(format!(
+                "exempt that user: write `NOLOG_OUTPUT:` before the commands in its last rule, as in \
+                 `{user} ALL=(ALL) NOPASSWD: NOLOG_OUTPUT: ALL` (`visudo`)"
+            )),
             Self::NoShell { user, .. } => Some(format!(
                 "`{user}` needs a login shell that runs `sh`; check /etc/passwd and sshd's ForceCommand"
             )),
@@ -157,7 +166,9 @@ impl Explain for HostError {
     fn exit(&self) -> ExitStatus {
         match self {
             Self::Locked { .. } | Self::LockLost { .. } => ExitStatus::Locked,
-            Self::InputLogged { .. } | Self::Newer { .. } | Self::DamagedRestore { .. } => ExitStatus::Refused,
+            Self::InputLogged { .. } | Self::OutputLogged { .. } | Self::Newer { .. } | Self::DamagedRestore { .. } => {
+                ExitStatus::Refused
+            }
             _ => ExitStatus::Failed,
         }
     }

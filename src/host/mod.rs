@@ -33,6 +33,7 @@ mod script;
 mod shared;
 mod started;
 mod stream;
+mod sudo_log;
 mod unit;
 
 pub use abilities::Inabilities;
@@ -63,8 +64,8 @@ pub use resources::{Mount, Resources};
 pub use restore::{Former, HostRestore, RESTORE_DATA, RestoreRecord, Stage};
 pub use run::Script;
 pub use script::{
-    AS_USER, ENTER, LISTENS, OPEN_ETCDCTL, ORIGIN, RECEIVE, RETIRE, SELINUX, STARTED, UNTRUSTED, enter_own,
-    member_script, rollback_script, run_own, with_parameters,
+    AS_USER, ENTER, LISTENS, OPEN_ETCDCTL, ORIGIN, RECEIVE, RETIRE, SELINUX, STARTED, SUDO_LOG, UNTRUSTED, WAL_HEAD,
+    enter_own, member_script, rollback_script, run_own, with_parameters,
 };
 pub use started::{CertificateSource, Started, decode};
 pub use stream::Stream;

@@ -5,6 +5,7 @@ use super::elevate::{Elevation, Shell};
 use super::error::HostError;
 use super::framing::{Feed, Reply, Request, find};
 use super::lock_script::{LOST, LOST_STATUS};
+use super::sudo_log::{REFUSED_LINE, REFUSED_STATUS};
 use crate::inventory::Become;
 use bytes::Bytes;
 use common::boxed;
@@ -38,6 +39,7 @@ pub struct Script<'a> {
     works: bool,
     /// A new shell ends with the script, unless it was started to wait for others.
     shell: Shell,
+    prints_secrets: bool,
 }
 
 /// The output of a script, and that of the script after it if that succeeded.
@@ -65,7 +67,7 @@ impl<'a> Script<'a> {
     /// A script without input.
     #[must_use]
     pub fn new(what: &'a str, text: &'a str) -> Self {
-        Self { what, text, stdin: Stdin::Empty, limit: IDLE, works: true, shell: Shell::Waiting }
+        Self { what, text, stdin: Stdin::Empty, limit: IDLE, works: true, shell: Shell::Waiting, prints_secrets: false }
     }
 
     /// A script without input that changes nothing.
@@ -78,6 +80,12 @@ impl<'a> Script<'a> {
     #[must_use]
     pub fn in_own_shell(self) -> Self {
         Self { shell: Shell::New, ..self }
+    }
+
+    /// Marks a script that prints private keys or etcd's data. It fails with [`HostError::OutputLogged`] where sudo would log them.
+    #[must_use]
+    pub fn printing_secrets(self) -> Self {
+        Self { prints_secrets: true, ..self }
     }
 
     /// Extends the time limit.
@@ -150,7 +158,9 @@ impl Connection {
     }
 
     async fn run_once(&self, script: Script<'_>, then: &str) -> Result<Outputs, HostError> {
-        let (text, length) = (self.guarded(script.text, script.works), script.stdin.length());
+        let output_guard = if script.prints_secrets { self.output_guard() } else { String::new() };
+        let text = self.guarded(&(output_guard + script.text), script.works);
+        let length = script.stdin.length();
         let feed = if script.shell == Shell::New { Feed::Data(length) } else { Feed::Part(length) };
         let mut elevation = self.elevate(script.what, Request { script: &text, then, feed }, script.shell).await?;
         loop {
@@ -166,6 +176,9 @@ impl Connection {
                 Reply::Ended { status: 0, body, then, .. } => {
                     self.set_elevated();
                     return Ok((body, then));
+                }
+                Reply::Ended { status: REFUSED_STATUS, body, .. } if body.trim_ascii() == REFUSED_LINE.as_bytes() => {
+                    return Err(self.output_logged(script.what));
                 }
                 Reply::Ended { status, errors, .. } => {
                     let errors = if errors.is_empty() { output.stderr } else { errors };

@@ -26,6 +26,10 @@ pub const STARTED: &str = include_str!("started.sh");
 pub const RETIRE: &str = include_str!("retire.sh");
 /// `file_contexts` and `path_in_policy`: where and under which path the SELinux policy has the rule for a folder.
 pub const SELINUX: &str = include_str!("selinux.sh");
+/// `input_logged`, `output_logged` and `refuse_logged_output`.
+pub const SUDO_LOG: &str = include_str!("sudo_log.sh");
+/// `wal_head LENGTH FILE`, and the functions of [`SUDO_LOG`].
+pub const WAL_HEAD: &str = concat!(include_str!("sudo_log.sh"), include_str!("wal_head.sh"));
 /// `of_disk NAME`: whether a file belongs to the disk that is mounted at its folder.
 pub(super) const OF_DISK: &str = include_str!("of_disk.sh");
 /// `work`: how much process `$pid` has worked.
@@ -48,7 +52,7 @@ pub(super) static OBSERVATION: LazyLock<String> = LazyLock::new(|| {
         STARTED,
         SELINUX,
         include_str!("packages.sh"),
-        include_str!("input_logged.sh"),
+        WAL_HEAD,
         include_str!("never_started.sh"),
         include_str!("spawning.sh"),
         include_str!("started_since.sh"),

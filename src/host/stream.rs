@@ -9,6 +9,7 @@ use super::error::HostError;
 use super::framing::{Feed, Request};
 use super::held::Held;
 use super::script::with_parameters;
+use super::sudo_log::REFUSED_LINE;
 use bytes::Bytes;
 use ssh::{Running, Said, Status};
 use tokio::io::AsyncWrite;
@@ -29,11 +30,26 @@ impl Connection {
     /// # Errors
     /// The script did not start, or the host cannot be reached.
     pub async fn stream(&self, what: &str, script: &str) -> Result<Stream, HostError> {
-        let script = [include_str!("stream.sh"), script].concat();
+        self.start_stream(what, "", script).await
+    }
+
+    /// Starts a [`Connection::stream`] of private keys or of etcd's data.
+    ///
+    /// # Errors
+    /// sudo would log them, the script did not start, or the host cannot be reached.
+    pub async fn stream_secrets(&self, what: &str, script: &str) -> Result<Stream, HostError> {
+        self.start_stream(what, &self.output_guard(), script).await
+    }
+
+    async fn start_stream(&self, what: &str, guard: &str, script: &str) -> Result<Stream, HostError> {
+        let script = [guard, include_str!("stream.sh"), script].concat();
         let mut elevation = self.elevate(what, Request::new(&script, Feed::Stream), Shell::New).await?;
         loop {
             let mut running = elevation.shell().await?;
             if let Some((process, early)) = elevation.begin(&mut running, DIALOGUE_LIMIT).await? {
+                if process == REFUSED_LINE {
+                    return Err(self.output_logged(what));
+                }
                 let watch = self.watch(&process).await;
                 // The script waits for this.
                 write(&running, b"\n").await;

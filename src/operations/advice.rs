@@ -121,7 +121,8 @@ fn preflight(pass: &Pass, cluster: &Cluster<'_>) -> Result<(), TaskError> {
 fn refusal(command: &Command, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Option<TaskError>, Halt> {
     let is_repair = command.words().0 == "repair";
     let passes = request_for(command, cluster.inventory).and_then(|request| {
-        let mut evidence = Evidence { takes_over: Some(false), ..evidence.clone() };
+        // A recovery says how to lift sudo's log. Without it, the advice would only have a restore, which loses more.
+        let mut evidence = Evidence { takes_over: Some(false), withheld_log: None, ..evidence.clone() };
         let facts = |name: &str| cluster.facts.of(name).required().ok().cloned();
         evidence.hosts.extend(cluster.inventory.hosts.iter().map(|host| (OtherHost::of(host), facts(&host.name))));
         let passes =

@@ -122,6 +122,8 @@ pub struct Evidence {
     pub refusing: Vec<OtherHost>,
     /// The end of each member's log, by host.
     pub logs: Option<BTreeMap<String, Wal>>,
+    /// Why a host has not sent its log, if sudo would have recorded it.
+    pub withheld_log: Option<Arc<TaskError>>,
     /// The highest revision of the members that answer.
     pub revision: Option<i64>,
     pub snapshot: Option<(Origin, Snapshot)>,
@@ -201,7 +203,16 @@ impl Evidence {
         Ok(known)
     }
 
+    /// The members' logs, to choose whose data stays. Fails if a host withholds its own, which may be the newest.
     pub(super) fn logs(&self) -> Result<&BTreeMap<String, Wal>, Halt> {
+        let logs = self.readable_logs()?;
+        match &self.withheld_log {
+            Some(error) => Err(Halt::Refused(TaskError::explained(&**error))),
+            None => Ok(logs),
+        }
+    }
+
+    pub(super) fn readable_logs(&self) -> Result<&BTreeMap<String, Wal>, Halt> {
         or_ask(self.logs.as_ref(), || Need::Logs)
     }
 

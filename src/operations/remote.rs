@@ -311,7 +311,11 @@ impl Site for Remote<'_> {
                 evidence.refusing.extend(refusing.map(|(host, _)| host.clone()));
                 evidence.answers.extend(hosts.into_iter().map(|host| (host, None)).chain(answering));
             }
-            Need::Logs => evidence.logs = Some(fleet.wals().await),
+            Need::Logs => {
+                let (logs, refusal) = fleet.wals_and_refusal().await;
+                evidence.logs = Some(logs);
+                evidence.withheld_log = refusal.map(Arc::new);
+            }
             Need::Revision => evidence.revision = Some(fleet.highest_revision().await),
             Need::Snapshot(origin) => {
                 let opened = self.open(&origin).await?;

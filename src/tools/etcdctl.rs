@@ -9,7 +9,7 @@ use crate::inventory::{ClientSchemes, Host};
 use crate::report::one_line;
 use common::error::{Error, ExitStatus, Explain};
 use etcd::client::Access;
-use etcd::etcdctl::{Setup, has_user, variables};
+use etcd::etcdctl::{Setup, has_user, may_print_secrets, variables};
 use futures::stream::{FuturesOrdered, StreamExt as _};
 use ssh::{Said, quote};
 use std::fmt::Write as _;
@@ -68,7 +68,12 @@ impl Hosts {
         let connection = fleet.connection(host).await?;
         // The administrator's key must not go to a host with an unverified host key.
         connection.check_trust().map_err(TaskError::from)?;
-        let mut stream = connection.stream("etcdctl", &script).await.map_err(TaskError::from)?;
+        let stream = if may_print_secrets(arguments) {
+            connection.stream_secrets("etcdctl", &script).await
+        } else {
+            connection.stream("etcdctl", &script).await
+        };
+        let mut stream = stream.map_err(TaskError::from)?;
         let Some(input) = stream.input() else {
             let problem =
                 format!("sudo on `{}` needs a terminal, and etcdctl's input does not go through one", host.name);

@@ -83,6 +83,7 @@ mod snapshots;
 mod soak;
 mod sources;
 mod status;
+mod sudo_logs;
 mod surroundings;
 mod systems;
 mod takeover;
@@ -247,6 +248,8 @@ fn main() -> ExitCode {
         networks::hosts_that_forbid_ssh_forwarding_can_be_managed,
         certs::only_clients_of_the_issuing_ca_are_accepted,
         secrets::no_key_is_sent_to_a_host_that_logs_the_input_of_sudo,
+        sudo_logs::no_key_or_value_reaches_the_log_of_the_output,
+        sudo_logs::an_adoption_leaves_no_key_or_value_in_the_log,
         explain::explain_names_the_cause_of_each_fault_and_its_remedy,
         elections::an_election_is_not_reported_as_a_lost_quorum,
         health::health_reports_the_state_of_each_member,

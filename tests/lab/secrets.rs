@@ -353,6 +353,7 @@ pub fn no_key_is_sent_to_a_host_that_logs_the_input_of_sudo() {
         "Defaults!/bin/sh log_input",
         "Defaults log_input",
         "Defaults log_input, use_pty",
+        "Defaults log_input, requiretty",
     ] {
         site.lab.read("node01", &format!("rm -f /etc/sudoers.d/zz-advised; echo '{rule}' >/etc/sudoers.d/yy-log"));
         site.run("deploy").exits(1).says(&["would log private keys", advised]);
@@ -362,7 +363,7 @@ pub fn no_key_is_sent_to_a_host_that_logs_the_input_of_sudo() {
     site.lab.read("node01", "rm /etc/sudoers.d/zz-advised");
     site.run("check").exits(1).says(&["would log private keys"]);
     // What was logged so far has no secrets. From now on, nothing is.
-    let logged = "find /var/log/sudo-io -name stdin -exec zcat -f {} + | grep -c 'PRIVATE KEY' || true";
+    let logged = "find /var/log/sudo-io -name '*in' -exec zcat -f {} + | grep -c 'PRIVATE KEY' || true";
     assert_eq!(site.lab.read("node01", logged), "0");
     site.lab.read(
         "node01",

@@ -7,6 +7,10 @@ const FLAGS_WITH_VALUE: &str = "-d -w --cacert --cert --command-timeout --dial-t
     --discovery-srv-name --endpoints --keepalive-time --keepalive-timeout --key --new-user-password --password --user \
     --write-out";
 
+/// The commands that print no stored key or value, unless a flag asks for that.
+const COMMANDS_WITHOUT_DATA: &str =
+    "alarm auth check compaction defrag del downgrade endpoint help member move-leader put role snapshot user version";
+
 /// What etcdctl needs to reach a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Setup {
@@ -49,6 +53,22 @@ pub fn variables(arguments: &[String], setup: &Setup) -> Vec<(&'static str, Stri
 #[must_use]
 pub fn has_user(arguments: &[String]) -> bool {
     parse(arguments).flags.contains("--user")
+}
+
+/// Whether etcdctl may print keys, values or a password. That holds for all commands that are not known to print none.
+#[must_use]
+pub fn may_print_secrets(arguments: &[String]) -> bool {
+    let Arguments { flags, words } = parse(arguments);
+    // `--debug` prints the password, and `snapshot save -` the snapshot.
+    if ["--debug", "--prev-kv", "-"].iter().any(|flag| flags.contains(flag)) {
+        return true;
+    }
+    match words[..] {
+        ["snapshot", "save", "-"] => true,
+        ["lease", ..] => flags.contains("--keys"),
+        [command, ..] => !COMMANDS_WITHOUT_DATA.split(' ').any(|known| known == command),
+        [] => false,
+    }
 }
 
 /// The device file that etcdctl would replace. `snapshot save` writes to a temporary file and renames it, so that
@@ -103,6 +123,29 @@ fn parse(arguments: &[String]) -> Arguments<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_known_commands_print_no_secrets() {
+        let prints = |line: &str| may_print_secrets(&line.split(' ').map(str::to_owned).collect::<Vec<_>>());
+        for line in
+            ["member list", "-w table endpoint status", "put get 1", "snapshot save a.db", "lease list", "--help"]
+        {
+            assert!(!prints(line), "{line}");
+        }
+        for line in [
+            "get member",
+            "--user put watch a",
+            "txn",
+            "del a --prev-kv=true",
+            "member list --debug",
+            "snapshot save -",
+            "snapshot save -- -",
+            "lease timetolive 1 --keys",
+            "new-command",
+        ] {
+            assert!(prints(line), "{line}");
+        }
+    }
 
     fn variables_for(line: &str) -> String {
         let setup = Setup {

@@ -91,11 +91,12 @@ impl Backups<'_> {
 
     /// The first entries in a file.
     pub(super) async fn beginning_of(&self, host: &Host, file: &WalFile) -> Result<Option<Log>, TaskError> {
-        let answer =
-            self.ask_for(host, "read the oldest WAL file", &format!("beginning {}", quote(&file.name))).await?;
+        let text = self.log_script(host, &format!("beginning {}", quote(&file.name))).await?;
+        let script = Script::read_only("read the oldest WAL file", &text).printing_secrets();
+        let answer = self.fleet.connection(host).await?.run(script).await?;
         let (mut scanner, _copy) = self.scanner()?;
         scanner
-            .read(&data_encoding::BASE64.decode(answer.trim().as_bytes()).unwrap_or_default())
+            .read(&data_encoding::BASE64.decode(answer.trim_ascii()).unwrap_or_default())
             .map_err(StorageError::Io)?;
         Ok(scanner.finish().pop())
     }
@@ -130,7 +131,7 @@ impl Backups<'_> {
         done: &Cell<u64>,
     ) -> Result<Option<FileEnd>, TaskError> {
         let script = self.log_script(host, &format!("send {}", quote(&file.name))).await?;
-        let mut stream = self.fleet.connection(host).await?.stream("send a WAL file", &script).await?;
+        let mut stream = self.fleet.connection(host).await?.stream_secrets("send a WAL file", &script).await?;
         let limit = done.get() + file.size + GROWTH;
         while done.get() < limit
             && let Some(said) = tokio::time::timeout(IDLE, stream.next()).await.unwrap_or(Ok(None))?

@@ -141,7 +141,7 @@ impl<'a> Logs<'a> {
             };
             match download {
                 Ok(download) => return Ok(Some((host, download))),
-                Err(error) => self.note(line(&error)),
+                Err(error) => self.note_error(&error),
             }
         }
         Ok(None)

@@ -1,9 +1,10 @@
 //! Backups in a folder of another host.
 
 use crate::fleet::TaskError;
-use crate::host::{Connection, RECEIVE, Script, with_parameters};
+use crate::host::{Connection, RECEIVE, Script, Stream, with_parameters};
 use common::error::ExitStatus;
 use common::units::disk_time;
+use etcd::snapshot::ENCRYPTED;
 use ssh::{Progress, Said, quote};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -65,14 +66,33 @@ pub(super) async fn delete(connection: &Connection, folder: &str, name: &str) ->
     Ok(())
 }
 
-/// Writes the output of a script into a file. Fails if it has more than `limit` bytes.
+/// Copies a file of this size to the controller.
+pub(super) async fn get(
+    connection: &Connection,
+    folder: &str,
+    name: &str,
+    size: u64,
+    to: &Path,
+) -> Result<(), TaskError> {
+    let script = format!("cat {}\n", quote(&format!("{folder}/{name}")));
+    if name.ends_with(ENCRYPTED) {
+        receive(connection.stream("send a file", &script).await?, size, to).await
+    } else {
+        download(connection, &script, size, to).await
+    }
+}
+
+/// Writes the unencrypted data that a script prints into a file. Fails if it has more than `limit` bytes.
 pub(in crate::backup) async fn download(
     connection: &Connection,
     script: &str,
     limit: u64,
     to: &Path,
 ) -> Result<(), TaskError> {
-    let mut stream = connection.stream("send a file", script).await?;
+    receive(connection.stream_secrets("send a file", script).await?, limit, to).await
+}
+
+async fn receive(mut stream: Stream, limit: u64, to: &Path) -> Result<(), TaskError> {
     let file = tokio::fs::File::create(to).await.map_err(StorageError::Io)?;
     let mut file = tokio::io::BufWriter::with_capacity(1 << 20, file);
     let (mut size, mut why) = (0, "it is larger than announced, or its sender was killed".to_owned());

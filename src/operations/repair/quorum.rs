@@ -102,7 +102,7 @@ pub(super) fn beyond_repair(
     );
     let Some(without) = silent(cluster, evidence)? else { return Ok(finding) };
     let recover = |from: Option<&String>| Command::Restore(Source::Survivor(from.cloned()), without.clone());
-    let survivors = survivors(cluster, evidence.logs()?);
+    let survivors = survivors(cluster, evidence.readable_logs()?);
     let mut intact = survivors.iter().filter(|survivor| survivor.damage.is_none()).peekable();
     if intact.peek().is_some() && best(cluster, &survivors, 0, None).is_ok() {
         finding = finding.choose(recover(None), "loses the writes that only the lost members had");
