@@ -6,6 +6,7 @@ use super::plan::Plan;
 use super::rolling_play::RollingPlay;
 use super::step::Steps;
 use super::world::World;
+use crate::cluster::health::quorum;
 use crate::cluster::{Cluster, Needs};
 use crate::desired::Membership;
 use crate::fleet::TaskError;
@@ -16,6 +17,7 @@ use crate::tasks::{HostTaskKind, Mode};
 use common::boxed;
 use common::error::{ExitStatus, Explain};
 use futures::StreamExt as _;
+use futures::future::join_all;
 use semver::Version;
 
 /// The result of a run.
@@ -131,6 +133,9 @@ impl<W: World> Engine<'_, W> {
                 break;
             }
         }
+        if self.outage && steps.stopped() && steps.touched.get() {
+            self.warn_of_outage().await;
+        }
         // A host that failed has already reported why.
         for host in &self.inventory.hosts {
             if !run.failures.iter().any(|failure| failure.host == host.name) {
@@ -143,6 +148,18 @@ impl<W: World> Engine<'_, W> {
         run.touched = steps.touched.get();
         run.plan = steps.record.plan.into_inner();
         Ok(run)
+    }
+
+    /// Warns if an interruption leaves too few members for the clients.
+    async fn warn_of_outage(&self) {
+        let hosts = &self.inventory.hosts;
+        let facts = join_all(hosts.iter().map(|host| self.world.facts(host))).await;
+        let down = facts.iter().flatten().filter(|facts| !facts.unit.runs() || facts.fenced).count();
+        if hosts.len() - down < quorum(hosts.len()) {
+            let message =
+                format!("clients have no cluster: {down} of {} members are stopped or closed to them", hosts.len());
+            (self.report)(Event::Warning { host: None, message });
+        }
     }
 
     /// The host of the leader, if a play wants to know it.

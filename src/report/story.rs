@@ -50,6 +50,8 @@ struct Play {
     changed: Vec<String>,
     warnings: Vec<Failure>,
     failures: Vec<Failure>,
+    /// The lines of `--probe`. They follow those of the last play, which depend on the result of the run.
+    probe: Vec<String>,
 }
 
 /// A failure or warning, and the hosts that share it.
@@ -85,10 +87,8 @@ impl Story {
     /// The lines for `event`, wrapped at `columns`.
     pub fn tell(&mut self, at: OffsetDateTime, event: &Event, columns: usize) -> Vec<String> {
         let mut lines = match event {
-            Event::PassStarted { .. }
-            | Event::PlayStarted { .. }
-            | Event::Probed { .. }
-            | Event::RunFinished { .. } => self.end_play(at),
+            Event::PassStarted { .. } | Event::PlayStarted { .. } => self.end_play(at, true),
+            Event::RunFinished { exit, .. } => self.end_play(at, *exit != ExitStatus::Interrupted),
             _ => Vec::new(),
         };
         let (normal, tasks) = (self.detail >= Detail::Normal, self.detail >= Detail::Tasks);
@@ -105,7 +105,8 @@ impl Story {
                 }
                 let (rolling, hosts) = (mode == "rolling", hosts.clone());
                 let (changed, warnings, failures) = (Vec::new(), Vec::new(), Vec::new());
-                self.play = Some(Play { name, rolling, began: at, hosts, changed, warnings, failures });
+                self.play =
+                    Some(Play { name, rolling, began: at, hosts, changed, warnings, failures, probe: Vec::new() });
             }
             Event::TaskFinished { host, task, outcome, seconds } => {
                 if tasks {
@@ -175,6 +176,9 @@ impl Story {
             }
             _ => {}
         }
+        if let (Event::Probed { .. }, Some(play)) = (event, &mut self.play) {
+            play.probe = std::mem::take(&mut lines);
+        }
         lines.iter().flat_map(|line| hanging(line, columns)).collect()
     }
 
@@ -204,15 +208,20 @@ impl Story {
         }
     }
 
-    /// The lines for a play that has ended: its failures, or what it changed.
-    fn end_play(&mut self, at: OffsetDateTime) -> Vec<String> {
-        let Some(play) = self.play.take() else { return Vec::new() };
+    fn end_play(&mut self, at: OffsetDateTime, is_complete: bool) -> Vec<String> {
+        let Some(mut play) = self.play.take() else { return Vec::new() };
+        let probe = std::mem::take(&mut play.probe);
+        [self.lines_of(play, at, is_complete), probe].concat()
+    }
+
+    /// The lines for a play that has ended: its failures or, if it is complete, what it changed.
+    fn lines_of(&self, play: Play, at: OffsetDateTime, is_complete: bool) -> Vec<String> {
         let mut lines: Vec<String> = play.warnings.iter().map(|warning| self.warning(warning)).collect();
         if !play.failures.is_empty() {
             lines.extend(self.failures(&play.failures));
             return lines;
         }
-        if play.changed.is_empty() || play.rolling || self.is_quiet() {
+        if !is_complete || play.changed.is_empty() || play.rolling || self.is_quiet() {
             return lines;
         }
         let hosts = match &play.changed[..] {

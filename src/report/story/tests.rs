@@ -154,3 +154,19 @@ fn control_characters_are_not_shown() {
     let text = told(Detail::Tasks, 80, &events);
     assert!(!text.chars().any(|c| c.is_control() && c != '\n'), "{text:?}");
 }
+
+#[test]
+fn an_interrupted_play_gets_no_tick() {
+    let waits = crate::report::Waits::default();
+    let probed =
+        Event::Probed { writes: 0, failed: 0, retried: 0, longest_gap: 0.0, during: None, leader_changes: 0, waits };
+    for (probe, line) in [(None, ""), (Some(probed), "! probe: no member accepted a write\n")] {
+        let mut events = vec![play("Start", "parallel", &HOSTS), finished("node01", "swap_data", changed("swap"))];
+        events.extend(probe);
+        events.push(end(ExitStatus::Interrupted, "prod: stopped", &[]));
+        assert_eq!(
+            told(Detail::Normal, 100, &events),
+            format!("{line}! prod: stopped (6.2 s)\n  log: /state/run.jsonl")
+        );
+    }
+}
