@@ -26,6 +26,11 @@ plays:
     hosts: controller
     tasks: [check_logs]
 
+  - name: Note the hosts that are left out
+    hosts: controller
+    tasks:
+      - leave_out: { only_note: true }
+
   - name: Disable the hosts that are left out
     hosts: controller
     tasks: [leave_out]

@@ -8,6 +8,10 @@ use std::collections::BTreeMap;
 /// More hosts than a cluster ever has. A host could name any number.
 const MAX_HOSTS: usize = 32;
 
+/// How to keep the cluster on the hosts that were left out, and to give up the restored one.
+pub const KEEP_RIVAL: &str = "to keep that cluster instead, put its hosts back into the inventory, and run \
+    `etcd-ha restore --undo --allow-outage`; that needs the old data, and loses the writes to this cluster since the restore";
+
 /// Those of `hosts` that the inventory lacks, each once, under names that it does not use.
 #[must_use]
 pub fn outside(inventory: &Inventory, hosts: impl IntoIterator<Item = OtherHost>) -> Vec<OtherHost> {

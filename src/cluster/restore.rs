@@ -28,13 +28,23 @@ pub struct Restore {
     pub left_out: Vec<OtherHost>,
     /// Those of them that can be reached, and have a member of this cluster.
     pub to_disable: Vec<Host>,
+    /// The hosts that an undo would readmit, but cannot reach.
+    pub stay_retired: Vec<OtherHost>,
 }
 
 impl Restore {
     /// The request to work on a restore that the hosts know.
     #[must_use]
     pub fn of(action: Action, record: RestoreRecord) -> Self {
-        Self { action, record, file: None, supersedes: false, left_out: Vec::new(), to_disable: Vec::new() }
+        Self {
+            action,
+            record,
+            file: None,
+            supersedes: false,
+            left_out: Vec::new(),
+            to_disable: Vec::new(),
+            stay_retired: Vec::new(),
+        }
     }
 
     /// Whether the run puts a survivor's data in place.

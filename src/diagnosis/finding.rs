@@ -2,6 +2,7 @@
 
 use super::command::Command;
 use crate::cluster::health::{ClusterHealth, Refusal};
+use crate::cluster::left_out::KEEP_RIVAL;
 use crate::cluster::problem::Problem;
 use crate::inventory::Host;
 
@@ -204,9 +205,11 @@ impl Finding {
     pub fn of_problem(problem: &Problem) -> Option<Self> {
         let fault = |kind| Self::fault(kind, problem.to_string());
         match problem {
-            Problem::Rival(host, _) => {
-                Some(fault("two-clusters").choose(Command::remove(host), "loses the writes that went to that cluster"))
-            }
+            Problem::Rival(host, _) => Some(
+                fault("two-clusters")
+                    .choose(Command::remove(host), "loses the writes that went to that cluster")
+                    .outside(KEEP_RIVAL),
+            ),
             Problem::Moved { .. } => Some(
                 fault(MOVED)
                     .outside("if this inventory is an old copy, get the current one")

@@ -103,7 +103,7 @@ impl Connections {
     }
 
     /// The connection to `host` if it is open, without waiting.
-    pub(super) fn existing(&self, host: &Host) -> Option<Connection> {
+    pub(crate) fn existing(&self, host: &Host) -> Option<Connection> {
         known(&*self.link(host)?.connection.try_lock().ok()?)?.ok()
     }
 

@@ -6,11 +6,18 @@ use crate::cluster::bootstrap::strays::{live_cluster, strays};
 use crate::cluster::left_out::left_out;
 use crate::host::{ENTER, HostFacts, OtherHost, Script, with_parameters};
 use crate::inventory::Host;
-use etcd::client::{CallError, MemberAddress, Report};
+use etcd::client::{Access, CallError, MemberAddress, MemberClient, Report};
 use etcd::identity::ClusterId;
-use futures::future::join_all;
+use futures::future::{FutureExt as _, join_all};
+use futures::stream::{FuturesUnordered, StreamExt as _};
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
+
+/// On this machine, such an address leads to something else than on a host.
+fn is_loopback(address: &str) -> bool {
+    address == "localhost" || address.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback() || ip.is_unspecified())
+}
 
 impl Fleet {
     /// The hosts that were observed, with their latest facts.
@@ -34,25 +41,51 @@ impl Fleet {
     /// Those of the hosts on which a member of this cluster's CA answers. It has no report if it refuses this machine's credentials.
     pub async fn answering(&self, hosts: &[OtherHost]) -> Vec<(OtherHost, Option<Report>)> {
         let access = self.standing_access().await.ok();
-        let reports = hosts.iter().map(async |host| {
-            let member = MemberAddress::new(&host.name, &host.address, host.port);
-            let is_plain = self.inventory.hosts.iter().any(|own| own.tls.serves_http());
-            let member = if is_plain { member.plain() } else { member };
+        let answers = hosts.iter().map(async |host| Some((host.clone(), self.answer_of(host, access.as_ref()).await?)));
+        join_all(answers).await.into_iter().flatten().collect()
+    }
+
+    /// Asks a member through the inventory's other hosts and from this machine. One that they cannot reach may still serve clients.
+    async fn answer_of(&self, host: &OtherHost, access: Option<&Access>) -> Option<Option<Report>> {
+        let member = MemberAddress::new(&host.name, &host.address, host.port);
+        let is_plain = self.inventory.hosts.iter().any(|own| own.tls.serves_http());
+        let member = if is_plain { member.plain() } else { member };
+        let mut lacks_certificate = access.is_none();
+        let mut is_denied = false;
+        if let Some(access) = access {
             // A member that is cut off from the others still answers its own host.
-            let mut others = self.inventory.hosts.iter().filter(|other| OtherHost::of(other) != *host).peekable();
-            others.peek()?;
-            if let Some(access) = &access {
-                match self.report_to(others, &member, access).await {
-                    Ok(report) => return Some((host.clone(), Some(report).filter(|report| !report.denied))),
-                    Err(error) if error.is_denied() => return Some((host.clone(), None)),
+            let others = self.inventory.hosts.iter().filter(|other| OtherHost::of(other) != *host);
+            let others = others.filter(|other| !self.options.direct || self.connections.existing(other).is_some());
+            let mut routes: FuturesUnordered<_> =
+                others.map(|other| self.report_through(other, &member, access).left_future()).collect();
+            if !is_loopback(&host.address) {
+                routes.push(self.report_from_here(&member, access).right_future());
+            }
+            while let Some(answer) = routes.next().await {
+                match answer {
+                    Ok(report) if !report.denied => return Some(Some(report)),
+                    // A route with the password may still bring a report.
+                    Ok(_) => is_denied = true,
+                    Err(error) if error.is_denied() => is_denied = true,
                     // The certificate may be revoked.
-                    Err(CallError::Tls(_) | CallError::Broken { .. }) => {}
-                    Err(_) => return None,
+                    Err(CallError::Tls(_) | CallError::Broken { .. }) => lacks_certificate = true,
+                    Err(_) => {}
                 }
             }
-            self.is_in_quorum(&member.url()).await.then(|| (host.clone(), None))
-        });
-        join_all(reports).await.into_iter().flatten().collect()
+        }
+        (is_denied || lacks_certificate && self.is_in_quorum(&member.url()).await).then_some(None)
+    }
+
+    /// Unless the user has asked for direct calls, no password crosses this machine's network without TLS.
+    async fn report_from_here(&self, member: &MemberAddress, access: &Access) -> Result<Report, CallError> {
+        let may_log_in = member.server_name.is_some() || self.options.direct;
+        let access = Access {
+            ca: access.ca.clone(),
+            certificate: access.certificate.clone(),
+            key: access.key.clone(),
+            login: if may_log_in { access.login.clone() } else { None },
+        };
+        MemberClient::direct(member, &access, self.options.call_limit).await?.report().await
     }
 
     /// The hosts that a restore left out and that serve another cluster. Those in `silent` are not asked again, since each attempt

@@ -215,7 +215,7 @@ impl Fleet {
             return Some("it has not started yet".to_owned());
         };
         let address = url.address_of(&member.name);
-        match self.report_to(self.inventory.hosts.iter(), &address, access).await {
+        match self.report_to(&address, access).await {
             // `localhost` is another member there.
             Ok(report) if report.status.member != member.id => Some("another member answers at its address".to_owned()),
             Ok(report) => HealthIssue::of(&report).filter(|issue| !issue.is_full()).map(|issue| issue.to_string()),
@@ -223,25 +223,25 @@ impl Fleet {
         }
     }
 
-    /// The report of a member that is not on one of these hosts, through the first of them that reaches it.
-    pub(super) async fn report_to(
-        &self,
-        hosts: impl Iterator<Item = &Host>,
-        member: &MemberAddress,
-        access: &Access,
-    ) -> Result<Report, CallError> {
+    /// The report of a member that is not on one of the hosts, through the first of them that reaches it.
+    async fn report_to(&self, member: &MemberAddress, access: &Access) -> Result<Report, CallError> {
         let limit = self.options.call_limit;
         if self.options.direct {
             return MemberClient::direct(member, access, limit).await?.report().await;
         }
-        let attempts = hosts.map(|host| {
-            Box::pin(async move {
-                let connection =
-                    self.connection(host).await.map_err(|error| CallError::Ssh(common::error::line(&error)))?;
-                MemberClient::through(connection.session(), member, access, limit).await?.report().await
-            })
-        });
+        let attempts = self.inventory.hosts.iter().map(|host| Box::pin(self.report_through(host, member, access)));
         select_ok(attempts).await.map(|(report, _)| report)
+    }
+
+    /// The report of a member elsewhere, through a tunnel from this host.
+    pub(super) async fn report_through(
+        &self,
+        host: &Host,
+        member: &MemberAddress,
+        access: &Access,
+    ) -> Result<Report, CallError> {
+        let connection = self.connection(host).await.map_err(|error| CallError::Ssh(common::error::line(&error)))?;
+        MemberClient::through(connection.session(), member, access, self.options.call_limit).await?.report().await
     }
 
     /// A connection to the host's member.

@@ -201,8 +201,12 @@ impl Decision<'_> {
         let host = self.request.inventory.host(old).filter(|_| !is_wrong);
         let serves = match host {
             Some(_) if members.member(old).is_some_and(MemberHealth::serves) => true,
-            // This machine may be the only one that cannot reach it.
-            Some(host) => !self.evidence.answering(&[OtherHost::of(host)])?.is_empty(),
+            // This machine may be the only one that cannot reach it, or the only one that can.
+            Some(host) => self
+                .evidence
+                .answering(&[OtherHost::of(host)])?
+                .iter()
+                .any(|(_, report)| report.is_none_or(|report| report.status.leader.is_some())),
             None => members.unknown_hosts().iter().any(|host| host.name == old && host.serves),
         };
         let stopped = host

@@ -139,8 +139,21 @@ impl Decision<'_> {
         // A host of the inventory may have had another address.
         let unknown = health.into_iter().flat_map(|health| health.unknown_members()).filter_map(host_of);
         let left_out = outside(inventory, known.into_iter().chain(unknown));
+        let hint =
+            "if this inventory is an old copy, get the current one; otherwise add that host to it, or disable its etcd";
+        self.require_no_answer(&left_out, hint)?;
+        let found = cluster.found();
+        let cluster_id = live_cluster(&found).or_else(|| found.iter().find_map(|host| host.recorded()));
+        let served = health.into_iter().flat_map(|health| &health.members).filter(|member| member.serves());
+        let served = served.map(|member| member.probe.host.clone()).collect();
+        Ok(Former { cluster_id: cluster_id.map(|id| id.0), members, served, left_out, ..Former::default() })
+    }
+
+    /// Fails if a member answers on one of these hosts, by any route.
+    pub(super) fn require_no_answer(&self, left_out: &[OtherHost], hint: &str) -> Result<(), Halt> {
+        let health = self.cluster.members.as_deref();
         let is_own = |id| health.is_some_and(|health| health.reports().any(|(_, report)| report.status.member == id));
-        let answering = self.evidence.answering(&left_out)?;
+        let answering = self.evidence.answering(left_out)?;
         let is_other = |report: &Option<&Report>| report.is_none_or(|report| !is_own(report.status.member));
         if let Some((host, report)) = answering.into_iter().find(|(_, report)| is_other(report)) {
             let listed = report
@@ -148,14 +161,10 @@ impl Decision<'_> {
             let host = listed.and_then(host_of).unwrap_or_else(|| host.clone());
             return Err(refused(
                 format!("the member {host} is not among the hosts, and would go on serving other data"),
-                "if this inventory is an old copy, get the current one; otherwise add that host to it, or disable its etcd",
+                hint,
             ));
         }
-        let found = cluster.found();
-        let cluster_id = live_cluster(&found).or_else(|| found.iter().find_map(|host| host.recorded()));
-        let served = health.into_iter().flat_map(|health| &health.members).filter(|member| member.serves());
-        let served = served.map(|member| member.probe.host.clone()).collect();
-        Ok(Former { cluster_id: cluster_id.map(|id| id.0), members, served, left_out, ..Former::default() })
+        Ok(())
     }
 }
 

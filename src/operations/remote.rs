@@ -303,9 +303,21 @@ impl Site for Remote<'_> {
                 let others = self.apart(hosts);
                 let facts = async |host: &Host| (OtherHost::of(host), others.facts(host).await.ok());
                 evidence.hosts.extend(join_all(others.inventory.hosts.iter().map(facts)).await);
+                // A host on which no script runs may still allow a tunnel to its member.
+                for host in &others.inventory.hosts {
+                    let other = OtherHost::of(host);
+                    if evidence.hosts[&other].is_none()
+                        && others.connections.existing(host).is_some()
+                        && let Ok(member) = others.member(host).await
+                        && let Ok(report) = member.report().await
+                    {
+                        evidence.answers.insert(other, Some(report));
+                    }
+                }
                 others.close().await;
             }
-            Need::Answers(hosts) => {
+            Need::Answers(mut hosts) => {
+                hosts.retain(|host| !evidence.answers.contains_key(host));
                 let answering = fleet.answering(&hosts).await;
                 let refusing = answering.iter().filter(|(_, report)| report.is_none());
                 evidence.refusing.extend(refusing.map(|(host, _)| host.clone()));

@@ -91,6 +91,11 @@ impl Decision<'_> {
             )));
             return Ok(Pass { edit: deletion(inventory, without), ..nothing("restore", inventory) });
         }
+        let named: Vec<OtherHost> = without.iter().map(OtherHost::of).collect();
+        let hint = "that host is not gone, and may have the newest writes: repair its SSH access and its network, or stop its etcd for good";
+        self.require_no_answer(&named, hint)?;
+        // A recovery asks the user before it has a pass.
+        self.warn_of_unreached(&named);
         let mut pass = match data {
             Data::Backup { name, again, other_cluster } => {
                 let restore = self.of_backup(name.as_deref(), *again, *other_cluster, without)?;
@@ -107,10 +112,43 @@ impl Decision<'_> {
         };
         if let Some(restore) = &mut pass.scope.restore {
             restore.to_disable = [to_disable, self.unnamed(restore, without)?].concat();
-            restore.left_out.extend(without.iter().map(OtherHost::of));
+            let mut deleted = restore.left_out.clone();
+            deleted.retain(|other| named.iter().all(|host| host.address != other.address));
+            self.warn_of_unreached(&deleted);
+            restore.left_out.extend(named);
+            if restore.action != Action::Restore {
+                restore.stay_retired = self.unreached_outside(&restore.record.former.left_out)?;
+            }
             pass.edit = deletion(inventory, without).filter(|_| restore.action == Action::Restore);
         }
         Ok(pass)
+    }
+
+    /// Whether a script has run on a host that takes no part.
+    fn was_reached(&self, host: &OtherHost) -> bool {
+        self.evidence.hosts.iter().any(|(asked, facts)| asked.address == host.address && facts.is_some())
+    }
+
+    fn warn_of_unreached(&mut self, left_out: &[OtherHost]) {
+        for host in left_out {
+            if !self.was_reached(host) {
+                self.remarks.push(Remark::Warning(format!(
+                    "`{}` cannot be reached, so its etcd cannot be disabled; if it still runs or starts again, there may be two clusters",
+                    host.name
+                )));
+            }
+        }
+    }
+
+    /// Those of the hosts that the inventory lacks, and that cannot be reached.
+    fn unreached_outside(&self, hosts: &[OtherHost]) -> Result<Vec<OtherHost>, Halt> {
+        let inventory = &self.request.inventory;
+        let mut hosts = hosts.to_vec();
+        hosts.retain(|host| inventory.hosts.iter().all(|own| own.address != host.address));
+        let entries: Vec<Host> = hosts.iter().filter_map(|host| entry_for(inventory, host)).collect();
+        self.evidence.reached(&entries)?;
+        hosts.retain(|host| !self.was_reached(host));
+        Ok(hosts)
     }
 
     /// The last restore, if it is the requested one and has left out these hosts. Its run ended before it changed the inventory.

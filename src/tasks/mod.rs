@@ -172,7 +172,7 @@ tasks! {
         service::disarm_corrupt::DisarmCorrupt,
         /// Recovery: check that no member has taken a write since the copy. If one has, start the stopped members again.
         restore::check_logs::CheckLogs,
-        /// Restore: disable the hosts that take no part, and note them on the others.
+        /// Restore: disable the hosts that take no part, and note them on the others. With `only_note`, disable none.
         restore::leave_out::LeaveOut,
         /// Undo: allow the hosts that the restore left out to start again.
         restore::readmit_left_out::ReadmitLeftOut,

@@ -152,3 +152,49 @@ pub fn the_mark_of_a_retired_member_lasts_as_long_as_its_data() {
     site.run("destroy --yes-destroy lab --data --no-snapshot").exits(0);
     assert_eq!(mark(), "");
 }
+
+pub fn a_recovery_asks_the_hosts_that_it_leaves_out_by_every_route() {
+    let site = Site::deployed();
+    let members = Members::of(&site, 3);
+    let mut inventory = site.inventory(1..=3);
+    inventory.ssh += "user: ops\n";
+    site.write(&inventory);
+    site.run("backup").exits(0);
+    let on_others = |script: &str| ["node02", "node03"].map(|host| site.lab.read(host, script));
+    let partition = |verb: &str| {
+        [2, 3].map(|host| site.lab.read("node01", &format!("ip route {verb} blackhole {}", site.lab.address(host))))
+    };
+    partition("add");
+    let put = format!("{} put key majority", members.etcdctl_line(2));
+    eventually("the majority serves", Duration::from_secs(60), || site.lab.exec("node02", &put).status.success());
+    let without = |words: &str| site.run(&format!("{words} --without node02,node03"));
+    let pids = site.pids();
+
+    // Only this machine reaches the members.
+    on_others("systemctl stop ssh");
+    for words in [RECOVER, RESTORE, "recover --dry-run"] {
+        without(words).exits(4).says(&["would go on serving other data"]);
+    }
+    site.run("explain").exits(3).never_says(&["--without"]);
+
+    // Only a tunnel through their own hosts does, where sudo refuses.
+    let closed_port = format!("to 10.19.{}.1 ipproto 6 sport 2379 blackhole", site.lab.id());
+    on_others(&format!("set -e; ip rule add {closed_port}; mv /etc/sudoers.d/ops /root; systemctl start ssh"));
+    without(RECOVER).exits(4).says(&["would go on serving other data"]);
+    assert_eq!(site.pids(), pids);
+
+    // Nothing does.
+    on_others("mv /root/ops /etc/sudoers.d; systemctl stop ssh");
+    let mut terminal = Terminal::open(&site, "NO_COLOR=1 LANG=C.UTF-8 etcd-ha recover --without node02,node03");
+    terminal.wait_for("its etcd cannot be disabled", 2);
+    let (code, screen) = terminal.answer(&[(", to continue: ", "lab\n")]);
+    assert_eq!(code, Some(0), "{screen}");
+    assert!(screen.contains("✓ Stop all members") && !screen.contains("✓ Disable"), "{screen}");
+
+    on_others(&format!("set -e; ip rule del {closed_port}; systemctl start ssh"));
+    site.run("explain").exits(3).says(&["there are two clusters", "restore --undo --allow-outage"]);
+    partition("del");
+    site.write(&inventory);
+    site.run(&format!("{UNDO} --allow-outage")).exits(0);
+    assert_eq!(value(&members), "majority");
+}

@@ -238,13 +238,13 @@ impl World for Sim<'_> {
                     self.change_list("controller", ListChange::Remove(id)).await?;
                 }
             }
-            ControllerTaskKind::LeaveOut(_) => {
+            ControllerTaskKind::LeaveOut(task) => {
                 let restore = self.scope.restore.as_ref().expect("the task needs it");
                 let earlier = left_out(cluster.inventory, cluster.observed().map(|(_, facts)| facts));
                 let list = outside(cluster.inventory, earlier.into_iter().chain(restore.left_out.clone()));
                 let takes_part = |facts: &HostFacts| restore.action == Action::Restore || facts.restore.is_some();
                 self.note_left_out(cluster, |facts| takes_part(facts).then(|| list.clone())).await?;
-                for host in &restore.to_disable {
+                for host in task.hosts_to_disable(restore) {
                     self.script(place(&host.address), &[Step::StopTimer, Step::Disable, Step::Stop]).await?;
                 }
             }

@@ -2,6 +2,7 @@
 
 use super::{ClusterHealth, HealthIssue, MemberHealth, MemberProbe, Verdict};
 use crate::cluster::compare::Comparison;
+use crate::cluster::left_out::KEEP_RIVAL;
 use crate::cluster::problem::Problem;
 use crate::host::OtherHost;
 use etcd::client::{CORRUPT, NOSPACE};
@@ -175,7 +176,7 @@ impl ClusterHealth {
         if let Some(Problem::Rival(host, _)) =
             self.problems.iter().find(|problem| matches!(problem, Problem::Rival(..)))
         {
-            return format!("`etcd-ha remove {host}` stops its etcd for good, and keeps its data");
+            return format!("`etcd-ha remove {host}` stops its etcd for good, and keeps its data; {KEEP_RIVAL}");
         }
         let Some(MemberHealth { probe, .. }) = self.with_wrong_data().next() else {
             return "`etcd-ha explain` compares the members, and names the next step".to_owned();

@@ -60,3 +60,24 @@ fn no_host_discards_old_data_while_a_member_does_not_serve() {
     assert!(said(&at(Stage::Stopped, scene(&[Down, Down, Down], 3)), intent()).ends_with("is not finished"));
     assert!(discard(&[Leads, Follows, Down]).starts_with("host `node03`: the member does not serve"));
 }
+
+#[test]
+fn each_kind_of_restore_asks_the_members_that_it_leaves_out_before_all_else() {
+    let interrupted = Data::Backup { name: None, again: false, other_cluster: false };
+    for data in [of_backup(true), interrupted, Data::Survivor { from: None }, Data::Before { allow_outage: true }] {
+        let mut scene = at(Stage::Swapped, scene(&[Leads, Follows, Down], 3));
+        let gone = scene.inventory.hosts.remove(2);
+        scene.facts.remove(&gone.name);
+        let other = OtherHost::of(&gone);
+        let request = request(&scene, Intent::Restore { data, without: vec![gone] });
+        let mut evidence = Evidence::default();
+        evidence.needs.pki = true;
+        evidence.hosts.insert(other.clone(), None);
+        evidence.answers.insert(other.clone(), None);
+        let remarks = next_pass(&request, &scene.cluster(), &evidence).remarks;
+        assert!(format!("{remarks:?}").contains("its etcd cannot be disabled"), "{remarks:?}");
+        evidence.refusing.extend([other]);
+        let passes = next_pass(&request, &scene.cluster(), &evidence).passes;
+        assert!(matches!(passes, Err(Halt::Refused(error)) if line(&error).contains("would go on serving")));
+    }
+}

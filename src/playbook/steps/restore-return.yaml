@@ -18,6 +18,11 @@ plays:
     tasks:
       - snapshot: { before: restore }
 
+  - name: Note the hosts that are left out
+    hosts: controller
+    tasks:
+      - leave_out: { only_note: true }
+
   - name: Disable the hosts that are left out
     hosts: controller
     tasks: [leave_out]

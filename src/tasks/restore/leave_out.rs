@@ -17,7 +17,18 @@ use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct LeaveOut {}
+pub struct LeaveOut {
+    /// Disables no host. With the notes in a play of their own, the next play reports a change only if it has reached a host.
+    #[serde(default)]
+    pub only_note: bool,
+}
+
+impl LeaveOut {
+    #[must_use]
+    pub fn hosts_to_disable<'a>(&self, restore: &'a Restore) -> &'a [Host] {
+        if self.only_note { &[] } else { &restore.to_disable }
+    }
+}
 
 /// The hosts that this restore and earlier ones leave out, and the hosts that have another list.
 fn list<'a>(cluster: &Cluster<'a>) -> Result<(Vec<OtherHost>, Vec<&'a Host>), TaskError> {
@@ -63,7 +74,7 @@ pub(super) async fn on_left_out(fleet: &Fleet, hosts: Vec<Host>, script: &str) -
 
 impl ControllerTask for LeaveOut {
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
-        let hosts = &request(cluster)?.to_disable;
+        let hosts = self.hosts_to_disable(request(cluster)?);
         let disable = hosts.iter().map(|host| format!("disable etcd and its backup timer on `{}`", host.name));
         let note = (!list(cluster)?.1.is_empty()).then(|| "note the hosts that are left out".to_owned());
         Ok(Decision::all(Change::Harmless, disable.chain(note).map(Summary::new).collect()))
@@ -82,6 +93,6 @@ impl ControllerTask for LeaveOut {
         let restore = request(cluster)?;
         let cause = if restore.action == Action::Undo { "an undo".to_owned() } else { cause(restore) };
         let script = with_parameters(&[("CAUSE", &cause)], include_str!("leave_out.sh"));
-        on_left_out(fleet, restore.to_disable.clone(), &script).await
+        on_left_out(fleet, self.hosts_to_disable(restore).to_vec(), &script).await
     }
 }

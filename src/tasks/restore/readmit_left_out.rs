@@ -3,6 +3,7 @@
 use super::leave_out::{cause, on_left_out};
 use super::restoring::request;
 use crate::cluster::left_out::entry_for;
+use crate::cluster::restore::Restore;
 use crate::cluster::{Change, Cluster};
 use crate::fleet::{Fleet, TaskError};
 use crate::host::{OtherHost, Script, with_parameters};
@@ -28,11 +29,24 @@ async fn readmit(cluster: &Cluster<'_>, fleet: &Fleet, other: &OtherHost) -> Res
     Ok(())
 }
 
+fn to_readmit(restore: &Restore) -> impl Iterator<Item = &OtherHost> {
+    restore.record.former.left_out.iter().filter(|host| !restore.stay_retired.contains(host))
+}
+
+fn stays_retired(host: &OtherHost, why: &str) -> String {
+    format!("if the restore has retired `{}`, it stays retired: {why}", host.name)
+}
+
 impl ControllerTask for ReadmitLeftOut {
     fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
-        let hosts = request(cluster)?.record.former.left_out.iter();
+        let hosts = to_readmit(request(cluster)?);
         let summary = |host: &OtherHost| Summary::new(format!("allow etcd on `{}` to start again", host.name));
         Ok(Decision::all(Change::Harmless, hosts.map(summary).collect()))
+    }
+
+    fn warnings(&self, cluster: &Cluster<'_>) -> Vec<String> {
+        let hosts = cluster.local.restore.into_iter().flat_map(|restore| &restore.stay_retired);
+        hosts.map(|host| stays_retired(host, "it cannot be reached")).collect()
     }
 
     /// The hosts are not among the observed ones.
@@ -41,13 +55,10 @@ impl ControllerTask for ReadmitLeftOut {
     }
 
     async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
-        for host in &request(cluster)?.record.former.left_out {
+        for host in to_readmit(request(cluster)?) {
             // It may be gone for good, which must not keep the others from their undo.
             if let Err(error) = readmit(cluster, fleet, host).await {
-                fleet.warn(
-                    "controller",
-                    format!("if the restore has retired `{}`, it stays retired: {}", host.name, line(&error)),
-                );
+                fleet.warn("controller", stays_retired(host, &line(&error)));
             }
         }
         Ok(())

@@ -227,11 +227,16 @@ pub(super) fn guard_cases() -> Vec<Case> {
     let without = asking(undo(&[Done]), |restore| {
         restore.record.former.left_out.extend(OtherHost::new("gone", "10.19.0.9", 2379))
     });
+    let unreached = asking(undo(&[Done]), |restore| {
+        restore.stay_retired.extend(OtherHost::new("gone", "10.19.0.9", 2379));
+        restore.record.former.left_out.clone_from(&restore.stay_retired);
+    });
     vec![
         case("start", "a retired member", retired(), fails("the member was retired")),
         case("restart", "a retired member", retired(), fails("the member was retired")),
         case("preflight", "a retired member", retired(), fails("the member was retired")),
         case("readmit_left_out", "all hosts took part", undo(&[Done]), nothing()),
+        case("readmit_left_out", "it cannot be reached", unreached, nothing()),
         case("readmit_left_out", "one was left out", without, changes(["allow etcd on `gone` to start again"])),
         case("check_logs", "a restore", at(&[Stopped; 3]), nothing()),
         case("check_logs", "before the stop", recovery(Staged), probe()),
