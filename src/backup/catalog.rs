@@ -175,9 +175,9 @@ impl Backups<'_> {
         self.targets(named).into_iter().chain(members).collect()
     }
 
-    /// The folders with the snapshots that other commands take.
-    pub(super) fn snapshot_places(&self) -> [Place; 2] {
-        ["snapshots", "recovered"].map(|name| Place::Folder(self.state.join(name)))
+    /// The folders with the snapshots that other commands take or keep.
+    pub(super) fn snapshot_places(&self) -> [Place; 3] {
+        [Place::Folder(self.state.join("snapshots")), Place::Folder(self.state.join("recovered")), self.base_place()]
     }
 
     /// [`Backups::places`] with those folders, unless the user names places.

@@ -48,6 +48,11 @@ impl Backups<'_> {
                 ));
             }
         }
+        let bases = self.bases_among(&backups);
+        let (spared, expired): (Vec<usize>, Vec<usize>) = expired.into_iter().partition(|index| bases.contains(index));
+        for index in spared {
+            self.step(format!("{} stays, since a saved log continues it", backups[index]));
+        }
         Ok(expired.into_iter().map(|index| backups[index].clone()).collect())
     }
 
@@ -161,7 +166,7 @@ impl Backups<'_> {
 }
 
 /// The manifest goes last, so that the next run finishes an interrupted deletion.
-async fn remove(store: &Store<'_>, backup: &Stored) -> Result<(), TaskError> {
+pub(super) async fn remove(store: &Store<'_>, backup: &Stored) -> Result<(), TaskError> {
     store.delete(&backup.file).await?;
     // The manifest beside a file that was decrypted by hand belongs to the encrypted one.
     if backup.manifest.is_some() { store.delete(&manifest_name(&backup.file)).await } else { Ok(()) }

@@ -79,7 +79,11 @@ impl Backups<'_> {
     }
 
     /// The file on the controller, with the size that its manifest says.
-    async fn fetch(&self, store: &Store<'_>, stored: &Stored) -> Result<(PathBuf, Option<NewSnapshot>), TaskError> {
+    pub(super) async fn fetch(
+        &self,
+        store: &Store<'_>,
+        stored: &Stored,
+    ) -> Result<(PathBuf, Option<NewSnapshot>), TaskError> {
         let damaged = |reason| Err(TaskError::BadBackup { name: stored.to_string(), reason });
         stored.wrong_size().map_or(Ok(()), damaged)?;
         self.step(format!("reading {stored} ({})", human_bytes(stored.size)));
@@ -95,7 +99,7 @@ impl Backups<'_> {
     }
 
     /// Compares the SHA-256 of a file with that in its manifest.
-    async fn check_digest(&self, stored: &Stored, path: &Path) -> Result<(), TaskError> {
+    pub(super) async fn check_digest(&self, stored: &Stored, path: &Path) -> Result<(), TaskError> {
         match &stored.manifest {
             Some(manifest) if self.sha256(path).await? != manifest.sha256 => {
                 let reason = format!("it was changed: its SHA-256 is not the one in {ITS_MANIFEST}");

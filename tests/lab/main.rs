@@ -177,6 +177,7 @@ fn main() -> ExitCode {
         usage::the_shares_follow_writes_and_a_compaction,
         rewind::random::rewinds_equal_the_snapshots_of_a_random_history,
         rewind::a_deleted_prefix_comes_back_without_preparation,
+        rewind::a_saved_log_keeps_its_base,
         rewind::a_gap_is_closed_by_other_members_saved_logs_or_the_history,
         rewind::a_replay_that_the_members_contradict_is_refused,
         rewind::a_time_is_reached_with_passwords_encryption_and_a_host_down,

@@ -80,6 +80,42 @@ pub fn a_deleted_prefix_comes_back_without_preparation() {
     site.run("backup rewind --at 1m").exits(4).says(&["rewind: true", "backup timeline"]);
 }
 
+pub fn a_saved_log_keeps_its_base() {
+    let site = Site::up(1).with_release();
+    site.write(&Inventory { sections: "backup: { keep: { last: 1 } }\n".into(), ..site.inventory(1..=1) });
+    site.run("deploy").exits(0);
+    let members = Members::of(&site, 1);
+    // The log gets a second file, and loses its first.
+    let fill = format!("head -c 1400000 /dev/zero | tr '\\0' x | {} put filler", members.etcdctl_line(1));
+    site.lab.read("node01", &format!("set -e; for n in $(seq 48); do {fill}; done; rm {WAL}/0000000000000000-*.wal"));
+    compact(&members);
+    members.etcdctl(1, "defrag");
+    site.run("backup").exits(0);
+    members.etcdctl(1, "put key lost");
+    let accident = format!("--before-revision {}", revision_of(&members, "del key"));
+    compact(&members);
+    site.run("backup timeline").exits(0).says(&[&accident]);
+
+    // Earlier releases saved only the log.
+    let state = site.path("state/etcd-ha/lab");
+    shell(&state, "rm -rf bases");
+    (0..2).for_each(|_| _ = site.run("backup").exits(0));
+    assert_eq!(value_in(&site, &rewind(&site, &accident), "key"), "lost");
+
+    // Others prune without knowing the log.
+    shell(&site.path(""), "rm lab-*Z*");
+    assert_eq!(value_in(&site, &rewind(&site, &accident), "key"), "lost");
+
+    // The copy ends with its log.
+    site.run("backup").exits(0);
+    let old = files_below(&state.join("bases"));
+    site.run("restore latest --yes-restore lab").exits(0);
+    site.run("backup").exits(0);
+    shell(&state, r#"sed -i 's/"time": "20../"time": "2020/' wal/*.json"#);
+    rewind(&site, &format!("--before-revision {}", revision_of(&members, "put key new")));
+    assert!(old.len() == 2 && !old.iter().any(|file| file.exists()), "{old:?}");
+}
+
 pub fn a_gap_is_closed_by_other_members_saved_logs_or_the_history() {
     let site = Site::deployed();
     let members = Members::of(&site, 3);

@@ -29,7 +29,7 @@ impl Base {
 
 /// A backup with its copies, as far as its manifest or an earlier reading tells of it.
 pub(super) struct Candidate {
-    copies: Vec<Stored>,
+    pub copies: Vec<Stored>,
     pub manifest: Manifest,
     /// A member's job notes both a little before its snapshot.
     pub revision: Option<i64>,
@@ -51,7 +51,7 @@ impl Backups<'_> {
         named.filter(|place| !usual.contains(place)).chain(usual.clone()).collect()
     }
 
-    /// The cluster's backups, the oldest first.
+    /// The cluster's backups, the oldest first. The bases of the logs are kept from now on.
     pub(super) async fn candidates(&self, logs: &mut Logs<'_>) -> Vec<Candidate> {
         let mut listing = self.list(&self.searched(logs)).await;
         listing.failures.iter().for_each(|(_, error)| logs.note(line(error)));
@@ -64,7 +64,9 @@ impl Backups<'_> {
             let new = Candidate { copies: Vec::new(), manifest, revision, index, is_read: false };
             all.entry(key).or_insert(new).copies.push(copy);
         }
-        all.into_values().collect()
+        let mut candidates: Vec<Candidate> = all.into_values().collect();
+        self.keep_oldest_bases(&mut candidates, logs).await;
+        candidates
     }
 
     /// The first copy that can be read. The others are not tried again.
@@ -120,6 +122,7 @@ impl Backups<'_> {
         }
         for candidate in &mut all[low..] {
             if let Some(base) = self.base(candidate, log, logs).await {
+                self.keep_base(candidate, logs).await;
                 return Some(base);
             }
         }

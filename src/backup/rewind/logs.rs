@@ -191,9 +191,10 @@ impl<'a> Logs<'a> {
     }
 
     /// Ends a rewind that has succeeded.
-    pub fn expire(&self) {
+    pub async fn expire(&self) {
         if !self.search.is_dry {
             self.backups.expire_logs(&self.read_files);
+            self.backups.expire_bases().await;
         }
     }
 

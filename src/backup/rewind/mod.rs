@@ -4,6 +4,7 @@ mod bases;
 mod bursts;
 mod download;
 mod history;
+mod kept_bases;
 mod logs;
 mod marks;
 mod moment;

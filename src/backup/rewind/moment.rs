@@ -250,7 +250,7 @@ impl Backups<'_> {
             manifest.revoked = self.fleet.revocation_list(host).await;
         }
         snapshot.manifest = Some(manifest);
-        logs.expire();
+        logs.expire().await;
         Ok(snapshot)
     }
 

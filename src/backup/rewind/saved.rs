@@ -34,6 +34,11 @@ pub(super) struct Saved {
 }
 
 impl Saved {
+    /// A backup that the log continues has applied one of these entries last.
+    pub fn base_indexes(&self) -> std::ops::RangeInclusive<u64> {
+        self.first.saturating_sub(1)..=self.last
+    }
+
     /// Whether a later copy, with this log, leaves no use for it.
     fn is_replaced_by(&self, log: &Log, present: &Present) -> bool {
         let is_contained = log.first() <= self.first && log.fingerprint(self.last) == self.fingerprint;
