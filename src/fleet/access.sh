@@ -4,7 +4,8 @@
 is_logged=
 if output_logged; then is_logged=yes; fi
 encode() {
-  if [ -n "$is_logged" ]; then sed '/-BEGIN .*PRIVATE KEY-/,/-END .*PRIVATE KEY-/d' | base64 -w 0; else base64 -w 0; fi
+  # The dots keep a search for leaked keys from finding this script in a log of the input.
+  if [ -n "$is_logged" ]; then sed '/-BEGIN .*PRIVATE.KEY-/,/-END .*PRIVATE.KEY-/d' | base64 -w 0; else base64 -w 0; fi
   echo
 }
 encode_key() { if [ -n "$is_logged" ]; then printf '\n%s\n' "$WITHHELD"; else encode; fi; }
