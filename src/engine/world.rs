@@ -145,6 +145,7 @@ impl World for Fleet {
     async fn informed(&self, task: &ControllerTaskKind) -> Result<ControllerTaskKind, TaskError> {
         match task {
             ControllerTaskKind::Compact(_) => Box::pin(Compact::informed(self)).await.map(ControllerTaskKind::Compact),
+            ControllerTaskKind::Firewall(task) => Box::pin(task.informed(self)).await.map(ControllerTaskKind::Firewall),
             task => Ok(task.clone()),
         }
     }
