@@ -30,7 +30,15 @@ read_state() {
     esac
   done
 }
-print_variables() { for line; do case $line in HA_GENERATION=*) v generation "${line#*=}";; ETCD_*) v variable "$line";; esac; done; }
+print_variables() {
+  for line; do
+    case ${line%%=*} in
+      HA_GENERATION) v generation "${line#*=}";;
+      ETCD_*PASSWORD*) output_logged || v variable "$line";;
+      ETCD_*) v variable "$line";;
+    esac
+  done
+}
 # is_plain FOLDER: whether `stats` shows a folder that only root can change, and that everyone can pass.
 is_plain() { case $NEWLINE$stats in *"${NEWLINE}stat $1|directory|7"[15][15]"|root|"*) :;; *) false;; esac; }
 # public FILE: its certificates, without a key that it may have, too.
@@ -311,7 +319,7 @@ for entry in "$WAL"/*.wal; do if is_numbered "$entry"; then wal=$entry count=$((
 v wal-files "$count"
 if [ -z "$wal" ] && [ -e "$DATA/member" ]; then v without-wal yes; fi
 if [ -n "$wal" ] && [ ! -s "$DATA/member/snap/db" ]; then v without-database yes; fi
-if [ -n "$wal" ]; then section wal head -c "$length" "$wal"; fi
+if [ -n "$wal" ]; then section wal wal_head "$length" "$wal"; fi
 # Their names are numbers of the same length, so the last one is the newest.
 snap=
 for entry in "$DATA"/member/snap/*.snap; do if is_numbered "$entry"; then snap=${entry##*/}; fi; done

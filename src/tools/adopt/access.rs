@@ -31,7 +31,8 @@ pub struct Answer {
 /// The text of a file on a host; empty if there is none.
 async fn read(connection: &Connection, path: &str) -> Result<Zeroizing<String>, TaskError> {
     let text = with_parameters(&[("FILE", &path)], "if [ -f \"$FILE\" ]; then head -c 1048576 \"$FILE\"; fi\n");
-    let bytes = Zeroizing::new(connection.run(Script::read_only("read a certificate or key", &text)).await?);
+    let bytes =
+        Zeroizing::new(connection.run(Script::read_only("read a certificate or key", &text).printing_secrets()).await?);
     Ok(String::from_utf8_lossy(&bytes).into_owned().into())
 }
 

@@ -3,7 +3,7 @@
 use super::member::{FILE_OPTIONS, Member};
 use super::process::{File, Survey};
 use crate::fleet::TaskError;
-use crate::host::{AS_USER, Connection, STARTED, Script, UNTRUSTED, log_files, with_parameters};
+use crate::host::{AS_USER, Connection, STARTED, Script, UNTRUSTED, WAL_HEAD, log_files, with_parameters};
 use common::error::ExitStatus;
 
 /// A host that answers.
@@ -21,7 +21,8 @@ pub struct Visit {
 
 /// Runs functions of `survey.sh`.
 async fn ask(connection: &Connection, calls: &str) -> Result<String, TaskError> {
-    let text = with_parameters(&[], &[AS_USER, STARTED, UNTRUSTED, include_str!("survey.sh"), calls, "\n"].concat());
+    let text =
+        with_parameters(&[], &[AS_USER, STARTED, UNTRUSTED, WAL_HEAD, include_str!("survey.sh"), calls, "\n"].concat());
     Ok(String::from_utf8_lossy(&connection.run(Script::read_only("look for etcd", &text)).await?).into_owned())
 }
 

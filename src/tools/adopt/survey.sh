@@ -50,7 +50,7 @@ running() {
     target=$(readlink "$file") || continue
     case $target in
       */member/snap/db) database=$target;;
-      *.wal) bytes=$(head -c 1024 "$file" | base64 -w 0); if [ -n "$bytes" ]; then log=$target identity=$bytes; fi;;
+      *.wal) bytes=$(wal_head 1024 "$file" | base64 -w 0); if [ -n "$bytes" ]; then log=$target identity=$bytes; fi;;
     esac
   done
   if [ -z "$database" ] || [ -z "$log" ]; then return 0; fi
@@ -95,7 +95,7 @@ data_folder() {
   data=$(readlink -m "$1") wal=$(readlink -m "${2:-$1/member/wal}") newest=''
   folders "$data" "$wal"
   for file in "$wal"/*.wal; do if is_numbered "$file"; then newest=$file; fi; done
-  if [ -n "$newest" ]; then v log "$(head -c 1024 "$newest" | base64 -w 0)"; fi
+  if [ -n "$newest" ]; then v log "$(wal_head 1024 "$newest" | base64 -w 0)"; fi
 }
 survey() {
   seen=''

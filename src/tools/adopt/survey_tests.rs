@@ -1,7 +1,7 @@
 //! `survey.sh` with a real process that has a member's files open, and that ends at a chosen moment.
 
 use super::process::Survey;
-use crate::host::{STARTED, UNTRUSTED};
+use crate::host::{STARTED, UNTRUSTED, WAL_HEAD};
 use common::testing::{SHELLS, command, shells};
 use std::fs::{self, File};
 use std::os::unix::{fs::symlink, process::CommandExt as _};
@@ -54,7 +54,7 @@ impl Etcd {
     fn ask(&self, shell: &str, last: &str, calls: &str) -> String {
         let functions =
             include_str!("survey.sh").replace("/proc/[0-9]*", "/proc/$PID").replace("on_host 1 ", "on_host $$ ");
-        let script = [STARTED, UNTRUSTED, &functions, STAND_INS, calls].concat();
+        let script = [STARTED, UNTRUSTED, WAL_HEAD, &functions, STAND_INS, calls].concat();
         let mut shell = command(shell);
         let output =
             shell.args(["-euc", &script]).env("PID", self.process.id().to_string()).env("LAST", last).output().unwrap();
