@@ -10,7 +10,7 @@ use semver::Version;
 use std::cmp::Reverse;
 
 /// The release that keeps the cluster's minor version, and changes the fewest members. `agreed` is etcd's cluster version, from a
-/// member or from its data. `None` if there are no members, or none runs and no program fits the data.
+/// member or from its data. `None` if there are no members, or one is down and no program fits the data.
 #[must_use]
 pub fn prevailing_version(members: &[Runs], agreed: Option<&Version>) -> Option<Version> {
     let lowest_running = members.iter().filter(|member| member.answers).map(|member| member.version.minor).min();
@@ -18,7 +18,7 @@ pub fn prevailing_version(members: &[Runs], agreed: Option<&Version>) -> Option<
     let agreed = agreed.filter(|agreed| version::series(agreed).is_some());
     let has_program = |minor: u64| members.iter().any(|member| member.version.minor == minor);
     let minor = match agreed {
-        Some(agreed) if lowest_running.is_none() || has_program(agreed.minor) => Some(agreed.minor),
+        Some(agreed) if members.iter().any(|member| !member.answers) || has_program(agreed.minor) => Some(agreed.minor),
         _ => lowest_running,
     };
     let count = |version: &Version| members.iter().filter(|member| member.version == *version).count();
@@ -77,6 +77,7 @@ mod tests {
             ("most programs were replaced", "-3.6.15 -3.6.15 3.6.14", "", "3.6.14"),
             ("an upgrade is half done", "3.7.1 3.7.1 3.6.14", "", "3.6.14"),
             ("its last member is down", "3.7.1 3.7.1 -3.6.14", "3.6.0", "3.6.14"),
+            ("its last member has the new program", "3.7.1 3.7.1 -3.7.1", "3.6.0", ""),
             ("it has just ended", "3.7.1 3.7.1 3.7.1", "3.6.0", "3.7.1"),
             ("one runs an earlier patch", "3.6.5 3.6.14 3.6.14", "", "3.6.14"),
             ("all are down", "-3.5.16 -3.6.14 -3.6.14", "", "3.6.14"),

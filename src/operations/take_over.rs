@@ -123,6 +123,12 @@ impl Decision<'_> {
     /// Names what differs from the version that a rescue keeps: the inventory, and the programs of the old units.
     fn warn_of_other_versions(&mut self) {
         let Some(kept) = self.cluster.found_version() else { return };
+        if let Some(later) = self.cluster.answering().min().filter(|runs| runs.minor > kept.minor) {
+            self.remarks.push(Remark::Warning(format!(
+                "all members that answer run etcd {later}: if the last one with {kept} is replaced, the cluster goes to {later}"
+            )));
+            return;
+        }
         for (host, _) in found(self.cluster) {
             if let Some(own) = self.cluster.program_version(host).filter(|own| own.version != kept) {
                 self.remarks.push(Remark::Warning(format!(

@@ -242,7 +242,7 @@ async fn cluster_version(found: &[(Member, Option<Connection>)], list: &List) ->
         let told = agreed.take().map(|version| Runs { version, answers: true });
         programs.extend(told.filter(|told| !programs.contains(told)));
     }
-    if programs.iter().any(|other| other.version.minor != programs[0].version.minor) {
+    if programs.iter().any(|other| !other.answers || other.version.minor != programs[0].version.minor) {
         for (member, connection) in found {
             let Some(connection) = connection else { continue };
             let stored = stored_cluster(connection, &member.process.data).await?;
