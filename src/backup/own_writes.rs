@@ -7,7 +7,7 @@ use crate::cluster::own_writes::{Effort, OwnWrites, Side, Sides, Suspect, Suspic
 use crate::fleet::TaskError;
 use crate::inventory::{Host, Place};
 use common::boxed;
-use common::error::line;
+use common::error::{Explain as _, line};
 use etcd::snapshot::Unshared;
 use etcd::wal::LogRelation;
 use std::time::Duration;
@@ -29,7 +29,13 @@ impl Backups<'_> {
             Effort::Quick => tokio::time::timeout(QUICK_TIME, comparison).await.unwrap_or(Ok(OwnWrites::NotCompared)),
             Effort::Compare | Effort::CompareAndSave => comparison.await,
         };
-        compared.unwrap_or_else(|error| OwnWrites::Unknown(format!("{}; no backup was saved", line(&error))))
+        compared.unwrap_or_else(|error| {
+            let mut why = format!("{}; no backup was saved", line(&error));
+            if error.is_output_logged() {
+                why += &format!("; {}", error.hint().unwrap_or_default());
+            }
+            OwnWrites::Unknown(why)
+        })
     }
 
     async fn compare_data(

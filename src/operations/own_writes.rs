@@ -13,6 +13,7 @@ use crate::diagnosis::finding::Finding;
 use crate::host::HostFacts;
 use crate::inventory::Host;
 use crate::tasks::HostTaskKind;
+use common::error::line;
 
 fn drops_data(task: &HostTaskKind) -> bool {
     matches!(task, HostTaskKind::RemoveMember(_) | HostTaskKind::RetireData(_))
@@ -114,6 +115,9 @@ impl Decision<'_> {
         let deletes = matches!(self.request.intent, Intent::Destroy { .. });
         if deletes {
             self.evidence.require_hashes(false)?;
+        } else if let Some(error) = &self.evidence.withheld_log {
+            self.remarks.push(Remark::Warning(format!("the members' data was not compared: {}", line(&**error))));
+            return Ok(());
         }
         for host in cluster.inventory.hosts.iter().filter(|host| Some(&host.name) != survivor) {
             let Some(dispute) = dispute(cluster, self.evidence, host)? else { continue };

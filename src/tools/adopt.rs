@@ -21,7 +21,7 @@ use crate::cluster::health::ClusterHealth;
 use crate::desired::upgrade::Runs;
 use crate::diagnosis::explain::Explanation;
 use crate::fleet::{Fleet, TaskError, blocking, stored_cluster};
-use crate::host::Connection;
+use crate::host::{Connection, HostError};
 use crate::inventory::{DocumentError, Inventory, Tls};
 use crate::report::one_line;
 use access::{Answer, Credentials, ca_key, key_paths, needs_password, untried};
@@ -190,7 +190,10 @@ impl Hosts {
         let v2_keys = match hosts.iter().zip(&facts).find(|(_, facts)| facts.has_data()) {
             Some((host, facts)) if facts.unit.ready() => fleet.v2_keys(host).await?,
             // Its files may be the reason why it is down.
-            Some((host, _)) => fleet.v2_keys(host).await.unwrap_or_default(),
+            Some((host, _)) => match fleet.v2_keys(host).await {
+                Err(error) if error.is_output_logged() => return Err(error.into()),
+                keys => keys.unwrap_or_default(),
+            },
             None => None,
         };
 
@@ -245,7 +248,10 @@ async fn cluster_version(found: &[(Member, Option<Connection>)], list: &List) ->
     if programs.iter().any(|other| !other.answers || other.version.minor != programs[0].version.minor) {
         for (member, connection) in found {
             let Some(connection) = connection else { continue };
-            let stored = stored_cluster(connection, &member.process.data).await?;
+            let stored = match stored_cluster(connection, &member.process.data).await {
+                Err(HostError::OutputLogged { .. }) if list.source == ListSource::Answer => None,
+                stored => stored?,
+            };
             agreed = agreed.max(stored.and_then(|stored| stored.version));
         }
     }
