@@ -174,6 +174,19 @@ fn move_leadership() -> Vec<Case> {
     ]
 }
 
+#[test]
+fn a_refused_rollback_advises_a_restore_only_if_etcd_cannot_downgrade() {
+    for (before, now, want) in [
+        ("3.6.14", "3.7.0", "`etcd-ha upgrade 3.6.14 --allow-downgrade`"),
+        ("3.5.30", "3.6.0", "`etcd-ha upgrade 3.5.30 --allow-downgrade`"),
+        ("3.4.23", "3.5.0", "only a restore"),
+    ] {
+        let case = case("activate_previous", before, kept(before).agreed(now), nothing());
+        let hint = refusal(&case, &case.scene.cluster()).1.unwrap();
+        assert!(hint.contains(want), "{hint}");
+    }
+}
+
 fn rollback() -> Vec<Case> {
     let return_to =
         |versions: &str| changes([&format!("return to the files from before the last change ({versions})")]);
@@ -192,12 +205,6 @@ fn rollback() -> Vec<Case> {
             "it had another minor version, and the cluster has left it behind",
             kept("3.4.23").agreed("3.5.0"),
             fails("the cluster version is 3.5.0, and etcd 3.4.23 refuses to start with it"),
-        ),
-        case(
-            "activate_previous",
-            "the cluster has left a version to which etcd can downgrade",
-            kept("3.6.14").agreed("3.7.0"),
-            fails("`etcd-ha upgrade 3.6.14 --allow-downgrade` returns, and keeps all data"),
         ),
         case(
             "activate_previous",
