@@ -182,9 +182,13 @@ impl Firewall {
                     if !rule.is_for_clients() {
                         return knows_all || is_of_leaving(rule);
                     }
-                    // A removal has not opened the port for the networks that replace this rule.
+                    // A removal has not opened the port for the networks that replace this rule. A list from the records may be stale.
                     let is_replaced = is_managed(cluster) && needed.iter().any(|other| other.port == rule.port);
-                    if is_replaced { leaving.is_none() } else { knows_all }
+                    if is_replaced {
+                        leaving.is_none() && cluster.inventory.client_networks.is_some()
+                    } else {
+                        knows_all
+                    }
                 };
                 open.iter().filter(|rule| needed.contains(rule) || !may_close(rule)).cloned().collect()
             }

@@ -89,6 +89,22 @@ fn a_limit_of_the_user_is_not_widened() {
         ("a rule of an earlier run", old(), "node01", with_ours, true, "stays open for all"),
         ("the user has deleted that rule", old(), "node01", limit, false, "is not opened"),
         ("the inventory admits all", for_all, "node01", limit, true, ""),
+        (
+            "a refusal ahead of the list",
+            with_network(new()),
+            "node01",
+            "mark m\ntuple deny any 2379 0.0.0.0/0 any 0.0.0.0/0 in",
+            false,
+            "refuses port 2379",
+        ),
+        (
+            "the zone for a reboot has other interfaces",
+            new(),
+            "node01",
+            "shared-boot-zone public",
+            true,
+            "the other interfaces",
+        ),
         ("a list of networks", with_network(new()), "node01", limit, false, ""),
     ] {
         scene.inventory.hosts[0].tls.clients = ClientSchemes::Both;

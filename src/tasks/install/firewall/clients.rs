@@ -110,6 +110,14 @@ impl Inspections {
         let mut unprotected = Vec::new();
         for (host, facts) in cluster.observed() {
             let name = &host.name;
+            if networks.is_empty() {
+                for zone in self.0.get(name).into_iter().flat_map(Inspection::shared_boot_zones) {
+                    warnings.push(format!(
+                        "after a reboot, etcd on `{name}` is in the zone `{zone}`, so its rules also apply to the other interfaces \
+                         there; make the present zone permanent, or set `client_networks`"
+                    ));
+                }
+            }
             let has_firewall = facts.firewall.program.is_some();
             for port in &client_ports(cluster, host, facts) | &metrics_ports(host, facts) {
                 let access = self.access(host, port);
@@ -119,6 +127,11 @@ impl Inspections {
                     warnings.push(format!(
                         "an earlier run has opened port {port} in your blocking zone `{zone}` on `{name}`; delete that rich rule, \
                          or set `client_networks`"
+                    ));
+                }
+                if access.is_refused && cluster.inventory.client_networks.is_some() {
+                    warnings.push(format!(
+                        "your rule on `{name}` refuses port {port}, which overrides later rules for `client_networks`"
                     ));
                 }
                 let mut is_open = access.is_opened_by_user || !has_firewall;

@@ -18,6 +18,9 @@ else
     if is_blocking "$zone"; then echo "blocking-zone $zone"; fi
     if is_closed "$zone"; then echo "closed-zone $zone"; fi
   done
+  for zone in $(lacking "$own_zones" "$(zones "$runtime")"); do
+    if echo "$runtime" | grep -q "^$zone interfaces: [^ ]"; then echo "shared-boot-zone $zone"; fi
+  done
   echo "$both" | sed 's/^/zone /'
   # Only the permanent configuration can create a policy.
   if ls /etc/firewalld/policies/*.xml >/dev/null 2>&1; then

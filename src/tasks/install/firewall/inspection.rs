@@ -22,6 +22,8 @@ pub(super) struct PortAccess {
     pub is_opened_by_user: bool,
     /// Whether a rule of etcd-ha admits everyone.
     pub is_opened_by_us: bool,
+    /// Whether a rule of the user in ufw refuses everyone. Rules that are added later have no effect.
+    pub is_refused: bool,
     /// A blocking zone of firewalld in which an earlier release has put a rule for everyone.
     pub opened_blocklist: Option<String>,
 }
@@ -62,6 +64,11 @@ impl Inspection {
         self.lines("missing").filter_map(OpenPort::from_record)
     }
 
+    /// The zones that the member's interfaces have only after a reboot, and that other interfaces use now.
+    pub(super) fn shared_boot_zones(&self) -> impl Iterator<Item = &str> {
+        self.lines("shared-boot-zone")
+    }
+
     /// Notes that the missing rules were added.
     pub(super) fn forget_missing(&mut self) {
         self.0 = self.0.lines().filter(|line| !line.starts_with("missing ")).collect::<Vec<_>>().join("\n");
@@ -90,6 +97,7 @@ impl Inspection {
             }
             let is_for_all = from.ends_with("/0") && to.ends_with("/0") && from_port == "any" && direction == "in";
             let admits = action.starts_with("allow") || action.starts_with("limit");
+            access.is_refused |= !admits && is_for_all;
             // The first rule that matches decides, and ours are appended.
             let is_overridden = opened.contains(if from.contains(':') { "::/0" } else { "0.0.0.0/0" });
             if own_comment == comment {
@@ -102,7 +110,7 @@ impl Inspection {
             }
         }
         access.is_opened_by_us |= !opened.is_empty();
-        access.is_opened_by_user |= self.lines("default").any(|policy| policy.contains("ACCEPT"));
+        access.is_opened_by_user |= !access.is_refused && self.lines("default").any(|policy| policy.contains("ACCEPT"));
         for rule in self.lines("raw").filter(|rule| rule.contains("-p tcp")) {
             let ports = rule.split_whitespace().skip_while(|word| !word.starts_with("--dport")).nth(1);
             if ports.is_some_and(|ports| has_port(ports, port)) {
@@ -135,6 +143,9 @@ impl Inspection {
         if let Some((zone, setting)) = admitting.first() {
             if own.is_subset(&admitting.iter().map(|(zone, _)| *zone).collect()) {
                 access.is_opened_by_user = true;
+                // The opening may last only until the next reload.
+                let for_sources = admitting.iter().filter(|(zone, _)| !own.contains(zone));
+                limits.extend(for_sources.map(|(zone, setting)| format!("zone {zone}, {setting}")));
             } else {
                 limits.push(format!("zone {zone}, {setting}"));
             }
@@ -253,6 +264,7 @@ mod tests {
             ("zone apps services: ssh etcd", "limited"),
             ("zone apps target: ACCEPT", "limited"),
             ("interface-zone internal\nzone internal ports: 2379/tcp", "limited"),
+            ("zone apps services: etcd\nzone public ports: 2379/tcp", "limited"),
             ("closed-zone public", "limited"),
             ("blocking-zone apps\nzone apps rule priority='12345' PORT accept", "blocklist"),
             ("policy in egress-zones: HOST\npolicy in rule SOURCE PORT accept", "limited"),
