@@ -4,4 +4,4 @@ mod key;
 mod object;
 
 pub use key::{Group, Key, Registry};
-pub use object::{AUTOSCALERS, Claim, DEFINITIONS, Details, Object, Uid, encryption};
+pub use object::{AUTOSCALERS, Claim, DEFINITIONS, Details, KEDA_AUTOSCALERS, Object, Uid, encryption};

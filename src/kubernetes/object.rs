@@ -7,6 +7,7 @@ use sha2::{Digest as _, Sha256};
 
 /// The kind of the definitions of custom resources.
 pub const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions";
+pub const KEDA_AUTOSCALERS: &str = "keda.sh/scaledobjects";
 pub const AUTOSCALERS: &str = "horizontalpodautoscalers";
 
 /// The beginning of a value in protobuf, before the envelope.
@@ -58,8 +59,8 @@ pub struct Details {
     pub scales: Option<(String, i32)>,
     /// Whether it is a node with a taint that evicts pods.
     pub evicts_pods: bool,
-    /// Whether a secret is among its owners. Secrets are often the only encrypted objects.
-    pub is_owned_by_secret: bool,
+    /// Whether a secret or a config map is among its owners. Those are often the only encrypted objects.
+    pub is_owned_by_configuration: bool,
     /// The version in which a custom resource is stored.
     pub version: Option<String>,
     /// The versions that a definition of custom resources has.
@@ -306,8 +307,13 @@ impl Object {
                 details.keeps_claims = i32::deserialize(&spec["replicas"]).ok();
                 details.first_replica = i32::deserialize(&spec["ordinals"]["start"]).unwrap_or_default();
             }
-            AUTOSCALERS | "keda.sh/scaledobjects" => {
+            AUTOSCALERS | KEDA_AUTOSCALERS => {
                 details.scales = AutoscalerSpec::deserialize(spec).unwrap_or_default().scaled_set();
+                if spec["idleReplicaCount"] == 0
+                    && let Some((_, fewest)) = &mut details.scales
+                {
+                    *fewest = 0;
+                }
             }
             "minions" => details.evicts_pods = NodeSpec::deserialize(spec).is_ok_and(NodeSpec::evicts_pods),
             "services/specs" => details.address = text(&spec["clusterIP"]),
@@ -329,7 +335,7 @@ impl Object {
             owners: owners.iter().map(|owner| Uid::of(&owner.uid)).collect(),
             details: Details {
                 is_deleted: metadata.deletion_timestamp.is_some(),
-                is_owned_by_secret: owners.iter().any(|owner| owner.kind == "Secret"),
+                is_owned_by_configuration: owners.iter().any(|owner| ["Secret", "ConfigMap"].contains(&&*owner.kind)),
                 ..Details::default()
             },
         }

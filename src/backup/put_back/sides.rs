@@ -3,11 +3,11 @@
 use super::encryption;
 use super::entries::{ByUid, Entries, Entry, EntryRef, ObjectRef};
 use super::keys::Keys;
-use crate::kubernetes::{AUTOSCALERS, Registry, Uid};
+use crate::kubernetes::{AUTOSCALERS, KEDA_AUTOSCALERS, Registry, Uid};
 use std::sync::Arc;
 
 /// The kinds whose live objects matter in every namespace.
-pub(super) const REFERRED: [&str; 5] = ["namespaces", CLAIMS, "services/specs", SETS, AUTOSCALERS];
+pub(super) const REFERRED: [&str; 6] = ["namespaces", CLAIMS, "services/specs", SETS, AUTOSCALERS, KEDA_AUTOSCALERS];
 pub(super) const SETS: &str = "statefulsets";
 pub(super) const CLAIMS: &str = "persistentvolumeclaims";
 /// Stands for the row of a key that the cluster lacks.

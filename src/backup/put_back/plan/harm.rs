@@ -140,7 +140,10 @@ impl Scene<'_> {
         if object.is_deleted && key.kind != "namespaces" {
             return Some("it was being deleted in the backup, and Kubernetes would go on with that".to_owned());
         }
-        let may_be_hidden = live.encrypted.iter().any(|kind| *kind != "secrets" || object.is_owned_by_secret);
+        let may_be_hidden = live
+            .encrypted
+            .iter()
+            .any(|kind| !["secrets", "configmaps"].contains(kind) || object.is_owned_by_configuration);
         let lasts = |uid: &Uid| returns(*uid) || self.now.object(*uid).map_or(may_be_hidden, |owner| !owner.is_deleted);
         if fates[place] == Fate::PutBack && !object.owners.is_empty() && !object.owners.iter().any(lasts) {
             return Some("its owner was deleted, so Kubernetes would delete it again; put that back first".to_owned());

@@ -3,7 +3,7 @@
 use super::{CLAIMS, Fate, Scene};
 use crate::backup::put_back::entries::ObjectRef;
 use crate::backup::put_back::sides::SETS;
-use crate::kubernetes::{AUTOSCALERS, Key};
+use crate::kubernetes::{AUTOSCALERS, KEDA_AUTOSCALERS, Key};
 use std::collections::HashMap;
 
 pub(super) const SCALES_DOWN: &str =
@@ -60,7 +60,7 @@ impl<'a> Scaling<'a> {
             let namespace = namespaces.entry(namespace).or_default();
             match kind {
                 CLAIMS => namespace.claims.push((name, scene.backup.keys.place(key).is_some())),
-                AUTOSCALERS => namespace.live_autoscalers.push(entry.object),
+                AUTOSCALERS | KEDA_AUTOSCALERS => namespace.live_autoscalers.push(entry.object),
                 SETS => _ = namespace.sets.insert(name, key),
                 _ => {}
             }

@@ -284,6 +284,12 @@ fn no_key_sets_off_a_deletion() {
         ("it returns with its set", vec![scaler(1), set("Delete", 0)], vec![], protected),
         ("it is encrypted", vec![encrypted(scaler(1))], vec![set("Delete", 0)], protected),
         ("that of KEDA", vec![stored("keda.sh/scaledobjects/db/a", "", target)], vec![set("Delete", 0)], protected),
+        (
+            "a set below that of KEDA",
+            vec![set("Delete", 0)],
+            vec![stored("keda.sh/scaledobjects/db/a", "", target)],
+            protected,
+        ),
         ("a set", vec![set("Delete", 0)], vec![], written),
         ("a set below a live autoscaler", vec![set("Delete", 0)], vec![scaler(1)], protected),
         ("a set with other ordinals", vec![set("Delete", 5)], vec![], protected),
