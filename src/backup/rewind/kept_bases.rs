@@ -28,7 +28,7 @@ impl Backups<'_> {
 
     /// The positions of the backups that retention spares. A log may lack a copy of its base: earlier releases made none.
     pub(in crate::backup) fn bases_among(&self, backups: &[Stored]) -> Vec<usize> {
-        let logs = self.saved_logs().into_iter().filter(|saved| !saved.base_indexes().contains(&0));
+        let logs = self.saved_logs().into_iter().filter(|saved| saved.earliest_base != Some(0));
         logs.filter_map(|saved| oldest_within(backups, &saved.present.cluster_id, &saved.base_indexes())).collect()
     }
 

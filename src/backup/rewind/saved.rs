@@ -30,13 +30,15 @@ pub(super) struct Saved {
     first: u64,
     last: u64,
     fingerprint: Option<u32>,
+    /// The entry that a backup must have applied at least; 0 if none is needed. Earlier releases did not note it.
+    pub earliest_base: Option<u64>,
     pub present: Present,
 }
 
 impl Saved {
     /// A backup that the log continues has applied one of these entries last.
     pub fn base_indexes(&self) -> std::ops::RangeInclusive<u64> {
-        self.first.saturating_sub(1)..=self.last
+        self.earliest_base.unwrap_or(self.first.saturating_sub(1))..=self.last
     }
 
     /// Whether a later copy, with this log, leaves no use for it.
@@ -92,7 +94,9 @@ impl Backups<'_> {
         replaced.retain(|old| old.is_replaced_by(log, present));
         let text = format!("saved the log of {member} as {}", folder.path(&file).display());
         let (member, fingerprint) = (member.to_owned(), log.fingerprint(last));
-        let saved = Saved { format: FORMAT, file, member, first, last, fingerprint, present: present.clone() };
+        let earliest_base = download.logs.iter().map(Log::earliest_base).min();
+        let saved =
+            Saved { format: FORMAT, file, member, first, last, fingerprint, earliest_base, present: present.clone() };
         let write = move || {
             // A copy without a description would never be deleted.
             folder.put(&format!("{}.json", saved.file), format!("{:#}\n", serde_json::json!(saved)).as_bytes())?;
