@@ -1,6 +1,6 @@
 //! The version of a cluster that something else has set up. A repair or a takeover keeps it.
 //!
-//! The programs on the hosts do not tell that version: somebody may have replaced one, or begun an upgrade by hand.
+//! The programs on the hosts do not tell that version: a user may have replaced one, or begun an upgrade by hand.
 
 use super::{Cluster, member_version};
 use crate::desired::upgrade::Runs;

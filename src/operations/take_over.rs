@@ -103,7 +103,7 @@ impl Decision<'_> {
         Ok(None)
     }
 
-    /// Refuses an upgrade that nobody may have asked for. Earlier releases of `adopt` wrote the version of the newest program on any host.
+    /// Refuses an upgrade that the user may not have asked for. Earlier releases of `adopt` wrote the version of the newest program on any host.
     fn refuse_stray_version(&self) -> Result<(), Halt> {
         let written = &self.request.inventory.version;
         let Some(kept) = self.cluster.found_version().filter(|kept| kept < written) else { return Ok(()) };

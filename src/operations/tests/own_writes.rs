@@ -4,7 +4,7 @@ use super::*;
 use crate::cluster::health::HealthIssue;
 use crate::cluster::own_writes::{Sides, Suspect, Suspicion};
 
-/// The same result for every comparison of two members.
+/// Evidence in which every comparison of two members has this result.
 pub fn everywhere(scene: &Scene, found: &OwnWrites) -> Vec<(Suspect, OwnWrites)> {
     let mut all = Vec::new();
     for host in &scene.inventory.hosts {

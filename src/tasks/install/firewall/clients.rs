@@ -71,7 +71,7 @@ impl Inspections {
         self.0.get(&host.name).map(|inspection| inspection.access(port)).unwrap_or_default()
     }
 
-    /// The user's setting, with its host, that this rule would override. All members serve the same keys, so a limit that is in force
+    /// The user's setting, with its host, that this rule would override. All members serve the same keys, so a limit that is effective
     /// on another host counts, too. So does one for the port from which the member moves.
     pub(super) fn overridden_by(
         &self,
@@ -87,9 +87,9 @@ impl Inspections {
         for (other, facts) in [(host, facts)].into_iter().chain(cluster.observed()) {
             for port in if is_for_metrics { metrics_ports(other, facts) } else { client_ports(cluster, other, facts) } {
                 let access = self.access(other, port);
-                let is_in_force = !access.is_opened_by_us && !access.is_opened_by_user;
+                let is_effective = !access.is_opened_by_us && !access.is_opened_by_user;
                 if let Some(limit) = access.limit
-                    && (is_in_force || other.name == host.name)
+                    && (is_effective || other.name == host.name)
                 {
                     return Some(format!("your setting on `{}` ({limit})", other.name));
                 }
