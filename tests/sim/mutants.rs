@@ -227,6 +227,25 @@ fn trust_in_the_majority_is_detected() {
     );
 }
 
+#[test]
+fn a_step_without_its_question_is_detected() {
+    /// Rebuilds a member in a pass that needs no consent.
+    fn unasked(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+        let has_rebuilt = evidence.done.iter().any(|step| matches!(step, Step::Join(_)));
+        with_passes(next_pass(request, cluster, evidence), |pass| {
+            if !has_rebuilt && let Step::Repair(Fix::Rebuild, hosts) = &pass.step {
+                pass.step = Step::Join(hosts[0].clone());
+            }
+        })
+    }
+    let is_of_consent: Play = |runner, seed, trace| {
+        let (violation, trace) = runner.run_repair(seed, trace);
+        (violation.filter(|violation| violation.invariant == 21), trace)
+    };
+    let what = "a repair that asks only once";
+    detect(is_of_consent, [Mutant { what, from: 1, apply: |runner| runner.next_pass = unasked, invariants: &[21] }]);
+}
+
 /// The decision, with this hint in place of a repair's pass that `is_replaced` selects.
 fn giving_up(mut next: Next, request: &Request, is_replaced: fn(&Pass) -> bool, hint: &str) -> Next {
     if matches!(request.intent, Intent::Repair) && next.passes.iter().flatten().any(is_replaced) {
