@@ -184,6 +184,20 @@ fn frozen_leaders(evidence: &Evidence, known: &[Suspect]) -> Vec<Suspect> {
     suspects.filter(|suspect| !is_starved(evidence, suspect)).collect()
 }
 
+/// When the others replaced this leader, if it has logged nothing from then until it was `reported` as silent. The election shows
+/// that a majority has missed it, and a leader that is only cut off campaigns again.
+fn silently_replaced(evidence: &Evidence, host: usize, reported: f64) -> Option<f64> {
+    let mut leaders: Vec<Logged<'_>> =
+        evidence.bursts().filter(|(_, burst)| burst.symptom == Symptom::Elected && burst.first < reported).collect();
+    leaders.sort_by(|(_, one), (_, other)| one.first.total_cmp(&other.first));
+    let (successor, election) = leaders.pop()?;
+    let may_have_led = leaders.last().is_none_or(|(leader, _)| *leader == host);
+    let is_replaced = may_have_led && successor != host && evidence.hosts[successor].is_election(election);
+    let is_recent = reported - election.first < 2.0 * PEER_TIMEOUT;
+    let is_silent = evidence.hosts[host].is_silent(Span(election.first, reported));
+    (is_replaced && is_recent && is_silent).then_some(election.first)
+}
+
 /// Members that ran, but did not answer others. One that is cut off says so itself, and a frozen one logs nothing.
 fn silent_peers(evidence: &Evidence, outages: &[Outage], known: &[Suspect]) -> Vec<Suspect> {
     let timeouts = |host: usize| {
@@ -246,6 +260,12 @@ fn silent_peers(evidence: &Evidence, outages: &[Outage], known: &[Suspect]) -> V
             found.push(Suspect {
                 is_certain: reporters.len() > 1,
                 ..suspect(Cause::Frozen(host), format!("{unanswered}, which logged nothing meanwhile"))
+            });
+        } else if is_silent && let Some(election) = silently_replaced(evidence, host, reported.0) {
+            found.push(Suspect {
+                is_certain: false,
+                span: Span(span.0.min(election), span.1),
+                ..suspect(Cause::Frozen(host), format!("{unanswered}, which logged nothing after a new election"))
             });
         } else if complains || is_lossy {
             links.extend(reporters.into_iter().map(|other| (span, [host, other])));

@@ -94,6 +94,16 @@ fn the_logs_tell_causes_apart() {
             "frozen-host@a",
         ),
         (
+            "a frozen leader that only its successor reports",
+            vec![(1, 102, Elected, 0), (1, 110, silent("a"), 0), (0, 113, silent("b"), 0)],
+            "frozen-host@a",
+        ),
+        (
+            "a leader that is cut off from its successor",
+            vec![(1, 102, Elected, 0), (0, 104, Campaign, 0), (1, 110, silent("a"), 0)],
+            "slow-link@a",
+        ),
+        (
             "one long sync",
             vec![(0, 115, SlowSync, 15), (0, 115, LateHeartbeat, 15), (1, 102, Elected, 0)],
             "slow-disk@a",
