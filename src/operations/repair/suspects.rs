@@ -163,7 +163,9 @@ pub(super) fn leave_own_writes_to_user(
 ) -> Result<(), Halt> {
     for finding in findings {
         let Some(host) = finding.host().and_then(|name| cluster.inventory.host(name)) else { continue };
-        if finding.remedies.iter().all(|remedy| remedy.command().is_none()) {
+        // Without a quorum, an outvoted member has no fix. Its data is still one of the choices.
+        let is_outvoted = cluster.members.as_ref().is_some_and(|members| members.has_wrong_data(&host.name));
+        if !is_outvoted && finding.remedies.iter().all(|remedy| remedy.command().is_none()) {
             continue;
         }
         if let Some(mut dispute) = dispute(cluster, evidence, host)? {
