@@ -302,6 +302,7 @@ fn main() -> ExitCode {
         playbooks::a_custom_playbook_changes_each_host_once,
         outvoted::the_only_member_with_the_old_data_can_overrule_the_others,
         outvoted::a_stopped_member_is_not_started_into_another_history,
+        outvoted::both_sides_are_offered_if_the_old_data_wins_the_election,
         outvoted::a_database_that_is_ahead_of_its_log_is_recovered,
         questions::only_an_answer_after_the_plan_and_its_warnings_counts,
         metrics::metrics_are_served_only_if_configured,

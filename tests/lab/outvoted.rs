@@ -30,9 +30,30 @@ fn start(site: &Site, hosts: &[&str]) {
     }
 }
 
-/// etcd1 on node01 is stopped, and has 5 old keys. The others have founded the cluster again, and have 20 new keys.
-fn founded_again() -> Site {
+fn raft_term(site: &Site, host: &str) -> u64 {
+    let fields = site.lab.read(host, "/root/ctl endpoint status -w fields");
+    fields.lines().find_map(|line| line.strip_prefix("\"RaftTerm\" : ")).unwrap().parse().unwrap()
+}
+
+/// Moves the leadership between node02 and node03 until the raft term has this value.
+fn raise_term(site: &Site, term: u64) {
+    eventually("the term has risen", LIMIT, || {
+        for (from, to) in [("node01", "etcd2"), ("node02", "etcd3"), ("node03", "etcd2")] {
+            let id = format!("$(/root/ctl member list | grep ' {to},' | cut -d , -f 1)");
+            site.lab.exec(from, &format!("systemctl is-active etcd && /root/ctl move-leader {id}"));
+        }
+        raft_term(site, "node02") >= term
+    });
+}
+
+/// etcd1 on node01 is stopped, and has 5 old keys. The others have founded the cluster again, and have 20 new keys. The side with
+/// the higher raft term wins an election between them.
+fn founded_again(old_term_is_higher: bool) -> Site {
     let site = existing(Site::up(3).with_release(), "kubespray", Some(&default_version()));
+    if old_term_is_higher {
+        raise_term(&site, 12);
+    }
+    let old_term = raft_term(&site, "node01");
     put(&site, "node01", "old/", 5);
     for host in 1..=3 {
         site.lab.read(&node(host), "systemctl stop etcd; sed -i /CORRUPT_CHECK/d /etc/etcd.env");
@@ -41,6 +62,10 @@ fn founded_again() -> Site {
         site.lab.read(host, "rm -r /var/lib/etcd/member");
     }
     start(&site, &["node02", "node03"]);
+    if !old_term_is_higher {
+        // The stop of a leader is one more term.
+        raise_term(&site, old_term + 3);
+    }
     put(&site, "node02", "new/", 20);
     site
 }
@@ -50,7 +75,7 @@ fn saved_backup(ran: &Ran) -> String {
 }
 
 pub fn the_only_member_with_the_old_data_can_overrule_the_others() {
-    let site = founded_again();
+    let site = founded_again(false);
     site.lab.read("node01", "systemctl start --no-block etcd");
     eventually("the member runs", LIMIT, || site.lab.exec("node01", "ss -Hltn | grep :2380").status.success());
     adopt(&site, "").never_says(&["loses nothing"]);
@@ -72,8 +97,26 @@ pub fn the_only_member_with_the_old_data_can_overrule_the_others() {
     assert_eq!(count(&site, 1, "new/"), 20);
 }
 
+pub fn both_sides_are_offered_if_the_old_data_wins_the_election() {
+    let site = founded_again(true);
+    site.lab.read("node03", "systemctl stop etcd");
+    site.lab.read("node01", "systemctl start --no-block etcd");
+    eventually("the member leads", LIMIT, || {
+        site.lab
+            .exec("node01", "journalctl _PID=$(systemctl show etcd -p MainPID --value) | grep 'became leader'")
+            .status
+            .success()
+    });
+    site.lab.read("node03", "systemctl start --no-block etcd");
+    adopt(&site, "").never_says(&["loses nothing"]);
+    let ran = site.run("repair --take-over --yes").exits(3).says(&["of 5 keys on etcd1", KEEP_OLD, "--from etcd2"]);
+    site.run(&format!("backup verify {}", saved_backup(&ran))).exits(0);
+    site.run_with(&format!("{KEEP_OLD} --yes-restore lab")).exits(0);
+    assert_eq!([1, 2, 3].map(|host| count(&site, host, "old/")), [5; 3]);
+}
+
 pub fn a_stopped_member_is_not_started_into_another_history() {
-    let site = founded_again();
+    let site = founded_again(false);
     adopt(&site, "");
     site.run("repair --dry-run").exits(3).says(&["etcd1 has 5 keys at revision 6", "has 20 keys at revision 21"]);
     site.run("deploy --take-over --yes").exits(4).says(&["may have writes that the other members lack"]);
