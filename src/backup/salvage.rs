@@ -191,16 +191,19 @@ impl Backups<'_> {
 
     /// The size of the member's database file in bytes, or 0 if there is none.
     pub(super) async fn database_size(&self, host: &Host) -> Result<u64, TaskError> {
-        let text = script(&Files::current(host, &*self.fleet.facts(host).await?), "database_size");
-        let size = self.fleet.connection(host).await?.run(Script::read_only("measure the database", &text)).await?;
+        let size = self.measure(&Files::current(host, &*self.fleet.facts(host).await?)).await?;
         String::from_utf8_lossy(&size).trim().parse().map_err(|_| TaskError::unobserved(host))
     }
 
     /// Downloads the database file as it is.
     async fn database_of(&self, files: &Files<'_>) -> Result<Opened, TaskError> {
+        self.download(files, "send_database", &self.measure(files).await?).await
+    }
+
+    /// The line with the size of the database file.
+    async fn measure(&self, files: &Files<'_>) -> Result<Vec<u8>, TaskError> {
         let connection = self.fleet.connection(files.host).await?;
-        let size = connection.run(Script::read_only("measure the database", &script(files, "database_size"))).await?;
-        self.download(files, "send_database", &size).await
+        Ok(connection.run(Script::read_only("measure the database", &script(files, "database_size"))).await?)
     }
 
     /// Makes a snapshot of the database that a function of the script sends. `size` is the line with its size.

@@ -97,6 +97,8 @@ pub(super) struct HostState {
     /// The refusal, if a newer etcd-ha has stored something there.
     pub(super) newer: OnceLock<Arc<HostError>>,
     pub(super) client: Mutex<Option<MemberClient>>,
+    /// The cluster version in its database, until the host is changed.
+    pub(super) stored_version: Mutex<Option<semver::Version>>,
     /// The member whose files were examined, and the damaged one.
     pub(super) examined: Mutex<Option<(MemberId, Option<DataFile>)>>,
 }
@@ -275,6 +277,7 @@ impl Fleet {
         self.compared.lock().await.current = None;
         if let Some(state) = self.state(host).filter(|_| outdated.facts) {
             state.facts.lock().await.clone_from(&facts);
+            *state.stored_version.lock().await = None;
             self.epoch.fetch_add(1, Ordering::SeqCst);
             if facts.is_some() {
                 *state.last.lock().await = facts;
@@ -321,6 +324,7 @@ impl Fleet {
         *self.borrowed.lock().await = None;
         for state in self.hosts.values() {
             *state.facts.lock().await = None;
+            *state.stored_version.lock().await = None;
         }
         self.epoch.fetch_add(1, Ordering::SeqCst);
         *self.cluster.lock().await = None;

@@ -178,7 +178,12 @@ impl Fleet {
     /// The highest cluster version in the databases that can be read. The program of another unit may not fit its data.
     async fn stored_version(&self, cluster: &Cluster<'_>) -> Option<Version> {
         let read = async |host: &Host| {
-            super::stored_cluster(&self.connection(host).await.ok()?, &host.paths.data).await.ok()??.version
+            let mut known = self.state(host)?.stored_version.lock().await;
+            if known.is_none() {
+                *known =
+                    super::stored_cluster(&self.connection(host).await.ok()?, &host.paths.data).await.ok()??.version;
+            }
+            known.clone()
         };
         let versions = futures::future::join_all(cluster.observed().map(|(host, _)| read(host))).await;
         versions.into_iter().flatten().max()

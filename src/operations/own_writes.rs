@@ -108,6 +108,7 @@ impl Decision<'_> {
             | Intent::Destroy { data: true } => None,
             _ => return Ok(()),
         };
+        // The engine refuses every other command during an unfinished restore.
         if *cluster.local.snapshots == SnapshotPlace::Unwanted || cluster.unfinished_restore().is_some() {
             return Ok(());
         }
