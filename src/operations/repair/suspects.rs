@@ -70,7 +70,9 @@ fn opponents<'c>(cluster: &Cluster<'c>, evidence: &Evidence, host: &Host) -> Res
     let others = cluster.observed().map(|(other, _)| other).filter(|other| other.name != host.name);
     let serving = others.clone().filter(|other| members.member(&other.name).is_some_and(MemberHealth::serves));
     if members.undecided().is_some() {
-        return Ok(serving.collect());
+        // Members with different histories may answer, but serve no read.
+        let answers = |other: &&Host| members.reports().any(|(probe, _)| probe.host == other.name);
+        return Ok(others.filter(answers).collect());
     }
     if members.has_quorum() {
         // A download delays the member's writes, so the leader comes last.
