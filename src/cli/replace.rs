@@ -22,7 +22,7 @@ pub(super) struct Replace {
     /// Go on although a client that `connect` has set up would have no endpoint left.
     #[arg(long, requires = "with", hide_short_help = true)]
     cut_off_clients: bool,
-    /// Go on although the member may have writes that the others lack. Its data is saved as a backup first.
+    /// Go on although the member may have writes that the others lack. Its data is saved as a backup first, if it can be downloaded.
     #[arg(long, hide_short_help = true)]
     discard_writes: bool,
     #[command(flatten)]
