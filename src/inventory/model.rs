@@ -4,7 +4,7 @@ use super::backup::BackupSettings;
 use super::tls::Tls;
 use etcd::identity::ClusterId;
 use schemars::JsonSchema;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -119,6 +119,10 @@ pub struct Host {
     pub kept_unit: Option<String>,
     /// If the member keeps its CA file and certificates in a pass, since the PKI folder does not fit them: its revocation list.
     pub kept_certificates: Option<Vec<u8>>,
+    /// Names that the member's certificates get in a pass, before the member uses them.
+    pub coming_names: Vec<String>,
+    /// Those of its names that come from the host, and not from the user. A certificate gets them only if an earlier one had them.
+    pub unproven_names: Vec<String>,
     pub tls: Tls,
     /// The cluster that others have set up, if the inventory is of such a one.
     pub adopted: Option<Adopted>,
@@ -183,6 +187,22 @@ impl Host {
         matches!(self.listen[..], [only] if only.is_loopback())
     }
 
+    /// The names and addresses that the member's certificates need.
+    #[must_use]
+    pub fn names(&self) -> Vec<String> {
+        let mut names = vec![self.address.clone(), self.name.clone()];
+        names.extend(self.peer_address.clone().filter(|peer| *peer != self.address));
+        names.extend(self.extra_names.iter().cloned());
+        names.extend(self.listen.iter().filter(|address| !address.is_unspecified()).map(ToString::to_string));
+        names
+    }
+
+    /// Whether both entries are for the same unit on the same machine, whatever the member's name, addresses and ports are.
+    #[must_use]
+    pub fn is_at_place_of(&self, other: &Self) -> bool {
+        self.ssh == other.ssh && self.service == other.service
+    }
+
     /// The addresses among its `extra_names` at which other hosts reach the member, besides `address`.
     pub(crate) fn extra_addresses(&self) -> impl Iterator<Item = IpAddr> {
         let others = self.extra_names.iter().filter(|name| **name != self.address);
@@ -191,7 +211,7 @@ impl Host {
 }
 
 /// How far the unit restricts etcd.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[schemars(inline)]
 pub enum Hardening {
@@ -211,7 +231,7 @@ pub enum ClientNetworks {
 }
 
 /// What etcd-ha does with the hosts' firewalls.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[schemars(inline)]
 pub enum Firewall {
@@ -243,7 +263,7 @@ pub enum Become {
 }
 
 /// Folders on a host, as absolute paths.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Paths {
     /// Releases, `/opt/etcd` by default.
     pub install: String,

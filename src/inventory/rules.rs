@@ -58,6 +58,11 @@ pub(super) fn unit_line(line: &str) -> Verdict {
     judge("", line, &faults)
 }
 
+/// Whether the text has only the characters of a calendar expression.
+pub(super) fn is_schedule(text: &str) -> bool {
+    consists_of(text, " *,./:~_+-")
+}
+
 /// Whether the inventory's `unit` may have this line.
 #[must_use]
 pub fn is_unit_line(line: &str) -> bool {

@@ -173,6 +173,8 @@ fn defaults() {
             service: "etcd".to_owned(),
             hardening: Hardening::Full,
             kept_unit: None,
+            coming_names: Vec::new(),
+            unproven_names: Vec::new(),
             kept_certificates: None,
             adopted: None,
             peer_address: None,

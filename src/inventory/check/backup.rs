@@ -14,7 +14,7 @@ use storage::{DEFAULT_REGION, Keys, Login, PART_SIZES, SecretSource};
 impl Checker<'_> {
     pub(super) fn backup(&mut self, written: schema::Backup, defaults: &Defaults, hosts: &[Host]) -> BackupSettings {
         if let Some(schedule) = &written.schedule.at
-            && !schedule.value.chars().all(|c| c.is_ascii_alphanumeric() || " *,./:~_+-".contains(c))
+            && !rules::is_schedule(&schedule.value)
         {
             let help = "write it as for systemd's `OnCalendar=`: `hourly`, `*:0/15` or `Mon..Fri 02:30`";
             self.refuse(&schedule.span, "`backup.schedule` is no calendar expression", help);

@@ -106,6 +106,8 @@ impl Checker<'_> {
             tls: self.tls(&defaults.tls, host.certificates),
             adopted: defaults.adopted.map(|all| Adopted { unread: host.unread.value().unwrap_or_default(), ..all }),
             kept_unit: None,
+            coming_names: Vec::new(),
+            unproven_names: Vec::new(),
             kept_certificates: None,
             hardening: host.hardening.or(&defaults.hardening).map_or_else(Hardening::default, |at| at.value),
             name: name.value,
