@@ -5,11 +5,13 @@ use super::firewall::HostFirewall;
 use super::layout::FOUND;
 use super::other_host::OtherHost;
 use super::restore::{HostRestore, UnreadRestore};
+use super::spec_record::{SpecRecord, SpecState};
 use super::started::{CertificateSource, Started};
 use super::unit::UnitState;
 use semver::Version;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 
 /// A host at one moment.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -69,8 +71,13 @@ pub struct HostFacts {
     pub started: Option<Started>,
     /// The certificates and keys that are managed elsewhere, by their names in a generation. Missing files are left out.
     pub sources_of_certificates: BTreeMap<String, CertificateSource>,
-    /// Whether the generation before the last change serves peers without TLS.
-    pub previous_has_plain_peers: bool,
+    /// The environment file and the server certificate from before the last change, whether that is confirmed or not.
+    pub previous_environment: Option<String>,
+    pub previous_certificate: Option<String>,
+    /// The specs that the member was deployed with.
+    pub specs: Option<Arc<SpecRecord>>,
+    /// Those of members with other units.
+    pub other_specs: Vec<SpecRecord>,
     /// A drop-in that replaces the program of etcd's unit.
     pub replaces: Option<String>,
     /// Whether systemd fails to start services from which it should hide files. Only tested before the first deploy.
@@ -176,6 +183,10 @@ pub struct HostFacts {
     pub releases: BTreeMap<String, Release>,
     /// The ports of interest on which a process listens.
     pub listening: BTreeSet<u16>,
+    /// The same with their addresses. Empty without `ss`.
+    pub sockets: BTreeSet<SocketAddr>,
+    /// The addresses of the host's interfaces. Empty without `ip`.
+    pub addresses: BTreeSet<IpAddr>,
     /// The address from which the host would connect to each member, by the member's address.
     pub sources: BTreeMap<IpAddr, IpAddr>,
     /// The addresses of members that the host reaches through a router.
@@ -262,6 +273,35 @@ impl HostFacts {
     #[must_use]
     pub fn has_lost_address(&self, former: IpAddr) -> bool {
         !self.sources.is_empty() && self.sources.get(&former) != Some(&former)
+    }
+
+    /// Whether the host is known not to have this address.
+    #[must_use]
+    pub fn lacks_address(&self, address: IpAddr) -> bool {
+        let is_particular = !address.is_loopback() && !address.is_unspecified();
+        is_particular && !self.addresses.is_empty() && !self.addresses.contains(&address)
+    }
+
+    /// What the host has recorded about its active files.
+    #[must_use]
+    pub fn spec_state(&self) -> Option<&SpecState> {
+        if self.has_foreign_unit {
+            return None;
+        }
+        self.specs.as_ref()?.state_of(self.active.as_ref()?)
+    }
+
+    /// The host with the files from before its last change, and without a process. `None` if it has no such files of ours.
+    #[must_use]
+    pub fn before_last_change(&self) -> Option<Self> {
+        let generation = self.fallback.as_ref().or(self.previous.as_ref()).filter(|name| *name != FOUND)?;
+        let mut before = self.clone();
+        before.active = Some(generation.clone());
+        before.environment = Some(self.previous_environment.clone()?);
+        before.process = None;
+        before.certificates.remove("server");
+        before.certificates.extend(self.previous_certificate.clone().map(|text| ("server".to_owned(), text)));
+        Some(before)
     }
 
     /// Whether the member accepts a certificate that another member's list has revoked.

@@ -81,6 +81,7 @@ impl InstalledFiles {
                 ("WAL", &wal.as_ref().map_or("", |_| &layout.wal)),
                 ("BIN", &bin),
                 ("UNIT_FILE", &layout.unit_file()),
+                ("SPEC_FILE", &layout.spec_record()),
                 ("MARK", &MARK),
                 ("LAYOUT1_MARK", &LAYOUT1_MARK),
                 ("TRASH", &TRASH_DIR),
@@ -121,6 +122,7 @@ fn may_be(layout: &HostLayout, kind: InstalledKind, path: &str) -> bool {
         InstalledKind::Link => matches!(&below(bin)[..], [name] if name.contains("etcd")),
         InstalledKind::Release => below(&format!("{install}/releases")).len() == 1,
         InstalledKind::Record if path == layout.unit_file() + ".d/etcd-ha-retired.conf" => true,
+        InstalledKind::Config if path.strip_suffix(".new").unwrap_or(path) == layout.spec_record() => true,
         InstalledKind::Config | InstalledKind::Record => match &below(config)[..] {
             [_] => true,
             [folder, _] | [folder, _, _] => folder == "generations",

@@ -158,6 +158,12 @@ impl HostLayout {
         format!("/etc/etcd-ha.d/{}.firewall", self.unit)
     }
 
+    /// The record of the member's specs. No key of the inventory moves its folder.
+    #[must_use]
+    pub fn spec_record(&self) -> String {
+        format!("/etc/etcd-ha.d/{}.spec", self.unit)
+    }
+
     /// The unit that notes when the member applies entries.
     #[must_use]
     pub fn marks_unit(&self) -> String {

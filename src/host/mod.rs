@@ -31,6 +31,7 @@ mod restore;
 mod run;
 mod script;
 mod shared;
+mod spec_record;
 mod started;
 mod stream;
 mod sudo_log;
@@ -67,6 +68,7 @@ pub use script::{
     AS_USER, ENTER, LISTENS, OPEN_ETCDCTL, ORIGIN, RECEIVE, RETIRE, SELINUX, STARTED, SUDO_LOG, UNTRUSTED, WAL_HEAD,
     enter_own, member_script, rollback_script, run_own, with_parameters,
 };
+pub use spec_record::{Deploy, Deployed, FormerNames, SpecRecord, SpecState, Undo};
 pub use started::{CertificateSource, Started, decode};
 pub use stream::Stream;
 pub use unit::UnitState;

@@ -14,6 +14,7 @@ use super::layout::{HostLayout, LAYOUT, LAYOUT1_MARK, MARK, USER};
 use super::restore::RESTORE_DATA;
 use super::run::Script;
 use super::script::{OBSERVATION, with_parameters};
+use super::spec_record::SPEC_RECORD;
 use super::unit::UnitState;
 use crate::inventory::Paths;
 use common::error::Explain as _;
@@ -68,6 +69,7 @@ impl Observer<'_> {
         let (mut facts, config) = (HostFacts::since(self.earlier, answer), &self.layout.paths.config);
         LAYOUT
             .check(format_args!("{config}/layout"), facts.layout)
+            .and_then(|()| SPEC_RECORD.check(self.layout.spec_record(), facts.specs.as_ref().map(|specs| specs.format)))
             .map_err(|newer| HostError::Newer { host: connection.host().to_owned(), newer: newer.into() })?;
         if let Some(unread) = &facts.unread_restore {
             return Err(unread.error(connection.host(), config));
@@ -116,6 +118,7 @@ impl Observer<'_> {
                 ("BACKUP_UNIT", &layout.backup_unit()),
                 ("MARKS_UNIT", &layout.marks_unit()),
                 ("FIREWALL", &layout.firewall_record()),
+                ("SPEC_FILE", &layout.spec_record()),
                 ("PORTS", &ports.join(" ")),
                 ("PORT_FILTER", &filter.join(" or ")),
                 ("ROUTES", &routes.join("\n")),

@@ -259,7 +259,19 @@ for source in ${ADOPTED:+$SOURCES}; do
   case $source in ca.pem:*|peer-ca.pem:*) source=${source#*:};; *) continue;; esac
   for file in "${source%.*}-key.pem" "${source%.*}.key"; do if [ -f "$file" ]; then v ca-key "$source $file"; fi; done
 done
-want file previous-environment "$CONFIG/previous/etcd.conf"
+f=$CONFIG/previous
+if [ -L "$CONFIG/fallback" ]; then f=$CONFIG/fallback; fi
+want file previous-environment "$f/etcd.conf"
+# Only a copy from elsewhere is closed to other users, and may have a key beside the certificate.
+if [ -f "$f/ssl/server.pem" ]; then
+  case $stats in
+    *'/ssl/server.pem|regular file|600|'*) v previous-certificate "$(public "$f/ssl/server.pem" 2>/dev/null)";;
+    *) want file previous-certificate "$f/ssl/server.pem";;
+  esac
+fi
+for f in "${SPEC_FILE%/*}"/*.spec; do
+  if [ "$f" = "$SPEC_FILE" ]; then want file specs "$f"; else want file other-specs "$f"; fi
+done
 want file environment "$files/etcd.conf"
 for key in left-out successors pki-record; do want lines "$key" "$CONFIG/$key"; done
 for f in "$INSTALL"/releases/*/.archive; do name=${f%/*}; want lines "release ${name##*/}" "$f"; done
@@ -334,7 +346,7 @@ if [ -n "$has_ss" ]; then
 elif [ -n "$line" ]; then
   printf '%s\n' "$line" | while read -r local _; do v listen "$local"; done
 fi
-if [ -n "$ROUTES" ] && command -v ip >/dev/null 2>&1; then
+if command -v ip >/dev/null 2>&1; then
   # The others know the member at this address. The inventory may have another one by now.
   own=
   if [ -f "$files/etcd.conf" ] && [ -r "$files/etcd.conf" ]; then
@@ -347,6 +359,7 @@ if [ -n "$ROUTES" ] && command -v ip >/dev/null 2>&1; then
   section routes ip -o -force -batch - <<END
 route show table all proto $FORMER_ROUTES
 link show lo
+address show
 $ROUTES
 $own
 END

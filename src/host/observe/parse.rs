@@ -5,10 +5,11 @@ use crate::host::backup_timer::BackupTimer;
 use crate::host::facts::{DataDir, FileKind, FileState, HostFacts, OtherEtcd, Package, Process, Release, Space};
 use crate::host::other_host::OtherHost;
 use crate::host::restore::HostRestore;
+use crate::host::spec_record::SpecRecord;
 use crate::host::started::{CertificateSource, decode};
 use crate::host::unit::UnitState;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 /// The types of file systems in memory, which are empty after a reboot.
 pub const IN_MEMORY: [&str; 3] = ["tmpfs", "ramfs", "devtmpfs"];
@@ -148,10 +149,10 @@ impl HostFacts {
                         facts.sources_of_certificates.insert(name.to_owned(), source);
                     }
                 }
-                "previous-environment" => {
-                    facts.previous_has_plain_peers =
-                        decode(value).lines().any(|line| line.starts_with("ETCD_LISTEN_PEER_URLS=http:"));
-                }
+                "previous-environment" => facts.previous_environment = Some(decode(value)),
+                "previous-certificate" => facts.previous_certificate = Some(decode(value)),
+                "specs" => facts.specs = Some(SpecRecord::read(&decode(value)).into()),
+                "other-specs" => facts.other_specs.push(SpecRecord::read(&decode(value))),
                 "join" => facts.join = Some(decode(value)),
                 // etcd chooses the names in there, so they are not printed.
                 "data" => _ = facts.data.get_or_insert_with(DataDir::default),
@@ -176,10 +177,12 @@ impl HostFacts {
                 "socket" => {
                     let own = value.split_ascii_whitespace().find_map(|word| word.rsplit_once(':'));
                     facts.listening.extend(own.and_then(|(_, port)| port.parse::<u16>().ok()));
+                    facts.sockets.extend(own.and_then(socket));
                 }
                 "route" => {
                     facts.sources.extend(route(value));
                     facts.routed.extend(routed(value));
+                    facts.addresses.extend(interface_address(value));
                 }
                 "former-route" => facts.former_routes.extend(former_route(value)),
                 _ => {
@@ -256,6 +259,23 @@ fn space(line: &str) -> Option<Space> {
     let free_inodes = fields.next()?.parse().ok().filter(|inodes| *inodes > 0);
     let in_memory = IN_MEMORY.contains(&fields.next()?);
     Some(Space { free: free.saturating_mul(1024), mount: fields.next()?.to_owned(), in_memory, free_inodes })
+}
+
+/// Parses an address and a port as `ss` prints them: `*`, `[::1]` or `10.0.0.1%eth0`.
+fn socket((address, port): (&str, &str)) -> Option<SocketAddr> {
+    let address: IpAddr = match address.split('%').next()?.trim_matches(['[', ']']) {
+        "*" => Ipv4Addr::UNSPECIFIED.into(),
+        address => address.parse().ok()?,
+    };
+    Some(SocketAddr::new(address.to_canonical(), port.parse().ok()?))
+}
+
+/// Parses a line of `ip -o address show`: `2: eth0 inet 10.0.0.1/24 ...`.
+fn interface_address(line: &str) -> Option<IpAddr> {
+    let words: Vec<&str> = line.split_ascii_whitespace().take(4).collect();
+    let [number, _, "inet" | "inet6", network] = words[..] else { return None };
+    number.strip_suffix(':')?;
+    network.split('/').next()?.parse().ok()
 }
 
 /// Parses a line of `ip -o route get` (ip-route(8)): the destination, and the address from which the host would

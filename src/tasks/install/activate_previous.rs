@@ -6,6 +6,7 @@ use super::activate::activation;
 use super::rollback::{LIMIT, roll_back};
 use crate::cluster::health::MemberHealth;
 use crate::cluster::{Change, HostNode};
+use crate::desired::config::value_of;
 use crate::desired::upgrade::DOWNGRADES_FROM;
 use crate::fleet::{TaskError, below_cluster_version};
 use crate::host::{FOUND, Script};
@@ -35,7 +36,8 @@ impl HostTask for ActivatePrevious {
             return Err(TaskError::problem(ExitStatus::Failed, problem, hint));
         }
         keeps_trust(node, previous)?;
-        if facts.previous_has_plain_peers && has_tls_for_peers(node) {
+        let peer_urls = facts.previous_environment.as_deref().and_then(|text| value_of(text, "ETCD_LISTEN_PEER_URLS"));
+        if peer_urls.is_some_and(|urls| urls.starts_with("http:")) && has_tls_for_peers(node) {
             let problem =
                 "before the last change it served peers without TLS, and the other members call it with TLS now";
             let hint = "take other changes back in the inventory, and deploy; `tls.peers` cannot return to `http`";

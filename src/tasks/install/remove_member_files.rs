@@ -119,6 +119,7 @@ pub(crate) fn script(node: &HostNode<'_>, files: &[&InstalledFile]) -> String {
     with_parameters(
         &[
             ("UNIT_FILE", &layout.unit_file()),
+            ("SPEC_FILE", &layout.spec_record()),
             ("TIMER", &layout.timer()),
             ("UNIT", &layout.unit),
             ("UNITS", &list(&[Unit])),

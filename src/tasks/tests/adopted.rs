@@ -38,7 +38,7 @@ pub(super) fn cases() -> Vec<Case> {
     let keep = || changes(["take the member over, and keep its unit and program for a rollback"]);
     let halt = || changes(["stop etcd: clients cannot read or write from here on"]);
     let plain_before = Scene::deployed().facts(|facts| {
-        facts.previous_has_plain_peers = true;
+        facts.previous_environment = Some("ETCD_LISTEN_PEER_URLS=http://10.19.0.55:2380\n".to_owned());
         facts.previous = Some("0-0".to_owned());
         facts.generations.insert("0-0".to_owned(), facts.generation().unwrap().clone());
     });
