@@ -56,7 +56,7 @@ impl Foreseen {
 
     /// Adds a change of a host or its member.
     pub fn change_host(&mut self, node: &HostNode<'_>, change: Change) {
-        let (host, key, mut facts) = (node.host, OtherHost::of(node.host), after(node, change));
+        let (host, key, mut facts) = (node.host, key_of(node.host), after(node, change));
         if !matches!(change, Change::Harmless | Change::Stage | Change::Confirm) {
             self.change_cluster(node.cluster, Some(host), change);
         }
@@ -100,7 +100,7 @@ impl Foreseen {
             (Change::MoveLeadership, Some(host), _) => {
                 self.leader = cluster.members.as_deref().and_then(|all| all.successor(&host.name)).map(|(_, id)| id);
             }
-            (Change::Defragment, Some(host), _) => _ = self.defragmented.insert(OtherHost::of(host)),
+            (Change::Defragment, Some(host), _) => _ = self.defragmented.insert(key_of(host)),
             (Change::AllowWrites, ..) => self.disarmed.push(NOSPACE),
             (Change::DisarmCorrupt, ..) => self.disarmed.push(CORRUPT),
             _ => {}
@@ -144,7 +144,7 @@ impl Foreseen {
                 main_pid: facts.unit.main_pid.max(1),
                 ..facts.unit.clone()
             };
-            (OtherHost::of(host), Arc::new(HostFacts { unit, join: None, ..facts.clone() }))
+            (key_of(host), Arc::new(HostFacts { unit, join: None, ..facts.clone() }))
         };
         let ready: BTreeMap<_, _> = starting.map(ready).collect();
         ready.iter().for_each(|(host, facts)| cluster.facts.replace(&host.name, facts.clone()));
@@ -164,7 +164,7 @@ impl Foreseen {
             }
             _ => observed.map_or_else(|| Err(down()), |member| member.probe.report.clone())?,
         };
-        if self.defragmented.contains(&OtherHost::of(host)) {
+        if self.defragmented.contains(&key_of(host)) {
             // Only a try tells how small it gets.
             (report.status.db_size, report.status.db_in_use) = (0, 0);
         }
@@ -177,7 +177,7 @@ impl Foreseen {
         let was_listed =
             |report: &Report| observed.is_none_or(|all| all.listed().any(|it| it.id == report.status.member));
         let probe = |host: &Host| {
-            let is_new = new.contains(&OtherHost::of(host));
+            let is_new = new.contains(&key_of(host));
             let report = self.answer(cluster, host, is_new).and_then(|report| {
                 let is_removed = !is_listed(&report) && (is_new || was_listed(&report));
                 if is_removed { Err(CallError::Tcp("connection refused".to_owned())) } else { Ok(report) }
@@ -227,7 +227,7 @@ impl Cluster<'_> {
     #[must_use]
     pub fn after(mut self, foreseen: &Foreseen) -> Self {
         for host in &self.inventory.hosts {
-            if let Some(facts) = foreseen.facts.get(&OtherHost::of(host)) {
+            if let Some(facts) = foreseen.facts.get(&key_of(host)) {
                 self.facts.replace(&host.name, facts.clone());
             }
         }
@@ -248,6 +248,11 @@ impl Cluster<'_> {
         }
         self
     }
+}
+
+/// A host in the model. Its member may have another port in the next pass.
+fn key_of(host: &Host) -> OtherHost {
+    OtherHost { port: 0, ..OtherHost::of(host) }
 }
 
 /// The entry of a voter on the host, without its ID.

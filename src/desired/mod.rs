@@ -13,6 +13,7 @@ pub mod stopovers;
 mod time_marks;
 pub mod unit;
 pub mod upgrade;
+mod without_spec;
 
 pub use backup_job::{BackupJob, JobFiles};
 pub use certificates::{CertificateFile, have_expired};

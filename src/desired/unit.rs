@@ -9,6 +9,9 @@ pub const OPEN_FILES: u64 = 65_536;
 /// The line of a unit before those of the inventory.
 const EXTRA: &str = "# From the inventory's `unit`.\n";
 
+/// The line of a unit in the place of the settings that hide files.
+const MINIMAL: &str = "# `hardening: minimal`: etcd sees all files that its user may read.\n";
+
 /// The first line of the settings that keep root from reading another user's files.
 const EXPOSED: &str =
     "# Another user can replace the config folder, and with it the environment of the commands that root runs.\n";
@@ -73,6 +76,10 @@ pub fn unit(host: &Host) -> String {
     text
 }
 
+pub(super) fn hardening_of(unit: &str) -> Hardening {
+    if unit.contains(MINIMAL) { Hardening::Minimal } else { Hardening::Full }
+}
+
 /// The inventory's lines in a unit file.
 pub(super) fn extra_lines(unit: &str) -> Vec<String> {
     let lines = unit.split_once(EXTRA).unwrap_or_default().1.lines();
@@ -123,7 +130,7 @@ pub fn give_command(host: &Host, owner: &str, entries: &str) -> String {
 fn hidden(hardening: Hardening, data: &str) -> String {
     match hardening {
         Hardening::Full => format!(include_str!("hidden.conf"), data = data),
-        Hardening::Minimal => "# `hardening: minimal`: etcd sees all files that its user may read.\n".to_owned(),
+        Hardening::Minimal => MINIMAL.to_owned(),
     }
 }
 

@@ -151,8 +151,16 @@ impl Fleet {
             // A host that gets another name would be refused the lock that this run holds there.
             let is_locked = |link: &Link| link.lock.try_lock().is_ok_and(|lock| lock.is_some());
             let is_renamed = |known: &OtherHost| OtherHost { name: host.name.clone(), ..known.clone() } == host;
-            match self.pool.iter().find(|(known, link, _)| *known == host || (is_renamed(known) && is_locked(link))) {
-                Some((_, link, state)) => {
+            // A pass may give a member its earlier name, address or port.
+            let entry = next.inventory.host(&host.name);
+            let before = self.inventory.hosts.iter().find(|own| entry.is_some_and(|entry| entry.is_at_place_of(own)));
+            let before = before.map(OtherHost::of);
+            let is_same = |known: &OtherHost| *known == host || Some(known) == before.as_ref();
+            match self.pool.iter().find(|(known, link, _)| is_same(known) || (is_renamed(known) && is_locked(link))) {
+                Some((known, link, state)) => {
+                    if *known != host {
+                        pool.push((host.clone(), link.clone(), state.clone()));
+                    }
                     next.connections.links.insert(host.name.clone(), link.clone());
                     next.hosts.insert(host.name, state.clone());
                 }
@@ -166,6 +174,12 @@ impl Fleet {
             }
         } else {
             next.fresh = self.fresh.clone();
+            for (before, host) in self.inventory.hosts.iter().zip(&next.inventory.hosts) {
+                let view = |host: &Host| (HostLayout::of(host), ports(host), host.peer_address.clone());
+                if view(before) != view(host) {
+                    next.observe_again(host).await;
+                }
+            }
         }
         // The open connections would hide that the folder's certificates do not fit.
         *next.borrowed.get_mut() = self.borrowed.lock().await.clone().filter(|access| access.is_some());

@@ -9,7 +9,7 @@ use crate::cluster::member_version;
 use crate::cluster::restore::Restore;
 use crate::cluster::space::quota_in_settings;
 use crate::host::Installation;
-use crate::inventory::{Host, Inventory};
+use crate::inventory::{Host, Inventory, KeyChange, MemberSpec};
 use semver::Version;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -44,7 +44,7 @@ impl Decision<'_> {
         }
         let hosts =
             running.hosts.iter().zip(&at_version.hosts).filter(|(host, _)| anew.is_none_or(|name| host.name == name));
-        differences.extend(hosts.flat_map(|(running, written)| differing(running, written)));
+        differences.extend(hosts.flat_map(|(running, written)| differing(&at_version, running, written)));
         let who = anew.map_or_else(|| "the members get".to_owned(), |name| format!("`{name}` gets"));
         let warning = differences.into_iter().reduce(|all, next| format!("{all}, {next}")).map(|list| {
             format!(
@@ -73,7 +73,7 @@ impl Decision<'_> {
         }
         self.remarks
             .extend(warning.as_ref().map(|warning| Remark::Warning(format!("{warning}, as does `--as-inventory`"))));
-        if warning.is_some() { Arc::new(running) } else { written.clone() }
+        if warning.is_some() || running.hosts != written.hosts { Arc::new(running) } else { written.clone() }
     }
 
     /// The inventory of a restore that is new, or that an earlier run has begun.
@@ -96,19 +96,8 @@ impl Decision<'_> {
 }
 
 /// The keys of the inventory that have other values.
-fn differing(one: &Host, other: &Host) -> Vec<String> {
-    let settings = one
-        .settings
-        .keys()
-        .chain(other.settings.keys())
-        .filter(|name| one.settings.get(*name) != other.settings.get(*name));
-    let others = [
-        ("tls", one.tls != other.tls),
-        ("local_plaintext", one.local_plaintext != other.local_plaintext),
-        ("metrics", one.metrics != other.metrics),
-        ("unit", one.unit != other.unit),
-        ("hardening", one.hardening != other.hardening),
-    ];
-    let others = others.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name);
-    settings.map(String::as_str).chain(others).map(|name| format!("its {}", common::words::quoted(name))).collect()
+fn differing(inventory: &Inventory, one: &Host, other: &Host) -> Vec<String> {
+    let changes = MemberSpec::of(inventory, one).changes_to(&MemberSpec::of(inventory, other));
+    let name = |change: &KeyChange| common::words::quoted(change.setting().unwrap_or(change.section()));
+    changes.iter().map(|change| format!("its {}", name(change))).collect()
 }

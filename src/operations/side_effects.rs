@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::desired::deployed::as_deployed;
-use crate::inventory::Inventory;
+use crate::inventory::{Inventory, MemberSpec};
 use common::words::quoted;
 use etcd::snapshot::Auth;
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,9 +56,10 @@ pub(super) fn of_inventory(cluster: &Cluster<'_>, inventory: &Inventory) -> BTre
     for (host, facts) in cluster.observed() {
         let Some((now, then)) = as_deployed(host, facts).zip(inventory.host(&host.name)) else { continue };
         changes.extend(listed("this changes the settings", (&now.settings, &then.settings), |now, then| now != then));
-        changes.extend(
-            (now.tls != then.tls).then(|| "this changes the members' `tls` to that of the inventory".to_owned()),
-        );
+        let others = MemberSpec::of(inventory, &now).changes_to(&MemberSpec::of(inventory, then));
+        for change in others.iter().filter(|change| change.setting().is_none()) {
+            changes.insert(format!("this changes the members' `{}` to that of the inventory", change.section()));
+        }
     }
     changes
 }

@@ -1,9 +1,9 @@
 //! The cluster as it was deployed. A repair leaves the inventory's other changes to `deploy`.
 
 use crate::cluster::{Cluster, Fact};
-use crate::desired::deployed::{as_deployed, like_others};
+use crate::desired::deployed::as_deployed;
 use crate::host::HostFacts;
-use crate::inventory::{Host, Inventory};
+use crate::inventory::{Host, Inventory, MemberSpec};
 
 /// Whether the host is only waiting for a `deploy`: the cluster has no member for it, and it was never set up, or has left on request.
 pub(in crate::operations) fn is_pending(cluster: &Cluster<'_>, host: &Host) -> bool {
@@ -38,9 +38,14 @@ pub(in crate::operations) fn with_deployed_hosts(
 ) -> Inventory {
     let known = cluster.observed().filter(|(host, _)| Some(host.name.as_str()) != anew);
     let known: Vec<(&Host, Host)> = known.filter_map(|(host, facts)| Some((host, as_deployed(host, facts)?))).collect();
+    let like_others = |host: &Host| {
+        let spec = |host: &Host| MemberSpec::of(cluster.inventory, host);
+        let others: Vec<_> = known.iter().map(|(written, deployed)| (spec(written), spec(deployed))).collect();
+        spec(host).like_others(&others).applied_to(host)
+    };
     for host in &mut inventory.hosts {
         let own = known.iter().find(|(other, _)| other.name == host.name);
-        *host = own.map_or_else(|| like_others(host, &known), |(_, deployed)| deployed.clone());
+        *host = own.map_or_else(|| like_others(host), |(_, deployed)| deployed.clone());
         // Before the takeover, the settings come from the inventory, which spells them for its own version.
         let is_foreign = cluster.node(host).facts().is_known_and(|facts| facts.installation().is_foreign());
         if is_foreign && inventory.version.minor != cluster.inventory.version.minor {

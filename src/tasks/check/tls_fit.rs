@@ -151,7 +151,8 @@ fn require_names(
         return Ok(None);
     }
     let problem = format!("the new certificate of `{}` would lose the names {}", host.name, lost.join(", "));
-    if issued.is_none() || !host.extra_names.is_empty() || cluster.local.restore.is_some() {
+    let has_chosen_names = !host.extra_names.is_empty() || !host.coming_names.is_empty();
+    if issued.is_none() || has_chosen_names || cluster.local.restore.is_some() {
         return Ok(Some(problem));
     }
     let hint = format!("add `extra_names: {lost:?}` to that host; `extra_names: [localhost]` drops them all");
