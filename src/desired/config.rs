@@ -1,5 +1,6 @@
 //! A member's environment file, and the digest that identifies it and the unit.
 
+use super::former::former_names;
 use crate::host::{GENERATION, HostFacts, HostLayout, MARK};
 use crate::inventory::{ClientCertificates, ClientSchemes, Host, PeerScheme};
 use etcd::client::{FENCE_ADDRESS, MemberAddress, url_host};
@@ -122,11 +123,25 @@ fn peer_scheme(host: &Host) -> &'static str {
     if host.tls.peers == PeerScheme::Http { "http" } else { "https" }
 }
 
-/// The addresses on which a member listens for the other members.
+/// The addresses on which a member listens for the other members. A further address for clients does not open that port wider.
 #[must_use]
 pub fn listening_for_peers(host: &Host, facts: &HostFacts) -> Vec<IpAddr> {
-    let Some(address) = host.peer_address.clone() else { return listening(host, facts) };
-    listening(&Host { address, listen: Vec::new(), extra_names: Vec::new(), ..host.clone() }, facts)
+    if let Some(address) = host.peer_address.clone() {
+        return listening(&Host { address, listen: Vec::new(), extra_names: Vec::new(), ..host.clone() }, facts);
+    }
+    let present = facts.environment.as_deref().and_then(|text| value_of(text, "ETCD_LISTEN_PEER_URLS"));
+    let is_narrow = present.is_some_and(|urls| !urls.contains("//0.0.0.0:") && !urls.contains("//[::]:"));
+    if is_narrow && !host.extra_names.is_empty() && !facts.installation().is_foreign() {
+        return listening(&Host { extra_names: Vec::new(), ..host.clone() }, facts);
+    }
+    listening(host, facts)
+}
+
+/// The same for clients, with the former addresses that the member keeps.
+fn listening_for_clients(host: &Host, facts: &HostFacts) -> Vec<IpAddr> {
+    let mut host = host.clone();
+    host.extra_names.extend(former_names(&host, facts).addresses.iter().map(ToString::to_string));
+    listening(&host, facts)
 }
 
 /// The addresses on which a member listens besides 127.0.0.1.
@@ -153,7 +168,6 @@ pub fn listening(host: &Host, facts: &HostFacts) -> Vec<IpAddr> {
 /// The environment file of a member, without the digest of [`with_digest`].
 #[must_use]
 pub fn environment(host: &Host, facts: &HostFacts, version: &Version, cluster: &str, id: ClusterId) -> String {
-    let listen = listening(host, facts);
     let urls = |listen: &[IpAddr], schemes: &[&str], port: u16| {
         let at = |address: &IpAddr| {
             let host = url_host(&address.to_string());
@@ -162,7 +176,7 @@ pub fn environment(host: &Host, facts: &HostFacts, version: &Version, cluster: &
         listen.iter().flat_map(at).collect::<Vec<_>>().join(",")
     };
     // `local` has the schemes for clients on the host itself.
-    let with_local = |schemes: &[&str], local: &[&str], port: u16| {
+    let with_local = |listen: Vec<IpAddr>, schemes: &[&str], local: &[&str], port: u16| {
         let loopback = [Ipv4Addr::LOCALHOST.into()];
         let has_local = listen.iter().any(IpAddr::is_unspecified) || listen == loopback;
         let all = urls(&listen, schemes, port);
@@ -179,7 +193,12 @@ pub fn environment(host: &Host, facts: &HostFacts, version: &Version, cluster: &
         ("data-dir", host.paths.data.clone()),
         (
             "listen-client-urls",
-            with_local(schemes, if host.local_plaintext { &["http"] } else { schemes }, host.client_port),
+            with_local(
+                listening_for_clients(host, facts),
+                schemes,
+                if host.local_plaintext { &["http"] } else { schemes },
+                host.client_port,
+            ),
         ),
         ("advertise-client-urls", advertised_url(host)),
         ("listen-peer-urls", urls(&listening_for_peers(host, facts), &[peer_scheme(host)], host.peer_port)),
@@ -191,7 +210,7 @@ pub fn environment(host: &Host, facts: &HostFacts, version: &Version, cluster: &
     }
     if let Some(metrics) = host.metrics {
         let scheme = if metrics.tls { "https" } else { "http" };
-        options.push(("listen-metrics-urls", with_local(&[scheme], &[scheme], metrics.port)));
+        options.push(("listen-metrics-urls", with_local(listening(host, facts), &[scheme], &[scheme], metrics.port)));
     }
     if version.minor < 5 && !host.settings.contains_key("logger") {
         // Log JSON lines, which is the default since 3.5.
@@ -337,7 +356,8 @@ pub struct OptionChange {
 }
 
 /// The options in the lines of an environment file, by the names of their flags.
-pub(super) fn values(text: &str) -> BTreeMap<String, String> {
+#[must_use]
+pub fn values(text: &str) -> BTreeMap<String, String> {
     let options = options_in(text);
     let pairs = options.iter().filter_map(|line| line.split_once('='));
     pairs.map(|(name, value)| (option_name(name), value.to_owned())).collect()

@@ -5,6 +5,7 @@ mod certificates;
 pub mod config;
 pub mod deployed;
 mod files;
+pub mod former;
 pub mod kept_version;
 mod membership;
 pub mod served;

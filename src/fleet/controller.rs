@@ -1,8 +1,10 @@
 //! What a run has on this machine: certificates, release archives, the backup job, and its snapshot.
 
+use super::certified_names::{NameClaim, NameClaims, members_to_certify};
 use super::error::{TaskError, blocking};
 use super::options::FleetOptions;
 use crate::desired::BackupJob;
+use crate::host::HostFacts;
 use crate::inventory::{Host, Inventory};
 use crate::report::{Event, Reporter};
 use common::boxed;
@@ -25,6 +27,7 @@ pub struct Controller {
     pki: Mutex<Option<Arc<Pki>>>,
     /// The revocation lists that the run has seen, each with the CA file of its host. A backup's has none.
     pub(super) lists: Arc<Mutex<Vec<SeenList>>>,
+    pub(crate) claims: Mutex<NameClaims>,
     archives: Mutex<BTreeMap<Arch, Archive>>,
     backup_job: OnceCell<BackupJob>,
     login: OnceCell<Option<Login>>,
@@ -34,8 +37,8 @@ pub struct Controller {
 
 impl Controller {
     pub(super) fn new(inventory: Arc<Inventory>, reporter: Reporter, options: FleetOptions) -> Self {
-        let (pki, lists, archives, backup_job, login, snapshot) = Default::default();
-        Self { inventory, reporter, options, pki, lists, archives, backup_job, login, snapshot }
+        let (pki, lists, claims, archives, backup_job, login, snapshot) = Default::default();
+        Self { inventory, reporter, options, pki, lists, claims, archives, backup_job, login, snapshot }
     }
 
     /// The members' backup job, with its credentials.
@@ -73,7 +76,8 @@ impl Controller {
             return Ok(pki.clone());
         }
         let (inventory, lists) = (self.inventory.clone(), self.lists.lock().await.clone());
-        let pki = Arc::new(blocking(move || load_pki(&inventory, &lists, None)).await??);
+        let claims = self.claims.lock().await.clone();
+        let pki = Arc::new(blocking(move || load_pki(&inventory, &lists, &claims, None)).await??);
         *slot = Some(pki.clone());
         Ok(pki)
     }
@@ -89,6 +93,15 @@ impl Controller {
         }
     }
 
+    /// Takes in the former names of a member.
+    pub(super) async fn see_names(&self, host: &Host, facts: &HostFacts) {
+        let Some(claim) = NameClaim::of(host, facts) else { return };
+        let known = self.claims.lock().await.insert(host.name.clone(), claim.clone());
+        if known != Some(claim) {
+            self.forget_pki().await;
+        }
+    }
+
     /// Issues the missing certificates, in memory. Asks for the passphrase if the CA key is needed and encrypted.
     ///
     /// # Errors
@@ -97,9 +110,10 @@ impl Controller {
         let pki = self.pki().await?;
         let Some(request) = pki.passphrase_request().cloned() else { return Ok(pki) };
         let (inventory, lists) = (self.inventory.clone(), self.lists.lock().await.clone());
+        let claims = self.claims.lock().await.clone();
         let issue = move |passphrase: Option<&Passphrase>| match passphrase {
             None => Err(PkiError::NoPassphrase(request.clone())),
-            passphrase => load_pki(&inventory, &lists, passphrase),
+            passphrase => load_pki(&inventory, &lists, &claims, passphrase),
         };
         Ok(Arc::new(self.with_passphrase(issue).await?))
     }
@@ -216,8 +230,13 @@ impl Controller {
 }
 
 /// The PKI folder, with the revocations of those lists that are of its CA.
-fn load_pki(inventory: &Inventory, lists: &[SeenList], passphrase: Option<&Passphrase>) -> Result<Pki, PkiError> {
-    let (members, now) = (members_to_certify(inventory)?, OffsetDateTime::now_utc());
+fn load_pki(
+    inventory: &Inventory,
+    lists: &[SeenList],
+    claims: &NameClaims,
+    passphrase: Option<&Passphrase>,
+) -> Result<Pki, PkiError> {
+    let (members, now) = (members_to_certify(inventory, claims)?, OffsetDateTime::now_utc());
     let load =
         |lists: &[Revocations]| Pki::with_lists(&inventory.pki, &inventory.cluster, &members, lists, passphrase, now);
     let pki = load(&[])?;
@@ -227,21 +246,4 @@ fn load_pki(inventory: &Inventory, lists: &[SeenList], passphrase: Option<&Passp
     };
     let new: Vec<Revocations> = lists.iter().filter(is_new).map(|(_, list)| list.clone()).collect();
     if new.is_empty() || pki.creates_ca() { Ok(pki) } else { load(&new) }
-}
-
-/// The members whose certificates etcd-ha issues. The end of a rotation also replaces those from elsewhere.
-pub(crate) fn members_to_certify(inventory: &Inventory) -> Result<Vec<pki::Member>, PkiError> {
-    let replaces_all = pki::Stage::read(&inventory.pki)?.is_some_and(pki::Stage::is_finishing);
-    let is_ours = |host: &&Host| if replaces_all { host.tls.has_certificates() } else { host.tls.is_issued() };
-    Ok(inventory.hosts.iter().filter(is_ours).map(certificate_names).collect())
-}
-
-/// A member's names and addresses, for its certificates.
-#[must_use]
-pub fn certificate_names(host: &Host) -> pki::Member {
-    let mut names = vec![host.address.clone(), host.name.clone()];
-    names.extend(host.peer_address.clone().filter(|peer| *peer != host.address));
-    names.extend(host.extra_names.iter().cloned());
-    names.extend(host.listen.iter().filter(|address| !address.is_unspecified()).map(ToString::to_string));
-    pki::Member { name: host.name.clone(), names }
 }

@@ -184,6 +184,11 @@ impl Fleet {
         // The open connections would hide that the folder's certificates do not fit.
         *next.borrowed.get_mut() = self.borrowed.lock().await.clone().filter(|access| access.is_some());
         next.controller.lists = self.controller.lists.clone();
+        for host in &next.inventory.hosts {
+            if let Some(facts) = next.last_facts(host).await {
+                next.controller.see_names(host, &facts).await;
+            }
+        }
         next.connections.follow(&self.connections);
         Self { pool, recorded: self.recorded.clone(), started: self.started, ..next }
     }
@@ -263,6 +268,7 @@ impl Fleet {
             &self.inventory.cluster,
             HostFacts { damaged: examined.and_then(|(_, file)| file), ..facts },
         ));
+        self.controller.see_names(host, &facts).await;
         if let Some(ca) = facts.certificates.get("ca") {
             self.controller.see_list(Some(ca), &facts.revocation_list).await;
         }
@@ -333,6 +339,7 @@ impl Fleet {
     pub async fn refresh(&self) {
         *self.compared.lock().await = Compared::default();
         self.connections.forget_failures().await;
+        self.controller.claims.lock().await.clear();
         // Another run may have changed the PKI folder.
         self.controller.forget_pki().await;
         *self.borrowed.lock().await = None;

@@ -2,6 +2,7 @@
 
 mod access;
 mod boot;
+mod certified_names;
 mod client_addresses;
 mod compressed_snapshot;
 mod connections;
@@ -35,9 +36,10 @@ mod wals;
 mod why;
 
 pub(crate) use access::admin_access;
+pub use certified_names::certificate_names;
+pub(crate) use certified_names::{NameClaims, members_to_certify};
 pub use connections::Connections;
-pub(crate) use controller::members_to_certify;
-pub use controller::{Controller, certificate_names};
+pub use controller::Controller;
 pub use database::stored_cluster;
 pub(crate) use error::below_cluster_version;
 pub use error::{LONGEST, TaskError, Why, blocking};

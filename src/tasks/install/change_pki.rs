@@ -2,7 +2,7 @@
 
 use super::certificates::require_unfrozen;
 use crate::cluster::{Change, Cluster};
-use crate::fleet::{Fleet, TaskError, blocking, members_to_certify};
+use crate::fleet::{Fleet, NameClaims, TaskError, blocking, members_to_certify};
 use crate::inventory::Inventory;
 use crate::tasks::{ControllerTask, Decision};
 use pki::{ClientName, Passphrase, Pki, PkiError, Rotation, Stage, Trusted};
@@ -45,14 +45,22 @@ impl ChangePki {
         .to_owned()
     }
 
-    fn make(&self, inventory: &Inventory, members: &Trusted, passphrase: Option<&Passphrase>) -> Result<(), PkiError> {
+    fn make(
+        &self,
+        inventory: &Inventory,
+        members: &Trusted,
+        claims: &NameClaims,
+        passphrase: Option<&Passphrase>,
+    ) -> Result<(), PkiError> {
         let (settings, cluster, now) = (&inventory.pki, &inventory.cluster, OffsetDateTime::now_utc());
-        let renew = || Pki::renewed(settings, cluster, &members_to_certify(inventory)?, passphrase, now)?.persist();
+        let renew =
+            || Pki::renewed(settings, cluster, &members_to_certify(inventory, claims)?, passphrase, now)?.persist();
         match self {
             Self::RenewMembers => renew(),
             // Only a folder with the CA key has anything to issue.
             Self::RenewFound => {
-                Pki::load_or_issue(settings, cluster, &members_to_certify(inventory)?, passphrase, now)?.persist()
+                Pki::load_or_issue(settings, cluster, &members_to_certify(inventory, claims)?, passphrase, now)?
+                    .persist()
             }
             Self::RenewCa => pki::renew_ca(settings, members, passphrase, now).and_then(|()| renew()),
             Self::Revoke(name) => {
@@ -112,7 +120,11 @@ impl ControllerTask for ChangePki {
             fleet.renew_found_certificates().await?;
         }
         let (change, inventory, members) = (self.clone(), fleet.inventory.clone(), cluster.trusted());
-        fleet.controller.with_passphrase(move |passphrase| change.make(&inventory, &members, passphrase)).await?;
+        let claims = fleet.controller.claims.lock().await.clone();
+        fleet
+            .controller
+            .with_passphrase(move |passphrase| change.make(&inventory, &members, &claims, passphrase))
+            .await?;
         fleet.forget_certificates().await;
         Ok(())
     }

@@ -3,6 +3,7 @@
 use super::add_member::peer_address;
 use crate::cluster::{Change, HostNode, MemberState};
 use crate::desired::config::peer_url;
+use crate::desired::former::former_names;
 use crate::fleet::{TaskError, certificate_names};
 use crate::tasks::{Decision, HostTask, TaskContext};
 use etcd::client::Listed;
@@ -22,7 +23,8 @@ fn moved<'a>(node: &HostNode<'a>) -> Option<&'a Listed> {
 
 /// The address from which the host connects to other members, if its certificate does not name it. They would refuse it.
 fn unnamed_source(node: &HostNode<'_>) -> Option<String> {
-    let names = certificate_names(node.host).names;
+    let mut names = certificate_names(node.host).names;
+    names.extend(former_names(node.host, node.facts).names);
     // Only certificates that etcd-ha issues are known.
     let address = node.host.peer_address().parse().ok().filter(|_| node.host.tls.is_issued())?;
     let others = node.cluster.inventory.hosts.iter().filter_map(|host| host.peer_address().parse().ok());

@@ -1,0 +1,67 @@
+//! The earlier names and addresses that a member keeps. An edit of `name`, `address` or `peer_address` does not ask to remove them.
+
+use crate::host::{FormerNames, HostFacts, Installation};
+use crate::inventory::{ClientCertificates, Host, is_extra_name};
+use etcd::client::MemberUrl;
+use std::net::IpAddr;
+
+/// The name, the address and the peer address in the host's active files.
+fn identity(facts: &HostFacts) -> Option<[String; 3]> {
+    if let Some(state) = facts.spec_state() {
+        let spec = &state.deployed.spec;
+        return Some(
+            [&spec.name, &spec.address, spec.peer_address.as_ref().unwrap_or(&spec.address)].map(String::clone),
+        );
+    }
+    if !matches!(facts.installation(), Installation::Ours | Installation::Layout1) {
+        return None;
+    }
+    let value = |prefix: &str| facts.environment.as_deref()?.lines().find_map(|line| line.strip_prefix(prefix));
+    let address = |prefix: &str| Some(value(prefix)?.parse::<MemberUrl>().ok()?.host().to_owned());
+    let name = value("ETCD_NAME=")?.to_owned();
+    Some([name, address("ETCD_ADVERTISE_CLIENT_URLS=")?, address("ETCD_INITIAL_ADVERTISE_PEER_URLS=")?])
+}
+
+/// A member keeps an address by listening on all, so that it still starts when that address is gone. This must let nobody in
+/// without a certificate, and the user's `listen` comes first.
+fn may_listen_on_all(host: &Host) -> bool {
+    let demands_certificates = !host.tls.serves_http() && host.tls.client_certificates != ClientCertificates::Ignore;
+    demands_certificates && host.listen.is_empty() && !host.local_plaintext
+}
+
+/// What the member keeps with this entry. An address ends when the host loses it. A name ends when the user has listed it in
+/// `extra_names`, and then removes it.
+#[must_use]
+pub fn former_names(host: &Host, facts: &HostFacts) -> FormerNames {
+    let has_left = !facts.successors.is_empty();
+    if has_left {
+        return FormerNames::default();
+    }
+    let mut former = facts.spec_state().map(|state| state.deployed.former.clone()).unwrap_or_default();
+    if !facts.is_new()
+        && let Some([name, address, peer_address]) = identity(facts)
+    {
+        former.addresses.extend(address.parse::<IpAddr>());
+        former.names.extend([name, address, peer_address]);
+    }
+    let present = host.names();
+    let is_gone = |name: &str| name.parse().is_ok_and(|address| facts.lacks_address(address));
+    former.names.retain(|name| !present.contains(name) && is_extra_name(name) && !is_gone(name));
+    former.addresses.retain(|address| {
+        let is_written = host.address.parse() == Ok(*address) || host.extra_addresses().any(|extra| extra == *address);
+        may_listen_on_all(host) && !is_written && !address.is_loopback() && facts.addresses.contains(address)
+    });
+    former
+}
+
+/// The entry with those of its former names in `extra_names` at which clients still reach the member.
+#[must_use]
+pub fn with_former_names(host: &Host, facts: &HostFacts) -> Host {
+    let FormerNames { names, addresses } = former_names(host, facts);
+    let listens_on_all = host.listen.iter().any(IpAddr::is_unspecified)
+        || (host.listen.is_empty() && host.address.parse::<IpAddr>().is_err());
+    let is_served = |name: &String| name.parse().map_or(true, |address| listens_on_all || addresses.contains(&address));
+    let mut host = host.clone();
+    host.extra_names.extend(names.into_iter().filter(is_served));
+    host
+}
