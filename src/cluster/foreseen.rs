@@ -10,7 +10,7 @@ use super::problem::Problem;
 use super::{Change, Cluster, HostNode, MemberState};
 use crate::desired::config::{client_url, peer_url};
 use crate::desired::{Founding, Membership};
-use crate::host::{DataDir, HostFacts, OtherHost, UnitState};
+use crate::host::{DataDir, HostFacts, OtherHost, SpecRecord, UnitState};
 use crate::inventory::Host;
 use etcd::client::{CORRUPT, CallError, Listed, NOSPACE, Report, Status};
 use etcd::identity::{ClusterId, MemberId, WalHead, member_id};
@@ -71,6 +71,13 @@ impl Foreseen {
         }
         facts.join = facts.join.filter(|_| !starts);
         self.facts.insert(key, Arc::new(facts));
+    }
+
+    /// Adds the record of specs that a host gets with its last change.
+    pub fn store_specs(&mut self, host: &Host, record: SpecRecord) {
+        if let Some(facts) = self.facts.get_mut(&key_of(host)) {
+            Arc::make_mut(facts).specs = Some(Arc::new(record));
+        }
     }
 
     /// Adds a change of the members as a whole, or that of the member list for the member on `host`.

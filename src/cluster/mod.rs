@@ -13,6 +13,7 @@ pub mod found_version;
 pub mod gate;
 pub mod handshakes;
 pub mod health;
+pub mod last_deploy;
 pub mod left_out;
 mod member_state;
 mod node;

@@ -8,6 +8,7 @@ mod files;
 pub mod former;
 pub mod kept_version;
 mod membership;
+pub mod next_record;
 pub mod served;
 mod sha256;
 pub mod stopovers;

@@ -48,9 +48,19 @@ impl<W: World> World for Preview<'_, W> {
 
     async fn apply(&self, task: &HostTaskKind, node: &HostNode<'_>) -> Result<Applied, TaskError> {
         if let Decision::Do(change, _) = task.check(node)? {
+            let record = match (task, node.desired()) {
+                (HostTaskKind::Activate(activate), Ok(desired)) => {
+                    Some(node.next_record(&activate.occasion, &desired.generation_on(node.host, node.facts)))
+                }
+                _ => None,
+            };
             // The activation of the active generation risks nothing, but it writes the same files.
-            let change = if matches!(task, HostTaskKind::Activate(_)) { Change::Activate } else { change };
-            self.foreseen.borrow_mut().change_host(node, change);
+            let activates = matches!(task, HostTaskKind::Activate(activate) if !activate.only_stores_spec(node));
+            let mut foreseen = self.foreseen.borrow_mut();
+            foreseen.change_host(node, if activates { Change::Activate } else { change });
+            if let Some(record) = record {
+                foreseen.store_specs(node.host, record);
+            }
         }
         Ok(Applied::default())
     }

@@ -12,6 +12,7 @@ mod database;
 mod error;
 mod examine;
 mod excerpt;
+mod first_spec;
 mod found_certificates;
 mod handshakes;
 mod host_log;

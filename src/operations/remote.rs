@@ -88,6 +88,11 @@ impl<'a> Remote<'a> {
             }
             if self.is_locked && request.intent.ends_in_service() && run.exit() == ExitStatus::Done {
                 self.record_pki(false).await;
+                if matches!(&request.intent, Intent::Deploy { playbook, .. } if playbook.stages_config())
+                    && let Err(error) = Box::pin(fleet.store_first_specs(&request.limit, run.changes > 0)).await
+                {
+                    fleet.warn("controller", format!("not all hosts have stored their spec: {}", line(&error)));
+                }
             }
             if run.exit() == ExitStatus::Refused {
                 finished.findings = self.findings(request).await;

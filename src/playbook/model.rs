@@ -64,15 +64,21 @@ impl Playbook {
     /// The playbook with the host checks of a deploy in the place of those of a replacement.
     #[must_use]
     pub fn accepting_intact_data(mut self) -> Self {
-        for play in &mut self.plays {
-            let Tasks::Hosts { tasks, .. } = &mut play.tasks else { continue };
-            for named in tasks {
-                if let HostTaskKind::Preflight(preflight) = &mut named.task {
-                    preflight.replaces = false;
-                }
+        for task in self.host_tasks_mut() {
+            if let HostTaskKind::Preflight(preflight) = task {
+                preflight.replaces = false;
             }
         }
         self
+    }
+
+    /// The tasks for hosts in all plays, without hooks.
+    pub fn host_tasks_mut(&mut self) -> impl Iterator<Item = &mut HostTaskKind> {
+        let tasks = self.plays.iter_mut().flat_map(|play| match &mut play.tasks {
+            Tasks::Hosts { tasks, .. } => tasks.as_mut_slice(),
+            Tasks::Controller(_) => &mut [],
+        });
+        tasks.map(|named| &mut named.task)
     }
 
     /// The plays before the first rolling one, which check and prepare the hosts.

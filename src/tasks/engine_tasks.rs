@@ -1,8 +1,19 @@
-//! The tasks that the engine adds to each member's turn.
+//! The tasks that the engine adds to each member's turn, and what commands tell tasks.
 
+use super::service::revive::Revive;
 use super::{HostTaskKind, install::confirm, service::move_leadership, service::start, service::wait_healthy};
+use crate::desired::next_record::Occasion;
 
 impl HostTaskKind {
+    /// Tells a task that stores the member's spec why it runs.
+    pub(crate) fn set_occasion(&mut self, occasion: &Occasion) {
+        match self {
+            Self::Activate(task) | Self::Revive(Revive::Activate(task)) => task.occasion = occasion.clone(),
+            Self::ScheduleBackups(task) => task.occasion = occasion.clone(),
+            _ => {}
+        }
+    }
+
     /// Moves leadership to another member before this one is taken down.
     pub(crate) fn move_leadership() -> Self {
         Self::MoveLeadership(move_leadership::MoveLeadership)

@@ -79,11 +79,11 @@ pub(super) fn read<'de, P: Parameters<'de>>(name: &str, parameters: &mut P) -> O
 /// The tasks that complete a playbook of the first release.
 impl HostTaskKind {
     pub(crate) fn revive() -> [Self; 2] {
-        [Self::Revive(Revive::Activate), Self::Revive(Revive::Restart)]
+        [Self::Revive(Revive::Activate(Default::default())), Self::Revive(Revive::Restart)]
     }
 
     pub(crate) fn remove_backup_timer() -> Self {
-        Self::ScheduleBackups(ScheduleBackups { remove: true, optional: false })
+        Self::ScheduleBackups(ScheduleBackups { remove: true, ..ScheduleBackups::default() })
     }
 }
 

@@ -3,9 +3,11 @@
 
 use super::time_marks::MarksChange;
 use crate::cluster::{Change, HostNode, Needs, Reason};
+use crate::desired::next_record::Occasion;
 use crate::desired::{BackupJob, JobFiles};
 use crate::fleet::TaskError;
-use crate::host::{BackupTimer, ENTER, Script, run_own, with_parameters};
+use crate::host::{BackupTimer, ENTER, Script, SpecRecord, run_own, with_parameters};
+use crate::inventory::MemberSpec;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use bytes::Bytes;
 use common::error::{ExitStatus, line};
@@ -16,7 +18,7 @@ use zeroize::Zeroizing;
 /// The time limit of a trial, which includes a snapshot.
 const LIMIT: Duration = Duration::from_secs(15 * 60);
 
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ScheduleBackups {
     /// Remove the timer: from the host that leaves the cluster or, if none does, from all.
@@ -25,6 +27,9 @@ pub struct ScheduleBackups {
     /// Only warn if the job cannot be installed or does not work. A repair must not depend on the backup targets.
     #[serde(default)]
     pub optional: bool,
+    /// The command sets it.
+    #[serde(skip)]
+    pub occasion: Occasion,
 }
 
 impl ScheduleBackups {
@@ -72,9 +77,21 @@ impl ScheduleBackups {
         self.file_change(node)
     }
 
+    fn marks_change(&self, node: &HostNode<'_>) -> Option<MarksChange> {
+        MarksChange::of(node, self.remove, self.optional && self.occasion != Occasion::Rollback)
+    }
+
+    /// The record of a deploy that only replaces the job, as with new credentials. A rollback must not undo the deploy before it.
+    fn record(&self, node: &HostNode<'_>) -> Option<SpecRecord> {
+        let (Occasion::Deploy(deploy), Some(state)) = (&self.occasion, node.facts.spec_state()) else { return None };
+        let is_unrecorded = node.facts.backup_timer.is_some() && state.deploy != *deploy;
+        let has_spec = state.deployed.spec == MemberSpec::of(node.cluster.inventory, node.host);
+        (is_unrecorded && has_spec).then(|| node.next_record(&self.occasion, &state.deployed.generation))
+    }
+
     fn with_marks(&self, node: &HostNode<'_>, job: Decision) -> Decision {
         let mut parts = if let Decision::Do(_, parts) = job { parts } else { Vec::new() };
-        parts.extend(MarksChange::of(node, self.remove, self.optional).map(MarksChange::summary));
+        parts.extend(self.marks_change(node).map(MarksChange::summary));
         Decision::all(Change::Harmless, parts)
     }
 
@@ -86,9 +103,10 @@ impl ScheduleBackups {
         let (files, layout) = (self.files(node), node.layout());
         let list: String = files.iter().map(|(name, text)| format!("{}:{name} ", text.len())).collect();
         let input = Zeroizing::new(files.values().map(|text| text.as_bytes()).collect::<Vec<_>>().concat());
+        let store = self.record(node).map(|record| record.script(&layout)).unwrap_or_default();
         let text = with_parameters(
             &[("JOB", &layout.backup_folder()), ("NAME", &layout.backup_unit()), ("FILES", &list)],
-            &[ENTER, include_str!("schedule_backups.sh")].concat(),
+            &[ENTER, &store, include_str!("schedule_backups.sh")].concat(),
         );
         let script = Script::new("set up the backup timer", &text);
         context.run(if files.is_empty() { script } else { script.with_bytes(Bytes::from_owner(input)) }).await
@@ -151,7 +169,7 @@ impl HostTask for ScheduleBackups {
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let installed = self.installed(node);
         let work = async {
-            if let Some(change) = MarksChange::of(node, self.remove, self.optional) {
+            if let Some(change) = self.marks_change(node) {
                 change.apply(node, context).await?;
                 if matches!(self.job_change(node), Decision::Nothing) {
                     return Ok(None);

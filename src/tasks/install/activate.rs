@@ -8,9 +8,10 @@ use super::rollback::{GRACE, parameters, script};
 use crate::cluster::bootstrap::has_member;
 use crate::cluster::health::HealthIssue;
 use crate::cluster::{Change, HostNode, MemberState, Needs};
+use crate::desired::next_record::{Occasion, next_spec, present_state};
 use crate::desired::{Desired, Founding, Membership, sha256};
 use crate::fleet::TaskError;
-use crate::host::{BINARIES, Generation, Installation, LAYOUT, Script};
+use crate::host::{BINARIES, Generation, Installation, LAYOUT, Script, SpecRecord};
 use crate::tasks::{Decision, HostTask, Summary, TaskContext, TextDiff};
 use serde::Deserialize;
 use std::fmt::Display;
@@ -19,9 +20,35 @@ use std::fmt::Display;
 const REWRITTEN: &str = "rewritten";
 
 /// Activate the staged files.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Activate {}
+pub struct Activate {
+    /// The command sets it.
+    #[serde(skip)]
+    pub occasion: Occasion,
+}
+
+impl Activate {
+    /// Whether the member's files stay as they are, and only its spec is new.
+    #[must_use]
+    pub fn only_stores_spec(&self, node: &HostNode<'_>) -> bool {
+        let (inventory, facts) = (node.cluster.inventory, node.facts);
+        let Ok(desired) = node.desired() else { return false };
+        if self.occasion == Occasion::Maintenance || !is_active(node, desired) {
+            return false;
+        }
+        let Some(present) = present_state(inventory, node.host, facts) else { return false };
+        let (now, next) = (&present.deployed.spec, next_spec(&self.occasion, inventory, node.host, Some(&present)));
+        // A spec that was read from the same files differs only by guesses, except in the backup job.
+        let differs = if facts.spec_state().is_some() { *now != next } else { now.shared != next.shared };
+        differs && changes(node, desired).is_empty()
+    }
+}
+
+fn is_active(node: &HostNode<'_>, desired: &Desired) -> bool {
+    !node.facts.installation().is_foreign()
+        && node.facts.active.as_ref() == Some(&desired.generation_on(node.host, node.facts))
+}
 
 /// Whether the member is unreachable and needs only new certificates of the same CA, for example because the old ones have
 /// expired. They are activated outside of a turn: the gate would never open, and etcd reads certificates at each handshake,
@@ -116,10 +143,12 @@ impl HostTask for Activate {
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let (facts, desired) = (node.facts, node.desired()?);
+        if self.only_stores_spec(node) {
+            return Ok(Decision::one(Change::Harmless, "store the member's spec"));
+        }
         let member = has_member(facts) || facts.unit.ready();
         // With the same generation there is nothing to roll back.
-        let same = !facts.installation().is_foreign()
-            && facts.active.as_ref() == Some(&desired.generation_on(node.host, facts));
+        let same = is_active(node, desired);
         // The member has run with these files, and must not start with the other unit.
         let is_urgent =
             (same && facts.installation() == Installation::Rewritten) || heals(node, desired, facts.generation());
@@ -132,21 +161,38 @@ impl HostTask for Activate {
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let desired = node.desired()?;
         let generation = desired.generation_on(node.host, node.facts);
+        let record = node.next_record(&self.occasion, &generation);
+        if self.only_stores_spec(node) {
+            return context.run(Script::new("store the spec", &record.script(&node.layout()))).await;
+        }
         let join = Some(desired.join.as_str()).filter(|_| node.starts_first());
         let found = if node.facts.installation().is_foreign() { keep_found::script(node)? } else { String::new() };
-        let text = after(&found, node, &generation, "fallback", join);
+        let text = after(&found, node, &generation, "fallback", join, Some(&record));
         context.run(Script::new("activate the staged files", &text).extend_limit(super::rollback::LIMIT)).await
     }
 }
 
 /// The script that activates a generation. In a member's turn, if another generation is active, it first starts the rollback timer
 /// and links the active generation as `fallback`.
-pub(crate) fn activation(node: &HostNode<'_>, generation: &str, fallback: &str, join: Option<&str>) -> String {
-    after("", node, generation, fallback, join)
+pub(crate) fn activation(
+    node: &HostNode<'_>,
+    generation: &str,
+    fallback: &str,
+    join: Option<&str>,
+    record: Option<&SpecRecord>,
+) -> String {
+    after("", node, generation, fallback, join, record)
 }
 
 /// The same after another script, which may activate a generation, too.
-fn after(first: &str, node: &HostNode<'_>, generation: &str, fallback: &str, join: Option<&str>) -> String {
+fn after(
+    first: &str,
+    node: &HostNode<'_>,
+    generation: &str,
+    fallback: &str,
+    join: Option<&str>,
+    record: Option<&SpecRecord>,
+) -> String {
     let other = !first.is_empty() || node.facts.active.as_deref().is_some_and(|active| active != generation);
     let rollback = node.turn.filter(|_| other);
     let timeout = rollback.map(|turn| (turn.patience + GRACE).as_secs().to_string()).unwrap_or_default();
@@ -164,5 +210,6 @@ fn after(first: &str, node: &HostNode<'_>, generation: &str, fallback: &str, joi
         ("LAYOUT", &LAYOUT.version),
         ("BINARIES", &BINARIES.join(" ")),
     ];
-    parameters(node.host, &own, &[first, include_str!("activate.sh")].concat())
+    let store = record.map(|record| record.script(&node.layout())).unwrap_or_default();
+    parameters(node.host, &own, &[first, &store, include_str!("activate.sh")].concat())
 }

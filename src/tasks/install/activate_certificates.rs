@@ -28,7 +28,7 @@ fn needs_turn(node: &HostNode<'_>) -> bool {
 
 impl HostTask for ActivateCertificates {
     fn needs(&self) -> Needs {
-        Activate {}.needs()
+        Activate::default().needs()
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
@@ -62,6 +62,6 @@ impl HostTask for ActivateCertificates {
                 return Err(TaskError::Handshakes(refused));
             }
         }
-        Activate {}.apply(node, context).await
+        Activate::default().apply(node, context).await
     }
 }

@@ -82,7 +82,7 @@ impl HostTask for ActivatePrevious {
             return roll_back(context, node.host).await;
         }
         let Some(previous) = previous(node) else { return Ok(()) };
-        let text = activation(node, previous, "newer", None);
+        let text = activation(node, previous, "newer", None, None);
         let script = Script::new("activate the files from before the last change", &text).extend_limit(LIMIT);
         context.run(script).await
     }

@@ -6,6 +6,7 @@
 use super::restoring::{request, run};
 use crate::cluster::{Change, HostNode, Needs};
 use crate::desired::config::fence_address;
+use crate::desired::next_record::Occasion;
 use crate::fleet::TaskError;
 use crate::host::Stage;
 use crate::tasks::install::activate::activation;
@@ -34,7 +35,9 @@ impl HostTask for SwapData {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let desired = node.desired()?;
-        let activate = activation(node, &desired.generation_on(node.host, node.facts), "fallback", None);
+        let generation = desired.generation_on(node.host, node.facts);
+        let record = node.next_record(&Occasion::Restore, &generation);
+        let activate = activation(node, &generation, "fallback", None, Some(&record));
         let calls = format!("swap_data {}\n{activate}write restore/stage swapped", fence_address(node.host).url());
         run(node, context, "swap the data", &calls).await
     }

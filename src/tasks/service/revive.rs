@@ -9,9 +9,9 @@ use crate::tasks::{Decision, HostTask, TaskContext};
 
 const RESTART: Restart = Restart { always: false };
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Revive {
-    Activate,
+    Activate(Activate),
     Restart,
 }
 
@@ -23,7 +23,7 @@ fn changes_minor(node: &HostNode<'_>) -> bool {
 impl HostTask for Revive {
     fn needs(&self) -> Needs {
         match self {
-            Self::Activate => Activate {}.needs(),
+            Self::Activate(activate) => activate.needs(),
             Self::Restart => RESTART.needs(),
         }
     }
@@ -31,22 +31,22 @@ impl HostTask for Revive {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         match self {
             _ if !has_member(node.facts) || node.facts.unit.ready() => Ok(Decision::Nothing),
-            Self::Activate if changes_minor(node) => Ok(Decision::Nothing),
-            Self::Activate => Activate {}.check(node),
+            Self::Activate(_) if changes_minor(node) => Ok(Decision::Nothing),
+            Self::Activate(activate) => activate.check(node),
             Self::Restart => RESTART.check(node),
         }
     }
 
     fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         match self {
-            Self::Activate => Activate {}.verify(node),
+            Self::Activate(activate) => activate.verify(node),
             Self::Restart => RESTART.verify(node),
         }
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         match self {
-            Self::Activate => Activate {}.apply(node, context).await,
+            Self::Activate(activate) => activate.apply(node, context).await,
             Self::Restart => RESTART.apply(node, context).await,
         }
     }

@@ -88,6 +88,7 @@ impl Root {
 
     fn run(&self, script: &str, stdin: &[u8]) -> Ran {
         let units = self.at("units").display().to_string();
+        let script = script.replace("/etc/etcd-ha.d", &self.at("records").display().to_string());
         run_in(self.shell, &script.replace("/etc/systemd/system", &units), stdin, Some(&self.programs))
     }
 
@@ -106,6 +107,7 @@ impl Root {
             &desired.generation,
             "fallback",
             Some(desired.join.as_str()).filter(|_| node.facts.is_new()),
+            Some(&node.next_record(&Default::default(), &desired.generation)),
         );
         self.run(&script, b"")
     }

@@ -323,7 +323,7 @@ fn a_first_start_stays_allowed_when_the_cluster_stands() {
     let standing = Membership::Standing(membership.cluster_id());
     let scene = Scene { membership: Some(Ok(standing)), ..Scene::fresh() }.desiring("3.5.16", pki());
     let scene = scene.facts(|facts| *facts = activated.clone());
-    let decision = (Activate {}).check(&scene.node(&scene.cluster())).unwrap();
+    let decision = Activate::default().check(&scene.node(&scene.cluster())).unwrap();
     assert!(matches!(decision, Decision::Nothing), "{decision:?}");
 }
 
@@ -331,14 +331,14 @@ fn a_first_start_stays_allowed_when_the_cluster_stands() {
 fn a_plan_has_differences_of_text_files_and_no_keys() {
     let scene = staged(Scene::deployed().wanting_another_setting()).rolling();
     let cluster = scene.cluster();
-    let Ok(Decision::Do(_, changes)) = (Activate {}).check(&scene.node(&cluster)) else { panic!() };
+    let Ok(Decision::Do(_, changes)) = Activate::default().check(&scene.node(&cluster)) else { panic!() };
     let diff = changes[0].diff.as_ref().unwrap();
     assert_eq!(diff.path, "/etc/etcd/active/etcd.conf");
     assert_eq!(value_of(&diff.old, "ETCD_HEARTBEAT_INTERVAL"), None);
     assert_eq!(value_of(&diff.new, "ETCD_HEARTBEAT_INTERVAL"), Some("150"));
     let scene = staged(Scene::fresh());
     let cluster = scene.cluster();
-    let Ok(Decision::Do(_, changes)) = (Activate {}).check(&scene.node(&cluster)) else { panic!() };
+    let Ok(Decision::Do(_, changes)) = Activate::default().check(&scene.node(&cluster)) else { panic!() };
     let shown: Vec<Option<&str>> =
         changes.iter().map(|change| change.diff.as_ref().map(|diff| diff.old.as_str())).collect();
     assert_eq!(shown, [None, None, None, Some(""), Some("")]);

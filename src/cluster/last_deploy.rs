@@ -1,0 +1,105 @@
+//! The last deploy of a cluster, as its hosts have recorded it, and what undoes it on each host.
+
+use super::state::{Cluster, HostNode};
+use crate::desired::next_record::{Occasion, digest_of_specs, next_record};
+use crate::host::{Deploy, Deployed, HostFacts, SpecRecord, SpecState, Undo};
+use crate::inventory::{Host, MemberSpec};
+
+/// What a rollback does on one host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HostRollback<'a> {
+    /// The last deploy has not changed the host, or is undone there.
+    Nothing,
+    /// The host returns to the files from before its last change, whatever that was.
+    LastChange,
+    /// The host still has the generation of the earlier spec.
+    KeptFiles(&'a Deployed),
+    /// The earlier spec needs new files, with today's certificates and revocations.
+    NewFiles(&'a Deployed),
+}
+
+impl<'a> HostRollback<'a> {
+    /// `deploy` is the number of the deploy to undo. Without one, each host undoes its last change.
+    #[must_use]
+    pub fn of(facts: &'a HostFacts, deploy: Option<u64>) -> Self {
+        let Some(number) = deploy else { return Self::LastChange };
+        let state = facts.spec_state().filter(|state| state.deploy.number == number);
+        let is_undone = state.is_some_and(|state| matches!(state.undo, Undo::Done { .. }));
+        if facts.fallback.is_some() && facts.unconfirmed().is_some() && !is_undone {
+            return Self::LastChange;
+        }
+        match state.map(|state| (state, &state.undo)) {
+            Some((state, Undo::To { previous, .. })) => Self::to(previous, state, facts),
+            Some((_, Undo::Files)) => Self::LastChange,
+            // For a member that does not start, the earlier files may be the repair.
+            None if facts.unit.fails_to_start() => Self::LastChange,
+            _ => Self::Nothing,
+        }
+    }
+
+    fn to(previous: &'a Deployed, state: &SpecState, facts: &HostFacts) -> Self {
+        let (then, now) = (&previous.spec, &state.deployed.spec);
+        let kept = facts.generations.get(&previous.generation).zip(facts.generation());
+        let keeps_trust = kept.is_some_and(|(kept, active)| active.trusts_like(kept));
+        let is_last_change = facts.previous.as_ref() == Some(&previous.generation) && !state.is_changed_since;
+        if previous.generation == state.deployed.generation || (is_last_change && keeps_trust) {
+            Self::KeptFiles(previous)
+        } else if then == now || then.version.minor != now.version.minor || then.peer_scheme() != now.peer_scheme() {
+            // No deploy leads there. The last change can still be undone, unless the cluster has come to depend on it.
+            Self::LastChange
+        } else {
+            Self::NewFiles(previous)
+        }
+    }
+}
+
+impl Cluster<'_> {
+    /// The latest deploy that any host has begun, even if the host has rolled it back.
+    fn last_deploy(&self) -> Option<&Deploy> {
+        let states = self.observed().flat_map(|(_, facts)| &facts.specs).flat_map(|specs| &specs.states);
+        states.map(|state| &state.deploy).max_by_key(|deploy| deploy.number)
+    }
+
+    fn states_of<'s>(&'s self, deploy: &'s Deploy) -> impl Iterator<Item = &'s SpecState> {
+        self.observed().filter_map(|(_, facts)| facts.spec_state()).filter(|state| state.deploy.number == deploy.number)
+    }
+
+    /// The deploy of the inventory. It is the last one, if that has the same specs and has not reached all members yet.
+    #[must_use]
+    pub fn next_deploy(&self) -> Deploy {
+        let target = digest_of_specs(self.inventory);
+        let is_behind = |(host, facts): (&Host, &HostFacts)| {
+            facts.unconfirmed().is_some()
+                || facts.spec_state().is_none_or(|state| state.deployed.spec != MemberSpec::of(self.inventory, host))
+        };
+        let last = self.last_deploy().cloned().unwrap_or_default();
+        let is_undone = self.states_of(&last).any(|state| matches!(state.undo, Undo::Done { .. }));
+        if last.target == target && !is_undone && self.observed().any(is_behind) {
+            return last;
+        }
+        Deploy { number: last.number.saturating_add(1), target, time: self.local.begun.unix_timestamp() }
+    }
+
+    /// The deploy that a rollback undoes. `None` if the last change to undo is not that of a recorded deploy.
+    #[must_use]
+    pub fn deploy_to_undo(&self) -> Option<&Deploy> {
+        let last = self.last_deploy()?;
+        // An earlier release of etcd-ha writes files without a record.
+        let is_unrecorded =
+            |facts: &HostFacts| facts.specs.is_some() && facts.has_wal() && facts.spec_state().is_none();
+        if self.local.rotation.is_some() || self.observed().any(|(_, facts)| is_unrecorded(facts)) {
+            return None;
+        }
+        let has_earlier_spec = self.states_of(last).any(|state| state.previous().is_some());
+        let is_changed_since = self.states_of(last).any(|state| state.is_changed_since);
+        (has_earlier_spec || !is_changed_since).then_some(last)
+    }
+}
+
+impl HostNode<'_> {
+    /// The record with which the host activates this generation.
+    #[must_use]
+    pub fn next_record(&self, occasion: &Occasion, generation: &str) -> SpecRecord {
+        next_record(occasion, self.cluster.inventory, self.host, self.facts, generation)
+    }
+}

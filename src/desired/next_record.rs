@@ -1,0 +1,143 @@
+//! The record of specs that a host gets with a change.
+
+use super::former::former_names;
+use super::sha256::sha256;
+use super::without_spec::read_files;
+use crate::host::{Deploy, Deployed, FormerNames, HostFacts, SpecRecord, SpecState, Undo};
+use crate::inventory::{Host, Inventory, MemberSpec};
+
+/// Why a host gets other files. That decides what a rollback undoes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Occasion {
+    /// A repair, a replacement or new certificates, which apply no change of the inventory.
+    #[default]
+    Maintenance,
+    Deploy(Deploy),
+    Rollback,
+    Restore,
+}
+
+/// A digest of the specs of all members, in any order.
+#[must_use]
+pub fn digest_of_specs(inventory: &Inventory) -> String {
+    let text = |host: &Host| serde_json::to_string(&MemberSpec::of(inventory, host)).unwrap_or_default();
+    let mut specs: Vec<String> = inventory.hosts.iter().map(text).collect();
+    specs.sort();
+    sha256(specs.concat()).chars().take(16).collect()
+}
+
+fn is_open_to_all(facts: &HostFacts) -> bool {
+    facts.firewall.open.iter().any(|rule| rule.source.is_none())
+}
+
+/// The host's recorded state or, without one, what its files show. The inventory has the keys that they do not show.
+#[must_use]
+pub fn present_state(inventory: &Inventory, host: &Host, facts: &HostFacts) -> Option<SpecState> {
+    if let Some(state) = facts.spec_state() {
+        return Some(state.clone());
+    }
+    let (generation, version) = (facts.active.clone()?, facts.active_version()?);
+    let mut spec = MemberSpec::of(inventory, &read_files(host, facts)?);
+    spec.version = version;
+    spec.shared.backup.rewind = facts.marks_unit.is_some();
+    if facts.backup_timer.is_none() {
+        spec.shared.backup.job = None;
+    }
+    if !spec.is_valid() {
+        return None;
+    }
+    let deployed = Deployed { generation, spec, former: FormerNames::default(), is_open_to_all: is_open_to_all(facts) };
+    Some(SpecState { deployed, deploy: Deploy::default(), undo: Undo::Nothing, is_changed_since: true })
+}
+
+/// Whether the way from one spec to the other concerns the backup job or the firewall.
+#[must_use]
+pub fn reaches_beyond_files(from: &MemberSpec, to: &MemberSpec) -> bool {
+    const ONLY_FILES: [&str; 7] = ["version", "settings", "unit", "hardening", "paths", "certificates", "pki"];
+    from.changes_to(to).iter().any(|change| !ONLY_FILES.contains(&change.section()))
+}
+
+/// The spec that the host records for this entry.
+#[must_use]
+pub fn next_spec(occasion: &Occasion, inventory: &Inventory, host: &Host, present: Option<&SpecState>) -> MemberSpec {
+    let mut spec = MemberSpec::of(inventory, host);
+    match (occasion, present) {
+        (Occasion::Rollback, Some(present)) => spec = present.previous().unwrap_or(&present.deployed).spec.clone(),
+        (Occasion::Maintenance | Occasion::Restore, Some(present)) => {
+            spec.shared = present.deployed.spec.shared.clone()
+        }
+        (Occasion::Deploy(_), _) | (_, None) => {}
+    }
+    spec
+}
+
+/// The record with which the host activates this generation. It keeps the states to which the host may return by itself.
+#[must_use]
+pub fn next_record(
+    occasion: &Occasion,
+    inventory: &Inventory,
+    host: &Host,
+    facts: &HostFacts,
+    generation: &str,
+) -> SpecRecord {
+    let present = present_state(inventory, host, facts);
+    let deployed = Deployed {
+        generation: generation.to_owned(),
+        spec: next_spec(occasion, inventory, host, present.as_ref()),
+        former: former_names(host, facts),
+        is_open_to_all: is_open_to_all(facts),
+    };
+    let mut states = vec![next_state(occasion, facts, present.as_ref(), deployed)];
+    let kept = facts.specs.as_ref().zip(facts.unconfirmed()).and_then(|(specs, kept)| specs.state_of(kept)).cloned();
+    states.extend(present.into_iter().chain(kept).filter(|state| state.deployed.generation != generation));
+    SpecRecord::new(states)
+}
+
+fn next_state(occasion: &Occasion, facts: &HostFacts, present: Option<&SpecState>, deployed: Deployed) -> SpecState {
+    let mut next = match present {
+        Some(present) => SpecState { deployed, is_changed_since: false, ..present.clone() },
+        None => {
+            let undo = if facts.has_wal() { Undo::Files } else { Undo::Nothing };
+            SpecState { deployed, deploy: Deploy::default(), undo, is_changed_since: false }
+        }
+    };
+    match (occasion, present) {
+        (Occasion::Restore, _) => next.undo = Undo::Nothing,
+        (Occasion::Deploy(deploy), Some(present)) if present.deploy != *deploy => {
+            next.deploy = deploy.clone();
+            next.undo = undo_of_deploy(facts, present);
+        }
+        (Occasion::Deploy(deploy), _) => next.deploy = deploy.clone(),
+        (Occasion::Rollback, Some(present)) => {
+            if let Some(previous) = present.previous() {
+                next.undo = Undo::Done { beyond_files: reaches_beyond_files(&present.deployed.spec, &previous.spec) };
+                if previous.generation == next.deployed.generation {
+                    next.deployed = previous.clone();
+                }
+            }
+        }
+        (Occasion::Maintenance, Some(present)) => {
+            next.is_changed_since = present.is_changed_since || present.deployed.generation != next.deployed.generation;
+            // A rotation replaces certificates from elsewhere for good.
+            if let Undo::To { previous, .. } = &mut next.undo
+                && present.deployed.spec.certificates != next.deployed.spec.certificates
+            {
+                previous.spec.certificates.clone_from(&next.deployed.spec.certificates);
+            }
+        }
+        (Occasion::Maintenance | Occasion::Rollback, None) => {}
+    }
+    next
+}
+
+/// The way back from a new deploy. It leads past a change that was never confirmed.
+fn undo_of_deploy(facts: &HostFacts, present: &SpecState) -> Undo {
+    if !facts.has_wal() {
+        return Undo::Nothing;
+    }
+    if facts.fallback.is_some() && facts.unconfirmed().is_some() && !matches!(present.undo, Undo::Done { .. }) {
+        return present.undo.clone();
+    }
+    let certificate = facts.certificates.get("server").map(|text| pki::only_certificates(text)).unwrap_or_default();
+    Undo::To { previous: Box::new(present.deployed.clone()), certificate }
+}
