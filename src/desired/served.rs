@@ -2,7 +2,7 @@
 
 use super::config::values;
 use crate::host::HostFacts;
-use crate::inventory::{ClientCertificates, ClientSchemes, PeerScheme, Tls};
+use crate::inventory::{ClientCertificates, ClientSchemes, Host, PeerScheme, Tls};
 use etcd::client::MemberUrl;
 use etcd::options::{Options, option_name};
 use std::net::IpAddr;
@@ -61,4 +61,35 @@ pub fn served(options: &Options, tls: &Tls) -> Option<Tls> {
     };
     let prepares_peers = peers == PeerScheme::Http && has_peer_certificate;
     Some(Tls { clients, peers, client_certificates, files: tls.files.clone(), prepares_peers })
+}
+
+/// The entry with the port, the address and the protocols at which the member's process serves clients.
+#[must_use]
+pub fn as_served(host: &Host, facts: &HostFacts) -> Host {
+    let mut running = host.clone();
+    let Some(options) = present_options(facts) else { return running };
+    let listeners = urls(&options, "listen-client-urls");
+    let Some(first) = listeners.first() else { return running };
+    if listeners.iter().all(|url| url.port() != host.client_port) {
+        running.client_port = first.port();
+    }
+    // A fenced member has its own address, and the inventory describes one that others have started.
+    if facts.fenced || facts.installation().awaits_takeover() {
+        return running;
+    }
+    if let Some(tls) = served(&options, &host.tls) {
+        running.tls.clients = tls.clients;
+    }
+    running.local_plaintext = running.tls.serves_https()
+        && listeners.iter().any(is_local)
+        && listeners.iter().filter(|url| is_local(url)).all(|url| !url.has_tls());
+    let is_usable =
+        |url: &&MemberUrl| !is_local(url) && !url.host().parse().is_ok_and(|address| facts.lacks_address(address));
+    if let Some(url) = urls(&options, "advertise-client-urls").iter().find(is_usable) {
+        running.address = url.host().to_owned();
+    }
+    if running.local_plaintext || listeners.iter().all(is_local) {
+        running.listen = Vec::from_iter(first.host().parse::<IpAddr>());
+    }
+    running
 }

@@ -1,7 +1,6 @@
 //! Opens new connections as the members and their clients do: from a member's host, and with its certificate.
 
 use super::Fleet;
-use super::members::connect;
 use crate::cluster::handshakes::{Call, Handshakes};
 use crate::cluster::health::{ClusterHealth, MemberHealth};
 use crate::desired::served::present_options;
@@ -50,8 +49,8 @@ impl Fleet {
     async fn call_as_client(&self, host: &Host) -> Tested {
         let (connection, access) =
             (self.connection(host).await.ok()?, Access { login: None, ..self.standing_access().await.ok()? });
-        match async { connect(Some(&connection), host, &access, self.options.call_limit).await?.revision().await }.await
-        {
+        let client = self.connect_as_served(Some(&connection), host, &access, self.options.call_limit);
+        match async { client.await?.revision().await }.await {
             Ok(_) | Err(CallError::Refused { .. }) => Some(Ok(())),
             Err(CallError::Tls(why) | CallError::Broken { reason: why, .. }) => Some(Err(why)),
             Err(_) => None,

@@ -6,7 +6,8 @@ use crate::cluster::bootstrap::strays::set_apart;
 use crate::cluster::bootstrap::wal_head;
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberProbe};
 use crate::cluster::restore::Restore;
-use crate::desired::config::{fence_address, ways_to};
+use crate::desired::config::{client_url, fence_address, ways_to};
+use crate::desired::served::as_served;
 use crate::host::Connection;
 use crate::inventory::Host;
 use common::boxed;
@@ -160,8 +161,30 @@ impl Fleet {
         unobserved
     }
 
+    /// The entry by which the host's member is reached, as far as the host was observed.
+    pub(crate) async fn as_served(&self, host: &Host) -> Host {
+        self.last_facts(host).await.map_or_else(|| host.clone(), |facts| as_served(host, &facts))
+    }
+
+    /// Observes the host, and returns whether its member is reached in another way than the inventory says.
+    async fn serves_elsewhere(&self, host: &Host) -> bool {
+        // A query with `--direct` uses no SSH.
+        if self.options.direct && self.options.run.is_none() {
+            return false;
+        }
+        let Ok(facts) = self.facts(host).await else { return false };
+        ways_to(&as_served(host, &facts), self.options.direct) != ways_to(host, self.options.direct)
+    }
+
     async fn probe_member(&self, host: &Host, access: &Access) -> MemberProbe {
-        let mut report = async { self.client(host, access).await?.report().await }.await;
+        let ask = async || self.client(host, access).await?.report().await;
+        let was_observed = self.last_facts(host).await.is_some();
+        let mut report = ask().await;
+        let may_be_elsewhere = matches!(report, Err(CallError::Tcp(_) | CallError::Tls(_) | CallError::Broken { .. }));
+        if may_be_elsewhere && !was_observed && self.serves_elsewhere(host).await {
+            self.forget_client(host).await;
+            report = ask().await;
+        }
         match &mut report {
             Err(_) => self.forget_client(host).await,
             // Without a login, only the member's files name its cluster.
@@ -172,7 +195,7 @@ impl Fleet {
             }
             Ok(_) => {}
         }
-        MemberProbe::new(host, report)
+        MemberProbe { endpoint: client_url(&self.as_served(host).await), ..MemberProbe::new(host, report) }
     }
 
     async fn client(&self, host: &Host, access: &Access) -> Result<MemberClient, CallError> {
@@ -192,6 +215,27 @@ impl Fleet {
         Ok(client)
     }
 
+    /// Connects to the member as it was last observed. It may have been restarted with the desired files since then.
+    pub(super) async fn connect_as_served(
+        &self,
+        connection: Option<&Connection>,
+        host: &Host,
+        access: &Access,
+        limit: Duration,
+    ) -> Result<MemberClient, CallError> {
+        let running = self.as_served(host).await;
+        let ways = |direct: bool| {
+            let mut ways = ways_to(&running, direct);
+            for way in ways_to(host, direct) {
+                if !ways.contains(&way) {
+                    ways.push(way);
+                }
+            }
+            ways
+        };
+        connect(connection, &ways(true), &ways(false), access, limit).await
+    }
+
     async fn connect_also_behind_fence(
         &self,
         connection: Option<&Connection>,
@@ -199,7 +243,7 @@ impl Fleet {
         access: &Access,
     ) -> Result<MemberClient, CallError> {
         let limit = self.options.call_limit;
-        match connect(connection, host, access, limit).await {
+        match self.connect_as_served(connection, host, access, limit).await {
             Err(error) if self.options.restore.is_some() => {
                 let Ok(connection) = self.connection(host).await else { return Err(error) };
                 let fenced = MemberClient::through(connection.session(), &fence_address(host), access, limit).await;
@@ -277,23 +321,23 @@ impl Fleet {
     pub(crate) async fn separate_client(&self, host: &Host, limit: Duration) -> Option<MemberClient> {
         let access = self.standing_access().await.ok()?;
         if self.options.direct {
-            return connect(None, host, &access, limit).await.ok();
+            return self.connect_as_served(None, host, &access, limit).await.ok();
         }
-        connect(Some(&self.connections.existing(host)?), host, &access, limit).await.ok()
+        self.connect_as_served(Some(&self.connections.existing(host)?), host, &access, limit).await.ok()
     }
 }
 
-/// Connects to the host's member, through SSH if there is a connection.
-pub(super) async fn connect(
+/// Connects to a member: by the ways from `there` if there is an SSH connection to its host, and otherwise by those from `here`.
+async fn connect(
     connection: Option<&Connection>,
-    host: &Host,
+    here: &[MemberAddress],
+    there: &[MemberAddress],
     access: &Access,
     limit: Duration,
 ) -> Result<MemberClient, CallError> {
-    let (here, there) = (ways_to(host, true), ways_to(host, false));
-    let direct = || first_that_answers(&here, |way| MemberClient::direct(way, access, limit));
+    let direct = || first_that_answers(here, |way| MemberClient::direct(way, access, limit));
     let Some(connection) = connection else { return direct().await };
-    match first_that_answers(&there, |way| MemberClient::through(connection.session(), way, access, limit)).await {
+    match first_that_answers(there, |way| MemberClient::through(connection.session(), way, access, limit)).await {
         Err(CallError::Forbidden(why)) => match direct().await {
             Err(CallError::Tcp(_) | CallError::Timeout { .. }) => Err(CallError::Forbidden(why)),
             connected => connected,
