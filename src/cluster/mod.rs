@@ -17,6 +17,7 @@ pub mod last_deploy;
 pub mod left_out;
 mod member_state;
 mod node;
+pub mod offer;
 mod outdated;
 pub mod own_writes;
 pub mod problem;
