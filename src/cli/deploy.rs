@@ -32,8 +32,8 @@ pub(super) struct Deploy {
     /// Also remove the members that the inventory lacks. Their data stays on their hosts.
     #[arg(long, conflicts_with = "limit")]
     prune: bool,
-    /// Go on although a client that `connect` has set up would have no endpoint left.
-    #[arg(long, requires = "prune", hide_short_help = true)]
+    /// Go on although no member would keep what a connected or recorded client uses.
+    #[arg(long, hide_short_help = true)]
     cut_off_clients: bool,
     /// Replace the units of an adopted cluster with ours, with one restart per member.
     #[arg(long)]
@@ -61,6 +61,9 @@ pub(super) struct Plan {
     /// Also remove the members that the inventory lacks.
     #[arg(long, conflicts_with = "limit")]
     prune: bool,
+    /// Go on although no member would keep what a connected or recorded client uses.
+    #[arg(long, hide_short_help = true)]
+    cut_off_clients: bool,
     /// Plan the takeover of an adopted cluster.
     #[arg(long, hide_short_help = true)]
     take_over: bool,
@@ -111,7 +114,8 @@ impl Deploy {
 
 impl Plan {
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
-        let Self { operation, provisioning, upgrade, detailed_exitcode, prune, take_over, playbook } = self;
+        let Self { operation, provisioning, upgrade, detailed_exitcode, prune, cut_off_clients, take_over, playbook } =
+            self;
         let rolling = RollingArgs { dry_run: true, ..RollingArgs::default() };
         Deploy {
             operation,
@@ -122,7 +126,7 @@ impl Plan {
             prune,
             playbook,
             take_over,
-            cut_off_clients: false,
+            cut_off_clients,
             allow_outage: false,
             yes: true,
         }

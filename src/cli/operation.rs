@@ -2,6 +2,7 @@
 
 mod confirm_plan;
 mod execution;
+mod plan_events;
 mod plan_text;
 mod result;
 pub(super) mod run_options;

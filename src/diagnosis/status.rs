@@ -11,6 +11,7 @@ use crate::cluster::health::{ClusterHealth, HealthIssue, Verdict, quorum};
 use crate::cluster::problem::Problem;
 use crate::cluster::restore::LastRestore;
 use crate::cluster::{ExpiredCa, Needs, Reach, endpoints};
+use crate::desired::former::with_former_names;
 use crate::desired::have_expired;
 use crate::fleet::{Depth, Fleet, TaskError};
 use crate::host::{HostFacts, Installation};
@@ -72,7 +73,13 @@ pub async fn gather(
     let mut status = ClusterStatus::of(&fleet.inventory, pki.as_deref(), &facts, &cluster, OffsetDateTime::now_utc());
     status.problems.extend(fleet.controller.client_certificate_warnings().await);
     let clients = pki::Connected::all(&fleet.inventory.pki).unwrap_or_default();
-    status.problems.extend(endpoints::warnings(&clients, &fleet.inventory));
+    let mut served = Inventory::clone(&fleet.inventory);
+    for (host, facts) in served.hosts.iter_mut().zip(&facts) {
+        if let Ok(facts) = facts {
+            *host = with_former_names(host, facts);
+        }
+    }
+    status.problems.extend(endpoints::warnings(&clients, &served));
     status.rotation = pki::Stage::read(&fleet.inventory.pki).ok().flatten();
     let mut unfinished = left_out_hosts(&fleet.inventory, facts.iter().flatten().map(AsRef::as_ref));
     unfinished.extend(status.rotation.map(rotation));

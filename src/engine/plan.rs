@@ -54,10 +54,10 @@ impl Plan {
         matches!(change.change, Change::Harmless | Change::Stage) && self.pending.contains(change)
     }
 
-    /// Whether a member joins or moves.
+    /// Whether a member joins.
     #[must_use]
     pub fn changes_endpoints(&self) -> bool {
-        self.pending.iter().any(|one| matches!(one.change, Change::AddMember | Change::Promote | Change::MoveMember))
+        self.pending.iter().any(|one| matches!(one.change, Change::AddMember | Change::Promote))
     }
 
     /// Whether there is nothing to do.

@@ -128,6 +128,15 @@ impl HostLayout {
         unit.contains(&format!("EnvironmentFile={folder}/etcd.conf"))
     }
 
+    /// The config folder of the member that one of our units starts.
+    #[must_use]
+    pub fn config_folder_in(unit: &str) -> Option<&str> {
+        let lines = unit.strip_prefix(MARK)?.lines();
+        lines
+            .filter_map(|line| line.strip_prefix("EnvironmentFile="))
+            .find_map(|file| file.strip_suffix("/active/etcd.conf"))
+    }
+
     /// An active certificate or key: `server.pem`.
     #[must_use]
     pub fn certificate(&self, name: &str) -> String {

@@ -6,9 +6,12 @@ use super::pass::{Pass, Step};
 use super::request::Intent;
 use super::restore::refused;
 use crate::cluster::endpoints::{leads_to, remedy, stale};
+use crate::desired::former::with_former_names;
 use crate::inventory::Host;
 use etcd::version;
 use pki::Connected;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 impl Decision<'_> {
     /// Checks all passes before the first: a replacement must not be refused once the new member has joined.
@@ -30,6 +33,11 @@ impl Decision<'_> {
         // A host that only waits for a deploy is no endpoint.
         let mut staying = last.scope.staying();
         staying.retain(|host| is_listed(&host) || !matches!(self.request.intent, Intent::Remove { .. }));
+        for host in &mut staying {
+            if let Ok(facts) = self.cluster.facts.of(&host.name).required() {
+                *host = with_former_names(host, facts);
+            }
+        }
         // The gate refuses to remove the last member.
         if staying.is_empty() {
             return Ok(());
@@ -83,11 +91,12 @@ impl Decision<'_> {
     fn warn_of_lone_clients(&mut self, leaving: &[Host]) -> Result<(), Halt> {
         let connections = self.evidence.connections(leaving)?;
         let stays = |name: &str| leaving.iter().all(|host| host.name != name);
-        let has_other =
-            |address| connections.iter().any(|(name, addresses)| stays(name) && addresses.contains(address));
+        let others = connections.iter().filter(|(name, _)| stays(name)).flat_map(|(_, connections)| connections);
+        let others: BTreeSet<IpAddr> = others.map(|connection| connection.client).collect();
         for host in leaving {
-            let lone = connections.get(&host.name).into_iter().flatten().filter(|address| !has_other(*address));
-            let lone: Vec<String> = lone.map(ToString::to_string).collect();
+            let remote = connections.get(&host.name).into_iter().flatten().filter(|connection| !connection.is_local());
+            let clients: BTreeSet<IpAddr> = remote.map(|connection| connection.client).collect();
+            let lone: Vec<String> = clients.difference(&others).map(ToString::to_string).collect();
             if !lone.is_empty() {
                 let (name, lone) = (&host.name, lone.join(", "));
                 self.remarks.push(Remark::Warning(format!(

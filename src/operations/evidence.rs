@@ -2,6 +2,7 @@
 
 use super::pass::Step;
 use crate::backup::{PutBack, Wanted};
+use crate::cluster::offer::ClientConnection;
 use crate::cluster::own_writes::{Effort, OwnWrites, Suspect};
 use crate::cluster::{Cluster, Needs};
 use crate::fleet::{TaskError, V2Keys};
@@ -14,7 +15,6 @@ use etcd::wal::Wal;
 use pki::Connected;
 use semver::Version;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -141,8 +141,8 @@ pub struct Evidence {
     pub v2_keys: Option<Option<V2Keys>>,
     /// The clients that `connect` has given endpoints.
     pub clients: Option<Vec<Connected>>,
-    /// The addresses of other machines that are connected to each member, by host.
-    pub connections: Option<BTreeMap<String, BTreeSet<IpAddr>>>,
+    /// The clients that are connected to each member, by host.
+    pub connections: Option<BTreeMap<String, BTreeSet<ClientConnection>>>,
     /// True also if a place for backups could not be searched.
     pub has_backup: Option<bool>,
     /// A sentence on a backup that is newer than the survivor, by the survivor's revision.
@@ -274,7 +274,7 @@ impl Evidence {
         or_ask(self.clients.as_deref(), || Need::Clients)
     }
 
-    pub(super) fn connections(&self, leaving: &[Host]) -> Result<&BTreeMap<String, BTreeSet<IpAddr>>, Halt> {
+    pub(super) fn connections(&self, leaving: &[Host]) -> Result<&BTreeMap<String, BTreeSet<ClientConnection>>, Halt> {
         or_ask(self.connections.as_ref(), || Need::Connections(leaving.to_vec()))
     }
 

@@ -4,10 +4,12 @@
 mod advice;
 mod as_running;
 mod certificates;
+mod client_effects;
 mod clients;
 mod consent;
 mod credentials;
 mod deploy;
+mod edits;
 mod evidence;
 pub(crate) mod existing;
 mod found_certificates;

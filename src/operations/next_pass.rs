@@ -6,6 +6,7 @@ use super::pass::{Pass, Step};
 use super::request::{Intent, Request};
 use crate::backup::PutBack;
 use crate::cluster::Cluster;
+use crate::cluster::offer::ClientEffect;
 use crate::playbook::Playbook;
 use std::sync::Arc;
 
@@ -22,6 +23,7 @@ pub enum Remark {
     /// Whole lines.
     Note(String),
     Warning(String),
+    Clients(ClientEffect),
     /// What becomes of each key.
     PutBack(Arc<PutBack>),
 }
@@ -47,6 +49,7 @@ pub fn next_pass(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) 
 impl Decision<'_> {
     fn passes(&mut self) -> Result<Vec<Pass>, Halt> {
         let Request { inventory, limit, intent, .. } = self.request;
+        self.require_own_members()?;
         let restriction = self.require_managed()?;
         if matches!(intent, Intent::Deploy { .. } | Intent::Replace { .. } | Intent::Repair | Intent::Restore { .. }) {
             self.cluster.require_valid_ca()?;
@@ -55,7 +58,7 @@ impl Decision<'_> {
         self.require_same_folder()?;
         self.warn_of_own_writes()?;
         let play = |playbook| Pass::new(Step::Play, playbook, inventory).within(limit);
-        let passes = match intent {
+        let mut passes = match intent {
             Intent::Playbook(playbook) => vec![play(playbook.clone())],
             Intent::Maintain => vec![maintain(self.request, self.cluster)?],
             Intent::PutBack(wanted) => Vec::from_iter(self.put_back(wanted)?),
@@ -81,7 +84,9 @@ impl Decision<'_> {
         }
         if matches!(intent, Intent::Deploy { .. }) {
             self.warn_of_patroni()?;
-            self.warn_of_open_port();
+        }
+        if matches!(intent, Intent::Deploy { .. } | Intent::Playbook(_)) {
+            self.plan_deploy(&mut passes)?;
         }
         self.announce_takeover(&passes);
         let passes = self.with_missing_certificates(passes)?;

@@ -1,9 +1,10 @@
 //! One run of a playbook, on the way to a request.
 
 use crate::cluster::Restriction;
+use crate::cluster::offer::ClientEffect;
 use crate::cluster::restore::{Action, Restore};
 use crate::diagnosis::finding::Fix;
-use crate::inventory::{Host, Inventory};
+use crate::inventory::{Host, Inventory, KeyChange};
 use crate::playbook::Playbook;
 use crate::tasks::ChangePki;
 use semver::Version;
@@ -28,6 +29,10 @@ pub struct Pass {
     pub loss: Option<&'static str>,
     /// One sentence each.
     pub warnings: Vec<String>,
+    /// The keys that get other values, each with its host.
+    pub key_changes: Vec<(String, KeyChange)>,
+    /// What this pass and those after it do to clients.
+    pub client_effects: Vec<ClientEffect>,
 }
 
 /// What a pass achieves.
@@ -41,6 +46,8 @@ pub enum Step {
     TakeOver,
     /// All members have a peer certificate, so that each can call one that serves TLS.
     PeerCertificates,
+    /// The certificates of all members have the addresses from which they will call each other.
+    PeerAddresses,
     /// All members of a cluster that is too old for a takeover are stopped.
     StopOld,
     /// The hosts are as the inventory says.
@@ -93,6 +100,11 @@ impl Step {
         }
     }
 
+    /// Whether it gives the members the inventory's specs, or specs on the way there.
+    pub(super) fn applies_specs(&self) -> bool {
+        matches!(self, Self::Stopover(_) | Self::TakeOver | Self::PeerCertificates | Self::Deploy)
+    }
+
     /// Whether it is a remedy that changes something.
     pub(super) fn repairs(&self) -> bool {
         matches!(self, Self::Repair(fix, _) if *fix != Fix::Wait)
@@ -127,6 +139,8 @@ impl Pass {
             edit: None,
             loss: None,
             warnings,
+            key_changes: Vec::new(),
+            client_effects: Vec::new(),
         }
     }
 
@@ -141,6 +155,12 @@ impl Pass {
         Self { outage: limit.is_empty() && self.playbook.stops_all(&hosts), limit: limit.to_vec(), ..self }
     }
 
+    /// The entry that the pass gives a host of the request, unless its limit leaves that host out.
+    pub(super) fn entry_for(&self, host: &Host) -> Option<&Host> {
+        let entry = self.scope.inventory.hosts.iter().find(|entry| entry.is_at_place_of(host))?;
+        (self.limit.is_empty() || self.limit.contains(&entry.name)).then_some(entry)
+    }
+
     /// Whether it restores the cluster on other hosts than before.
     #[must_use]
     pub fn leaves_hosts_out(&self) -> bool {
@@ -149,7 +169,6 @@ impl Pass {
 
     /// The version, if the pass deploys one.
     pub(super) fn version(&self) -> Option<&Version> {
-        matches!(self.step, Step::Stopover(_) | Step::TakeOver | Step::PeerCertificates | Step::Deploy)
-            .then_some(&self.scope.inventory.version)
+        self.step.applies_specs().then_some(&self.scope.inventory.version)
     }
 }

@@ -15,7 +15,7 @@ pub struct Request {
     pub limit: Vec<String>,
     pub intent: Intent,
     pub take_over: TakeOver,
-    /// Whether a member may leave although a client knows no other.
+    /// Whether the run may take away the last endpoint, or the only way to log in, of a known client.
     pub cuts_off_clients: bool,
     /// Whether a member may leave although it may have writes that the others lack.
     pub discards_writes: bool,

@@ -188,7 +188,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
     fn tell(&mut self, remarks: impl IntoIterator<Item = Remark>) {
         for remark in remarks {
             if !self.told.contains(&remark) {
-                self.has_warned_since_question |= matches!(remark, Remark::Warning(_));
+                self.has_warned_since_question |= matches!(remark, Remark::Warning(_) | Remark::Clients(_));
                 self.user.tell(&remark);
                 self.told.push(remark);
             }

@@ -3,13 +3,13 @@
 //! Each is decided by what the members run, so an interrupted run goes on where it was.
 
 use super::evidence::Halt;
-use super::next_pass::{Decision, Remark};
+use super::next_pass::Decision;
 use super::pass::{Pass, Step};
 use super::restore::refused;
-use crate::desired::served::{is_local, present_options, served, urls};
+use crate::desired::served::{present_options, served};
 use crate::desired::stopovers::at_version;
 use crate::fleet::TaskError;
-use crate::inventory::{ClientCertificates, ClientSchemes, Host, Inventory, PeerScheme, Tls};
+use crate::inventory::{ClientSchemes, Host, Inventory, PeerScheme, Tls};
 use crate::playbook::Playbook;
 use etcd::version;
 use semver::Version;
@@ -49,25 +49,6 @@ impl Decision<'_> {
             &present_options(facts).filter(|_| facts.environment.is_some() || facts.installation().is_foreign())?,
             &host.tls,
         )
-    }
-
-    /// Warns if a member that only its own host could reach is about to serve everyone.
-    pub(super) fn warn_of_open_port(&mut self) {
-        let inventory = &self.request.inventory;
-        for (host, facts) in self.cluster.observed().filter(|(_, facts)| facts.has_wal() && !facts.fenced) {
-            let was_private = present_options(facts).is_some_and(|now| {
-                let listeners = urls(&now, "listen-client-urls");
-                !listeners.is_empty() && listeners.iter().all(is_local)
-            });
-            let stays_private = host.is_private() || host.address == "localhost" || host.address.starts_with("127.");
-            let asks_nothing = host.tls.serves_http() || host.tls.client_certificates == ClientCertificates::Ignore;
-            if was_private && !stays_private && asks_nothing && inventory.auth.is_none() {
-                self.remarks.push(Remark::Warning(format!(
-                    "`{}` has served only its own host. Afterwards, anyone who can reach {} can read and write all keys; see `tls` and `auth`",
-                    host.name, host.address
-                )));
-            }
-        }
     }
 
     /// The version of the members or, if etcd-ha does not install that, the nearest one that it does.

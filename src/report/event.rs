@@ -82,6 +82,30 @@ pub enum Event {
         #[serde(skip_serializing_if = "Option::is_none")]
         diff: Option<String>,
     },
+    /// A dry run found that a key of the inventory gets another value. `null` is a key that is not set.
+    KeyPending {
+        host: String,
+        /// For example `client_port`, or `settings.snapshot-count`.
+        key: String,
+        old: Option<String>,
+        new: Option<String>,
+        /// When it takes effect, if not at once, or what it leaves behind.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        remark: Option<String>,
+    },
+    /// The run takes something away from clients, or lets clients in without credentials.
+    ClientEffect {
+        /// `loss` or `opening`.
+        kind: String,
+        hosts: Vec<String>,
+        message: String,
+        /// The addresses of the clients that are connected there.
+        connected: Vec<String>,
+        /// The names of the clients that `connect` has sent there.
+        recorded: Vec<String>,
+        /// Whether the run needs `--cut-off-clients` because of it.
+        cuts_off: bool,
+    },
     /// A dry run found that a rolling play would change this member. The events come in the order of the turns.
     TurnPending {
         host: String,

@@ -168,6 +168,7 @@ impl User for Reviewer<'_> {
             Remark::PutBack(planned) => {
                 _ = self.shown.set(show(self.context, &planned.plan, &self.selection).map(|()| planned.clone()))
             }
+            Remark::Clients(_) => {}
             Remark::Note(text) => self.context.output.err(text),
             Remark::Warning(text) => self.context.output.warn(&visible(text)),
         }

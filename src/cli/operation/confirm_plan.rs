@@ -1,8 +1,8 @@
 //! Shows what a run would change, and asks whether to continue.
 
 use crate::cli::operation::execution::{Dialogue, Execution};
-use crate::cli::operation::plan_text;
 use crate::cli::operation::run_options::Confirmation;
+use crate::cli::operation::{plan_events, plan_text};
 use crate::cli::terminal::confirm::{answer, is_yes, name_question};
 use etcd_ha::operations::{Finished, NotStarted, Outcome, Step};
 use etcd_ha::report::visible;
@@ -16,9 +16,10 @@ impl Confirmation {
     fn concerns(&self, preview: &Outcome) -> bool {
         let plan = &preview.run.plan;
         let leaves = || preview.passes.iter().any(|planned| matches!(planned.pass.step, Step::Leave(_)));
+        let affects_clients = || preview.passes.iter().any(|planned| !planned.pass.client_effects.is_empty());
         match self {
             Self::Never => false,
-            Self::Restarts => !plan.rolling.is_empty() || leaves(),
+            Self::Restarts => !plan.rolling.is_empty() || leaves() || affects_clients(),
             Self::Changes | Self::Name => !plan.is_empty(),
             Self::Destroy { .. } => plan.hosts().iter().any(|host| *host != "controller"),
         }
@@ -41,7 +42,7 @@ impl Confirmation {
             Self::Destroy { question, .. } => question.clone(),
             Self::Never | Self::Restarts | Self::Changes => Some("Continue? [Y/n] ".to_owned()),
         };
-        plan_text::pending(&preview.run.plan).into_iter().for_each(|event| reporter.emit(event));
+        plan_events::changes(preview).into_iter().for_each(|event| reporter.emit(event));
         let _quiet = reporter.hold();
         if !context.is_json() {
             let mut text = format!("{}\n", plan_text::all_passes(preview, context.stdout_style(), false));

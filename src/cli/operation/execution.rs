@@ -2,9 +2,9 @@
 
 use crate::cli::context::Context;
 use crate::cli::inventory_file::rewrite;
-use crate::cli::operation::plan_text;
 use crate::cli::operation::result::{message, notes_on_new_cluster};
 use crate::cli::operation::run_options::{RunOptions, RunSummary};
+use crate::cli::operation::{plan_events, plan_text};
 use crate::cli::terminal::confirm::{is_yes, name_question};
 use common::error::{self, Error, ExitStatus, Explain};
 use etcd_ha::cluster::endpoints;
@@ -72,9 +72,15 @@ impl User for Dialogue<'_> {
     }
 
     fn tell(&self, remark: &Remark) {
+        if let Remark::Clients(effect) = remark {
+            self.execution.reporter.emit(plan_events::client_effect(effect));
+        }
         let (_quiet, output) = (self.execution.reporter.hold(), &self.execution.context.output);
         match remark {
             Remark::PutBack(_) => {}
+            // The plan has them.
+            Remark::Clients(_) if self.reviews() || self.execution.request.dry_run => {}
+            Remark::Clients(effect) => output.warn(&visible(&format!("{}: {effect}", effect.hosts.join(", ")))),
             Remark::Note(text) => output.err(text),
             Remark::Warning(text) => output.warn(&visible(text)),
         }
@@ -120,7 +126,7 @@ impl Execution<'_> {
             exit => exit,
         };
         if outcome.dry {
-            for event in plan_text::passes(&run.versions).into_iter().chain(plan_text::pending(&run.plan)) {
+            for event in plan_events::passes(&run.versions).into_iter().chain(plan_events::changes(outcome)) {
                 self.reporter.emit(event);
             }
         }
@@ -170,7 +176,9 @@ impl Execution<'_> {
         // Another port or protocol changes the endpoints, too.
         let deploys = matches!(self.request.intent, Intent::Deploy { .. }) && !outcome.run.plan.is_empty();
         let is_stale = deploys && clients.iter().any(|client| !endpoints::stale(client, &inventory.hosts).is_empty());
-        let is_due = outcome.run.plan.changes_endpoints() || is_stale || outcome.passes.iter().any(removes);
+        let mut keys = outcome.passes.iter().flat_map(|planned| &planned.pass.key_changes);
+        let moves = keys.any(|(_, change)| ["address", "client_port", "tls.clients"].contains(&change.key.as_str()));
+        let is_due = moves || outcome.run.plan.changes_endpoints() || is_stale || outcome.passes.iter().any(removes);
         let Some(last) = outcome.passes.last().filter(|_| is_due) else { return Vec::new() };
         // The inventory may have hosts that have not joined yet.
         let mut hosts = last.pass.scope.staying();

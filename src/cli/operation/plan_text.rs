@@ -1,37 +1,15 @@
 //! Prints the plan of a dry run.
 
 use etcd_ha::cluster::health::quorum;
+use etcd_ha::cluster::offer::ClientEffect;
 use etcd_ha::desired::config::{OptionChange, option_changes};
 use etcd_ha::engine::Plan;
-use etcd_ha::inventory::Inventory;
+use etcd_ha::inventory::{Inventory, KeyChange};
 use etcd_ha::operations::{Outcome, Planned};
-use etcd_ha::report::{Event, Style, count, diff, host_names, pad, width};
+use etcd_ha::report::{Style, diff, host_names, pad, visible, width};
 use etcd_ha::tasks::TextDiff;
 use semver::Version;
 use std::fmt::Write as _;
-
-/// The plan as events, for JSON lines and the run log.
-pub(crate) fn pending(plan: &Plan) -> Vec<Event> {
-    let changes = plan.pending.iter().map(|pending| Event::ChangePending {
-        host: pending.host.clone(),
-        task: pending.task.clone(),
-        change: pending.summary.text.clone(),
-        diff: pending.summary.diff.as_ref().map(|change| {
-            let old = Some(change.old.as_str()).filter(|old| !old.is_empty());
-            diff(Style::default(), &pending.host, &change.path, old, Some(&change.new))
-        }),
-    });
-    let turns = plan.rolling.iter().map(|turn| Event::TurnPending { host: turn.host.clone(), gate: turn.gate.clone() });
-    changes.chain(turns).collect()
-}
-
-/// The passes as events, if there is more than one.
-pub(crate) fn passes(passes: &[Version]) -> Vec<Event> {
-    let all = passes.len();
-    let pending =
-        |(pass, version): (usize, &Version)| Event::PassPending { pass, passes: all, version: version.to_string() };
-    if all > 1 { (1..).zip(passes).map(pending).collect() } else { Vec::new() }
-}
 
 /// The list of passes, if there is more than one.
 fn route(passes: &[Version]) -> String {
@@ -44,13 +22,16 @@ fn route(passes: &[Version]) -> String {
 /// The plans of all passes.
 pub(crate) fn all_passes(outcome: &Outcome, style: Style, full: bool) -> String {
     let (mut parts, mut before) = (Vec::new(), None);
+    let mut shown: Vec<&ClientEffect> = Vec::new();
     for Planned { pass, plan: own } in &outcome.passes {
         let inventory = &*pass.scope.inventory;
         let is_next_version = before.replace(&inventory.version).is_some_and(|before| *before != inventory.version);
         let is_later = is_next_version && outcome.run.versions.len() > 1;
         let lead = if is_later { format!("Then, to {}:\n\n", inventory.version) } else { String::new() };
         if !own.is_empty() || !own.rolling.is_empty() {
-            parts.push(lead + &plan(own, inventory, style, full));
+            let new: Vec<&ClientEffect> = pass.client_effects.iter().filter(|one| !shown.contains(one)).collect();
+            parts.push(lead + &plan(own, &pass.key_changes, inventory, style, full) + &clients(&new, inventory, style));
+            shown.extend(new);
         }
     }
     if !outcome.is_whole() && outcome.passes.last().is_some_and(|last| last.pass.decides_again) {
@@ -59,51 +40,58 @@ pub(crate) fn all_passes(outcome: &Outcome, style: Style, full: bool) -> String 
     route(&outcome.run.versions) + &parts.join("\n")
 }
 
-/// A change, and the hosts on which it is pending.
-struct Change<'a> {
-    task: &'a str,
+/// A line of a plan, and the hosts to which it applies.
+struct Row<'a> {
     text: String,
     hosts: Vec<&'a str>,
-    /// How many similar changes it stands for.
-    more: usize,
 }
 
-/// The changes with their hosts, then the order in which members are changed. `full` names every change, and adds the
-/// differences in text files.
-fn plan(plan: &Plan, inventory: &Inventory, style: Style, full: bool) -> String {
-    let mut changes: Vec<Change<'_>> = Vec::new();
-    let mut add = |task, text: String, host| match changes.iter_mut().find(|known| known.text == text) {
+fn table(rows: &[Row<'_>], inventory: &Inventory) -> String {
+    let names = |row: &Row<'_>| match row.hosts[..] {
+        // An adopted member may have the name by which plans call this machine.
+        [only] if inventory.host(only).is_some() => only.to_owned(),
+        _ => host_names(&row.hosts, inventory.hosts.len()),
+    };
+    let widest = rows.iter().map(|row| width(&names(row))).max().unwrap_or_default();
+    rows.iter().map(|row| format!("  {}  {}\n", pad(&names(row), widest), visible(&row.text))).collect()
+}
+
+/// What clients lose, and what is opened to them.
+fn clients(effects: &[&ClientEffect], inventory: &Inventory, style: Style) -> String {
+    let rows =
+        effects.iter().map(|one| Row { text: one.to_string(), hosts: one.hosts.iter().map(String::as_str).collect() });
+    let table = table(&rows.collect::<Vec<_>>(), inventory);
+    if table.is_empty() { table } else { format!("{}\n{table}", style.bold("warning: this affects clients")) }
+}
+
+/// The changed keys and all steps with their hosts, then the order in which members are changed. `full` adds the differences in
+/// text files.
+fn plan(plan: &Plan, keys: &[(String, KeyChange)], inventory: &Inventory, style: Style, full: bool) -> String {
+    let mut rows: Vec<Row<'_>> = Vec::new();
+    let mut add = |text: String, host| match rows.iter_mut().find(|known| known.text == text) {
         Some(known) if known.hosts.contains(&host) => {}
         Some(known) => known.hosts.push(host),
-        None => changes.push(Change { task, text, hosts: vec![host], more: 0 }),
+        None => rows.push(Row { text, hosts: vec![host] }),
     };
+    for (host, change) in keys {
+        add(change.to_string(), host.as_str());
+    }
     for pending in &plan.pending {
         match pending.summary.diff.as_ref().map(settings) {
+            // The file may also have been changed on the host. Its URLs follow from other keys.
             Some(settings) if !settings.is_empty() && !full => {
-                settings.iter().for_each(|setting| add("", describe(setting), &pending.host));
+                let has_other_keys =
+                    keys.iter().any(|(host, change)| *host == pending.host && change.setting().is_none());
+                for OptionChange { name, old, new } in settings {
+                    if !(has_other_keys && name.ends_with("-urls")) {
+                        add(KeyChange::of_setting(&name, old.as_deref(), new.as_deref()).to_string(), &pending.host);
+                    }
+                }
             }
-            _ => add(&pending.task, pending.summary.text.clone(), &pending.host),
+            _ => add(pending.summary.text.clone(), &pending.host),
         }
     }
-    if !full {
-        changes = shorten(changes);
-    }
-    let more = |more| if more > 0 { format!(" (and {})", count(more, "more change")) } else { String::new() };
-    let rows: Vec<(String, String)> = changes
-        .iter()
-        .map(|change| {
-            // An adopted member may have the name by which plans call this machine.
-            let is_member = matches!(change.hosts[..], [only] if inventory.host(only).is_some());
-            let hosts =
-                if is_member { change.hosts.concat() } else { host_names(&change.hosts, inventory.hosts.len()) };
-            (hosts, format!("{}{}", change.text, more(change.more)))
-        })
-        .collect();
-    let widest = rows.iter().map(|(hosts, _)| width(hosts)).max().unwrap_or_default();
-    let mut text = format!("{}: changes\n", style.bold(&inventory.cluster));
-    for (hosts, change) in rows {
-        let _ = writeln!(text, "  {}  {change}", pad(&hosts, widest));
-    }
+    let mut text = format!("{}: changes\n{}", style.bold(&inventory.cluster), table(&rows, inventory));
     if full {
         text += &diffs(plan, style);
     }
@@ -128,29 +116,9 @@ fn plan(plan: &Plan, inventory: &Inventory, style: Style, full: bool) -> String 
     text
 }
 
-/// Keeps the first of several changes that one task makes on the same hosts. Settings, which have no task, and firewall rules
-/// are all kept.
-fn shorten(changes: Vec<Change<'_>>) -> Vec<Change<'_>> {
-    let mut kept: Vec<Change<'_>> = Vec::new();
-    for change in changes {
-        let similar = |known: &&mut Change<'_>| (known.task, &known.hosts) == (change.task, &change.hosts);
-        match kept.iter_mut().find(similar).filter(|known| !["", "firewall"].contains(&known.task)) {
-            Some(known) => known.more += 1,
-            None => kept.push(change),
-        }
-    }
-    kept
-}
-
 /// The settings that a change of an environment file changes. Empty for other files and for new ones.
 fn settings(diff: &TextDiff) -> Vec<OptionChange> {
     if diff.old.is_empty() { Vec::new() } else { option_changes(&diff.old, &diff.new) }
-}
-
-/// `snapshot-count: default → 50000`
-fn describe(OptionChange { name, old, new }: &OptionChange) -> String {
-    let value = |value: &Option<String>| value.clone().unwrap_or_else(|| "default".to_owned());
-    format!("{name}: {} → {}", value(old), value(new))
 }
 
 /// The differences in text files. A difference that is the same on several hosts is printed once.
@@ -169,9 +137,10 @@ fn diffs(plan: &Plan, style: Style) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::operation::plan_events::{passes, pending};
     use etcd_ha::cluster;
     use etcd_ha::engine::{Pending, Rolling};
-    use etcd_ha::report::json_line;
+    use etcd_ha::report::{Event, json_line};
     use etcd_ha::tasks::Summary;
 
     fn inventory() -> Inventory {
@@ -233,8 +202,8 @@ one member at a time: node01, node02, node03
 voters: 1 → 2 → 3
 failures that the cluster tolerates: 0 → 0 → 1
 ";
-        assert_eq!(plan(&a_plan(), &inventory(), Style::new(false), false), expected);
-        let full = plan(&a_plan(), &inventory(), Style::new(false), true);
+        assert_eq!(plan(&a_plan(), &[], &inventory(), Style::new(false), false), expected);
+        let full = plan(&a_plan(), &[], &inventory(), Style::new(false), true);
         let diff = "
 --- /etc/etcd/etcd.conf (on node01)
 +++ /etc/etcd/etcd.conf (desired)

@@ -22,12 +22,16 @@ pub(crate) struct Run {
     provisioning: Provisioning,
     #[command(flatten)]
     rolling: RollingArgs,
+    /// Go on although no member would keep what a connected or recorded client uses.
+    #[arg(long, hide_short_help = true)]
+    cut_off_clients: bool,
 }
 
 impl Run {
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let options = RunOptions {
             rolling: self.rolling,
+            cuts_off_clients: self.cut_off_clients,
             provisioning: Some(self.provisioning),
             ..RunOptions::new("run", Playbook::load(&self.playbook)?)
         };

@@ -1,0 +1,54 @@
+//! The plan as events, for JSON lines and the run log.
+
+use etcd_ha::cluster::offer::{ClientEffect, Effect};
+use etcd_ha::engine::Plan;
+use etcd_ha::operations::Outcome;
+use etcd_ha::report::{Event, Style, diff};
+use semver::Version;
+
+/// The changed keys of all passes, then the steps.
+pub(crate) fn changes(outcome: &Outcome) -> Vec<Event> {
+    let planned = outcome.passes.iter().filter(|planned| !planned.plan.is_empty());
+    let keys = planned.flat_map(|planned| &planned.pass.key_changes).map(|(host, change)| Event::KeyPending {
+        host: host.clone(),
+        key: change.key.clone(),
+        old: change.old.clone(),
+        new: change.new.clone(),
+        remark: change.remark(),
+    });
+    keys.chain(pending(&outcome.run.plan)).collect()
+}
+
+pub(crate) fn client_effect(ClientEffect { effect, hosts, connected, recorded, cuts_off }: &ClientEffect) -> Event {
+    Event::ClientEffect {
+        kind: if matches!(effect, Effect::Loss(_)) { "loss" } else { "opening" }.to_owned(),
+        hosts: hosts.clone(),
+        message: effect.to_string(),
+        connected: connected.iter().map(ToString::to_string).collect(),
+        recorded: recorded.iter().cloned().collect(),
+        cuts_off: *cuts_off,
+    }
+}
+
+/// The steps and the turns.
+pub(crate) fn pending(plan: &Plan) -> Vec<Event> {
+    let changes = plan.pending.iter().map(|pending| Event::ChangePending {
+        host: pending.host.clone(),
+        task: pending.task.clone(),
+        change: pending.summary.text.clone(),
+        diff: pending.summary.diff.as_ref().map(|change| {
+            let old = Some(change.old.as_str()).filter(|old| !old.is_empty());
+            diff(Style::default(), &pending.host, &change.path, old, Some(&change.new))
+        }),
+    });
+    let turns = plan.rolling.iter().map(|turn| Event::TurnPending { host: turn.host.clone(), gate: turn.gate.clone() });
+    changes.chain(turns).collect()
+}
+
+/// The passes as events, if there is more than one.
+pub(crate) fn passes(passes: &[Version]) -> Vec<Event> {
+    let all = passes.len();
+    let pending =
+        |(pass, version): (usize, &Version)| Event::PassPending { pass, passes: all, version: version.to_string() };
+    if all > 1 { (1..).zip(passes).map(pending).collect() } else { Vec::new() }
+}
