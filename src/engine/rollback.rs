@@ -161,10 +161,12 @@ impl<W: World> Steps<'_, W> {
 
     /// Waits for the member with the files from before, and returns the result.
     async fn end_rollback(&self, Started { host, failure, facts, begun, result }: Started<'_>) -> Failure {
-        let result = match result {
-            Ok(()) => self.wait_until_healthy(host).await,
-            Err(error) => Err(error),
+        let result = async {
+            result?;
+            self.move_back(host).await?;
+            self.wait_until_healthy(host).await
         };
+        let result = result.await;
         self.rolling_back.update(|members| members - 1);
         // If the members agreed on the newer version meanwhile, the host has noticed it and keeps that version.
         let stays = self.engine.world.facts(host).await.is_ok_and(|now| now.active == facts.active);
@@ -184,6 +186,22 @@ impl<W: World> Steps<'_, W> {
             self.record.finished(&host.name, STEP, begun, Err(&source));
         }
         Failure { source, ..failure }
+    }
+
+    /// The host cannot undo a change of the member list.
+    async fn move_back(&self, host: &Host) -> Result<(), TaskError> {
+        let has_moved = self
+            .record
+            .plan
+            .borrow()
+            .pending
+            .iter()
+            .any(|one| one.host == host.name && one.change == Change::MoveMember);
+        if has_moved {
+            self.on_host(host, &HostTaskKind::move_back()).await.map_err(|failure| failure.source)
+        } else {
+            Ok(())
+        }
     }
 
     /// The version from before and the cluster version, if the version from before cannot start any more: the members have

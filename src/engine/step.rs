@@ -248,6 +248,10 @@ impl<'a, W: World> Steps<'a, W> {
             if change.risk() != Risk::None && !self.is_outage(change) {
                 self.pass_gate(host, change).await?;
             }
+            if change == Change::MoveMember {
+                // The others cannot call the member from now until its restart.
+                self.move_leadership(host, change).await?;
+            }
             if self.rolling.get() && change.activates() {
                 self.armed.set(true);
             }

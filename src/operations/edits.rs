@@ -2,7 +2,7 @@
 
 use super::evidence::Halt;
 use super::next_pass::Decision;
-use super::pass::{Pass, Step};
+use super::pass::Pass;
 use super::restore::refused;
 use crate::cluster::bootstrap::{Found, has_member};
 use crate::desired::next_record::{Occasion, next_spec, present_state};
@@ -102,13 +102,13 @@ impl Decision<'_> {
 
     /// Gives each pass the keys that it changes, and tells its tasks why they run.
     pub(super) fn name_changes(&self, passes: &mut [&mut Pass], occasion: &Occasion) {
-        for pass in passes.iter_mut().filter(|pass| pass.step != Step::PeerAddresses) {
+        for pass in passes.iter_mut() {
             pass.playbook.host_tasks_mut().for_each(|task| task.set_occasion(occasion));
         }
         for (host, facts) in self.cluster.observed().filter(|(_, facts)| facts.has_wal()) {
             let Some(present) = present_state(self.cluster.inventory, host, facts) else { continue };
             let mut spec = present.deployed.spec.clone();
-            for pass in passes.iter_mut().filter(|pass| pass.step != Step::PeerAddresses) {
+            for pass in passes.iter_mut() {
                 let Some(entry) = pass.entry_for(host) else { continue };
                 let (name, next) =
                     (entry.name.clone(), next_spec(occasion, &pass.scope.inventory, entry, Some(&present)));

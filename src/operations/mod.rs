@@ -20,6 +20,7 @@ mod next_pass;
 mod outcome;
 mod own_writes;
 mod pass;
+mod peer_addresses;
 mod probe;
 mod put_back;
 mod record;

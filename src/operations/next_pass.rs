@@ -87,6 +87,7 @@ impl Decision<'_> {
         }
         if matches!(intent, Intent::Deploy { .. } | Intent::Playbook(_)) {
             self.plan_deploy(&mut passes)?;
+            self.prepare_moves(&mut passes)?;
         }
         self.announce_takeover(&passes);
         let passes = self.with_missing_certificates(passes)?;

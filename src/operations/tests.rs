@@ -111,6 +111,7 @@ fn said_with(scene: &Scene, intent: Intent, take_over: TakeOver) -> String {
         Step::Stopover(version) => format!("stopover {version}"),
         Step::TakeOver => format!("take over at {}", pass.scope.inventory.version),
         Step::PeerCertificates => "peer certificates".to_owned(),
+        Step::PeerAddresses => "peer addresses".to_owned(),
         Step::StopOld => "stop old".to_owned(),
         Step::Deploy => "deploy".to_owned(),
         Step::ChangePki(change) => format!("{change:?}"),

@@ -5,10 +5,11 @@
 
 use super::latency::{self, Latency};
 use crate::desired::config::listening_for_peers;
+use crate::desired::served::{present_options, urls};
 use crate::fleet::Fleet;
 use crate::host::{Connection, Held, HostError, HostFacts, LISTENS, with_parameters};
 use crate::inventory::Host;
-use etcd::client::{Access, CallError, url_host};
+use etcd::client::{Access, CallError, MemberUrl};
 use etcd::handshake::probe;
 use futures::future::join_all;
 use std::net::{IpAddr, SocketAddr};
@@ -29,8 +30,6 @@ const ECHO_START: Duration = Duration::from_secs(20);
 
 /// The number of bytes in a large request. Ethernet has packets of 1500 bytes, and 9000 at most.
 const AMOUNT: usize = 16 << 10;
-
-const PEER_URLS: &str = "ETCD_LISTEN_PEER_URLS=";
 
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -163,13 +162,11 @@ async fn listen(fleet: &Fleet, host: &Host, port: u16) -> (PortState, Option<Hel
     let (Ok(facts), Ok(connection)) = (fleet.facts(host).await, fleet.connection(host).await) else {
         return unknown(format!("host `{name}` could not be observed"));
     };
-    let moves = facts.unit.ready() && listens_elsewhere(host, &facts);
+    let is_for_peers = port == host.peer_port;
+    let address = if is_for_peers { listen_address(host, &facts) } else { client_listen_address(host, &facts) };
+    let moves = facts.unit.ready() && listens_elsewhere(&facts, address, port);
     match &facts.unit {
-        // The member gets another client port with its next start.
-        unit if unit.ready() && !moves && port == host.client_port && !facts.listening.contains(&port) => {
-            return unknown(format!("the member on host `{name}` does not listen there yet"));
-        }
-        // The member does not use the new address yet.
+        // The member does not use the new address or port yet.
         _ if moves => {}
         unit if unit.ready() => return (PortState::Open, None),
         unit if unit.is_stopping() => return (PortState::Restarting, None),
@@ -184,8 +181,6 @@ async fn listen(fleet: &Fleet, host: &Host, port: u16) -> (PortState, Option<Hel
         }
         _ => {}
     }
-    let is_apart = port != host.peer_port && host.peer_address.is_some();
-    let address = if is_apart { None } else { listen_address(host, &facts) };
     match start_listener(&connection, address, port).await {
         Ok((held, answer)) => match answer.split_once(' ') {
             Some(("listening", _)) => (PortState::Open, Some(held)),
@@ -210,19 +205,20 @@ pub fn listen_address(host: &Host, facts: &HostFacts) -> Option<IpAddr> {
     listening_for_peers(host, facts).into_iter().next().filter(|address| !address.is_unspecified()).or(own)
 }
 
-/// Whether the member does not listen there yet.
-fn listens_elsewhere(host: &Host, facts: &HostFacts) -> bool {
-    let variables = facts.process.iter().flat_map(|process| &process.variables);
-    let Some(urls) = variables.into_iter().find(|one| one.starts_with(PEER_URLS)) else { return false };
-    let listens = |address: IpAddr| {
-        urls.replace("//localhost:", "//127.0.0.1:").contains(&format!(
-            "//{}:{}",
-            url_host(&address.to_string()),
-            host.peer_port
-        ))
+/// The same for clients.
+fn client_listen_address(host: &Host, facts: &HostFacts) -> Option<IpAddr> {
+    listen_address(&Host { peer_address: None, ..host.clone() }, facts)
+}
+
+/// Whether the member does not listen on this port yet: at this address or, without one, at any.
+fn listens_elsewhere(facts: &HostFacts, address: Option<IpAddr>, port: u16) -> bool {
+    let options = present_options(facts).unwrap_or_default();
+    let listeners = [urls(&options, "listen-peer-urls"), urls(&options, "listen-client-urls")].concat();
+    let is_there = |url: &MemberUrl| {
+        let own = url.host().parse().unwrap_or(IpAddr::from([127, 0, 0, 1]));
+        url.port() == port && (own.is_unspecified() || address.is_none_or(|address| address == own))
     };
-    let everywhere = [IpAddr::from([0; 4]), IpAddr::from([0_u16; 8])].into_iter().any(listens);
-    !everywhere && listen_address(host, facts).is_some_and(|address| !listens(address))
+    !facts.fenced && !listeners.is_empty() && !listeners.iter().any(is_there)
 }
 
 /// A port on an address, or on all of them, as systemd writes it.

@@ -19,6 +19,11 @@ impl HostTaskKind {
         Self::MoveLeadership(move_leadership::MoveLeadership)
     }
 
+    /// Tells the others the address at which a member listens after its host has rolled a move back.
+    pub(crate) fn move_back() -> Self {
+        Self::MoveMember(super::membership::move_member::MoveMember { as_active: true })
+    }
+
     /// Starts the member.
     pub(crate) fn start() -> Self {
         Self::Start(start::Start { new: false })

@@ -64,7 +64,7 @@ tasks! {
         membership::retire_data::RetireData,
         /// Add a member to an existing cluster.
         membership::add_member::AddMember,
-        /// Tell the other members the new address of a member.
+        /// Tell the other members the new address of a member. With `as_active`, the one in its active files.
         membership::move_member::MoveMember,
         /// Let members without a quorum meet at the addresses that their hosts had before.
         membership::former_addresses::FormerAddresses,

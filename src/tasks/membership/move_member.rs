@@ -1,8 +1,7 @@
 //! `move_member`: tells the other members the new address of one. The member listens there after its next restart.
 
-use super::add_member::peer_address;
 use crate::cluster::{Change, HostNode, MemberState};
-use crate::desired::config::peer_url;
+use crate::desired::config::{former_address, has_place_of, peer_url, peer_url_in};
 use crate::desired::former::former_names;
 use crate::fleet::{TaskError, certificate_names};
 use crate::tasks::{Decision, HostTask, TaskContext};
@@ -12,13 +11,26 @@ use serde::Deserialize;
 /// Tell the other members the new address of a member.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct MoveMember {}
+pub struct MoveMember {
+    /// Take the address from the member's active files, and not from the inventory.
+    #[serde(default)]
+    pub as_active: bool,
+}
 
-/// The member's entry in the member list, if it has another address there than in the inventory.
-fn moved<'a>(node: &HostNode<'a>) -> Option<&'a Listed> {
-    let MemberState::Voter(id) = node.member_state() else { return None };
-    let listed = node.cluster.members.as_deref()?.list().iter().find(|member| member.id == id)?;
-    (!listed.peer_urls.contains(&peer_url(node.host))).then_some(listed)
+impl MoveMember {
+    /// The member's entry in the member list and its new URL, if the entry has another one.
+    #[must_use]
+    pub fn moved<'a>(&self, node: &HostNode<'a>) -> Option<(&'a Listed, String)> {
+        let MemberState::Voter(id) = node.member_state() else { return None };
+        let listed = node.cluster.members.as_deref()?.list().iter().find(|member| member.id == id)?;
+        if !self.as_active {
+            let url = peer_url(node.host);
+            return (!listed.peer_urls.contains(&url)).then_some((listed, url));
+        }
+        let url = peer_url_in(node.facts.environment.as_deref()?)?;
+        let is_gone = former_address(node.facts).is_some_and(|address| node.facts.has_lost_address(address));
+        (!has_place_of(&listed.peer_urls, url) && !is_gone).then(|| (listed, url.to_owned()))
+    }
 }
 
 /// The address from which the host connects to other members, if its certificate does not name it. They would refuse it.
@@ -35,13 +47,17 @@ fn unnamed_source(node: &HostNode<'_>) -> Option<String> {
 
 impl HostTask for MoveMember {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        let Some(listed) = moved(node).filter(|_| node.turn.is_some()) else { return Ok(Decision::Nothing) };
+        let Some((listed, new)) = self.moved(node).filter(|_| node.turn.is_some()) else {
+            return Ok(Decision::Nothing);
+        };
         // Up to 3.5.30 and 3.6.11, etcd gives a learner a vote when any member is updated.
         if node.cluster.members.as_deref().is_some_and(|members| members.list().iter().any(|member| member.learner)) {
             let hint = "deploy the new member first, with the old address in the inventory";
             return Err(TaskError::refused("the member cannot move while another member has no vote", hint));
         }
-        if let Some(source) = unnamed_source(node) {
+        if !self.as_active
+            && let Some(source) = unnamed_source(node)
+        {
             let problem =
                 format!("the host connects to the others from {source}, which its new certificate would not name");
             let hint = format!(
@@ -49,13 +65,13 @@ impl HostTask for MoveMember {
             );
             return Err(TaskError::refused(problem, hint));
         }
-        let (old, new) = (listed.peer_urls.join(", "), peer_url(node.host));
+        let old = listed.peer_urls.join(", ");
         Ok(Decision::one(Change::MoveMember, format!("tell the others its new address: {new} instead of {old}")))
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        let Some(listed) = moved(node) else { return Ok(()) };
-        let (id, url) = (listed.id, peer_address(node.host)?);
+        let Some((listed, url)) = self.moved(node) else { return Ok(()) };
+        let (id, url) = (listed.id, url.parse().map_err(|_| TaskError::unobserved(node.host))?);
         context.fleet.change_list(async |leader| leader.move_member(id, &url).await).await
     }
 }
