@@ -20,6 +20,7 @@ pub fn after(node: &HostNode<'_>, change: Change) -> HostFacts {
         (Change::RollBack, _) => {
             let before = facts.unconfirmed().map(str::to_owned).or_else(|| facts.previous.take());
             facts.active = before.or(facts.active);
+            facts.environment = facts.previous_environment.take().or(facts.environment);
             (facts.fallback, facts.newer, facts.previous) = (None, None, None);
         }
         (Change::Confirm, _) => (facts.fallback, facts.newer, facts.rolled_back) = (None, None, None),

@@ -52,6 +52,7 @@ impl<W: World> World for Preview<'_, W> {
                 (HostTaskKind::Activate(activate), Ok(desired)) => {
                     Some(node.next_record(&activate.occasion, &desired.generation_on(node.host, node.facts)))
                 }
+                (HostTaskKind::ActivatePrevious(previous), _) => previous.record(node),
                 _ => None,
             };
             // The activation of the active generation risks nothing, but it writes the same files.

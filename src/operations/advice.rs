@@ -50,7 +50,7 @@ fn request_for(command: &Command, inventory: &Inventory) -> Result<Request, Halt
         }
         Command::Repair => Intent::Repair,
         Command::Maintain => Intent::Maintain,
-        Command::Rollback => Intent::Playbook(Playbook::built_in("rollback")?),
+        Command::Rollback => Intent::Rollback,
         Command::Remove(host) => {
             let host = host.parse().map_err(|problem: String| TaskError::problem(ExitStatus::Usage, problem, ""))?;
             Intent::Remove { host, forget: false }

@@ -1,4 +1,4 @@
-//! What each deploy and each rollback does with the difference of two specs: it refuses some keys, and names the others.
+//! What a deploy does with the difference of two specs: it refuses some keys, and names the others.
 
 use super::evidence::Halt;
 use super::next_pass::Decision;
@@ -101,7 +101,7 @@ impl Decision<'_> {
     }
 
     /// Gives each pass the keys that it changes, and tells its tasks why they run.
-    pub(super) fn name_changes(&self, passes: &mut [&mut Pass], occasion: &Occasion) {
+    fn name_changes(&self, passes: &mut [&mut Pass], occasion: &Occasion) {
         for pass in passes.iter_mut() {
             pass.playbook.host_tasks_mut().for_each(|task| task.set_occasion(occasion));
         }

@@ -29,6 +29,7 @@ mod remote;
 mod repair;
 mod request;
 mod restore;
+mod rollback;
 mod run;
 mod side_effects;
 mod site;

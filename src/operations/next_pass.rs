@@ -60,6 +60,7 @@ impl Decision<'_> {
         let play = |playbook| Pass::new(Step::Play, playbook, inventory).within(limit);
         let mut passes = match intent {
             Intent::Playbook(playbook) => vec![play(playbook.clone())],
+            Intent::Rollback => self.rollback()?,
             Intent::Maintain => vec![maintain(self.request, self.cluster)?],
             Intent::PutBack(wanted) => Vec::from_iter(self.put_back(wanted)?),
             Intent::Stop => vec![play(Playbook::built_in(if limit.is_empty() { "stop" } else { "stop-some" })?)],

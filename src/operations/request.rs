@@ -37,6 +37,8 @@ pub enum Intent {
         upgrade: Choice,
         prune: bool,
     },
+    /// Return to the specs from before the last deploy.
+    Rollback,
     /// Free space in the database, and apply nothing else of the inventory.
     Maintain,
     /// Write keys of a backup, and apply nothing of the inventory.

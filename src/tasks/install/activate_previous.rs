@@ -5,11 +5,13 @@
 use super::activate::activation;
 use super::rollback::{LIMIT, roll_back};
 use crate::cluster::health::MemberHealth;
+use crate::cluster::last_deploy::HostRollback;
 use crate::cluster::{Change, HostNode};
 use crate::desired::config::value_of;
+use crate::desired::next_record::Occasion;
 use crate::desired::upgrade::DOWNGRADES_FROM;
 use crate::fleet::{TaskError, below_cluster_version};
-use crate::host::{FOUND, Script};
+use crate::host::{FOUND, Script, SpecRecord, Undo};
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
 use serde::Deserialize;
@@ -17,11 +19,35 @@ use serde::Deserialize;
 /// Activate the files from before the last change.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct ActivatePrevious {}
+pub struct ActivatePrevious {
+    /// Only store the earlier spec, if it has the same files. That needs no turn.
+    #[serde(default)]
+    pub spec_only: bool,
+    /// The number of the deploy to undo, which `etcd-ha rollback` sets. Without one, each host undoes its last change.
+    #[serde(skip)]
+    pub deploy: Option<u64>,
+}
+
+impl ActivatePrevious {
+    /// The host's next record, if it returns to a recorded spec.
+    #[must_use]
+    pub fn record(&self, node: &HostNode<'_>) -> Option<SpecRecord> {
+        let HostRollback::KeptFiles(previous) = HostRollback::of(node.facts, self.deploy) else { return None };
+        Some(node.next_record(&Occasion::Rollback, &previous.generation))
+    }
+}
 
 impl HostTask for ActivatePrevious {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let facts = node.facts;
+        match HostRollback::of(facts, self.deploy) {
+            HostRollback::KeptFiles(previous) if facts.active.as_ref() == Some(&previous.generation) => {
+                let store = Decision::one(Change::Harmless, "store the member's earlier spec");
+                return Ok(if self.spec_only { store } else { Decision::Nothing });
+            }
+            HostRollback::KeptFiles(_) | HostRollback::LastChange if !self.spec_only => {}
+            _ => return Ok(Decision::Nothing),
+        }
         if let Some(fallback) = facts.unconfirmed().filter(|_| facts.fallback.is_some()) {
             // For a member that does not serve, it is the repair.
             if node.member().is_some_and(MemberHealth::serves) {
@@ -69,20 +95,40 @@ impl HostTask for ActivatePrevious {
         Ok(Decision::one(Change::RollBack, format!("return to the files from before the last change ({version})")))
     }
 
+    fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        // After the rollback of a change that was not confirmed, the change before that is no part of this turn.
+        let is_settled = !self.spec_only && node.facts.kept().is_none();
+        if is_settled { Ok(Decision::Nothing) } else { self.check(node) }
+    }
+
     fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
         let facts = node.facts;
-        if previous(node).is_some() || facts.unconfirmed().is_some() {
-            return Vec::new();
-        }
-        vec!["there is no earlier change to roll back".to_owned()]
+        let is_undone = facts.spec_state().is_some_and(|state| matches!(state.undo, Undo::Done { .. }));
+        let warning = match HostRollback::of(facts, self.deploy) {
+            _ if self.spec_only || facts.unconfirmed().is_some() => None,
+            HostRollback::Nothing if is_undone => None,
+            HostRollback::Nothing if previous(node).is_some() => {
+                Some("the last deploy has left no change to roll back")
+            }
+            HostRollback::Nothing | HostRollback::LastChange if previous(node).is_none() => {
+                Some("there is no earlier change to roll back")
+            }
+            _ => None,
+        };
+        warning.map(str::to_owned).into_iter().collect()
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        let record = self.record(node);
+        if self.spec_only {
+            let text = record.map(|record| record.script(&node.layout())).unwrap_or_default();
+            return context.run(Script::new("store the spec", &text)).await;
+        }
         if node.facts.fallback.is_some() && node.facts.unconfirmed().is_some() {
             return roll_back(context, node.host).await;
         }
         let Some(previous) = previous(node) else { return Ok(()) };
-        let text = activation(node, previous, "newer", None, None);
+        let text = activation(node, previous, "newer", None, record.as_ref());
         let script = Script::new("activate the files from before the last change", &text).extend_limit(LIMIT);
         context.run(script).await
     }
