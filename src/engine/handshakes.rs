@@ -9,20 +9,23 @@ use crate::desired::config::{option_changes, peer_url, peer_url_in};
 use crate::fleet::TaskError;
 use crate::inventory::Host;
 
-/// Whether the desired files have other certificates, TLS options or another release than the running member.
-fn affects_tls(node: &HostNode<'_>) -> bool {
+/// Whether the desired files have other certificates, listeners, TLS options, another unit or another release than the running
+/// member. For other changes, the controller's own new connection is the test.
+fn affects_connections(node: &HostNode<'_>) -> bool {
     let facts = node.facts;
     let (Ok(desired), Some(active), Some(environment)) = (node.desired(), facts.generation(), &facts.environment)
     else {
         return true;
     };
-    let is_of_tls =
-        |name: &str| ["cert", "cipher", "crl", "tls", "peer-", "ca-file"].iter().any(|part| name.contains(part));
+    let is_of_connections = |name: &str| {
+        ["cert", "cipher", "crl", "tls", "peer-", "ca-file", "listen-"].iter().any(|part| name.contains(part))
+    };
     facts.installation().is_foreign()
         || facts.unconfirmed().is_some()
+        || facts.unit_text.as_ref() != Some(&desired.unit)
         || active.release_folder() != Some(&desired.release_folder(node.host, facts))
         || !desired.certificates.iter().all(|file| file.is_in(active))
-        || option_changes(environment, &desired.environment).iter().any(|option| is_of_tls(&option.name))
+        || option_changes(environment, &desired.environment).iter().any(|option| is_of_connections(&option.name))
 }
 
 impl<W: World> Steps<'_, W> {
@@ -37,10 +40,13 @@ impl<W: World> Steps<'_, W> {
         let moves = !facts.installation().is_foreign()
             && facts.environment.as_deref().and_then(peer_url_in).is_some_and(|url| url != peer_url(host));
         let before = match change {
-            Change::Activate if !affects_tls(node) => None,
+            Change::Activate if !affects_connections(node) => None,
             _ if moves || self.without_quorum.get() || !facts.unit.ready() => Some(Handshakes::new()),
             _ => Some(self.engine.world.handshakes(host).await),
         };
+        if before.is_some() && facts.unit.ready() && !self.without_quorum.get() {
+            self.remember_endpoints(node, change).await;
+        }
         self.handshakes.borrow_mut().insert(host.name.clone(), before);
     }
 
@@ -70,7 +76,7 @@ impl<W: World> Steps<'_, W> {
         };
         self.record.warn(&host.name, others);
         if new.is_empty() {
-            Ok(())
+            self.require_endpoints(host).await
         } else {
             Err(self.record.failed(&host.name, "wait_healthy", TaskError::Handshakes(new)))
         }

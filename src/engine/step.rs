@@ -5,6 +5,7 @@ use super::failure::Failure;
 use super::record::Record;
 use super::world::World;
 use crate::cluster::handshakes::Handshakes;
+use crate::cluster::offer::Endpoint;
 use crate::cluster::{Change, Cluster, Disruption, HostNode, Risk, Turn};
 use crate::fleet::TaskError;
 use crate::host::HostFacts;
@@ -41,6 +42,8 @@ pub(super) struct Steps<'a, W> {
     pub served: RefCell<BTreeSet<String>>,
     /// The new connections that worked before each host's turn. `None` if the turn cannot affect them.
     pub handshakes: RefCell<BTreeMap<String, Option<Handshakes>>>,
+    /// The same for the endpoints of clients.
+    pub client_calls: RefCell<BTreeMap<String, Vec<ClientCall>>>,
     /// The rollback timer may be running on the current host.
     pub armed: Cell<bool>,
     /// The number of members that are being rolled back.
@@ -81,6 +84,12 @@ impl Disrupted {
     }
 }
 
+/// A call that worked before a turn.
+pub(super) struct ClientCall {
+    pub from: Host,
+    pub endpoint: Endpoint,
+}
+
 /// The input of one check.
 pub(super) struct Observed<'f> {
     cluster: Cluster<'f>,
@@ -106,6 +115,7 @@ impl<'a, W: World> Steps<'a, W> {
             disrupted: Cell::default(),
             served: RefCell::default(),
             handshakes: RefCell::default(),
+            client_calls: RefCell::default(),
             armed: Cell::default(),
             rolling_back: Cell::default(),
             without_quorum: Cell::default(),

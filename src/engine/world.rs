@@ -4,6 +4,7 @@
 //! against the model of a preview, and against a simulated cluster with injected faults.
 
 use crate::cluster::handshakes::Handshakes;
+use crate::cluster::offer::Endpoint;
 use crate::cluster::{Cluster, HostNode, Needs, Outdated};
 use crate::fleet::{Fleet, TaskError, Why};
 use crate::host::{HostFacts, Observer, Script};
@@ -12,6 +13,7 @@ use crate::tasks::{Applied, Compact, ControllerTaskKind, Decision, HostTaskKind,
 use futures::future::OptionFuture;
 use std::future::Future;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// Observes and changes hosts and members.
@@ -82,6 +84,16 @@ pub trait World {
     /// Tests new connections to and from the host's member.
     fn handshakes(&self, _host: &Host) -> impl Future<Output = Handshakes> {
         std::future::ready(Handshakes::new())
+    }
+
+    /// Opens a new connection to an endpoint from a host. `None` if that cannot be tried.
+    fn call_endpoint(
+        &self,
+        _from: &Host,
+        _endpoint: &Endpoint,
+        _limit: Duration,
+    ) -> impl Future<Output = Option<Result<(), String>>> {
+        std::future::ready(None)
     }
 
     /// Why the member on a host is not healthy, as far as the journals tell.
@@ -167,6 +179,10 @@ impl World for Fleet {
 
     async fn handshakes(&self, host: &Host) -> Handshakes {
         Self::handshakes(self, host, None).await
+    }
+
+    async fn call_endpoint(&self, from: &Host, endpoint: &Endpoint, limit: Duration) -> Option<Result<(), String>> {
+        Self::call_endpoint(self, from, endpoint, limit).await
     }
 
     async fn why(&self, host: &Host) -> Option<Why> {

@@ -313,7 +313,7 @@ impl Explain for TaskError {
                 format!("{cure}`journalctl -u {unit} -n 50` on that host shows all messages")
             }
             Self::Handshakes(_) => {
-                "check the certificates and the TLS settings; `etcd-ha logs` has etcd's reason".to_owned()
+                "check the certificates, the TLS settings and `unit`; `etcd-ha logs` has etcd's reason".to_owned()
             }
             Self::TurnsAway { host } => {
                 format!(

@@ -9,6 +9,7 @@ mod connections;
 mod controller;
 pub(crate) mod credentials_input;
 mod database;
+mod endpoints;
 mod error;
 mod examine;
 mod excerpt;
