@@ -24,6 +24,7 @@ pub fn after(node: &HostNode<'_>, change: Change) -> HostFacts {
             (facts.fallback, facts.newer, facts.previous) = (None, None, None);
         }
         (Change::Confirm, _) => (facts.fallback, facts.newer, facts.rolled_back) = (None, None, None),
+        (Change::StartDependents, _) => facts.stopped_dependents.clear(),
         (Change::Start, _) => start(&mut facts, &node.layout()),
         (Change::Restart | Change::Reboot | Change::Crash, _) => {
             start(&mut facts, &node.layout());
@@ -90,6 +91,7 @@ fn start(facts: &mut HostFacts, layout: &HostLayout) {
         main_pid: facts.unit.main_pid + 1,
         enabled: "enabled".into(),
         fragment: layout.unit_file(),
+        dependents: facts.unit.dependents.clone(),
         drop_ins: facts.unit.drop_ins.clone(),
         ..UnitState::default()
     };

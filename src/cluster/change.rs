@@ -34,6 +34,8 @@ pub enum Change {
     Promote,
     /// Starts a member that is down.
     Start,
+    /// Starts the units that stopped with a member.
+    StartDependents,
     Restart,
     /// Reboots the host with its member.
     Reboot,
@@ -97,7 +99,7 @@ impl Change {
                 return None;
             }
             Self::Retire | Self::DeleteData | Self::DiscardOld | Self::Downgrade | Self::WriteKeys => return None,
-            Self::DisarmCorrupt => return None,
+            Self::DisarmCorrupt | Self::StartDependents => return None,
         })
     }
 
@@ -108,7 +110,7 @@ impl Change {
                 Risk::None
             }
             Self::MoveLeadership | Self::MoveMember | Self::Start | Self::Confirm | Self::AllowWrites => Risk::None,
-            Self::DisarmCorrupt => Risk::None,
+            Self::DisarmCorrupt | Self::StartDependents => Risk::None,
             Self::Restart | Self::Reboot | Self::Crash | Self::Stop => Risk::Vote,
             Self::RemoveMember | Self::AddMember | Self::Promote => Risk::List,
             Self::Retire => Risk::RemovedData,

@@ -57,7 +57,7 @@ impl Foreseen {
     /// Adds a change of a host or its member.
     pub fn change_host(&mut self, node: &HostNode<'_>, change: Change) {
         let (host, key, mut facts) = (node.host, key_of(node.host), after(node, change));
-        if !matches!(change, Change::Harmless | Change::Stage | Change::Confirm) {
+        if !matches!(change, Change::Harmless | Change::Stage | Change::Confirm | Change::StartDependents) {
             self.change_cluster(node.cluster, Some(host), change);
         }
         let starts = facts.unit.ready() && facts.unit.main_pid != node.facts.unit.main_pid;

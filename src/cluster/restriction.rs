@@ -24,7 +24,7 @@ impl Restriction {
         match change {
             Change::Fetch | Change::Compact | Change::Defragment | Change::MoveLeadership | Change::AllowWrites => true,
             _ if *self == Self::ReadOnly => false,
-            Change::Confirm | Change::WriteKeys => true,
+            Change::Confirm | Change::WriteKeys | Change::StartDependents => true,
             _ if matches!(self, Self::Rewritten { .. }) => false,
             Change::Start | Change::RollBack => true,
             // It completes a rollback.

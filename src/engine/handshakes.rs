@@ -56,6 +56,9 @@ impl<W: World> Steps<'_, W> {
             if let Err(failure) = self.require_handshakes(host).await {
                 return Some(self.roll_back_if_needed(host, failure).await);
             }
+            if let Some(failure) = self.start_dependents(host).await {
+                return Some(failure);
+            }
         }
         None
     }

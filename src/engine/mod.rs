@@ -4,6 +4,7 @@
 
 mod apply;
 mod controller;
+mod dependents;
 mod endpoints;
 #[allow(clippy::module_inception, reason = "the struct that the folder is about")]
 mod engine;

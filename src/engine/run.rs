@@ -124,6 +124,7 @@ impl<W: World> Engine<'_, W> {
                 }
                 run.founded = self.founds_cluster(cluster.as_ref())?;
                 gone = cluster.as_ref().and_then(gone_host);
+                cluster.iter().for_each(|cluster| steps.find_dependents(cluster));
             }
             let hosts: Vec<&Host> = hosts.iter().copied().filter(|host| Some(&host.name) != gone.as_ref()).collect();
             steps.play(play, &hosts, &mut run).await;
@@ -133,6 +134,7 @@ impl<W: World> Engine<'_, W> {
                 break;
             }
         }
+        steps.start_all_dependents(&mut run.failures).await;
         if self.outage && steps.stopped() && steps.touched.get() {
             self.warn_of_outage().await;
         }

@@ -10,7 +10,7 @@ use crate::cluster::{Change, Cluster, Disruption, HostNode, Risk, Turn};
 use crate::fleet::TaskError;
 use crate::host::HostFacts;
 use crate::inventory::Host;
-use crate::tasks::{Decision, HostTaskKind, Summary};
+use crate::tasks::{Decision, HostTaskKind, Summary, dependents_warning};
 use common::boxed;
 use futures::future::join_all;
 use std::cell::{Cell, RefCell};
@@ -44,6 +44,8 @@ pub(super) struct Steps<'a, W> {
     pub handshakes: RefCell<BTreeMap<String, Option<Handshakes>>>,
     /// The same for the endpoints of clients.
     pub client_calls: RefCell<BTreeMap<String, Vec<ClientCall>>>,
+    /// The hosts with units that depend on etcd.
+    pub with_dependents: RefCell<BTreeSet<String>>,
     /// The rollback timer may be running on the current host.
     pub armed: Cell<bool>,
     /// The number of members that are being rolled back.
@@ -116,6 +118,7 @@ impl<'a, W: World> Steps<'a, W> {
             served: RefCell::default(),
             handshakes: RefCell::default(),
             client_calls: RefCell::default(),
+            with_dependents: RefCell::default(),
             armed: Cell::default(),
             rolling_back: Cell::default(),
             without_quorum: Cell::default(),
@@ -245,6 +248,9 @@ impl<'a, W: World> Steps<'a, W> {
         let node = observed.node(host);
         self.engine.require_allowed(&decided, Some(node.facts))?;
         let Decision::Do(change, parts) = decided else { return Ok(Vec::new()) };
+        if change.takes_down() {
+            self.record.warn(&host.name, Vec::from_iter(dependents_warning(node.facts)));
+        }
         self.remember_handshakes(&node, change).await;
         if change.takes_down() && !self.is_outage(change) {
             if !self.take_down(task, change, &node).await? {
@@ -307,6 +313,9 @@ impl<'a, W: World> Steps<'a, W> {
         if !self.rolling.get() && change != Change::Stop {
             // No turn ends with this wait, and the next member needs this one.
             self.verify(host, &HostTaskKind::wait_healthy()).await?;
+            if let Some(failure) = self.start_dependents(host).await {
+                return Err(failure.source);
+            }
         }
         Ok(true)
     }

@@ -165,8 +165,12 @@ impl<W: World> Steps<'_, W> {
         self.disrupted.set(None);
         self.armed.set(false);
         let healthy = failure.as_ref().is_none_or(|failure| matches!(failure.source, TaskError::RolledBack { .. }));
-        let after = if healthy { self.host(host, &play.hooks.after).await } else { None };
-        failure.or(after)
+        if !healthy {
+            return failure;
+        }
+        let dependents = self.start_dependents(host).await;
+        let after = self.host(host, &play.hooks.after).await;
+        failure.or(dependents).or(after)
     }
 
     /// Runs the tasks of a turn.

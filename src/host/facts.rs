@@ -59,6 +59,8 @@ pub struct HostFacts {
     pub systemd: Option<u32>,
     /// etcd's unit.
     pub unit: UnitState,
+    /// The units that ran until a command stopped the member, and that were not seen active since.
+    pub stopped_dependents: BTreeSet<String>,
     /// The unit's running process.
     pub process: Option<Process>,
     /// Another etcd, if the unit has no process. While its process is starting: another etcd that uses its data.

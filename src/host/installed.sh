@@ -61,7 +61,7 @@ if [ -d "$CONFIG" ]; then
     case ${f##*/} in
       generations) ;;
       active) t record "$f";;
-      fallback|newer|previous|join|rollback.sh|rolled-back|restore|restore.previous|left-out|successors|pki-record|fence|backup-job|.*.new) t config "$f";;
+      fallback|newer|previous|join|rollback.sh|rolled-back|restore|restore.previous|left-out|successors|pki-record|dependents|fence|backup-job|.*.new) t config "$f";;
       layout) t record "$f";;
       etcd.conf) if is_layout1 || [ "$(readlink "$f")" = active/etcd.conf ]; then t record "$f"; else whole=; t other "$f"; fi;;
       ssl) case $(readlink "$f") in active/ssl|.ssl-*) t config "$f";; *) whole=; t other "$f";; esac;;

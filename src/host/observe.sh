@@ -273,7 +273,7 @@ for f in "${SPEC_FILE%/*}"/*.spec; do
   if [ "$f" = "$SPEC_FILE" ]; then want file specs "$f"; else want file other-specs "$f"; fi
 done
 want file environment "$files/etcd.conf"
-for key in left-out successors pki-record; do want lines "$key" "$CONFIG/$key"; done
+for key in left-out successors pki-record dependents; do want lines "$key" "$CONFIG/$key"; done
 for f in "$INSTALL"/releases/*/.archive; do name=${f%/*}; want lines "release ${name##*/}" "$f"; done
 # Before the data: the unit deletes the file once there is some.
 length=1024

@@ -23,6 +23,7 @@ starting() {
 
 start() {
   if [ -n "$idle" ]; then return; fi
+  stop_dependents
   hasten_stop &
   timeout 20 systemctl stop "$UNIT" || { systemctl kill -s KILL "$UNIT"; timeout 20 systemctl stop "$UNIT"; }
   if [ -d active/drop-ins ]; then reload; fi
@@ -33,7 +34,7 @@ start() {
 if [ "$now" != now ] && starting; then exit 0; fi
 systemctl stop "$TIMER.timer" 2>/dev/null
 # The member serves a moment before systemd notices.
-if [ "$now" != now ] && [ "$(running)" = "$changed" ] && healthy 10; then confirm; exit 0; fi
+if [ "$now" != now ] && [ "$(running)" = "$changed" ] && healthy 10; then confirm; queue_dependents; rm -f dependents; exit 0; fi
 
 # A member that a user stopped stays stopped.
 idle=
@@ -67,6 +68,8 @@ if [ "$now" = now ]; then
 elif [ "$before" != "$changed" ]; then
   echo "$(date +%s) $changed $tried" >rolled-back
 fi
+# Without a controller, nothing else starts them.
+if [ "$now" != now ] && [ -z "$idle" ]; then queue_dependents; rm -f dependents; fi
 rm -f rollback.sh
 prune
 sync .

@@ -37,7 +37,8 @@ pub(super) const WORK: &str = include_str!("work.sh");
 /// `is_layout1` and `each_found`: the generations of a host with layout 1.
 pub(super) const LAYOUT1: &str = include_str!("layout1.sh");
 /// Functions to start, ask and roll back a member.
-pub(super) const MEMBER: &str = concat!(include_str!("spawning.sh"), include_str!("member.sh"));
+pub(super) const MEMBER: &str =
+    concat!(include_str!("spawning.sh"), include_str!("dependents.sh"), include_str!("member.sh"));
 /// The functions of each script that works on a member.
 pub(super) static MEMBER_FUNCTIONS: LazyLock<String> =
     LazyLock::new(|| [ENTER, LISTENS, OPEN_ETCDCTL, MEMBER, RETIRE, LAYOUT1, include_str!("layout1_keep.sh")].concat());

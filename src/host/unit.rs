@@ -1,6 +1,6 @@
 //! The state of etcd's systemd unit.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The output of `systemctl show` for a unit (systemd's D-Bus properties).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -27,6 +27,8 @@ pub struct UnitState {
     pub needs_reload: bool,
     /// Drop-in files of the unit.
     pub drop_ins: String,
+    /// The units of other programs that systemd stops and restarts with this one.
+    pub dependents: BTreeSet<String>,
     /// When the last main process was started, in microseconds since the boot.
     pub started_at: u64,
     /// When the service last became ready, in microseconds since the boot.
@@ -36,7 +38,7 @@ pub struct UnitState {
 impl UnitState {
     /// The properties to ask for.
     pub(super) const PROPERTIES: &'static str = "LoadState,ActiveState,SubState,Result,ExecMainStatus,MainPID,NRestarts,\
-         UnitFileState,FragmentPath,NeedDaemonReload,DropInPaths,Job,\
+         UnitFileState,FragmentPath,NeedDaemonReload,DropInPaths,Job,RequiredBy,RequisiteOf,BoundBy,ConsistsOf,\
          ExecMainStartTimestampMonotonic,ActiveEnterTimestampMonotonic";
 
     pub(super) fn parse(properties: &BTreeMap<&str, &str>) -> Self {
@@ -49,7 +51,9 @@ impl UnitState {
             (number("ExecMainStartTimestampMonotonic"), number("ActiveEnterTimestampMonotonic"));
         // systemd calls it a failure if it had to kill a service that did not stop in time.
         let killed = active == "failed" && text("Result") == "timeout" && was_ready(started_at, ready_at);
+        let dependents = ["RequiredBy", "RequisiteOf", "BoundBy", "ConsistsOf"].map(text).join(" ");
         Self {
+            dependents: units_in(&dependents).filter(|unit| !unit.ends_with("-ha-marks.service")).collect(),
             load: text("LoadState"),
             active: if starts {
                 "activating".to_owned()
@@ -151,4 +155,10 @@ impl UnitState {
 /// Whether the last process became ready, by when it was started and when the service last became ready.
 fn was_ready(started_at: u64, ready_at: u64) -> bool {
     ready_at > 0 && ready_at >= started_at
+}
+
+/// The names of units in a list from a host. systemd quotes those with a backslash.
+pub(super) fn units_in(list: &str) -> impl Iterator<Item = String> {
+    let is_name = |name: &String| name.chars().all(|c| c.is_ascii_alphanumeric() || r":-_.@\".contains(c));
+    list.split_whitespace().map(|name| name.trim_matches('"').replace(r"\\", r"\")).filter(is_name).take(100)
 }

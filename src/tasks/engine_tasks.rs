@@ -29,6 +29,11 @@ impl HostTaskKind {
         Self::Start(start::Start { new: false })
     }
 
+    /// Starts the units that stopped with the member.
+    pub(crate) fn start_dependents() -> Self {
+        Self::StartDependents(super::service::start_dependents::StartDependents)
+    }
+
     /// Waits until the member is healthy.
     pub(crate) fn wait_healthy() -> Self {
         Self::WaitHealthy(wait_healthy::WaitHealthy)

@@ -38,6 +38,7 @@ pub use install::rollback::{BUSY, GRACE, roll_back, rolled_back};
 pub(crate) use membership::remove_member::unusable;
 pub(crate) use restore::discard_old_data::DiscardOldData;
 pub(crate) use service::compact::Compact;
+pub(crate) use service::start_dependents::dependents_warning;
 pub use service::wait_healthy::STEADY;
 pub(crate) use service::wait_healthy::was_turned_away;
 pub use task::Mode;
@@ -134,6 +135,8 @@ tasks! {
         install::confirm::Confirm,
         /// Move leadership to another member if a restart is due.
         service::hand_over_leadership::HandOverLeadership,
+        /// Start the units that systemd has stopped with the member.
+        service::start_dependents::StartDependents,
         /// Do nothing.
         install::record_cluster::RecordCluster,
         /// Activate the staged files of a member that is down, or start it.

@@ -140,6 +140,7 @@ fn unit(machine: &Machine, host: &Host) -> UnitState {
         fragment: if there { HostLayout::of(host).unit_file() } else { String::new() },
         needs_reload: machine.needs_reload(),
         drop_ins: String::new(),
+        dependents: Default::default(),
         started_at: unit.started * 1000,
         ready_at: unit.ready * 1000,
     }

@@ -85,7 +85,12 @@ impl HostCheck<'_> {
                 self.or_objection(ok(name, measured).expected(threshold, Source::ETCD_HA), subjects)
             })
             .collect();
-        for (name, subject) in [("version", Subject::Version), ("last change", Subject::LastChange)] {
+        for (name, subject) in [
+            ("version", Subject::Version),
+            ("last change", Subject::LastChange),
+            ("dependent units", Subject::Dependents),
+            ("files of settings", Subject::Files),
+        ] {
             if self.objects(subject) {
                 all.push(self.or_objection(ok(name, ""), &[subject]));
             }

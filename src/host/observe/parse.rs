@@ -7,7 +7,7 @@ use crate::host::other_host::OtherHost;
 use crate::host::restore::HostRestore;
 use crate::host::spec_record::SpecRecord;
 use crate::host::started::{CertificateSource, decode};
-use crate::host::unit::UnitState;
+use crate::host::unit::{UnitState, units_in};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
@@ -83,6 +83,7 @@ impl HostFacts {
                 },
                 "left-out" => facts.left_out.extend(OtherHost::read(value)),
                 "successors" => facts.successors.extend(OtherHost::read(value)),
+                "dependents" => facts.stopped_dependents.extend(units_in(value)),
                 "destroyed" => facts.destroyed = true,
                 "retired" => facts.retired = Some(value.to_owned()),
                 "old-data" => facts.old_data = true,

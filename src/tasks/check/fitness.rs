@@ -15,6 +15,7 @@ use crate::host::{HostFacts, Space, install_hint};
 use crate::inventory::{Hardening, Host};
 use crate::report::human_bytes;
 use crate::tasks::install::rollback::rolled_back;
+use crate::tasks::service::start_dependents::dependents_warning;
 use common::error::Explain as _;
 use etcd::identity::ClusterId;
 use release::Arch;
@@ -139,6 +140,9 @@ pub(super) fn notes(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     }
     if let Some(message) = facts.rolled_back.as_deref().and_then(rolled_back) {
         note(Subject::LastChange, message);
+    }
+    if let Some(message) = dependents_warning(facts) {
+        note(Subject::Dependents, message);
     }
     if let Some(message) = later_package(facts) {
         note(Subject::Foreign, message);

@@ -30,6 +30,10 @@ pub enum Subject {
     PeerPort,
     /// The result of the last change.
     LastChange,
+    /// Units that stop with the member.
+    Dependents,
+    /// Files that settings name.
+    Files,
 }
 
 /// Whether an objection stops a deploy.

@@ -3,6 +3,7 @@
 systemd-run --quiet --unit="$TIMER-crash" --description='starts etcd after a drill' --on-active=15 systemctl start "$UNIT"
 # The writes before the crash show how long one usually takes.
 sleep 2
+note_dependents
 systemctl kill --signal=KILL "$UNIT"
 # Without this, systemd would restart it at once.
 systemctl stop "$UNIT"

@@ -11,6 +11,7 @@ pub(super) mod reboot;
 pub(super) mod restart;
 pub(super) mod revive;
 pub(super) mod start;
+pub(super) mod start_dependents;
 pub(super) mod stop;
 pub(super) mod stop_found;
 pub(super) mod wait_healthy;

@@ -1,6 +1,7 @@
 # shellcheck shell=sh disable=SC2154
 # Reboots the host, also if this connection ends meanwhile. The member stops first, since systemd would wait longer for it.
 trap '' HUP
+stop_dependents
 drain
 stop_member
 if ! systemctl reboot >/dev/null; then

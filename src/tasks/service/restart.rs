@@ -105,8 +105,9 @@ impl HostTask for Restart {
             &[("LIMIT", &READY_WITHIN.min(limit).as_secs()), ("RENEW", &renewed(node)), ("STEADY", &steady)],
             &(hold + include_str!("restart.sh")),
         );
+        let stopping = if node.facts.unit.dependents.is_empty() { Duration::ZERO } else { super::stop::LIMIT };
         context.progress("restarting");
-        let sample = context.output(Script::new("restart etcd", &text).extend_limit(limit)).await?;
+        let sample = context.output(Script::new("restart etcd", &text).extend_limit(limit + stopping)).await?;
         let number = |name: &str| sample.lines().find_map(|line| line.strip_prefix(name)?.parse().ok());
         context.sample.set(number("MainPID=").filter(|pid| *pid != 0).zip(number("NRestarts=")));
         Ok(())

@@ -4,6 +4,7 @@ if [ -n "$RENEW" ]; then renew_timer "$RENEW"; fi
 if [ -d active/drop-ins ]; then stop_member; fi
 reload
 systemctl reset-failed "$UNIT" 2>/dev/null || :
+stop_dependents
 drain
 hasten_stop &
 code=0
@@ -19,5 +20,7 @@ if [ "$code" = 124 ] && [ "$(systemctl show "$UNIT" -p SubState --value)" = auto
   systemctl --no-block restart "$UNIT"
 fi
 case $code in 0|1|124) ;; *) echo "systemctl restart ended with $code" >&2; exit 1;; esac
+# The controller may not get to start them.
+queue_dependents
 # The facts that follow show whether the same process still runs after STEADY seconds.
 if [ "$code" = 0 ] && [ -n "$STEADY" ]; then systemctl show "$UNIT" -p MainPID,NRestarts; sleep "$STEADY"; fi

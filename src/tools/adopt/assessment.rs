@@ -154,6 +154,10 @@ pub fn changes(read: &[(&Member, &Host, Arc<HostFacts>)], inventory: &Inventory,
             "use copies of the certificates: after you have renewed them in their place, deploy again".to_owned(),
         );
     }
+    let dependents: std::collections::BTreeSet<&String> = facts().flat_map(|facts| &facts.unit.dependents).collect();
+    changes.extend(dependents.into_iter().map(|unit| {
+        format!("restart `{unit}` with its member, since it depends on etcd's unit; `Wants=` there avoids that")
+    }));
     let packages = facts().flat_map(|facts| &facts.packages).filter(|package| package.is_deb);
     changes.extend(
         packages

@@ -181,6 +181,8 @@ fn objections_of_a_deploy_replace_findings() {
         (Subject::ClientPort, "ports"),
         (Subject::PeerPort, "ports"),
         (Subject::LastChange, "last change"),
+        (Subject::Dependents, "dependent units"),
+        (Subject::Files, "files of settings"),
     ];
     for (subject, name) in subjects {
         for (weight, verdict) in [(Weight::Warning, Verdict::Warning), (Weight::Failed, Verdict::Failed)] {

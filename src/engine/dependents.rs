@@ -1,0 +1,47 @@
+//! Brings back the units that depend on etcd. Playbooks do not list this step, so no copy can omit it.
+
+use super::World;
+use super::failure::Failure;
+use super::step::Steps;
+use crate::cluster::Cluster;
+use crate::inventory::Host;
+use crate::tasks::HostTaskKind;
+use futures::future::join_all;
+
+impl<W: World> Steps<'_, W> {
+    /// Notes the hosts that have such units, and that the run may change. The others need no further observation.
+    pub fn find_dependents(&self, cluster: &Cluster<'_>) {
+        let limit = self.engine.limit;
+        for (host, facts) in cluster.observed().filter(|(host, _)| limit.is_empty() || limit.contains(&host.name)) {
+            if !facts.unit.dependents.is_empty() || !facts.stopped_dependents.is_empty() {
+                self.with_dependents.borrow_mut().insert(host.name.clone());
+            }
+        }
+    }
+
+    /// Starts them on this host if its member is back, and waits until they are active.
+    pub async fn start_dependents(&self, host: &Host) -> Option<Failure> {
+        if !self.with_dependents.borrow().contains(&host.name) {
+            return None;
+        }
+        if self.engine.world.facts(host).await.ok()?.stopped_dependents.is_empty() {
+            return None;
+        }
+        let task = HostTaskKind::start_dependents();
+        self.due(host, &task).await.ok()??;
+        self.on_host(host, &task).await.err()
+    }
+
+    /// The same at the end of a playbook. Members may have been stopped outside of a turn, or by an earlier run.
+    pub async fn start_all_dependents(&self, failures: &mut Vec<Failure>) {
+        if failures.iter().any(|failure| failure.source.is_of_lock()) {
+            return;
+        }
+        failures.extend(
+            join_all(self.engine.inventory.hosts.iter().map(|host| self.start_dependents(host)))
+                .await
+                .into_iter()
+                .flatten(),
+        );
+    }
+}

@@ -1,0 +1,50 @@
+//! `start_dependents`: starts the units that systemd has stopped with the member, and waits until they are active.
+
+use crate::cluster::{Change, HostNode};
+use crate::fleet::TaskError;
+use crate::host::{HostFacts, Script};
+use crate::report::one_line;
+use crate::tasks::install::rollback::parameters;
+use crate::tasks::{Decision, HostTask, TaskContext};
+use common::error::ExitStatus;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StartDependents;
+
+/// What the user should know about the units that depend on the member's, if there are any.
+pub(crate) fn dependents_warning(facts: &HostFacts) -> Option<String> {
+    let units =
+        facts.unit.dependents.iter().map(|unit| format!("`{unit}`")).reduce(|all, next| format!("{all}, {next}"))?;
+    Some(format!(
+        "each stop or restart of etcd also stops {units}, which etcd-ha then starts again; `Wants=` in the place of `Requires=`, \
+         `BindsTo=` or `PartOf=` avoids that"
+    ))
+}
+
+impl HostTask for StartDependents {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        let facts = node.facts;
+        if facts.stopped_dependents.is_empty() || !facts.unit.ready() || facts.fenced {
+            return Ok(Decision::Nothing);
+        }
+        let units = Vec::from_iter(facts.stopped_dependents.iter().cloned()).join(", ");
+        Ok(Decision::one(Change::StartDependents, format!("start {units} again")))
+    }
+
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        let limit = context.fleet.options.health_timeout;
+        let text = parameters(node.host, &[("LIMIT", &limit.as_secs())], include_str!("start_dependents.sh"));
+        context.progress("waiting for the units that depend on etcd");
+        let inactive =
+            context.output(Script::new("start the units that depend on etcd", &text).extend_limit(limit)).await?;
+        if inactive.trim().is_empty() {
+            return Ok(());
+        }
+        let units = one_line(inactive.trim());
+        Err(TaskError::problem(
+            ExitStatus::Failed,
+            format!("etcd serves again, but units that stopped with it are not active: {units}"),
+            "`systemctl status` on that host says why; start them before you go on. `--health-timeout` gives them more time",
+        ))
+    }
+}
