@@ -170,6 +170,7 @@ mod tests {
             unit: "x.service".into(),
             paths,
             wal: "/x".into(),
+            setting_files: Vec::new(),
             certificate_sources: Vec::new(),
             is_adopted: false,
             logs: Vec::new(),

@@ -137,6 +137,9 @@ pub struct HostFacts {
     /// The rollback that the host made by itself, if no change was confirmed since: its time in seconds since the epoch,
     /// the digest of the change, and whether the member ever ran with it (`failed` or `untried`).
     pub rolled_back: Option<String>,
+    /// The files in the settings that do not exist, and those that etcd's user may not use.
+    pub missing_files: BTreeSet<String>,
+    pub closed_files: BTreeSet<String>,
     /// Paths that exist but are not files.
     pub odd: Vec<String>,
     /// The unit file's content.

@@ -49,6 +49,34 @@ pub fn log_files(outputs: Option<&String>) -> Vec<String> {
     outputs.into_iter().flat_map(|outputs| outputs.split(',')).filter(is_below).map(str::to_owned).collect()
 }
 
+/// A file that one of etcd's options names, and that etcd-ha does not bring.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SettingFile {
+    pub option: &'static str,
+    pub path: String,
+    pub is_written: bool,
+}
+
+fn setting_files(host: &Host) -> Vec<SettingFile> {
+    let mut files = Vec::new();
+    for option in ["auth-token", "client-crl-file", "peer-crl-file", "log-outputs"] {
+        for part in host.settings.get(option).into_iter().flat_map(|value| value.split(',')) {
+            let path = match option {
+                "auth-token" => part.strip_prefix("pub-key=").or(part.strip_prefix("priv-key=")),
+                "log-outputs" if ["default", "stdout", "stderr", "systemd/journal"].contains(&part) => None,
+                _ => Some(part),
+            };
+            let path = path.filter(|path| !path.is_empty() && !path.starts_with("/dev/"));
+            files.extend(path.map(|path| SettingFile {
+                option,
+                path: path.to_owned(),
+                is_written: option == "log-outputs",
+            }));
+        }
+    }
+    files
+}
+
 /// The paths and names of a member on its host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostLayout {
@@ -62,6 +90,7 @@ pub struct HostLayout {
     pub is_adopted: bool,
     /// The member's log files that are in folders below /var/log.
     pub logs: Vec<String>,
+    pub setting_files: Vec<SettingFile>,
     /// The certificates that are managed elsewhere: their names in a generation, and their paths.
     pub certificate_sources: Vec<(&'static str, String)>,
 }
@@ -82,6 +111,7 @@ impl HostLayout {
             wal,
             is_adopted: host.adopted.is_some(),
             logs: log_files(host.settings.get("log-outputs")),
+            setting_files: setting_files(host),
             certificate_sources: sources.map(|(name, path)| (name, path.to_owned())).collect(),
         }
     }

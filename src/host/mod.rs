@@ -54,7 +54,9 @@ pub use installed::{InstalledFile, InstalledFiles, InstalledKind};
 pub use installer::install_hint;
 pub(crate) use journal::Lines;
 pub use journal::{Begin, Entry, Journal, PATIENCE, Part};
-pub use layout::{BINARIES, FOUND, GENERATION, HostLayout, LAYOUT, LAYOUT1_MARK, MARK, UNIT, USER, is_ours, log_files};
+pub use layout::{
+    BINARIES, FOUND, GENERATION, HostLayout, LAYOUT, LAYOUT1_MARK, MARK, SettingFile, UNIT, USER, is_ours, log_files,
+};
 pub use lock::HostLock;
 pub use lock_holder::{LockHolder, RunName};
 pub use lock_script::apart;

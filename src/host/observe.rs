@@ -92,6 +92,10 @@ impl Observer<'_> {
         let ports: Vec<String> = ports.iter().map(|port| format!("{port:04X}")).collect();
         let routes: Vec<String> = addresses.iter().map(|address| format!("route get {address}")).collect();
         let sources = layout.certificate_sources.iter().map(|(name, path)| format!("{name}:{path} "));
+        // systemd creates the folders of `logs`.
+        let files =
+            layout.setting_files.iter().filter(|file| file.path.starts_with('/') && !layout.logs.contains(&file.path));
+        let files = files.map(|file| format!("{}{}\n", if file.is_written { 'w' } else { 'r' }, file.path));
         with_parameters(
             &[
                 ("DELIMITER", &random_text()),
@@ -100,6 +104,7 @@ impl Observer<'_> {
                 ("ADOPTED", &yes(layout.is_adopted)),
                 ("SOURCES", &sources.collect::<String>()),
                 ("LOGS", &layout.logs.join(" ")),
+                ("SETTING_FILES", &files.collect::<String>()),
                 ("MARK", &MARK),
                 ("LAYOUT1_MARK", &LAYOUT1_MARK),
                 ("UNIT", &layout.unit),

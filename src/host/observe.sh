@@ -90,7 +90,20 @@ done
 # The shell looks up the home folder of a user without a program.
 eval "home=~$ACCOUNT"
 # shellcheck disable=SC2154
-if [ "$home" != "~$ACCOUNT" ] || id -u "$ACCOUNT" >/dev/null 2>&1; then v account "$ACCOUNT"; fi
+if [ "$home" != "~$ACCOUNT" ] || id -u "$ACCOUNT" >/dev/null 2>&1; then v account "$ACCOUNT"; reader=$ACCOUNT; else reader=root; fi
+# unusable ENTRY...: prints the files that etcd could not use. An entry is `r` or `w`, and a path. Only a user without further groups can be tried.
+unusable() {
+  for entry; do
+    f=${entry#?}
+    if [ "$entry" = "w$f" ] && [ ! -e "$f" ]; then f=${f%/*}/; fi
+    if [ ! -e "$f" ]; then
+      v missing-file "${entry#?}"
+    elif [ "$(id -G "$reader")" = "$(id -g "$reader")" ] && ! as_user "$reader" test "-${entry%%/*}" "$f" 2>/dev/null; then
+      v closed-file "${entry#?}"
+    fi
+  done
+}
+with_lines "$SETTING_FILES" unusable
 timer=
 if [ -d /run/systemd/system ]; then
   v booted systemd

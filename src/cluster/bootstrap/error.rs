@@ -130,8 +130,9 @@ impl Explain for BootstrapError {
                 )
             }
             DataProblem::Moved { what, was, .. } if problem.moves_data() => format!(
-                "set the inventory's {what} to `{was}` again: a deploy does not move a member. To get another folder, one host \
-                 at a time: `etcd-ha remove {host}`, add the host again with the new `paths`, then `etcd-ha replace {host}`"
+                "set the inventory's {what} to `{was}` again: a deploy does not move a member. To get another folder, move one \
+                 host at a time, and only once the one before is back: `etcd-ha remove HOST`, add the host again with the new \
+                 `paths` under that host, then `etcd-ha replace HOST`"
             ),
             DataProblem::Moved { what, was, .. } => {
                 format!("set the inventory's {what} to `{was}` again: a deploy does not move a member")

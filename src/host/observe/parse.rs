@@ -126,6 +126,8 @@ impl HostFacts {
                 "checked" => checked = earlier,
                 "layout" => facts.layout = value.parse().ok(),
                 "rolled-back" => facts.rolled_back = Some(value.to_owned()),
+                "missing-file" => _ = facts.missing_files.insert(value.to_owned()),
+                "closed-file" => _ = facts.closed_files.insert(value.to_owned()),
                 "odd" => facts.odd.push(value.to_owned()),
                 "unit-text" => facts.unit_text = Some(decode(value)),
                 "environment" => facts.environment = Some(decode(value)),

@@ -21,6 +21,7 @@ pub(super) fn script_below(root: &str) -> String {
             wal_name: "wal".to_owned(),
         },
         wal: path("data/member/wal"),
+        setting_files: Vec::new(),
         certificate_sources: Vec::new(),
         is_adopted: false,
         logs: Vec::new(),

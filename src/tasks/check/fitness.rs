@@ -130,6 +130,7 @@ pub(super) fn quota_below_database(node: &HostNode<'_>) -> Option<Objection> {
 /// Problems that do not stop a deploy.
 pub(super) fn notes(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     let mut notes = surroundings::notes(host, facts);
+    notes.extend(super::setting_files::objections(host, facts).into_iter().filter(|one| one.weight == Weight::Warning));
     let mut note = |subject, message: String| notes.push(Objection::warning(subject, message));
     if let Some(skew) = facts.clock_skew.filter(|skew| skew.abs() > NOTED_SKEW) {
         note(Subject::Clock, format!("its clock is {:.1} s {} the controller's", skew.abs(), direction(skew)));

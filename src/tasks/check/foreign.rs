@@ -1,6 +1,7 @@
 //! What is on a host that etcd-ha did not set up: another etcd, packages, units, files, links and listeners.
 
-use super::objection::{Objection, Subject};
+use super::objection::{Objection, Subject, Weight};
+use super::{setting_files, taken_ports};
 use crate::host::{BINARIES, FOUND, FileKind, HostFacts, HostLayout, USER, is_ours};
 use crate::inventory::Host;
 
@@ -76,13 +77,13 @@ fn package(host: &Host, facts: &HostFacts) -> Option<Objection> {
     Some(Objection::failed(Subject::Foreign, message).hint(hint))
 }
 
-/// Units, files, links and listeners that etcd-ha did not create.
+/// Units, files, links and listeners that etcd-ha did not create, and that are in the way or unusable.
 pub(crate) fn foreign(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     let layout = HostLayout::of(host);
     let mut foreign = Vec::new();
+    let hint = "etcd-ha touches nothing that it did not set up: stop and disable what is there before you move it aside, \
+                or choose other `paths` and ports; `etcd-ha adopt` writes an inventory for an etcd that is to stay";
     let mut found = |subject, message| {
-        let hint = "etcd-ha touches nothing that it did not set up: stop and disable what is there before you move it aside, \
-                    or choose other `paths` and ports; `etcd-ha adopt` writes an inventory for an etcd that is to stay";
         foreign.push(Objection::failed(subject, message).hint(hint.to_owned()));
     };
     let unit_file = layout.unit_file();
@@ -126,14 +127,7 @@ pub(crate) fn foreign(host: &Host, facts: &HostFacts) -> Vec<Objection> {
             }
         }
     }
-    if !facts.unit.runs() {
-        let ports = [(Subject::ClientPort, host.client_port, "client"), (Subject::PeerPort, host.peer_port, "peer")];
-        let metrics = host.metrics.map(|metrics| (Subject::ClientPort, metrics.port, "metrics"));
-        for (subject, port, whose) in ports.into_iter().chain(metrics) {
-            if facts.listening.contains(&port) {
-                found(subject, format!("something else listens on the {whose} port {port}"));
-            }
-        }
-    }
+    foreign.extend(taken_ports::objections(host, facts, hint));
+    foreign.extend(setting_files::objections(host, facts).into_iter().filter(|one| one.weight == Weight::Failed));
     foreign
 }
