@@ -220,6 +220,7 @@ mod tests {
             command: "deploy".into(),
             version: "3.5.16".into(),
             inventory: None,
+            specs: None,
             exit: end.map(|(exit, _)| exit),
             result: end.map(|(_, result)| result.into()),
             from: "10.0.0.1".into(),

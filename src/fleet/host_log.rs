@@ -48,6 +48,9 @@ pub struct Note {
     /// The digest of the inventory, if the run deploys it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub inventory: Option<String>,
+    /// The digest of the members' specs, which have more keys than that one covers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub specs: Option<String>,
     /// The exit code for this host, once the run has ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exit: Option<u8>,
@@ -80,6 +83,7 @@ impl Note {
             command: run.command.clone(),
             version: version.to_owned(),
             inventory: None,
+            specs: None,
             exit: None,
             result: None,
             from: String::new(),
@@ -97,7 +101,7 @@ impl Note {
     /// Makes every text a single line of limited width.
     fn limited(mut self) -> Self {
         let texts = [&mut self.run, &mut self.by, &mut self.command, &mut self.version, &mut self.from];
-        for text in texts.into_iter().chain(&mut self.inventory).chain(&mut self.result) {
+        for text in texts.into_iter().chain(&mut self.inventory).chain(&mut self.specs).chain(&mut self.result) {
             *text = cut(&one_line(text), MAX_WIDTH, "…");
         }
         self

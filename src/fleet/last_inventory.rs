@@ -30,10 +30,12 @@ pub(super) fn digest(inventory: &Inventory) -> String {
 /// The warning if this inventory may be an older copy. `options` are the etcd options that it changes. `notes` are the
 /// records of a host, which are not trusted: they only lead to a warning.
 #[must_use]
-pub(super) fn warning(notes: &[Note], digest: &str, by: &str, options: &[String]) -> Option<String> {
+pub(super) fn warning(notes: &[Note], digest: &str, specs: &str, by: &str, options: &[String]) -> Option<String> {
     let deployed = || notes.iter().rev().filter(|note| note.inventory.is_some());
     let last = deployed().next()?;
-    let same = |note: &&Note| note.inventory.as_deref() == Some(digest);
+    let same = |note: &&Note| {
+        note.inventory.as_deref() == Some(digest) && note.specs.as_deref().is_none_or(|own| own == specs)
+    };
     let before = deployed().find(same);
     if same(&last) || (before.is_none() && last.by == by) {
         return None;
@@ -123,10 +125,13 @@ mod tests {
                 Some(last("bob", 10) + "if this one is older, it reverts later changes"),
             ),
         ] {
-            assert_eq!(warning(&notes(noted), "this", "ada", &[]), want, "{what}");
+            assert_eq!(warning(&notes(noted), "this", "", "ada", &[]), want, "{what}");
         }
+        let with_specs: Vec<_> =
+            notes("ada:this ada:two").into_iter().map(|note| Note { specs: Some("old".into()), ..note }).collect();
+        assert_eq!(warning(&with_specs, "this", "with a unit", "ada", &[]), None);
         let options = ["quota-backend-bytes".to_owned()];
-        let text = warning(&notes("bob:two"), "this", "ada", &options).unwrap();
+        let text = warning(&notes("bob:two"), "this", "", "ada", &options).unwrap();
         assert!(text.ends_with("later changes (changed options: quota-backend-bytes)"), "{text}");
     }
 

@@ -4,6 +4,7 @@ use super::host_log::{Note, append, check_format, file, tail};
 use super::last_inventory::{digest, returning, warning};
 use super::{Fleet, TaskError};
 use crate::desired::config;
+use crate::desired::next_record::digest_of_specs;
 use crate::host::{Connection, OtherHost, RunName, Script};
 use crate::inventory::Host;
 use crate::report::Event;
@@ -114,7 +115,8 @@ impl Fleet {
 
     fn note(&self, run: &RunName) -> Note {
         let inventory = deploys(run).then(|| digest(&self.inventory));
-        Note { inventory, ..Note::begins(run, &self.inventory.version.to_string(), OffsetDateTime::now_utc()) }
+        let specs = deploys(run).then(|| digest_of_specs(&self.inventory));
+        Note { inventory, specs, ..Note::begins(run, &self.inventory.version.to_string(), OffsetDateTime::now_utc()) }
     }
 
     /// Such a change does not look for the cluster's version, so it records none if the inventory names none.
@@ -131,6 +133,10 @@ impl Fleet {
         if let Some(warning) = self.brings_back().await {
             return Some(warning);
         }
+        // The user has asked to go back.
+        if self.options.downgrade {
+            return None;
+        }
         let notes = self.notes(host).await.ok()?;
         let facts = self.last_facts(host).await;
         let current = facts.as_ref().and_then(|facts| facts.environment.as_deref());
@@ -142,7 +148,7 @@ impl Fleet {
         });
         let changes = current.zip(desired).map(|(current, desired)| config::option_changes(current, &desired));
         let options: Vec<String> = changes.into_iter().flatten().map(|change| change.name).collect();
-        warning(&notes, &digest(&self.inventory), &run.by, &options)
+        warning(&notes, &digest(inventory), &digest_of_specs(inventory), &run.by, &options)
     }
 
     /// The warning if the inventory has a host that left the cluster.
