@@ -83,7 +83,7 @@ fn help(words: &str) -> String {
 fn reference_pages_are_current() {
     let topic = |title: &str, topic: &str| format!("# {title}\n\n```text\n{}```\n", help(&format!("help {topic}")));
     for (name, text) in [
-        ("inventory", topic("Inventory", "inventory")),
+        ("inventory", topic("Inventory", "inventory") + &crate::edits::reference()),
         ("playbook", topic("Playbook", "playbook")),
         ("exit-codes", topic("Exit codes", "exit-codes")),
         ("environment", topic("Environment variables", "environment")),

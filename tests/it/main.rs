@@ -4,6 +4,7 @@ mod cli;
 mod compat;
 mod cycles;
 mod docs;
+mod edits;
 mod faults;
 mod fuzz;
 mod hostile;
