@@ -6,9 +6,11 @@ use crate::restoring::{self, RestoreStep};
 use crate::site::{Event, Site};
 use etcd_ha::cluster::HostNode;
 use etcd_ha::cluster::left_out::host_of;
-use etcd_ha::host::{FOUND, OtherHost, digest_of};
+use etcd_ha::desired::next_record::Occasion;
+use etcd_ha::host::{FOUND, OtherHost, SpecRecord, digest_of};
 use etcd_ha::tasks::{GRACE, HostTaskKind};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a reboot takes, in milliseconds.
@@ -24,8 +26,10 @@ pub enum Step {
     Stage(String, Rc<HostFiles>),
     /// Makes the old installation the active generation.
     KeepFound,
-    /// Fails unless the generation is staged.
-    CheckStaged(String),
+    /// Replaces the record of specs.
+    StoreSpecs(Arc<SpecRecord>),
+    /// Does that if there is a new record, and then fails unless the generation is staged.
+    BeginActivation(String, Option<Arc<SpecRecord>>),
     /// Keeps the active generation as the fallback, or as `newer` during a rollback, unless an earlier one is kept.
     Keep {
         newer: bool,
@@ -72,16 +76,22 @@ pub enum Step {
 pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: Option<Rc<HostFiles>>) -> Vec<Step> {
     let host_files = || host_files.clone().expect("the task needs the desired files");
     let generation = || node.desired().expect("the task needs it").generation_on(node.host, node.facts);
+    let record = |occasion: &Occasion| node.next_record(occasion, &generation());
     match task {
         HostTaskKind::PrepareHost(_) => vec![Step::Prepare],
         HostTaskKind::StageRelease(_) => vec![Step::Unpack(host_files())],
         HostTaskKind::StageConfig(_) => vec![Step::Stage(generation(), host_files())],
         HostTaskKind::KeepFound(_) => vec![Step::StopTimer, Step::KeepFound],
-        HostTaskKind::Activate(_) => {
-            let join = node.desired().ok().map(|desired| desired.join.clone()).filter(|_| node.starts_first());
-            activate(node, generation(), false, join)
+        HostTaskKind::Activate(task) if task.only_stores_spec(node) => {
+            vec![Step::StoreSpecs(record(&task.occasion).into())]
         }
-        HostTaskKind::ActivateCertificates(_) => activate(node, generation(), false, None),
+        HostTaskKind::Activate(task) => {
+            let join = node.desired().ok().map(|desired| desired.join.clone()).filter(|_| node.starts_first());
+            activate(node, generation(), false, join, Some(record(&task.occasion)))
+        }
+        HostTaskKind::ActivateCertificates(_) => {
+            activate(node, generation(), false, None, Some(record(&Occasion::Maintenance)))
+        }
         HostTaskKind::Start(_) => start(node),
         HostTaskKind::Restart(_) if node.turn.is_some_and(|turn| turn.without_quorum) => start(node),
         HostTaskKind::Restart(_) => [renew(node), vec![Step::Reload, Step::Restart]].concat(),
@@ -90,11 +100,14 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: Option<Rc<Hos
             let staying = members.flat_map(|members| members.list()).filter_map(host_of).collect();
             vec![Step::Disable, Step::Stop, Step::NoteSuccessors(staying), Step::PutAside]
         }
+        HostTaskKind::ActivatePrevious(task) if task.spec_only => {
+            Vec::from_iter(task.record(node).map(|record| Step::StoreSpecs(record.into())))
+        }
         HostTaskKind::ActivatePrevious(_) if node.facts.fallback.is_some() && node.facts.unconfirmed().is_some() => {
             vec![Step::RollBack]
         }
-        HostTaskKind::ActivatePrevious(_) => {
-            activate(node, node.facts.previous.clone().expect("it is checked"), true, None)
+        HostTaskKind::ActivatePrevious(task) => {
+            activate(node, node.facts.previous.clone().expect("it is checked"), true, None, task.record(node))
         }
         HostTaskKind::Stop(_) => vec![Step::StopTimer, Step::Stop],
         HostTaskKind::Crash(_) => vec![Step::Kill],
@@ -109,10 +122,16 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: Option<Rc<Hos
     }
 }
 
-pub fn activate(node: &HostNode<'_>, generation: String, newer: bool, join: Option<String>) -> Vec<Step> {
+pub fn activate(
+    node: &HostNode<'_>,
+    generation: String,
+    newer: bool,
+    join: Option<String>,
+    record: Option<SpecRecord>,
+) -> Vec<Step> {
     let takes_over = node.facts.installation().is_foreign() && !newer && node.cluster.local.restore.is_none();
     let mut steps = if takes_over { vec![Step::StopTimer, Step::KeepFound] } else { Vec::new() };
-    steps.push(Step::CheckStaged(generation.clone()));
+    steps.push(Step::BeginActivation(generation.clone(), record.map(Arc::new)));
     let turn =
         node.turn.filter(|_| takes_over || node.facts.active.as_ref().is_some_and(|active| *active != generation));
     if turn.is_some() || node.facts.kept().is_some() {
@@ -172,10 +191,17 @@ impl Site {
             }
             Step::Stage(name, host_files) => _ = disk.generations.insert(name.clone(), (**host_files).clone()),
             Step::KeepFound => (disk.hides_found, disk.active) = (false, Some(FOUND.to_owned())),
-            Step::CheckStaged(name) if !disk.generations.contains_key(name) => {
-                return Err("the generation is not staged");
+            Step::StoreSpecs(record) => {
+                self.ledger.note_activation(place, disk, disk.active.as_deref().unwrap_or_default());
+                disk.specs = Some(record.clone());
             }
-            Step::CheckStaged(_) => {}
+            Step::BeginActivation(name, record) => {
+                self.ledger.note_activation(place, disk, name);
+                disk.specs = record.clone().or(disk.specs.take());
+                if !disk.generations.contains_key(name) {
+                    return Err("the generation is not staged");
+                }
+            }
             Step::Keep { newer } => {
                 if !newer && disk.newer.is_some() {
                     if disk.newer != disk.active {
@@ -230,7 +256,10 @@ impl Site {
             }
             Step::NoteSuccessors(hosts) if hosts.is_empty() || !disk.prepared => {}
             Step::NoteSuccessors(hosts) => (disk.successors, disk.left_out) = (hosts.clone(), Vec::new()),
-            Step::DropPrevious => disk.previous = None,
+            Step::DropPrevious => {
+                disk.previous = None;
+                self.ledger.end_deploy();
+            }
             Step::Kill => {
                 self.check_shutdown(place, true);
                 self.crash(place, "signal: killed");
@@ -251,6 +280,7 @@ impl Site {
             }
             Step::DeleteFiles => {
                 disk.delete_files();
+                self.ledger.forget_host(place);
                 machine.served &= disk.data.is_some();
             }
             Step::NoteLeftOut(hosts) => disk.left_out.clone_from(hosts),

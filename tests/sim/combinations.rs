@@ -229,6 +229,7 @@ impl Site {
         let (name, files) = machine.disk.files().expect("it is deployed").of_layout1();
         machine.process.iter_mut().for_each(|process| process.environment = files.environment.clone());
         (machine.disk.active, machine.disk.generations) = (Some(name.clone()), [(name, files)].into());
+        machine.disk.specs = None;
         machine.install_unit();
         self.clear_facts(place);
     }

@@ -16,9 +16,17 @@ use etcd_ha::operations::{Data, Intent, NamedHost, Request, TakeOver};
 use etcd_ha::playbook::Playbook;
 use std::sync::Arc;
 
-/// The built-in playbooks that commands run as they are.
-const PLAYBOOKS: [&str; 8] =
-    ["restart", "rollback", "rollback", "start", "drill", "reboot", "reboot-all", "reboot-if-required"];
+/// The commands that take no arguments. Users' copies of the playbook `rollback` run without the planning of that command.
+const PLAIN: [Command; 8] = [
+    Command::Playbook("restart"),
+    Command::Rollback,
+    Command::Playbook("rollback"),
+    Command::Playbook("start"),
+    Command::Playbook("drill"),
+    Command::Playbook("reboot"),
+    Command::Playbook("reboot-all"),
+    Command::Playbook("reboot-if-required"),
+];
 
 /// Hosts are given by their places.
 #[derive(Debug, Clone)]
@@ -30,6 +38,7 @@ pub enum Command {
     DeployOn(Vec<usize>),
     Upgrade(String),
     Playbook(&'static str),
+    Rollback,
     Repair,
     /// The same with `--take-over`.
     TakingOver(Box<Command>),
@@ -84,6 +93,7 @@ impl Command {
             }
             Self::Discarding(command) => return Request { discards_writes: true, ..command.request(inventory, nonce) },
             Self::Playbook(name) => Intent::Playbook(playbook(name)),
+            Self::Rollback => Intent::Rollback,
             Self::Repair => Intent::Repair,
             Self::PutBack => Intent::PutBack(Wanted {
                 backup: "latest".to_owned(),
@@ -150,7 +160,7 @@ impl Command {
             ["deploy", "--limit", hosts] => return Self::DeployOn(hosts.split(',').map(host).collect()),
             ["upgrade", version] => return Self::Upgrade(version.to_owned()),
             ["repair"] => return Self::Repair,
-            ["rollback"] => return Self::Playbook("rollback"),
+            ["rollback"] => return Self::Rollback,
             ["remove", word] => return Self::Remove { host: host(word), forget: false },
             ["replace", word] => return Self::Replace { host: host(word), with: None },
             ["recover", ..] => Data::Survivor { from: value("--from").map(str::to_owned) },
@@ -202,8 +212,8 @@ impl Command {
                 Self::Deploy { prune: false },
                 Self::Deploy { prune: false },
                 Self::Deploy { prune: true },
-                Self::Playbook(random.pick(&PLAYBOOKS)),
-                Self::Playbook(random.pick(&PLAYBOOKS)),
+                PLAIN[random.below(PLAIN.len())].clone(),
+                PLAIN[random.below(PLAIN.len())].clone(),
                 Self::Stop(Some(host).filter(|_| random.percent(50))),
                 if random.percent(50) { Self::Destroy { data: random.percent(50) } } else { undo },
                 Self::Remove { host, forget: false },

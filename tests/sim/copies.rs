@@ -137,7 +137,11 @@ impl Site {
         };
         let is_deploy = matches!(
             command,
-            Command::Deploy { .. } | Command::DeployOn(_) | Command::Upgrade(_) | Command::Playbook(_)
+            Command::Deploy { .. }
+                | Command::DeployOn(_)
+                | Command::Upgrade(_)
+                | Command::Playbook(_)
+                | Command::Rollback
         );
         let undone = [
             (18, "accepts the revoked client"),

@@ -41,6 +41,8 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
         rolled_back: disk.rolled_back.as_ref().map(|digest| format!("0 {digest} failed")),
         unit_text: disk.unit.as_ref().map(|text| text.text.clone()),
         environment: disk.files().map(|files| files.environment.text.clone()),
+        previous_environment: disk.previous_files().map(|files| files.environment.text.clone()),
+        specs: disk.specs.clone(),
         revoked: disk.files().map(|files| files.revoked.clone()).unwrap_or_default(),
         pki_record: disk.pki_record.clone(),
         join: disk.join.clone(),
@@ -102,7 +104,7 @@ pub fn installed(disk: &Disk) -> InstalledFiles {
     let kinds = [
         (InstalledKind::Unit, disk.unit.is_some()),
         (InstalledKind::Release, !disk.releases.is_empty()),
-        (InstalledKind::Config, has_config || disk.restores.notes().next().is_some()),
+        (InstalledKind::Config, has_config || disk.specs.is_some() || disk.restores.notes().next().is_some()),
         (InstalledKind::Record, disk.active.is_some()),
         (InstalledKind::Data, disk.has_any_data()),
     ];

@@ -29,7 +29,7 @@ impl Site {
         machine.process.iter_mut().for_each(|process| process.environment = files.environment.clone());
         let disk = &mut machine.disk;
         (disk.active, disk.generations) = (Some(FOUND.to_owned()), [(FOUND.to_owned(), files)].into());
-        (disk.prepared, disk.hides_found) = (false, true);
+        (disk.prepared, disk.hides_found, disk.specs) = (false, true, None);
         machine.install_unit();
         self.clear_facts(place);
     }

@@ -58,6 +58,13 @@ impl Runner {
                     _ => change.all("was not rebooted", |host| is(host).boot > was(host).boot),
                 }
             }
+            Command::Rollback => {
+                // A host that only the inventory has does not join.
+                let mut hosts = change.hosts.clone();
+                hosts.retain(|host| change.members().contains(host) || is(*host).disk.data.is_some());
+                change.all("is not healthy", |host| !hosts.contains(&host) || after.is_healthy(host))?;
+                after.has_undone_last_deploy(before, &hosts)
+            }
             Command::Repair => {
                 let members = change.members();
                 let is_pending =

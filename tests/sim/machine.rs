@@ -4,7 +4,7 @@ use crate::host_files::{HostFiles, Release, Text};
 use crate::restoring::Restores;
 use crate::trust::Cas;
 use etcd::identity::{ClusterId, MemberId};
-use etcd_ha::host::{FOUND, HostFacts, OtherHost, digest_of};
+use etcd_ha::host::{FOUND, HostFacts, OtherHost, SpecRecord, digest_of};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -58,6 +58,7 @@ pub struct Disk {
     pub fallback: Option<String>,
     pub newer: Option<String>,
     pub previous: Option<String>,
+    pub specs: Option<Arc<SpecRecord>>,
     /// Whether the rollback script exists.
     pub rollback: bool,
     /// The digest of the change that the host rolled back by itself.
@@ -214,6 +215,11 @@ impl Disk {
     /// The active files.
     pub fn files(&self) -> Option<&HostFiles> {
         self.generations.get(self.active.as_ref()?)
+    }
+
+    /// The files from before the last change, whether that is confirmed or not.
+    pub fn previous_files(&self) -> Option<&HostFiles> {
+        self.generations.get(self.fallback.as_ref().or(self.previous.as_ref())?)
     }
 
     pub fn active_digest(&self) -> Option<String> {

@@ -21,6 +21,7 @@ mod fulfilled;
 mod history;
 mod host_files;
 mod invariants;
+mod ledger;
 mod machine;
 mod member_list;
 mod mutants;
@@ -32,6 +33,7 @@ mod random;
 mod repairs;
 mod request;
 mod restoring;
+mod rollbacks;
 mod runner;
 mod scenario;
 mod sequence;
@@ -132,6 +134,11 @@ fn no_history_of_a_rotation_splits_the_members() {
 #[test]
 fn no_history_of_an_outvoted_member_loses_its_writes() {
     check("no_history_of_an_outvoted", Runner::run_outvoted, |histories| histories.div_ceil(50));
+}
+
+#[test]
+fn no_history_of_a_rollback_undoes_more_than_the_last_deploy() {
+    check("no_history_of_a_rollback", Runner::run_rollback, |histories| histories.div_ceil(200));
 }
 
 /// The number of combinations among so many histories.

@@ -246,6 +246,24 @@ fn a_step_without_its_question_is_detected() {
     detect(is_of_consent, [Mutant { what, from: 1, apply: |runner| runner.next_pass = unasked, invariants: &[21] }]);
 }
 
+#[test]
+fn a_rollback_of_an_older_deploy_is_detected() {
+    /// Has each host undo its own last change.
+    fn per_host(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+        let mut request = request.clone();
+        if matches!(request.intent, Intent::Rollback) {
+            request.intent = Intent::Playbook(Playbook::built_in("rollback").unwrap());
+        }
+        next_pass(&request, cluster, evidence)
+    }
+    let is_of_result: Play = |runner, seed, trace| {
+        let (violation, trace) = runner.run_rollback(seed, trace);
+        (violation.filter(|violation| violation.invariant == 8), trace)
+    };
+    let what = "a rollback of each host's last change";
+    detect(is_of_result, [Mutant { what, from: 1, apply: |runner| runner.next_pass = per_host, invariants: &[8] }]);
+}
+
 /// The decision, with this hint in place of a repair's pass that `is_replaced` selects.
 fn giving_up(mut next: Next, request: &Request, is_replaced: fn(&Pass) -> bool, hint: &str) -> Next {
     if matches!(request.intent, Intent::Repair) && next.passes.iter().flatten().any(is_replaced) {

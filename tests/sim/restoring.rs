@@ -11,6 +11,7 @@ use data_encoding::BASE64;
 use etcd_ha::cluster::HostNode;
 use etcd_ha::cluster::restore::Action;
 use etcd_ha::desired::Founding;
+use etcd_ha::desired::next_record::Occasion;
 use etcd_ha::host::{HostFacts, HostRestore, RestoreRecord, Stage};
 use etcd_ha::tasks::HostTaskKind;
 use std::collections::BTreeMap;
@@ -78,7 +79,8 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>) -> Option<Vec<Step>> {
     let swap = || {
         let generation = node.desired().expect("the task needs it").generation_on(node.host, node.facts);
         let data = own(&[RequireStopped, Fence(true), MoveToOld, MoveFromNew, DropHistory]);
-        [data, activate(node, generation, false, None), own(&[Write(Stage::Swapped)])].concat()
+        let record = node.next_record(&Occasion::Restore, &generation);
+        [data, activate(node, generation, false, None, Some(record)), own(&[Write(Stage::Swapped)])].concat()
     };
     let steps = match task {
         HostTaskKind::StageData(_) => {
@@ -187,6 +189,7 @@ impl Site {
             RestoreStep::MoveToNew if restores.folder()?.new.is_none() => restores.folder()?.new = data.take(),
             RestoreStep::MoveFromOld if restores.folder()?.old.is_some() => *data = restores.folder()?.old.take(),
             RestoreStep::DropHistory => {
+                self.ledger.end_deploy();
                 let disk = &mut machine.disk;
                 (disk.fallback, disk.newer, disk.previous, disk.join, disk.rollback, disk.rolled_back) =
                     Default::default();

@@ -236,6 +236,9 @@ impl<'a> Sequence<'a> {
         if !agrees && site.controller.steps > 0 {
             site.invariants.report(12, "the run changed a host, although the user said no".to_owned());
         }
+        if exit == ExitStatus::Done && matches!(command, Command::Deploy { .. }) {
+            site.ledger.end_deploy();
+        }
         site.check_nothing_is_undone(command, before);
         if !site.was_quiet_since(before) {
             return false;
@@ -388,6 +391,8 @@ impl Site {
     /// What the user has done or agreed to by typing the command.
     fn prepare_for(&mut self, command: &Command, hosts: &[usize], agrees: bool, clock: Clock) {
         self.invariants.forget_changes();
+        let is_deploy = matches!(command, Command::Deploy { .. } | Command::DeployOn(_));
+        self.ledger.deploying = is_deploy.then(|| self.inventory.clone());
         let is_served = self.clients.written.is_some_and(|written| self.serves_clients(written.cluster));
         if is_served && !self.is_restoring(hosts) {
             self.clients.consent = Consent::default();

@@ -5,6 +5,7 @@ use crate::fault::{Fault, Trigger};
 use crate::folder::Folder;
 use crate::host_files::Variant;
 use crate::invariants::Invariants;
+use crate::ledger::Ledger;
 use crate::machine::{Bad, Machine, Phase, Process, Stage, Time};
 use crate::member_list::Cluster;
 use crate::random::Random;
@@ -67,6 +68,7 @@ pub struct Site {
     pub may_take_over: bool,
     pub invariants: Invariants,
     pub clients: Clients,
+    pub ledger: Ledger,
     /// The text of the user's inventory, in a sequence.
     pub inventory: String,
     /// The backups, the oldest first.
@@ -133,6 +135,7 @@ impl Site {
             may_take_over: false,
             invariants: Invariants::default(),
             clients: Clients::default(),
+            ledger: Ledger::default(),
             inventory: String::new(),
             backups: Vec::new(),
             folder: Folder::First,

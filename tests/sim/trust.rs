@@ -151,6 +151,7 @@ async fn rotate(sequence: &Sequence<'_>, random: &mut Random) {
         sequence.pause(random.pick(&[100, 3000, 30_000])).await;
         let others = [
             Command::Deploy { prune: false },
+            Command::Rollback,
             Command::Playbook("rollback"),
             Command::Playbook("restart"),
             Command::Repair,
