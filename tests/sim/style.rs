@@ -26,9 +26,11 @@ pub fn exit_of(ended: &Ended) -> ExitStatus {
 
 /// The changes of members. Their order follows the leader, which may change at any time.
 pub fn steps(outcome: &Outcome) -> BTreeSet<String> {
-    use Change::{Confirm, DisarmCorrupt, Fetch, Harmless, MoveLeadership, Stage};
+    use Change::{Confirm, DisarmCorrupt, Fetch, Harmless, MoveLeadership, Stage, StartDependents};
     // A simulated alarm ends with its member. That of etcd has to be disarmed.
-    let is_step = |change| !matches!(change, Fetch | Harmless | Stage | MoveLeadership | Confirm | DisarmCorrupt);
+    let is_step = |change| {
+        !matches!(change, Fetch | Harmless | Stage | MoveLeadership | Confirm | DisarmCorrupt | StartDependents)
+    };
     let changes = outcome.run.plan.pending.iter().filter(|pending| is_step(pending.change));
     changes.map(|pending| format!("{:?} on {}", pending.change, pending.host)).collect()
 }
