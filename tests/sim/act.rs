@@ -55,6 +55,11 @@ pub enum Step {
     RollBack,
     Disable,
     Stop,
+    /// The same without a note of the units that stop with the member.
+    StopForGood,
+    /// Starts the noted units. They stay on the list.
+    QueueDependents,
+    StartDependents,
     /// Moves the data aside, so that etcd never uses it again.
     PutAside,
     /// Notes the members that stay, on a host that leaves.
@@ -94,7 +99,11 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: Option<Rc<Hos
         }
         HostTaskKind::Start(_) => start(node),
         HostTaskKind::Restart(_) if node.turn.is_some_and(|turn| turn.without_quorum) => start(node),
-        HostTaskKind::Restart(_) => [renew(node), vec![Step::Reload, Step::Restart]].concat(),
+        HostTaskKind::Restart(_) => {
+            let queue = (!node.facts.unit.dependents.is_empty()).then_some(Step::QueueDependents);
+            renew(node).into_iter().chain([Step::Reload, Step::Restart]).chain(queue).collect()
+        }
+        HostTaskKind::StartDependents(_) => vec![Step::StartDependents],
         HostTaskKind::RetireData(_) => {
             let members = node.cluster.members.iter().filter(|_| node.cluster.leaving().is_some());
             let staying = members.flat_map(|members| members.list()).filter_map(host_of).collect();
@@ -113,7 +122,7 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: Option<Rc<Hos
         HostTaskKind::Crash(_) => vec![Step::Kill],
         HostTaskKind::Reboot(_) => vec![Step::Stop, Step::Reboot],
         HostTaskKind::RemoveMemberFiles(task) => {
-            let stop = [Step::StopTimer, Step::Disable, Step::Stop, Step::DeleteUnit];
+            let stop = [Step::StopTimer, Step::Disable, Step::StopForGood, Step::DeleteUnit];
             stop.into_iter().chain(task.data.then_some(Step::DeleteData)).chain([Step::DeleteFiles]).collect()
         }
         HostTaskKind::Confirm(_) => vec![Step::StopTimer, Step::Confirm],
@@ -175,8 +184,10 @@ impl Site {
         self.check_takeover(place, step);
         let now = self.now;
         let healthy = self.is_healthy(place);
-        let changes_member =
-            matches!(step, Step::Stop | Step::Restart | Step::Kill | Step::Activate(_) | Step::Disable);
+        let changes_member = matches!(
+            step,
+            Step::Stop | Step::StopForGood | Step::Restart | Step::Kill | Step::Activate(_) | Step::Disable
+        );
         let deletes = matches!(step, Step::DeleteData | Step::Restore(RestoreStep::DeleteAllFolders));
         if (changes_member && healthy) || deletes {
             self.controller.harm.get_or_insert_with(|| format!("ran {} on node{:02}", name(step), place + 1));
@@ -233,20 +244,18 @@ impl Site {
             Step::Confirm => disk.confirm(),
             // A member that serves in the meantime keeps running.
             Step::StopForStart if ready || healthy => {}
-            Step::StopForStart => {
-                self.check_shutdown(place, true);
-                self.stop(place);
-            }
+            Step::StopForStart | Step::Stop => self.stop_member(place, true),
             Step::Start if ready => {}
             Step::Start => self.start_member(place),
             Step::Restart => {
-                self.check_shutdown(place, true);
-                self.stop(place);
+                self.stop_member(place, true);
                 self.start_member(place);
             }
             Step::OpenPorts(rules) => disk.open_ports.clone_from(rules),
             Step::Disable => machine.unit.enabled = false,
-            Step::Stop => {
+            Step::QueueDependents => machine.dependent.queue(),
+            Step::StartDependents => machine.dependent.start_and_unlist(),
+            Step::StopForGood => {
                 self.check_shutdown(place, true);
                 self.stop(place);
             }
@@ -261,6 +270,7 @@ impl Site {
                 self.ledger.end_deploy();
             }
             Step::Kill => {
+                machine.dependent.take_down();
                 self.check_shutdown(place, true);
                 self.crash(place, "signal: killed");
                 self.stop(place);
@@ -280,6 +290,7 @@ impl Site {
             }
             Step::DeleteFiles => {
                 disk.delete_files();
+                machine.dependent.lose_member();
                 self.ledger.forget_host(place);
                 machine.served &= disk.data.is_some();
             }
@@ -302,6 +313,13 @@ impl Site {
         machine.disk.rollback = true;
         (machine.timer, machine.timer_since) = (Some(self.now + after), Some(self.now));
         self.after(after, Event::RollBack(place));
+    }
+
+    /// Stops the units that depend on the member, and then the member.
+    fn stop_member(&mut self, place: usize, by_controller: bool) {
+        self.check_shutdown(place, by_controller);
+        self.machines[place].dependent.take_down();
+        self.stop(place);
     }
 
     /// Starts the unit on request of the controller or of a rollback.
@@ -329,6 +347,7 @@ impl Site {
         };
         if !now && machine.runs() == changed.as_deref() && healthy {
             machine.disk.confirm();
+            machine.dependent.start_and_unlist();
             self.record(|| format!("node{:02}: the timer confirms the change", place + 1));
             return;
         }
@@ -343,8 +362,7 @@ impl Site {
         machine.install_unit();
         let (mut before, old) = (machine.disk.active_digest(), minor(machine));
         if machine.runs() != before.as_deref() {
-            self.check_shutdown(place, now);
-            self.stop(place);
+            self.stop_member(place, now);
             self.start_member(place);
             // If the cluster version has risen, the old binary refuses to start, so the new one has to continue.
             let cluster = self.machines[place].disk.data.as_ref().map(|data| data.cluster);
@@ -357,6 +375,9 @@ impl Site {
                 self.start_member(place);
                 before.clone_from(&changed);
             }
+        }
+        if !now {
+            self.machines[place].dependent.start_and_unlist();
         }
         let disk = &mut self.machines[place].disk;
         if disk.newer.take().is_none() {

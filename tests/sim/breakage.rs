@@ -72,6 +72,7 @@ fn while_stopped(site: &mut Site, host: usize, change: impl FnOnce(&mut Machine)
 
 fn wipe(site: &mut Site, host: usize) {
     site.disks_lost += 1;
+    site.machines[host].dependent.lose_member();
     while_stopped(site, host, |machine| machine.disk = Default::default());
 }
 

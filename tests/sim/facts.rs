@@ -83,6 +83,7 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
         }
     }
     files(&mut facts, disk, host);
+    machine.dependent.add_to(&mut facts);
     disk.restores.add_to(&mut facts);
     if host.adopted.is_some() { as_found(machine, host, facts) } else { facts }
 }

@@ -21,6 +21,7 @@
 //! 19. No command changes the files of another tool's installation, unless the user allowed a takeover.
 //! 20. Writes that only an outvoted member has are dropped only after a backup, and by the user's choice.
 //! 21. At a terminal, a repair changes no member in a way that no confirmed plan has shown.
+//! 22. After a successful command, a unit that etcd-ha stopped with a member runs again wherever that member is back.
 
 use crate::machine::Time;
 use crate::site::Site;

@@ -1,5 +1,6 @@
 //! A simulated host: its disk, systemd, and the process of its member.
 
+use crate::dependent::Dependent;
 use crate::host_files::{HostFiles, Release, Text};
 use crate::restoring::Restores;
 use crate::trust::Cas;
@@ -19,6 +20,7 @@ pub struct Machine {
     pub boot: u32,
     pub disk: Disk,
     pub unit: Unit,
+    pub dependent: Dependent,
     /// The etcd process, if it runs.
     pub process: Option<Process>,
     /// When a process last crashed, or 0.

@@ -12,6 +12,7 @@ mod combinations;
 mod command;
 mod controller;
 mod copies;
+mod dependent;
 mod evidence;
 mod facts;
 mod fault;

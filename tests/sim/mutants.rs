@@ -103,7 +103,13 @@ const MUTANTS: [Mutant; 14] = [
 ];
 
 /// Those that only a sequence of commands detects.
-const MUTANTS_OF_SEQUENCES: [Mutant; 7] = [
+const MUTANTS_OF_SEQUENCES: [Mutant; 8] = [
+    Mutant {
+        what: "a run that forgets the units that it stopped",
+        from: 1,
+        apply: |runner| runner.show = without_dependents,
+        invariants: &[22],
+    },
     Mutant {
         what: "a restore that cannot be given up",
         from: 1,
@@ -375,6 +381,10 @@ fn careless(found: &[Found], fresh: Founding) -> Decided {
 /// Treats a member that is not ready as missing, so that it is changed outside of a turn.
 fn forgetful(facts: Arc<HostFacts>) -> Arc<HostFacts> {
     if facts.unit.ready() { facts } else { Arc::new(HostFacts { data: None, ..(*facts).clone() }) }
+}
+
+fn without_dependents(facts: Arc<HostFacts>) -> Arc<HostFacts> {
+    Arc::new(HostFacts { stopped_dependents: Default::default(), ..(*facts).clone() })
 }
 
 /// Activates changes without restarting the members.

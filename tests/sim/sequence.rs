@@ -63,10 +63,11 @@ impl Runner {
 
     pub fn on_site(
         &self,
-        site: Site,
+        mut site: Site,
         style: Style,
         play: impl AsyncFnOnce(&Sequence<'_>),
     ) -> (Option<Violation>, String) {
+        site.install_dependents();
         let play = async |clock| {
             let sequence = Sequence { style, ..Sequence::new(self, site, clock, 0) };
             play(&sequence).await;
@@ -254,6 +255,7 @@ impl<'a> Sequence<'a> {
                 site.invariants.report(12, format!("the run was refused, but only after it {harm}"));
             }
             (ExitStatus::Done, _) => {
+                site.check_dependents(command, before, &hosts);
                 if let Err(why) = self.runner.fulfils(command, before, &site) {
                     site.invariants.report(8, format!("{command:?} reported success, but {why}"));
                 }

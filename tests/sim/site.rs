@@ -365,6 +365,7 @@ impl Site {
         }
         self.hand_over_leadership(place);
         let machine = &mut self.machines[place];
+        machine.dependent.stop();
         machine.process = None;
         machine.unit.phase = Phase::Dead;
         machine.unit.restarts = 0;
@@ -375,6 +376,7 @@ impl Site {
         self.clear_facts(place);
         let machine = &mut self.machines[place];
         machine.up = false;
+        machine.dependent.stop();
         machine.process = None;
         machine.timer = None;
         machine.unit.phase = Phase::Dead;
@@ -394,6 +396,7 @@ impl Site {
         machine.boot += 1;
         machine.reload();
         if machine.unit.enabled {
+            machine.dependent.start();
             machine.started_by_us = false;
             self.launch(place);
         }
