@@ -1,5 +1,6 @@
 //! What the tasks' scripts do to a host, step by step. A script can be interrupted between any two steps.
 
+use crate::edits::Extra;
 use crate::host_files::HostFiles;
 use crate::machine::{Stage, Time};
 use crate::restoring::{self, RestoreStep};
@@ -75,11 +76,11 @@ pub enum Step {
     /// Replaces the list of the hosts that restores have left out.
     NoteLeftOut(Vec<OtherHost>),
     Restore(RestoreStep),
+    Extra(Extra),
 }
 
 /// The steps of a task on the host.
-pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: Option<Rc<HostFiles>>) -> Vec<Step> {
-    let host_files = || host_files.clone().expect("the task needs the desired files");
+pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: impl Fn() -> Rc<HostFiles>) -> Vec<Step> {
     let generation = || node.desired().expect("the task needs it").generation_on(node.host, node.facts);
     let record = |occasion: &Occasion| node.next_record(occasion, &generation());
     match task {
@@ -126,6 +127,8 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: Option<Rc<Hos
             stop.into_iter().chain(task.data.then_some(Step::DeleteData)).chain([Step::DeleteFiles]).collect()
         }
         HostTaskKind::Confirm(_) => vec![Step::StopTimer, Step::Confirm],
+        // Only histories of edits have backup jobs, and add these steps.
+        HostTaskKind::ScheduleBackups(_) => Vec::new(),
         other => restoring::steps(other, node)
             .unwrap_or_else(|| panic!("the simulation does not know what `{}` does", other.name())),
     }
@@ -295,6 +298,7 @@ impl Site {
                 machine.served &= disk.data.is_some();
             }
             Step::NoteLeftOut(hosts) => disk.left_out.clone_from(hosts),
+            Step::Extra(change) => disk.extras.change(change),
             Step::Restore(step) => self.run_restore_step(place, step)?,
             Step::RollBack => {
                 machine.timer = None;

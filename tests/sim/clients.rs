@@ -1,6 +1,7 @@
 //! The clients: which writes were acknowledged to them, and which revisions they have seen.
 
 use crate::machine::Data;
+use crate::network::Url;
 use crate::site::Site;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -35,6 +36,8 @@ pub struct Clients {
     /// The hosts that the user has left out of a restore. Clients do not use them.
     pub abandoned: BTreeSet<usize>,
     pub consent: Consent,
+    /// The endpoints of the client that stays connected during an edit.
+    pub endpoints: Vec<Url>,
     /// Whether a backup has the writes that only an outvoted member has.
     pub has_saved_own_writes: bool,
 }

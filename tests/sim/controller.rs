@@ -9,7 +9,7 @@ use crate::restoring::RestoreStep;
 use crate::shared::{Decided, Shared};
 use crate::site::Site;
 use etcd_ha::cluster::health::ClusterHealth;
-use etcd_ha::desired::Founding;
+use etcd_ha::desired::{Desired, Founding};
 use etcd_ha::fleet::TaskError;
 use etcd_ha::host::{HostError, HostFacts};
 use etcd_ha::inventory::{Host, Inventory};
@@ -55,6 +55,8 @@ pub struct HostState {
     boot: Cell<u32>,
     pub facts: RefCell<Option<Arc<HostFacts>>>,
     pub last: RefCell<Option<Arc<HostFacts>>>,
+    /// In a history of edits: the desired files, after the facts from which they were made.
+    pub desired: RefCell<Option<(Arc<HostFacts>, Arc<Desired>)>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -93,10 +93,17 @@ impl Site {
         for &place in hosts {
             let (was, is) = (&before.machines[place], &self.machines[place]);
             let is_due = is_about_all || (is.last_pid > was.last_pid && is.started_by_us);
-            let is_back = is.process.as_ref().is_some_and(|process| process.stage == Stage::Ready && !process.fenced);
-            if is_due && is_back && self.is_reached(place) && is.dependent.state == State::TakenDown {
-                self.invariants.report(22, format!("after {command:?}, {UNIT} stays stopped on {}", name(place)));
+            if is_due && self.is_reached(place) {
+                self.check_dependent(place);
             }
+        }
+    }
+
+    pub fn check_dependent(&mut self, place: usize) {
+        let machine = &self.machines[place];
+        let is_back = machine.process.as_ref().is_some_and(|process| process.stage == Stage::Ready && !process.fenced);
+        if is_back && machine.dependent.state == State::TakenDown {
+            self.invariants.report(22, format!("a run reported success, but {UNIT} stays stopped on {}", name(place)));
         }
     }
 }

@@ -51,13 +51,17 @@ impl operations::Site for Sim<'_> {
     }
 
     async fn find_out(&mut self, need: Need, evidence: &mut Evidence) -> Result<(), TaskError> {
-        // No simulated client has endpoints of its own, and no member refuses a login, so these take no time.
+        // No simulated client is recorded, and no member refuses a login, so these take no time.
         if !matches!(need, Need::Clients | Need::Connections(_) | Need::Quorum | Need::Auth | Need::OwnWrites(_)) {
             self.call(20).await;
         }
         match need {
             Need::Clients => evidence.clients = Some(Vec::new()),
-            Need::Connections(_) => evidence.connections = Some([].into()),
+            Need::Connections(_) => {
+                let site = self.site.borrow();
+                let all = self.places().map(|(place, host)| (host.name.clone(), site.connections_to(place)));
+                evidence.connections = Some(all.filter(|(_, connections)| !connections.is_empty()).collect());
+            }
             Need::Observation(needs) => evidence.needs = needs,
             Need::Hosts(hosts) => {
                 for host in &hosts {

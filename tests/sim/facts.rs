@@ -95,6 +95,10 @@ pub fn boot_id(machine: &Machine, place: usize) -> String {
 /// The facts about a host, cached until it changes.
 pub fn observed_facts(site: &mut Site, host: &Host, place: usize) -> Arc<HostFacts> {
     let machine = &mut site.machines[place];
+    if let Some(workplace) = &site.workplace {
+        // These also depend on the host's entry.
+        return Arc::new(workplace.observe(machine, host, place));
+    }
     let facts = machine.facts.clone().unwrap_or_else(|| Arc::new(observe(machine, host, place)));
     machine.facts.insert(facts).clone()
 }

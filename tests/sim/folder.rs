@@ -31,7 +31,7 @@ struct Folders {
     former_cas: BTreeSet<String>,
 }
 
-fn settings(dir: &Path) -> Settings {
+pub fn settings(dir: &Path) -> Settings {
     Settings {
         dir: dir.to_owned(),
         external_ca: None,

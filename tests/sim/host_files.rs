@@ -1,6 +1,8 @@
 //! The desired states of the cluster and their files, from real inventories, a real PKI and real [`Desired`]s.
 
+use crate::edits::Certificates;
 use crate::folder::Folder;
+use crate::network::{Url, place_of_dns_name};
 use crate::trust::Trust;
 use etcd::client::Listed;
 use etcd::identity::{ClusterId, MemberId};
@@ -50,6 +52,10 @@ pub struct Text {
     pub digest: Option<String>,
     /// The variables that a process gets from it.
     pub options: BTreeSet<String>,
+    /// The URLs at which that process listens.
+    pub client_urls: Vec<Url>,
+    pub peer_urls: Vec<Url>,
+    pub metrics_urls: Vec<Url>,
 }
 
 /// The files of a [`Desired`] on a host.
@@ -63,9 +69,29 @@ pub struct HostFiles {
     pub trust: Trust,
     /// The serial numbers in its revocation list.
     pub revoked: BTreeSet<String>,
+    /// Only in a history of edits.
+    pub certificates: Option<Rc<Certificates>>,
 }
 
 impl HostFiles {
+    /// `install` is the folder for releases.
+    pub fn of(desired: &Desired, install: &str) -> Self {
+        let version = desired.archive.version.to_string();
+        Self {
+            environment: Text::new(&desired.environment),
+            unit: Text::new(&desired.unit),
+            generation: desired.as_generation(&format!("{install}/releases/{version}")),
+            trust: Trust::of_files(desired),
+            revoked: desired.revoked(),
+            certificates: None,
+            release: Arc::new(Release {
+                version,
+                minor: desired.archive.version.minor,
+                archive_sha256: desired.archive.sha256.clone(),
+            }),
+        }
+    }
+
     /// The files with the same options that another tool wrote.
     pub fn of_others(&self) -> Self {
         let own = self.environment.digest.as_deref().expect("it is ours");
@@ -103,7 +129,17 @@ pub fn digest(content: &str) -> String {
 impl Text {
     fn new(text: &str) -> Arc<Self> {
         let own = value_of(text, GENERATION).map(str::to_owned);
-        Arc::new(Self { text: text.to_owned(), sha256: digest(text), digest: own, options: options_in(text) })
+        let [client_urls, peer_urls, metrics_urls] =
+            ["CLIENT", "PEER", "METRICS"].map(|port| Url::list(value_of(text, &format!("ETCD_LISTEN_{port}_URLS"))));
+        Arc::new(Self {
+            text: text.to_owned(),
+            sha256: digest(text),
+            digest: own,
+            options: options_in(text),
+            client_urls,
+            peer_urls,
+            metrics_urls,
+        })
     }
 }
 
@@ -185,21 +221,9 @@ impl Cache {
     /// The files of a value from [`Cache::desired`].
     pub fn host_files(&self, desired: &Desired) -> Rc<HostFiles> {
         let mut host_files = self.host_files.borrow_mut();
-        let made = host_files.entry(std::ptr::from_ref(desired)).or_insert_with(|| {
-            let version = desired.archive.version.to_string();
-            Rc::new(HostFiles {
-                environment: Text::new(&desired.environment),
-                unit: Text::new(&desired.unit),
-                generation: desired.as_generation(&format!("/opt/etcd/releases/{version}")),
-                trust: Trust::of_files(desired),
-                revoked: desired.revoked(),
-                release: Arc::new(Release {
-                    version,
-                    minor: desired.archive.version.minor,
-                    archive_sha256: desired.archive.sha256.clone(),
-                }),
-            })
-        });
+        let made = host_files
+            .entry(std::ptr::from_ref(desired))
+            .or_insert_with(|| Rc::new(HostFiles::of(desired, "/opt/etcd")));
         made.clone()
     }
 }
@@ -213,9 +237,10 @@ pub fn address(place: usize) -> String {
     format!("10.19.0.{}", place + 55)
 }
 
-/// The place of the host with this address.
+/// The place of the host with this address or DNS name.
 pub fn place(address: &str) -> usize {
-    address.rsplit('.').next().and_then(|last| last.parse::<usize>().ok()).expect("the address of a host") - 55
+    let last = address.rsplit('.').next().and_then(|last| last.parse::<usize>().ok());
+    last.map(|last| last - 55).or_else(|| place_of_dns_name(address)).expect("the address of a host")
 }
 
 pub fn inventory_text(hosts: usize, variant: Variant) -> String {
@@ -237,7 +262,7 @@ pub fn inventory_text(hosts: usize, variant: Variant) -> String {
     text
 }
 
-fn archive(version: &str) -> Archive {
+pub fn archive(version: &str) -> Archive {
     Archive {
         version: version.parse().expect("a version"),
         arch: Arch::Amd64,

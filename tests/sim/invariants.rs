@@ -22,6 +22,9 @@
 //! 20. Writes that only an outvoted member has are dropped only after a backup, and by the user's choice.
 //! 21. At a terminal, a repair changes no member in a way that no confirmed plan has shown.
 //! 22. After a successful command, a unit that etcd-ha stopped with a member runs again wherever that member is back.
+//! 23. A client loses nothing, and nothing opens without credentials, unless the plan has announced that.
+//! 24. An edit has the outcome that the table of edits states.
+//! 25. After a deploy or a rollback, all members can call each other at the URLs in the member list.
 
 use crate::machine::Time;
 use crate::site::Site;

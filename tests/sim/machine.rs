@@ -1,6 +1,7 @@
 //! A simulated host: its disk, systemd, and the process of its member.
 
 use crate::dependent::Dependent;
+use crate::edits::Extras;
 use crate::host_files::{HostFiles, Release, Text};
 use crate::restoring::Restores;
 use crate::trust::Cas;
@@ -80,6 +81,7 @@ pub struct Disk {
     pub restores: Restores,
     pub open_ports: std::collections::BTreeSet<etcd_ha::host::OpenPort>,
     pub pki_record: pki::Record,
+    pub extras: Extras,
 }
 
 #[derive(Debug, Clone)]

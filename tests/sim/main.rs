@@ -13,6 +13,7 @@ mod command;
 mod controller;
 mod copies;
 mod dependent;
+mod edits;
 mod evidence;
 mod facts;
 mod fault;
@@ -26,6 +27,7 @@ mod ledger;
 mod machine;
 mod member_list;
 mod mutants;
+mod network;
 mod observe;
 mod outvoted;
 mod promises;
@@ -140,6 +142,14 @@ fn no_history_of_an_outvoted_member_loses_its_writes() {
 #[test]
 fn no_history_of_a_rollback_undoes_more_than_the_last_deploy() {
     check("no_history_of_a_rollback", Runner::run_rollback, |histories| histories.div_ceil(200));
+}
+
+/// Each edit is played, unless fewer histories are requested than that takes.
+#[test]
+fn no_history_of_edits_surprises_a_client() {
+    check("no_history_of_edits", Runner::run_edits, |histories| {
+        histories.div_ceil(48).max(histories.min(edits::round()))
+    });
 }
 
 /// The number of combinations among so many histories.

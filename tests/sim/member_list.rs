@@ -1,13 +1,15 @@
 //! The member lists of clusters, and their changes by etcd's rules.
 
 use crate::clients::Content;
-use crate::host_files::{address, name, place};
+use crate::host_files::address;
 use crate::machine::{Data, Stage};
+use crate::network::Url;
 use crate::site::Site;
-use etcd::client::{Listed, MemberUrl};
+use etcd::client::Listed;
 use etcd::identity::{ClusterId, MemberId};
 use etcd_ha::cluster::health::quorum;
 use etcd_ha::desired::Founding;
+use etcd_ha::desired::config::value_of;
 use etcd_ha::inventory::PeerScheme;
 use std::cell::OnceCell;
 
@@ -44,8 +46,9 @@ pub struct Member {
     /// The founders of a cluster know each other's names. Others publish theirs with their client URLs.
     name: String,
     pub learner: bool,
-    /// The protocol of its peer URL.
-    peers: PeerScheme,
+    /// The URL at which the others call it.
+    pub url: Url,
+    client_url: Option<String>,
     /// Whether it has published its client URLs.
     pub published: bool,
     /// The end of the log that it last confirmed to the leader, after the term of that confirmation.
@@ -53,12 +56,21 @@ pub struct Member {
 }
 
 impl Member {
-    pub fn new(id: MemberId, place: usize, peers: PeerScheme, learner: bool, name: String) -> Self {
-        Self { id, place, name, learner, peers, published: false, confirmed: (0, 0) }
+    pub fn new(id: MemberId, url: Url, learner: bool, name: String) -> Self {
+        Self { id, place: url.place(), name, learner, url, client_url: None, published: false, confirmed: (0, 0) }
     }
 
     pub fn peer_url(&self) -> String {
-        format!("{}://{}:2380", if self.peers == PeerScheme::Http { "http" } else { "https" }, address(self.place))
+        self.url.to_string()
+    }
+
+    /// Takes the name and the client URL from the environment of its process. Returns whether that changes the entry.
+    pub fn publish(&mut self, environment: &str) -> bool {
+        let (name, url) =
+            (value_of(environment, "ETCD_NAME").expect("a name"), value_of(environment, "ETCD_ADVERTISE_CLIENT_URLS"));
+        let is_new = !self.published || self.name != name || self.client_url.as_deref() != url;
+        (self.name, self.client_url, self.published) = (name.to_owned(), url.map(str::to_owned), true);
+        is_new
     }
 }
 
@@ -101,12 +113,12 @@ impl Cluster {
 }
 
 /// A change of the member list.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub enum ListChange {
     /// A new member for the host at this place.
     Add(usize, PeerScheme),
-    /// Another protocol for its peer URL.
-    Move(MemberId, PeerScheme),
+    /// Another peer URL.
+    Move(MemberId, Url),
     Promote(MemberId),
     Remove(MemberId),
 }
@@ -199,17 +211,17 @@ impl Site {
         let cluster = &mut self.clusters[index];
         cluster.listed = OnceCell::new();
         match change {
-            ListChange::Move(id, peers) => {
-                cluster.members.iter_mut().filter(|member| member.id == id).for_each(|member| member.peers = peers);
+            ListChange::Move(id, url) => {
+                cluster.members.iter_mut().filter(|member| member.id == id).for_each(|member| member.url = url.clone());
             }
             ListChange::Add(place, peers) => {
                 self.machines[place].served = false;
                 self.clients.abandoned.remove(&place);
                 cluster.next += 1;
+                let scheme = if peers == PeerScheme::Http { "http" } else { "https" };
                 cluster.members.push(Member::new(
                     MemberId(cluster.next),
-                    place,
-                    peers,
+                    Url::parse(&format!("{scheme}://{}:2380", address(place))),
                     !self.votes_at_once,
                     String::new(),
                 ));
@@ -233,24 +245,20 @@ impl Site {
 /// The members of a new cluster.
 pub fn founders(founding: &Founding) -> Vec<Member> {
     let member = |(name, url): &(String, String)| {
-        let url = url.parse::<MemberUrl>().ok()?;
-        let peers = if url.has_tls() { PeerScheme::Https } else { PeerScheme::Http };
-        Some(Member::new(founding.member_id(name)?, place(url.host()), peers, false, name.clone()))
+        Some(Member::new(founding.member_id(name)?, Url::parse(url), false, name.clone()))
     };
     founding.peers.iter().filter_map(member).collect()
 }
 
-/// All inventories have the same names and addresses.
 pub fn listed(cluster: &Cluster) -> Vec<Listed> {
-    let url = |place: usize, port: u16| format!("https://{}:{port}", address(place));
     let mut listed: Vec<Listed> = cluster
         .members
         .iter()
         .map(|member| Listed {
             id: member.id,
-            name: if member.published { name(member.place) } else { member.name.clone() },
+            name: member.name.clone(),
             peer_urls: vec![member.peer_url()],
-            client_urls: member.published.then(|| url(member.place, 2379)).into_iter().collect(),
+            client_urls: member.client_url.iter().cloned().collect(),
             learner: member.learner,
         })
         .collect();

@@ -1,6 +1,7 @@
 //! Tests the simulation itself: each mutant breaks etcd-ha in one place, and one of its invariants has to detect
 //! this.
 
+use crate::edits::seed_of;
 use crate::runner::Runner;
 use crate::scenario::{PlaybookKind, playbook};
 use crate::shared::Decided;
@@ -268,6 +269,36 @@ fn a_rollback_of_an_older_deploy_is_detected() {
     };
     let what = "a rollback of each host's last change";
     detect(is_of_result, [Mutant { what, from: 1, apply: |runner| runner.next_pass = per_host, invariants: &[8] }]);
+}
+
+#[test]
+fn every_mutant_of_an_edit_is_detected() {
+    fn unannounced(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+        with_passes(next_pass(request, cluster, evidence), |pass| pass.client_effects.clear())
+    }
+    /// Finds no file of any setting missing.
+    fn unchecked(facts: Arc<HostFacts>) -> Arc<HostFacts> {
+        Arc::new(HostFacts { missing_files: Default::default(), ..(*facts).clone() })
+    }
+    fn unmoved(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
+        let task = if matches!(request.intent, Intent::Rollback) { "move_member" } else { "" };
+        with_passes(next_pass(request, cluster, evidence), |pass| delete_task(task, &mut pass.playbook))
+    }
+    let mutant = |what, edit, apply, invariants| Mutant { what, from: seed_of(edit), apply, invariants };
+    detect(
+        Runner::run_edits,
+        [
+            mutant("a plan that hides a loss", "removed-name", |runner| runner.next_pass = unannounced, &[23]),
+            mutant("a plan that hides an opening", "both", |runner| runner.next_pass = unannounced, &[23]),
+            mutant("a deploy that checks no files", "missing-key", |runner| runner.show = unchecked, &[24]),
+            mutant(
+                "a rollback that leaves the member list",
+                "peer-port",
+                |runner| runner.next_pass = unmoved,
+                &[5, 25],
+            ),
+        ],
+    );
 }
 
 /// The decision, with this hint in place of a repair's pass that `is_replaced` selects.

@@ -72,6 +72,9 @@ impl Sim<'_> {
 
     async fn desired(&self, host: &Host, membership: &Decided) -> Result<Arc<Desired>, TaskError> {
         let membership = membership.as_ref().map_err(|problems| TaskError::from(problems.clone()))?;
+        if let Some(workplace) = self.workplace() {
+            return Ok(self.desired_in(&workplace, host, self.facts(host).await?, membership));
+        }
         let joins = matches!(membership, Membership::Standing(_)) && !self.facts(host).await?.has_wal();
         let members = if joins { Some(self.members(None).await) } else { None };
         let members = members.as_deref().map(ClusterHealth::list).unwrap_or_default();
@@ -155,14 +158,15 @@ impl Sim<'_> {
     fn local(&self, needs: Needs) -> Local<'_> {
         let fetched = self.site.borrow().fetched.contains(&self.scope.inventory.version.to_string());
         let (folder, is_other) = (self.site.borrow().folder, self.site.borrow().copy.current.is_some());
-        let pki = if needs.pki || is_other {
-            self.site.borrow().local_pki(self.variant, self.sees_revocations())
-        } else {
-            LocalPki::default()
+        let pki = match self.workplace() {
+            _ if !needs.pki && !is_other => LocalPki::default(),
+            Some(workplace) => self.pki_in(&workplace),
+            None => self.site.borrow().local_pki(self.variant, self.sees_revocations()),
         };
+        let job = self.workplace().filter(|_| needs.backup_job).and_then(|own| own.backup_job(&self.scope.inventory));
         Local {
             restore: self.scope.restore.as_ref(),
-            backup_job: Fact::requested(needs.backup_job, "backup_job", None),
+            backup_job: Fact::requested(needs.backup_job, "backup_job", job),
             pki: Fact::requested(needs.pki || is_other, "pki", pki),
             missing_releases: Fact::requested(
                 needs.releases,

@@ -42,7 +42,8 @@ impl Site {
             let mut sources = of_peers.filter_map(|rule| rule.source.as_deref());
             !self.machines[to].has_firewall || sources.any(|source| crate::host_files::place(source) == from)
         };
-        from == to || (is_linked() && is_open() && self.trust_each_other(from, to))
+        from == to
+            || (is_linked() && is_open() && self.trust_each_other(from, to) && self.has_peer_connection(from, to))
     }
 
     /// The number of voters that can reach this member, including itself.
@@ -359,7 +360,7 @@ impl Site {
             process.stage = Stage::Serves;
             let pid = process.pid;
             let own = self.clusters[cluster].at_mut(place);
-            if own.is_some_and(|own| !std::mem::replace(&mut own.published, true)) {
+            if own.is_some_and(|own| own.publish(&process.environment.text)) {
                 self.clusters[cluster].listed = OnceCell::new();
             }
             self.machines[place].served = true;

@@ -20,7 +20,7 @@ use etcd_ha::inventory::{Host, Inventory};
 use etcd_ha::operations::{self, Intent, NextPassFn, NotStarted, Outcome, Request, Settings, User, next_pass};
 use etcd_ha::playbook::Playbook;
 use etcd_ha::report::Reporter;
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::HashMap;
 use std::future::Future as _;
 use std::pin::pin;
@@ -41,6 +41,8 @@ pub struct Runner {
     runtime: Runtime,
     /// Clusters that were deployed without faults, by size.
     pub deployed: RefCell<HashMap<usize, Site>>,
+    /// The cluster with which each history of edits begins.
+    pub before_edits: OnceCell<Site>,
     /// Whether units refuse to start a member that has lost its data.
     pub guard: bool,
     /// Whether members join with a vote, and not as learners.
@@ -62,6 +64,7 @@ impl Runner {
             reporter: Reporter::new(Vec::new()),
             runtime: Builder::new_current_thread().enable_time().start_paused(true).build().expect("a runtime"),
             deployed: RefCell::default(),
+            before_edits: OnceCell::new(),
             guard: true,
             votes_at_once: false,
             gate,

@@ -1,6 +1,7 @@
 //! The simulated world: hosts, links, clusters and time. A host's `place` is its position among all hosts.
 
 use crate::clients::Clients;
+use crate::edits::{Issued, Workplace};
 use crate::fault::{Fault, Trigger};
 use crate::folder::Folder;
 use crate::host_files::Variant;
@@ -10,8 +11,9 @@ use crate::machine::{Bad, Machine, Phase, Process, Stage, Time};
 use crate::member_list::Cluster;
 use crate::random::Random;
 use etcd_ha::operations::Snapshot;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
+use std::rc::Rc;
 use std::sync::Arc;
 
 /// A scheduled event. The numbers are the place and the process ID.
@@ -75,6 +77,9 @@ pub struct Site {
     pub backups: Vec<Snapshot>,
     /// The user's PKI folder.
     pub folder: Folder,
+    /// In a history of edits, this takes its place, with the certificates in `issued` by their members.
+    pub workplace: Option<Rc<Workplace>>,
+    pub issued: BTreeMap<String, Issued>,
     /// The number of rotations that have begun.
     pub rotations: usize,
     pub copy: crate::copies::Own,
@@ -139,6 +144,8 @@ impl Site {
             inventory: String::new(),
             backups: Vec::new(),
             folder: Folder::First,
+            workplace: None,
+            issued: BTreeMap::new(),
             rotations: 0,
             copy: Default::default(),
             fetched: BTreeSet::new(),

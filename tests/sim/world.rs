@@ -2,14 +2,17 @@
 
 use crate::act::{Step, steps};
 use crate::controller::Sim;
+use crate::edits::extra_steps;
 use crate::facts::observed_facts;
-use crate::host_files::place;
+use crate::host_files::{HostFiles, place};
 use crate::machine::{Stage, Time};
 use crate::member_list::ListChange;
+use crate::network::Url;
 use crate::raft::SNAPSHOT_COUNT;
 use etcd::client::CallError;
 use etcd_ha::cluster::gate::LATELY;
 use etcd_ha::cluster::left_out::{left_out, outside};
+use etcd_ha::cluster::offer::Endpoint;
 use etcd_ha::cluster::restore::Action;
 use etcd_ha::cluster::{Cluster, Fact, HostNode, MemberState, Needs, Outdated};
 use etcd_ha::engine::World;
@@ -18,7 +21,9 @@ use etcd_ha::host::{HostFacts, OtherHost};
 use etcd_ha::inventory::Host;
 use etcd_ha::tasks::{Applied, ControllerTaskKind, HostTaskKind, STEADY};
 use std::collections::BTreeSet;
+use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// How long a start waits until the process listens, in milliseconds.
@@ -61,6 +66,13 @@ impl Sim<'_> {
         })
     }
 
+    fn host_files(&self, node: &HostNode<'_>) -> Rc<HostFiles> {
+        let desired = node.desired().expect("the task needs the desired files");
+        let Some(workplace) = self.workplace() else { return self.cache.host_files(desired) };
+        let certificates = workplace.authority.read(desired, place(&node.host.address)).map(Rc::new);
+        Rc::new(HostFiles { certificates, ..HostFiles::of(desired, &node.host.paths.install) })
+    }
+
     /// Makes a change. Returns whether it has to be verified before the next task.
     async fn change(&self, task: &HostTaskKind, node: &HostNode<'_>) -> Result<bool, TaskError> {
         let place = place(&node.host.address);
@@ -89,7 +101,9 @@ impl Sim<'_> {
                 Some(ListChange::Add(place, node.host.tls.peers))
             }
             (HostTaskKind::AddMember(_), _) => Some(ListChange::Add(place, node.host.tls.peers)),
-            (HostTaskKind::MoveMember(_), MemberState::Voter(id)) => Some(ListChange::Move(id, node.host.tls.peers)),
+            (HostTaskKind::MoveMember(task), _) => {
+                task.moved(node).map(|(listed, url)| ListChange::Move(listed.id, Url::parse(&url)))
+            }
             (HostTaskKind::PromoteMember(_), MemberState::Learner(id)) => Some(ListChange::Promote(id)),
             (
                 HostTaskKind::RemoveMember(_),
@@ -105,8 +119,11 @@ impl Sim<'_> {
         if let Some(change) = change {
             return self.change_list(&node.host.name, change).await.map(|()| false);
         }
-        let host_files = node.desired().ok().map(|desired| self.cache.host_files(desired));
-        let ran = self.script(place, &steps(task, node, host_files)).await;
+        let mut script = steps(task, node, || self.host_files(node));
+        if self.workplace().is_some() {
+            script.extend(extra_steps(task, node));
+        }
+        let ran = self.script(place, &script).await;
         if let HostTaskKind::Reboot(_) = task {
             return self.wait_for_boot(place, &node.facts.boot_id).await.map(|()| false);
         }
@@ -148,8 +165,14 @@ impl World for Sim<'_> {
 
     async fn probe(&self, host: &Host, script: &str) -> Result<i64, TaskError> {
         self.connect(place(&host.address)).await?;
-        // Every host is due for a reboot.
-        Ok(i64::from(!script.starts_with("REQUIRED=")))
+        // Every host is due for a reboot, and has all that a backup job needs.
+        Ok(i64::from(!script.starts_with("REQUIRED=") && !script.starts_with("bits=")))
+    }
+
+    async fn call_endpoint(&self, from: &Host, endpoint: &Endpoint, _limit: Duration) -> Option<Result<(), String>> {
+        self.workplace()?;
+        let is_accepted = self.site.borrow().accepts_handshake(place(&from.address), endpoint);
+        Some(if is_accepted { Ok(()) } else { Err("the connection is refused".to_owned()) })
     }
 
     async fn update(&self, host: &Host, outdated: Outdated, facts: Option<Arc<HostFacts>>) {
@@ -197,6 +220,7 @@ impl World for Sim<'_> {
                 site.record(|| format!("the PKI folder: {change:?}"));
                 *self.cluster.borrow_mut() = None;
             }
+            ControllerTaskKind::Certificates(_) if self.workplace().is_some() => self.store_certificates(),
             ControllerTaskKind::Certificates(_) => {
                 let (sees_revocations, mut site) = (self.sees_revocations(), self.site.borrow_mut());
                 site.folder = site.merged_folder(sees_revocations);

@@ -1,0 +1,150 @@
+//! The parts of a host that only edits concern: folders, sockets, certificates and the backup job.
+
+use super::Workplace;
+use super::workplace::HOSTS;
+use crate::act::Step;
+use crate::facts::observe;
+use crate::host_files::HostFiles;
+use crate::machine::{Machine, Stage};
+use crate::network::addresses;
+use etcd_ha::cluster::HostNode;
+use etcd_ha::desired::next_record::Occasion;
+use etcd_ha::desired::{BackupJob, marks_unit};
+use etcd_ha::host::{BackupTimer, CertificateSource, HostFacts, HostLayout, SpecRecord, UNIT};
+use etcd_ha::inventory::{Host, MemberSpec};
+use etcd_ha::tasks::HostTaskKind;
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+
+/// Another program listens there on each host.
+const TAKEN_PORT: u16 = 8008;
+
+#[derive(Debug, Clone, Default)]
+pub struct Extras {
+    /// The folders that etcd-ha has filled, of those that an inventory can move.
+    folders: BTreeSet<String>,
+    /// The digest of the backup job.
+    pub job: Option<String>,
+    pub marks_unit: Option<String>,
+}
+
+/// A change of those.
+#[derive(Debug, Clone)]
+pub enum Extra {
+    Folder(String),
+    Job(Option<String>),
+    MarksUnit(Option<String>),
+}
+
+impl Extras {
+    pub fn change(&mut self, change: &Extra) {
+        match change.clone() {
+            Extra::Folder(path) => _ = self.folders.insert(path),
+            Extra::Job(digest) => self.job = digest,
+            Extra::MarksUnit(text) => self.marks_unit = text,
+        }
+    }
+}
+
+/// The steps that follow those of [`crate::act::steps`].
+pub fn extra_steps(task: &HostTaskKind, node: &HostNode<'_>) -> Vec<Step> {
+    let (host, inventory) = (node.host, node.cluster.inventory);
+    let folder = |path: &str| vec![Step::Extra(Extra::Folder(path.to_owned()))];
+    match task {
+        HostTaskKind::PrepareHost(_) => folder(&host.paths.install),
+        HostTaskKind::StageRelease(_) => {
+            folder(&node.desired().expect("the task needs it").release_folder(host, node.facts))
+        }
+        HostTaskKind::Activate(_) => folder(&host.paths.bin),
+        HostTaskKind::ScheduleBackups(task) => {
+            let mut steps = Vec::new();
+            if inventory.backup.rewind || !task.optional || task.occasion == Occasion::Rollback {
+                steps.push(Step::Extra(Extra::MarksUnit(inventory.backup.rewind.then(|| marks_unit(&node.layout())))));
+            }
+            let job = node.cluster.local.backup_job.clone().required().expect("the task needs it");
+            let digest = job.map(|job| BackupJob::digest(&job.files(inventory, host)));
+            if digest.as_ref() != node.facts.backup_timer.as_ref().map(|timer| &timer.digest) {
+                steps.extend(record_with_job(&task.occasion, node).map(|record| Step::StoreSpecs(record.into())));
+                steps.push(Step::Extra(Extra::Job(digest)));
+            }
+            steps
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// The record of a deploy that only replaces the backup job.
+fn record_with_job(occasion: &Occasion, node: &HostNode<'_>) -> Option<SpecRecord> {
+    let state = node.facts.spec_state().filter(|_| node.facts.backup_timer.is_some())?;
+    let is_new = matches!(occasion, Occasion::Deploy(deploy) if *deploy != state.deploy);
+    let has_spec = state.deployed.spec == MemberSpec::of(node.cluster.inventory, node.host);
+    (is_new && has_spec).then(|| node.next_record(occasion, &state.deployed.generation))
+}
+
+/// What an observation finds under the entry's `service` and `paths`. The member has the default unit, config and data.
+fn observe_at_paths(machine: &Machine, host: &Host, place: usize) -> HostFacts {
+    let (paths, disk) = (&host.paths, &machine.disk);
+    if HostLayout::of(host).unit != UNIT {
+        return HostFacts {
+            neighbours: [(UNIT.to_owned(), machine.process.is_some())].into(),
+            other_specs: disk.specs.iter().map(|record| SpecRecord::clone(record)).collect(),
+            ..observe(&Machine::default(), host, place)
+        };
+    }
+    let mut facts = observe(machine, host, place);
+    if paths.config != "/etc/etcd" {
+        (facts.generations, facts.active, facts.environment, facts.previous, facts.previous_environment) =
+            Default::default();
+    }
+    if paths.data != "/var/lib/etcd" {
+        facts.data = None;
+    } else if HostLayout::of(host).wal != "/var/lib/etcd/member/wal" {
+        (facts.data, facts.without_wal) = (Some(Default::default()), true);
+    }
+    let folders = &disk.extras.folders;
+    for missing in [&paths.install, &paths.bin].into_iter().filter(|path| !folders.contains(*path)) {
+        facts.files.retain(|path, _| !path.starts_with(missing));
+    }
+    facts.releases.retain(|name, _| folders.contains(&format!("{}/releases/{name}", paths.install)));
+    facts
+}
+
+fn add_network(facts: &mut HostFacts, machine: &Machine, host: &Host, place: usize) {
+    let own = addresses(place).map(IpAddr::from);
+    facts.addresses = own.into_iter().chain([Ipv4Addr::LOCALHOST.into()]).collect();
+    facts.sources = (0..HOSTS).flat_map(|other| addresses(other).map(IpAddr::from).into_iter().zip(own)).collect();
+    facts.sockets.insert((Ipv4Addr::UNSPECIFIED, TAKEN_PORT).into());
+    if let Some(process) = machine.process.as_ref().filter(|process| process.stage >= Stage::Peers) {
+        let text = &process.environment;
+        facts.sockets.extend(
+            [&text.client_urls, &text.peer_urls, &text.metrics_urls].into_iter().flatten().map(|url| url.socket()),
+        );
+    }
+    let ports = [Some(host.client_port), Some(host.peer_port), host.metrics.map(|metrics| metrics.port)];
+    facts.sockets.retain(|socket| ports.contains(&Some(socket.port())));
+    facts.listening = facts.sockets.iter().map(SocketAddr::port).collect();
+}
+
+impl Workplace {
+    pub fn observe(&self, machine: &Machine, host: &Host, place: usize) -> HostFacts {
+        let (mut facts, disk) = (observe_at_paths(machine, host, place), &machine.disk);
+        add_network(&mut facts, machine, host, place);
+        if facts.active.is_some() {
+            let texts = |files: Option<&HostFiles>| Some(files?.certificates.as_ref()?.texts.clone());
+            facts.certificates = texts(disk.files()).unwrap_or_default();
+            facts.previous_certificate = texts(disk.previous_files()).and_then(|mut texts| texts.remove("server"));
+        }
+        for file in host.tls.files.iter().flat_map(|_| self.authority.files_on(place)) {
+            let certificates = pki::only_certificates(str::from_utf8(&file.content).unwrap());
+            facts
+                .sources_of_certificates
+                .insert(file.name.to_owned(), CertificateSource { sha256: file.sha256, certificates });
+        }
+        let read = HostLayout::of(host).setting_files.into_iter().filter(|file| !file.is_written);
+        facts.missing_files = read.map(|file| file.path).collect();
+        facts.backup_timer = disk.extras.job.clone().map(|digest| BackupTimer { digest, ..BackupTimer::default() });
+        facts.marks_unit.clone_from(&disk.extras.marks_unit);
+        facts.notes_marks = facts.marks_unit.is_some();
+        facts
+    }
+}

@@ -1,0 +1,72 @@
+//! Histories that play the table of edits under a client.
+//!
+//! Only their sites have a [`Workplace`]. It brings details that would slow all other histories down: certificates with the
+//! inventory's names, listeners, folders and backup jobs.
+
+mod certificates;
+mod client;
+mod controller;
+mod host;
+mod peers;
+mod play;
+#[path = "../../edits/table.rs"]
+mod table;
+mod workplace;
+
+pub use certificates::{Certificates, Issued};
+pub use host::{Extra, Extras, extra_steps};
+pub use workplace::Workplace;
+
+use crate::invariants::Violation;
+use crate::random::Random;
+use crate::runner::Runner;
+use std::sync::LazyLock;
+use table::Edit;
+
+static EDITS: LazyLock<Vec<Edit>> =
+    LazyLock::new(|| table::edits().into_iter().filter(|edit| edit.lab_only.is_none()).collect());
+
+/// The number of histories that play each edit with and without authentication.
+pub fn round() -> u64 {
+    2 * EDITS.len() as u64
+}
+
+/// The first seed that plays this edit.
+pub fn seed_of(name: &str) -> u64 {
+    2 * EDITS.iter().position(|edit| edit.name == name).expect("an edit of the table") as u64 + 1
+}
+
+/// The contents of one history.
+struct Case {
+    edits: Vec<&'static Edit>,
+    has_auth: bool,
+    /// Whether the deploy and the rollback are killed, and run again.
+    has_kills: bool,
+}
+
+impl Case {
+    /// Of four rounds, the first has each edit alone, the second adds kills, and the others add another edit.
+    fn of(seed: u64, random: &mut Random) -> Self {
+        let number = seed.wrapping_sub(1);
+        let (kind, index) = (number / round() % 4, usize::try_from(number % round()).unwrap());
+        let (first, has_auth) = (&EDITS[index / 2], index % 2 == 1);
+        let others: Vec<&Edit> = EDITS.iter().filter(|other| kind >= 2 && first.pairs_with(other, has_auth)).collect();
+        let second = others.get(random.below(others.len())).copied();
+        Self { edits: [first].into_iter().chain(second).collect(), has_auth, has_kills: kind % 2 == 1 }
+    }
+}
+
+impl Runner {
+    pub fn run_edits(&self, seed: u64, with_trace: bool) -> (Option<Violation>, String) {
+        let mut random = Random::new(seed);
+        let case = Case::of(seed, &mut random);
+        let names: Vec<&str> = case.edits.iter().map(|edit| edit.name.as_str()).collect();
+        let mut site = self.before_edits.get_or_init(|| play::deployed(self)).clone();
+        site.trace = with_trace.then(|| format!("edits {names:?}, authentication {}\n", case.has_auth));
+        site.clusters[0].leader = Some(random.below(workplace::HOSTS));
+        (site.has_users, site.random) = (case.has_auth, random);
+        site.install_dependents();
+        let site = play::play(self, site, &case);
+        (site.invariants.violation, site.trace.unwrap_or_default())
+    }
+}
