@@ -66,7 +66,7 @@ const MUTANTS: [Mutant; 14] = [
     },
     Mutant {
         what: "a unit that starts members without data",
-        from: 1600,
+        from: 2760,
         apply: |runner| runner.guard = false,
         invariants: &[6],
     },
