@@ -25,9 +25,11 @@ mod connecting;
 mod control_plane;
 mod copies;
 mod ctl;
+mod dependents;
 mod deploy;
 mod destroy;
 mod disks;
+mod edits;
 mod elections;
 mod explain;
 mod far;
@@ -82,6 +84,7 @@ mod slowness;
 mod snapshots;
 mod soak;
 mod sources;
+mod specs;
 mod status;
 mod sudo_logs;
 mod surroundings;
@@ -253,6 +256,21 @@ fn main() -> ExitCode {
         sudo_logs::no_key_or_value_reaches_the_log_of_the_output,
         sudo_logs::an_adoption_leaves_no_key_or_value_in_the_log,
         explain::explain_names_the_cause_of_each_fault_and_its_remedy,
+        dependents::each_command_starts_the_units_that_it_has_stopped,
+        dependents::patroni_is_back_before_the_next_member_restarts,
+        edits::first_rows_without_authentication,
+        edits::first_rows_with_authentication,
+        edits::middle_rows_without_authentication,
+        edits::middle_rows_with_authentication,
+        edits::last_rows_without_authentication,
+        edits::last_rows_with_authentication,
+        edits::random_pairs_without_authentication,
+        edits::random_pairs_with_authentication,
+        specs::a_rollback_undoes_the_last_deploy_and_no_revocation,
+        specs::a_recorded_client_keeps_its_last_endpoint,
+        specs::a_turn_that_shuts_clients_out_is_rolled_back,
+        specs::the_advice_for_a_refused_key_works,
+        specs::a_firewall_returns_to_its_earlier_networks_and_ports,
         elections::an_election_is_not_reported_as_a_lost_quorum,
         health::health_reports_the_state_of_each_member,
         certs::client_certificates_work_and_served_certificates_are_verified,
@@ -317,6 +335,7 @@ fn main() -> ExitCode {
         old_playbooks::an_extended_deploy_playbook_founds_and_changes_a_cluster,
         old_playbooks::members_that_were_stopped_start_with_new_settings,
         fixture::a_host_starts,
+        quiet::five_edits_surprise_no_client,
         quiet::no_write_fails_in_a_rolling_change,
         quiet::no_write_fails_in_a_minor_or_a_patch_upgrade,
         quiet::no_write_fails_in_a_replacement_and_silent_hosts_cost_only_a_timeout,

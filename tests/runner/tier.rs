@@ -47,6 +47,7 @@ const CI: &[&str] = &[
     "questions::",
     "quiet::a_frozen_leader",
     "quiet::a_power_cut",
+    "quiet::five_edits",
     "quiet::hosts_reboot",
     "quiet::no_write_fails",
     "quiet::scripts_and_queries",
