@@ -134,9 +134,9 @@ impl Decision<'_> {
             matches!(member.rollback, HostRollback::KeptFiles(_)) && member.with_kept_files().is_none()
         };
         let mut playbook = if changes_more {
-            Playbook::built_in("rollback-all")?
+            Playbook::built_in("earlier-spec")?
         } else if members.iter().any(stores_spec) {
-            Playbook::built_in("rollback-all")?.without_backup_job()
+            Playbook::built_in("earlier-spec")?.without_backup_job()
         } else {
             Playbook::built_in("rollback")?
         };

@@ -360,7 +360,8 @@ fn a_restart_is_requested_again_only_if_systemd_has_not_begun_it() {
     Root::in_each_shell(|root| {
         root.program("timeout", "exit 124");
         let script = format!(
-            "RENEW= STEADY= LIMIT=1 UNIT=etcd; reload() {{ :; }}; hasten_stop() {{ :; }}; drain() {{ pid=7; }}\n{}",
+            "RENEW= STEADY= LIMIT=1 UNIT=etcd; reload() {{ :; }}; hasten_stop() {{ :; }}; drain() {{ pid=7; }}
+            stop_dependents() {{ :; }}; queue_dependents() {{ :; }}\n{}",
             include_str!("../service/restart.sh")
         );
         for (case, job, pid, state, expected) in [

@@ -1,5 +1,5 @@
 # What `etcd-ha rollback` does if the earlier spec also has other ports, addresses, firewall rules or backups.
-name: rollback-all
+name: earlier-spec
 plays:
   - name: Open the earlier ports
     hosts: controller
