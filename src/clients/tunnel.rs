@@ -5,7 +5,7 @@ use crate::inventory::Host;
 use crate::tools::Hosts;
 use common::error;
 use ssh::{Connector, ErrorKind, Session, SshError};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
@@ -20,6 +20,8 @@ type Tell = dyn Fn(&str, Option<&str>) + Send + Sync;
 /// Forwards connections to one member.
 pub struct Forward {
     host: Host,
+    /// Where the member serves, if it did not answer where the inventory says.
+    running: OnceLock<Host>,
     connector: Connector,
     tell: Arc<Tell>,
     /// The SSH connection, once there is one.
@@ -35,14 +37,24 @@ impl Forward {
         let tell: Arc<Tell> = Arc::new(tell);
         let forward = |host: &Host| {
             let (host, connector, tell) = (host.clone(), hosts.fleet.options.connector.clone(), tell.clone());
-            Arc::new(Self { host, connector, tell, session: Mutex::default(), problem: std::sync::Mutex::default() })
+            Arc::new(Self {
+                host,
+                running: OnceLock::new(),
+                connector,
+                tell,
+                session: Mutex::default(),
+                problem: std::sync::Mutex::default(),
+            })
         };
         hosts.inventory().hosts.iter().map(forward).collect()
     }
 
     /// Connects to the member now, and returns why that failed.
-    pub async fn check(&self) -> Option<String> {
-        drop(self.tunnel().await);
+    pub async fn check(&self, hosts: &Hosts) -> Option<String> {
+        if self.tunnel().await.is_none() && self.session.lock().await.is_some() {
+            let _ = self.running.set(hosts.fleet.observe_as_served(&self.host).await);
+            drop(self.tunnel().await);
+        }
         self.problem.lock().unwrap_or_else(std::sync::PoisonError::into_inner).clone()
     }
 
@@ -84,7 +96,7 @@ impl Forward {
     }
 
     async fn open(&self) -> Result<ssh::Tunnel, SshError> {
-        let host = &self.host;
+        let host = self.running.get().unwrap_or(&self.host);
         let address = if host.is_private() { LOOPBACK } else { &host.address };
         match self.session().await?.reach(address, host.client_port).await {
             // The connection can break without notice. A second attempt makes a new one.

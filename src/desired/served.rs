@@ -63,7 +63,7 @@ pub fn served(options: &Options, tls: &Tls) -> Option<Tls> {
     Some(Tls { clients, peers, client_certificates, files: tls.files.clone(), prepares_peers })
 }
 
-/// The entry with the port, the address and the protocols at which the member's process serves clients.
+/// The entry with the ports of the member's process, and the address and the protocols at which it serves clients.
 #[must_use]
 pub fn as_served(host: &Host, facts: &HostFacts) -> Host {
     let mut running = host.clone();
@@ -76,6 +76,9 @@ pub fn as_served(host: &Host, facts: &HostFacts) -> Host {
     // A fenced member has its own address, and the inventory describes one that others have started.
     if facts.fenced || facts.installation().awaits_takeover() {
         return running;
+    }
+    if let Some(url) = urls(&options, "listen-peer-urls").first() {
+        running.peer_port = url.port();
     }
     if let Some(tls) = served(&options, &host.tls) {
         running.tls.clients = tls.clients;

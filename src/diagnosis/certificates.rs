@@ -144,7 +144,15 @@ pub async fn served(fleet: &Fleet, now: OffsetDateTime) -> Result<Vec<PortReport
     let reports = ports.filter(|(host, role, _)| has_our_ca(host, *role)).map(|(host, role, port)| async move {
         // A peer port accepts a member's certificate only from that member's host, and logs any other attempt as a peer's fault.
         let access = Some(access).filter(|_| role == Role::Client || !is_of_member);
-        let outcome = match handshakes(fleet, host, port, access).await {
+        let (mut port, mut tried) = (port, handshakes(fleet, host, port, access).await);
+        if matches!(tried, Err(CallError::Tcp(_))) {
+            let running = fleet.observe_as_served(host).await;
+            if running != *host {
+                port = if role == Role::Client { running.client_port } else { running.peer_port };
+                tried = handshakes(fleet, &running, port, access).await;
+            }
+        }
+        let outcome = match tried {
             Ok((with, without)) => Ok(Served {
                 certificate: match host.tls.files {
                     Some(_) => inspector.inspect_foreign(role, &with.chain),

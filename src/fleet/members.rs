@@ -5,8 +5,9 @@ use super::{Depth, Fleet, TaskError};
 use crate::cluster::bootstrap::strays::set_apart;
 use crate::cluster::bootstrap::wal_head;
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberProbe};
+use crate::cluster::problem::Problem;
 use crate::cluster::restore::Restore;
-use crate::desired::config::{client_url, fence_address, ways_to};
+use crate::desired::config::{client_url, fence_address, has_place_of, peer_url, ways_to};
 use crate::desired::served::as_served;
 use crate::host::Connection;
 use crate::inventory::Host;
@@ -53,6 +54,11 @@ impl Fleet {
         let mut health = ClusterHealth::assess(set_apart(probes, &self.strays().await));
         if let Some(host) = &self.options.leaving {
             health = health.after_leaving(host);
+        }
+        for problem in std::mem::take(&mut health.problems) {
+            if !self.is_pending_port(&problem).await {
+                health.problems.push(problem);
+            }
         }
         let unknown = health.unknown_members().map(async |member| (member.id, self.failure_of(member, &access).await));
         let failures = join_all(unknown).await.into_iter().collect();
@@ -166,14 +172,25 @@ impl Fleet {
         self.last_facts(host).await.map_or_else(|| host.clone(), |facts| as_served(host, &facts))
     }
 
+    /// The same after an observation. A query with `--direct` uses no SSH, and so it has only the inventory.
+    pub(crate) async fn observe_as_served(&self, host: &Host) -> Host {
+        if self.options.direct && self.options.run.is_none() {
+            return host.clone();
+        }
+        self.facts(host).await.map_or_else(|_| host.clone(), |facts| as_served(host, &facts))
+    }
+
     /// Observes the host, and returns whether its member is reached in another way than the inventory says.
     async fn serves_elsewhere(&self, host: &Host) -> bool {
-        // A query with `--direct` uses no SSH.
-        if self.options.direct && self.options.run.is_none() {
-            return false;
-        }
-        let Ok(facts) = self.facts(host).await else { return false };
-        ways_to(&as_served(host, &facts), self.options.direct) != ways_to(host, self.options.direct)
+        ways_to(&self.observe_as_served(host).await, self.options.direct) != ways_to(host, self.options.direct)
+    }
+
+    /// Whether the problem is only that the inventory has a `peer_port` that is not deployed.
+    async fn is_pending_port(&self, problem: &Problem) -> bool {
+        let Problem::Moved { name, known, .. } = problem else { return false };
+        let Some(host) = self.inventory.host(name) else { return false };
+        let peer_port = self.observe_as_served(host).await.peer_port;
+        has_place_of(known, &peer_url(&Host { peer_port, ..host.clone() }))
     }
 
     async fn probe_member(&self, host: &Host, access: &Access) -> MemberProbe {

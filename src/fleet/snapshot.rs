@@ -82,8 +82,9 @@ impl Fleet {
                 // With authentication, the member's own certificate has no right to snapshots.
                 let has_users = !member.users().await.map_err(failed)?.is_empty();
                 let access = if has_users { Some(self.access_on(host).await?) } else { None };
+                let running = self.as_served(host).await;
                 let mut download =
-                    CompressedSnapshot::start(&connection, host, access.as_ref(), status.db_size, SILENCE).await?;
+                    CompressedSnapshot::start(&connection, &running, access.as_ref(), status.db_size, SILENCE).await?;
                 verify(receive(host, draft, async || download.next().await, progress).await?).await
             };
             // The host may lack etcdctl, or its certificate the right to take snapshots. Any other fault shows again below.

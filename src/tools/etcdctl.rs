@@ -10,6 +10,7 @@ use crate::report::one_line;
 use common::error::{Error, ExitStatus, Explain};
 use etcd::client::Access;
 use etcd::etcdctl::{Setup, has_user, may_print_secrets, variables};
+use futures::future::join_all;
 use futures::stream::{FuturesOrdered, StreamExt as _};
 use ssh::{Said, quote};
 use std::fmt::Write as _;
@@ -56,9 +57,15 @@ impl Hosts {
             }
             host
         };
+        let running = fleet.as_served(host).await;
+        if advertised_url(&running) != advertised_url(host) {
+            // The inventory has a pending change, so only their hosts know where the other members serve.
+            join_all(fleet.inventory.hosts.iter().map(|host| fleet.facts(host))).await;
+        }
+        let all = join_all(fleet.inventory.hosts.iter().map(|host| fleet.as_served(host))).await;
         let setup = Setup {
-            endpoints: fleet.inventory.hosts.iter().map(|host| advertised_url(&called(host))).collect(),
-            own: own_address(&called(host)).url(),
+            endpoints: all.iter().map(|host| advertised_url(&called(host))).collect(),
+            own: own_address(&called(&running)).url(),
             ca: path(&access.ca, 3),
             certificate: path(&access.certificate, 4),
             key: path(&access.key, 5),

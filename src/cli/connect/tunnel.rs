@@ -76,7 +76,7 @@ impl Tunnel {
             }
             let serve = async {
                 // Connect now, so that questions and errors come before the first tool connects.
-                let problems = join_all(forwards.iter().map(|forward| forward.check())).await;
+                let problems = join_all(forwards.iter().map(|forward| forward.check(&hosts))).await;
                 if context.is_json() {
                     context.output.out(&as_json(inventory, &addresses, &problems))?;
                 }

@@ -209,6 +209,11 @@ fn crashing(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts, logs: String)
 
 /// The finding if the inventory has another name, address, port or data folder for the member. It would look lost.
 pub(super) fn moves(host: &Host, facts: &HostFacts) -> Option<Finding> {
+    // A repair keeps the ports of a stored spec.
+    let host = &match facts.spec_state().map(|state| &state.deployed.spec) {
+        Some(spec) => Host { client_port: spec.client_port, peer_port: spec.peer_port, ..host.clone() },
+        None => host.clone(),
+    };
     let found = Found::on(host, facts);
     let was = peer_url_in(found.environment.as_deref().filter(|_| !found.first_start)?);
     let peer = was.filter(|was| *was != peer_url(host));

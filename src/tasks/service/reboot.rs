@@ -1,6 +1,7 @@
 //! `reboot`: reboots the host, and waits until it is back.
 
 use crate::cluster::{Change, HostNode};
+use crate::desired::served::as_served;
 use crate::fleet::TaskError;
 use crate::host::{OPEN_ETCDCTL, Script, with_parameters};
 use crate::tasks::check::surroundings::unlisted_mounts;
@@ -128,7 +129,7 @@ impl HostTask for Reboot {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         context.progress("stopping etcd, and rebooting");
-        let text = parameters(node.host, &[], include_str!("reboot.sh"));
+        let text = parameters(&as_served(node.host, node.facts), &[], include_str!("reboot.sh"));
         // Facts from before the boot are of no use.
         match context.connection.run(Script::new("reboot the host", &text)).await.map_err(TaskError::from) {
             Err(error) if !error.is_connection_lost() => return Err(error),

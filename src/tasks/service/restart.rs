@@ -4,6 +4,7 @@ use super::start::{fit, start};
 use super::wait_healthy::{STEADY, crashed, readiness};
 use crate::cluster::{Change, HostNode};
 use crate::desired::config::{additional, options_in, runs_with_others};
+use crate::desired::served::as_served;
 use crate::fleet::TaskError;
 use crate::host::{Installation, Script};
 use crate::tasks::install::rollback::{parameters, renewed};
@@ -101,7 +102,7 @@ impl HostTask for Restart {
         let hold = if context.fleet.options.direct { String::new() } else { hold_clients::before_start(node) };
         let steady = node.turn.map(|_| STEADY.as_secs_f32().to_string()).unwrap_or_default();
         let text = parameters(
-            node.host,
+            &as_served(node.host, node.facts),
             &[("LIMIT", &READY_WITHIN.min(limit).as_secs()), ("RENEW", &renewed(node)), ("STEADY", &steady)],
             &(hold + include_str!("restart.sh")),
         );
