@@ -36,6 +36,13 @@ pub fn as_deployed(host: &Host, facts: &HostFacts) -> Option<Host> {
     Some(deployed.trusting_names_of(host))
 }
 
+/// Gives the entry the ports, listeners and further names of the `deployed` one. Only a deploy compares what clients would lose.
+pub fn keep_endpoints(host: &mut Host, deployed: &Host) {
+    let Host { client_port, peer_port, metrics, listen, extra_names, coming_names, unproven_names, .. } =
+        deployed.clone();
+    *host = Host { client_port, peer_port, metrics, listen, extra_names, coming_names, unproven_names, ..host.clone() };
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -6,6 +6,7 @@ use crate::cluster::health::quorum;
 use crate::cluster::restore::LastRestore;
 use crate::cluster::space::{OPTION as QUOTA_OPTION, quota_in_settings};
 use crate::desired::config::settings_in;
+use crate::desired::deployed::{as_deployed, keep_endpoints};
 use crate::fleet::TaskError;
 use crate::host::{HostFacts, HostRestore, RestoreRecord, Stage};
 use crate::inventory::{Host, Inventory};
@@ -46,7 +47,11 @@ fn to_undo(facts: &HostFacts) -> Option<&HostRestore> {
 pub fn former_inventory(cluster: &Cluster<'_>, version: &Version) -> Inventory {
     let mut inventory = cluster.inventory.at(version.clone());
     for host in &mut inventory.hosts {
-        let restore = cluster.node(host).facts().required().ok().and_then(to_undo);
+        let Ok(facts) = cluster.facts.of(&host.name).required() else { continue };
+        if let Some(deployed) = as_deployed(host, facts) {
+            keep_endpoints(host, &deployed);
+        }
+        let restore = to_undo(facts);
         // The settings of a unit that a takeover has found are only in the inventory.
         let restore = restore.filter(|restore| !restore.old_release.ends_with("+found"));
         let environment = restore.and_then(|restore| BASE64.decode(restore.old_environment.as_bytes()).ok());

@@ -8,6 +8,7 @@ use crate::backup::{LATEST, check_version};
 use crate::cluster::member_version;
 use crate::cluster::restore::Restore;
 use crate::cluster::space::quota_in_settings;
+use crate::desired::deployed::keep_endpoints;
 use crate::host::Installation;
 use crate::inventory::{Host, Inventory, KeyChange, MemberSpec};
 use semver::Version;
@@ -89,6 +90,7 @@ impl Decision<'_> {
         let running = self.as_running(&inventory, None).0;
         for (index, host) in running.hosts.into_iter().enumerate().filter(|_| !self.request.as_inventory) {
             let own = &mut Arc::make_mut(&mut inventory).hosts[index];
+            keep_endpoints(own, &host);
             (own.tls, own.local_plaintext) = (host.tls, host.local_plaintext);
         }
         inventory

@@ -71,8 +71,11 @@ impl Decision<'_> {
         Ok(())
     }
 
-    /// Refuses another name for the cluster, unless some members have it already.
-    fn require_same_cluster(&self) -> Result<(), Halt> {
+    /// Refuses passes that would give the cluster another name, unless some members have it already.
+    pub(super) fn require_same_cluster(&self, passes: &[Pass]) -> Result<(), Halt> {
+        if !passes.iter().any(|pass| pass.playbook.has_task(applies_spec) && pass.scope.restore.is_none()) {
+            return Ok(());
+        }
         let written = &self.request.inventory.cluster;
         let members = self.cluster.observed().filter(|(_, facts)| has_member(facts));
         let names: Vec<(&Host, String)> = members
@@ -93,7 +96,6 @@ impl Decision<'_> {
             passes.iter_mut().filter(|pass| pass.playbook.has_task(applies_spec)).collect();
         applying.retain(|pass| pass.scope.restore.is_none());
         let Some(last) = applying.last() else { return Ok(()) };
-        self.require_same_cluster()?;
         let effects = self.spare_clients_of_deploy(last)?;
         applying[0].client_effects = effects;
         self.name_changes(&mut applying, &Occasion::Deploy(self.cluster.next_deploy()));

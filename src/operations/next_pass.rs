@@ -79,6 +79,7 @@ impl Decision<'_> {
             Intent::Certificates { action, allow_outage } => self.certificates(action, *allow_outage)?,
             Intent::Restore { data, without } => vec![self.restore(data, without)?],
         };
+        self.require_same_cluster(&passes)?;
         self.spare_own_writes(&passes)?;
         if matches!(intent, Intent::Deploy { .. } | Intent::Remove { .. } | Intent::Replace { .. }) {
             self.spare_clients(&passes)?;
