@@ -87,12 +87,14 @@ impl Cluster<'_> {
         // An earlier release of etcd-ha writes files without a record.
         let is_unrecorded =
             |facts: &HostFacts| facts.specs.is_some() && facts.has_wal() && facts.spec_state().is_none();
-        if self.local.rotation.is_some() || self.observed().any(|(_, facts)| is_unrecorded(facts)) {
+        if self.observed().any(|(_, facts)| is_unrecorded(facts)) {
             return None;
         }
         let has_earlier_spec = self.states_of(last).any(|state| state.previous().is_some());
         let is_changed_since = self.states_of(last).any(|state| state.is_changed_since);
-        (has_earlier_spec || !is_changed_since).then_some(last)
+        // A rollback does not reach past a step of a rotation that is under way.
+        let can_reach_back = has_earlier_spec && self.local.rotation.is_none();
+        (can_reach_back || !is_changed_since).then_some(last)
     }
 }
 
@@ -100,6 +102,13 @@ impl HostNode<'_> {
     /// The record with which the host activates this generation.
     #[must_use]
     pub fn next_record(&self, occasion: &Occasion, generation: &str) -> SpecRecord {
+        let has_both = self.facts.spec_state().is_some_and(|state| {
+            state.deployed.generation == generation
+                && state.deployed.spec == MemberSpec::of(self.cluster.inventory, self.host)
+        });
+        // A deploy that only deletes leftovers or mends a link has nothing for a rollback to undo.
+        let occasion =
+            if has_both && matches!(occasion, Occasion::Deploy(_)) { &Occasion::Maintenance } else { occasion };
         next_record(occasion, self.cluster.inventory, self.host, self.facts, generation)
     }
 }

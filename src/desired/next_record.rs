@@ -139,5 +139,6 @@ fn undo_of_deploy(facts: &HostFacts, present: &SpecState) -> Undo {
         return present.undo.clone();
     }
     let certificate = facts.certificates.get("server").map(|text| pki::only_certificates(text)).unwrap_or_default();
-    Undo::To { previous: Box::new(present.deployed.clone()), certificate }
+    let job = facts.backup_timer.as_ref().map(|timer| timer.digest.clone());
+    Undo::To { previous: Box::new(present.deployed.clone()), certificate, job }
 }

@@ -72,6 +72,8 @@ pub enum Undo {
         previous: Box<Deployed>,
         /// The server certificate of that time, which proves the spec's names.
         certificate: String,
+        /// The digest of the backup job of that time, which shows whether the deploy has replaced the job yet.
+        job: Option<String>,
     },
     /// A rollback has activated the earlier spec. `beyond_files` says whether it also changes the backup job and the firewall.
     Done { beyond_files: bool },

@@ -3,10 +3,10 @@
 
 use super::time_marks::MarksChange;
 use crate::cluster::{Change, HostNode, Needs, Reason};
-use crate::desired::next_record::Occasion;
+use crate::desired::next_record::{Occasion, next_record, reaches_beyond_files};
 use crate::desired::{BackupJob, JobFiles};
 use crate::fleet::TaskError;
-use crate::host::{BackupTimer, ENTER, Script, SpecRecord, run_own, with_parameters};
+use crate::host::{BackupTimer, ENTER, Script, SpecRecord, Undo, run_own, with_parameters};
 use crate::inventory::MemberSpec;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use bytes::Bytes;
@@ -82,11 +82,22 @@ impl ScheduleBackups {
     }
 
     /// The record of a deploy that only replaces the job, as with new credentials. A rollback must not undo the deploy before it.
-    fn record(&self, node: &HostNode<'_>) -> Option<SpecRecord> {
+    #[must_use]
+    pub fn record(&self, node: &HostNode<'_>) -> Option<SpecRecord> {
         let (Occasion::Deploy(deploy), Some(state)) = (&self.occasion, node.facts.spec_state()) else { return None };
-        let is_unrecorded = node.facts.backup_timer.is_some() && state.deploy != *deploy;
-        let has_spec = state.deployed.spec == MemberSpec::of(node.cluster.inventory, node.host);
-        (is_unrecorded && has_spec).then(|| node.next_record(&self.occasion, &state.deployed.generation))
+        let (timer, inventory, deployed) = (node.facts.backup_timer.as_ref()?, node.cluster.inventory, &state.deployed);
+        // An interrupted deploy has stored the spec, and has left the job to this run.
+        let is_left_over = matches!(&state.undo, Undo::To { previous, job, .. }
+            if job.as_ref() == Some(&timer.digest) && reaches_beyond_files(&previous.spec, &deployed.spec));
+        let is_stopped = timer.digest.is_empty();
+        if state.deploy == *deploy
+            || is_left_over
+            || is_stopped
+            || deployed.spec != MemberSpec::of(inventory, node.host)
+        {
+            return None;
+        }
+        Some(next_record(&self.occasion, inventory, node.host, node.facts, &deployed.generation))
     }
 
     fn with_marks(&self, node: &HostNode<'_>, job: Decision) -> Decision {

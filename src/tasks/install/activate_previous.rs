@@ -107,9 +107,9 @@ impl HostTask for ActivatePrevious {
         let warning = match HostRollback::of(facts, self.deploy) {
             _ if self.spec_only || facts.unconfirmed().is_some() => None,
             HostRollback::Nothing if is_undone => None,
-            HostRollback::Nothing if previous(node).is_some() => {
-                Some("the last deploy has left no change to roll back")
-            }
+            HostRollback::Nothing if previous(node).is_some() => Some(
+                "the last deploy has left no change to roll back; to undo an earlier one, edit the inventory, and deploy",
+            ),
             HostRollback::Nothing | HostRollback::LastChange if previous(node).is_none() => {
                 Some("there is no earlier change to roll back")
             }
