@@ -29,6 +29,30 @@ fn may_listen_on_all(host: &Host) -> bool {
     demands_certificates && host.listen.is_empty() && !host.local_plaintext
 }
 
+fn has_name(host: &Host) -> bool {
+    host.address.parse::<IpAddr>().is_err()
+}
+
+/// The addresses that an emptied host may have had in its certificate, before a name took their place. The PKI folder knows which.
+#[must_use]
+pub fn addresses_to_inherit(host: &Host, facts: &HostFacts) -> Vec<String> {
+    if !has_name(host) || facts.certificates.contains_key("server") || !facts.successors.is_empty() {
+        return Vec::new();
+    }
+    facts.addresses.iter().filter(|address| !address.is_loopback()).map(IpAddr::to_string).collect()
+}
+
+/// Those of them that its certificate has got.
+fn inherited_addresses(host: &Host, facts: &HostFacts) -> Vec<String> {
+    let Some(state) = facts.spec_state().filter(|_| has_name(host) && host.tls.is_issued()) else { return Vec::new() };
+    let Some(certificate) = facts.certificates.get("server").and_then(|text| pki::Profile::of(text)) else {
+        return Vec::new();
+    };
+    let written = state.deployed.spec.applied_to(host).names();
+    let own = facts.addresses.iter().filter(|address| !address.is_loopback()).map(IpAddr::to_string);
+    own.filter(|address| certificate.covers(address) && !written.contains(address)).collect()
+}
+
 /// What the member keeps with this entry. An address ends when the host loses it. A name ends when the user has listed it in
 /// `extra_names`, and then removes it.
 #[must_use]
@@ -44,8 +68,11 @@ pub fn former_names(host: &Host, facts: &HostFacts) -> FormerNames {
         former.addresses.extend(address.parse::<IpAddr>());
         former.names.extend([name, address, peer_address]);
     }
+    former.names.extend(inherited_addresses(host, facts));
     let present = host.names();
-    let is_gone = |name: &str| name.parse().is_ok_and(|address| facts.lacks_address(address));
+    // With a name and `listen`, an address that the host lacks may be in front of it, as with NAT.
+    let may_be_in_front = has_name(host) && !host.listen.is_empty();
+    let is_gone = |name: &str| !may_be_in_front && name.parse().is_ok_and(|address| facts.lacks_address(address));
     former.names.retain(|name| !present.contains(name) && is_extra_name(name) && !is_gone(name));
     former.addresses.retain(|address| {
         let is_written = host.address.parse() == Ok(*address) || host.extra_addresses().any(|extra| extra == *address);
@@ -58,8 +85,7 @@ pub fn former_names(host: &Host, facts: &HostFacts) -> FormerNames {
 #[must_use]
 pub fn with_former_names(host: &Host, facts: &HostFacts) -> Host {
     let FormerNames { names, addresses } = former_names(host, facts);
-    let listens_on_all = host.listen.iter().any(IpAddr::is_unspecified)
-        || (host.listen.is_empty() && host.address.parse::<IpAddr>().is_err());
+    let listens_on_all = host.listen.iter().any(IpAddr::is_unspecified) || (host.listen.is_empty() && has_name(host));
     let is_served = |name: &String| name.parse().map_or(true, |address| listens_on_all || addresses.contains(&address));
     let mut host = host.clone();
     host.extra_names.extend(names.into_iter().filter(is_served));

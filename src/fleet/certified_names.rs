@@ -1,6 +1,6 @@
 //! The names in the members' certificates. A host may keep names that it had, but must not choose new ones.
 
-use crate::desired::former::former_names;
+use crate::desired::former::{addresses_to_inherit, former_names};
 use crate::host::{HostFacts, Undo};
 use crate::inventory::{Host, Inventory};
 use pki::{PkiError, Profile};
@@ -20,7 +20,8 @@ pub(crate) type NameClaims = BTreeMap<String, NameClaim>;
 impl NameClaim {
     /// `None` if all names of the member come from the user.
     pub(super) fn of(host: &Host, facts: &HostFacts) -> Option<Self> {
-        let former = former_names(host, facts).names;
+        let mut former = former_names(host, facts).names;
+        former.extend(addresses_to_inherit(host, facts).into_iter().filter(|address| !host.names().contains(address)));
         if former.is_empty() && host.unproven_names.is_empty() {
             return None;
         }

@@ -269,6 +269,7 @@ fn main() -> ExitCode {
         specs::a_rollback_undoes_the_last_deploy_and_no_revocation,
         specs::a_recorded_client_keeps_its_last_endpoint,
         specs::a_turn_that_shuts_clients_out_is_rolled_back,
+        an_emptied_host_keeps_the_address_that_a_name_has_replaced,
         specs::the_advice_for_a_refused_key_works,
         specs::a_firewall_returns_to_its_earlier_networks_and_ports,
         elections::an_election_is_not_reported_as_a_lost_quorum,

@@ -67,6 +67,20 @@ pub fn a_recorded_client_keeps_its_last_endpoint() {
     assert_eq!(serves(2379), [true; 3]);
 }
 
+pub fn an_emptied_host_keeps_the_address_that_a_name_has_replaced() {
+    let site = Site::up(1).with_release();
+    let address = site.lab.address(1);
+    site.run("deploy").exits(0);
+    site.lab.read("node01", &format!("echo {address} one.lab.test >>/etc/hosts"));
+    let mut inventory = site.inventory(1..=1);
+    inventory.hosts[0] = (node(1), "one.lab.test".to_owned(), format!("ssh: {{ address: {address} }}"));
+    site.write(&inventory);
+    for command in ["deploy", "destroy --data --yes-destroy lab", "deploy", "plan --detailed-exitcode"] {
+        site.run(command).exits(0);
+    }
+    assert!(served_names(&site, 1).contains(&address));
+}
+
 pub fn a_turn_that_shuts_clients_out_is_rolled_back() {
     let site = Site::deployed();
     let playbook = site.run_with("playbook show deploy").stdout;
