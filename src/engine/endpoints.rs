@@ -60,6 +60,11 @@ impl<W: World> Steps<'_, W> {
         let calls = self.client_calls.borrow_mut().remove(&host.name).unwrap_or_default();
         let refusal = async |ClientCall { from, endpoint }: &ClientCall| {
             let why = self.engine.world.call_endpoint(from, endpoint, AFTER).await?.err()?;
+            // A floating address may have left the host with the restart.
+            self.engine.world.forget(host, true).await;
+            if self.engine.world.facts(host).await.is_ok_and(|facts| facts.lacks_address(endpoint.address)) {
+                return None;
+            }
             Some(format!("a client on `{}` cannot open a new connection to {endpoint}: {why}", from.name))
         };
         let refusals: Vec<String> = join_all(calls.iter().map(refusal)).await.into_iter().flatten().collect();

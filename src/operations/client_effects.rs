@@ -7,17 +7,19 @@ use super::restore::refused;
 use crate::cluster::offer::{ClientEffect, Clients, Effect, Feature, MemberChange, Offer, compare};
 use crate::desired::deployed::deployed_entry;
 use crate::host::HostFacts;
-use crate::inventory::Host;
+use crate::inventory::{Host, Inventory};
 
 impl Decision<'_> {
     /// The effects of the passes up to this one.
     pub(super) fn spare_clients_of_deploy(&mut self, last: &Pass) -> Result<Vec<ClientEffect>, Halt> {
-        self.spare_clients_from(|host, facts| Some(Offer::desired(&last.scope.inventory, last.entry_for(host)?, facts)))
+        let inventory = &last.scope.inventory;
+        self.spare_clients_from(inventory, |host, facts| Some(Offer::desired(inventory, last.entry_for(host)?, facts)))
     }
 
-    /// `next` is what a host's member will offer, or `None` if the member stays as it is.
+    /// `next` is what a host's member will offer, or `None` if the member stays as it is. The firewall of `inventory` applies to all.
     pub(super) fn spare_clients_from(
         &mut self,
+        inventory: &Inventory,
         next: impl Fn(&Host, &HostFacts) -> Option<Offer>,
     ) -> Result<Vec<ClientEffect>, Halt> {
         let mut members = Vec::new();
@@ -25,7 +27,7 @@ impl Decision<'_> {
             let entry = deployed_entry(host, facts);
             let before = if facts.has_wal() { Offer::present(entry.as_ref().unwrap_or(host), facts) } else { None };
             let before = before.unwrap_or_default();
-            let after = next(host, facts).unwrap_or_else(|| before.clone());
+            let after = next(host, facts).unwrap_or_else(|| before.clone()).behind_firewall_of(inventory);
             members.push(MemberChange { host: host.name.clone(), before, after });
         }
         let clients = self.clients_concerned_by(&compare(&members, &Clients::default()))?;

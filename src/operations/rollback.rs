@@ -147,9 +147,9 @@ impl Decision<'_> {
         }
         let selected = self.request.limit.iter().filter_map(|name| self.request.inventory.host(name));
         let mut pass = Pass::new(Step::Play, playbook, &inventory).within(&names_in(&inventory, selected));
-        pass.client_effects = self.spare_clients_from(|host, facts| {
+        pass.client_effects = self.spare_clients_from(&inventory, |host, facts| {
             let kept = members.iter().find(|member| member.host.name == host.name)?.with_kept_files();
-            Some(Offer::present(pass.entry_for(host)?, kept.as_ref().unwrap_or(facts))?.behind_firewall_of(&inventory))
+            Offer::present(pass.entry_for(host)?, kept.as_ref().unwrap_or(facts))
         })?;
         Ok(pass)
     }

@@ -11,6 +11,7 @@ use std::net::{IpAddr, SocketAddr};
 
 /// The subcommand of `connect` whose client uses the HTTP gateway, and therefore a password.
 const PATRONI: &str = "patroni";
+const PROMETHEUS: &str = "prometheus";
 
 /// One member before and after. A new member has offered nothing.
 #[derive(Debug, Clone)]
@@ -70,7 +71,10 @@ impl Effect {
     /// Whether it depends on etcd's authentication.
     #[must_use]
     pub fn depends_on_auth(&self) -> bool {
-        matches!(self, Self::Loss(Feature::UserByCertificate) | Self::Opening(Listener { is_for_metrics: false, .. }))
+        match self {
+            Self::Loss(feature) => feature.needs_auth(),
+            Self::Opening(listener) => !listener.is_for_metrics,
+        }
     }
 }
 
@@ -105,8 +109,12 @@ pub fn compare(members: &[MemberChange], clients: &Clients) -> Vec<ClientEffect>
     let has_auth = clients.auth.as_ref().map(|auth| auth.is_enabled);
     let mut all: Vec<ClientEffect> = Vec::new();
     for member in members.iter().filter(|member| !member.before.listeners.is_empty()) {
-        let mut losses = member.before.losses(&member.after);
-        losses.retain(|feature| *feature != Feature::UserByCertificate || has_auth != Some(false));
+        let mut before = member.before.clone();
+        // No interface lists 127.0.1.1, at which Debian has the host's name.
+        let used = clients.connections.get(&member.host).into_iter().flatten().map(|connection| connection.socket.ip());
+        before.loopbacks.extend(used.filter(IpAddr::is_loopback));
+        let mut losses = before.losses(&member.after);
+        losses.retain(|feature| !feature.needs_auth() || has_auth != Some(false));
         let mut openings = member.before.openings(&member.after);
         openings.retain(|listener| listener.is_for_metrics || has_auth != Some(true));
         for effect in losses.into_iter().map(Effect::Loss).chain(openings.into_iter().map(Effect::Opening)) {
@@ -136,16 +144,39 @@ impl Loss<'_> {
         for connection in clients.connections.get(&self.member.host).into_iter().flatten() {
             if self.concerns_connection(connection) {
                 effect.connected.insert(connection.client);
-                effect.cuts_off |= self.cuts_off_connection(connection);
+                effect.cuts_off |=
+                    self.cuts_off_connection(connection) && !self.knows_new_port(connection.client, clients);
             }
         }
         for client in &clients.recorded {
-            let urls: Vec<MemberUrl> = client.endpoints.iter().filter_map(|url| url.parse().ok()).collect();
+            let urls = self.urls_of(client);
             if urls.iter().any(|url| self.concerns_endpoint(url)) {
                 effect.recorded.insert(client.name.to_string());
                 effect.cuts_off |= self.cuts_off_recorded(client, &urls, clients.auth.as_ref());
             }
         }
+    }
+
+    /// The record of Prometheus has the ports for clients, but its targets are those for metrics.
+    fn urls_of(&self, client: &Connected) -> Vec<MemberUrl> {
+        let urls = client.endpoints.iter().filter_map(|url| url.parse::<MemberUrl>().ok());
+        if client.kind != PROMETHEUS {
+            return urls.collect();
+        }
+        urls.map(|url| self.members.iter().find_map(|member| member.before.metrics_url(&url)).unwrap_or(url)).collect()
+    }
+
+    /// Whether the client is also connected to a member that has moved to another port already.
+    fn knows_new_port(&self, client: IpAddr, clients: &Clients) -> bool {
+        let Feature::Listener(lost) = self.feature else { return false };
+        let is_successor =
+            |new: &&Listener| new.is_for_metrics == lost.is_for_metrics && new.socket.port() != lost.socket.port();
+        let keeps_client = |member: &MemberChange| {
+            let mut own =
+                clients.connections.get(&member.host).into_iter().flatten().filter(|one| one.client == client);
+            own.any(|one| member.after.listeners.iter().filter(is_successor).any(|new| new.accepts(one.socket)))
+        };
+        !client.is_loopback() && self.members.iter().any(keeps_client)
     }
 
     fn concerns_connection(&self, connection: &ClientConnection) -> bool {
@@ -217,7 +248,7 @@ impl Loss<'_> {
             Feature::HttpGateway => client.kind == PATRONI && !left.any(Offer::has_gateway),
             Feature::UserByCertificate => {
                 let logs_in =
-                    auth.is_some_and(|auth| auth.is_enabled) && ![PATRONI, "prometheus"].contains(&&*client.kind);
+                    auth.is_some_and(|auth| auth.is_enabled) && ![PATRONI, PROMETHEUS].contains(&&*client.kind);
                 logs_in && !left.any(Offer::identifies_by_certificate)
             }
             _ => false,

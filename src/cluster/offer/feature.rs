@@ -68,11 +68,20 @@ pub enum Feature {
     /// An option that limits requests, with its value.
     Limit(&'static str, u64),
     HttpGateway,
+    /// With authentication, the gateway refuses a certificate that would name a user.
+    GatewayWithCommonName,
     V2Api,
     /// The firewall admits this network. `None` stands for all.
     Network(Option<String>),
     /// Clients that this key did not keep out. Which ones it does is not known.
     Unfiltered(String),
+}
+
+impl Feature {
+    /// Whether it matters only with etcd's authentication.
+    pub(super) fn needs_auth(&self) -> bool {
+        matches!(self, Self::UserByCertificate | Self::GatewayWithCommonName)
+    }
 }
 
 /// The object of "clients lose".
@@ -94,6 +103,7 @@ impl fmt::Display for Feature {
                 write!(f, "the limit of {shown} for `{option}`")
             }
             Self::HttpGateway => f.write_str("the HTTP gateway"),
+            Self::GatewayWithCommonName => f.write_str("the HTTP gateway for certificates with a common name"),
             Self::V2Api => f.write_str("the v2 API"),
             Self::Network(Some(network)) => write!(f, "access from {network}"),
             Self::Network(None) => f.write_str("access from outside of `client_networks`"),

@@ -6,7 +6,7 @@ use crate::desired::former::former_names;
 use crate::desired::served::{is_on, present_options, urls};
 use crate::host::HostFacts;
 use crate::inventory::{ClientNetworks, Firewall, Host, Inventory};
-use etcd::client::MemberUrl;
+use etcd::client::{MemberUrl, url_host};
 use etcd::identity::ClusterId;
 use etcd::options::Options;
 use pki::Profile;
@@ -36,6 +36,8 @@ pub struct Offer {
     filters: BTreeMap<&'static str, String>,
     /// The host's addresses for other machines. Empty if they are unknown.
     pub(super) addresses: Vec<IpAddr>,
+    /// Those for the host itself, such as ::1.
+    pub(super) loopbacks: BTreeSet<IpAddr>,
 }
 
 fn issuer(certificate: &str) -> Option<String> {
@@ -121,6 +123,7 @@ impl Offer {
                 .copied()
                 .filter(|own| !own.is_loopback() && !is_link_local(own))
                 .collect(),
+            loopbacks: facts.addresses.iter().copied().filter(IpAddr::is_loopback).collect(),
             has_firewall: facts.firewall.program.is_some(),
             filters,
             options,
@@ -163,6 +166,14 @@ impl Offer {
         };
         let has_name = self.names.covers(url.host()) || (own.is_some() && !url.has_tls());
         has_name && self.listeners.iter().any(|listener| listener.has_tls == url.has_tls() && takes(listener))
+    }
+
+    /// The URL that Prometheus scrapes, if this member is at the endpoint and has a port for metrics.
+    pub(super) fn metrics_url(&self, endpoint: &MemberUrl) -> Option<MemberUrl> {
+        let listener = self.listeners.iter().find(|one| one.is_for_metrics && !one.socket.ip().is_loopback())?;
+        let scheme = if listener.has_tls { "https" } else { "http" };
+        let url = format!("{scheme}://{}:{}", url_host(endpoint.host()), listener.socket.port());
+        url.parse().ok().filter(|url| self.serves(url))
     }
 
     /// Whether the firewall admits all addresses that share a prefix of this length with `address`.
@@ -209,7 +220,8 @@ impl Offer {
         for listener in self.listeners.iter().filter(|listener| !after.has(listener)) {
             let is_narrowed = after.listeners.iter().any(|narrow| listener.includes(narrow));
             if listener.socket.ip().is_unspecified() && is_narrowed && !self.addresses.is_empty() {
-                lost.extend(self.addresses.iter().map(|address| listener.at(*address)).filter(|one| !after.has(one)));
+                let all = self.addresses.iter().chain(&self.loopbacks);
+                lost.extend(all.map(|address| listener.at(*address)).filter(|one| !after.has(one)));
             } else {
                 lost.push(*listener);
             }
@@ -238,6 +250,9 @@ impl Offer {
             && pki::has_other_cas(old, new)
         {
             losses.push(Feature::ClientCas);
+        }
+        if !self.identifies_by_certificate() && after.identifies_by_certificate() && after.has_gateway() {
+            losses.push(Feature::GatewayWithCommonName);
         }
         if !self.demands_certificate() && after.demands_certificate() {
             losses.push(Feature::NoCertificate);

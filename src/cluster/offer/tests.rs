@@ -54,6 +54,7 @@ fn each_loss_and_each_opening_is_found() {
         ("", "unit: [IPAddressDeny=any]", false, &["`IPAddressDeny`"]),
         (ignore, "", false, &["without a client certificate"]),
         ("", require, false, &[]),
+        (require, "", true, &["the HTTP gateway for certificates with a common name"]),
         ("", require, true, &["the login by client certificate"]),
         ("", "tls: { clients: both }", false, &["reaches http://10.0.0.1:2379", "reaches http://127.0.0.1:2379"]),
         ("", "tls: { clients: both }", true, &[]),
@@ -76,6 +77,7 @@ fn a_connected_client_is_cut_off_if_no_member_keeps_what_it_uses() {
         ("", port, 2, "10.0.0.1:2379", true),
         ("", port, 1, "127.0.0.1:2379", true),
         (all, "", 2, "10.0.0.1:2379", false),
+        (all, "", 1, "127.0.1.1:2379", true),
         (all, "", 1, "10.0.1.1:2379", false),
         (all, "", 2, "10.0.1.1:2379", true),
         ("tls: { clients: both }", "", 2, "10.0.0.1:2379", false),
@@ -91,6 +93,18 @@ fn a_connected_client_is_cut_off_if_no_member_keeps_what_it_uses() {
 }
 
 #[test]
+fn a_client_that_has_followed_one_member_is_not_cut_off() {
+    let mut members = members("", "etcd: { client_port: 2479 }", 2);
+    members[0].before = members[0].after.clone();
+    let at = |socket: &str| [ClientConnection { client: [10, 0, 9, 9].into(), socket: socket.parse().unwrap() }].into();
+    let mut clients = with_auth(false);
+    for (host, socket, want) in [("n2", "10.0.0.2:2379", true), ("n1", "10.0.0.1:2479", false)] {
+        clients.connections.insert(host.to_owned(), at(socket));
+        assert_eq!(compare(&members, &clients).iter().any(|effect| effect.cuts_off), want);
+    }
+}
+
+#[test]
 fn a_recorded_client_is_cut_off_with_its_last_endpoint() {
     let (port, gateway) = ("etcd: { client_port: 2479 }", "etcd: { settings: { enable-grpc-gateway: false } }");
     let require = "tls: { client_certificates: require }";
@@ -102,6 +116,15 @@ fn a_recorded_client_is_cut_off_with_its_last_endpoint() {
         ("| extra_names: [n#.example]", "", 2, "any", "https://n#.example:2379", true),
         ("tls: { clients: both }", "", 2, "any", "http://10.0.0.#:2379", true),
         ("tls: { clients: both }", "", 2, "any", "https://10.0.0.#:2379", false),
+        ("etcd: { metrics: {} }", "", 2, "prometheus", "https://10.0.0.#:2379", true),
+        (
+            "etcd: { metrics: {} }",
+            "etcd: { metrics: {}, client_port: 2479 }",
+            2,
+            "prometheus",
+            "https://10.0.0.#:2379",
+            false,
+        ),
         ("", gateway, 2, "patroni", "https://10.0.0.#:2379", true),
         ("", gateway, 2, "kubeadm", "https://10.0.0.#:2379", false),
         ("", require, 2, "kubeadm", "https://10.0.0.#:2379", true),
