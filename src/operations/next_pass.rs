@@ -1,5 +1,6 @@
 //! Decides the passes that lead from the observed cluster to a request.
 
+use super::edits::allow_for_own_tasks;
 use super::evidence::{Evidence, Halt};
 use super::maintain::maintain;
 use super::pass::{Pass, Step};
@@ -90,6 +91,7 @@ impl Decision<'_> {
         if matches!(intent, Intent::Deploy { .. } | Intent::Playbook(_)) {
             self.plan_deploy(&mut passes)?;
             self.prepare_moves(&mut passes)?;
+            allow_for_own_tasks(&mut passes);
         }
         self.announce_takeover(&passes);
         let passes = self.with_missing_certificates(passes)?;

@@ -81,6 +81,7 @@ pub fn objections(node: &HostNode<'_>) -> Vec<Objection> {
         .chain(quota_below_database(node))
         .chain(unfit(node))
         .chain(foreign(node.host, node.facts))
+        .chain(super::setting_files::unusable_files(node.host, node.facts))
         .chain(behind(node.cluster).map(|reason| Objection::warning(Subject::Version, reason)))
         .chain(notes(node.host, node.facts))
         .chain(unlisted_mounts(node.host, node.facts))

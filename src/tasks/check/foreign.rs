@@ -1,7 +1,7 @@
 //! What is on a host that etcd-ha did not set up: another etcd, packages, units, files, links and listeners.
 
-use super::objection::{Objection, Subject, Weight};
-use super::{setting_files, taken_ports};
+use super::objection::{Objection, Subject};
+use super::taken_ports;
 use crate::host::{BINARIES, FOUND, FileKind, HostFacts, HostLayout, USER, is_ours};
 use crate::inventory::Host;
 
@@ -77,7 +77,7 @@ fn package(host: &Host, facts: &HostFacts) -> Option<Objection> {
     Some(Objection::failed(Subject::Foreign, message).hint(hint))
 }
 
-/// Units, files, links and listeners that etcd-ha did not create, and that are in the way or unusable.
+/// Units, files, links and listeners that etcd-ha did not create, and that are in the way.
 pub(crate) fn foreign(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     let layout = HostLayout::of(host);
     let mut foreign = Vec::new();
@@ -128,6 +128,5 @@ pub(crate) fn foreign(host: &Host, facts: &HostFacts) -> Vec<Objection> {
         }
     }
     foreign.extend(taken_ports::objections(host, facts, hint));
-    foreign.extend(setting_files::objections(host, facts).into_iter().filter(|one| one.weight == Weight::Failed));
     foreign
 }

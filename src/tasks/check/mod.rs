@@ -9,7 +9,7 @@ pub(super) mod health;
 pub(super) mod marked_removed;
 pub(super) mod objection;
 pub(super) mod preflight;
-mod setting_files;
+pub(super) mod setting_files;
 pub(super) mod surroundings;
 mod taken_ports;
 pub(super) mod tls_fit;

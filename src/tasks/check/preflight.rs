@@ -11,6 +11,7 @@ use crate::cluster::{HostNode, MemberState, Needs};
 use crate::fleet::TaskError;
 use crate::host::{Inabilities, OLD_DATA};
 use crate::report::human_bytes;
+use crate::tasks::check::setting_files::unusable_files;
 use crate::tasks::membership::remove_member::unusable;
 use crate::tasks::service::start::require_not_retired;
 use crate::tasks::{Decision, HostTask, ObservedIn, Waiting, check::marked_removed};
@@ -18,7 +19,7 @@ use common::error::ExitStatus;
 use serde::Deserialize;
 
 /// Check that the host can run a member, and has no foreign data.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Preflight {
     /// Whether the host gets a new member if its data is gone or damaged.
@@ -27,6 +28,9 @@ pub struct Preflight {
     /// Whether the member's version does not matter, since its data is moved by a snapshot.
     #[serde(default)]
     pub any_version: bool,
+    /// Whether the user's own tasks may bring the files that the settings name. The command sets it.
+    #[serde(skip)]
+    pub files_may_follow: bool,
 }
 
 impl HostTask for Preflight {
@@ -69,6 +73,9 @@ impl HostTask for Preflight {
         refuse(change.into_iter().collect(), ExitStatus::Refused)?;
         refuse(unfit(node).into_iter().chain(tried(node, Weight::Failed)).collect(), ExitStatus::Failed)?;
         refuse(foreign(node.host, node.facts), ExitStatus::Refused)?;
+        if !self.files_may_follow {
+            refuse(unusable_files(node.host, node.facts), ExitStatus::Refused)?;
+        }
         Ok(match behind(node.cluster).filter(|_| !self.any_version) {
             Some(reason) => {
                 Decision::Wait(Waiting { reason, observed_in: ObservedIn::Cluster, exit: ExitStatus::Refused })

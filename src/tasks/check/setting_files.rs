@@ -1,6 +1,6 @@
 //! Whether a member could use the files that its settings name. etcd would only crash, with a message that names no file.
 
-use super::objection::{Objection, Subject};
+use super::objection::{Objection, Subject, Weight};
 use crate::desired::config::values;
 use crate::host::{HostFacts, HostLayout, SettingFile, USER};
 use crate::inventory::{Hardening, Host};
@@ -69,7 +69,9 @@ pub(super) fn objections(host: &Host, facts: &HostFacts) -> Vec<Objection> {
         };
         let active = values(facts.environment.as_deref().unwrap_or_default());
         let is_in_use = facts.unit.ready() && active.get(file.option).is_some_and(|value| value.contains(&file.path));
-        let objection = if is_in_use { Objection::warning } else { Objection::failed };
+        // A drop-in may provide the file.
+        let objection =
+            if is_in_use || !facts.unit.drop_ins.is_empty() { Objection::warning } else { Objection::failed };
         objections.push(objection(Subject::Files, message).hint(hint));
     }
     let in_ssl = facts
@@ -84,6 +86,11 @@ pub(super) fn objections(host: &Host, facts: &HostFacts) -> Vec<Objection> {
         objections.push(Objection::warning(Subject::Files, message));
     }
     objections
+}
+
+/// Those that stop a run.
+pub(crate) fn unusable_files(host: &Host, facts: &HostFacts) -> Vec<Objection> {
+    objections(host, facts).into_iter().filter(|one| one.weight == Weight::Failed).collect()
 }
 
 #[cfg(test)]

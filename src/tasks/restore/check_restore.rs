@@ -9,6 +9,7 @@ use crate::host::Stage;
 use crate::tasks::check::fitness::{DATA_SPACE, unfit};
 use crate::tasks::check::foreign::{foreign, occupant};
 use crate::tasks::check::preflight::{refuse, require_space};
+use crate::tasks::check::setting_files::unusable_files;
 use crate::tasks::{Decision, HostTask};
 use common::error::ExitStatus;
 use serde::Deserialize;
@@ -52,6 +53,7 @@ fn check_host(node: &HostNode<'_>, restore: &Restore) -> Result<(), TaskError> {
     }
     refuse(unfit(node), ExitStatus::Failed)?;
     refuse(foreign(node.host, node.facts), ExitStatus::Refused)?;
+    refuse(unusable_files(node.host, node.facts), ExitStatus::Refused)?;
     if node.restore_stage() >= Some(Stage::Staged) {
         return Ok(());
     }

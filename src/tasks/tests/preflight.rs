@@ -476,8 +476,7 @@ fn warnings() {
         ("a note that somebody cut", Scene::deployed().facts(|facts| facts.rolled_back = Some(String::new())), vec![]),
     ] {
         let cluster = scene.cluster();
-        let said = crate::tasks::check::preflight::Preflight { replaces: false, any_version: false }
-            .warnings(&scene.node(&cluster));
+        let said = crate::tasks::check::preflight::Preflight::default().warnings(&scene.node(&cluster));
         assert_eq!(said, want, "{what}");
     }
 }
@@ -506,8 +505,7 @@ fn protections_that_are_not_available_cause_warnings() {
         (without_semanage(Scene::deployed()), None),
     ] {
         let cluster = scene.cluster();
-        let warnings = crate::tasks::check::preflight::Preflight { replaces: false, any_version: false }
-            .warnings(&scene.node(&cluster));
+        let warnings = crate::tasks::check::preflight::Preflight::default().warnings(&scene.node(&cluster));
         assert_eq!(warnings.len(), usize::from(want.is_some()), "{warnings:?}");
         assert!(want.is_none_or(|want| warnings[0].contains(want)), "{warnings:?}");
     }
