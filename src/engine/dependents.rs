@@ -3,9 +3,10 @@
 use super::World;
 use super::failure::Failure;
 use super::step::Steps;
-use crate::cluster::Cluster;
+use crate::cluster::{Change, Cluster, HostNode};
+use crate::fleet::TaskError;
 use crate::inventory::Host;
-use crate::tasks::HostTaskKind;
+use crate::tasks::{Decision, HostTaskKind};
 use futures::future::join_all;
 
 impl<W: World> Steps<'_, W> {
@@ -17,6 +18,16 @@ impl<W: World> Steps<'_, W> {
                 self.with_dependents.borrow_mut().insert(host.name.clone());
             }
         }
+    }
+
+    /// Stops them in a member's turn, while the member still serves.
+    pub async fn stop_dependents(&self, change: Change, node: &HostNode<'_>) -> Result<(), TaskError> {
+        let task = HostTaskKind::stop_dependents();
+        let is_orderly = self.rolling.get() && matches!(change, Change::Restart | Change::Stop | Change::Reboot);
+        if is_orderly && let Decision::Do(own, _) = task.check(node)? {
+            self.apply(&task, own, node).await?;
+        }
+        Ok(())
     }
 
     /// Starts them on this host if its member is back, and waits until they are active.

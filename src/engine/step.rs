@@ -293,6 +293,7 @@ impl<'a, W: World> Steps<'a, W> {
     async fn take_down(&self, task: &HostTaskKind, change: Change, node: &HostNode<'_>) -> Result<bool, TaskError> {
         let host = node.host;
         let _alone = self.disrupting.lock().await;
+        self.stop_dependents(change, node).await?;
         self.move_leadership(host, change).await?;
         // The last check before the member is taken down: the cluster may have changed since the decision.
         if let Err(refusal) = self.pass_gate(host, change).await {

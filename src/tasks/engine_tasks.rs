@@ -29,6 +29,11 @@ impl HostTaskKind {
         Self::Start(start::Start { new: false })
     }
 
+    /// Stops the units that would stop with the member.
+    pub(crate) fn stop_dependents() -> Self {
+        Self::StopDependents(super::service::stop_dependents::StopDependents)
+    }
+
     /// Starts the units that stopped with the member.
     pub(crate) fn start_dependents() -> Self {
         Self::StartDependents(super::service::start_dependents::StartDependents)

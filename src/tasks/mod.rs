@@ -135,6 +135,8 @@ tasks! {
         install::confirm::Confirm,
         /// Move leadership to another member if a restart is due.
         service::hand_over_leadership::HandOverLeadership,
+        /// Stop the units that systemd would stop with the member.
+        service::stop_dependents::StopDependents,
         /// Start the units that systemd has stopped with the member.
         service::start_dependents::StartDependents,
         /// Do nothing.

@@ -38,6 +38,12 @@ pub fn each_command_starts_the_units_that_it_has_stopped() {
     site.run("check --no-disk").says(&["`app.service`"]);
     site.run("stop --limit etcd2").exits(0).says(&["`app.service`"]);
     assert_eq!(states(&site, "app"), ["active", "inactive", "active"]);
+    site.lab.read("node02", "systemctl start etcd web; systemctl stop web");
+    site.run("restart --limit etcd2").exits(0);
+    assert_eq!(states(&site, "app web")[1], "active inactive");
+    let crashing = "systemd-run -q -u crashing -p Requires=etcd.service -p Restart=always -p RestartSec=1h false";
+    site.lab.read("node02", &format!("systemctl start web; {crashing}"));
+    site.run("stop --limit etcd2").exits(0);
     run("start", 0);
     run("backup", 0);
     run("restore latest --yes-restore lab", 0);
@@ -59,7 +65,7 @@ pub fn patroni_is_back_before_the_next_member_restarts() {
     site.run("deploy").exits(0);
     let section = site.run("connect patroni").exits(0).stdout;
     let drop_in = "mkdir /etc/systemd/system/patroni.service.d; cd /etc/systemd/system/patroni.service.d; \
-                   printf '[Unit]\\nRequires=etcd.service\\nAfter=etcd.service\\n' >etcd.conf; systemctl daemon-reload";
+                   printf '[Unit]\\nRequires=etcd.service\\nAfter=etcd.service\\n' >etcd.conf; systemctl enable -q patroni";
     for host in 1..=3 {
         site.lab.read(&node(host), drop_in);
         copy_files(&site, host, &section, "postgres");

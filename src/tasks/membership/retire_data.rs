@@ -70,6 +70,18 @@ impl HostTask for RetireData {
         Ok(Decision::one(Change::Retire, text))
     }
 
+    fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
+        if node.cluster.leaving().is_none_or(|leaving| leaving.name != node.host.name) {
+            return Vec::new();
+        }
+        let units = node.facts.unit.dependents.union(&node.facts.stopped_dependents);
+        units
+            .map(|unit| {
+                format!("`{unit}` depends on the member that leaves, and stays stopped until it no longer does")
+            })
+            .collect()
+    }
+
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let wal = node.host.paths.wal.as_deref().unwrap_or_default();
         let text = include_str!("retire_data.sh");

@@ -13,5 +13,6 @@ pub(super) mod revive;
 pub(super) mod start;
 pub(super) mod start_dependents;
 pub(super) mod stop;
+pub(super) mod stop_dependents;
 pub(super) mod stop_found;
 pub(super) mod wait_healthy;

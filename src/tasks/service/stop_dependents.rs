@@ -1,0 +1,37 @@
+//! Stops the units that depend on the member. That can take minutes, so the engine does it before it asks the gate for the last time.
+
+use super::stop::LIMIT;
+use crate::cluster::{Change, HostNode};
+use crate::fleet::TaskError;
+use crate::host::Script;
+use crate::tasks::install::rollback::{parameters, renewed};
+use crate::tasks::{Decision, HostTask, TaskContext};
+
+/// The rollback timer is for the member's start, so it gets the time of the stop on top.
+const SCRIPT: &str = r#"if [ -n "$RENEW" ] && [ -e rollback.sh ]; then stop_timer; start_timer $((RENEW + LIMIT)); fi
+stop_dependents
+if [ -n "$RENEW" ] && [ -e rollback.sh ]; then stop_timer; start_timer "$RENEW"; fi
+"#;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StopDependents;
+
+impl HostTask for StopDependents {
+    fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        let unit = &node.facts.unit;
+        if unit.dependents.is_empty() || !unit.ready() {
+            return Ok(Decision::Nothing);
+        }
+        Ok(Decision::one(Change::Harmless, "stop the units that depend on etcd"))
+    }
+
+    fn verify(&self, _node: &HostNode<'_>) -> Result<Decision, TaskError> {
+        Ok(Decision::Nothing)
+    }
+
+    async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
+        let text = parameters(node.host, &[("LIMIT", &LIMIT.as_secs()), ("RENEW", &renewed(node))], SCRIPT);
+        context.progress("stopping the units that depend on etcd");
+        context.run(Script::new("stop the units that depend on etcd", &text).extend_limit(LIMIT)).await
+    }
+}
