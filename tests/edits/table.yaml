@@ -214,7 +214,7 @@
     - name: other-ca
       edit: { pki: { ca_cert: s3.pem, ca_key: s3.key } }
       outcome: refused
-      says: [rotate-ca]
+      says: [trusts another CA]
       lab_only: it reads the PKI folder
 
 - keys: [adopted, paths.wal_dir, hosts.unread]

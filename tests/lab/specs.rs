@@ -47,10 +47,11 @@ pub fn a_rollback_undoes_the_last_deploy_and_no_revocation() {
 pub fn a_recorded_client_keeps_its_last_endpoint() {
     let site = Site::deployed();
     site.run("connect kubeadm").exits(0);
-    site.write(&Inventory { etcd: "client_port: 2479".to_owned(), ..site.inventory(1..=3) });
-    for command in ["status", "health", "backup", "etcdctl get key", "certs renew", "restart --limit node01"] {
+    site.write(&Inventory { etcd: "client_port: 2479\npeer_port: 2480".to_owned(), ..site.inventory(1..=3) });
+    for command in ["status", "health", "backup", "certs renew", "restart --limit node01"] {
         site.run(command).exits(0);
     }
+    site.run_with("etcdctl -i lab.yaml get key").exits(0);
     let serves = |port: u16| [1, 2, 3].map(|host| TcpStream::connect((site.lab.address(host), port)).is_ok());
     site.lab.read("node02", "systemctl stop etcd; rm -r /var/lib/etcd/member");
     site.run("repair --yes").exits(0);
@@ -84,12 +85,12 @@ pub fn an_emptied_host_keeps_the_address_that_a_name_has_replaced() {
 pub fn a_turn_that_shuts_clients_out_is_rolled_back() {
     let site = Site::deployed();
     let playbook = site.run_with("playbook show deploy").stdout;
-    let close = "{ command: { argv: [ip, rule, add, iif, lo, ipproto, tcp, sport, '2379', prohibit] } }";
+    let close = "{ command: { argv: [ip, rule, add, iif, lo, ipproto, '6', sport, '2379', prohibit] } }";
     site.write_file("closing.yaml", &playbook.replace("restart, promote_member", &format!("restart, {close}")));
     site.write(&Inventory { etcd: "peer_port: 2480".to_owned(), ..site.inventory(1..=3) });
     site.run("deploy --playbook closing.yaml").exits(6).says(&["cannot open a new connection to https://"]);
     for host in 1..=3 {
-        site.lab.exec(&node(host), "ip rule del iif lo ipproto tcp sport 2379 prohibit");
+        site.lab.exec(&node(host), "ip rule del iif lo ipproto 6 sport 2379 prohibit");
     }
     let members = Members::of(&site, 3);
     assert_eq!(members.etcdctl(1, "member list").matches(":2380").count(), 3);
@@ -99,13 +100,13 @@ pub fn a_turn_that_shuts_clients_out_is_rolled_back() {
 pub fn the_advice_for_a_refused_key_works() {
     let site = Site::up(1).with_release();
     site.run("deploy").exits(0);
-    site.run("etcdctl put key kept").exits(0);
+    site.run_with("etcdctl -i lab.yaml put key kept").exits(0);
     site.run("backup").exits(0);
     site.run("destroy --data --yes-destroy lab").exits(0);
     let sections = "service: etcd-main\npaths: { config: /etc/other }\n".to_owned();
     site.write(&Inventory { cluster: "other".to_owned(), sections, ..site.inventory(1..=1) });
     site.run_printed_line("restore lab-*.db --other-cluster --yes-restore other").exits(0);
-    site.run("etcdctl get key").exits(0).says(&["kept"]);
+    site.run_with("etcdctl -i lab.yaml get key").exits(0).says(&["kept"]);
 }
 
 pub fn a_firewall_returns_to_its_earlier_networks_and_ports() {

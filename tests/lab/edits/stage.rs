@@ -30,7 +30,7 @@ pub fn hosts() -> Site {
     for host in 1..=3 {
         let address = second(&site, host);
         site.lab.read(&node(host), &format!("ip address add {address}/29 dev eth0; printf '{names}' >>/etc/hosts"));
-        site.lab.read(&node(host), "systemd-run -q --socket-property=ListenStream=8008 /bin/true");
+        site.lab.read(&node(host), "systemd-run -q python3 -m http.server -d /mnt 8008");
     }
     site
 }
