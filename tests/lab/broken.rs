@@ -37,7 +37,7 @@ pub fn reset_hosts(site: &Site) {
             &node(host),
             "systemctl stop etcd 'etcd-rollback*' 2>/dev/null; systemctl disable --quiet etcd 2>/dev/null; \
              rm -rf /etc/systemd/system/etcd.service* /etc/etcd /opt/etcd /var/lib/etcd /usr/local/bin/etcd* \
-             /usr/local/bin/.etcd*; systemctl daemon-reload; systemctl reset-failed; userdel etcd 2>/dev/null || true",
+             /usr/local/bin/.etcd* /etc/etcd-ha.d/*.spec; systemctl daemon-reload; systemctl reset-failed; userdel etcd 2>/dev/null || true",
         );
     }
     let _ = std::fs::remove_dir_all(site.path("lab.pki"));

@@ -12,6 +12,7 @@ pub fn a_change_that_refuses_new_connections_ends_at_the_first_member() {
     for setting in [
         "cipher-suites: TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
         "peer-cert-allowed-cn: etcd-peer",
+        "peer-crl-file: /etc/missing.crl",
         "peer-cert-allowed-hostname: peers.example",
     ] {
         site.write_settings(setting);
@@ -20,7 +21,7 @@ pub fn a_change_that_refuses_new_connections_ends_at_the_first_member() {
     assert_eq!(site.pids(), pids);
 
     // etcd reads the list at each handshake. The member still calls the others, and so it serves.
-    site.write_settings("peer-crl-file: /etc/missing.crl");
+    site.write_settings("peer-crl-file: /etc/hostname");
     site.run("deploy").exits(6).says(&["cannot open a new connection to"]);
     assert_eq!(site.pids().iter().zip(&pids).filter(|(now, before)| now != before).count(), 1);
 

@@ -32,7 +32,7 @@ pub fn install(site: &Site) {
         let script = format!(
             "set -e; umask 022; cd /etc/etcd; id=$(sed -n 's/^HA_CLUSTER_ID=//p' active/etcd.conf); release=$(readlink active/bin)
             cp -a active/ssl/. ../certificates; find . -mindepth 1 -delete; mv ../certificates .ssl-0123456789abcdef
-            ln -s .ssl-0123456789abcdef ssl
+            ln -s .ssl-0123456789abcdef ssl; rm /etc/etcd-ha.d/*.spec
             for name in etcd etcdctl etcdutl; do ln -sfn $release/$name /usr/local/bin/$name; done
             cat >/etc/systemd/system/etcd.service <<'END'\n{UNIT}END
             mkdir .previous; cp -a ssl /etc/systemd/system/etcd.service .previous; ln -s $release/etcd .previous/binary
@@ -65,7 +65,7 @@ pub fn read_and_move(site: &Site) {
     site.assert_unchanged(&before);
 
     let writer = members.writer("moved");
-    site.write_settings("heartbeat-interval: 120\nlog-outputs: /missing/etcd.log");
+    site.write_settings("heartbeat-interval: 120\nlisten-metrics-urls: http://192.0.2.1:2381");
     let failed = site.run("deploy").exits(6).first_host(" activate: changed");
     assert_old_unit(site, failed, true);
     assert_eq!(members.variable(failed, "ETCD_CERT_FILE").as_deref(), Some("/etc/etcd/ssl/server.pem"));

@@ -180,6 +180,8 @@ pub fn paths_can_change_until_a_member_has_started() {
     let mut inventory = site.inventory(1..=1);
     inventory.sections = "paths: { config: /etc/wrong, data: /var/lib/wrong }\n".to_owned();
     inventory.settings = "log-outputs: /nowhere/etcd.log".to_owned();
+    // With this line, the preflight leaves the file to the user.
+    inventory.hosts[0].2 = "unit: [ReadWritePaths=-/nowhere]".to_owned();
     site.write(&inventory);
     site.run("deploy").exits(1).says(&["open /nowhere/etcd.log"]);
     for data in ["one", "two", "three"] {

@@ -175,7 +175,7 @@ pub fn a_single_packaged_member_grows_to_three() {
         [2, 3].map(|host| format!("  - {{ name: {}, address: {} }}\n", node(host), site.lab.address(host))).concat();
     site.write_file("lab.yaml", &(inventory(&site) + &others));
     edit(&site, "    address: localhost\n", &format!("    address: {}\n", site.lab.address(1)));
-    site.run("plan").exits(0).says(&["anyone who can reach"]);
+    site.run("plan").exits(0).says(&["anyone who reaches http://"]);
     site.run("deploy").exits(0).is_healthy(3);
     site.run_with("etcdctl -i lab.yaml --on node03 get kept").exits(0).says(&["yes"]);
 }
