@@ -220,9 +220,6 @@ pub fn members_get_other_addresses() {
     // node03 has both addresses, and connects from the old one.
     site.lab.read("node03", &format!("{DEVICE}; ip addr add {}/24 dev \"$dev\"", new(3)));
     write_addresses(&site, &[2, 3], "");
-    let names = format!("extra_names: [\"{}\"]", old(3));
-    site.run("deploy").exits(4).says(&[&format!("the host connects to the others from {}", old(3)), &names]);
-    write_addresses(&site, &[2, 3], &names);
     let writer = members.writer("moved");
     site.run("deploy").exits(0).is_healthy(3).says(&["node03  moved, "]);
     writer.stop();

@@ -68,7 +68,8 @@ pub fn metrics_are_served_only_if_configured() {
     inventory.etcd = "metrics: { scheme: http }".to_owned();
     site.write(&inventory);
     let warning = "every client that reaches port 2381 of a host can read the member's metrics";
-    let ran = site.run("deploy --quiet").exits(0).says(&[warning]);
+    site.run("deploy").exits(4).says(&[":2381; recorded: prometheus"]);
+    let ran = site.run("deploy --quiet --cut-off-clients").exits(0).says(&[warning]);
     ran.is_healthy(3).never_says(&["node01 ", "Check"]);
     for host in 1..=3 {
         let mut stream = TcpStream::connect((site.lab.address(host), 2381)).unwrap();

@@ -62,7 +62,7 @@ const ON_FRESH_HOSTS: &[Case] = &[
         words: &["something else listens on the client port 2379"],
     },
     Case {
-        make: "systemd-run --quiet --unit=taker systemd-socket-activate -l 127.0.0.1:2380 cat; \
+        make: "systemd-run --quiet --unit=taker systemd-socket-activate -l 2380 cat; \
                while ! ss -Hltn | grep -q :2380; do sleep 0.05; done",
         unmake: "systemctl stop taker",
         exit: 4,

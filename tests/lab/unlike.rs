@@ -152,7 +152,7 @@ fn a_member_gets_another_disk(site: &Site, mut inventory: Inventory) {
     site.lab.read("node02", "mkdir /srv/disk /srv/etcd; mount --bind /srv/disk /srv/etcd");
     inventory.hosts[1].2 = "paths: { data: /srv/etcd/ }".to_owned();
     site.write(&inventory);
-    site.run("deploy").exits(4).says(&["`etcd-ha remove node02`", "`etcd-ha replace node02`"]);
+    site.run("deploy").exits(4).says(&["`etcd-ha remove HOST`", "`etcd-ha replace HOST`"]);
     site.write(&before);
     site.run("remove node02").exits(0);
     site.write(&inventory);

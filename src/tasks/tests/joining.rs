@@ -157,12 +157,12 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         case(
             "move_member",
-            "it connects from the old address",
+            "it connects from a third address",
             {
-                let (other, old) = ("10.19.0.56".parse().unwrap(), "10.19.0.55".parse().unwrap());
-                moved(Scene::deployed().rolling()).facts(|facts| _ = facts.sources.insert(other, old))
+                let (other, third) = ("10.19.0.56".parse().unwrap(), "10.19.0.77".parse().unwrap());
+                moved(Scene::deployed().rolling()).facts(|facts| _ = facts.sources.insert(other, third))
             },
-            fails("the host connects to the others from 10.19.0.55, which its new certificate would not name"),
+            fails("the host connects to the others from 10.19.0.77, which its new certificate would not name"),
         ),
         case(
             "former_addresses",

@@ -92,9 +92,9 @@ rows:
         says: ["something else listens on the client port 2379"]
         heal: [node02: systemctl stop taker]
       - id: B06b
-        fault: the peer port is in use on the loopback address
+        fault: the peer port is in use
         scene: fresh
-        set: [node02: "systemd-run --quiet --unit=taker systemd-socket-activate -l 127.0.0.1:2380 cat; while ! ss -Hltn | grep -q :2380; do sleep 0.05; done"]
+        set: [node02: "systemd-run --quiet --unit=taker systemd-socket-activate -l 2380 cat; while ! ss -Hltn | grep -q :2380; do sleep 0.05; done"]
         command: deploy
         exit: 4
         says: ["something else listens on the peer port 2380"]
