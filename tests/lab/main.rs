@@ -269,7 +269,7 @@ fn main() -> ExitCode {
         specs::a_rollback_undoes_the_last_deploy_and_no_revocation,
         specs::a_recorded_client_keeps_its_last_endpoint,
         specs::a_turn_that_shuts_clients_out_is_rolled_back,
-        an_emptied_host_keeps_the_address_that_a_name_has_replaced,
+        specs::an_emptied_host_keeps_the_address_that_a_name_has_replaced,
         specs::the_advice_for_a_refused_key_works,
         specs::a_firewall_returns_to_its_earlier_networks_and_ports,
         elections::an_election_is_not_reported_as_a_lost_quorum,
@@ -413,7 +413,8 @@ fn main() -> ExitCode {
         released::a_cluster_of_5154f56_is_managed,
         released::a_cluster_of_b637715_is_managed,
         released::a_cluster_of_0e1f788_is_managed,
-        released::a_cluster_of_0d8ec60_is_managed
+        released::a_cluster_of_0d8ec60_is_managed,
+        released::a_deploy_over_0d8ec60_restarts_nothing
     ];
     let released = released.map(|test| trial(test).with_ignored_flag(!enabled || released::programs().is_none()));
     let bench = tests![maintain::benchmark];

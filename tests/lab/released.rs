@@ -98,3 +98,24 @@ pub fn a_cluster_of_0e1f788_is_managed() {
 pub fn a_cluster_of_0d8ec60_is_managed() {
     manage_after_a_restore_by("0d8ec60");
 }
+
+pub fn a_deploy_over_0d8ec60_restarts_nothing() {
+    let site = Site::up(3).with_release();
+    let mut inventory = site.inventory(1..=3);
+    inventory.etcd = "metrics: {}".to_owned();
+    inventory.sections = "unit: [Nice=1]\n".to_owned();
+    inventory.hosts[0].2 = "extra_names: [etcd.lab.test]".to_owned();
+    for interval in [110, 120] {
+        inventory.settings = format!("heartbeat-interval: {interval}");
+        site.write(&inventory);
+        run_released(&site, "0d8ec60", "deploy");
+    }
+    let pids = site.pids();
+    site.run("plan --detailed-exitcode").exits(0);
+    site.run("deploy").exits(0).is_unchanged(3);
+    site.lab.read("node01", "grep -q etcd.lab.test /etc/etcd-ha.d/*.spec");
+    run_released(&site, "0d8ec60", "deploy");
+    assert_eq!(site.pids(), pids);
+    site.run("rollback").exits(0).is_healthy(3);
+    Members::of(&site, 3).assert_variable("ETCD_HEARTBEAT_INTERVAL", Some("110"));
+}
