@@ -17,9 +17,7 @@ fn applies_spec(task: &HostTaskKind) -> bool {
 
 /// Leaves the files that settings name to the user's own tasks, if the passes have any.
 pub(super) fn allow_for_own_tasks(passes: &mut [Pass]) {
-    let may_write = |task: &HostTaskKind| {
-        matches!(task, HostTaskKind::Command(_) | HostTaskKind::Copy(_))
-    };
+    let may_write = |task: &HostTaskKind| matches!(task, HostTaskKind::Command(_) | HostTaskKind::Copy(_));
     let has_own_tasks = passes.iter().any(|pass| pass.playbook.has_task(may_write));
     for task in passes.iter_mut().flat_map(|pass| pass.playbook.host_tasks_mut()) {
         if let HostTaskKind::Preflight(preflight) = task {

@@ -59,6 +59,7 @@ pub enum Step {
     /// The same without a note of the units that stop with the member.
     StopForGood,
     /// Starts the noted units. They stay on the list.
+    StopDependents,
     QueueDependents,
     StartDependents,
     /// Moves the data aside, so that etcd never uses it again.
@@ -104,6 +105,7 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: impl Fn() -> 
             let queue = (!node.facts.unit.dependents.is_empty()).then_some(Step::QueueDependents);
             renew(node).into_iter().chain([Step::Reload, Step::Restart]).chain(queue).collect()
         }
+        HostTaskKind::StopDependents(_) => vec![Step::StopDependents],
         HostTaskKind::StartDependents(_) => vec![Step::StartDependents],
         HostTaskKind::RetireData(_) => {
             let members = node.cluster.members.iter().filter(|_| node.cluster.leaving().is_some());
@@ -256,6 +258,7 @@ impl Site {
             }
             Step::OpenPorts(rules) => disk.open_ports.clone_from(rules),
             Step::Disable => machine.unit.enabled = false,
+            Step::StopDependents => machine.dependent.take_down(),
             Step::QueueDependents => machine.dependent.queue(),
             Step::StartDependents => machine.dependent.start_and_unlist(),
             Step::StopForGood => {

@@ -11,7 +11,7 @@ use etcd_ha::cluster::HostNode;
 use etcd_ha::desired::next_record::Occasion;
 use etcd_ha::desired::{BackupJob, marks_unit};
 use etcd_ha::host::{BackupTimer, CertificateSource, HostFacts, HostLayout, SpecRecord, UNIT};
-use etcd_ha::inventory::{Host, MemberSpec};
+use etcd_ha::inventory::Host;
 use etcd_ha::tasks::HostTaskKind;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -64,21 +64,13 @@ pub fn extra_steps(task: &HostTaskKind, node: &HostNode<'_>) -> Vec<Step> {
             let job = node.cluster.local.backup_job.clone().required().expect("the task needs it");
             let digest = job.map(|job| BackupJob::digest(&job.files(inventory, host)));
             if digest.as_ref() != node.facts.backup_timer.as_ref().map(|timer| &timer.digest) {
-                steps.extend(record_with_job(&task.occasion, node).map(|record| Step::StoreSpecs(record.into())));
+                steps.extend(task.record(node).map(|record| Step::StoreSpecs(record.into())));
                 steps.push(Step::Extra(Extra::Job(digest)));
             }
             steps
         }
         _ => Vec::new(),
     }
-}
-
-/// The record of a deploy that only replaces the backup job.
-fn record_with_job(occasion: &Occasion, node: &HostNode<'_>) -> Option<SpecRecord> {
-    let state = node.facts.spec_state().filter(|_| node.facts.backup_timer.is_some())?;
-    let is_new = matches!(occasion, Occasion::Deploy(deploy) if *deploy != state.deploy);
-    let has_spec = state.deployed.spec == MemberSpec::of(node.cluster.inventory, node.host);
-    (is_new && has_spec).then(|| node.next_record(occasion, &state.deployed.generation))
 }
 
 /// What an observation finds under the entry's `service` and `paths`. The member has the default unit, config and data.
