@@ -248,7 +248,8 @@ impl<'a, W: World> Steps<'a, W> {
         let node = observed.node(host);
         self.engine.require_allowed(&decided, Some(node.facts))?;
         let Decision::Do(change, parts) = decided else { return Ok(Vec::new()) };
-        if change.takes_down() {
+        let is_for_good = matches!(task, HostTaskKind::RemoveMemberFiles(_) | HostTaskKind::RetireData(_));
+        if change.takes_down() && !is_for_good {
             self.record.warn(&host.name, Vec::from_iter(dependents_warning(node.facts)));
         }
         self.remember_handshakes(&node, change).await;

@@ -58,6 +58,7 @@ pub fn each_command_starts_the_units_that_it_has_stopped() {
     }
     site.run("restart").exits(1).says(&["are not active: app.service"]);
     assert_eq!(states(&site, "app").iter().filter(|state| *state == "active").count(), 2);
+    site.run("destroy --yes-destroy lab").exits(0).says(&["`app.service` depends on this member, and stays stopped"]);
 }
 
 pub fn patroni_is_back_before_the_next_member_restarts() {

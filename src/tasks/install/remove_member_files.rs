@@ -10,6 +10,7 @@ use crate::host::{ENTER, InstalledFile, InstalledFiles, InstalledKind, RETIRE, S
 use crate::inventory::Paths;
 use crate::report::human_bytes;
 use crate::tasks::check::check_owner::{objections, refused};
+use crate::tasks::service::start_dependents::left_stopped;
 use crate::tasks::{Decision, HostTask, Summary, TaskContext};
 use serde::Deserialize;
 use std::time::Duration;
@@ -76,7 +77,7 @@ impl HostTask for RemoveMemberFiles {
 
     fn warnings(&self, node: &HostNode<'_>) -> Vec<String> {
         let Ok(installed) = node.installed() else { return Vec::new() };
-        let mut warnings = Vec::new();
+        let mut warnings = left_stopped(node.facts);
         let data: Vec<&InstalledFile> = installed.ours.iter().filter(|file| file.kind == InstalledKind::Data).collect();
         if !self.data && !data.is_empty() {
             warnings.push(format!(

@@ -8,6 +8,7 @@ use crate::cluster::{Change, HostNode, MemberState};
 use crate::fleet::TaskError;
 use crate::host::{HostLayout, OLD_DATA, OtherHost, Script};
 use crate::tasks::install::rollback::parameters;
+use crate::tasks::service::start_dependents::left_stopped;
 use crate::tasks::service::stop::LIMIT;
 use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
 use serde::Deserialize;
@@ -74,12 +75,7 @@ impl HostTask for RetireData {
         if node.cluster.leaving().is_none_or(|leaving| leaving.name != node.host.name) {
             return Vec::new();
         }
-        let units = node.facts.unit.dependents.union(&node.facts.stopped_dependents);
-        units
-            .map(|unit| {
-                format!("`{unit}` depends on the member that leaves, and stays stopped until it no longer does")
-            })
-            .collect()
+        left_stopped(node.facts)
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {

@@ -21,6 +21,12 @@ pub(crate) fn dependents_warning(facts: &HostFacts) -> Option<String> {
     ))
 }
 
+/// The warnings for a member that stops for good.
+pub(crate) fn left_stopped(facts: &HostFacts) -> Vec<String> {
+    let units = facts.unit.dependents.union(&facts.stopped_dependents);
+    units.map(|unit| format!("`{unit}` depends on this member, and stays stopped until you start it")).collect()
+}
+
 impl HostTask for StartDependents {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let facts = node.facts;
