@@ -10,6 +10,7 @@ mod history;
 mod inventories;
 mod pki_folder;
 mod playbooks;
+mod specs;
 
 use std::fs;
 use std::path::{Path, PathBuf};
