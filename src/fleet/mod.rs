@@ -1,6 +1,7 @@
 //! The hosts of a run, their members, and the files on the controller.
 
 mod access;
+mod as_served;
 mod boot;
 mod certified_names;
 mod client_addresses;
