@@ -157,6 +157,11 @@ pub(in crate::operations) fn dispute(
     Ok(Some(finding))
 }
 
+/// Whether the fix drops the member's data, or starts a member that others may have outvoted.
+fn may_drop_writes(fix: Fix, cluster: &Cluster<'_>, host: &Host) -> bool {
+    matches!(fix, Fix::Remove | Fix::Rebuild) || suspicion(cluster, host).is_some_and(|why| why != Suspicion::NotHashed)
+}
+
 /// Puts the choices in the place of each fix that could drop such writes. A start can do that, too: the leader may send its database.
 pub(super) fn leave_own_writes_to_user(
     cluster: &Cluster<'_>,
@@ -177,7 +182,7 @@ pub(super) fn leave_own_writes_to_user(
                 dispute.remedies.splice(..0, by_hand.cloned());
             }
             *finding = dispute;
-        } else if matches!(finding.fix(), Some(Fix::Remove | Fix::Rebuild))
+        } else if finding.fix().is_some_and(|fix| may_drop_writes(fix, cluster, host))
             && own_writes(cluster, evidence, host)? == OwnWrites::NotCompared
         {
             finding.remedies =
