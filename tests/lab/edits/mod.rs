@@ -51,10 +51,10 @@ fn play_named(names: &str, has_auth: bool) {
     play_all(&names.split(',').map(|group| group.split('+').map(find).collect()).collect::<Vec<_>>(), has_auth);
 }
 
-/// One of three parts of the table, so that each test stays within its time limit.
+/// One of five parts of the table, so that each test stays within its time limit.
 fn play_part(part: usize, has_auth: bool) {
     let names: Vec<String> = table::edits().into_iter().map(|edit| edit.name).collect();
-    let own = names.chunks(names.len().div_ceil(3)).nth(part).unwrap().join(",");
+    let own = names.chunks(names.len().div_ceil(5)).nth(part).unwrap().join(",");
     play_named(&std::env::var("ETCD_HA_EDITS").unwrap_or(own), has_auth);
 }
 
@@ -77,20 +77,36 @@ pub fn first_rows_with_authentication() {
     play_part(0, true);
 }
 
-pub fn middle_rows_without_authentication() {
+pub fn second_rows_without_authentication() {
     play_part(1, false);
 }
 
-pub fn middle_rows_with_authentication() {
+pub fn second_rows_with_authentication() {
     play_part(1, true);
 }
 
-pub fn last_rows_without_authentication() {
+pub fn third_rows_without_authentication() {
     play_part(2, false);
 }
 
-pub fn last_rows_with_authentication() {
+pub fn third_rows_with_authentication() {
     play_part(2, true);
+}
+
+pub fn fourth_rows_without_authentication() {
+    play_part(3, false);
+}
+
+pub fn fourth_rows_with_authentication() {
+    play_part(3, true);
+}
+
+pub fn last_rows_without_authentication() {
+    play_part(4, false);
+}
+
+pub fn last_rows_with_authentication() {
+    play_part(4, true);
 }
 
 pub fn random_pairs_without_authentication() {
