@@ -17,7 +17,8 @@ impl Fleet {
         if self.options.direct && self.options.run.is_none() {
             return host.clone();
         }
-        self.facts(host).await.map_or_else(|_| host.clone(), |facts| as_served(host, &facts))
+        self.observe_once(host).await;
+        self.as_served(host).await
     }
 
     /// Observes the host, and returns whether its member is reached in another way than the inventory says.

@@ -96,6 +96,8 @@ pub(super) struct HostState {
     pub(super) unreachable: AtomicBool,
     /// The refusal, if a newer etcd-ha has stored something there.
     pub(super) newer: OnceLock<Arc<HostError>>,
+    /// Whether an observation has begun, whatever came of it.
+    pub(super) is_asked: AtomicBool,
     pub(super) client: Mutex<Option<MemberClient>>,
     /// The cluster version in its database, until the host is changed.
     pub(super) stored_version: Mutex<Option<semver::Version>>,
@@ -226,6 +228,7 @@ impl Fleet {
         if let Some(facts) = &*slot {
             return Ok(facts.clone());
         }
+        state.is_asked.store(true, Ordering::Relaxed);
         let _permit = self.connections.permit().await;
         let observer = self.observer(host);
         let attempt = async || {
@@ -247,6 +250,16 @@ impl Fleet {
         self.epoch.fetch_add(1, Ordering::SeqCst);
         *state.last.lock().await = Some(facts.clone());
         Ok(facts)
+    }
+
+    /// Waits for an observation that has begun, or makes the first one. A host that hangs must not hold up a query.
+    pub(super) async fn observe_once(&self, host: &Host) {
+        let Some(state) = self.state(host) else { return };
+        if state.is_asked.load(Ordering::Relaxed) {
+            drop(state.facts.lock().await);
+        } else {
+            let _ = tokio::time::timeout(self.options.call_limit, self.facts(host)).await;
+        }
     }
 
     /// How the host is observed.
