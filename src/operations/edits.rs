@@ -15,17 +15,6 @@ fn applies_spec(task: &HostTaskKind) -> bool {
     matches!(task, HostTaskKind::Activate(_))
 }
 
-/// Leaves the files that settings name to the user's own tasks, if the passes have any.
-pub(super) fn allow_for_own_tasks(passes: &mut [Pass]) {
-    let may_write = |task: &HostTaskKind| matches!(task, HostTaskKind::Command(_) | HostTaskKind::Copy(_));
-    let has_own_tasks = passes.iter().any(|pass| pass.playbook.has_task(may_write));
-    for task in passes.iter_mut().flat_map(|pass| pass.playbook.host_tasks_mut()) {
-        if let HostTaskKind::Preflight(preflight) = task {
-            preflight.files_may_follow = has_own_tasks;
-        }
-    }
-}
-
 fn refusal(host: &Host, change: &KeyChange) -> Halt {
     let (key, old) = (&change.key, change.old.as_deref().unwrap_or_default());
     let why = if key == "cluster" {

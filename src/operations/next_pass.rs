@@ -1,6 +1,5 @@
 //! Decides the passes that lead from the observed cluster to a request.
 
-use super::edits::allow_for_own_tasks;
 use super::evidence::{Evidence, Halt};
 use super::maintain::maintain;
 use super::pass::{Pass, Step};
@@ -9,6 +8,7 @@ use crate::backup::PutBack;
 use crate::cluster::Cluster;
 use crate::cluster::offer::ClientEffect;
 use crate::playbook::Playbook;
+use crate::tasks::HostTaskKind;
 use std::sync::Arc;
 
 #[derive(Debug)]
@@ -45,6 +45,17 @@ pub(super) struct Decision<'a> {
 pub fn next_pass(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
     let mut decision = Decision { request, cluster, evidence, remarks: Vec::new() };
     Next { passes: decision.passes(), remarks: decision.remarks }
+}
+
+/// Leaves the files that settings name to the user's own tasks, if the passes have any.
+fn allow_for_own_tasks(passes: &mut [Pass]) {
+    let may_write = |task: &HostTaskKind| matches!(task, HostTaskKind::Command(_) | HostTaskKind::Copy(_));
+    let has_own_tasks = passes.iter().any(|pass| pass.playbook.has_task(may_write));
+    for task in passes.iter_mut().flat_map(|pass| pass.playbook.host_tasks_mut()) {
+        if let HostTaskKind::Preflight(preflight) = task {
+            preflight.files_may_follow = has_own_tasks;
+        }
+    }
 }
 
 impl Decision<'_> {
