@@ -3,7 +3,7 @@
 
 use super::time_marks::MarksChange;
 use crate::cluster::{Change, HostNode, Needs, Reason};
-use crate::desired::next_record::{Occasion, next_record, reaches_beyond_files};
+use crate::desired::next_record::{Occasion, next_record};
 use crate::desired::{BackupJob, JobFiles};
 use crate::fleet::TaskError;
 use crate::host::{BackupTimer, ENTER, Script, SpecRecord, Undo, run_own, with_parameters};
@@ -88,7 +88,7 @@ impl ScheduleBackups {
         let (timer, inventory, deployed) = (node.facts.backup_timer.as_ref()?, node.cluster.inventory, &state.deployed);
         // An interrupted deploy has stored the spec, and has left the job to this run.
         let is_left_over = matches!(&state.undo, Undo::To { previous, job, .. }
-            if job.as_ref() == Some(&timer.digest) && reaches_beyond_files(&previous.spec, &deployed.spec));
+            if job.as_ref() == Some(&timer.digest) && changes_job(&previous.spec, &deployed.spec));
         let is_stopped = timer.digest.is_empty();
         if state.deploy == *deploy
             || is_left_over
@@ -122,6 +122,13 @@ impl ScheduleBackups {
         let script = Script::new("set up the backup timer", &text);
         context.run(if files.is_empty() { script } else { script.with_bytes(Bytes::from_owner(input)) }).await
     }
+}
+
+/// Whether the two specs differ in a key that the job's files have.
+fn changes_job(from: &MemberSpec, to: &MemberSpec) -> bool {
+    const OF_MEMBER: [&str; 4] = ["name", "client_port", "local_plaintext", "tls.clients"];
+    let changes = from.changes_to(to);
+    from.shared.backup.job != to.shared.backup.job || changes.iter().any(|change| OF_MEMBER.contains(&&*change.key))
 }
 
 /// Whether the probe found that etcd's authentication keeps the job out.
