@@ -48,7 +48,11 @@ pub fn former_inventory(cluster: &Cluster<'_>, version: &Version) -> Inventory {
     let mut inventory = cluster.inventory.at(version.clone());
     for host in &mut inventory.hosts {
         let Ok(facts) = cluster.facts.of(&host.name).required() else { continue };
-        if let Some(deployed) = as_deployed(host, facts) {
+        // Other protocols need the listeners that were written for them.
+        if let Some(deployed) = as_deployed(host, facts)
+            && deployed.tls == host.tls
+            && deployed.local_plaintext == host.local_plaintext
+        {
             keep_endpoints(host, &deployed);
         }
         let restore = to_undo(facts);
