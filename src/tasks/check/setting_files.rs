@@ -14,6 +14,11 @@ const HIDDEN: [&str; 5] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];
 /// Parts of the names of systemd's settings that change which files a service can use.
 const OF_ACCESS: [&str; 7] = ["Paths", "Directory", "Credential", "Protect", "PrivateTmp", "Groups", "Capabilities"];
 
+/// Those for all services, which some distributions have, do not count.
+fn has_own_drop_ins(host: &Host, facts: &HostFacts) -> bool {
+    facts.unit.drop_ins.contains(&format!("/{}.d/", HostLayout::of(host).unit))
+}
+
 /// Why the member cannot use the file.
 fn problem(file: &SettingFile, host: &Host, facts: &HostFacts) -> Option<String> {
     let (path, paths) = (Path::new(&file.path), &host.paths);
@@ -30,7 +35,7 @@ fn problem(file: &SettingFile, host: &Host, facts: &HostFacts) -> Option<String>
     if keys.any(|key| OF_ACCESS.iter().any(|part| key.contains(part))) {
         return None;
     }
-    let is_sandboxed = host.hardening == Hardening::Full && facts.unit.drop_ins.is_empty();
+    let is_sandboxed = host.hardening == Hardening::Full && !has_own_drop_ins(host, facts);
     let has_own_folder_in = |hidden: &&str| {
         [&paths.data, &paths.config, &paths.bin, &paths.install].iter().any(|own| own.starts_with(hidden))
     };
@@ -71,7 +76,7 @@ pub(super) fn objections(host: &Host, facts: &HostFacts) -> Vec<Objection> {
         let is_in_use = facts.unit.ready() && active.get(file.option).is_some_and(|value| value.contains(&file.path));
         // A drop-in may provide the file.
         let objection =
-            if is_in_use || !facts.unit.drop_ins.is_empty() { Objection::warning } else { Objection::failed };
+            if is_in_use || has_own_drop_ins(host, facts) { Objection::warning } else { Objection::failed };
         objections.push(objection(Subject::Files, message).hint(hint));
     }
     let in_ssl = facts
