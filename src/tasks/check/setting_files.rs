@@ -75,8 +75,7 @@ pub(super) fn objections(host: &Host, facts: &HostFacts) -> Vec<Objection> {
         let active = values(facts.environment.as_deref().unwrap_or_default());
         let is_in_use = facts.unit.ready() && active.get(file.option).is_some_and(|value| value.contains(&file.path));
         // A drop-in may provide the file.
-        let objection =
-            if is_in_use || has_own_drop_ins(host, facts) { Objection::warning } else { Objection::failed };
+        let objection = if is_in_use || has_own_drop_ins(host, facts) { Objection::warning } else { Objection::failed };
         objections.push(objection(Subject::Files, message).hint(hint));
     }
     let in_ssl = facts
