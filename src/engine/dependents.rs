@@ -10,7 +10,7 @@ use crate::tasks::{Decision, HostTaskKind};
 use futures::future::join_all;
 
 impl<W: World> Steps<'_, W> {
-    /// Notes the hosts that have such units, and that the run may change. The others need no further observation.
+    /// Notes the hosts that have dependent units, and that the run may change. The others need no further observation.
     pub fn find_dependents(&self, cluster: &Cluster<'_>) {
         let limit = self.engine.limit;
         for (host, facts) in cluster.observed().filter(|(host, _)| limit.is_empty() || limit.contains(&host.name)) {
@@ -20,7 +20,7 @@ impl<W: World> Steps<'_, W> {
         }
     }
 
-    /// Stops them in a member's turn, while the member still serves.
+    /// Stops the dependent units in a member's turn, while the member still serves.
     pub async fn stop_dependents(&self, change: Change, node: &HostNode<'_>) -> Result<(), TaskError> {
         let task = HostTaskKind::stop_dependents();
         let is_orderly = self.rolling.get() && matches!(change, Change::Restart | Change::Stop | Change::Reboot);
@@ -30,7 +30,7 @@ impl<W: World> Steps<'_, W> {
         Ok(())
     }
 
-    /// Starts them on this host if its member is back, and waits until they are active.
+    /// Starts the dependent units on this host if its member is back, and waits until they are active.
     pub async fn start_dependents(&self, host: &Host) -> Option<Failure> {
         if !self.with_dependents.borrow().contains(&host.name) {
             return None;
@@ -43,16 +43,31 @@ impl<W: World> Steps<'_, W> {
         self.on_host(host, &task).await.err()
     }
 
-    /// The same at the end of a playbook. Members may have been stopped outside of a turn, or by an earlier run.
+    /// Starts the dependent units on all hosts at the end of a playbook. Members may have been stopped outside of a turn, or by an
+    /// earlier run.
     pub async fn start_all_dependents(&self, failures: &mut Vec<Failure>) {
         if failures.iter().any(|failure| failure.source.is_of_lock()) {
             return;
         }
-        failures.extend(
-            join_all(self.engine.inventory.hosts.iter().map(|host| self.start_dependents(host)))
-                .await
-                .into_iter()
-                .flatten(),
-        );
+        let hosts = &self.engine.inventory.hosts;
+        if failures.is_empty() && self.touched.get() && !self.stopped() {
+            join_all(hosts.iter().map(|host| self.wait_for_member_with_dependents(host))).await;
+        }
+        failures.extend(join_all(hosts.iter().map(|host| self.start_dependents(host))).await.into_iter().flatten());
+    }
+
+    /// Waits for a starting member whose dependent units are stopped. A playbook need not wait for each member that it starts.
+    async fn wait_for_member_with_dependents(&self, host: &Host) {
+        if !self.with_dependents.borrow().contains(&host.name) {
+            return;
+        }
+        let Ok(facts) = self.engine.world.facts(host).await else { return };
+        if facts.stopped_dependents.is_empty() || facts.fenced || !facts.unit.comes_up() {
+            return;
+        }
+        if self.verify(host, &HostTaskKind::wait_healthy()).await.is_err() {
+            let warning = "etcd is not healthy yet; once it is, `etcd-ha start` starts the units that depend on it";
+            self.record.warn(&host.name, vec![warning.to_owned()]);
+        }
     }
 }
