@@ -39,17 +39,37 @@ note_dependents() {
   if ! only_ours .; then return 0; fi
   earlier=$(if [ -s dependents ]; then listed_dependents; sed -n '/^#/p' dependents; fi)
   if [ -z "$earlier$dependents" ]; then rm -f dependents; return; fi
-  # A full disk must not keep the member from stopping.
-  if printf '%s\n' $earlier $dependents $crashing >.dependents.new; then sync .dependents.new; mv .dependents.new dependents; sync .; fi
+  if ! printf '%s\n' $earlier $dependents $crashing >.dependents.new; then
+    printf '%s\n' "cannot write $PWD/dependents; free space there, or stop and start these units yourself:$dependents" >&2
+    return 1
+  fi
+  sync .dependents.new; mv .dependents.new dependents; sync .
 }
 
 # stop_dependents: stops them while the member still serves, so that they can give up their locks and leases.
 stop_dependents() {
-  note_dependents
+  # A full disk must not prevent a rollback or a removal.
+  note_dependents 2>/dev/null || :
   if [ -n "$dependents" ]; then systemctl stop -- $dependents 2>/dev/null || :; fi
 }
 
 # queue_dependents: has systemd start the listed units, without waiting for them.
 queue_dependents() {
-  if [ -s dependents ] && only_ours .; then systemctl start --no-block -- $(listed_dependents) 2>/dev/null || :; fi
+  if [ -s dependents ] && only_ours .; then
+    systemctl start --no-block -- $(listed_dependents) 2>/dev/null || :
+    stop_dependents_timer
+  fi
+}
+
+# start_dependents_timer SECONDS: starts the listed units after that time if the member runs. The controller may be gone by then.
+start_dependents_timer() {
+  if [ ! -s dependents ] || ! only_ours .; then return; fi
+  stop_dependents_timer
+  systemd-run --quiet --collect --unit="$TIMER-dependents" --description='starts the units that depend on etcd' --on-active="$1" \
+    --timer-property=AccuracySec=1s --property="ExecStartPre=$(command -v systemctl) is-active -q $UNIT" \
+    systemctl start --no-block -- $(listed_dependents)
+}
+
+stop_dependents_timer() {
+  if [ -s dependents ]; then systemctl stop "$TIMER-dependents.timer" 2>/dev/null || :; fi
 }

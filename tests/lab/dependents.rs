@@ -47,6 +47,21 @@ pub fn each_command_starts_the_units_that_it_has_stopped() {
     run("start", 0);
     run("backup", 0);
     run("restore latest --yes-restore lab", 0);
+    run("restore --undo --yes-restore lab", 0);
+
+    // Nothing stops if the host cannot note what it has to start again.
+    site.lab.read("node02", "ln -s /dev/full /etc/etcd/.dependents.new");
+    run("restart --limit etcd2", 1);
+    run("stop --limit etcd2", 1);
+    site.lab.read("node02", "rm /etc/etcd/.dependents.new");
+
+    let mut restart = site.command("restart --limit etcd2").spawn().unwrap();
+    site.lab.read("node02", "while systemctl is-active -q app; do sleep 0.05; done");
+    restart.kill().unwrap();
+    restart.wait().unwrap();
+    eventually("the host starts the units", Duration::from_secs(240), || {
+        states(&site, "app web")[1] == "active active"
+    });
 
     let good = std::fs::read_to_string(site.path("lab.yaml")).unwrap();
     site.write_file("lab.yaml", &good.replace("  settings:\n", "  settings:\n    auth-token: jwt\n"));

@@ -9,6 +9,7 @@ use crate::fleet::{Fleet, TaskError};
 use crate::host::{HostFacts, HostLayout, OtherHost, Script, with_parameters};
 use crate::inventory::{Host, Inventory};
 use crate::tasks::install::rollback::parameters;
+use crate::tasks::service::start_dependents::stays_stopped;
 use crate::tasks::service::stop::LIMIT;
 use crate::tasks::{ControllerTask, Decision, Summary};
 use common::error::{ExitStatus, Explain};
@@ -50,7 +51,8 @@ pub(super) fn cause(restore: &Restore) -> String {
     format!("the restore of cluster {:x}", restore.record.cluster_id)
 }
 
-/// Runs a script on hosts that take no part in the restore, under their locks.
+/// Runs a script on hosts that take no part in the restore, under their locks. The script prints the units that it has stopped
+/// with the member.
 pub(super) async fn on_left_out(fleet: &Fleet, hosts: Vec<Host>, script: &str) -> Result<(), TaskError> {
     let successors = OtherHost::lines(&fleet.inventory.hosts.iter().map(OtherHost::of).collect::<Vec<_>>());
     let inventory = Inventory { hosts, ..Inventory::clone(&fleet.inventory) };
@@ -62,7 +64,11 @@ pub(super) async fn on_left_out(fleet: &Fleet, hosts: Vec<Host>, script: &str) -
             let text = parameters(host, &[("BACKUP", &backup), ("SUCCESSORS", &successors)], script);
             let connection = others.connection(host).await?;
             others.note_begin(host, &connection).await?;
-            connection.run(Script::new("change whether etcd may start", &text).extend_limit(LIMIT)).await?;
+            let stopped =
+                connection.run(Script::new("change whether etcd may start", &text).extend_limit(LIMIT)).await?;
+            for unit in String::from_utf8_lossy(&stopped).split_whitespace() {
+                fleet.warn(&host.name, stays_stopped(unit));
+            }
         }
         Ok(())
     };

@@ -6,5 +6,5 @@ if [ ! -e "$RETIRED" ]; then
   retire "$CAUSE"
 fi
 if [ -e "${UNIT_FILE%/*}/$BACKUP.timer" ]; then systemctl disable --quiet --now "$BACKUP.timer"; fi
-if [ -e "$UNIT_FILE" ]; then systemctl disable --quiet "$UNIT"; stop_member; fi
+if [ -e "$UNIT_FILE" ]; then systemctl disable --quiet "$UNIT"; stop_member; printf %s "$dependents"; fi
 sync "${UNIT_FILE%/*}" "${UNIT_FILE%/*}"/*.wants

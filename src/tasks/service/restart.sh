@@ -4,6 +4,7 @@ if [ -n "$RENEW" ]; then renew_timer "$RENEW"; fi
 if [ -d active/drop-ins ]; then stop_member; fi
 reload
 systemctl reset-failed "$UNIT" 2>/dev/null || :
+# Their timer starts the dependent units again if the gate takes long.
 stop_dependents
 drain
 hasten_stop &

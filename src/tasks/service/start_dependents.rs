@@ -24,7 +24,11 @@ pub(crate) fn dependents_warning(facts: &HostFacts) -> Option<String> {
 /// The warnings for a member that stops for good.
 pub(crate) fn left_stopped(facts: &HostFacts) -> Vec<String> {
     let units = facts.unit.dependents.union(&facts.stopped_dependents);
-    units.map(|unit| format!("`{unit}` depends on this member, and stays stopped until you start it")).collect()
+    units.map(|unit| stays_stopped(unit)).collect()
+}
+
+pub(crate) fn stays_stopped(unit: &str) -> String {
+    format!("`{unit}` depends on this member, and stays stopped until you start it")
 }
 
 impl HostTask for StartDependents {

@@ -1,6 +1,7 @@
 # shellcheck shell=sh disable=SC2086
 # Starts the listed units, and prints those that are not active within LIMIT seconds. Each is tried once, so the list ends here.
 require_own
+stop_dependents_timer
 units=$(listed_dependents)
 if [ -z "$units" ]; then rm -f dependents; exit 0; fi
 systemctl reset-failed -- $units 2>/dev/null || :

@@ -35,6 +35,6 @@ impl HostTask for Stop {
 pub(crate) async fn stop(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
     context.progress("waiting until it has ended");
     // The rollback timer must not start the member. An unconfirmed change stays unconfirmed.
-    let text = "systemctl stop \"$TIMER.timer\" 2>/dev/null || :\nstop_member\n";
+    let text = "note_dependents\nsystemctl stop \"$TIMER.timer\" 2>/dev/null || :\nstop_member\n";
     context.run(Script::new("stop etcd", &parameters(node.host, &[], text)).extend_limit(LIMIT)).await
 }

@@ -7,12 +7,6 @@ use crate::host::Script;
 use crate::tasks::install::rollback::{parameters, renewed};
 use crate::tasks::{Decision, HostTask, TaskContext};
 
-/// The rollback timer is for the member's start, so it gets the time of the stop on top.
-const SCRIPT: &str = r#"if [ -n "$RENEW" ] && [ -e rollback.sh ]; then stop_timer; start_timer $((RENEW + LIMIT)); fi
-stop_dependents
-if [ -n "$RENEW" ] && [ -e rollback.sh ]; then stop_timer; start_timer "$RENEW"; fi
-"#;
-
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StopDependents;
 
@@ -30,7 +24,11 @@ impl HostTask for StopDependents {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        let text = parameters(node.host, &[("LIMIT", &LIMIT.as_secs()), ("RENEW", &renewed(node))], SCRIPT);
+        let text = parameters(
+            node.host,
+            &[("LIMIT", &LIMIT.as_secs()), ("RENEW", &renewed(node))],
+            include_str!("stop_dependents.sh"),
+        );
         context.progress("stopping the units that depend on etcd");
         context.run(Script::new("stop the units that depend on etcd", &text).extend_limit(LIMIT)).await
     }
