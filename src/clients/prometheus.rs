@@ -1,7 +1,8 @@
 //! The configuration with which Prometheus scrapes the members.
 
 use super::files::copies;
-use crate::inventory::Inventory;
+use crate::desired::config::client_url;
+use crate::inventory::{Host, Inventory};
 use etcd::client::url_host;
 use pki::ClientName;
 
@@ -15,6 +16,14 @@ const KEY: &str = "/etc/prometheus/etcd/key.pem";
 /// Quotes a string for YAML, which accepts all JSON strings.
 fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
+}
+
+/// The URL at which Prometheus scrapes the host's member, without the path.
+#[must_use]
+pub fn scrape_url(host: &Host) -> String {
+    let Some(metrics) = host.metrics else { return client_url(host) };
+    let scheme = if metrics.tls { "https" } else { "http" };
+    format!("{scheme}://{}:{}", url_host(&host.address), metrics.port)
 }
 
 /// An item of `scrape_configs`. Members that serve metrics over HTTP need no certificate.

@@ -11,7 +11,10 @@ pub fn leads_to(endpoint: &str, host: &Host) -> bool {
     endpoint.parse::<MemberUrl>().is_ok_and(|url| {
         let is_served = if url.has_tls() { host.tls.serves_https() } else { host.tls.serves_http() };
         let mut names = host.extra_names.iter().chain([&host.address]);
-        is_served && url.port() == host.client_port && names.any(|name| name.eq_ignore_ascii_case(url.host()))
+        let is_client_port = is_served && url.port() == host.client_port;
+        let is_metrics_port =
+            host.metrics.is_some_and(|metrics| metrics.port == url.port() && metrics.tls == url.has_tls());
+        (is_client_port || is_metrics_port) && names.any(|name| name.eq_ignore_ascii_case(url.host()))
     })
 }
 

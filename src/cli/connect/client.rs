@@ -7,6 +7,7 @@ use crate::cli::flags::ca_passphrase::CaPassphrase;
 use crate::cli::pki_folder::{changed, require_unfrozen};
 use crate::cli::query::Query;
 use common::error::{Error, ExitStatus, line};
+use etcd_ha::clients::prometheus::scrape_url;
 use etcd_ha::desired::config::client_url;
 use etcd_ha::fleet::TaskError;
 use etcd_ha::inventory::Inventory;
@@ -30,10 +31,11 @@ impl<'a> Connecting<'a> {
         name: &ClientName,
         kind: &str,
     ) -> Result<Self, Error> {
+        let endpoint = if kind == "prometheus" { scrape_url } else { client_url };
         let client = Connected {
             name: name.clone(),
             kind: kind.to_owned(),
-            endpoints: inventory.hosts.iter().map(client_url).collect(),
+            endpoints: inventory.hosts.iter().map(endpoint).collect(),
         };
         if !Connected::all(&inventory.pki).is_ok_and(|all| all.contains(&client)) {
             require_unfrozen(context, inventory, &format!("note the endpoints of `{name}`"))?;

@@ -157,7 +157,7 @@ impl Loss<'_> {
         }
     }
 
-    /// The record of Prometheus has the ports for clients, but its targets are those for metrics.
+    /// The URLs that the client calls. For Prometheus, earlier releases recorded the ports for clients, not those for metrics.
     fn urls_of(&self, client: &Connected) -> Vec<MemberUrl> {
         let urls = client.endpoints.iter().filter_map(|url| url.parse::<MemberUrl>().ok());
         if client.kind != PROMETHEUS {

@@ -170,6 +170,9 @@ impl Offer {
 
     /// The URL that Prometheus scrapes, if this member is at the endpoint and has a port for metrics.
     pub(super) fn metrics_url(&self, endpoint: &MemberUrl) -> Option<MemberUrl> {
+        if !self.serves(endpoint) {
+            return None;
+        }
         let listener = self.listeners.iter().find(|one| one.is_for_metrics && !one.socket.ip().is_loopback())?;
         let scheme = if listener.has_tls { "https" } else { "http" };
         let url = format!("{scheme}://{}:{}", url_host(endpoint.host()), listener.socket.port());

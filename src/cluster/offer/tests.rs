@@ -138,6 +138,17 @@ fn a_recorded_client_is_cut_off_with_its_last_endpoint() {
 }
 
 #[test]
+fn prometheus_does_not_know_the_port_to_which_a_member_has_moved() {
+    let mut members =
+        members("etcd: { metrics: { port: 2381, tls: true } }", "etcd: { metrics: { port: 2481, tls: true } }", 2);
+    members[0].before = members[0].after.clone();
+    let endpoints = vec!["https://10.0.0.1:2381".to_owned(), "https://10.0.0.2:2381".to_owned()];
+    let recorded = vec![Connected { name: "app".parse().unwrap(), kind: "prometheus".into(), endpoints }];
+    let said = compare(&members, &Clients { recorded, ..with_auth(true) });
+    assert!(said.iter().any(|effect| effect.cuts_off), "{said:?}");
+}
+
+#[test]
 fn only_what_was_to_stay_is_tried_after_a_turn() {
     let member = members("etcd: { metrics: {} } | listen: [0.0.0.0]", "", 1).remove(0);
     let endpoints: Vec<String> = staying(&member.before, &member.after, None).iter().map(ToString::to_string).collect();
