@@ -22,7 +22,7 @@ fn identity(facts: &HostFacts) -> Option<[String; 3]> {
     Some([name, address("ETCD_ADVERTISE_CLIENT_URLS=")?, address("ETCD_INITIAL_ADVERTISE_PEER_URLS=")?])
 }
 
-/// A member keeps an address by listening on all, so that it still starts when that address is gone. This must let nobody in
+/// A member keeps an address by listening on all, so that it still starts when that address is gone. This must admit no client
 /// without a certificate, and the user's `listen` comes first.
 fn may_listen_on_all(host: &Host) -> bool {
     let demands_certificates = !host.tls.serves_http() && host.tls.client_certificates != ClientCertificates::Ignore;
@@ -39,18 +39,41 @@ pub fn addresses_to_inherit(host: &Host, facts: &HostFacts) -> Vec<String> {
     if !has_name(host) || facts.certificates.contains_key("server") || !facts.successors.is_empty() {
         return Vec::new();
     }
-    facts.addresses.iter().filter(|address| !address.is_loopback()).map(IpAddr::to_string).collect()
+    external_addresses(facts).collect()
 }
 
-/// Those of them that its certificate has got.
+fn external_addresses(facts: &HostFacts) -> impl Iterator<Item = String> {
+    facts.addresses.iter().filter(|address| !address.is_loopback()).map(IpAddr::to_string)
+}
+
+/// The host's addresses that its certificate has, but its spec has not.
 fn inherited_addresses(host: &Host, facts: &HostFacts) -> Vec<String> {
-    let Some(state) = facts.spec_state().filter(|_| has_name(host) && host.tls.is_issued()) else { return Vec::new() };
+    if !has_name(host) || !host.tls.is_issued() {
+        return Vec::new();
+    }
+    let Some(state) = facts.spec_state() else { return Vec::new() };
     let Some(certificate) = facts.certificates.get("server").and_then(|text| pki::Profile::of(text)) else {
         return Vec::new();
     };
     let written = state.deployed.spec.applied_to(host).names();
-    let own = facts.addresses.iter().filter(|address| !address.is_loopback()).map(IpAddr::to_string);
-    own.filter(|address| certificate.covers(address) && !written.contains(address)).collect()
+    external_addresses(facts).filter(|address| certificate.covers(address) && !written.contains(address)).collect()
+}
+
+/// The deployed `address`, if the member has served at it through NAT: the host lacks it, and listens elsewhere.
+fn nat_address(address: &str, host: &Host, facts: &HostFacts) -> Option<IpAddr> {
+    let address = address.parse().ok()?;
+    let had_listen = match facts.spec_state() {
+        Some(state) => !state.deployed.spec.applied_to(host).listen.is_empty(),
+        None => !host.listen.is_empty(),
+    };
+    (had_listen && facts.lacks_address(address)).then_some(address)
+}
+
+/// Whether `name` is a former address that no longer leads to the host.
+#[must_use]
+pub fn is_gone(name: &str, former: &FormerNames, facts: &HostFacts) -> bool {
+    let Ok(address) = name.parse() else { return false };
+    former.names.contains(name) && facts.lacks_address(address) && !former.nat_addresses.contains(&address)
 }
 
 /// What the member keeps with this entry. An address ends when the host loses it. A name ends when the user has listed it in
@@ -66,14 +89,14 @@ pub fn former_names(host: &Host, facts: &HostFacts) -> FormerNames {
         && let Some([name, address, peer_address]) = identity(facts)
     {
         former.addresses.extend(address.parse::<IpAddr>());
+        former.nat_addresses.extend(nat_address(&address, host, facts));
         former.names.extend([name, address, peer_address]);
     }
     former.names.extend(inherited_addresses(host, facts));
     let present = host.names();
-    // With a name and `listen`, an address that the host lacks may be in front of it, as with NAT.
-    let may_be_in_front = has_name(host) && !host.listen.is_empty();
-    let is_gone = |name: &str| !may_be_in_front && name.parse().is_ok_and(|address| facts.lacks_address(address));
-    former.names.retain(|name| !present.contains(name) && is_extra_name(name) && !is_gone(name));
+    former.nat_addresses.retain(|address| has_name(host) && !present.contains(&address.to_string()));
+    let stays = |name: &&String| !present.contains(name) && is_extra_name(name) && !is_gone(name, &former, facts);
+    former.names = former.names.iter().filter(stays).cloned().collect();
     former.addresses.retain(|address| {
         let is_written = host.address.parse() == Ok(*address) || host.extra_addresses().any(|extra| extra == *address);
         may_listen_on_all(host) && !is_written && !address.is_loopback() && facts.addresses.contains(address)
@@ -84,9 +107,12 @@ pub fn former_names(host: &Host, facts: &HostFacts) -> FormerNames {
 /// The entry with those of its former names in `extra_names` at which clients still reach the member.
 #[must_use]
 pub fn with_former_names(host: &Host, facts: &HostFacts) -> Host {
-    let FormerNames { names, addresses } = former_names(host, facts);
+    let FormerNames { names, addresses, nat_addresses } = former_names(host, facts);
     let listens_on_all = host.listen.iter().any(IpAddr::is_unspecified) || (host.listen.is_empty() && has_name(host));
-    let is_served = |name: &String| name.parse().map_or(true, |address| listens_on_all || addresses.contains(&address));
+    let is_served = |name: &String| {
+        name.parse()
+            .map_or(true, |address| listens_on_all || addresses.contains(&address) || nat_addresses.contains(&address))
+    };
     let mut host = host.clone();
     host.extra_names.extend(names.into_iter().filter(is_served));
     host

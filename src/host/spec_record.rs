@@ -47,6 +47,9 @@ pub struct FormerNames {
     pub names: BTreeSet<String>,
     /// Addresses at which it goes on serving clients.
     pub addresses: BTreeSet<IpAddr>,
+    /// The addresses among `names` that lead to the host through NAT. They stay although no interface has them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub nat_addresses: BTreeSet<IpAddr>,
 }
 
 /// One deploy, with all its passes and all runs that continue it.

@@ -2,7 +2,7 @@
 
 use super::feature::{Feature, Listener, listeners};
 use crate::desired::config::{environment, values};
-use crate::desired::former::former_names;
+use crate::desired::former::{former_names, is_gone};
 use crate::desired::served::{is_on, present_options, urls};
 use crate::host::HostFacts;
 use crate::inventory::{ClientNetworks, Firewall, Host, Inventory};
@@ -63,10 +63,10 @@ impl Offer {
         let mut offer = Self::of(present_options(facts)?, host, facts);
         offer.listeners.retain(|listener| !facts.lacks_address(listener.socket.ip()));
         let certificate = facts.certificates.get("server");
-        let former = facts.spec_state().map(|state| state.deployed.former.names.clone()).unwrap_or_default();
-        offer.names = certificate.and_then(|text| Profile::of(text)).unwrap_or_else(|| planned_names(host, &former));
-        let is_gone = |name: &String| name.parse().is_ok_and(|address| facts.lacks_address(address));
-        offer.names.names.retain(|name| !(former.contains(name) && is_gone(name)));
+        let former = facts.spec_state().map(|state| state.deployed.former.clone()).unwrap_or_default();
+        offer.names =
+            certificate.and_then(|text| Profile::of(text)).unwrap_or_else(|| planned_names(host, &former.names));
+        offer.names.names.retain(|name| !is_gone(name, &former, facts));
         offer.issuer = certificate.and_then(|text| issuer(text));
         offer.client_cas = facts.certificates.get("ca").cloned();
         Some(offer)
