@@ -4,7 +4,7 @@ use super::hosts::Hosts;
 use crate::desired::config::{advertised_url, own_address};
 use crate::desired::deployed::as_deployed;
 use crate::fleet::{Fleet, TaskError, credentials_input};
-use crate::host::{Generation, HostFacts, OPEN_ETCDCTL, Stream, UNTRUSTED, with_parameters};
+use crate::host::{Generation, HostFacts, OPEN_ETCDCTL, Stream, UNTRUSTED, Undo, with_parameters};
 use crate::inventory::{ClientSchemes, Host};
 use crate::report::one_line;
 use common::error::{Error, ExitStatus, Explain};
@@ -58,8 +58,10 @@ impl Hosts {
             host
         };
         let running = fleet.as_served(host).await;
-        if advertised_url(&running) != advertised_url(host) {
-            // The inventory has a pending change, so only their hosts know where the other members serve.
+        if advertised_url(&running) != advertised_url(host)
+            || fleet.last_facts(host).await.is_some_and(|facts| has_moved(host, &facts))
+        {
+            // The change may not have reached all members, so only their hosts know where the other members serve.
             join_all(fleet.inventory.hosts.iter().map(|host| fleet.facts(host))).await;
         }
         let all = join_all(fleet.inventory.hosts.iter().map(|host| fleet.as_served(host))).await;
@@ -109,6 +111,12 @@ impl Hosts {
             None => Err(failed(format!("host `{}` did not say how etcdctl ended", host.name), None).into()),
         }
     }
+}
+
+/// Whether the last deploy has given the member another URL for clients.
+fn has_moved(host: &Host, facts: &HostFacts) -> bool {
+    let Some(Undo::To { previous, .. }) = facts.spec_state().map(|state| &state.undo) else { return false };
+    advertised_url(&previous.spec.applied_to(host)) != advertised_url(host)
 }
 
 /// Chooses a host, and the path of its etcdctl.

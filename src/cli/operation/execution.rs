@@ -190,7 +190,11 @@ impl Execution<'_> {
                 .is_none_or(|member| member.id.is_some())
         });
         let mut notes = endpoints::notes(&clients, inventory, &hosts);
-        notes.splice(..0, outcome.dry.then(|| "afterwards:".to_owned()));
+        if moves && !self.request.limit.is_empty() {
+            notes.insert(0, "once all hosts are deployed:".to_owned());
+        } else if outcome.dry {
+            notes.insert(0, "afterwards:".to_owned());
+        }
         notes
     }
 
