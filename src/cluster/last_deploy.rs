@@ -106,7 +106,7 @@ impl HostNode<'_> {
             state.deployed.generation == generation
                 && state.deployed.spec == MemberSpec::of(self.cluster.inventory, self.host)
         });
-        // A deploy that only deletes leftovers or mends a link has nothing for a rollback to undo.
+        // A deploy that only deletes leftovers or repairs a link has nothing for a rollback to undo.
         let occasion =
             if has_both && matches!(occasion, Occasion::Deploy(_)) { &Occasion::Maintenance } else { occasion };
         next_record(occasion, self.cluster.inventory, self.host, self.facts, generation)

@@ -137,7 +137,7 @@ pub fn listening_for_peers(host: &Host, facts: &HostFacts) -> Vec<IpAddr> {
     listening(host, facts)
 }
 
-/// The same for clients, with the former addresses that the member keeps.
+/// The addresses on which the member listens for clients, with the former ones that it keeps.
 fn listening_for_clients(host: &Host, facts: &HostFacts) -> Vec<IpAddr> {
     let mut host = host.clone();
     host.extra_names.extend(former_names(&host, facts).addresses.iter().map(ToString::to_string));

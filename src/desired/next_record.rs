@@ -130,7 +130,7 @@ fn next_state(occasion: &Occasion, facts: &HostFacts, present: Option<&SpecState
     next
 }
 
-/// The way back from a new deploy. It leads past a change that was never confirmed.
+/// The target of a rollback after a new deploy. It skips a change that was never confirmed.
 fn undo_of_deploy(facts: &HostFacts, present: &SpecState) -> Undo {
     if !facts.has_wal() {
         return Undo::Nothing;

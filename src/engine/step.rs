@@ -42,7 +42,7 @@ pub(super) struct Steps<'a, W> {
     pub served: RefCell<BTreeSet<String>>,
     /// The new connections that worked before each host's turn. `None` if the turn cannot affect them.
     pub handshakes: RefCell<BTreeMap<String, Option<Handshakes>>>,
-    /// The same for the endpoints of clients.
+    /// The results of calls to the clients' endpoints before a member's change, by host.
     pub client_calls: RefCell<BTreeMap<String, Vec<ClientCall>>>,
     /// The hosts with units that depend on etcd.
     pub with_dependents: RefCell<BTreeSet<String>>,

@@ -12,7 +12,7 @@ impl Fleet {
         self.last_facts(host).await.map_or_else(|| host.clone(), |facts| as_served(host, &facts))
     }
 
-    /// The same after an observation. A query with `--direct` uses no SSH, and so it has only the inventory.
+    /// Observes the host, and returns the entry by which its member is reached. A query with `--direct` has only the inventory.
     pub(crate) async fn observe_as_served(&self, host: &Host) -> Host {
         if self.options.direct && self.options.run.is_none() {
             return host.clone();

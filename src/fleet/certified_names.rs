@@ -39,7 +39,7 @@ pub fn certificate_names(host: &Host) -> pki::Member {
     pki::Member { name: host.name.clone(), names: [host.names(), host.coming_names.clone()].concat() }
 }
 
-/// The same with the former names, and without those from the host that none of the `proofs` has.
+/// The names to certify: with the former ones, and without those from the host that none of the `proofs` has.
 fn proven_names(host: &Host, claim: &NameClaim, proofs: &[Profile]) -> Result<pki::Member, PkiError> {
     if host.unproven_names.contains(&host.name) && proofs.iter().all(|proof| proof.common_name != host.name) {
         let problem = "no certificate of the CA shows that it had this name; write it into the inventory".to_owned();

@@ -188,7 +188,7 @@ pub struct HostFacts {
     pub releases: BTreeMap<String, Release>,
     /// The ports of interest on which a process listens.
     pub listening: BTreeSet<u16>,
-    /// The same with their addresses. Empty without `ss`.
+    /// The listening TCP sockets. Empty without `ss`.
     pub sockets: BTreeSet<SocketAddr>,
     /// The addresses of the host's interfaces. Empty without `ip`.
     pub addresses: BTreeSet<IpAddr>,

@@ -205,7 +205,7 @@ pub fn listen_address(host: &Host, facts: &HostFacts) -> Option<IpAddr> {
     listening_for_peers(host, facts).into_iter().next().filter(|address| !address.is_unspecified()).or(own)
 }
 
-/// The same for clients.
+/// The address on which the member will listen for clients.
 fn client_listen_address(host: &Host, facts: &HostFacts) -> Option<IpAddr> {
     listen_address(&Host { peer_address: None, ..host.clone() }, facts)
 }

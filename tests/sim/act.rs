@@ -56,7 +56,7 @@ pub enum Step {
     RollBack,
     Disable,
     Stop,
-    /// The same without a note of the units that stop with the member.
+    /// Stops the member without a note of the units that stop with it.
     StopForGood,
     /// Starts the noted units. They stay on the list.
     StopDependents,

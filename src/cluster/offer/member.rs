@@ -88,7 +88,7 @@ impl Offer {
         offer
     }
 
-    /// The same with the inventory's `client_networks`.
+    /// This offer, restricted to the inventory's `client_networks`.
     #[must_use]
     pub fn behind_firewall_of(mut self, inventory: &Inventory) -> Self {
         match (inventory.firewall, &inventory.client_networks) {

@@ -157,7 +157,9 @@ impl Remote<'_> {
         let (manifest, foreign) = (opened.manifest.as_ref(), self.backups(&self.fleet)?.why_foreign(opened).await?);
         // The hosts that knew of its revocations may be gone.
         let mut has_later_ca = false;
-        if let Some(manifest) = manifest.filter(|_| foreign.is_none()) {
+        if foreign.is_none()
+            && let Some(manifest) = manifest
+        {
             for later in self.backups(&self.fleet)?.manifests_since(manifest).await {
                 self.fleet.controller.see_list(None, &later.revocation_list()).await;
                 has_later_ca |= self.fleet.is_older_than(&later).await;

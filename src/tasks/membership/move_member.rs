@@ -47,7 +47,10 @@ fn unnamed_source(node: &HostNode<'_>) -> Option<String> {
 
 impl HostTask for MoveMember {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        let Some((listed, new)) = self.moved(node).filter(|_| node.turn.is_some()) else {
+        if node.turn.is_none() {
+            return Ok(Decision::Nothing);
+        }
+        let Some((listed, new)) = self.moved(node) else {
             return Ok(Decision::Nothing);
         };
         // Up to 3.5.30 and 3.6.11, etcd gives a learner a vote when any member is updated.

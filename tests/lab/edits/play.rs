@@ -128,7 +128,7 @@ impl Stage<'_> {
         let moves =
             edits.iter().any(|edit| ["address", "peer_address"].iter().any(|key| edit.edit["each"][key] == "$SECOND"));
         let compared = |text: &str| {
-            // On the way back, the members need the address that they leave in their certificates.
+            // In the rollback, the members need the address that they leave in their certificates.
             let left = (1..=3).filter(|_| moves).map(|host| format!(", IP Address:{}", second(site, host)));
             let text = left.fold(text.to_owned(), |text, address| text.replace(&address, ""));
             text.lines().filter(|line| !(keeps_job && line.contains("/backup-job/"))).collect::<Vec<_>>().join("\n")
