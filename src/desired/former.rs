@@ -1,5 +1,6 @@
 //! The earlier names and addresses that a member keeps. An edit of `name`, `address` or `peer_address` does not ask to remove them.
 
+use super::served::{present_options, urls};
 use crate::host::{FormerNames, HostFacts, Installation};
 use crate::inventory::{ClientCertificates, Host, is_extra_name};
 use etcd::client::MemberUrl;
@@ -60,13 +61,10 @@ fn inherited_addresses(host: &Host, facts: &HostFacts) -> Vec<String> {
 }
 
 /// The deployed `address`, if the member has served at it through NAT: the host lacks it, and listens elsewhere.
-fn nat_address(address: &str, host: &Host, facts: &HostFacts) -> Option<IpAddr> {
+fn nat_address(address: &str, facts: &HostFacts) -> Option<IpAddr> {
+    let is_bound = urls(&present_options(facts)?, "listen-client-urls").iter().any(|url| url.host() == address);
     let address = address.parse().ok()?;
-    let had_listen = match facts.spec_state() {
-        Some(state) => !state.deployed.spec.applied_to(host).listen.is_empty(),
-        None => !host.listen.is_empty(),
-    };
-    (had_listen && facts.lacks_address(address)).then_some(address)
+    (!is_bound && facts.lacks_address(address)).then_some(address)
 }
 
 /// Whether `name` is a former address that no longer leads to the host.
@@ -89,7 +87,7 @@ pub fn former_names(host: &Host, facts: &HostFacts) -> FormerNames {
         && let Some([name, address, peer_address]) = identity(facts)
     {
         former.addresses.extend(address.parse::<IpAddr>());
-        former.nat_addresses.extend(nat_address(&address, host, facts));
+        former.nat_addresses.extend(nat_address(&address, facts));
         former.names.extend([name, address, peer_address]);
     }
     former.names.extend(inherited_addresses(host, facts));

@@ -41,6 +41,21 @@ pub fn a_member_behind_nat_listens_on_the_addresses_of_its_host() {
     site.run("deploy").exits(0).is_healthy(3);
     assert_eq!(members.variable(1, "ETCD_LISTEN_PEER_URLS"), Some(format!("https://{own}:2380")));
     site.run("deploy").exits(0).is_unchanged(3);
+
+    // A name replaces the public address, which clients still use.
+    for host in ["node01", "node02", "node03"] {
+        site.lab.read(host, &format!("echo {public} etcd1.example >>/etc/hosts"));
+    }
+    inventory.hosts[0].1 = "etcd1.example".to_owned();
+    inventory.hosts[0].2 = format!("ssh: {{ address: {own} }}");
+    site.write(&inventory);
+    site.run("deploy").exits(0);
+    site.run("deploy").exits(0).is_unchanged(3);
+    let files = "--cacert ca.pem --cert server.pem --key server-key.pem";
+    site.lab.read(
+        "node03",
+        &format!("cd /etc/etcd/active/ssl; ../bin/etcdctl {files} --endpoints https://{public}:2379 get key"),
+    );
 }
 
 /// Small packets pass between node02 and the others, and large ones do not. The members would start, and lose each other with the
