@@ -2,6 +2,7 @@
 
 use super::deployed::{deployed, is_pending};
 use super::findings::{findings, needs_takeover, without_takeover};
+use crate::diagnosis::command::Command;
 use crate::diagnosis::finding::{Finding, Fix, Remedy};
 use crate::fleet::TaskError;
 use crate::inventory::Host;
@@ -23,7 +24,10 @@ impl Decision<'_> {
         let mut findings = findings(self.cluster, self.evidence)?;
         let is_blocked = self.leave_takeover_to_user(&mut findings)?;
         for finding in findings.iter_mut().filter(|finding| finding.fix().is_none()) {
-            drop_refused(finding, self.cluster, self.evidence)?;
+            // The check of `repair` as a command would lead here again.
+            if finding.remedies.iter().all(|remedy| remedy.command() != Some(&Command::Repair)) {
+                drop_refused(finding, self.cluster, self.evidence)?;
+            }
         }
         let text = |finding: &Finding| finding.text(&self.cluster.inventory.shell_path());
         let Some(fix) = findings.iter().filter_map(Finding::fix).min() else {
