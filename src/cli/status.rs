@@ -1,8 +1,5 @@
 //! `etcd-ha status`
 
-mod data;
-mod table;
-
 use crate::cli::context::Context;
 use crate::cli::flags::common::OutputFormat;
 use crate::cli::query::{Patience, Query};
@@ -10,6 +7,7 @@ use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::cluster::health::Verdict;
 use etcd_ha::diagnosis::ClusterStatus;
+use etcd_ha::diagnosis::status::{data, table};
 use etcd_ha::report::{self, yaml};
 use std::time::Duration;
 

@@ -13,7 +13,7 @@ pub mod logs;
 mod member_status;
 mod rewind;
 pub mod slow;
-mod status;
+pub mod status;
 pub mod survivors;
 pub mod undo;
 mod unfinished;

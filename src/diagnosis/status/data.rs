@@ -1,14 +1,15 @@
 //! The status as JSON.
 
-use etcd_ha::cluster::Reach;
-use etcd_ha::cluster::health::Verdict;
-use etcd_ha::diagnosis::{ClusterStatus, MemberStatus};
+use crate::cluster::Reach;
+use crate::cluster::health::Verdict;
+use crate::diagnosis::{ClusterStatus, MemberStatus};
 use serde_json::{Value, json};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 /// Unknown values are null.
-pub(super) fn of(status: &ClusterStatus) -> Value {
+#[must_use]
+pub fn of(status: &ClusterStatus) -> Value {
     let verdict = status.verdict.map(|verdict| match verdict {
         Verdict::Healthy => "healthy",
         Verdict::Degraded => "degraded",

@@ -1,10 +1,10 @@
 //! The status as a table, followed by a line for each problem.
 
+use crate::cluster::health::{HealthIssue, Verdict};
+use crate::cluster::space::has_room;
+use crate::diagnosis::{BackupStatus, ClusterStatus, MemberState, MemberStatus};
+use crate::report::{Style, human_seconds, table, visible, without_host, wrap};
 use etcd::client::Status;
-use etcd_ha::cluster::health::{HealthIssue, Verdict};
-use etcd_ha::cluster::space::has_room;
-use etcd_ha::diagnosis::{BackupStatus, ClusterStatus, MemberState, MemberStatus};
-use etcd_ha::report::{Style, human_seconds, table, visible, without_host, wrap};
 use time::OffsetDateTime;
 
 /// Certificates that expire within this number of days are reported. `deploy` renews them in the same period.
@@ -55,7 +55,8 @@ const COLUMNS: [Column; 19] = [
 ];
 
 /// Formats the status for a terminal with this number of columns.
-pub(super) fn of(status: &ClusterStatus, wide: bool, style: Style, columns: usize) -> String {
+#[must_use]
+pub fn of(status: &ClusterStatus, wide: bool, style: Style, columns: usize) -> String {
     let paint: Paint = match status.verdict {
         Some(Verdict::Healthy) => Style::good,
         Some(Verdict::Degraded) | None => Style::warn,
@@ -208,7 +209,8 @@ fn reported<T: ToString>(member: &MemberStatus, value: impl Fn(&Status) -> T) ->
 }
 
 /// Whether the table highlights anything, or has a line about a problem.
-pub(super) fn has_warnings(status: &ClusterStatus) -> bool {
+#[must_use]
+pub fn has_warnings(status: &ClusterStatus) -> bool {
     !notes(status).is_empty() || status.backups.as_ref().is_some_and(|backups| backups.overdue)
 }
 
@@ -256,10 +258,10 @@ fn filling(status: &ClusterStatus) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::diagnosis::Drift;
+    use crate::report::width;
     use etcd::client::Report;
     use etcd::identity::{ClusterId, MemberId};
-    use etcd_ha::diagnosis::Drift;
-    use etcd_ha::report::width;
     use time::macros::datetime;
 
     const NOW: OffsetDateTime = datetime!(2026-11-26 10:14:30 UTC);

@@ -1,18 +1,18 @@
 //! The state of a cluster, member by member. Hosts and members that do not answer are part of it.
 
-use super::backups::BackupStatus;
-use super::certificates::expired_source;
-use super::command::Command;
-use super::drift::drift;
-use super::finding::Finding;
-use super::member_status::{Facts, MemberState, MemberStatus, member, unknown_members};
-use super::unfinished::{left_out_hosts, rotation};
 use crate::cluster::health::{ClusterHealth, HealthIssue, Verdict, quorum};
 use crate::cluster::problem::Problem;
 use crate::cluster::restore::LastRestore;
 use crate::cluster::{ExpiredCa, Needs, Reach, endpoints};
 use crate::desired::former::with_former_names;
 use crate::desired::have_expired;
+use crate::diagnosis::backups::BackupStatus;
+use crate::diagnosis::certificates::expired_source;
+use crate::diagnosis::command::Command;
+use crate::diagnosis::drift::drift;
+use crate::diagnosis::finding::Finding;
+use crate::diagnosis::member_status::{Facts, MemberState, MemberStatus, member, unknown_members};
+use crate::diagnosis::unfinished::{left_out_hosts, rotation};
 use crate::fleet::{Depth, Fleet, TaskError};
 use crate::host::{HostFacts, Installation};
 use crate::inventory::{Host, Inventory};
@@ -113,10 +113,10 @@ async fn old_folder(fleet: &Fleet) -> Option<String> {
 }
 
 /// What to do about an etcd that others have set up.
-pub(super) const ADOPT: &str = "`etcd-ha adopt` writes an inventory for it";
+pub(crate) const ADOPT: &str = "`etcd-ha adopt` writes an inventory for it";
 
 /// Whether an etcd runs in the member's place that is neither ours nor adopted.
-pub(super) fn is_foreign(facts: &HostFacts) -> bool {
+pub(crate) fn is_foreign(facts: &HostFacts) -> bool {
     let has_unit = facts.unit.ready() && facts.running_generation().is_none();
     let has_ports = facts.other_etcd.is_some() && !facts.listening.is_empty();
     !facts.installation().is_foreign() && facts.environment.is_none() && (has_unit || has_ports)
@@ -140,7 +140,7 @@ async fn facts(fleet: &Fleet, host: &Host, limit: Duration) -> Facts {
 }
 
 /// The state of the members' backups, if the inventory has a schedule.
-pub(super) fn backups<'a>(
+pub(crate) fn backups<'a>(
     inventory: &Inventory,
     hosts: impl Iterator<Item = (&'a Host, &'a HostFacts)>,
     at: OffsetDateTime,
