@@ -50,10 +50,10 @@ pub fn each_command_starts_the_units_that_it_has_stopped() {
     run("restore --undo --yes-restore lab", 0);
 
     // Nothing stops if the host cannot note what it has to start again.
-    site.lab.read("node02", "ln -s /dev/full /etc/etcd/.dependents.new");
+    site.lab.read("node02", "ln -s /dev/full /etc/etcd-ha/.dependents.new");
     run("restart --limit etcd2", 1);
     run("stop --limit etcd2", 1);
-    site.lab.read("node02", "rm /etc/etcd/.dependents.new");
+    site.lab.read("node02", "rm /etc/etcd-ha/.dependents.new");
 
     let mut restart = site.command("restart --limit etcd2").spawn().unwrap();
     site.lab.read("node02", "while systemctl is-active -q app; do sleep 0.05; done");
