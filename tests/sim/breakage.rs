@@ -1,7 +1,7 @@
 //! The building blocks of a broken cluster.
 
 use crate::command::Command;
-use crate::fault::{Fault, Trigger};
+use crate::fault::{Fault, LoginFault, Trigger};
 use crate::host_files::MAX_HOSTS;
 use crate::machine::Machine;
 use crate::member_list::ListChange;
@@ -50,6 +50,18 @@ pub const BREAKAGES: [(&str, Breakage); 24] = [
     ("restore-killed-early", Killed(restore, Trigger::Step(7))),
     ("restore-killed-late", Killed(restore, Trigger::Stopped)),
 ];
+
+/// The faults after which all members serve as before.
+const LOGIN_FAULTS: [(&str, Breakage); 3] = [
+    ("ssh-slow", Outside(|host| Fault::Login(host, LoginFault::SshIsSlow))),
+    ("ssh-down", Outside(|host| Fault::Login(host, LoginFault::SshIsDown))),
+    ("no-root", Outside(|host| Fault::Login(host, LoginFault::NoRoot))),
+];
+
+/// The faults of the cluster, and then those of the login.
+pub fn all_faults() -> Vec<(&'static str, Breakage)> {
+    [&BREAKAGES[..], &LOGIN_FAULTS].concat()
+}
 
 fn restore(_: usize) -> Command {
     Command::Restore {

@@ -2,8 +2,8 @@
 
 use crate::act::{REBOOT_TIME, Step};
 use crate::facts::boot_id;
-use crate::fault::Trigger;
-use crate::host_files::{Cache, MAX_HOSTS, Variant, name, place};
+use crate::fault::{LoginFault, Trigger};
+use crate::host_files::{Cache, MAX_HOSTS, Variant, address, name, place};
 use crate::machine::{Phase, Stage, Time};
 use crate::restoring::RestoreStep;
 use crate::shared::{Decided, Shared};
@@ -15,6 +15,7 @@ use etcd_ha::host::{HostError, HostFacts};
 use etcd_ha::inventory::{Host, Inventory};
 use etcd_ha::operations::Scope;
 use etcd_ha::probe::Reach;
+use ssh::{ErrorKind, Peer, SshError};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -181,7 +182,32 @@ impl<'a> Sim<'a> {
         }
         match state.connection.get() {
             Connection::Open => Ok(()),
-            _ => Err(self.lost(place, "it cannot be reached")),
+            _ => Err(self.failed_login(place).into()),
+        }
+    }
+
+    /// The fault of a host that runs.
+    pub fn login_fault(&self, place: usize) -> Option<LoginFault> {
+        let site = self.site.borrow();
+        if site.machines[place].up { site.login_faults.get(&place).copied() } else { None }
+    }
+
+    fn failed_login(&self, place: usize) -> HostError {
+        let host = name(place);
+        let limit = Duration::from_secs(5);
+        let kind = match self.login_fault(place) {
+            None => ErrorKind::TcpTimeout(limit),
+            Some(LoginFault::SshIsSlow) => ErrorKind::BannerTimeout(limit),
+            Some(LoginFault::SshIsDown) => ErrorKind::Refused,
+            Some(LoginFault::NoRoot) => return HostError::NotRoot { host },
+        };
+        HostError::Ssh {
+            host,
+            source: SshError {
+                peer: Peer { host: address(place).into(), port: 22, address: None, via: None }.into(),
+                kind,
+            }
+            .into(),
         }
     }
 

@@ -40,6 +40,8 @@ pub enum Fault {
     Reboot(usize),
     /// The controller cannot reach the host.
     CutOff(usize),
+    /// The host runs, but the controller cannot run scripts there.
+    Login(usize, LoginFault),
     /// Two hosts cannot reach each other.
     Link(usize, usize),
     /// A host cannot reach any other.
@@ -48,6 +50,13 @@ pub enum Fault {
     Killed,
     /// The user presses Ctrl-C.
     Interrupt,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LoginFault {
+    SshIsSlow,
+    SshIsDown,
+    NoRoot,
 }
 
 impl Site {
@@ -85,6 +94,10 @@ impl Site {
                 self.power_on(place);
             }
             Fault::CutOff(place) => self.reachable[place] = false,
+            Fault::Login(place, fault) => {
+                self.reachable[place] = false;
+                self.login_faults.insert(place, fault);
+            }
             Fault::Link(one, other) => self.link(one, other, false),
             Fault::Alone(place) => (0..hosts).for_each(|other| self.link(place, other, false)),
             Fault::Killed => self.controller.dead = true,
@@ -126,6 +139,10 @@ impl Site {
             Fault::Lags(place) => self.machines[place].slow = false,
             Fault::PowerOff(place) => self.power_on(place),
             Fault::CutOff(place) => self.reachable[place] = true,
+            Fault::Login(place, _) => {
+                self.reachable[place] = true;
+                self.login_faults.remove(&place);
+            }
             Fault::Link(one, other) => self.link(one, other, true),
             Fault::Alone(place) => (0..self.machines.len()).for_each(|other| self.link(place, other, true)),
             _ => {}
@@ -156,6 +173,7 @@ impl Site {
     pub fn restore_hosts(&mut self) {
         let hosts = self.machines.len();
         self.reachable = vec![true; hosts];
+        self.login_faults.clear();
         self.peers = vec![vec![true; hosts]; hosts];
         for place in 0..hosts {
             self.machines[place].broken = false;

@@ -39,6 +39,7 @@ mod restoring;
 mod rollbacks;
 mod runner;
 mod scenario;
+mod screens;
 mod sequence;
 mod shared;
 mod site;

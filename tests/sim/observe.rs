@@ -3,6 +3,7 @@
 use crate::controller::Sim;
 use crate::copies::kept_folder;
 use crate::facts::{installed, observed_facts};
+use crate::fault::LoginFault;
 use crate::host_files::place;
 use crate::machine::{Phase, Stage};
 use crate::shared::Decided;
@@ -88,7 +89,8 @@ impl Sim<'_> {
 
     /// The answer of the member at this place, if the controller asks through its host.
     pub fn report(&self, place: usize) -> Result<Report, CallError> {
-        if !self.reached(place) {
+        // A tunnel needs no root.
+        if !self.reached(place) && self.login_fault(place) != Some(LoginFault::NoRoot) {
             return Err(CallError::Ssh("the connection timed out".to_owned()));
         }
         let site = self.site.borrow();
@@ -197,8 +199,9 @@ impl Sim<'_> {
             Some(host) => _ = self.facts(host).await?,
             None => {
                 for (_, host) in self.places() {
-                    unobserved
-                        .extend(self.facts(host).await.err().map(|error| (host.name.as_str(), error.to_string())));
+                    unobserved.extend(
+                        self.facts(host).await.err().map(|error| (host.name.as_str(), common::error::line(&error))),
+                    );
                 }
             }
         }

@@ -1,7 +1,7 @@
 //! Breaks a cluster in one to three ways, and then does only what `repair` says.
 
 use crate::act::REBOOT_TIME;
-use crate::breakage::{BREAKAGES, Breakage};
+use crate::breakage::{BREAKAGES, Breakage, all_faults};
 use crate::command::Command;
 use crate::fault::Fault;
 use crate::host_files::name;
@@ -47,7 +47,7 @@ impl Sequence<'_> {
     pub async fn break_cluster(&self, faults: &[(usize, usize)]) -> Vec<(usize, Fault)> {
         let mut outside = Vec::new();
         for &(number, host) in faults {
-            let (what, breakage) = BREAKAGES[number];
+            let (what, breakage) = all_faults()[number];
             self.pause(1000).await;
             self.site.borrow_mut().record(|| format!("FAULT {what} on {}", name(host)));
             match breakage {

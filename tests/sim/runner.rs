@@ -36,7 +36,7 @@ const MAX_CALLS: usize = 200_000;
 /// Runs histories in one thread.
 pub struct Runner {
     pub cache: Cache,
-    reporter: Reporter,
+    pub reporter: Reporter,
     /// The clock is paused, and advances only while all tasks wait.
     runtime: Runtime,
     /// Clusters that were deployed without faults, by size.

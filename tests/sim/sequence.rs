@@ -30,9 +30,9 @@ use std::time::Duration;
 const PATIENCE: Duration = Duration::from_secs(6);
 
 pub struct Sequence<'a> {
-    runner: &'a Runner,
+    pub runner: &'a Runner,
     pub site: RefCell<Site>,
-    shared: Shared,
+    pub shared: Shared,
     /// The number of runs so far.
     runs: Cell<u64>,
     style: Style,

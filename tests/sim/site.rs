@@ -49,6 +49,8 @@ pub struct Site {
     pub clusters: Vec<Cluster>,
     /// Whether the controller can reach each host.
     pub reachable: Vec<bool>,
+    /// Why hosts that run are not reachable, by place.
+    pub login_faults: std::collections::BTreeMap<usize, crate::fault::LoginFault>,
     /// Whether each pair of hosts can reach each other.
     pub peers: Vec<Vec<bool>>,
     pub faults: Vec<(Trigger, Fault)>,
@@ -128,6 +130,7 @@ impl Site {
             machines: Vec::new(),
             clusters: Vec::new(),
             reachable: Vec::new(),
+            login_faults: Default::default(),
             peers: Vec::new(),
             faults: Vec::new(),
             disks_lost: 0,

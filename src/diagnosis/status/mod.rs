@@ -4,5 +4,5 @@ pub mod data;
 mod summary;
 pub mod table;
 
-pub(crate) use summary::{ADOPT, backups, is_foreign};
+pub(crate) use summary::backups;
 pub use summary::{ClusterStatus, assess, gather};
