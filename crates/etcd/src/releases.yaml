@@ -9,6 +9,7 @@
 #   first        earlier releases are refused, because of `why_first`
 #   before_next  `least` is required before the next minor version. An upgrade from a release before `advised` makes a stopover first.
 #   defects      each with the first release that does not have it
+#   safe_defrag  earlier releases are not defragmented, since a crash during that can corrupt data
 
 # The month of the newest entry.
 as_of: July 2026
@@ -22,6 +23,7 @@ starter: 3.6.14
 series:
   - newest: 3.4.45
     end_of_life: June 2026
+    safe_defrag: 3.4.22
     defects:
       3.4.22: a crash during defragmentation can corrupt data
 
@@ -30,6 +32,7 @@ series:
     why_first: 3.5.0 to 3.5.2 can corrupt data when a member is killed under load
     # 3.5.26 writes the members into the store from which 3.6 reads them, and 3.5.32 can verify that.
     before_next: { least: 3.5.26, advised: 3.5.32 }
+    safe_defrag: 3.5.6
     defects:
       3.5.6: a crash during defragmentation can corrupt data
       3.5.14: a crash during compaction can decrease the revision

@@ -26,6 +26,7 @@ pub struct Series {
     #[serde(default)]
     why_first: String,
     pub before_next: Option<BeforeNext>,
+    safe_defrag: Option<Version>,
     #[serde(default)]
     defects: BTreeMap<Version, String>,
 }
@@ -154,7 +155,8 @@ pub fn defects(version: &Version) -> impl Iterator<Item = Defect> {
 /// Whether a crash during a defragmentation can corrupt the data. The versions before 3.4 never got the fix.
 #[must_use]
 pub fn defragments_unsafely(version: &Version) -> bool {
-    is_old(version) || defects(version).any(|defect| defect.effect.starts_with("a crash during defragmentation"))
+    let first_safe = series(version).and_then(|series| series.safe_defrag.as_ref());
+    is_old(version) || first_safe.is_some_and(|first_safe| version < first_safe)
 }
 
 /// The known defects of a supported version: a heading, and a line for each.

@@ -7,7 +7,7 @@ use crate::desired::served::{is_local, is_on, served, urls};
 use crate::inventory::{CertificateFiles, PeerScheme, Tls, is_extra_name, is_unit_line};
 use crate::report::one_line;
 use etcd::client::{Listed, MemberAddress, MemberUrl};
-use etcd::options::{Options, Started, resolve};
+use etcd::options::{Options, Started, managed, resolve};
 use semver::Version;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -320,10 +320,7 @@ impl Member {
                 Some(_) if name.ends_with("auto-tls") || ["false", "off"].contains(&value.as_str()) => {
                     "no effect".to_owned()
                 }
-                Some((_, finding)) if finding.message.ends_with("cannot be set here") => {
-                    finding.help.unwrap_or_default()
-                }
-                Some((_, finding)) => finding.message,
+                Some((_, finding)) => managed(name).map_or(finding.message, str::to_owned),
                 None => {
                     sorted.kept.insert(name.clone(), value.clone());
                     continue;

@@ -312,7 +312,8 @@ pub(super) fn find(name: &str) -> Option<&'static EtcdOption> {
 }
 
 /// The reason why users cannot set an option.
-pub(super) fn managed(name: &str) -> Option<&'static str> {
+#[must_use]
+pub fn managed(name: &str) -> Option<&'static str> {
     MANAGED.iter().find(|(_, names)| names.split(' ').any(|managed| managed == name)).map(|(reason, _)| *reason)
 }
 
