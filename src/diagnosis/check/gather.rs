@@ -70,14 +70,9 @@ pub async fn check(
                 objections.extend(resources.iter().flat_map(|resources| inabilities(resources.inabilities)));
                 let check = HostCheck { host, facts: &facts, objections, resources, disk, compared, valid_from };
                 let mut findings = check.judge();
-                findings.extend(
-                    network::judge(host, &reached, &probes)
-                        .into_iter()
-                        .map(|finding| network::before_opening(finding, opens_ports))
-                        .map(|finding| {
-                            network::without_widening(finding, fleet.inventory.firewall == Firewall::Manage)
-                        }),
-                );
+                let is_managed = fleet.inventory.firewall == Firewall::Manage;
+                let firewall = network::FirewallPlan { is_managed, opens_ports };
+                findings.extend(network::judge(host, &reached, &probes, firewall));
                 let own = names.iter().filter(|(asked, _)| reached[*asked].name == host.name);
                 findings.extend(own.map(|(_, problem)| network::wrong_name(problem)));
                 findings.extend(Arch::from_uname(&facts.machine).and_then(|arch| releases.get(&arch).cloned()));

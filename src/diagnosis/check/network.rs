@@ -4,17 +4,23 @@ use super::finding::{Finding, Source, Verdict};
 use crate::inventory::Host;
 use crate::probe::{LIMITED_HINT, MISRESOLVED_HINT, NARROW_HINT, Port, PortProbe, PortState, firewall_commands};
 
-const CLIENT_PORTS: &str = "client ports";
+/// What etcd-ha does with the hosts' firewalls.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct FirewallPlan {
+    pub is_managed: bool,
+    /// Whether `deploy` is going to open ports.
+    pub opens_ports: bool,
+}
 
 /// Judges the probes of one host. `hosts` are all probed hosts.
-pub(super) fn judge(host: &Host, hosts: &[&Host], probes: &[PortProbe]) -> Vec<Finding> {
+pub(super) fn judge(host: &Host, hosts: &[&Host], probes: &[PortProbe], firewall: FirewallPlan) -> Vec<Finding> {
     let own = probes.iter().filter(|probe| hosts[probe.from].name == host.name);
     let (listens, reaches): (Vec<_>, Vec<_>) = own.partition(|probe| probe.from == probe.to);
     let mut findings: Vec<Finding> = listens.into_iter().filter_map(can_listen).collect();
     if hosts.len() > 1 {
         findings.extend([Port::Peer, Port::Client].map(|port| {
             let probes: Vec<&PortProbe> = reaches.iter().copied().filter(|probe| probe.port == port).collect();
-            reaches_others(port, hosts, &probes)
+            reaches_others(port, hosts, &probes, firewall)
         }));
     }
     findings
@@ -51,10 +57,10 @@ fn can_listen(probe: &PortProbe) -> Option<Finding> {
     }
 }
 
-fn reaches_others(port: Port, hosts: &[&Host], probes: &[&PortProbe]) -> Finding {
+fn reaches_others(port: Port, hosts: &[&Host], probes: &[&PortProbe], firewall: FirewallPlan) -> Finding {
     let (subject, name) = match port {
         Port::Peer => ("peer ports", "peer"),
-        Port::Client => (CLIENT_PORTS, "client"),
+        Port::Client => ("client ports", "client"),
     };
     let others = hosts.len() - 1;
     let open = probes.iter().filter(|probe| probe.state == PortState::Open).count();
@@ -71,48 +77,32 @@ fn reaches_others(port: Port, hosts: &[&Host], probes: &[&PortProbe]) -> Finding
             unknown.push(why.clone());
         }
     }
+    let is_narrow = probes.iter().any(|probe| probe.state == PortState::Narrow);
     let verdict = match (closed.is_empty(), open == others) {
+        (false, _) if firewall.opens_ports && !is_narrow => Verdict::Warning,
         (false, _) => Verdict::Failed,
         (true, true) => Verdict::Ok,
         (true, false) => Verdict::Warning,
     };
     let result =
         if open == 0 && closed.is_empty() { "none tested".to_owned() } else { format!("{open} of {others} reached") };
+    let needs_hint = !closed.is_empty();
     let measured: Vec<String> = [result].into_iter().chain(closed).chain(unknown).collect();
-    let hint = if probes.iter().any(|probe| probe.state == PortState::Narrow) {
+    let hint = if is_narrow {
         NARROW_HINT.to_owned()
+    } else if firewall.opens_ports {
+        "`deploy` opens the ports, and tests them again".to_owned()
+    } else if firewall.is_managed && port == Port::Client {
+        // The usual commands would undo the user's limit of the client port.
+        LIMITED_HINT.to_owned()
     } else {
         let closed = probes.iter().find(|probe| probe.state.problem().is_some());
         let commands = closed.map(|probe| firewall_commands(port.of(hosts[probe.to]))).unwrap_or_default();
         format!("open the {name} port between the hosts in the firewall, or correct `address`: {commands}")
     };
     Finding {
-        hint: (verdict == Verdict::Failed).then_some(hint),
+        hint: needs_hint.then_some(hint),
         ..Finding::new(subject, verdict, measured.join(", ")).expected("all other hosts, within 3 s", Source::ETCD_HA)
-    }
-}
-
-/// With a managed firewall, the usual commands would undo the user's limit of the client port.
-pub(super) fn without_widening(mut finding: Finding, is_managed: bool) -> Finding {
-    if is_managed
-        && finding.subject == CLIENT_PORTS
-        && finding.verdict == Verdict::Failed
-        && finding.hint.as_deref() != Some(NARROW_HINT)
-    {
-        finding.hint = Some(LIMITED_HINT.to_owned());
-    }
-    finding
-}
-
-/// A closed port is no failure if `deploy` is going to open ports.
-pub(super) fn before_opening(finding: Finding, opens_ports: bool) -> Finding {
-    if !opens_ports || !finding.hint.as_ref().is_some_and(|hint| hint.contains("in the firewall")) {
-        return finding;
-    }
-    Finding {
-        verdict: Verdict::Warning,
-        hint: Some("`deploy` opens the ports, and tests them again".to_owned()),
-        ..finding
     }
 }
 
@@ -164,7 +154,7 @@ mod tests {
                 probe(0, 2, Port::Peer, to_c),
                 probe(1, 0, Port::Peer, Closed("of another host".into())),
             ];
-            let found = judge(hosts[0], &hosts, &probes);
+            let found = judge(hosts[0], &hosts, &probes, FirewallPlan::default());
             assert_eq!((found[0].verdict, found[0].measured.as_str()), (verdict, measured));
             assert_eq!(found[0].hint.is_some(), verdict == Verdict::Failed);
             // The client ports were not probed.
@@ -180,7 +170,7 @@ mod tests {
             probe(0, 0, Port::Peer, PortState::Closed("Cannot assign requested address".into())),
             probe(0, 0, Port::Client, PortState::Restarting),
         ];
-        let found = judge(&inventory.hosts[0], &[&inventory.hosts[0]], &probes);
+        let found = judge(&inventory.hosts[0], &[&inventory.hosts[0]], &probes, FirewallPlan::default());
         let found: Vec<_> = found.iter().map(|one| (one.subject, one.verdict, one.measured.as_str())).collect();
         assert_eq!(
             found,
@@ -189,5 +179,24 @@ mod tests {
                 ("client port", Verdict::Warning, "not tested from other hosts: the member keeps restarting"),
             ]
         );
+    }
+
+    #[test]
+    fn the_firewall_plan_decides_about_a_closed_port() {
+        let inventory = inventory();
+        let hosts: Vec<&Host> = inventory.hosts.iter().collect();
+        let closed = || PortState::Closed("refused".into());
+        for (port, state, is_managed, opens_ports, verdict, hint) in [
+            (Port::Client, closed(), false, false, Verdict::Failed, "in the firewall"),
+            (Port::Peer, closed(), true, false, Verdict::Failed, "in the firewall"),
+            (Port::Client, closed(), true, false, Verdict::Failed, LIMITED_HINT),
+            (Port::Client, closed(), true, true, Verdict::Warning, "`deploy` opens"),
+            (Port::Client, PortState::Narrow, true, true, Verdict::Failed, NARROW_HINT),
+        ] {
+            let firewall = FirewallPlan { is_managed, opens_ports };
+            let found = reaches_others(port, &hosts, &[&probe(0, 1, port, state)], firewall);
+            assert_eq!(found.verdict, verdict, "{hint}");
+            assert!(found.hint.unwrap().contains(hint), "{hint}");
+        }
     }
 }

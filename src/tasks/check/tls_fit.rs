@@ -35,8 +35,36 @@ struct Conflict {
     /// The host whose certificate does not fit.
     host: String,
     problem: String,
-    /// The same for all conflicts of a kind.
-    hint: &'static str,
+    kind: ConflictKind,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ConflictKind {
+    CipherSuites,
+    ServerCertificate,
+    AllowedClientName,
+    PeerUsage,
+    AllowedPeerCommonName,
+    AllowedPeerName,
+}
+
+impl ConflictKind {
+    fn hint(self) -> &'static str {
+        match self {
+            Self::CipherSuites => {
+                "list suites for both ECDSA and RSA; or first change `pki.key`, and run `etcd-ha certs renew`"
+            }
+            Self::ServerCertificate => "get one with that name and the usage serverAuth",
+            Self::AllowedClientName => {
+                "the client certificates of etcd-ha have no host names; remove that setting, and deploy"
+            }
+            Self::PeerUsage => "name one with the usages serverAuth and clientAuth in `certificates.peer_cert`",
+            Self::AllowedPeerCommonName => {
+                "remove that setting and deploy; `peer-cert-allowed-hostname` with a name in `extra_names` can take its place"
+            }
+            Self::AllowedPeerName => "add that name to `extra_names` of each host, or remove the setting and deploy",
+        }
+    }
 }
 
 impl Setup {
@@ -56,32 +84,32 @@ impl Setup {
 fn conflicts(all: &[Setup]) -> Vec<Conflict> {
     let mut found = Vec::new();
     for own @ Setup { host, address, .. } in all {
-        let mut add = |is: bool, problem: String, hint: &'static str| {
-            found.extend(is.then(|| Conflict { host: host.clone(), problem, hint }));
+        let mut add = |is: bool, problem: String, kind: ConflictKind| {
+            found.extend(is.then(|| Conflict { host: host.clone(), problem, kind }));
         };
         add(
             own.server.iter().chain(&own.peer).any(|certificate| own.lacks_suite(certificate)),
             format!("none of the `cipher-suites` fits the key of `{host}`, so clients with TLS 1.2 cannot connect"),
-            "list suites for both ECDSA and RSA; or first change `pki.key`, and run `etcd-ha certs renew`",
+            ConflictKind::CipherSuites,
         );
         add(
             own.server.as_ref().is_some_and(|server| !server.server_auth || !server.covers(address)),
             format!("the certificate of `{host}` is not valid for a server at {address}"),
-            "get one with that name and the usage serverAuth",
+            ConflictKind::ServerCertificate,
         );
         add(
             own.admin
                 .as_ref()
                 .is_some_and(|admin| own.excludes("client-cert-allowed-hostname", |name| admin.covers(name))),
             format!("`client-cert-allowed-hostname` of `{host}` refuses the admin certificate"),
-            "the client certificates of etcd-ha have no host names; remove that setting, and deploy",
+            ConflictKind::AllowedClientName,
         );
         let Some(peer) = own.peer.as_ref().filter(|_| all.len() > 1) else { continue };
         let others = || all.iter().filter(|other| other.host != *host);
         add(
             !peer.client_auth && !own.options.contains_key("peer-client-cert-file"),
             format!("the peer certificate of `{host}` lacks the usage clientAuth, so the member cannot call its peers"),
-            "name one with the usages serverAuth and clientAuth in `certificates.peer_cert`",
+            ConflictKind::PeerUsage,
         );
         add(
             others().any(|other| other.excludes("peer-cert-allowed-cn", |name| name == peer.common_name)),
@@ -89,12 +117,12 @@ fn conflicts(all: &[Setup]) -> Vec<Conflict> {
                 "`peer-cert-allowed-cn` refuses the certificate of `{host}`, whose common name is {:?}",
                 peer.common_name
             ),
-            "remove that setting and deploy; `peer-cert-allowed-hostname` with a name in `extra_names` can take its place",
+            ConflictKind::AllowedPeerCommonName,
         );
         add(
             others().any(|other| other.excludes("peer-cert-allowed-hostname", |name| peer.covers(name))),
             format!("`peer-cert-allowed-hostname` refuses the certificate of `{host}`"),
-            "add that name to `extra_names` of each host, or remove the setting and deploy",
+            ConflictKind::AllowedPeerName,
         );
     }
     found
@@ -195,11 +223,11 @@ pub(crate) fn require_tls_fit(
     let is_known = |new: &Conflict| {
         let joins = before.iter().all(|member| member.host != new.host);
         cluster.local.restore.is_some()
-            || known.iter().any(|old| old.hint == new.hint && (joins || old.host == new.host))
+            || known.iter().any(|old| old.kind == new.kind && (joins || old.host == new.host))
     };
     match next.iter().find(|conflict| !is_known(conflict)) {
-        Some(new) => Err(TaskError::refused(new.problem.clone(), new.hint)),
-        None => Ok(next.iter().map(|old| format!("{}; {}", old.problem, old.hint)).chain(lost).collect()),
+        Some(new) => Err(TaskError::refused(new.problem.clone(), new.kind.hint())),
+        None => Ok(next.iter().map(|old| format!("{}; {}", old.problem, old.kind.hint())).chain(lost).collect()),
     }
 }
 
