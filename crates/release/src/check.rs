@@ -5,7 +5,7 @@
 
 use crate::Binary;
 use crate::digest::Hasher;
-use crate::error::Fault;
+use crate::error::{DigestOrigin, Fault};
 use crate::job::Job;
 use common::files;
 use flate2::read::MultiGzDecoder;
@@ -18,10 +18,10 @@ use tar::EntryType;
 const UNPACKED_LIMIT: u64 = 1 << 30;
 
 /// Returns the reason why a file has another digest than `expected`: it is cut short, or it is another file.
-pub(crate) fn wrong_digest(file: &Path, job: &Job<'_>, found: String, expected: &str, origin: &str) -> Fault {
+pub(crate) fn wrong_digest(file: &Path, job: &Job<'_>, found: String, expected: &str, origin: &DigestOrigin) -> Fault {
     match archive(file, job) {
         Err(Fault::Truncated) => Fault::Truncated,
-        _ => Fault::WrongDigest { found, expected: expected.to_owned(), origin: origin.to_owned() },
+        _ => Fault::WrongDigest { found, expected: expected.to_owned(), origin: origin.clone() },
     }
 }
 

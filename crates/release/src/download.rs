@@ -4,7 +4,7 @@
 //! validators (`ETag`, `If-Range`) and can continue from another mirror.
 
 use crate::digest::Hasher;
-use crate::error::Fault;
+use crate::error::{DigestOrigin, Fault};
 use crate::http::{self, Failure, Network, Retries};
 use crate::job::Job;
 use crate::{ReleaseError, check};
@@ -27,7 +27,7 @@ pub(crate) struct Download<'a> {
     /// The expected digest.
     pub(crate) sha256: &'a str,
     /// Where the expected digest comes from.
-    pub(crate) origin: &'a str,
+    pub(crate) origin: &'a DigestOrigin,
     /// The partial file. It is complete in the end.
     pub(crate) part: &'a Path,
 }

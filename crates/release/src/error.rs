@@ -3,11 +3,27 @@
 use crate::Arch;
 use common::error::{ExitStatus, Explain};
 use std::error::Error;
+use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The `origin` of a digest from the inventory.
-pub(crate) const INVENTORY: &str = "the inventory";
+/// Where the expected digest of an archive comes from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum DigestOrigin {
+    /// The key `release.sha256`.
+    Inventory,
+    /// The `SHA256SUMS` at this path or URL.
+    Sums(String),
+}
+
+impl fmt::Display for DigestOrigin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Inventory => f.write_str("the inventory"),
+            Self::Sums(place) => write!(f, "`{place}`"),
+        }
+    }
+}
 
 /// The reason why a release archive was not obtained. URLs in it contain neither passwords nor queries.
 #[derive(Debug, thiserror::Error)]
@@ -63,12 +79,7 @@ pub enum Fault {
     NoDigest(String),
 
     #[error("has SHA-256 {found}, but {origin} says {expected}")]
-    WrongDigest {
-        found: String,
-        expected: String,
-        /// The inventory or a `SHA256SUMS`.
-        origin: String,
-    },
+    WrongDigest { found: String, expected: String, origin: DigestOrigin },
 
     #[error("is cut short")]
     Truncated,
@@ -103,7 +114,7 @@ impl Fault {
     fn hint(&self) -> Option<&'static str> {
         Some(match self {
             Self::NoDigest(_) => "give the archive's digest as `release.sha256` in the inventory",
-            Self::WrongDigest { origin, .. } if origin == INVENTORY => {
+            Self::WrongDigest { origin: DigestOrigin::Inventory, .. } => {
                 "obtain the archive again, or correct `release.sha256`; a digest there that is only for an architecture \
                  applies to all versions"
             }

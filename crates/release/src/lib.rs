@@ -23,7 +23,7 @@ mod source;
 pub use arch::Arch;
 pub use archive::{Archive, Binary};
 pub use cache::default_cache_dir;
-pub use error::{Fault, ReleaseError};
+pub use error::{DigestOrigin, Fault, ReleaseError};
 pub use http::Network;
 pub use job::{OnProgress, Progress};
 pub use obtain::{obtain, obtain_offline};

@@ -2,7 +2,7 @@
 
 use crate::cache::{Cache, Record, Stamp};
 use crate::digest::{self, SUMS_LIMIT};
-use crate::error::INVENTORY;
+use crate::error::DigestOrigin;
 use crate::job::Job;
 use crate::{Archive, ReleaseError, check};
 use common::files;
@@ -22,7 +22,7 @@ pub(crate) fn archive(
 ) -> Result<Archive, ReleaseError> {
     let path = find(job, path)?;
     let expected = match configured {
-        Some(digest) => Some((digest, INVENTORY.to_owned())),
+        Some(digest) => Some((digest, DigestOrigin::Inventory)),
         None => published_digest(&path)?,
     };
     let key = source_key(job, &path)?;
@@ -78,7 +78,7 @@ pub(crate) fn is_missing(error: &io::Error) -> bool {
 }
 
 /// The digest in the `SHA256SUMS` next to the archive, and the path of that file.
-fn published_digest(path: &Path) -> Result<Option<(String, String)>, ReleaseError> {
+fn published_digest(path: &Path) -> Result<Option<(String, DigestOrigin)>, ReleaseError> {
     let Some(name) = path.file_name().and_then(|name| name.to_str()) else {
         return Ok(None);
     };
@@ -89,5 +89,5 @@ fn published_digest(path: &Path) -> Result<Option<(String, String)>, ReleaseErro
         Err(error) => return Err(ReleaseError::io("read", &sums)(error)),
     };
     let digest = digest::find(&String::from_utf8_lossy(&text), name);
-    Ok(digest.map(|digest| (digest, format!("`{}`", sums.display()))))
+    Ok(digest.map(|digest| (digest, DigestOrigin::Sums(sums.display().to_string()))))
 }

@@ -5,7 +5,7 @@
 use crate::cache::{Cache, Known};
 use crate::digest::{self, SUMS_LIMIT};
 use crate::download::Download;
-use crate::error::{Fault, INVENTORY};
+use crate::error::{DigestOrigin, Fault};
 use crate::http::{self, Network, Retries};
 use crate::job::Job;
 use crate::{Archive, ReleaseError};
@@ -37,7 +37,7 @@ pub(crate) fn archive(
     }
 
     let (sha256, origin) = match configured {
-        Some(digest) => (digest, INVENTORY.to_owned()),
+        Some(digest) => (digest, DigestOrigin::Inventory),
         None => published_digest(job, network, url)?,
     };
     let _lock = cache.lock(job, &sha256)?;
@@ -66,7 +66,7 @@ fn source_key(job: &Job<'_>, url: &Url) -> String {
 }
 
 /// The digest in the `SHA256SUMS` next to the archive, and the URL of that file.
-fn published_digest(job: &Job<'_>, network: &Network, url: &Url) -> Result<(String, String), ReleaseError> {
+fn published_digest(job: &Job<'_>, network: &Network, url: &Url) -> Result<(String, DigestOrigin), ReleaseError> {
     let mut sums_url = url.join("SHA256SUMS").map_err(|error| ReleaseError::BadUrl(error.to_string()))?;
     // The query may contain a token.
     sums_url.set_query(url.query());
@@ -81,7 +81,7 @@ fn published_digest(job: &Job<'_>, network: &Network, url: &Url) -> Result<(Stri
     };
     let name = url.path().rsplit('/').next().unwrap_or_default();
     match digest::find(&sums, name).or_else(|| digest::find(&sums, &job.file_name())) {
-        Some(digest) => Ok((digest, format!("`{place}`"))),
+        Some(digest) => Ok((digest, DigestOrigin::Sums(place))),
         None => Err(Fault::NoDigest(name.to_owned()).of(place)),
     }
 }
