@@ -317,7 +317,7 @@ for at in "$CONFIG/restore" "$CONFIG/restore.previous"; do
 done
 if [ -e "$RETIRED" ]; then
   v retired "$RETIRED"
-  if grep -q 'by etcd-ha destroy' "$RETIRED"; then v destroyed yes; fi
+  if is_retired_by destroy; then v destroyed yes; fi
 fi
 for entry in "$DATA/$OLD_DATA"*; do if [ -d "$entry" ]; then v old-data yes; break; fi; done
 for entry in "$DATA/$RESTORE_DATA"*; do if [ -d "$entry" ]; then v restore-data yes; fi; done

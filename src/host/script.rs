@@ -22,7 +22,7 @@ pub const LISTENS: &str = include_str!("listens.sh");
 pub const RECEIVE: &str = include_str!("receive.sh");
 /// `started PID`: prints how a process of etcd was started.
 pub const STARTED: &str = include_str!("started.sh");
-/// `retire CAUSE` and `unretire`: write and remove the mark at `$RETIRED`.
+/// `retire KIND CAUSE`, `is_retired_by KIND` and `unretire`: write, read and remove the mark at `$RETIRED`.
 pub const RETIRE: &str = include_str!("retire.sh");
 /// `file_contexts` and `path_in_policy`: where and under which path the SELinux policy has the rule for a folder.
 pub const SELINUX: &str = include_str!("selinux.sh");

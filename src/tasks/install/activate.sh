@@ -28,7 +28,7 @@ if [ -n "$JOIN" ]; then
 fi
 link active "generations/$GENERATION"
 if [ "$FALLBACK" = newer ]; then rm -f previous; fi
-if [ -n "$JOIN" ] || grep -qs 'by etcd-ha destroy' "$RETIRED"; then unretire; fi
+if [ -n "$JOIN" ] || is_retired_by destroy; then unretire; fi
 if [ -n "$REWRITTEN" ]; then
   mkdir -p "$REWRITTEN"
   if [ -f "$UNIT_FILE" ] && ! grep -q 'Written by etcd-ha' "$UNIT_FILE"; then cp "$UNIT_FILE" "$REWRITTEN"; fi

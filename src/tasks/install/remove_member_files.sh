@@ -12,7 +12,7 @@ if [ -n "$UNITS" ]; then
   systemctl daemon-reload
   systemctl reset-failed "$UNIT" 2>/dev/null || :
   # The unit of a package is there again, and would start with the data.
-  if [ -n "$KEEPS_DATA" ] && [ ! -e "$RETIRED" ] && [ "$(systemctl show "$UNIT" -p LoadState --value)" = loaded ]; then retire 'etcd-ha destroy'; fi
+  if [ -n "$KEEPS_DATA" ] && [ ! -e "$RETIRED" ] && [ "$(systemctl show "$UNIT" -p LoadState --value)" = loaded ]; then retire destroy 'etcd-ha destroy'; fi
 elif [ -n "$DATA" ] && [ "$(systemctl is-active "$UNIT")" != inactive ]; then
   # A member may run although its unit file is gone.
   systemctl stop "$UNIT"

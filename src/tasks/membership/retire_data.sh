@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2153,SC2154
 # Stops a removed member, and moves its data aside, within its folder: that may be the top of a disk.
-if [ -n "$SUCCESSORS" ]; then retire 'the removal of the member'; fi
+if [ -n "$SUCCESSORS" ]; then retire removal 'the removal of the member'; fi
 if [ -n "$REST_OF" ]; then
   # There was only the rest of its data. etcd may have started since then, and have data of its own.
   stop_member

@@ -46,9 +46,9 @@ fn list<'a>(cluster: &Cluster<'a>) -> Result<(Vec<OtherHost>, Vec<&'a Host>), Ta
     Ok((list, hosts))
 }
 
-/// What the marks of this restore say.
-pub(super) fn cause(restore: &Restore) -> String {
-    format!("the restore of cluster {:x}", restore.record.cluster_id)
+/// The kind of the marks with which this restore retires members.
+pub(super) fn mark_kind(restore: &Restore) -> String {
+    format!("restore-{:x}", restore.record.cluster_id)
 }
 
 /// Runs a script on hosts that take no part in the restore, under their locks. The script prints the units that it has stopped
@@ -97,8 +97,12 @@ impl ControllerTask for LeaveOut {
             fleet.write_left_out(host, &list).await?;
         }
         let restore = request(cluster)?;
-        let cause = if restore.action == Action::Undo { "an undo".to_owned() } else { cause(restore) };
-        let script = with_parameters(&[("CAUSE", &cause)], include_str!("leave_out.sh"));
+        let (kind, cause) = if restore.action == Action::Undo {
+            ("undo".to_owned(), "an undo".to_owned())
+        } else {
+            (mark_kind(restore), format!("the restore of cluster {:x}", restore.record.cluster_id))
+        };
+        let script = with_parameters(&[("KIND", &kind), ("CAUSE", &cause)], include_str!("leave_out.sh"));
         on_left_out(fleet, self.hosts_to_disable(restore).to_vec(), &script).await
     }
 }

@@ -3,7 +3,7 @@
 stop_timer
 if [ ! -e "$RETIRED" ]; then
   if only_ours .; then printf %s "$SUCCESSORS" >successors; sync successors; fi
-  retire "$CAUSE"
+  retire "$KIND" "$CAUSE"
 fi
 if [ -e "${UNIT_FILE%/*}/$BACKUP.timer" ]; then systemctl disable --quiet --now "$BACKUP.timer"; fi
 if [ -e "$UNIT_FILE" ]; then systemctl disable --quiet "$UNIT"; stop_member; printf %s "$dependents"; fi

@@ -1,6 +1,6 @@
 //! `readmit_left_out`: after an undo, lets the members start again that the restore has retired. It starts none of them.
 
-use super::leave_out::{cause, on_left_out};
+use super::leave_out::{mark_kind, on_left_out};
 use super::restoring::request;
 use crate::cluster::left_out::entry_for;
 use crate::cluster::restore::Restore;
@@ -19,8 +19,8 @@ pub struct ReadmitLeftOut {}
 
 /// Removes the mark of this restore. The user may have put the host into the inventory again, and then this run has its lock.
 async fn readmit(cluster: &Cluster<'_>, fleet: &Fleet, other: &OtherHost) -> Result<(), TaskError> {
-    let script = "if grep -qsF \"$CAUSE\" \"$RETIRED\"; then unretire; fi\n";
-    let script = with_parameters(&[("CAUSE", &cause(request(cluster)?))], script);
+    let script = "if is_retired_by \"$KIND\"; then unretire; fi\n";
+    let script = with_parameters(&[("KIND", &mark_kind(request(cluster)?))], script);
     let Some(host) = cluster.inventory.hosts.iter().find(|host| host.address == other.address) else {
         return on_left_out(fleet, Vec::from_iter(entry_for(cluster.inventory, other)), &script).await;
     };

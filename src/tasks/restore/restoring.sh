@@ -125,7 +125,7 @@ with_present_trust() {
 swap_back() {
   require_stopped
   take_data
-  if [ -e restore/retired ]; then retire 'an earlier command'; fi
+  if [ -e restore/retired ]; then retire earlier 'an earlier command'; fi
   on_data 'cd "$2"; if [ ! -e new ]; then mkdir -p "../$1"; mv -T "../$1" new; fi; if [ -e old ]; then mv -T old "../$1"; fi; sync . ..'
   drop_history
   rm -f fence
