@@ -1,6 +1,6 @@
 //! Finds the backups of a cluster at all its places.
 
-use super::manifest::{ENCRYPTED, ITS_MANIFEST, Manifest, Proof, manifest_name};
+use super::manifest::{DamageKind, ENCRYPTED, ITS_MANIFEST, Manifest, Proof, manifest_name};
 use super::session::Backups;
 use super::store::Store;
 use crate::fleet::TaskError;
@@ -363,7 +363,7 @@ async fn files(
         let newer = newer.get(&manifest_name(&file)).cloned();
         let mut stored = Stored { place: store.place.clone(), manifest: manifests.remove(&file), newer, file, size };
         if let (Some(reason), Some(manifest)) = (stored.wrong_size(), &mut stored.manifest) {
-            manifest.set_proof(Proof::Damaged { reason });
+            manifest.set_proof(Proof::Damaged { reason, kind: Some(DamageKind::Mismatch) });
         }
         stored
     };

@@ -24,6 +24,7 @@ mod take;
 mod testing;
 mod unpack;
 mod verify;
+mod verify_error;
 
 use etcd::snapshot::manifest;
 

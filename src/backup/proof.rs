@@ -1,7 +1,8 @@
 //! Compares a snapshot with living members, by the hash of all keys.
 
-use super::manifest::{DIFFERS, Proof};
+use super::manifest::{DIFFERS, DamageKind, Proof};
 use super::session::{Backups, Opened};
+use super::verify_error::VerifyError;
 use crate::fleet::TaskError;
 use crate::inventory::Host;
 use etcd::client::KeyHash;
@@ -73,7 +74,7 @@ impl Backups<'_> {
     ///
     /// # Errors
     /// More of them have other data than the same.
-    pub(super) async fn prove(&self, opened: &Opened, source: &str, cluster_id: &str) -> Result<Proof, TaskError> {
+    pub(super) async fn prove(&self, opened: &Opened, source: &str, cluster_id: &str) -> Result<Proof, VerifyError> {
         let hash = self.hash(opened, opened.keys.compacted).await?;
         self.prove_new(opened, hash, source, cluster_id, &Revisions::new(), &EarlyHashes::default()).await
     }
@@ -87,7 +88,7 @@ impl Backups<'_> {
         cluster_id: &str,
         before: &Revisions,
         early: &EarlyHashes,
-    ) -> Result<Proof, TaskError> {
+    ) -> Result<Proof, VerifyError> {
         let (revision, compacted) = (opened.contents.newest, opened.keys.compacted);
         let (mut confirmed_by, mut differing) = (Vec::new(), Vec::new());
         for host in self.witnesses(source, cluster_id).await {
@@ -98,7 +99,7 @@ impl Backups<'_> {
                 Err(TaskError::Member { source, .. }) => {
                     self.warn(format!("the backup was not compared with {}: {source}", host.name))
                 }
-                Err(error) => return Err(error),
+                Err(error) => return Err(error.into()),
             }
             if confirmed_by.len() == WITNESSES && differing.is_empty() {
                 break;
@@ -110,7 +111,7 @@ impl Backups<'_> {
             self.warn(if is_undecided(before.is_empty(), confirmed_by.len(), differing.len()) {
                 format!("{reason}, and no other member can say which is right")
             } else if is_outvoted(confirmed_by.len(), differing.len()) {
-                return Err(TaskError::BadBackup { name: opened.name.clone(), reason });
+                return Err(VerifyError::Damaged { name: opened.name.clone(), reason, kind: DamageKind::Contradicted });
             } else {
                 format!("{reason}, which is stale or damaged: {} confirms {source}", confirmed_by.join(" and "))
             });

@@ -71,7 +71,7 @@ impl Backups<'_> {
     /// It is such a backup.
     pub async fn check_data(&self, opened: &Opened) -> Result<(), TaskError> {
         let proof = self.prove_again(opened).await?;
-        if let Proof::Damaged { reason } = proof {
+        if let Proof::Damaged { reason, .. } = proof {
             let problem = format!("an earlier verification of `{}` found: {reason}", opened.name);
             let hint = "`etcd-ha backup list` shows the other backups; to restore this one nevertheless, copy it without its manifest";
             return Err(TaskError::refused(problem, hint));

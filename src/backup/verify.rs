@@ -2,9 +2,10 @@
 
 use super::catalog::{LATEST, Stored};
 use super::choose::Purpose;
-use super::manifest::{ENCRYPTED, ITS_MANIFEST, Proof};
+use super::manifest::{DamageKind, ENCRYPTED, ITS_MANIFEST, Proof};
 use super::session::{Backups, Opened, during};
 use super::store::{Store, on_thread};
+use super::verify_error::VerifyError;
 use crate::fleet::TaskError;
 use crate::inventory::Place;
 use crate::report::human_bytes;
@@ -66,7 +67,7 @@ impl Backups<'_> {
             }
             match self.open_copy(&Store::new(self, &copy.place), &mut copy).await {
                 Ok(opened) => return Ok(opened),
-                Err(error) => failure = Some(error),
+                Err(error) => failure = Some(error.into()),
             }
         }
         if name == LATEST
@@ -83,9 +84,10 @@ impl Backups<'_> {
         &self,
         store: &Store<'_>,
         stored: &Stored,
-    ) -> Result<(PathBuf, Option<NewSnapshot>), TaskError> {
-        let damaged = |reason| Err(TaskError::BadBackup { name: stored.to_string(), reason });
-        stored.wrong_size().map_or(Ok(()), damaged)?;
+    ) -> Result<(PathBuf, Option<NewSnapshot>), VerifyError> {
+        if let Some(reason) = stored.wrong_size() {
+            return Err(VerifyError::Damaged { name: stored.to_string(), reason, kind: DamageKind::Mismatch });
+        }
         self.step(format!("reading {stored} ({})", human_bytes(stored.size)));
         let (path, temporary) = if let Place::Folder(folder) = &stored.place {
             (folder.join(&stored.file), None)
@@ -99,11 +101,11 @@ impl Backups<'_> {
     }
 
     /// Compares the SHA-256 of a file with that in its manifest.
-    pub(super) async fn check_digest(&self, stored: &Stored, path: &Path) -> Result<(), TaskError> {
+    pub(super) async fn check_digest(&self, stored: &Stored, path: &Path) -> Result<(), VerifyError> {
         match &stored.manifest {
             Some(manifest) if self.sha256(path).await? != manifest.sha256 => {
                 let reason = format!("it was changed: its SHA-256 is not the one in {ITS_MANIFEST}");
-                Err(TaskError::BadBackup { name: stored.to_string(), reason })
+                Err(VerifyError::Damaged { name: stored.to_string(), reason, kind: DamageKind::Mismatch })
             }
             _ => Ok(()),
         }
@@ -111,11 +113,11 @@ impl Backups<'_> {
 
     /// Reads a copy, and completes its manifest in memory.
     #[boxed(?Send)]
-    pub(super) async fn open_copy<'p>(&self, store: &Store<'p>, stored: &mut Stored) -> Result<Opened, TaskError> {
+    pub(super) async fn open_copy<'p>(&self, store: &Store<'p>, stored: &mut Stored) -> Result<Opened, VerifyError> {
         stored.require_known_format()?;
         if self.lacks_key_for(stored) {
             let hint = "name the private key with `--identity FILE`, or in the inventory's `backup.encrypt.identity`";
-            return Err(TaskError::problem(ExitStatus::Usage, format!("`{stored}` is encrypted"), hint));
+            return Err(TaskError::problem(ExitStatus::Usage, format!("`{stored}` is encrypted"), hint).into());
         }
         let (mut path, mut temporary) = self.fetch(store, stored).await?;
         if let Some(identity) =
@@ -163,7 +165,7 @@ impl Backups<'_> {
     }
 
     /// Compares a backup with the members, as far as they still have its revision.
-    pub(super) async fn prove_again(&self, opened: &Opened) -> Result<Proof, TaskError> {
+    pub(super) async fn prove_again(&self, opened: &Opened) -> Result<Proof, VerifyError> {
         let Some(manifest) = &opened.manifest else { return self.prove(opened, "", "").await };
         // The file is unchanged, so an earlier comparison still holds. A difference now would be damage on the members' side.
         if manifest.proof.is_confirmed() {
@@ -203,7 +205,7 @@ impl Backups<'_> {
             async { self.prove_again(opened.insert(self.open_copy(store, stored).await?)).await }.await
         };
         let checked = match checked {
-            Err(TaskError::BadBackup { reason, .. }) => Ok(Proof::Damaged { reason }),
+            Err(VerifyError::Damaged { reason, kind, .. }) => Ok(Proof::Damaged { reason, kind: Some(kind) }),
             checked => checked,
         };
         if let (Some(manifest), Ok(proof)) = (&mut stored.manifest, &checked)

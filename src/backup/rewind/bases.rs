@@ -4,6 +4,7 @@ use super::logs::Logs;
 use crate::backup::catalog::Stored;
 use crate::backup::session::{Backups, Opened};
 use crate::backup::store::Store;
+use crate::fleet::TaskError;
 use crate::inventory::Place;
 use common::error::line;
 use etcd::snapshot::Manifest;
@@ -72,7 +73,7 @@ impl Backups<'_> {
     /// The first copy that can be read. The others are not tried again.
     pub(super) async fn open_candidate(&self, candidate: &mut Candidate, logs: &mut Logs<'_>) -> Option<Opened> {
         while let Some(copy) = candidate.copies.first_mut() {
-            match self.open_copy(&Store::new(self, &copy.place), copy).await {
+            match self.open_copy(&Store::new(self, &copy.place), copy).await.map_err(TaskError::from) {
                 Ok(opened) => {
                     (candidate.revision, candidate.index) = (Some(opened.contents.newest), Some(opened.keys.index));
                     candidate.is_read = true;

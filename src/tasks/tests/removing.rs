@@ -234,7 +234,7 @@ pub(super) fn cases() -> Vec<Case> {
             "the snapshot is damaged",
             given_up(
                 stopped(Scene::deployed()),
-                Manifest { proof: Proof::Damaged { reason: "a page".into() }, ..kept("02:00") },
+                Manifest { proof: Proof::Damaged { reason: "a page".into(), kind: None }, ..kept("02:00") },
                 WHOLE,
             ),
             not_the_last.clone(),

@@ -177,9 +177,22 @@ impl Manifest {
     }
 }
 
-/// These words in the reason of [`Proof::Damaged`] mean that members contradicted the data. Stored manifests have no other sign of it.
+/// What is wrong with a damaged backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DamageKind {
+    /// This copy is not the file that its manifest describes.
+    Mismatch,
+    /// Members have other data at the same revision.
+    Contradicted,
+    /// The file cannot be read, or a newer program has found another kind of damage.
+    #[serde(other)]
+    Other,
+}
+
+/// Earlier releases store no kind, and recognize [`DamageKind::Contradicted`] by these words in the reason.
 pub const DIFFERS: &str = "differs from that of";
-/// These mean that the file is not the one that its manifest describes.
+/// Earlier releases store no kind, and recognize [`DamageKind::Mismatch`] by these words in the reason.
 pub const ITS_MANIFEST: &str = "its manifest";
 
 /// The result of the last verification.
@@ -192,29 +205,36 @@ pub enum Proof {
     /// The stored file has the right checksum, but the controller has no key to read it.
     Checksum,
     /// All pages are intact. The members in `confirmed_by` reported the same hash of all keys.
-    Verified {
-        revision: i64,
-        compacted: i64,
-        hash: u32,
-        keys: u64,
-        confirmed_by: Vec<String>,
-    },
+    Verified { revision: i64, compacted: i64, hash: u32, keys: u64, confirmed_by: Vec<String> },
     Damaged {
         reason: String,
+        /// `None` in the manifests of earlier releases.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        kind: Option<DamageKind>,
     },
 }
 
 impl Proof {
+    fn damage(&self) -> Option<DamageKind> {
+        let Self::Damaged { reason, kind } = self else { return None };
+        Some(match kind {
+            Some(kind) => *kind,
+            None if reason.contains(DIFFERS) => DamageKind::Contradicted,
+            None if reason.contains(ITS_MANIFEST) => DamageKind::Mismatch,
+            None => DamageKind::Other,
+        })
+    }
+
     /// Whether only this copy was not the file that the manifest describes. A new copy repairs that.
     #[must_use]
     pub fn is_mismatch(&self) -> bool {
-        matches!(self, Self::Damaged { reason } if reason.contains(ITS_MANIFEST))
+        self.damage() == Some(DamageKind::Mismatch)
     }
 
     /// Whether the data itself is wrong, and so every copy.
     #[must_use]
     pub fn is_contradicted(&self) -> bool {
-        matches!(self, Self::Damaged { reason } if reason.contains(DIFFERS))
+        self.damage() == Some(DamageKind::Contradicted)
     }
 
     #[must_use]
@@ -240,7 +260,7 @@ impl fmt::Display for Proof {
                     members => write!(f, "the same as on {}", members.join(" and ")),
                 }
             }
-            Self::Damaged { reason } => write!(f, "DAMAGED: {reason}"),
+            Self::Damaged { reason, .. } => write!(f, "DAMAGED: {reason}"),
         }
     }
 }
@@ -267,5 +287,25 @@ mod tests {
         let mut want: Value = serde_json::from_str(json).unwrap();
         (want["format"], want["proof"]) = (json!(1), json!({ "state": "checksum" }));
         assert_eq!(serde_json::from_str::<Value>(&manifest.to_json()).unwrap(), want);
+    }
+
+    #[test]
+    fn the_words_of_a_reason_count_only_without_a_kind() {
+        for (reason, kind, expected) in [
+            ("the data of a differs from that of b", None, DamageKind::Contradicted),
+            ("its SHA-256 is not the one in its manifest", None, DamageKind::Mismatch),
+            ("a page is wrong", None, DamageKind::Other),
+            ("its manifest", Some("contradicted"), DamageKind::Contradicted),
+            ("differs from that of", Some("mismatch"), DamageKind::Mismatch),
+            ("its manifest", Some("of_a_newer_program"), DamageKind::Other),
+        ] {
+            let mut stored = json!({ "state": "damaged", "reason": reason });
+            if let Some(kind) = kind {
+                stored["kind"] = json!(kind);
+            }
+            let proof: Proof = serde_json::from_value(stored).unwrap();
+            assert_eq!(proof.damage(), Some(expected), "{reason}");
+            assert_eq!(serde_json::from_value::<Proof>(json!(proof)).unwrap(), proof);
+        }
     }
 }
