@@ -204,4 +204,26 @@ mod tests {
             assert!(ran.status.success() && top.join(new).is_dir(), "{}", String::from_utf8_lossy(&ran.stderr));
         }
     }
+
+    #[test]
+    fn a_retirement_mark_tells_its_kind() {
+        let folder = tempfile::tempdir().unwrap();
+        let unit = folder.path().join("etcd.service");
+        let stubs = "systemctl() { :; }; sync() { :; }";
+        for (write_mark, kind, status) in [
+            ("retire destroy 'other words'", "destroy", 0),
+            ("retire removal 'etcd-ha destroy'", "destroy", 1),
+            ("retire restore-ab 'a restore'", "restore-ab", 0),
+            ("retire restore-abc 'a restore'", "restore-ab", 1),
+            ("echo '# Retired by etcd-ha destroy' >\"$RETIRED\"", "destroy", 0),
+            ("echo '# Retired by the restore of cluster ab' >\"$RETIRED\"", "restore-ab", 0),
+            ("echo '# Retired by an undo' >\"$RETIRED\"", "destroy", 1),
+        ] {
+            let script = format!("UNIT_FILE='{}'\n{stubs}\n{RETIRE}{write_mark}\nis_retired_by {kind}", unit.display());
+            for shell in shells(&common::testing::SHELLS) {
+                let ran = common::testing::run_in(shell, &script, b"", None);
+                assert_eq!((ran.status, ran.stderr.as_str()), (status, ""), "{shell}: {write_mark}");
+            }
+        }
+    }
 }
