@@ -21,6 +21,8 @@ pub(super) struct Record<'a> {
     /// The members that a rolling play is changing: when their turn began, and what was changed.
     turns: RefCell<BTreeMap<String, (Instant, Vec<Change>)>>,
     warned: RefCell<Vec<(String, String)>>,
+    /// The titles of the running tasks, by host and task.
+    titles: RefCell<BTreeMap<(String, String), String>>,
 }
 
 impl<'a> Record<'a> {
@@ -31,6 +33,14 @@ impl<'a> Record<'a> {
             changes: Cell::default(),
             turns: RefCell::default(),
             warned: RefCell::default(),
+            titles: RefCell::default(),
+        }
+    }
+
+    /// Notes the title under which the next result of this task is shown.
+    pub fn set_title(&self, host: &str, task: &str, title: Option<&str>) {
+        if let Some(title) = title {
+            self.titles.borrow_mut().insert((host.to_owned(), task.to_owned()), title.to_owned());
         }
     }
 
@@ -51,7 +61,8 @@ impl<'a> Record<'a> {
             }
         };
         let seconds = begun.elapsed().as_secs_f64();
-        (self.report)(Event::TaskFinished { host: host.to_owned(), task: task.to_owned(), outcome, seconds });
+        let title = self.titles.borrow_mut().remove(&(host.to_owned(), task.to_owned()));
+        (self.report)(Event::TaskFinished { host: host.to_owned(), task: task.to_owned(), title, outcome, seconds });
     }
 
     pub fn turn_begins(&self, host: &str) {

@@ -214,7 +214,8 @@ impl<W: World> Steps<'_, W> {
     async fn play(&self, play: &Play, hosts: &[&Host], run: &mut Run) {
         match &play.tasks {
             Tasks::Controller(tasks) => {
-                for NamedTask { task, .. } in tasks {
+                for NamedTask { title, task } in tasks {
+                    self.record.set_title("controller", task.name(), title.as_deref());
                     run.failures.extend(self.on_controller(task).await.err());
                     if !run.failures.is_empty() || self.stopped() {
                         return;
@@ -254,7 +255,8 @@ impl<W: World> Steps<'_, W> {
     /// files from before.
     #[boxed(?Send)]
     pub(super) async fn host(&self, host: &Host, tasks: &[NamedTask<HostTaskKind>]) -> Option<Failure> {
-        for NamedTask { task, .. } in tasks {
+        for NamedTask { title, task } in tasks {
+            self.record.set_title(&host.name, task.name(), title.as_deref());
             if let Err(failure) = self.on_host(host, task).await {
                 return Some(self.roll_back_if_needed(host, failure).await);
             }

@@ -118,7 +118,13 @@ impl<S: Site, U: User> Runner<'_, S, U> {
         };
         let (host, task) = ("controller".to_owned(), "next_pass".to_owned());
         let failed = report::Outcome::Failed { error: line(&source), hint: source.hint() };
-        self.emit(Event::TaskFinished { host: host.clone(), task: task.clone(), outcome: failed, seconds: 0.0 });
+        self.emit(Event::TaskFinished {
+            host: host.clone(),
+            task: task.clone(),
+            title: None,
+            outcome: failed,
+            seconds: 0.0,
+        });
         outcome.run.failures.push(Failure { host, task, source });
         Ok(outcome)
     }

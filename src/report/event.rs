@@ -57,6 +57,9 @@ pub enum Event {
     TaskFinished {
         host: String,
         task: String,
+        /// The playbook's title, which replaces the task's name on the terminal.
+        #[serde(skip)]
+        title: Option<String>,
         #[serde(flatten)]
         outcome: Outcome,
         #[serde(serialize_with = "to_the_millisecond")]

@@ -113,6 +113,7 @@ mod tests {
         let failed = Event::TaskFinished {
             host: "node01".to_owned(),
             task: "stage_release".to_owned(),
+            title: None,
             outcome: Outcome::Failed { error: "no space".to_owned(), hint: None },
             seconds: 1.0,
         };

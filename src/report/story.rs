@@ -108,8 +108,9 @@ impl Story {
                 self.play =
                     Some(Play { name, rolling, began: at, hosts, changed, warnings, failures, probe: Vec::new() });
             }
-            Event::TaskFinished { host, task, outcome, seconds } => {
+            Event::TaskFinished { host, task, title, outcome, seconds } => {
                 if tasks {
+                    let task = one_line(title.as_ref().unwrap_or(task));
                     let outcome = match outcome {
                         Outcome::Ok => "ok".to_owned(),
                         Outcome::Changed { changes } => format!("changed: {}", one_line(&changes.join("; "))),

@@ -90,6 +90,7 @@ mod tests {
         let finished = |host: &str| Event::TaskFinished {
             host: host.to_owned(),
             task: "stage_release".to_owned(),
+            title: None,
             outcome: Outcome::Ok,
             seconds: 0.0,
         };

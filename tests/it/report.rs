@@ -78,7 +78,7 @@ fn progress(host: &str, task: &str, message: &str, moved: Option<(u64, u64)>) ->
 }
 
 fn finished(host: &str, task: &str, outcome: Outcome, seconds: f64) -> Event {
-    Event::TaskFinished { host: host.into(), task: task.into(), outcome, seconds }
+    Event::TaskFinished { host: host.into(), task: task.into(), title: None, outcome, seconds }
 }
 
 fn changed(changes: &[&str]) -> Outcome {

@@ -130,8 +130,13 @@ fn history_reads_logs_of_the_first_release_and_of_killed_runs() {
 
 #[test]
 fn events_have_hops_and_a_recap() {
-    let task =
-        |host: &str, outcome| Event::TaskFinished { host: host.into(), task: "start".into(), outcome, seconds: 0.1 };
+    let task = |host: &str, outcome| Event::TaskFinished {
+        host: host.into(),
+        task: "start".into(),
+        title: None,
+        outcome,
+        seconds: 0.1,
+    };
     let (command, cluster, version) = ("upgrade".to_owned(), "prod".to_owned(), "3.5.33".to_owned());
     let events = [
         Event::RunStarted {
