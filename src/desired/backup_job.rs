@@ -10,9 +10,10 @@ use storage::{Credentials, DEFAULT_REGION, Keys, Login, SecretSource, StorageErr
 use zeroize::Zeroizing;
 
 /// The job's script, without its parameters.
-const SCRIPT: [&str; 9] = [
+const SCRIPT: [&str; 10] = [
     OPEN_ETCDCTL,
     ENTER,
+    include_str!("backup_job/failure.sh"),
     include_str!("backup_job/folder.sh"),
     include_str!("backup_job/members.sh"),
     include_str!("backup_job/turns.sh"),

@@ -5,7 +5,8 @@ set -eu
 umask 077
 export LC_ALL=C
 
-fail() { printf '%s\n' "$1" >&2; exit 1; }
+# fail MESSAGE [KIND]
+fail() { complain "$@"; exit 1; }
 
 # The job works on its open folder, whose path another user may be able to replace.
 enter "$JOB"
@@ -13,8 +14,8 @@ require_own
 exec 8<.
 JOB=/proc/$$/fd/8
 
-# note NAME TEXT: for `etcd-ha status`, and for the next run.
-note() { printf '%s\n' "$2" >"$JOB/.new-$$"; mv "$JOB/.new-$$" "$JOB/.$1"; }
+# note NAME TEXT [KIND]: for `etcd-ha status`, and for the next run.
+note() { printf '%s\n' "$2" ${3:+"$3"} >"$JOB/.new-$$"; mv "$JOB/.new-$$" "$JOB/.$1"; }
 
 # Prints when the second backup from now is due. systemd before 242 cannot tell.
 second_round() {
@@ -30,7 +31,7 @@ plan_space() {
   needed=$((size / 512 + 262144)) free=$(df --output=avail -k . | tail -n 1) surplus=
   if [ "$free" -ge "$needed" ]; then return; fi
   if [ -n "$TARGETS" ]; then surplus=$(to_free $((needed - free))); fi
-  if [ -z "$surplus" ]; then fail "$FOLDER needs $((needed / 1024)) MiB of space"; fi
+  if [ -z "$surplus" ]; then fail "$FOLDER needs $((needed / 1024)) MiB of space" space; fi
 }
 
 # Saves a snapshot as `$private/db`. It is at `revision` or a little later, and has about `keys` keys.
@@ -49,7 +50,7 @@ snapshot() {
   fi
   suffix=db
   if [ -e "$JOB/recipients" ]; then
-    age -R "$JOB/recipients" -o "$private/age" "$private/db" || fail "age cannot encrypt the snapshot"
+    age -R "$JOB/recipients" -o "$private/age" "$private/db" || fail "age cannot encrypt the snapshot" program
     mv "$private/age" "$private/db"
     suffix=db.age
   fi
@@ -150,13 +151,14 @@ started_with=$(job_files)
 # A backup does not fail for its metrics. Prometheus alerts if they are old.
 trap 'report || :' EXIT
 # systemd ends a run that hangs.
-trap 'note failed "$(date +%s) it was stopped, or took too long"; exit 1' TERM
+trap 'note failed "$(date +%s) it was stopped, or took too long" other; exit 1' TERM
 set +e
-messages=$(set -e; "$work" 2>&1)
+messages=$(set -e; prints_kinds=yes; "$work" 2>&1)
 code=$?
-printf '%s\n' "$messages"
+without_kinds "$messages"
 if [ "$code" = 0 ]; then rm -f "$JOB/.failed"; exit; fi
 why=$(printf '%s' "$messages" | tail -n 1 | head -c 300)
-note failed "$(date +%s) $why"
-if [ "$work" = trial ] && [ -e "$JOB/.untried" ]; then note untried "$why"; fi
+kind=$(last_kind "$messages")
+note failed "$(date +%s) $why" "$kind"
+if [ "$work" = trial ] && [ -e "$JOB/.untried" ]; then note untried "$why" "$kind"; fi
 exit "$code"

@@ -18,6 +18,7 @@ mod held;
 mod installation;
 mod installed;
 mod installer;
+mod job_failure;
 mod journal;
 mod layout;
 mod lock;
@@ -52,6 +53,7 @@ pub use held::Held;
 pub use installation::Installation;
 pub use installed::{InstalledFile, InstalledFiles, InstalledKind};
 pub use installer::install_hint;
+pub use job_failure::JobFailure;
 pub(crate) use journal::Lines;
 pub use journal::{Begin, Entry, Journal, PATIENCE, Part};
 pub use layout::{

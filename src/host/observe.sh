@@ -251,7 +251,10 @@ if [ -d "$BACKUP_JOB" ]; then
     ?*) v backup "paused yes";;
   esac
   for name in good due failed untried; do
-    if [ -f "$BACKUP_JOB/.$name" ] && read -r line <"$BACKUP_JOB/.$name"; then v backup "$name $line"; fi
+    if [ -f "$BACKUP_JOB/.$name" ] && { read -r line && { read -r failure_kind || :; }; } <"$BACKUP_JOB/.$name"; then
+      v backup "$name $line"
+      if [ -n "$failure_kind" ]; then v backup "$name-kind $failure_kind"; fi
+    fi
   done
 fi
 if [ $# != 0 ]; then section sha256 sha256sum "$@"; fi

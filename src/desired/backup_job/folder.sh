@@ -5,16 +5,16 @@
 
 # open_folder PURPOSE: enters the folder of the backups, and sets `private`.
 open_folder() {
-  (enter "$FOLDER" 700) || fail "cannot write to $FOLDER: $(enter "$FOLDER" 700 2>&1 | head -n 1)"
+  (enter "$FOLDER" 700) || fail "cannot write to $FOLDER: $(enter "$FOLDER" 700 2>&1 | head -n 1)" folder
   enter "$FOLDER"
   incoming=.incoming-$CLUSTER-$MEMBER.$1 private=/proc/self/fd/4
   rm -rf "$incoming" ".incoming-$CLUSTER-$MEMBER.db"*
-  said=$(mkdir "$incoming" 2>&1) || fail "cannot write to $FOLDER: ${said##*: }"
+  said=$(mkdir "$incoming" 2>&1) || fail "cannot write to $FOLDER: ${said##*: }" folder
   exec 4<"$incoming"
   # A share that squashes root gives its files to another user.
   owner=$(stat -c %u "$(mktemp "$private/XXXXXX")")
-  if ! is_open 4 "$incoming" || [ "$(stat -c %u "$private/.")" != "$owner" ]; then fail "another user changed $FOLDER/$incoming"; fi
-  if [ "$owner" = 0 ] && [ $(($(stat -c 0%a .) & 2)) != 0 ]; then close_folder; fail "all users can write to $FOLDER"; fi
+  if ! is_open 4 "$incoming" || [ "$(stat -c %u "$private/.")" != "$owner" ]; then fail "another user changed $FOLDER/$incoming" folder; fi
+  if [ "$owner" = 0 ] && [ $(($(stat -c 0%a .) & 2)) != 0 ]; then close_folder; fail "all users can write to $FOLDER" folder; fi
 }
 
 close_folder() { rm -rf "$incoming"; }

@@ -69,7 +69,7 @@ refuse_stray() {
   done
   set +f
   if [ $((apart * 2)) -gt "$all" ] || { [ "$cluster_id" != "$recorded" ] && [ $((with * 2)) -le "$all" ]; }; then
-    fail "this member is not in the same cluster as the other members"
+    fail "this member is not in the same cluster as the other members" data
   fi
   note members "$recorded $endpoints"
 }
@@ -103,5 +103,5 @@ compare() {
     if [ -n "$id" ] && [ "$id" != "$own_id" ]; then opinion "$endpoint" 2>/dev/null </dev/null || :; fi
   done)
   same=$(echo "$opinions" | grep -c same) || :
-  if [ "$(echo "$opinions" | grep -c differs)" -gt "$same" ]; then fail "this member's data differs from that of the other members"; fi
+  if [ "$(echo "$opinions" | grep -c differs)" -gt "$same" ]; then fail "this member's data differs from that of the other members" data; fi
 }

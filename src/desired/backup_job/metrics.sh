@@ -87,6 +87,6 @@ report() (
   umask 022
   if ! said=$({ metrics >"$JOB/.metrics-$$" && enter "${METRICS%/*}" 755 &&
     mv -T "$JOB/.metrics-$$" ".${METRICS##*/}.new" && mv -T ".${METRICS##*/}.new" "${METRICS##*/}"; } 2>&1); then
-    fail "cannot write metrics to ${METRICS%/*}: $(printf '%s\n' "$said" | head -n 1)"
+    fail "cannot write metrics to ${METRICS%/*}: $(printf '%s\n' "$said" | head -n 1)" metrics
   fi
 )

@@ -20,7 +20,7 @@ try_ssh() {
 at_target() {
   which=$1; shift
   if said=$("target_$which" "$@" 2>&1); then return; fi
-  printf 'cannot copy to %s: %s\n' "$("name_$which")" "$(printf '%s\n' "$said" | tr -d '\r' | tail -n 1)" >&2
+  complain "cannot copy to $("name_$which"): $(printf '%s\n' "$said" | tr -d '\r' | tail -n 1)" target
   return 1
 }
 
@@ -28,7 +28,7 @@ at_target() {
 # shellcheck disable=SC2094
 send() {
   {
-    if ! is_open 3 "$2"; then echo "another user changed $FOLDER/$2" >&2; return 1; fi
+    if ! is_open 3 "$2"; then complain "another user changed $FOLDER/$2" folder; return 1; fi
     at_target "$1" put "$2" /proc/self/fd/3
   } 3<"$2"
 }

@@ -219,3 +219,17 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_failure_has_the_kind_of_its_last_message() {
+    for (work, expected) in [
+        ("complain one space; complain two target", "target\none\ntwo\n"),
+        ("complain one space; echo two", "other\none\ntwo\n"),
+    ] {
+        let script =
+            format!("all=$(prints_kinds=yes; exec 2>&1; {work}); exec >&2; last_kind \"$all\"; without_kinds \"$all\"");
+        for shell in shells(&SHELLS) {
+            assert_eq!(Folder::new().run(shell, &script).stderr, expected, "{shell}");
+        }
+    }
+}

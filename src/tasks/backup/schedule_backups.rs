@@ -6,7 +6,7 @@ use crate::cluster::{Change, HostNode, Needs, Reason};
 use crate::desired::next_record::{Occasion, next_record};
 use crate::desired::{BackupJob, JobFiles};
 use crate::fleet::TaskError;
-use crate::host::{BackupTimer, ENTER, Script, SpecRecord, Undo, run_own, with_parameters};
+use crate::host::{BackupTimer, ENTER, JobFailure, Script, SpecRecord, Undo, run_own, with_parameters};
 use crate::inventory::MemberSpec;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use bytes::Bytes;
@@ -137,7 +137,7 @@ fn is_denied(node: &HostNode<'_>) -> bool {
 }
 
 /// Tries the job, and returns why it fails.
-async fn trial(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<Option<String>, TaskError> {
+async fn trial(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<Option<JobFailure>, TaskError> {
     context.progress("trying the backup job");
     let job = node.layout().backup_folder();
     let text = with_parameters(
@@ -145,7 +145,9 @@ async fn trial(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<Option<
         include_str!("try_backup_job.sh"),
     );
     let answer = context.output(Script::new("try the backup job", &text).extend_limit(LIMIT)).await?;
-    Ok(answer.lines().next().map(|why| why.chars().take(300).collect()))
+    let mut lines = answer.lines();
+    let Some(message) = lines.next() else { return Ok(None) };
+    Ok(Some(JobFailure::new(message.chars().take(300).collect(), lines.next())))
 }
 
 impl HostTask for ScheduleBackups {
@@ -203,7 +205,7 @@ impl HostTask for ScheduleBackups {
         };
         let (why, remedy) = match work.await {
             Ok(None) => return Ok(()),
-            Ok(Some(why)) => (why.clone(), BackupTimer::remedy(&why)),
+            Ok(Some(failure)) => (failure.to_string(), BackupTimer::remedy(&failure)),
             Err(error) if self.optional && !error.is_of_lock() => (line(&error), "check `backup` in the inventory"),
             Err(error) => return Err(error),
         };

@@ -24,7 +24,7 @@ for file in $FILES; do
   if [ "$(stat -c %s ".incoming/${file#*:}")" != "${file%:*}" ]; then echo "the files arrived incomplete" >&2; exit 1; fi
 done
 # It stays until the job has worked once.
-echo "it was not tried to the end" >.untried
+printf '%s\n' "it was not tried to the end" other >.untried
 sync .incoming/* .untried .
 if [ "$(cat metrics 2>/dev/null)" != "$(cat .incoming/metrics 2>/dev/null)" ]; then delete_metrics; fi
 for file in *; do if [ ! -e ".incoming/$file" ]; then rm -f "$file"; fi; done
