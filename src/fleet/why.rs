@@ -34,8 +34,6 @@ pub struct Journal<'a> {
 #[must_use]
 pub fn why(host: &Host, facts: &HostFacts, ids: &BTreeMap<MemberId, String>, journals: &[Journal<'_>]) -> Option<Why> {
     let unit = &facts.unit;
-    let connects_from =
-        |address: &str| address.parse().is_ok_and(|address: IpAddr| facts.sources.values().any(|own| *own == address));
     let own = journals.iter().find(|journal| journal.host.name == host.name);
     // Ignore messages from before the member became ready or, if it is not ready, from before its start.
     let near = own.map(|own| own.near);
@@ -63,7 +61,7 @@ pub fn why(host: &Host, facts: &HostFacts, ids: &BTreeMap<MemberId, String>, jou
         let of_it = |message: &str| match subject(message) {
             Subject::Itself | Subject::Client => false,
             Subject::Address(address) => {
-                address == host.address || host.extra_names.contains(&address) || connects_from(&address)
+                address == host.address || host.extra_names.contains(&address) || connects_from(facts, &address)
             }
             Subject::Peer(id) => ids.get(&id) == Some(&host.name),
         };
@@ -74,6 +72,14 @@ pub fn why(host: &Host, facts: &HostFacts, ids: &BTreeMap<MemberId, String>, jou
     // Take the first of the most specific messages.
     let most = found.iter().map(|why| why.told.signature.specificity).max()?;
     found.into_iter().find(|why| why.told.signature.specificity == most)
+}
+
+/// Whether a connection that a peer got from `address` is one of this host. Routes are only known to members with an IP address
+/// in the inventory, so the addresses of the interfaces count, too.
+fn connects_from(facts: &HostFacts, address: &str) -> bool {
+    let Ok(address) = address.parse::<IpAddr>() else { return false };
+    facts.sources.values().any(|source| *source == address)
+        || (!address.is_loopback() && facts.addresses.contains(&address))
 }
 
 /// Whether the Go runtime ended the process with this message.
@@ -122,5 +128,19 @@ impl Fleet {
             .filter_map(|(host, near)| Some(Journal { host, near: near.as_ref()? }))
             .collect();
         why(host, &facts, &cluster.hosts_by_id(), &journals)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_without_known_routes_connects_from_its_interfaces() {
+        let addresses = ["127.0.0.1", "10.0.0.7", "fd00::7"].iter().map(|text| text.parse().unwrap()).collect();
+        let facts = HostFacts { addresses, ..HostFacts::default() };
+        for (address, want) in [("10.0.0.7", true), ("fd00::7", true), ("10.0.0.8", false), ("127.0.0.1", false)] {
+            assert_eq!(connects_from(&facts, address), want, "{address}");
+        }
     }
 }
