@@ -83,6 +83,10 @@ fn plan(plan: &Plan, keys: &[(String, KeyChange)], inventory: &Inventory, style:
                 let has_other_keys =
                     keys.iter().any(|(host, change)| *host == pending.host && change.setting().is_none());
                 for OptionChange { name, old, new } in settings {
+                    // The options of an adopted member leave this one out, since the member list has its peer URL.
+                    if name == "initial-advertise-peer-urls" && old.is_none() {
+                        continue;
+                    }
                     if !(has_other_keys && name.ends_with("-urls")) {
                         add(KeyChange::of_setting(&name, old.as_deref(), new.as_deref()).to_string(), &pending.host);
                     }
