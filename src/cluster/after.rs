@@ -78,6 +78,7 @@ fn stop(facts: &mut HostFacts) {
         facts.listening.clear();
     }
     facts.work = None;
+    facts.incoming_snapshot = None;
     facts.journal.clear();
 }
 
@@ -100,5 +101,6 @@ fn start(facts: &mut HostFacts, layout: &HostLayout) {
         variables: options_in(facts.environment.as_deref().unwrap_or_default()),
     });
     facts.work = None;
+    facts.incoming_snapshot = None;
     facts.journal.clear();
 }

@@ -95,6 +95,8 @@ pub struct HostFacts {
     /// How much the process has worked, if it is still starting: CPU time in hundredths of a second, plus pages read
     /// from disk.
     pub work: Option<u64>,
+    /// How many bytes of the leader's snapshot the member has received, if a transfer is under way.
+    pub incoming_snapshot: Option<u64>,
     /// The last journal lines of the unit, if it crashed.
     pub journal: String,
     /// Whether there is data of a member, but no write-ahead log.

@@ -21,6 +21,23 @@ starting() {
   worked=$(work) && sleep 2 && [ $(($(work) - worked)) -ge "$BUSY" ]
 }
 
+# Whether the member runs with the change, and receives a snapshot from the leader that grows or ends within 30 seconds.
+receiving() {
+  set -- "$DATA"/member/snap/tmp*
+  [ -e "$1" ] && [ "$(running)" = "$changed" ] || return 1
+  # shellcheck disable=SC2034
+  pid=$(systemctl show "$UNIT" -p MainPID --value)
+  received_before=$(incoming_snapshot) || return 1
+  count=0
+  while [ "$count" -lt 30 ]; do
+    sleep 1
+    received=$(incoming_snapshot) || return 0
+    if [ "$received" -gt "$received_before" ]; then return 0; fi
+    count=$((count + 1))
+  done
+  return 1
+}
+
 start() {
   if [ -n "$idle" ]; then return; fi
   stop_dependents
@@ -31,7 +48,7 @@ start() {
   systemctl start --no-block "$UNIT"
 }
 
-if [ "$now" != now ] && starting; then exit 0; fi
+if [ "$now" != now ] && { receiving || starting; }; then exit 0; fi
 systemctl stop "$TIMER.timer" 2>/dev/null
 # The member serves a moment before systemd notices.
 if [ "$now" != now ] && [ "$(running)" = "$changed" ] && healthy 10; then confirm; queue_dependents; rm -f dependents; exit 0; fi

@@ -32,7 +32,7 @@ pub const SUDO_LOG: &str = include_str!("sudo_log.sh");
 pub const WAL_HEAD: &str = concat!(include_str!("sudo_log.sh"), include_str!("wal_head.sh"));
 /// `of_disk NAME`: whether a file belongs to the disk that is mounted at its folder.
 pub(super) const OF_DISK: &str = include_str!("of_disk.sh");
-/// `work`: how much process `$pid` has worked.
+/// `work` and `incoming_snapshot`: how much process `$pid` has worked, and how much of a snapshot it has received.
 pub(super) const WORK: &str = include_str!("work.sh");
 /// `is_layout1` and `each_found`: the generations of a host with layout 1.
 pub(super) const LAYOUT1: &str = include_str!("layout1.sh");
@@ -106,7 +106,11 @@ pub fn member_script(host: &Host, endpoint: &str, parameters: &[(&str, &dyn Disp
 #[must_use]
 pub fn rollback_script(host: &Host, endpoint: &str, longest: u64, busy: u64) -> String {
     let text = [ENTER, LISTENS, OPEN_ETCDCTL, MEMBER, WORK, include_str!("rollback.sh")].concat();
-    with_member(host, endpoint, &with_parameters(&[("LONGEST", &longest), ("BUSY", &busy)], &text))
+    with_member(
+        host,
+        endpoint,
+        &with_parameters(&[("LONGEST", &longest), ("BUSY", &busy), ("DATA", &host.paths.data)], &text),
+    )
 }
 
 /// Adds the parameters of `member.sh`.

@@ -72,6 +72,7 @@ impl HostFacts {
                             Some(OtherEtcd { process, uses_data: !uses.is_empty(), group: group.into() });
                     }
                 }
+                "incoming-snapshot" => facts.incoming_snapshot = value.parse().ok(),
                 "work" => facts.work = value.parse().ok(),
                 "generation" => process.generation = Some(value.to_owned()),
                 "variable" => _ = process.variables.insert(value.to_owned()),

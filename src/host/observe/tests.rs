@@ -358,3 +358,24 @@ proptest::proptest! {
         let _ = HostFacts::of(&answer);
     }
 }
+
+#[test]
+fn only_an_open_file_is_an_incoming_snapshot() {
+    use crate::host::script::{UNTRUSTED, WORK};
+    for shell in common::testing::shells(&common::testing::SHELLS) {
+        for (files, want) in [
+            (":", None),
+            ("printf left-over >tmp1", None),
+            ("printf left-over >tmp1; exec 7>tmp2; printf 12345 >&7", Some(5)),
+        ] {
+            let top = tempfile::tempdir().unwrap();
+            let script = format!(
+                "{WORK}{UNTRUSTED}DATA=$PWD pid=$$; mkdir -p member/snap; cd member/snap; {files}; report_incoming_snapshot"
+            );
+            let output =
+                common::testing::command(shell).args(["-euc", &script]).current_dir(top.path()).output().unwrap();
+            assert!(output.status.success(), "{output:?}");
+            assert_eq!(HostFacts::of(&output.stdout).incoming_snapshot, want, "{shell}: {files}");
+        }
+    }
+}
