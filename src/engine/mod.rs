@@ -25,6 +25,7 @@ mod settle;
 mod step;
 #[cfg(test)]
 mod tests;
+mod transfer;
 mod turn;
 mod wait;
 mod world;

@@ -2,6 +2,7 @@
 
 use super::progress::Progress;
 use super::step::Steps;
+use super::transfer::Transfers;
 use super::world::World;
 use crate::cluster::Needs;
 use crate::cluster::health::quorum;
@@ -35,9 +36,10 @@ impl<W: World> Steps<'_, W> {
     pub async fn settle(&self) {
         let (world, hosts, patience) = (self.engine.world, &self.engine.inventory.hosts, self.engine.health_timeout);
         let mut limit = Instant::now() + patience;
-        let (mut progress, longest) = (BTreeMap::<&str, Progress>::new(), limit + patience * (LONGEST - 1));
+        let (mut progress, mut longest) = (BTreeMap::<&str, Progress>::new(), limit + patience * (LONGEST - 1));
         // systemd starts these again and again, so they have a process now and then.
         let mut crashing = BTreeSet::new();
+        let mut transfers = Transfers::default();
         loop {
             let Ok(cluster) = world.observe(None, Needs::default(), None).await else { return };
             for (host, facts) in cluster.observed() {
@@ -58,7 +60,11 @@ impl<W: World> Steps<'_, W> {
             if self.skip_wait().await {
                 return;
             }
-            self.record.progress(first, "gate", &format!("waiting: {reason}"));
+            if self.any_transfer_advances(&mut transfers, &cluster).await {
+                limit = Instant::now() + patience;
+                longest = Instant::now() + patience * LONGEST;
+            }
+            self.show_wait(first, "gate", &format!("waiting: {reason}"), &cluster);
             let waiting = Waiting { reason, observed_in: ObservedIn::Host, exit: ExitStatus::Refused };
             if self.pause(PAUSE, limit, &waiting).await.is_err() {
                 self.stuck.borrow_mut().extend(coming.iter().map(|&host| host.to_owned()));

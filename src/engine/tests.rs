@@ -352,3 +352,29 @@ async fn a_plan_foresees_what_follows_from_its_changes() {
         assert_eq!(planned, want, "{tasks}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_member_has_time_as_long_as_its_snapshot_grows() {
+    // The snapshot grows for 500 observations, which take longer than any start may.
+    for (ready_after, stalls) in [(500, false), (usize::MAX, true)] {
+        let bench = Bench::new(Scene::deployed(), |bench, what| match what {
+            "restart" => bench.becomes(&[Down, Leads, Follows], |facts| {
+                let digest = facts.running_generation().map(str::to_owned);
+                starting(facts, digest.as_deref());
+            }),
+            "look" if bench.looks.get() >= bench.ready_after => bench.recovers(),
+            "look" => bench.facts.borrow_mut().incoming_snapshot = u64::try_from(bench.looks.get().min(500)).ok(),
+            _ => {}
+        });
+        let bench = Bench { ready_after, ..bench };
+        let begun = Instant::now();
+        let run = bench.run("rolling", "restart: { always: true }", false).await;
+        assert!(begun.elapsed() > Duration::from_secs(700), "{:?}", run.failures);
+        assert_eq!(run.failures.len(), usize::from(stalls), "{:?}", run.failures);
+        for failure in &run.failures {
+            let TaskError::TimedOut { waited_for, limit, .. } = &failure.source else { panic!("{failure:?}") };
+            assert_eq!(waited_for, "the leader's snapshot stopped arriving after 500 bytes");
+            assert!(begun.elapsed().abs_diff(*limit) < Duration::from_secs(5), "{limit:?}");
+        }
+    }
+}

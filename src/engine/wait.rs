@@ -1,7 +1,8 @@
 //! Waits with a time limit, which report their reason and end with Ctrl-C.
 
 use super::progress::Progress;
-use super::step::Steps;
+use super::step::{Disrupted, Steps};
+use super::transfer::{Transfer, Transfers};
 use super::world::World;
 use crate::cluster::{Cluster, HostNode};
 use crate::fleet::{LONGEST, TaskError};
@@ -19,6 +20,16 @@ const REPEAT: Duration = Duration::from_millis(200);
 const FRESH: Duration = Duration::from_millis(80);
 /// How often a wait for the cluster also observes the host, which alone shows a crash.
 const HOST_PAUSE: Duration = Duration::from_millis(1500);
+/// A wait ends one observation after its time limit. Up to this delay, its error names the limit itself.
+const USUAL_DELAY: Duration = Duration::from_secs(5);
+
+/// Adds to a timeout the time by which progress has extended the wait.
+fn extended_by(mut error: TaskError, extension: Duration) -> TaskError {
+    if let TaskError::TimedOut { limit, .. } = &mut error {
+        *limit += extension;
+    }
+    error
+}
 
 impl<W: World> Steps<'_, W> {
     /// Waits for a task on a host, by the answer of `decide`. Returns false if the world has skipped the wait.
@@ -33,26 +44,46 @@ impl<W: World> Steps<'_, W> {
             return Ok(false);
         }
         let (mut limit, patience) = (self.limit(), self.engine.health_timeout);
+        let first_limit = limit;
+        let mut transfer = Transfer::default();
         // The time limit moves on while the start makes progress, up to a maximum.
-        let (mut progress, longest) = (Progress::default(), limit + patience * (LONGEST - 1));
+        let (mut progress, mut longest) = (Progress::default(), limit + patience * (LONGEST - 1));
         let mut host_seen = Instant::now();
-        let facts = self.observe(host, task, None).await?.facts;
-        if facts.work.is_some() {
+        let mut observed = self.observe(host, task, None).await?;
+        if observed.facts.work.is_some() {
             // An earlier wait may have used up the time limit, and detecting progress takes two observations.
-            progress.goes_on(&facts, host_seen);
+            progress.goes_on(&observed.facts, host_seen);
             limit = limit.max(host_seen + 3 * HOST_PAUSE);
         }
         // The facts are older than the members' answers, so the first look at the host often ends the wait.
         let mut first_look = Some(Duration::ZERO);
         loop {
-            self.record.progress(&host.name, task.name(), &format!("waiting: {}", waiting.reason));
+            let waits_for_member = waiting.exit == ExitStatus::Unhealthy;
+            let received = if waits_for_member { observed.facts.incoming_snapshot } else { None };
+            if transfer.advances(received) {
+                // The time for the start, and for the later waits of this turn, counts from the end of the transfer.
+                let since = Instant::now();
+                limit = limit.max(since + patience);
+                longest = since + patience * LONGEST;
+                self.disrupted.update(|member| member.map(|member| Disrupted { since, ..member }));
+            }
+            if let Some(received) = received {
+                let message = "receiving the leader's snapshot";
+                self.show_transfer(&host.name, task.name(), message, received, observed.node(host).cluster);
+            } else {
+                self.record.progress(&host.name, task.name(), &format!("waiting: {}", waiting.reason));
+            }
             let pause = first_look.take_if(|_| waiting.observed_in == ObservedIn::Host).unwrap_or(PAUSE);
             if let Err(error) = self.pause(pause, limit, &waiting).await {
-                return Err(match error {
-                    TaskError::TimedOut { waited_for, .. } if limit >= longest => {
-                        TaskError::StartsTooLong { waited_for, limit: patience * LONGEST }
+                return Err(match (extended_by(error, limit.duration_since(first_limit)), transfer.problem()) {
+                    // The journals only show what follows from the missing data.
+                    (TaskError::TimedOut { limit: waited, exit, .. }, Some(problem)) => {
+                        TaskError::TimedOut { waited_for: problem, limit: waited, exit, why: None }
                     }
-                    error => self.with_why(host, error).await,
+                    (TaskError::TimedOut { waited_for, limit: waited, .. }, None) if limit >= longest => {
+                        TaskError::StartsTooLong { waited_for, limit: waited }
+                    }
+                    (error, _) => self.with_why(host, error).await,
                 });
             }
             let now = Instant::now();
@@ -60,7 +91,7 @@ impl<W: World> Steps<'_, W> {
                 self.engine.world.forget(host, false).await;
                 host_seen = now;
             }
-            let observed = self.observe(host, task, now.checked_sub(FRESH)).await?;
+            observed = self.observe(host, task, now.checked_sub(FRESH)).await?;
             if progress.goes_on(&observed.facts, now) {
                 limit = limit.max(now + patience).min(longest);
             }
@@ -79,12 +110,18 @@ impl<W: World> Steps<'_, W> {
         task: &str,
         attempt: impl AsyncFn() -> Result<T, TaskError>,
     ) -> Result<T, TaskError> {
-        let limit = Instant::now() + self.engine.health_timeout;
+        let mut limit = Instant::now() + self.engine.health_timeout;
+        let mut is_first_attempt = true;
         loop {
             let refused = match attempt().await {
                 Err(error) if error.is_refused_for_now() => error,
                 result => return result,
             };
+            if is_first_attempt && Instant::now() > limit {
+                // The attempt has spent the time on a wait of its own, such as for a learner's snapshot.
+                limit = Instant::now() + self.engine.health_timeout;
+            }
+            is_first_attempt = false;
             let reason = format!("until etcd accepts it: {}", common::error::line(&refused));
             self.record.progress(host, task, &format!("waiting {reason}"));
             let waiting = Waiting { reason, observed_in: ObservedIn::Cluster, exit: ExitStatus::Failed };
@@ -119,11 +156,15 @@ impl<W: World> Steps<'_, W> {
         if self.skip_wait().await {
             return Ok(false);
         }
-        let (world, limit) = (self.engine.world, self.limit());
+        let world = self.engine.world;
+        let first_limit = self.limit();
+        let mut limit = first_limit;
+        let mut transfers = Transfers::default();
         let mut hosts_seen = Instant::now();
+        self.record.progress("controller", task.name(), &format!("waiting: {}", waiting.reason));
         loop {
-            self.record.progress("controller", task.name(), &format!("waiting: {}", waiting.reason));
-            self.pause(PAUSE, limit, &waiting).await?;
+            let extension = limit.duration_since(first_limit);
+            self.pause(PAUSE, limit, &waiting).await.map_err(|error| extended_by(error, extension))?;
             if waiting.observed_in == ObservedIn::Host && hosts_seen.elapsed() > HOST_PAUSE {
                 for host in &self.engine.inventory.hosts {
                     world.forget(host, false).await;
@@ -135,6 +176,10 @@ impl<W: World> Steps<'_, W> {
                 Decision::Wait(next) => waiting = next,
                 Decision::Nothing | Decision::Probe | Decision::Do(..) => return Ok(true),
             }
+            if self.any_transfer_advances(&mut transfers, &cluster).await {
+                limit = Instant::now() + self.engine.health_timeout;
+            }
+            self.show_wait("controller", task.name(), &format!("waiting: {}", waiting.reason), &cluster);
         }
     }
 
@@ -159,8 +204,16 @@ impl<W: World> Steps<'_, W> {
             return Err(TaskError::Interrupted);
         }
         if Instant::now() > limit {
-            let (waited_for, limit) = (waiting.reason.clone(), self.engine.health_timeout);
-            return Err(TaskError::TimedOut { waited_for, limit, exit: waiting.exit, why: None });
+            let mut waited = self.engine.health_timeout;
+            if limit.elapsed() > USUAL_DELAY {
+                waited += limit.elapsed();
+            }
+            return Err(TaskError::TimedOut {
+                waited_for: waiting.reason.clone(),
+                limit: waited,
+                exit: waiting.exit,
+                why: None,
+            });
         }
         if to_the_end {
             tokio::time::sleep(pause).await;

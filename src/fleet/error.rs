@@ -68,6 +68,7 @@ pub enum TaskError {
     /// The task completed, but its check still finds these changes.
     #[error("the task completed, but the host still needs: {}", .0.join(", "))]
     DidNotTake(Vec<String>),
+    /// `limit` is how long the wait took, including the time that it got for its progress.
     #[error("timed out after {} s: {waited_for}{}", limit.as_secs(), explanation(.why.as_deref()))]
     TimedOut { waited_for: String, limit: Duration, exit: ExitStatus, why: Option<Box<Why>> },
     /// The start makes progress, but takes longer than [`LONGEST`] allows.

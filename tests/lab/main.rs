@@ -128,6 +128,7 @@ fn main() -> ExitCode {
         repair::what_repair_says_leads_to_a_healthy_cluster,
         combinations::the_advice_leads_any_cluster_and_any_user_to_health,
         repair::repair_leaves_the_pending_changes_of_the_inventory_to_deploy,
+        repair::a_join_over_a_slow_link_outlasts_the_health_timeout,
         repair::previews_accept_a_stopped_member_without_data,
         repair::the_files_of_a_failed_join_block_no_command,
         combinations::rescue::the_advice_rescues_a_cluster_that_something_else_set_up,

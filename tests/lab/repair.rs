@@ -376,3 +376,25 @@ pub fn benchmark() {
         repair();
     }
 }
+
+pub fn a_join_over_a_slow_link_outlasts_the_health_timeout() {
+    let site = Site::up(3);
+    site.write_settings("snapshot-count: 50");
+    site.run("deploy").exits(0);
+    let members = Members::of(&site, 3);
+    let etcdctl = members.etcdctl_line(1);
+    let fill = format!(
+        "for n in 1 2 3 4 5; do head -c 1000000 /dev/urandom | {etcdctl} put large/$n; done; \
+         for n in $(seq 55); do {etcdctl} put small $n; done"
+    );
+    site.lab.read("node01", &fill);
+    // After a restart, a leader lacks the log before its last raft snapshot, and has to send the database.
+    site.run("restart").exits(0);
+    site.lab.read("node03", "systemctl stop etcd; rm -r /var/lib/etcd/member");
+    // The transfer takes at least 40 seconds.
+    site.lab.run(&["rate", "node03", "1mbit"]);
+    site.run("repair --yes --health-timeout 15 -o json").exits(0).says(&["receiving the leader's snapshot"]);
+    site.lab.run(&["rate", "node03", "off"]);
+    members.assert_healthy();
+    members.assert_same_data();
+}
