@@ -88,6 +88,8 @@ impl Story {
     pub fn tell(&mut self, at: OffsetDateTime, event: &Event, columns: usize) -> Vec<String> {
         let mut lines = match event {
             Event::PassStarted { .. } | Event::PlayStarted { .. } => self.end_play(at, true),
+            // The decision on the next pass follows the play, so its failure must not hide what the play has changed.
+            Event::TaskFinished { task, .. } if task == "next_pass" => self.end_play(at, true),
             Event::RunFinished { exit, .. } => self.end_play(at, *exit != ExitStatus::Interrupted),
             _ => Vec::new(),
         };
