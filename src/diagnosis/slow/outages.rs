@@ -86,10 +86,17 @@ fn of_host(evidence: &Evidence, host: usize) -> Vec<Outage> {
             Symptom::Starting => {
                 let silence = silences.iter().find(|(span, _)| span.wider(0.0, PROBE_INTERVAL).has(time));
                 let begin = (silence.map_or(time, |(span, _)| span.0) - PEER_TIMEOUT).max(last_message.min(time));
+                // A volatile journal begins anew at each boot, so only the peers have a record of the outage.
+                let is_log_new = own.log_begins.is_some_and(|begins| begins > evidence.period.0);
                 let down = match own.log_begins.is_some_and(|begins| begins.max(evidence.period.0) < begin) {
                     true => {
                         outage(Cause::HostDown(host), "the log has a start, and no stop before that", silence.is_some())
                     }
+                    false if is_log_new && silence.is_some() => outage(
+                        Cause::HostDown(host),
+                        "its peers got no answer until it started; its own log of that time is missing",
+                        true,
+                    ),
                     false => outage(Cause::HostDown(host), "the log from before the start is missing", false),
                 };
                 open = Some(Outage { span: Span(begin, down.span.1), ..down });

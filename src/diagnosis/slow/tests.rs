@@ -236,3 +236,20 @@ fn a_silence_up_to_the_end_is_a_freeze_only_if_the_process_and_its_log_are_there
     let stopped = hour(&(0..720).map(|probe| (1, 5 * probe, PeerRefused("a".into()), 0)).collect::<Vec<_>>());
     assert!(Timeline::of(&stopped).text(40, Style::default()).contains(&format!("a {}\n", "_".repeat(38))));
 }
+
+#[test]
+fn the_peers_prove_an_outage_that_a_volatile_journal_has_lost() {
+    for (what, reports, expected) in [
+        ("a power cut", vec![(0, 108, PeerTimeout("b".into()), 0)], "past-outage@b"),
+        ("a reboot", vec![(0, 108, PeerRefused("b".into()), 0)], "past-outage@b"),
+        ("no peer missed it", vec![], ""),
+    ] {
+        let mut evidence = hour(&[reports, start(1, 122)].concat());
+        evidence.hosts[1].log_begins = Some(120.0);
+        assert_eq!(names(&findings(&evidence, "x")), expected, "{what}");
+    }
+}
+
+fn start(host: usize, time: u32) -> Vec<Message> {
+    vec![(host, time, Starting, 0), (host, time + 2, Ready, 0)]
+}
