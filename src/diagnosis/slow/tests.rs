@@ -253,3 +253,24 @@ fn the_peers_prove_an_outage_that_a_volatile_journal_has_lost() {
 fn start(host: usize, time: u32) -> Vec<Message> {
     vec![(host, time, Starting, 0), (host, time + 2, Ready, 0)]
 }
+
+#[test]
+fn the_axis_begins_with_the_oldest_log() {
+    for (log_begins, first_label, has_unknown_time) in [
+        ([Some(3000.0); 3], "00:50:00", false),
+        ([Some(3300.0), Some(3000.0), None], "00:50:00", true),
+        ([Some(-50.0), Some(3000.0), Some(3000.0)], "00:00:00", true),
+        ([Some(4000.0); 3], "00:00:00", true),
+        ([None; 3], "00:00:00", true),
+    ] {
+        let mut evidence = hour(&[]);
+        for (host, begins) in evidence.hosts.iter_mut().zip(log_begins) {
+            host.log_begins = begins;
+        }
+        let timeline = Timeline::of(&evidence);
+        let text = timeline.text(80, Style::default());
+        assert!(text.trim_start().starts_with(first_label), "{text}");
+        assert_eq!(text.contains('?'), has_unknown_time, "{text}");
+        assert_eq!(timeline.json()["since"], "1970-01-01T00:00:00Z");
+    }
+}

@@ -111,9 +111,20 @@ impl<'a> Timeline<'a> {
         })
     }
 
+    /// The part of the period for which any host has a log, or the whole period if none has.
+    fn axis(&self) -> Span {
+        let period = self.evidence.period;
+        match self.evidence.hosts.iter().filter_map(|host| host.log_begins).reduce(f64::min) {
+            Some(oldest) if oldest < period.1 => Span(oldest.max(period.0), period.1),
+            _ => period,
+        }
+    }
+
     #[must_use]
     pub fn text(&self, columns: usize, style: Style) -> String {
-        let Evidence { period, hosts, runs, .. } = self.evidence;
+        let Evidence { hosts, runs, .. } = self.evidence;
+        let period = self.axis();
+        let is_cut = period.0 > self.evidence.period.0;
         let rows = hosts.iter().enumerate().map(|(host, own)| (Some(host), own.name.as_str()));
         let rows: Vec<(Option<usize>, &str)> = rows.chain(runs.first().map(|_| (None, "etcd-ha"))).collect();
         let margin = rows.iter().map(|(_, name)| width(name)).max().unwrap_or_default() + 1;
@@ -129,6 +140,9 @@ impl<'a> Timeline<'a> {
         for (row, name) in rows {
             let mut drawn: Vec<Option<Mark>> = vec![None; cells];
             for (_, mark, span) in self.marks.iter().filter(|(host, ..)| *host == row) {
+                if is_cut && span.1 <= period.0 {
+                    continue;
+                }
                 (cell(span.0)..=cell(span.1)).for_each(|at| drawn[at] = drawn[at].max(Some(*mark)));
             }
             used.extend(drawn.iter().flatten().copied());
@@ -151,6 +165,9 @@ impl<'a> Timeline<'a> {
         let named: Vec<String> =
             earlier.first().map(|_| count(earlier.len(), "earlier run")).into_iter().chain(named).collect();
         notes.extend(runs.first().map(|_| one_line(&named.join(", "))));
+        if is_cut {
+            notes.push(format!("no log was found from before {begin} UTC"));
+        }
         notes.extend(self.gaps());
         lines.extend(notes.iter().flat_map(|note| wrap(note, cells)).map(|line| pad("", margin) + &line));
         lines.join("\n") + "\n"
