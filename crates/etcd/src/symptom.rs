@@ -5,7 +5,7 @@ use crate::log::Line;
 use serde::{Deserialize, Serialize};
 
 /// Each message that [`Event`] reads contains one of these, so a host can leave out all others.
-pub const WORDS: [&str; 27] = [
+pub const WORDS: [&str; 28] = [
     "took too long",
     "request stats",
     "slow fdatasync",
@@ -27,6 +27,7 @@ pub const WORDS: [&str; 27] = [
     "starting an etcd server",
     "etcd Version",
     "ready to serve client requests",
+    "used by this member must be removed",
     " systemd[",
     "Suppressed ",
     "Killed process",
@@ -79,6 +80,8 @@ pub enum Symptom {
     Stopping,
     Starting,
     Ready,
+    /// The member has learned that it was removed from the cluster.
+    Removed,
     Crashed,
     /// SIGKILL, from whomever.
     Killed,
@@ -207,6 +210,7 @@ fn of_etcd(line: &Line) -> Option<Event> {
         () if has(&["signal; shutting down", "signal, shutting down"]) => (Symptom::Stopping, None),
         () if has(&["starting an etcd server", "etcd Version: "]) => (Symptom::Starting, None),
         () if has(&["ready to serve client requests"]) => (Symptom::Ready, None),
+        () if has(&["data-dir used by this member must be removed"]) => (Symptom::Removed, None),
         () => return None,
     };
     Some(Event::new(symptom, duration))

@@ -42,6 +42,14 @@ impl Burst {
         self.is_local() || matches!(self.symptom, Symptom::SlowRequest | Symptom::Expensive { .. })
     }
 
+    /// The ID of the member that these messages report as not answering.
+    pub fn missed_peer(&self) -> Option<&str> {
+        match &self.symptom {
+            Symptom::PeerTimeout(peer) | Symptom::PeerRefused(peer) if !peer.is_empty() => Some(peer.as_str()),
+            _ => None,
+        }
+    }
+
     pub fn add(&mut self, other: &Self) {
         (self.first, self.last) = (self.first.min(other.first), self.last.max(other.last));
         (self.count, self.total) = (self.count + other.count, self.total + other.total);

@@ -42,6 +42,9 @@ pub(super) struct Run {
     pub span: Span,
 }
 
+/// The peers report a member that does not answer within so many seconds.
+pub(super) const REPORT_DELAY: f64 = 45.0;
+
 /// A burst, and the index of the host that logged it.
 pub(super) type Logged<'a> = (usize, &'a Burst);
 
@@ -77,6 +80,10 @@ impl HostEvidence {
     /// Whether no message is known from that time. Of a burst, only the first and the last one are.
     pub fn is_silent(&self, span: Span) -> bool {
         !self.within(span).any(|burst| span.has(burst.first) || span.has(burst.last))
+    }
+
+    pub fn has_log_at(&self, time: f64) -> bool {
+        self.log_begins.is_some_and(|begins| begins <= time)
     }
 
     pub fn has(&self, symptom: &Symptom, span: Span) -> bool {

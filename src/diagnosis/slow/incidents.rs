@@ -3,6 +3,7 @@
 use super::cause::Cause;
 use super::clocks;
 use super::evidence::{Evidence, Logged};
+use super::membership::absences;
 use super::outages::outages;
 use super::span::{Span, chains};
 use super::strains::{Strain, past, present};
@@ -39,8 +40,13 @@ pub(super) fn incidents(evidence: &Evidence) -> Vec<Incident<'_>> {
     let suspects = suspects(evidence, &outages(evidence)).into_iter().chain(clocks::suspects(evidence));
     let mut incidents: Vec<Incident<'_>> = suspects.map(|suspect| Incident { suspect, symptoms: Vec::new() }).collect();
     let mut rest = Vec::new();
+    let absent: Vec<Vec<Span>> = (0..evidence.hosts.len()).map(|host| absences(evidence, host)).collect();
     for symptom in evidence.bursts().filter(|(host, burst)| burst.is_slow() || evidence.hosts[*host].is_election(burst))
     {
+        let (host, burst) = symptom;
+        if absent[host].iter().any(|absence| absence.has(burst.first) && absence.has(burst.last)) {
+            continue;
+        }
         let incident = incidents.iter_mut().find(|incident| incident.suspect.covers(symptom));
         incident.map_or(&mut rest, |incident| &mut incident.symptoms).push(symptom);
     }

@@ -12,6 +12,7 @@ mod evidence;
 mod findings;
 mod gather;
 mod incidents;
+mod membership;
 mod outages;
 mod span;
 mod strains;

@@ -3,6 +3,7 @@
 use super::cause::Cause;
 use super::counters::Counter;
 use super::evidence::{Evidence, Logged};
+use super::membership::absences;
 use super::span::{Span, chains};
 use etcd::symptom::Symptom;
 
@@ -138,6 +139,12 @@ fn of_host(evidence: &Evidence, host: usize) -> Vec<Outage> {
         {
             (outage.cause, outage.reason, outage.is_certain) =
                 (Cause::Run(run.command.clone()), "the run stopped or started members", true);
+        }
+    }
+    for absence in absences(evidence, host) {
+        outages.retain(|outage| !(absence.0..absence.1).contains(&outage.span.0));
+        for outage in outages.iter_mut().filter(|outage| outage.span.has(absence.0)) {
+            outage.span.1 = absence.0;
         }
     }
     outages

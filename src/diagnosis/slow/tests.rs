@@ -274,3 +274,26 @@ fn the_axis_begins_with_the_oldest_log() {
         assert_eq!(timeline.json()["since"], "1970-01-01T00:00:00Z");
     }
 }
+
+#[test]
+fn a_host_is_ignored_while_it_is_no_member() {
+    for (what, command, messages, expected) in [
+        ("removed by hand", None, vec![(2, 103, Removed, 0), (2, 110, SlowRequest, 7)], ""),
+        ("removed by a run, without a message", Some("remove"), vec![], ""),
+        (
+            "a crash while another member is removed",
+            Some("remove"),
+            vec![(0, 110, PeerRefused("c".into()), 0)],
+            "past-crash@c",
+        ),
+        ("a crash during another run", Some("deploy"), vec![], "past-crash@c"),
+        ("a crash before the removal", None, vec![(2, 300, Removed, 0)], "past-crash@c"),
+        ("a crash after it joined again", None, vec![(2, 103, Removed, 0), (2, 900, Killed, 0)], "past-crash@c"),
+    ] {
+        let mut evidence = hour(&[messages, vec![(2, 104, Crashed, 0)], start(2, 500)].concat());
+        if let Some(command) = command {
+            evidence.runs.push(Run { command: command.into(), by: "ops".into(), span: Span(100.0, 108.0) });
+        }
+        assert_eq!(names(&findings(&evidence, "x")), expected, "{what}");
+    }
+}

@@ -3,6 +3,7 @@
 use super::cause::Cause;
 use super::counters::Counter;
 use super::evidence::{Evidence, moment};
+use super::membership::absences;
 use super::outages::outages;
 use super::span::{Span, chains};
 use super::suspects::suspects;
@@ -21,6 +22,7 @@ enum Mark {
     NoLog,
     Run,
     Slow,
+    NoMember,
     Down,
     Handover,
     Start,
@@ -34,6 +36,7 @@ impl Mark {
             Self::NoLog => ('?', "no-log", "no log"),
             Self::Run => ('=', "run", "run"),
             Self::Slow => ('#', "slow", "slow"),
+            Self::NoMember => ('-', "no-member", "no member"),
             Self::Down => ('_', "down", "down"),
             Self::Handover => ('H', "handover", "was handed the lead"),
             Self::Start => ('S', "start", "start"),
@@ -85,6 +88,12 @@ impl<'a> Timeline<'a> {
                 add(Mark::Down, outage.span);
                 if own.has(&Symptom::Ready, Span(outage.span.1, outage.span.1)) {
                     add(Mark::Start, Span(outage.span.1, outage.span.1));
+                }
+            }
+            for absence in absences(evidence, host) {
+                add(Mark::NoMember, absence);
+                if absence.1 < period.1 {
+                    add(Mark::Start, Span(absence.1, absence.1));
                 }
             }
             for burst in own.bursts.iter().filter(|burst| burst.symptom == Symptom::Elected) {

@@ -78,6 +78,7 @@ fn messages_of_all_versions_pass_the_filter_and_are_read() {
         ("kernel", "Out of memory: Killed process 7 (java) total-vm:1kB", OutOfMemory, 0.0),
         ("kernel", "watchdog: BUG: soft lockup - CPU#1 stuck for 26s! [etcd:7]", Lockup, 26.0),
         ("kernel", "INFO: task etcd:7 blocked for more than 120 seconds.", Blocked, 120.0),
+        ("etcd", r#"{"msg":"data-dir used by this member must be removed"}"#, Removed, 0.0),
         ("chronyd", "System clock was stepped by -7.5 seconds", ClockStep, 7.5),
     ] {
         assert!(WORDS.iter().any(|words| format!("1.0 {program}[1]: {text}").contains(words)), "{text}");
