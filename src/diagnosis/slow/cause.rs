@@ -8,6 +8,11 @@ use etcd::symptom::Work;
 /// Hosts are given by their indexes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Cause {
+    /// The names of the members that were down, and of those that are only known not to have answered.
+    NoLeader {
+        down: Vec<String>,
+        silent: Vec<String>,
+    },
     OomKill(usize),
     Crash(usize),
     /// The log has a start, but no end before it.
@@ -57,7 +62,7 @@ impl Cause {
             | Self::Requests(host)
             | Self::Work(host, _)
             | Self::Clock(host) => Some(*host),
-            Self::Run(_) | Self::Writes => None,
+            Self::Run(_) | Self::Writes | Self::NoLeader { .. } => None,
             Self::Undecided(host) => *host,
         }
     }
@@ -72,12 +77,13 @@ impl Cause {
 
     /// Whether it can make this member slow by itself.
     pub fn is_on(&self, host: usize) -> bool {
-        self.host().is_none_or(|own| own == host) && !matches!(self, Self::Link(..))
+        self.host().is_none_or(|own| own == host) && !matches!(self, Self::Link(..) | Self::NoLeader { .. })
     }
 
     /// The name for programs, and the words for users.
     pub fn names(&self, evidence: &Evidence) -> (&'static str, String) {
         let (kind, words) = match self {
+            Self::NoLeader { down, silent } => return ("past-no-leader", missing_members(down, silent)),
             Self::OomKill(_) => ("oom-kill", "the OOM killer ended etcd"),
             Self::Crash(_) => ("past-crash", "etcd crashed or was killed"),
             Self::HostDown(_) => ("past-outage", "etcd or the host was down"),
@@ -115,6 +121,9 @@ impl Cause {
             Self::Crash(_) | Self::Stop(_) | Self::HostDown(_) => {
                 ("look for a reboot or a power cut, and read the last messages:", logs)
             }
+            Self::NoLeader { .. } => {
+                ("look for power, storage or a network that the members share, and read the messages:", logs)
+            }
             Self::Writes => ("have the client write smaller values, and delete fewer keys at once", None),
             Self::Frozen(_) => ("look for a snapshot or a migration of the VM at that time", None),
             Self::Disk(_) => {
@@ -142,4 +151,19 @@ impl Cause {
         };
         [Remedy::text(advice)].into_iter().chain(command).collect()
     }
+}
+
+/// Says why no leader could be elected.
+fn missing_members(down: &[String], silent: &[String]) -> String {
+    let mut parts = Vec::new();
+    if !down.is_empty() {
+        parts.push(format!("{} {} down", down.join(" and "), if down.len() == 1 { "was" } else { "were" }));
+    }
+    if !silent.is_empty() {
+        parts.push(format!("{} did not answer", silent.join(" and ")));
+    }
+    if parts.is_empty() {
+        return "no member won an election".to_owned();
+    }
+    parts.join(", and ")
 }

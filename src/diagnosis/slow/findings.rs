@@ -56,14 +56,14 @@ fn harm(incidents: &[Incident<'_>]) -> f64 {
     incidents.iter().map(Incident::harm).sum()
 }
 
-/// The worst cause comes first, and its worst incident.
+/// Times without a leader come first, then the worst cause. Each cause begins with its worst incident.
 fn by_cause(evidence: &Evidence) -> Vec<(Cause, Vec<Incident<'_>>)> {
     let worst_first = |harm: f64| (harm * -1e3) as i64;
     let (mut all, mut causes) = (incidents(evidence), BTreeMap::<Cause, Vec<Incident<'_>>>::new());
     all.sort_by_cached_key(|incident| worst_first(incident.harm()));
     all.into_iter().for_each(|incident| causes.entry(incident.suspect.cause.clone()).or_default().push(incident));
     let mut causes = Vec::from_iter(causes);
-    causes.sort_by_cached_key(|(_, all)| worst_first(harm(all)));
+    causes.sort_by_cached_key(|(cause, all)| (!matches!(cause, Cause::NoLeader { .. }), worst_first(harm(all))));
     causes
 }
 
@@ -75,11 +75,13 @@ fn finding(evidence: &Evidence, cause: &Cause, incidents: &[Incident<'_>], file:
     let worst = times.iter().map(|(span, _)| *span).find(|span| span.has(begin)).unwrap_or_default();
     let length = if worst.seconds() > 0.0 { format!(" for {}", human_seconds(worst.seconds())) } else { String::new() };
     let repeated = if times.len() > 1 { format!("{} times, worst ", times.len()) } else { String::new() };
-    let headline = format!(
-        "{}{words} ({repeated}at {} UTC{length})",
-        if is_certain { "" } else { "probably " },
-        evidence.clock(worst.0)
-    );
+    let doubt = if is_certain { "" } else { "probably " };
+    let from = evidence.clock(worst.0);
+    let headline = if matches!(cause, Cause::NoLeader { .. }) {
+        format!("{doubt}no leader {repeated}from {from} to {} UTC: {words}", evidence.clock(worst.1))
+    } else {
+        format!("{doubt}{words} ({repeated}at {from} UTC{length})")
+    };
     let symptoms: Vec<Logged<'_>> = incidents.iter().flat_map(|incident| incident.symptoms.iter().copied()).collect();
     let when = format!("--since {} --until {}", rfc3339(worst.0 - GAP), rfc3339(worst.1.min(worst.0 + 300.0) + GAP));
     let finding = Finding::notice(kind, headline)

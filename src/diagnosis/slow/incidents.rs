@@ -5,6 +5,7 @@ use super::clocks;
 use super::evidence::{Evidence, Logged};
 use super::membership::absences;
 use super::outages::outages;
+use super::quorum;
 use super::span::{Span, chains};
 use super::strains::{Strain, past, present};
 use super::suspects::{Suspect, suspects};
@@ -37,7 +38,11 @@ fn slow_seconds(symptoms: &[Logged<'_>]) -> f64 {
 }
 
 pub(super) fn incidents(evidence: &Evidence) -> Vec<Incident<'_>> {
-    let suspects = suspects(evidence, &outages(evidence)).into_iter().chain(clocks::suspects(evidence));
+    let outages = outages(evidence);
+    let suspects = quorum::suspects(evidence, &outages)
+        .into_iter()
+        .chain(suspects(evidence, &outages))
+        .chain(clocks::suspects(evidence));
     let mut incidents: Vec<Incident<'_>> = suspects.map(|suspect| Incident { suspect, symptoms: Vec::new() }).collect();
     let mut rest = Vec::new();
     let absent: Vec<Vec<Span>> = (0..evidence.hosts.len()).map(|host| absences(evidence, host)).collect();

@@ -5,6 +5,7 @@
 //! if it alone stands out, and otherwise the finding says that the evidence does not decide.
 
 mod bursts;
+mod campaigns;
 mod cause;
 mod clocks;
 mod counters;
@@ -14,6 +15,7 @@ mod gather;
 mod incidents;
 mod membership;
 mod outages;
+mod quorum;
 mod span;
 mod strains;
 mod suspects;

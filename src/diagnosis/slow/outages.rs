@@ -1,8 +1,9 @@
 //! When members did not run, and why.
 
+use super::campaigns::{Campaign, campaigns};
 use super::cause::Cause;
 use super::counters::Counter;
-use super::evidence::{Evidence, Logged};
+use super::evidence::{Evidence, Logged, REPORT_DELAY};
 use super::membership::absences;
 use super::span::{Span, chains};
 use etcd::symptom::Symptom;
@@ -31,7 +32,29 @@ pub(super) fn complaints(evidence: &Evidence, host: usize) -> impl Iterator<Item
 }
 
 pub(super) fn outages(evidence: &Evidence) -> Vec<Outage> {
-    (0..evidence.hosts.len()).flat_map(|host| of_host(evidence, host)).collect()
+    let mut outages: Vec<Outage> = (0..evidence.hosts.len()).flat_map(|host| of_host(evidence, host)).collect();
+    for campaign in campaigns(evidence) {
+        for outage in &mut outages {
+            if began_with_campaign(evidence, outage, &campaign) {
+                outage.span.0 = campaign.span.0;
+                outage.is_certain = true;
+            }
+        }
+    }
+    outages
+}
+
+/// Whether a member was down since another one lost its leader. A power cut leaves no message, and without a leader the peers report
+/// it late.
+fn began_with_campaign(evidence: &Evidence, outage: &Outage, campaign: &Campaign) -> bool {
+    let own = &evidence.hosts[outage.host];
+    let unreported = Span(campaign.span.0, outage.span.0);
+    matches!(outage.cause, Cause::HostDown(_))
+        && campaign.ends_with_leader
+        && campaign.span.has(outage.span.0)
+        && own.has(&Symptom::Starting, outage.span)
+        && own.is_silent(unreported)
+        && (own.has_log_at(unreported.0) || unreported.seconds() <= REPORT_DELAY)
 }
 
 fn of_host(evidence: &Evidence, host: usize) -> Vec<Outage> {

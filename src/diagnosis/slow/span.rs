@@ -10,6 +10,10 @@ impl Span {
         self.1 - self.0
     }
 
+    pub fn middle(self) -> f64 {
+        self.0 + self.seconds() / 2.0
+    }
+
     pub fn wider(self, before: f64, after: f64) -> Self {
         Self(self.0 - before, self.1 + after)
     }

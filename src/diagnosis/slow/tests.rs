@@ -297,3 +297,68 @@ fn a_host_is_ignored_while_it_is_no_member() {
         assert_eq!(names(&findings(&evidence, "x")), expected, "{what}");
     }
 }
+
+/// A member starts elections from 00:01:40 to 00:02:24, and reports these peers late.
+fn without_leader(host: usize, missed: &[&str]) -> Vec<Message> {
+    let attempts = (50..=72).map(|attempt| (host, 2 * attempt, Campaign, 0));
+    attempts.chain(missed.iter().map(|peer| (host, 135, PeerTimeout((*peer).to_owned()), 0))).collect()
+}
+
+#[test]
+fn a_lost_quorum_comes_first_and_names_the_missing_members() {
+    for (what, missed, messages, expected) in [
+        ("two power cuts", vec!["b", "c"], [start(1, 143), start(2, 160)].concat(), Some("b and c were down")),
+        (
+            "a long crash, then a stop",
+            vec![],
+            vec![(1, 10, Crashed, 0), (2, 99, Stopping, 0), (2, 146, Ready, 0)],
+            Some("b and c were down"),
+        ),
+        (
+            "a host that was removed earlier replaces a dead one",
+            vec!["b", "f3"],
+            [vec![(2, 20, Removed, 0), (2, 21, Crashed, 0)], start(1, 143), start(2, 400)].concat(),
+            Some("b was down, and member f3 did not answer"),
+        ),
+        (
+            "a new host replaces a dead one",
+            vec!["b", "f3"],
+            [start(1, 143), start(2, 400)].concat(),
+            Some("b was down, and member f3 did not answer"),
+        ),
+        (
+            "all links are cut",
+            vec![],
+            [without_leader(1, &[]), without_leader(2, &[])].concat(),
+            Some("no member won an election"),
+        ),
+        ("one member is cut off", vec!["b", "c"], vec![], None),
+        ("it is cut off from a member that has left since", vec!["b", "f3"], start(2, 400), None),
+    ] {
+        let evidence = hour(&[without_leader(0, &missed), messages, vec![(0, 145, Elected, 0)]].concat());
+        let all = findings(&evidence, "x");
+        if let Some(words) = expected {
+            assert_eq!(all[0].headline(), format!("no leader from 00:01:40 to 00:02:25 UTC: {words}"), "{what}");
+        } else {
+            assert!(!names(&all).contains("past-no-leader"), "{what}");
+        }
+    }
+}
+
+#[test]
+fn a_majority_without_logs_may_have_had_a_leader() {
+    let mut evidence = hour(&without_leader(0, &["b", "c"]));
+    evidence.hosts[1].log_begins = None;
+    evidence.hosts[2].log_begins = None;
+    assert_eq!(
+        findings(&evidence, "x")[0].headline(),
+        "probably no leader from 00:01:40 to 00:02:24 UTC: b and c did not answer"
+    );
+}
+
+#[test]
+fn members_that_a_run_starts_late_are_no_lost_quorum() {
+    let mut evidence = hour(&[without_leader(0, &[]), start(1, 143), start(2, 143)].concat());
+    evidence.runs.push(Run { command: "deploy".into(), by: "ops".into(), span: Span(90.0, 150.0) });
+    assert_eq!(names(&findings(&evidence, "x")), "");
+}
