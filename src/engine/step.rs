@@ -68,7 +68,7 @@ pub(super) struct Steps<'a, W> {
 /// The state of a member right after it was taken down in its turn.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Disrupted {
-    /// When it was taken down.
+    /// When it was taken down, or when its snapshot last advanced.
     pub since: Instant,
     /// When the other hosts were last observed, or the same.
     pub others_seen: Instant,

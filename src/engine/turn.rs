@@ -295,7 +295,9 @@ impl<W: World> Steps<'_, W> {
         change: Change,
         mut known: Option<Instant>,
     ) -> Result<(Margin, Option<String>), TaskError> {
-        let (world, limit) = (self.engine.world, Instant::now() + self.engine.health_timeout);
+        let world = self.engine.world;
+        let mut limit = Instant::now() + self.engine.health_timeout;
+        let mut transfers = super::transfer::Transfers::default();
         let mut is_skipped = false;
         loop {
             let needs = Needs { members: true, hashes: true, ..Needs::default() };
@@ -330,7 +332,10 @@ impl<W: World> Steps<'_, W> {
                 }
                 Gate::Wait(_) if self.skip_wait().await => is_skipped = true,
                 Gate::Wait(reason) => {
-                    self.record.progress(&host.name, "gate", &format!("waiting before it is changed: {reason}"));
+                    if self.any_transfer_advances(&mut transfers, &cluster).await {
+                        limit = Instant::now() + self.engine.health_timeout;
+                    }
+                    self.show_wait(&host.name, "gate", &format!("waiting before it is changed: {reason}"), &cluster);
                     let waiting = Waiting { reason, observed_in: ObservedIn::Cluster, exit: ExitStatus::Refused };
                     self.pause(PAUSE, limit, &waiting).await?;
                 }

@@ -166,6 +166,7 @@ if [ -d /run/systemd/system ]; then
   section unit printf %s "$show"
   if [ -n "$checked" ] && [ "$active" != active ] && ! grep -qF "EnvironmentFile=$CONFIG/active/etcd.conf" "$UNIT_FILE"; then never_started; fi
   if [ "$active" = activating ] && [ "$pid" -gt 0 ]; then v work "$(work)"; fi
+  if [ "$pid" -gt 0 ] 2>/dev/null; then report_incoming_snapshot; fi
   with_lines "$environ" print_variables
   case $ADOPTED$environ in
     yes*HA_GENERATION=*) ;;
