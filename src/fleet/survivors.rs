@@ -7,6 +7,7 @@ use crate::desired::config::{peer_url, peer_url_in};
 use crate::host::HostFacts;
 use crate::inventory::Host;
 use etcd::identity::ClusterId;
+use etcd::signature::Message;
 use etcd::wal::{LogPosition, Wal};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -47,7 +48,8 @@ pub fn survivors<'a>(cluster: &Cluster<'a>, wals: &BTreeMap<String, Wal>) -> Vec
                 .or(crash)
                 .or(has_only_database(facts).then_some("the write-ahead log is gone")),
             has_database: facts.may_have_database()
-                && crash_cause(facts).is_none_or(|cause| !["broken-db", "db-missing"].contains(&cause.name)),
+                && crash_cause(facts)
+                    .is_none_or(|cause| !matches!(cause.message, Message::BrokenDb | Message::DbMissing)),
             cluster: found.cluster(),
             moved: url.is_some_and(|url| url != peer_url(host)),
         }

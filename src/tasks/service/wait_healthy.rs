@@ -8,6 +8,7 @@ use crate::host::HostFacts;
 use crate::tasks::check::compare_members::require_sound;
 use crate::tasks::{Decision, HostTask, ObservedIn};
 use etcd::journal::exit_reason;
+use etcd::signature::Message;
 use std::time::Duration;
 
 /// How long the process must stay the same after a restart, so that a member that crashes right after its start does
@@ -37,7 +38,7 @@ fn unsteady(node: &HostNode<'_>) -> TaskError {
 
 /// Whether the member has exited because another one takes it for removed. It will do so at every start.
 pub(crate) fn was_turned_away(facts: &HostFacts) -> bool {
-    crash_cause(facts).is_some_and(|cause| cause.name == "removed")
+    crash_cause(facts).is_some_and(|cause| cause.message == Message::Removed)
 }
 
 /// Whether the member is healthy and has caught up, or what to wait for.
