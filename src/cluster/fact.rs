@@ -1,6 +1,6 @@
 //! Facts that may be unknown. A reader has to say what that means for its decision.
 
-use crate::host::HostFacts;
+use crate::host::{HostFacts, HostFailure};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -67,7 +67,7 @@ impl<T> Fact<T> {
 pub struct Facts<'a> {
     observed: BTreeMap<&'a str, Arc<HostFacts>>,
     /// Why other hosts could not be observed, as far as that was tried.
-    pub errors: BTreeMap<&'a str, String>,
+    pub errors: BTreeMap<&'a str, HostFailure>,
 }
 
 impl<'a> FromIterator<(&'a str, Arc<HostFacts>)> for Facts<'a> {
@@ -82,7 +82,10 @@ impl Facts<'_> {
     pub fn of(&self, host: &str) -> Fact<&Arc<HostFacts>> {
         match self.observed.get(host) {
             Some(facts) => Fact::Known(facts),
-            None => Fact::Unknown(Reason::Unobserved { host: host.to_owned(), error: self.errors.get(host).cloned() }),
+            None => Fact::Unknown(Reason::Unobserved {
+                host: host.to_owned(),
+                error: self.errors.get(host).map(|failure| failure.message.clone()),
+            }),
         }
     }
 

@@ -2,7 +2,7 @@
 
 use crate::cluster::bootstrap::BootstrapError;
 use crate::cluster::{Change, Reason};
-use crate::host::HostError;
+use crate::host::{HostAccess, HostError, HostFailure};
 use crate::inventory::Host;
 use common::error::{ExitStatus, Explain};
 use common::words::Finding;
@@ -176,6 +176,13 @@ impl TaskError {
     #[must_use]
     pub(crate) fn unobserved(host: &Host) -> Self {
         Self::Unobserved { host: host.name.clone() }
+    }
+
+    /// This error as the reason why a host was not observed.
+    #[must_use]
+    pub fn host_failure(&self) -> HostFailure {
+        let access = if let Self::Host(error) = self { HostAccess::after(error) } else { HostAccess::Silent };
+        HostFailure { access, message: common::error::line(self), hint: self.hint() }
     }
 
     /// Whether a member did not become healthy.

@@ -94,6 +94,8 @@ pub(super) struct HostState {
     pub(super) last: Mutex<Option<Arc<HostFacts>>>,
     /// Whether observing the host has failed, and never succeeded before.
     pub(super) unreachable: AtomicBool,
+    /// Why a query has given up on the host. It is not observed again until a refresh.
+    pub(super) given_up: Mutex<Option<Arc<HostError>>>,
     /// The refusal, if a newer etcd-ha has stored something there.
     pub(super) newer: OnceLock<Arc<HostError>>,
     /// Whether an observation has begun, whatever came of it.
@@ -228,6 +230,9 @@ impl Fleet {
         if let Some(facts) = &*slot {
             return Ok(facts.clone());
         }
+        if let Some(error) = state.given_up.lock().await.clone() {
+            return Err(TaskError::Host(error));
+        }
         state.is_asked.store(true, Ordering::Relaxed);
         let _permit = self.connections.permit().await;
         let observer = self.observer(host);
@@ -357,6 +362,7 @@ impl Fleet {
         self.controller.forget_pki().await;
         *self.borrowed.lock().await = None;
         for state in self.hosts.values() {
+            *state.given_up.lock().await = None;
             *state.facts.lock().await = None;
             *state.stored_version.lock().await = None;
         }

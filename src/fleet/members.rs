@@ -7,7 +7,7 @@ use crate::cluster::bootstrap::wal_head;
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberProbe};
 use crate::cluster::restore::Restore;
 use crate::desired::config::{client_url, fence_address, ways_to};
-use crate::host::Connection;
+use crate::host::{Connection, HostFailure};
 use crate::inventory::Host;
 use common::boxed;
 use etcd::client::{Access, CallError, Listed, MemberAddress, MemberClient, MemberUrl, Report};
@@ -142,13 +142,13 @@ impl Fleet {
     }
 
     /// Observes all hosts, and returns why that failed for some. The first time, it calls the members at the same time, to save time.
-    pub(super) async fn observe_all(&self) -> BTreeMap<&str, String> {
+    pub(super) async fn observe_all(&self) -> BTreeMap<&str, HostFailure> {
         let hosts = async {
             let failures = self
                 .inventory
                 .hosts
                 .iter()
-                .map(async |host| Some((host.name.as_str(), common::error::line(&self.facts(host).await.err()?))));
+                .map(async |host| Some((host.name.as_str(), self.facts(host).await.err()?.host_failure())));
             join_all(failures).await.into_iter().flatten().collect()
         };
         if self.observed.swap(true, Ordering::Relaxed) {

@@ -32,6 +32,7 @@ mod options;
 mod pki_record;
 mod quorum;
 mod snapshot;
+mod survey;
 mod survivors;
 mod v2_keys;
 mod verdict;

@@ -91,7 +91,7 @@ impl Fleet {
     }
 
     /// The state of the controller.
-    async fn local(&self, needs: Needs) -> Result<Local<'_>, TaskError> {
+    pub(super) async fn local(&self, needs: Needs) -> Result<Local<'_>, TaskError> {
         let mut pki = LocalPki::default();
         let is_other = self.trusts_other_cas().await || self.pki_record().await.other_rotations(None).next().is_some();
         let is_needed = needs.pki && self.inventory.hosts.iter().all(|host| host.kept_certificates.is_none());
@@ -170,7 +170,7 @@ impl Fleet {
     }
 
     /// The current facts, by host. Hosts without current facts are left out.
-    fn current_facts(&self) -> BTreeMap<&str, Arc<HostFacts>> {
+    pub(super) fn current_facts(&self) -> BTreeMap<&str, Arc<HostFacts>> {
         let facts = |(host, state): (_, &Arc<HostState>)| Some((host, state.facts.try_lock().ok()?.clone()?));
         self.hosts.iter().map(|(host, state)| (host.as_str(), state)).filter_map(facts).collect()
     }

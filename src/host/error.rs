@@ -16,6 +16,8 @@ pub enum HostError {
         #[source]
         source: Box<SshError>,
     },
+    #[error("host `{host}` accepted the login, but did not answer within {} s", limit.as_secs())]
+    NoAnswer { host: String, limit: std::time::Duration },
     /// The login works, but the login shell does not run scripts.
     #[error("host `{host}`: commands cannot be run as `{user}` (the login shell {status}): {output}")]
     NoShell { host: String, user: String, status: String, output: String },
@@ -151,6 +153,7 @@ impl Explain for HostError {
                  command again to continue",
                 SILENCE.as_secs()
             )),
+            Self::NoAnswer { .. } => Some("the host is overloaded or its disk hangs: check its console, or raise `--timeout`".to_owned()),
             Self::NotRoot { .. } => Some("log in as root, or set `become: sudo` or `become: doas`".to_owned()),
             Self::NoLock { .. } => {
                 Some("a run needs the lock, to exclude others; fix the host (a reboot ends a process that cannot be killed) and run the command again".to_owned())

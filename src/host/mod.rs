@@ -4,6 +4,7 @@
 //! one script and one round trip: a root shell stays on the host for the whole run.
 
 mod abilities;
+mod access;
 mod backup_timer;
 mod close_up;
 mod configured;
@@ -39,6 +40,7 @@ mod sudo_log;
 mod unit;
 
 pub use abilities::Inabilities;
+pub use access::{HostAccess, HostFailure};
 pub use backup_timer::BackupTimer;
 pub use close_up::{CloseUp, Holder, JournalLine, close_up};
 pub use connection::Connection;

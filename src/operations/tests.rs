@@ -240,7 +240,14 @@ fn a_restore_refuses_a_host_that_was_not_observed() {
     let scene =
         Scene { members: Some(Arc::new(cluster(&[Leads, Follows, Down]))), ..Scene::deployed().unobserved("node03") };
     let mut cluster = scene.cluster();
-    cluster.facts.errors.insert("node03", "no route".to_owned());
+    cluster.facts.errors.insert(
+        "node03",
+        crate::host::HostFailure {
+            access: crate::host::HostAccess::Silent,
+            message: "no route".to_owned(),
+            hint: None,
+        },
+    );
     let inventory = Arc::new(scene.inventory.clone());
     let request = Request {
         inventory,

@@ -199,9 +199,8 @@ impl Sim<'_> {
             Some(host) => _ = self.facts(host).await?,
             None => {
                 for (_, host) in self.places() {
-                    unobserved.extend(
-                        self.facts(host).await.err().map(|error| (host.name.as_str(), common::error::line(&error))),
-                    );
+                    unobserved
+                        .extend(self.facts(host).await.err().map(|error| (host.name.as_str(), error.host_failure())));
                 }
             }
         }

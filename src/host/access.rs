@@ -1,0 +1,58 @@
+//! Why a host could not be observed.
+
+use super::error::HostError;
+use ssh::ErrorKind;
+
+/// How far the controller gets on a host that gives no facts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HostAccess {
+    /// Nothing shows that the host is up.
+    Silent,
+    /// The host answers, but refuses the connection or the login, or has another key.
+    NoSsh,
+    /// The host has accepted the connection, and then a time limit ran out.
+    Slow,
+    NoRoot,
+    /// The script fails, or its answer cannot be used.
+    Unreadable,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HostFailure {
+    pub access: HostAccess,
+    pub message: String,
+    pub hint: Option<String>,
+}
+
+impl HostAccess {
+    #[must_use]
+    pub fn after(error: &HostError) -> Self {
+        let source = match error {
+            HostError::Ssh { source, .. } => source,
+            HostError::NoAnswer { .. } => return Self::Slow,
+            HostError::NoShell { .. } => return Self::NoSsh,
+            HostError::Privilege { .. } | HostError::NotRoot { .. } => return Self::NoRoot,
+            _ => return Self::Unreadable,
+        };
+        match source.kind {
+            // A proxy accepts the connection for a host that is down.
+            ErrorKind::BannerTimeout(_) | ErrorKind::ClosedEarly(_) if source.peer.via.is_some() => Self::Silent,
+            ErrorKind::BannerTimeout(_)
+            | ErrorKind::KexTimeout(_)
+            | ErrorKind::AuthTimeout { .. }
+            | ErrorKind::IdleTimeout(_) => Self::Slow,
+            ErrorKind::Refused
+            | ErrorKind::ClosedEarly(_)
+            | ErrorKind::NotSsh(_)
+            | ErrorKind::NoCommonAlgorithm { .. }
+            | ErrorKind::HostKeyUnknown { .. }
+            | ErrorKind::HostKeyChanged(_)
+            | ErrorKind::HostKeyRevoked(_)
+            | ErrorKind::HostKeyNotPinned { .. }
+            | ErrorKind::AuthFailed(_)
+            | ErrorKind::ChannelRefused(_)
+            | ErrorKind::ExecRefused => Self::NoSsh,
+            _ => Self::Silent,
+        }
+    }
+}
