@@ -7,7 +7,7 @@ use super::change::{Change, Risk};
 use super::health::{ClusterHealth, HealthIssue, MemberHealth, quorum};
 use super::problem::Problem;
 use crate::host::UnitState;
-use etcd::client::NOSPACE;
+use etcd::client::{CallError, NOSPACE};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
@@ -191,9 +191,14 @@ fn may_take_down(scene: &GateInput<'_>, host: &str, margin: Margin, target_healt
             {
                 return Gate::Wait(format!("member `{name}` is starting: {issue}"));
             }
+            Some(HealthIssue::Unreachable(CallError::Ssh(_))) => {
+                return Gate::refuse(format!(
+                    "`{name}` cannot be reached over SSH, so its member may be down ({margin})"
+                ));
+            }
             Some(HealthIssue::Unreachable(_)) => {
                 let so = match quorum(voters) {
-                    needed if healthy < needed => "there is no quorum",
+                    _ if !health.proves_quorum() => "there is no quorum",
                     needed if left < needed => "the quorum would be lost",
                     _ => "is to be repaired first",
                 };
@@ -280,6 +285,9 @@ fn may_change_list(scene: &GateInput<'_>, host: &str, margin: Margin, target_hea
         Some(issue @ (HealthIssue::NoLeader | HealthIssue::Call(_))) => Gate::Wait(format!("member `{name}`: {issue}")),
         Some(issue) if unit.is_some_and(|unit| unit.runs() && !unit.ready()) => {
             Gate::Wait(format!("member `{name}` is starting: {issue}"))
+        }
+        Some(HealthIssue::Unreachable(CallError::Ssh(_))) => {
+            Gate::refuse(format!("`{name}` cannot be reached over SSH; if its member is down, {so} ({margin})"))
         }
         Some(HealthIssue::Unreachable(_)) | None => Gate::Refuse {
             reason: format!("`{name}` is down, and {so} ({margin})"),

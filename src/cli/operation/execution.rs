@@ -130,7 +130,10 @@ impl Execution<'_> {
                 self.reporter.emit(event);
             }
         }
-        let health = finished.health.as_ref().map(|health| (health.healthy(), health.members.len()));
+        let health = finished.health.as_ref().map(|health| {
+            let outsiders = health.unknown_hosts().iter().filter(|host| host.serves).count();
+            (health.healthy() + outsiders, health.members.len() + outsiders)
+        });
         // A playbook can run on hosts that have no members.
         let health = health.filter(|(healthy, _)| *healthy > 0 || !run.founded);
         let unhealthy = finished.health.as_ref().filter(|health| health.verdict != Verdict::Healthy);

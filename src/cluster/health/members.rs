@@ -277,11 +277,25 @@ impl ClusterHealth {
         self.serving() >= quorum(self.voters())
     }
 
+    /// Whether there is a quorum, with or without the members that do not answer. One linearizable read proves that.
+    #[must_use]
+    pub fn proves_quorum(&self) -> bool {
+        // A member that was forced into a cluster of its own has a shorter list, and needs no other for a read.
+        let has_all_voters = |report: &Report| {
+            report.members.iter().all(|list| list.iter().filter(|member| !member.learner).count() == self.voters())
+        };
+        self.has_quorum()
+            || self
+                .members
+                .iter()
+                .any(|member| member.serves() && member.probe.report.as_ref().is_ok_and(has_all_voters))
+    }
+
     /// Whether more than half of the voters answer. They can elect a leader, if they have none at the moment.
     #[must_use]
     pub fn can_elect(&self) -> bool {
         let answering = self.members.iter().filter(|member| member.probe.report.is_ok() && self.votes(member)).count();
-        self.has_quorum() || answering >= quorum(self.voters())
+        self.proves_quorum() || answering >= quorum(self.voters())
     }
 
     /// The highest committed raft index of any member.

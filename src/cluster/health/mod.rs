@@ -3,6 +3,7 @@
 mod issue;
 mod members;
 mod refusal;
+mod relayed;
 mod unknown;
 mod verdict;
 

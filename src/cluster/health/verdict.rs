@@ -128,7 +128,7 @@ impl ClusterHealth {
         let is_split = self.problems.iter().any(Problem::splits_data) || self.with_wrong_data().next().is_some();
         self.verdict = if self.healthy() == self.members.len() && self.unknown_serving() == self.problems.len() {
             Verdict::Healthy
-        } else if self.has_quorum() && !is_split {
+        } else if self.proves_quorum() && !is_split {
             Verdict::Degraded
         } else {
             Verdict::Unhealthy
