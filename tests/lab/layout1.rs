@@ -32,7 +32,7 @@ pub fn install(site: &Site) {
         let script = format!(
             "set -e; umask 022; cd /etc/etcd; id=$(sed -n 's/^HA_CLUSTER_ID=//p' active/etcd.conf); release=$(readlink active/bin)
             cp -a active/ssl/. ../certificates; find . -mindepth 1 -delete; mv ../certificates .ssl-0123456789abcdef
-            ln -s .ssl-0123456789abcdef ssl; rm /etc/etcd-ha.d/*.spec
+            ln -s .ssl-0123456789abcdef ssl; rm -f /etc/etcd-ha.d/*.spec
             for name in etcd etcdctl etcdutl; do ln -sfn $release/$name /usr/local/bin/$name; done
             cat >/etc/systemd/system/etcd.service <<'END'\n{UNIT}END
             mkdir .previous; cp -a ssl /etc/systemd/system/etcd.service .previous; ln -s $release/etcd .previous/binary
