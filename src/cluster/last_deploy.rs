@@ -2,7 +2,7 @@
 
 use super::state::{Cluster, HostNode};
 use crate::desired::next_record::{Occasion, digest_of_specs, next_record};
-use crate::host::{Deploy, Deployed, HostFacts, SpecRecord, SpecState, Undo};
+use crate::host::{Deploy, Deployed, FOUND, HostFacts, SpecRecord, SpecState, Undo};
 use crate::inventory::{Host, MemberSpec};
 
 /// What a rollback does on one host.
@@ -91,6 +91,14 @@ impl Cluster<'_> {
             return None;
         }
         let has_earlier_spec = self.states_of(last).any(|state| state.previous().is_some());
+        // A repair or a replacement may have taken some members over before the deploy took the rest.
+        let ends_takeover = self.observed().any(|(_, facts)| {
+            let is_of_last = facts.spec_state().is_some_and(|state| state.deploy.number == last.number);
+            is_of_last && facts.previous.as_deref() == Some(FOUND)
+        });
+        if ends_takeover && !has_earlier_spec {
+            return None;
+        }
         let is_changed_since = self.states_of(last).any(|state| state.is_changed_since);
         // A rollback does not reach past a step of a rotation that is under way.
         let can_reach_back = has_earlier_spec && self.local.rotation.is_none();
