@@ -81,9 +81,14 @@ pub fn next_record(
     generation: &str,
 ) -> SpecRecord {
     let present = present_state(inventory, host, facts);
+    let mut spec = next_spec(occasion, inventory, host, present.as_ref());
+    if *occasion == Occasion::Maintenance && has_new_certificates(facts, generation) {
+        // They were issued with the inventory's keys, which are therefore no longer pending.
+        spec.shared.pki = MemberSpec::of(inventory, host).shared.pki;
+    }
     let deployed = Deployed {
         generation: generation.to_owned(),
-        spec: next_spec(occasion, inventory, host, present.as_ref()),
+        spec,
         former: former_names(host, facts),
         is_open_to_all: is_open_to_all(facts),
     };
@@ -91,6 +96,12 @@ pub fn next_record(
     let kept = facts.specs.as_ref().zip(facts.unconfirmed()).and_then(|(specs, kept)| specs.state_of(kept)).cloned();
     states.extend(present.into_iter().chain(kept).filter(|state| state.deployed.generation != generation));
     SpecRecord::new(states)
+}
+
+/// Whether the staged generation has other certificates than the active one.
+fn has_new_certificates(facts: &HostFacts, generation: &str) -> bool {
+    let Some((staged, active)) = facts.generations.get(generation).zip(facts.generation()) else { return false };
+    ["ssl/ca.pem", "ssl/server.pem"].iter().any(|name| staged.sha256(name) != active.sha256(name))
 }
 
 fn next_state(occasion: &Occasion, facts: &HostFacts, present: Option<&SpecState>, deployed: Deployed) -> SpecState {
