@@ -24,7 +24,8 @@ pub fn two_clusters_live_on_the_same_hosts() {
     assert_eq!(site.pids(), pids, "the first cluster was restarted");
     site.run_with("etcdctl -i events.yaml put one event").exits(0);
     site.run_with("etcdctl -i lab.yaml put one node").exits(0);
-    assert_eq!(site.lab.read("node01", "ls -d /opt/etcd* /etc/etcd* /var/lib/etcd*").lines().count(), 6);
+    assert_eq!(site.lab.read("node01", "ls -d /opt/etcd* /etc/etcd* /var/lib/etcd*").lines().count(), 7);
+    assert_eq!(site.lab.read("node01", "ls /etc/etcd-ha.d/*.spec").lines().count(), 2);
     events("logs").exits(0).says(&["node03"]);
 
     let version = late_3_5();

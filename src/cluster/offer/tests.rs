@@ -139,8 +139,11 @@ fn a_recorded_client_is_cut_off_with_its_last_endpoint() {
 
 #[test]
 fn prometheus_does_not_know_the_port_to_which_a_member_has_moved() {
-    let mut members =
-        members("etcd: { metrics: { port: 2381, tls: true } }", "etcd: { metrics: { port: 2481, tls: true } }", 2);
+    let mut members = members(
+        "etcd: { metrics: { port: 2381, scheme: https } }",
+        "etcd: { metrics: { port: 2481, scheme: https } }",
+        2,
+    );
     members[0].before = members[0].after.clone();
     let endpoints = vec!["https://10.0.0.1:2381".to_owned(), "https://10.0.0.2:2381".to_owned()];
     let recorded = vec![Connected { name: "app".parse().unwrap(), kind: "prometheus".into(), endpoints }];
