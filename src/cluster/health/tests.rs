@@ -83,7 +83,7 @@ fn lines() {
                 fine(1),
                 ill(2, "no answer to `linearizable read` within 5 s"),
                 ill(3, "learner, which has no vote yet"),
-                "cluster is unhealthy: 1 of 3 members healthy, quorum is 2".into(),
+                "cluster is degraded: 1 of 3 members healthy, quorum is 2".into(),
             ],
         ),
         (
@@ -116,8 +116,8 @@ fn voters_that_are_not_in_the_inventory_count_for_the_quorum() {
     let mut probes = probes(&[Leads, Follows, Follows, Follows, Follows]);
     probes.truncate(2);
     let health = ClusterHealth::assess(probes);
-    assert_eq!((health.voters(), health.verdict), (5, Verdict::Unhealthy));
-    let first = "cluster is unhealthy: 2 of 2 members healthy, quorum is 3; \
+    assert_eq!((health.voters(), health.verdict), (5, Verdict::Degraded));
+    let first = "cluster is degraded: 2 of 2 members healthy, quorum is 3; \
                  member a3 (node03) is not in the inventory, and does not serve: its state is unknown; member a4";
     assert!(health.summary().starts_with(first), "{}", health.summary());
     // They serve.
