@@ -182,7 +182,7 @@ async fn diagnosis(
     mut inventory: Inventory,
     stop: Receiver<bool>,
 ) -> Option<Result<Explanation, TaskError>> {
-    connect_within(&mut inventory, super::explain::CONNECT);
+    connect_within(&mut inventory, Patience::default().call);
     unless_stopped(stop, hosts.explain_for(inventory)).await
 }
 

@@ -15,9 +15,6 @@ use std::time::Duration;
 use tempfile::NamedTempFile;
 use time::OffsetDateTime;
 
-/// The time limit for connecting to a host.
-pub(super) const CONNECT: Duration = Duration::from_secs(3);
-
 /// The width of the text if there is no terminal.
 const COLUMNS: u16 = 80;
 
@@ -26,8 +23,8 @@ const COLUMNS: u16 = 80;
 pub(super) struct Explain {
     #[command(flatten)]
     query: Query,
-    /// The time limit for one call to a member.
-    #[arg(long, value_name = "SECONDS", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=600))]
+    /// The time limit for connecting to a host, and for one call to a member.
+    #[arg(long, value_name = "SECONDS", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=600))]
     timeout: u64,
     /// Also explain the elections, restarts and slow periods since this time: an age such as `30m`, `24h` or `2d`, or a time as for `logs`.
     #[arg(long, value_name = "TIME", value_parser = times::parse)]
@@ -43,7 +40,7 @@ pub(super) struct Explain {
 impl Explain {
     pub(super) fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
-        let patience = Patience { call: Duration::from_secs(self.timeout), ..Patience::of(CONNECT) };
+        let patience = Patience::of(Duration::from_secs(self.timeout));
         let period = self.period()?;
         let draft = self.save.as_deref().map(draft_of).transpose()?;
         let answer = self.query.ask_with_version(&context, inventory, patience, async |hosts, stop| {

@@ -29,9 +29,9 @@ pub(super) struct Status {
     /// Connect to members directly from this machine instead of through SSH.
     #[arg(long)]
     direct: bool,
-    /// The time limit for connecting to a host, and for each of its answers.
-    #[arg(long, value_name = "SECONDS", default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=600))]
-    timeout: u64,
+    /// The time limit for connecting to a host, and for each of its answers. The default is 5, and 20 for the state of a host.
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=600))]
+    timeout: Option<u64>,
     /// Refresh the table at this interval until Ctrl-C.
     #[arg(short, long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = "2",
           value_parser = clap::value_parser!(u64).range(1..=86_400))]
@@ -43,10 +43,10 @@ pub(super) struct Status {
 
 impl Status {
     pub(super) fn run(self, context: Context) -> Result<ExitStatus, Error> {
-        let limit = Duration::from_secs(self.timeout);
+        let limit = Duration::from_secs(self.timeout.unwrap_or(20));
         let inventory = self.query.target.load()?;
         let file = inventory.shell_path();
-        let patience = Patience { direct: self.direct, ..Patience::of(limit) };
+        let patience = Patience { direct: self.direct, ..Patience::of(Duration::from_secs(self.timeout.unwrap_or(5))) };
         let show = async |status: &ClusterStatus, again: bool| {
             let text = shown(status, self.output, &context);
             let clear = if again && context.around.stdout_tty { "\x1b[H\x1b[2J" } else { "" };
@@ -73,6 +73,7 @@ impl Status {
             && matches!(self.output, OutputFormat::Text | OutputFormat::Wide)
         {
             context.output.err(&match status.verdict {
+                _ if status.is_not_deployed() => format!("hint: `etcd-ha deploy -i {file}` creates it\n"),
                 Some(_) => format!("hint: `etcd-ha explain -i {file}` says why\n"),
                 None => format!("hint: `etcd-ha plan -i {file}` says what `deploy` would do\n"),
             });

@@ -7,6 +7,11 @@ use crate::inventory::{Adopted, Host};
 use etcd::options::{environment_name, started};
 use std::collections::BTreeSet;
 
+/// Whether the inventory only guesses the options and the files of the host's member.
+pub(crate) fn is_guessed(host: &Host, facts: &HostFacts) -> bool {
+    host.adopted.is_some_and(|adopted| adopted.unread) && facts.has_wal() && facts.installation().is_foreign()
+}
+
 /// The options of a process, with etcd's defaults for its name and its URLs.
 ///
 /// # Errors

@@ -42,19 +42,6 @@ pub fn remedy(client: &Connected, inventory: &Inventory) -> String {
     )
 }
 
-/// A warning for each client with endpoints that are no members of the inventory.
-#[must_use]
-pub fn warnings(clients: &[Connected], inventory: &Inventory) -> Vec<String> {
-    let warning = |client: &Connected| {
-        let (stale, all) = (stale(client, &inventory.hosts), client.endpoints.len());
-        let (name, remedy) = (&client.name, remedy(client, inventory));
-        (!stale.is_empty()).then(|| {
-            format!("{} of the {all} endpoints of `{name}` are stale ({}): {remedy}", stale.len(), stale.join(", "))
-        })
-    };
-    clients.iter().filter_map(warning).collect()
-}
-
 /// What to tell the user once these hosts are the members.
 #[must_use]
 pub fn notes(clients: &[Connected], inventory: &Inventory, hosts: &[Host]) -> Vec<String> {
@@ -90,7 +77,7 @@ mod tests {
         ] {
             let clients =
                 [Connected { name: "c".parse().unwrap(), kind: "kubeadm".into(), endpoints: vec![endpoint.into()] }];
-            assert_eq!(warnings(&clients, &inventory).len(), usize::from(is_stale), "{endpoint}");
+            assert_eq!(stale(&clients[0], &inventory.hosts).len(), usize::from(is_stale), "{endpoint}");
             // It knows only one of the two members.
             assert!(notes(&clients, &inventory, &inventory.hosts)[1].contains("`kubeadm-config`"));
         }

@@ -196,6 +196,9 @@ fn may_take_down(scene: &GateInput<'_>, host: &str, margin: Margin, target_healt
                     "`{name}` cannot be reached over SSH, so its member may be down ({margin})"
                 ));
             }
+            Some(HealthIssue::Unreachable(CallError::Tls(_))) => {
+                return Gate::refuse(format!("TLS to `{name}` fails, so it is unknown whether it votes ({margin})"));
+            }
             Some(HealthIssue::Unreachable(_)) => {
                 let so = match quorum(voters) {
                     _ if !health.proves_quorum() => "there is no quorum",

@@ -37,6 +37,25 @@ impl<'a> Cluster<'a> {
         Node { cluster: self, place: Place::Inventory(host) }
     }
 
+    /// Whether the host is only waiting for a `deploy`: the cluster has no member for it, and it was never set up, or has left on request.
+    #[must_use]
+    pub fn is_pending(&self, host: &Host) -> bool {
+        let node = self.node(host);
+        let is_unused = |facts: &HostFacts| {
+            let is_blank = facts.active.is_none() && facts.releases.is_empty() && !facts.installation().is_foreign();
+            !facts.has_wal() && (is_blank || !facts.successors.is_empty())
+        };
+        node.facts().is_unknown_or(is_unused) && node.listed() == Fact::Known(None)
+    }
+
+    /// Whether the host is new in an inventory that has all members. It then says nothing about the cluster's health.
+    #[must_use]
+    pub fn is_not_deployed_yet(&self, host: &Host) -> bool {
+        self.is_pending(host)
+            && self.node(host).facts().is_known_and(|facts| facts.successors.is_empty())
+            && self.members.as_ref().is_some_and(|members| members.unknown_members().next().is_none())
+    }
+
     /// Only the hosts that were observed. They can prove that something exists, but not that it does not.
     pub fn observed(&self) -> impl Iterator<Item = (&'a Host, &HostFacts)> + Clone {
         self.inventory.hosts.iter().filter_map(|host| Some((host, &**self.facts.of(&host.name).required().ok()?)))

@@ -113,7 +113,7 @@ impl<'a> LastRestore<'a> {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{what} is not finished")]
 pub struct Unfinished {
-    what: String,
+    pub what: String,
     pub undoing: bool,
 }
 

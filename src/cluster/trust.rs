@@ -12,9 +12,9 @@ use time::OffsetDateTime;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the CA of the member on `{host}` expired on {}", format_time(*.end))]
 pub struct ExpiredCa {
-    host: String,
-    end: OffsetDateTime,
-    is_external: bool,
+    pub host: String,
+    pub end: OffsetDateTime,
+    pub is_external: bool,
 }
 
 impl Explain for ExpiredCa {

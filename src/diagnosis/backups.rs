@@ -1,5 +1,6 @@
 //! The state of the backups that the members take.
 
+use crate::cluster::Cluster;
 use crate::host::BackupTimer;
 use crate::report::whole_seconds;
 
@@ -17,6 +18,15 @@ pub struct BackupStatus {
 }
 
 impl BackupStatus {
+    /// `None` if the inventory has no schedule, or no host of a member was observed.
+    #[must_use]
+    pub fn of_cluster(cluster: &Cluster<'_>) -> Option<Self> {
+        cluster.inventory.backup.schedule.as_ref()?;
+        let deployed = cluster.observed().filter(|(_, facts)| facts.unit_text.is_some() || facts.has_wal());
+        let timers: Vec<_> = deployed.map(|(host, facts)| (host.name.as_str(), facts.backup_timer.as_ref())).collect();
+        (!timers.is_empty()).then(|| Self::of(&timers, cluster.local.begun.unix_timestamp()))
+    }
+
     /// Combines the timers of the hosts that answer. `now` is in seconds since the epoch.
     #[must_use]
     pub fn of(hosts: &[(&str, Option<&BackupTimer>)], now: i64) -> Self {

@@ -232,6 +232,15 @@ pub fn expired_adopted<'c>(cluster: &'c Cluster<'_>) -> Vec<(&'c Host, String)> 
     with_file.collect()
 }
 
+/// Certificates that expire within this number of days are reported. `deploy` renews them in the same period.
+pub(super) const EXPIRES_SOON: i64 = 30;
+
+/// The name of the host's certificate that expires first, and when.
+pub(super) fn first_expiry(facts: &HostFacts) -> Option<(String, OffsetDateTime)> {
+    let all = facts.certificates.iter().filter_map(|(name, text)| Some((name.clone(), pki::not_after(text)?)));
+    all.min_by_key(|(_, end)| *end)
+}
+
 /// The path of a certificate that is managed elsewhere, if it has expired. A file may have an old CA beside the new one.
 #[must_use]
 pub fn expired_source<'h>(host: &'h Host, facts: &HostFacts, now: OffsetDateTime) -> Option<&'h str> {

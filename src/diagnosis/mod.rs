@@ -1,7 +1,8 @@
-//! The state of hosts and members, for users who examine a cluster. In each module, one function gathers the facts, and
-//! pure functions judge them.
+//! What is wrong with a cluster. `observe` gathers an [`Observation`], and the pure [`diagnose`] turns it into findings.
+//! `status` summarizes those, `explain` prints them, and `repair` applies their fixes.
 
 mod backups;
+pub mod cause;
 pub mod certificates;
 pub mod check;
 pub mod command;
@@ -10,19 +11,21 @@ pub mod explain;
 pub mod finding;
 pub mod kubeadm;
 pub mod logs;
-mod member_status;
-mod rewind;
+pub mod observation;
+pub mod observe;
+pub mod remedy;
+pub(crate) mod rules;
 pub mod slow;
 pub mod status;
 pub mod survivors;
 pub mod undo;
-mod unfinished;
 pub mod usage;
 
 #[cfg(test)]
 mod tests;
 
 pub use backups::BackupStatus;
-pub use drift::{Drift, drift, starts_as_desired};
-pub use member_status::{MemberState, MemberStatus};
-pub use status::{ClusterStatus, assess, gather};
+pub use drift::{Drift, drift};
+pub use observation::{Details, Observation};
+pub use rules::diagnose;
+pub use status::{ClusterStatus, MemberState, MemberStatus};

@@ -3,14 +3,10 @@
 use super::*;
 use crate::cluster::testing::State::{Down, Follows, Leads, NoLeader, Stuck};
 use crate::cluster::testing::{self, cluster};
-use crate::host::{Generation, HostFacts};
+use crate::host::{Generation, HostAccess, HostFacts, HostFailure};
 use crate::tasks::tests::scene::{self, Scene, crash, pki, starting, stop};
 use etcd::client::Alarm;
 use std::sync::Arc;
-use time::OffsetDateTime;
-use time::macros::datetime;
-
-const NOW: OffsetDateTime = datetime!(2026-11-26 10:14:30 UTC);
 
 /// The status of the hosts of a scene.
 fn status(scene: &Scene) -> ClusterStatus {
@@ -19,13 +15,14 @@ fn status(scene: &Scene) -> ClusterStatus {
 
 /// The same if `node01` could not be observed for this reason.
 fn status_if(scene: &Scene, unreachable: Option<&str>) -> ClusterStatus {
-    let facts = scene.inventory.hosts.iter().map(|host| match unreachable {
-        Some(why) if host.name == "node01" => Err(why.to_owned()),
-        _ => Ok(scene.facts[&host.name].clone()),
-    });
-    let cluster = scene.members.clone().ok_or_else(|| "there are no usable certificates in `prod.pki`".to_owned());
-    let pki = scene.members.is_some().then(pki);
-    ClusterStatus::of(&scene.inventory, pki, &facts.collect::<Vec<_>>(), &cluster, NOW)
+    let scene = if unreachable.is_some() { scene.clone().unobserved("node01") } else { scene.clone() };
+    let mut cluster = scene.cluster();
+    let failure =
+        unreachable.map(|why| HostFailure { access: HostAccess::Silent, message: why.to_owned(), hint: None });
+    cluster.facts.errors.extend(failure.map(|failure| ("node01", failure)));
+    let details = Details::default();
+    let observation = Observation::new(&cluster, &details);
+    ClusterStatus::of(&observation, &diagnose(&observation))
 }
 
 /// The active generation.
@@ -127,13 +124,13 @@ fn headlines() {
         (&[Follows, Leads, Down], "degraded, 2 of 3 voters, tolerates no failure; leader node02"),
         (&[Follows, Leads, Stuck], "degraded, 2 of 3 voters, tolerates no failure; leader node02"),
         (&[NoLeader, Down, Down], "unhealthy, 0 of 3 voters, no quorum (2 needed)"),
-        (&[Leads, Down, Down], "unhealthy, 1 of 3 voters, the quorum is unknown"),
-        (&[Down, Down, Down], "unhealthy, 0 of 3 voters, the quorum is unknown"),
+        (&[Leads, Down, Down], "degraded, 1 of 3 voters, but a read proves a quorum; leader node01"),
+        (&[Down, Down, Down], "no member answers, the quorum is unknown"),
     ] {
         let status = status(&Scene::deployed().members(states));
         assert_eq!(status.head(), format!("cluster prod: {want}"), "{states:?}");
     }
-    assert_eq!(status(&Scene::fresh()).head(), "cluster prod: the members were not asked");
+    assert_eq!(status(&Scene::fresh()).head(), "cluster prod: not deployed yet");
 }
 
 /// State, role and cause of `node01`.
@@ -145,41 +142,27 @@ fn first(scene: &Scene, unreachable: Option<&str>) -> (String, &'static str, Opt
 
 #[test]
 fn states_of_members() {
-    let cause = |cause: &str| Some(cause.to_owned());
     let down = || Scene::deployed().members(&[Down, Leads, Follows]);
-    let crashed = "etcd.service is activating (auto-restart), last result exit-code with status 1, restarted 3 times by \
-                   systemd: discovery failed: listen tcp 10.19.0.55:2380: bind: address already in use";
-    let no_data =
-        "/var/lib/etcd has none of its data, so etcd does not start: the data is lost, or its disk is not mounted";
+    let mut causes = String::new();
     for (what, scene, unreachable, want) in [
-        ("healthy", Scene::deployed(), None, ("healthy", "voter", None)),
-        ("leads", Scene::deployed().members(&[Leads, Follows, Follows]), None, ("healthy", "leader", None)),
+        ("healthy", Scene::deployed(), None, ("healthy", "voter")),
+        ("leads", Scene::deployed().members(&[Leads, Follows, Follows]), None, ("healthy", "leader")),
         (
             "alarm",
             Scene::deployed().members(&[testing::State::Alarm("NOSPACE"), Leads, Follows]),
             None,
-            ("NOSPACE", "voter", cause("alarm NOSPACE")),
+            ("NOSPACE", "voter"),
         ),
-        (
-            "no leader",
-            Scene::deployed().members(&[NoLeader, Down, Down]),
-            None,
-            ("no leader", "voter", cause("no leader")),
-        ),
+        ("no leader", Scene::deployed().members(&[NoLeader, Down, Down]), None, ("no leader", "voter")),
         (
             "learner",
             Scene::deployed().members(&[testing::State::Learner, Leads, Follows]),
             None,
-            ("learner", "learner", cause("learner, which has no vote yet")),
+            ("learner", "learner"),
         ),
-        (
-            "its reads fail",
-            Scene::deployed().members(&[Stuck, Leads, Follows]),
-            None,
-            ("unhealthy", "voter", cause("no answer to `linearizable read` within 5 s")),
-        ),
-        ("stopped", down().facts(stop), None, ("stopped", "voter", cause("etcd.service is inactive (dead)"))),
-        ("crashing", down().facts(crash), None, ("failed", "voter", cause(crashed))),
+        ("its reads fail", Scene::deployed().members(&[Stuck, Leads, Follows]), None, ("unhealthy", "voter")),
+        ("stopped", down().facts(stop), None, ("stopped", "voter")),
+        ("crashing", down().facts(crash), None, ("failed", "voter")),
         (
             "its data is gone",
             down().facts(|facts| {
@@ -187,36 +170,23 @@ fn states_of_members() {
                 facts.data = None;
             }),
             None,
-            ("no data", "voter", cause(no_data)),
+            ("no data", "voter"),
         ),
-        (
-            "starting",
-            down().facts(|facts| starting(facts, None)),
-            None,
-            ("starting", "voter", cause("etcd.service is activating (start)")),
-        ),
-        (
-            "runs and does not answer",
-            down(),
-            None,
-            ("no answer", "voter", cause("tcp: `10.19.0.55:2379` refused the connection")),
-        ),
+        ("starting", down().facts(|facts| starting(facts, None)), None, ("starting", "voter")),
+        ("runs and does not answer", down(), None, ("no answer", "voter")),
         (
             "its host is off",
             down(),
             Some("host `node01`: no answer from `10.19.0.55:22` within 2 s"),
-            ("unreachable", "voter", cause("host `node01`: no answer from `10.19.0.55:22` within 2 s")),
+            ("unreachable", "voter"),
         ),
-        (
-            "not deployed",
-            Scene::fresh(),
-            None,
-            ("not deployed", "-", cause("there is no unit etcd.service on the host")),
-        ),
+        ("not deployed", Scene::fresh(), None, ("not deployed", "-")),
     ] {
         let (state, role, cause) = first(&scene, unreachable);
-        assert_eq!((state.as_str(), role, cause), want, "{what}");
+        assert_eq!((state.as_str(), role), want, "{what}");
+        causes += &format!("{what}: {}\n", cause.as_deref().unwrap_or("-"));
     }
+    insta::assert_snapshot!(causes);
 }
 
 #[test]

@@ -73,7 +73,7 @@ pub(super) struct Disrupted {
     /// When the other hosts were last observed, or the same.
     pub others_seen: Instant,
     /// The cluster's raft index at that time.
-    front: Option<u64>,
+    pub front: Option<u64>,
     /// The process, its number of restarts by systemd, and when this was observed.
     pub process: Option<(u32, u32, Instant)>,
 }

@@ -15,7 +15,7 @@ impl Fleet {
     /// Observes all hosts and asks all members at once. `limit` is the time limit for a host's facts after the login. The error says
     /// why the members were not asked.
     #[boxed(?Send)]
-    pub async fn survey(&self, depth: Depth, limit: Duration) -> (Cluster<'_>, Option<TaskError>) {
+    pub async fn survey<'f>(&'f self, depth: Depth, limit: Duration) -> (Cluster<'f>, Option<TaskError>) {
         let hosts = &self.inventory.hosts;
         let observations = join_all(hosts.iter().map(|host| self.within(host, limit, self.facts(host))));
         let (observations, _) = tokio::join!(observations, self.standing_cluster(None));

@@ -11,9 +11,12 @@ use crate::backup::LATEST;
 use crate::cluster::own_writes::Effort;
 use crate::cluster::{Cluster, HostNode, Restriction};
 use crate::desired::upgrade::Choice;
+use crate::diagnosis::Details;
 use crate::diagnosis::command::{Command, Source};
-use crate::diagnosis::finding::{Finding, Remedy};
+use crate::diagnosis::finding::{Finding, Severity};
 use crate::diagnosis::kubeadm::{self, is_of_kubeadm};
+use crate::diagnosis::observation::hosts_to_relay;
+use crate::diagnosis::remedy::Remedy;
 use crate::engine::World as _;
 use crate::fleet::TaskError;
 use crate::host::OtherHost;
@@ -176,17 +179,16 @@ pub(super) fn drop_refused(finding: &mut Finding, cluster: &Cluster<'_>, evidenc
     Ok(())
 }
 
-/// The findings that `complete` makes of those of a repair, without the commands that would be refused.
-pub(super) fn advice(
-    cluster: &Cluster<'_>,
-    evidence: &Evidence,
-    complete: impl Fn(Vec<Finding>) -> Vec<Finding>,
-) -> Result<Vec<Finding>, Halt> {
-    let mut of_repair = findings(cluster, evidence)?;
-    without_takeover(cluster, &mut of_repair);
-    let mut findings = complete(of_repair);
+/// The findings with the steps that a user can take now, and without the commands that would be refused.
+pub(super) fn advice(cluster: &Cluster<'_>, evidence: &Evidence, details: &Details) -> Result<Vec<Finding>, Halt> {
+    let mut findings = findings(cluster, evidence, details.clone())?;
+    findings.retain(|finding| finding.severity != Severity::Effect);
+    without_takeover(cluster, &mut findings);
+    for finding in &mut findings {
+        finding.remedies = finding.steps().cloned().collect();
+    }
     if is_of_kubeadm(cluster.inventory) {
-        findings.iter_mut().for_each(|finding| kubeadm::advise(finding, cluster.inventory));
+        kubeadm::advise(&mut findings, cluster.inventory);
     }
     accepted(findings, cluster, evidence)
 }
@@ -196,24 +198,37 @@ fn accepted(mut findings: Vec<Finding>, cluster: &Cluster<'_>, evidence: &Eviden
     Ok(findings)
 }
 
-/// Observes the site, and returns the findings that `complete` makes of those of a repair. `None` if that takes too long.
-pub async fn advise(site: &mut impl Site, complete: impl Fn(Vec<Finding>) -> Vec<Finding>) -> Option<Vec<Finding>> {
-    search(site, true, |cluster, evidence| advice(cluster, evidence, &complete)).await
+/// What a query has already found out about the members of this cluster.
+#[must_use]
+pub fn evidence_of(cluster: &Cluster<'_>, details: &Details) -> Evidence {
+    let mut evidence = Evidence { in_quorum: details.in_quorum.clone(), ..Evidence::default() };
+    evidence
+        .answers
+        .extend(hosts_to_relay(cluster).into_iter().map(|host| (host, None)).chain(details.relayed.clone()));
+    evidence
+        .refusing
+        .extend(details.relayed.iter().filter(|(_, report)| report.is_none()).map(|(host, _)| host.clone()));
+    evidence
+}
+
+/// The diagnosis of the site, with advice that runs. `None` if that takes too long.
+pub async fn advise(site: &mut impl Site, mut known: Evidence, details: &Details) -> Option<Vec<Finding>> {
+    known.needs.hashes = true;
+    search(site, known, |cluster, evidence| advice(cluster, evidence, details)).await
 }
 
 /// These findings without the commands that would be refused. `None` if it takes too long to find that out.
-pub(crate) async fn verify(site: &mut impl Site, findings: &[Finding]) -> Option<Vec<Finding>> {
-    search(site, false, |cluster, evidence| accepted(findings.to_vec(), cluster, evidence)).await
+pub(crate) async fn verify(site: &mut impl Site, known: Evidence, findings: &[Finding]) -> Option<Vec<Finding>> {
+    search(site, known, |cluster, evidence| accepted(findings.to_vec(), cluster, evidence)).await
 }
 
 /// Finds out what `find` asks for, until it has its findings.
 async fn search(
     site: &mut impl Site,
-    hashes: bool,
+    known: Evidence,
     find: impl Fn(&Cluster<'_>, &Evidence) -> Result<Vec<Finding>, Halt>,
 ) -> Option<Vec<Finding>> {
-    let mut evidence = Evidence { effort: Effort::Quick, ..Evidence::default() };
-    evidence.needs.hashes = hashes;
+    let mut evidence = Evidence { effort: Effort::Quick, ..known };
     let search = async {
         loop {
             let found = find(&site.world().observe(None, evidence.needs, None).await.ok()?, &evidence);

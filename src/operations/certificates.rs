@@ -4,7 +4,6 @@
 //! certificates are always of a CA that all others trust, wherever a run was interrupted.
 
 use super::evidence::Halt;
-use super::found_certificates::{is_renewable, is_shut};
 use super::next_pass::{Decision, Remark};
 use super::pass::{Edit, Pass, Step};
 use super::repair::deployed;
@@ -14,6 +13,7 @@ use super::take_over::found;
 use crate::cluster::{Fact, LocalPki};
 use crate::desired::config::{peer_url, peer_url_in};
 use crate::desired::sha256;
+use crate::diagnosis::rules::{expired_certificates_hide_quorum, is_renewable};
 use crate::fleet::TaskError;
 use crate::host::{HostFacts, Installation};
 use crate::inventory::{ClientCertificates, Host, Inventory, without_certificates};
@@ -79,7 +79,7 @@ impl Decision<'_> {
             }
         }
         if *action == Rotate && self.request.dry_run && matches!(self.needs_outage(&members), Ok(true)) {
-            let has_expired = is_shut(self.cluster) || self.cluster.expired_ca().is_some();
+            let has_expired = expired_certificates_hide_quorum(self.cluster) || self.cluster.expired_ca().is_some();
             let then =
                 if has_expired { " They then trust only the new CA, so all clients need new files." } else { "" };
             self.remarks.push(Remark::Note(format!(
@@ -132,7 +132,7 @@ impl Decision<'_> {
         if renews && is_renewable(self.cluster) && !self.has_changed(&ChangePki::RenewFound) {
             return Ok(Some(change_folder(&self.request.inventory, ChangePki::RenewFound)));
         }
-        let is_shut = is_shut(self.cluster) || self.cluster.expired_ca().is_some();
+        let is_shut = expired_certificates_hide_quorum(self.cluster) || self.cluster.expired_ca().is_some();
         let is_refused = matches!(action, CertificateAction::Renew { .. }) && !self.has_changed(&ChangePki::RenewFound);
         if !is_refused && (!is_shut || renews) {
             return self.take_over_rest();
@@ -172,7 +172,7 @@ impl Decision<'_> {
 
     /// Whether only a new CA lets this machine change the member list.
     fn cannot_remove(&self) -> bool {
-        self.is_denied() || is_shut(self.cluster) || self.cluster.expired_ca().is_some()
+        self.is_denied() || expired_certificates_hide_quorum(self.cluster) || self.cluster.expired_ca().is_some()
     }
 
     fn has_changed(&self, change: &ChangePki) -> bool {
@@ -230,7 +230,7 @@ impl Decision<'_> {
     fn rotate(&self, members: Members, stage: Stage, finishes: bool) -> Result<Vec<Pass>, Halt> {
         self.require_every_member(&members)?;
         // No client works with expired certificates, so there is nothing to wait for in between.
-        let has_expired = self.cluster.expired_ca().is_some() || is_shut(self.cluster);
+        let has_expired = self.cluster.expired_ca().is_some() || expired_certificates_hide_quorum(self.cluster);
         let next = match stage {
             Stage::Trust => ChangePki::Enter(Stage::Clients),
             Stage::Clients if finishes || has_expired => ChangePki::Enter(Stage::Switch),
@@ -301,7 +301,7 @@ impl Decision<'_> {
     fn needs_outage(&self, members: &Members) -> Result<bool, Halt> {
         let why = match self.cluster.require_valid_ca() {
             Err(expired) => expired.to_string(),
-            Ok(()) if is_shut(self.cluster) => "their certificates have expired".to_owned(),
+            Ok(()) if expired_certificates_hide_quorum(self.cluster) => "their certificates have expired".to_owned(),
             Ok(()) if self.is_denied() => "they take this machine for no user of etcd".to_owned(),
             Ok(()) if self.are_mute() => "the members run, but no quorum of them answers".to_owned(),
             Ok(()) if self.with_data().map(|facts| facts.unit.ready()).eq([true, true]) => {

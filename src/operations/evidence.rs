@@ -18,9 +18,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// The hint for [`Evidence::unseen_quorum`].
-pub(super) const CHECK_CREDENTIALS: &str = "the data needs no repair; check the password in the inventory's `auth`, and that the PKI folder is the current one";
-
 /// Why no pass can begin now.
 #[derive(Debug)]
 pub enum Halt {
@@ -233,6 +230,16 @@ impl Evidence {
         or_ask(self.hashes.get(&bumped).copied(), || Need::Hash(bumped))
     }
 
+    pub(super) fn in_quorum(&self) -> Result<&[String], Halt> {
+        or_ask(self.in_quorum.as_deref(), || Need::Quorum)
+    }
+
+    /// Drops the answers that a fix may have changed. A member that was silent is not waited for again.
+    pub(super) fn forget_answers(&mut self) {
+        self.in_quorum = None;
+        self.answers.retain(|_, report| report.is_none());
+    }
+
     /// The problem if the members have a quorum that the controller does not see.
     pub(super) fn unseen_quorum(&self, cluster: &Cluster<'_>) -> Result<Option<String>, Halt> {
         let members = cluster.members.as_deref();
@@ -249,7 +256,7 @@ impl Evidence {
         if !ready.any(|(host, _)| members.is_none() || issue(host).is_some_and(|issue| issue.error().is_some())) {
             return Ok(None);
         }
-        let hosts = or_ask(self.in_quorum.as_ref(), || Need::Quorum)?.iter();
+        let hosts = self.in_quorum()?.iter();
         let mut hosts = hosts.filter_map(|name| cluster.inventory.host(name));
         let why = |host: &Host| match members {
             Some(_) => Some(issue(host)?.error()?.to_string()),

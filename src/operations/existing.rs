@@ -1,9 +1,11 @@
 //! Points to the backups of a cluster that has no data, or may have lost it.
 
 use crate::backup::{Backups, Stored};
+use crate::diagnosis::Observation;
+use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::{Command, Source};
-use crate::diagnosis::explain::ClusterView;
-use crate::diagnosis::finding::{Finding, Remedy};
+use crate::diagnosis::finding::Finding;
+use crate::diagnosis::remedy::Remedy;
 use crate::fleet::Fleet;
 use crate::report::{cluster_folder, one_line, state_folder};
 use time::OffsetDateTime;
@@ -39,20 +41,27 @@ pub(super) async fn warning(fleet: &Fleet) -> Option<String> {
     })
 }
 
-/// The notice of `explain`, if the cluster has no quorum or was never written to.
-pub async fn finding(fleet: &Fleet, view: &ClusterView) -> Option<Finding> {
-    let serves = view.health.can_elect();
-    if serves && view.revision != Some(1) {
+/// The notice of `explain`, if no host has data, or the cluster was never written to. A lost quorum has its own choices.
+pub async fn finding(fleet: &Fleet, observation: &Observation<'_>) -> Option<Finding> {
+    let cluster = observation.cluster;
+    let serves = observation.health.as_ref().is_some_and(|health| health.can_elect());
+    let is_empty = if serves {
+        let (probe, _) = cluster.members.as_ref()?.reports().next()?;
+        fleet.member(cluster.inventory.host(&probe.host)?).await.ok()?.revision().await.ok()? == 1
+    } else {
+        !cluster.observed().any(|(_, facts)| facts.has_data())
+    };
+    if !is_empty {
         return None;
     }
     let list = Remedy::Shell(list_command(fleet));
     match search(fleet, OffsetDateTime::now_utc()).await? {
         Ok(backup) => {
-            let cause = if serves { "the cluster is empty, but backups exist" } else { "backups exist" };
             let lead = "if no member has the data any more, restore a backup; that also sets up empty hosts:";
-            let notice = Finding::notice("backups-exist", cause).because([format!("there is {}", backup.summary())]);
+            let notice = Finding::notice(Cause::BackupsExist { is_empty: serves })
+                .because([format!("there is {}", backup.summary())]);
             Some(notice.next([list, Remedy::run(lead, restore(&backup))]))
         }
-        Err(problem) => (!serves).then(|| Finding::notice("backups-unknown", problem).next([list])),
+        Err(problem) => (!serves).then(|| Finding::notice(Cause::BackupsUnknown { error: problem }).next([list])),
     }
 }

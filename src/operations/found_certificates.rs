@@ -5,71 +5,13 @@ use super::next_pass::Decision;
 use super::pass::{Edit, Pass};
 use super::request::Intent;
 use super::restore::refused;
-use super::take_over::is_guessed;
-use crate::cluster::{Cluster, Fact};
-use crate::diagnosis::certificates::expired_adopted;
+use crate::cluster::Cluster;
 use crate::diagnosis::command::{Command, adopt_again};
-use crate::diagnosis::finding::{EXPIRED, Finding, Fix, Remedy};
-use crate::fleet::leaves;
+use crate::diagnosis::finding::Finding;
+use crate::diagnosis::remedy::{Fix, Remedy};
+use crate::diagnosis::rules::key_on_host;
 use crate::inventory::{Host, without_certificates};
 use std::sync::Arc;
-
-const NEW_CA: &str = "loses no data, but restarts all members at once, and all clients need new files";
-
-/// Whether expired certificates of adopted members keep this machine from seeing a quorum.
-pub(super) fn is_shut(cluster: &Cluster<'_>) -> bool {
-    !expired_adopted(cluster).is_empty() && !cluster.members.as_ref().is_some_and(|members| members.has_quorum())
-}
-
-/// The place of a CA key on a host.
-fn key_on_host(cluster: &Cluster<'_>) -> Option<String> {
-    cluster.observed().find_map(|(host, facts)| Some(format!("`{}` on {}", facts.ca_keys.values().next()?, host.name)))
-}
-
-/// Whether the certificates in the members' own files can be signed again.
-pub(super) fn is_renewable(cluster: &Cluster<'_>) -> bool {
-    let has_key = !cluster.inventory.pki.is_without_ca_key() || key_on_host(cluster).is_some();
-    let has_files = cluster.observed().any(|(host, facts)| host.adopted.is_some() && !leaves(host, facts).is_empty());
-    let is_read = !cluster.observed().any(|(host, facts)| is_guessed(host, facts));
-    has_key && has_files && is_read && cluster.expired_ca().is_none() && cluster.local.rotation.is_none()
-}
-
-/// The finding if certificates of adopted members have expired.
-pub(super) fn finding(cluster: &Cluster<'_>) -> Option<Finding> {
-    let expired = expired_adopted(cluster);
-    let names: Vec<&str> = expired.iter().map(|(host, _)| host.name.as_str()).collect();
-    let cause = format!(
-        "restart no member: the certificates of {} have expired, so only open connections work",
-        names.join(", ")
-    );
-    let (ca, supersedes) =
-        (cluster.expired_ca(), cluster.local.pki.as_ref().is_known_and(|pki| cluster.has_other_rotation(pki)));
-    let is_read = |host: &Host| !cluster.node(host).facts().is_known_and(|facts| is_guessed(host, facts));
-    let files = expired.iter().filter(|(host, _)| is_read(host)).map(|(_, file)| file.clone());
-    let finding = Finding::fault(EXPIRED, cause).because(ca.iter().map(ToString::to_string).chain(files));
-    let finding = if let Some(host) = cluster.inventory.hosts.iter().find(|host| !is_read(host)) {
-        let lead = format!("{} did not answer at the adoption; first read which files it uses:", host.name);
-        finding.next([Remedy::text(lead), Remedy::Shell(adopt_again(cluster.inventory, ""))])
-    } else if ca.is_some() {
-        finding.choose(Command::NewCa { supersedes }, NEW_CA)
-    } else {
-        let key = key_on_host(cluster).filter(|_| cluster.inventory.pki.is_without_ca_key());
-        finding
-            .because(key.map(|place| format!("the CA key seems to be {place}; a renewal reads it, and keeps no copy")))
-            .run(is_renewable(cluster).then_some(Fix::RenewFound))
-            .outside("with the CA key elsewhere, renew these files yourself: the members read them without a restart")
-            .choose(Command::NewCa { supersedes }, NEW_CA)
-    };
-    let down = cluster.inventory.hosts.iter().filter_map(|host| match cluster.node(host).facts() {
-        Fact::Known(facts) => {
-            facts.unit.is_down().then(|| format!("the member on {} is down; leave it so until then", host.name))
-        }
-        Fact::Unknown(why) => {
-            Some(format!("{} cannot be reached, and needs a step of its own afterwards: {why}", host.name))
-        }
-    });
-    (!expired.is_empty()).then(|| finding.because(down))
-}
 
 /// Whether the host answers, and lacks the certificates for a member: the files that the inventory names, or any for a new host.
 fn lacks_certificates(cluster: &Cluster<'_>, host: &Host) -> bool {
@@ -89,7 +31,7 @@ fn take_key(cluster: &Cluster<'_>, host: &Host) -> Option<String> {
 }
 
 /// The finding without the remedies that need certificates which nothing can issue.
-pub(super) fn limited(cluster: &Cluster<'_>, mut finding: Finding) -> Finding {
+pub(super) fn drop_fixes_needing_certificates(cluster: &Cluster<'_>, mut finding: Finding) -> Finding {
     let Some(host) = finding.host().and_then(|name| cluster.inventory.host(name)) else { return finding };
     let needs_them = |remedy: &Remedy| matches!(remedy, Remedy::Repair(Fix::RestoreFiles | Fix::Remove | Fix::Rebuild));
     if !finding.remedies.iter().any(needs_them) || !lacks_certificates(cluster, host) || can_issue(cluster, host) {

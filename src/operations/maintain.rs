@@ -2,7 +2,6 @@
 
 use super::evidence::Halt;
 use super::pass::{Pass, Step};
-use super::repair::is_pending;
 use super::request::Request;
 use crate::cluster::gate::{Gate, GateInput, Process, gate};
 use crate::cluster::problem::Problem;
@@ -24,7 +23,7 @@ pub(super) fn maintain(request: &Request, cluster: &Cluster<'_>) -> Result<Pass,
         (host.name.clone(), Process { unit: facts.unit.clone(), stuck: facts.unit.keeps_crashing() })
     });
     let mut inventory = Inventory::clone(&request.inventory);
-    inventory.hosts.retain(|host| !is_pending(cluster, host));
+    inventory.hosts.retain(|host| !cluster.is_pending(host));
     let mut health = health.clone();
     health.members.retain(|member| inventory.host(&member.probe.host).is_some());
     health.problems.retain(|problem| !matches!(problem, Problem::NoMember { host } if inventory.host(host).is_none()));

@@ -38,8 +38,8 @@ mod take_over;
 mod tests;
 mod transitions;
 
-pub use advice::advise;
 pub(crate) use advice::verify;
+pub use advice::{advise, evidence_of};
 pub use evidence::{Evidence, Halt, Need, Origin, Snapshot};
 pub use next_pass::{Next, NextPassFn, Remark, next_pass};
 pub use outcome::{NotStarted, Outcome, Planned};

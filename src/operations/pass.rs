@@ -3,7 +3,7 @@
 use crate::cluster::Restriction;
 use crate::cluster::offer::ClientEffect;
 use crate::cluster::restore::{Action, Restore};
-use crate::diagnosis::finding::Fix;
+use crate::diagnosis::remedy::Fix;
 use crate::inventory::{Host, Inventory, KeyChange};
 use crate::playbook::Playbook;
 use crate::tasks::ChangePki;

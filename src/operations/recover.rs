@@ -1,6 +1,6 @@
 //! The restore of a survivor's data.
 
-use super::evidence::{CHECK_CREDENTIALS, Halt, Origin, Snapshot};
+use super::evidence::{Halt, Origin, Snapshot};
 use super::next_pass::{Decision, Remark};
 use super::repair::own_writes;
 use super::restore::refused;
@@ -10,6 +10,7 @@ use crate::cluster::health::quorum;
 use crate::cluster::left_out::retirement;
 use crate::cluster::own_writes::{OwnWrites, Suspect, Suspicion};
 use crate::cluster::restore::{Action, Restore, Unfinished};
+use crate::diagnosis::remedy::CHECK_CREDENTIALS;
 use crate::diagnosis::survivors::best;
 use crate::fleet::{Survivor, survivors};
 use crate::host::RestoreRecord;

@@ -12,6 +12,7 @@ use super::request::{Intent, Request};
 use super::site::Site;
 use crate::backup::{Backups, Notice, Opened};
 use crate::cluster::health::{ClusterHealth, Verdict};
+use crate::diagnosis::Details;
 use crate::diagnosis::finding::Finding;
 use crate::engine::{Failure, Plan, unless_stopped};
 use crate::fleet::{Depth, Fleet, FleetOptions, TaskError};
@@ -149,7 +150,10 @@ impl<'a> Remote<'a> {
         }
         match fleet.standing_cluster(None).await {
             Ok(health) if health.verdict != Verdict::Healthy && health.reports().next().is_some() => {
-                unless_stopped(self.stop.clone(), advise(self, |findings| findings)).await.flatten().unwrap_or_default()
+                unless_stopped(self.stop.clone(), advise(self, Evidence::default(), &Details::default()))
+                    .await
+                    .flatten()
+                    .unwrap_or_default()
             }
             _ => Vec::new(),
         }

@@ -5,7 +5,6 @@
 use super::evidence::Halt;
 use super::next_pass::{Decision, Remark};
 use super::pass::{Pass, Step};
-use super::repair::is_pending;
 use super::restore::refused;
 use crate::cluster::last_deploy::HostRollback;
 use crate::cluster::offer::{Offer, listeners};
@@ -94,7 +93,7 @@ impl Decision<'_> {
     /// The inventory of the earlier specs. The other members stay as they were deployed, and no host joins.
     fn earlier_inventory(&mut self, members: &[Member<'_>]) -> Inventory {
         let mut inventory = Inventory::clone(&self.request.inventory);
-        inventory.hosts.retain(|host| !is_pending(self.cluster, host) || self.request.limit.contains(&host.name));
+        inventory.hosts.retain(|host| !self.cluster.is_pending(host) || self.request.limit.contains(&host.name));
         for host in &mut inventory.hosts {
             let Ok(facts) = self.cluster.facts.of(&host.name).required() else { continue };
             let member = members.iter().find(|member| member.host.name == host.name);

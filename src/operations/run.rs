@@ -264,6 +264,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
         }
         self.play(pass.clone(), outcome).await?;
         if matches!(pass.step, Step::Repair(..)) && self.may_go_on(&outcome.run) {
+            self.evidence.forget_answers();
             // The next decision is about all hosts, and about what this pass has done to the others.
             self.site.enter(&Scope::of(&self.request.inventory)).await?;
             for host in self.request.inventory.hosts.iter().filter(|_| !outcome.dry) {

@@ -8,6 +8,7 @@ use super::pass::{Pass, Step};
 use super::repair::deployed;
 use super::request::{Data, Intent, TakeOver};
 use super::restore::refused;
+use crate::cluster::adopted::is_guessed;
 use crate::cluster::bootstrap::wal_head;
 use crate::cluster::{Change, Cluster, Restriction};
 use crate::diagnosis::certificates::expired_source;
@@ -312,11 +313,6 @@ impl Decision<'_> {
     pub(super) fn require_rolling(&self) -> Result<(), Halt> {
         self.too_old().map_or(Ok(()), |old| self.require_outage(&old, TakeOver::Rolling))
     }
-}
-
-/// Whether the inventory only guesses the options and the files of the host's member.
-pub(super) fn is_guessed(host: &Host, facts: &HostFacts) -> bool {
-    host.adopted.is_some_and(|adopted| adopted.unread) && facts.has_wal() && facts.installation().is_foreign()
 }
 
 fn require_read(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> Result<(), Halt> {

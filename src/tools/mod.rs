@@ -2,6 +2,7 @@
 
 pub mod adopt;
 mod backups;
+mod diagnosis;
 mod etcdctl;
 mod exec;
 mod host_keys;

@@ -1,26 +1,18 @@
 //! Asks hosts and members for their state, their locks and their records of runs.
 
 use super::hosts::Hosts;
+use crate::cluster::Needs;
 use crate::cluster::health::ClusterHealth;
-use crate::cluster::{Needs, Reach};
 use crate::diagnosis::certificates::{PortReport, served};
 use crate::diagnosis::check::{Report, check};
-use crate::diagnosis::command::Command;
-use crate::diagnosis::explain::{self, ClusterView, Explanation};
-use crate::diagnosis::finding::Finding;
-use crate::diagnosis::slow::{self, Period};
-use crate::diagnosis::{ClusterStatus, assess, gather};
-use crate::fleet::{Depth, Note, TaskError};
+use crate::fleet::{Note, TaskError};
 use crate::host::{LockHolder, RunName};
 use crate::inventory::Host;
-use crate::operations::{Remote, advise, existing, verify};
-use common::boxed;
 use common::error::NewerFormat;
 use futures::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
 use time::OffsetDateTime;
-use tokio::sync::watch;
 
 /// The name of each host, and its answer.
 pub type PerHost<T> = Vec<(String, Result<T, TaskError>)>;
@@ -31,66 +23,9 @@ impl Hosts {
         self.fleet.refresh().await;
     }
 
-    /// `limit` is the time limit for the answer of a host.
-    #[boxed(?Send)]
-    pub async fn status(&self, limit: Duration) -> ClusterStatus {
-        let mut status = gather(&self.fleet, limit, async |findings| verify(&mut self.site(), findings).await).await;
-        if self.inventory().backup.rewind {
-            let reach =
-                self.with_backups(&drop, watch::channel(false).1, async |backups| Ok(backups.reach(limit).await));
-            status.set_reach(reach.await.unwrap_or(Reach::Unknown));
-            for host in &self.inventory().hosts {
-                self.fleet.last_facts(host).await.iter().for_each(|facts| status.check_marks(&host.name, facts));
-            }
-        }
-        status
-    }
-
-    /// The hosts, for a decision that changes nothing.
-    fn site(&self) -> Remote<'static> {
-        Remote::new(self.fleet.clone(), None, &drop, watch::channel(false).1)
-    }
-
     /// The members' own answers. Fails if a certificate is missing or has expired.
     pub async fn members(&self) -> Result<Arc<ClusterHealth>, TaskError> {
         self.fleet.standing_cluster(None).await
-    }
-
-    /// The same with the verdict, for which the hosts are asked, too.
-    #[boxed(?Send)]
-    pub async fn health(&self, limit: Duration) -> Result<Arc<ClusterHealth>, TaskError> {
-        let fleet = &self.fleet;
-        // `--direct` needs no SSH, unless the PKI folder is lost.
-        fleet.standing_access().await?;
-        if fleet.options.direct { fleet.verdict(Depth::Quick).await } else { assess(fleet, limit).await.1 }
-    }
-
-    /// Without a period, only a slowness that is going on is explained.
-    #[boxed(?Send)]
-    pub async fn explain(&self, past: Option<Period>) -> Result<Explanation, TaskError> {
-        let period = past.unwrap_or_else(Period::recent);
-        let view = explain::observe(&self.fleet).await?;
-        let backups = existing::finding(&self.fleet, &view).await;
-        let complete = |advice| {
-            let findings = explain::explain(&ClusterView { advice, ..view.clone() }).findings;
-            findings.into_iter().chain(backups.clone()).collect()
-        };
-        let advised =
-            if view.hosts.iter().any(Result::is_ok) { advise(&mut self.site(), complete).await } else { None };
-        let unchecked = || {
-            let mut findings: Vec<Finding> = complete(Vec::new());
-            for finding in findings.iter_mut().filter(|_| view.has_foreign_members()) {
-                finding.remedies.retain(|remedy| remedy.command().is_none_or(|command| *command == Command::Maintain));
-            }
-            findings
-        };
-        let explanation = Explanation::of(&view, advised.unwrap_or_else(unchecked));
-        let evidence = slow::gather(&self.fleet, &view, period).await;
-        Ok(if past.is_some() {
-            explanation.with_past(&view, evidence)
-        } else {
-            explanation.with_present(&view, &evidence)
-        })
     }
 
     /// Tests whether these hosts can run etcd. `disk` is the duration of the disk measurement.

@@ -2,7 +2,7 @@
 //! passphrase.
 
 use crate::members::node;
-use crate::site::{Inventory, Ran, Site, files_below};
+use crate::site::{Inventory, RELAYED, Ran, Site, files_below};
 use crate::terminal::Terminal;
 use std::fs::{self, File};
 use std::process::Command;
@@ -93,8 +93,8 @@ pub fn each_authentication_method_of_sshd_is_supported() {
     let begun = Instant::now();
     let output = site.command(words).stdin(File::open(site.path("pass")).unwrap()).output().unwrap();
     Ran::new(words, &output, begun.elapsed()).exits(0);
-    site.run("health --pass-command cat<pass").exits(0).says(&["cluster is healthy"]);
-    site.run("health").exits(3).says(&["the server accepts keyboard-interactive"]);
+    site.run("health --pass-command cat<pass").exits(0).says(&["cluster is healthy"]).never_says(&[RELAYED]);
+    site.run("health").exits(0).says(&[RELAYED, "the server accepts keyboard-interactive"]);
     let mut terminal = Terminal::open(&site, "etcd-ha plan --detailed-exitcode --ask-pass -i lab.yaml");
     terminal.wait_for("Password for SSH on the hosts: ", 1);
     terminal.press(&format!("{PASSWORD}\r"));

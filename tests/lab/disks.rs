@@ -73,7 +73,11 @@ fn an_acknowledged_write_survives(site: &Site, members: &Members<'_>) {
     let got = site.lab.exec("node03", &get);
     assert!(!got.status.success(), "a leader without the write: {}", String::from_utf8_lossy(&got.stdout));
     let said = site.run("status");
-    assert!(said.contains("node01: /var/lib/etcd has none of its data, so etcd does not start"), "{}", said.report());
+    assert!(
+        said.contains("node01: the member has lost its data: there is no write-ahead log in /var/lib/etcd"),
+        "{}",
+        said.report()
+    );
     let said = site.run("explain").exits(3);
     assert!(said.contains("leave every data dir as it is") && !said.contains("member remove"), "{}", said.report());
 

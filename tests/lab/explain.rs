@@ -59,7 +59,7 @@ fn certificate(site: &Site, names: &str, from: &str, to: &str) -> String {
 
 pub fn explain_names_the_cause_of_each_fault_and_its_remedy() {
     let site = Site::up(3).with_release();
-    site.run("explain").exits(1).says(&["there are no usable certificates in"]);
+    site.run("explain").exits(3).says(&["cluster lab is not deployed yet", DEPLOY]);
     site.run("deploy").exits(0);
     let ran = site.run("explain").exits(0);
     assert_eq!(ran.stdout, "cluster lab is healthy: 3 of 3 voters; nothing to explain\n");
@@ -191,7 +191,7 @@ pub fn explain_names_the_cause_of_each_fault_and_its_remedy() {
          chown -R etcd:etcd /var/lib/etcd; cat /dev/zero >/var/lib/etcd/fill 2>/dev/null; systemctl start --no-block etcd";
     let _ = site.lab.exec("node03", full);
     wait_for_cause(&site, "node03: the disk with its data is full", "du -xh --max-depth=1 /var/lib/etcd");
-    site.run("status").exits(0).says(&["node03: ", " are free on the disk with its data (/var/lib/etcd)"]);
+    site.run("status").exits(0).says(&["node03: the disk with its data is full", " free at /var/lib/etcd"]);
     heal_and_wait(&site, &Heal::Script("rm /var/lib/etcd/fill"));
 }
 
@@ -221,7 +221,7 @@ fn remove_and_add_member(site: &Site) {
     site.run("deploy").exits(4).says(&[
         "which was removed from cluster",
         "`etcd-ha replace node03`",
-        "node03: the cluster has no member for this host",
+        "node03: the member was removed from the cluster",
         REPAIR,
     ]);
     site.run("replace node03").exits(0).is_healthy(3);

@@ -2,7 +2,7 @@
 
 use crate::deploy::foreign_certificate;
 use crate::members::Members;
-use crate::site::Site;
+use crate::site::{RELAYED, Site};
 use crate::waiting::eventually;
 use common::testing::in_time;
 use serde_json::Value;
@@ -82,12 +82,9 @@ fn health_names_the_cause_of_a_fault(site: &Site, members: &Members<'_>) {
         line.split_once(' ').unwrap().1
     };
     fs::write(site.path("known_hosts"), known.replace(key(2), key(3))).unwrap();
-    site.run("health").exits(3).says(&[
-        &format!(
-            "is unreachable: no result from {url}: ssh: host `node02`: the host key of `{}:22` has changed",
-            site.lab.address(2)
-        ),
-        degraded,
+    site.run("health").exits(0).says(&[
+        &format!("node02: {RELAYED}: the host key of `{}:22` has changed", site.lab.address(2)),
+        "cluster is healthy",
     ]);
     // This needs no SSH tunnel.
     site.run("health --direct").exits(0);

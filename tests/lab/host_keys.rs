@@ -1,7 +1,7 @@
 //! Host keys: `trust` through a jump host, changed keys, certificates and pinned keys.
 
 use crate::members::{Members, node};
-use crate::site::{Inventory, Ran, Site};
+use crate::site::{Inventory, RELAYED, Ran, Site};
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::process::{Command, Stdio};
@@ -124,7 +124,7 @@ pub fn trust_learns_host_keys_through_a_jump_host() {
 
     site.run("plan --detailed-exitcode").exits(10);
     site.run("deploy").exits(0).is_healthy(3);
-    site.run("health").exits(0).says(&["cluster is healthy"]);
+    site.run("health").exits(0).says(&["cluster is healthy"]).never_says(&[RELAYED]);
     // The connections came from the jump host.
     let said = site.lab.read("node02", "journalctl -u ssh --no-pager | grep -F 'Accepted publickey'");
     let from = format!(" from {} ", site.lab.address(1));
@@ -141,7 +141,7 @@ pub fn trust_learns_host_keys_through_a_jump_host() {
         site.run(words).exits(1).says(&[&changed, &new, &place, "ssh-keygen -R"]);
         assert_eq!(hosts.known(), known);
     }
-    site.run("health").exits(3).says(&[&new, "cluster is degraded"]);
+    site.run("health").exits(0).says(&[&new, RELAYED, "cluster is healthy"]);
     site.run("ssh trust").exits(1).says(&["CHANGED: ", "2 of 3 host keys are known"]);
     Members::of(site, 3).assert_healthy();
     // Follow the hint.
@@ -149,7 +149,7 @@ pub fn trust_learns_host_keys_through_a_jump_host() {
     forget.args(["-R", &site.lab.address(2), "-f"]).arg(site.path("known_hosts"));
     assert!(forget.output().unwrap().status.success());
     site.run("ssh trust --yes --limit node02").exits(0).says(&[&new, "2 host keys are known"]);
-    site.run("health").exits(0).says(&["cluster is healthy"]);
+    site.run("health").exits(0).says(&["cluster is healthy"]).never_says(&[RELAYED]);
 }
 
 pub fn certified_and_pinned_host_keys_need_no_known_hosts_line() {

@@ -1,7 +1,7 @@
 //! Logins as a user with sudo, and with shells that print text.
 
 use crate::members::{Members, node};
-use crate::site::Site;
+use crate::site::{RELAYED, Site};
 
 pub fn a_user_with_sudo_and_noisy_shells_can_deploy() {
     let site = Site::up(3);
@@ -28,7 +28,7 @@ pub fn a_user_with_sudo_and_noisy_shells_can_deploy() {
     site.run("deploy").exits(0).never_says(&["noise", "No entry"]).is_healthy(3);
     let members = Members::of(&site, 3);
     members.assert_healthy();
-    site.run("health").exits(0).says(&["cluster is healthy"]);
+    site.run("health").exits(0).says(&["cluster is healthy"]).never_says(&[RELAYED]);
     inventory.settings = "heartbeat-interval: 120".to_owned();
     site.write(&inventory);
     site.run("deploy").exits(0).is_healthy(3);

@@ -91,6 +91,7 @@ mod surroundings;
 mod systems;
 mod takeover;
 mod terminal;
+mod unknown;
 mod unlike;
 mod upgrades;
 mod usage;
@@ -129,6 +130,8 @@ fn main() -> ExitCode {
         combinations::the_advice_leads_any_cluster_and_any_user_to_health,
         repair::repair_leaves_the_pending_changes_of_the_inventory_to_deploy,
         repair::a_join_over_a_slow_link_outlasts_the_health_timeout,
+        unknown::a_host_without_ssh_is_no_fault_of_the_cluster,
+        unknown::a_second_member_that_never_starts_is_named,
         repair::previews_accept_a_stopped_member_without_data,
         repair::the_files_of_a_failed_join_block_no_command,
         combinations::rescue::the_advice_rescues_a_cluster_that_something_else_set_up,

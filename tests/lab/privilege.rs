@@ -1,7 +1,7 @@
 //! sudo and doas with a password.
 
 use crate::members::{Members, node};
-use crate::site::{Inventory, Ran, Site};
+use crate::site::{Inventory, RELAYED, Ran, Site};
 use crate::waiting::{eventually, nothing_left};
 use common::testing::is_timed;
 use etcd_ha::host::{Connection, Password};
@@ -117,7 +117,7 @@ pub fn only_sudo_and_doas_get_the_password() {
     inventory.settings = "heartbeat-interval: 120".to_owned();
     site.write(&inventory);
     with_command(&site, "deploy -v").exits(0).says(&["3 of 3 members"]).never_says(&[PASSWORD]);
-    with_command(&site, "health").exits(0).says(&["cluster is healthy"]).never_says(&[PASSWORD]);
+    with_command(&site, "health").exits(0).says(&["cluster is healthy"]).never_says(&[PASSWORD, RELAYED]);
     with_command(&site, "rollback -v").exits(0).never_says(&[PASSWORD]);
     let json = with_command(&site, "deploy -v -o json").exits(0).never_says(&[PASSWORD]);
     assert!(json.stdout.contains("run_finished"), "{json:?}");

@@ -225,20 +225,23 @@ impl Site {
 
     #[track_caller]
     pub fn wait_until_healthy(&self) {
-        eventually("the cluster is healthy", Duration::from_secs(60), || self.run("health").code == Some(0));
+        eventually("the cluster is healthy, and all hosts have SSH", Duration::from_secs(60), || {
+            let ran = self.run("health");
+            ran.code == Some(0) && !ran.contains(RELAYED)
+        });
     }
 }
 
+/// What `health` says about a host without SSH whose member answers.
+pub const RELAYED: &str = "its member was asked by another route";
+
 /// Adds the inventory, and for commands that change the cluster the option to print each task.
-///
-/// `status` gets a longer timeout: beside other labs, a host can need more than the default 2 s to answer.
 fn with_defaults(words: &str) -> String {
     const OPERATIONS: [&str; 13] = [
         "deploy", "upgrade", "restart", "reboot", "start", "stop", "rollback", "destroy", "playbook", "plan",
         "restore", "recover", "repair",
     ];
     let option = match words.split(' ').next() {
-        Some("status") if !words.contains("--timeout") => " --timeout 20",
         Some(command) if OPERATIONS.contains(&command) && !words.contains("--quiet") => " -v",
         _ => "",
     };

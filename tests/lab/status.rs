@@ -25,7 +25,7 @@ fn row(name: &str, state: &str, drift: &str) -> (String, String, String) {
 pub fn status_shows_the_state_and_drift_of_each_member() {
     let site = Site::up(3).with_release();
     let before = site.manifest(1);
-    site.run("status").exits(3).says(&["cluster lab: the members were not asked", "node01  -     not deployed"]);
+    site.run("status").exits(3).says(&["cluster lab: not deployed yet", "node01  -     not deployed"]);
     assert_eq!(before, site.manifest(1), "it left something behind");
     site.run("deploy").exits(0);
 
@@ -50,7 +50,7 @@ pub fn status_shows_the_state_and_drift_of_each_member() {
     assert_eq!(rows(&drifted)[1], row("node02", "healthy", "options,not_enabled,altered_process"));
     site.run("status")
         .exits(0)
-        .says(&["node02 differs from the inventory: options snapshot-count; the unit is disabled"]);
+        .says(&["node02: it differs from the inventory: options snapshot-count; the unit is disabled"]);
     site.run("deploy").exits(0);
     assert_eq!(rows(&site.run("status -o json").exits(0))[1], row("node02", "healthy", ""));
 
@@ -63,7 +63,7 @@ pub fn status_shows_the_state_and_drift_of_each_member() {
     assert_eq!(states[1..], [row("node02", "stopped", ""), row("node03", "unreachable", "?")]);
     site.run("status").exits(3).says(&[
         "no quorum (2 needed)",
-        "node03: no answer from `",
+        "node03: the host cannot be reached over SSH; no answer from `",
         "hint: `etcd-ha explain -i lab.yaml` says why",
     ]);
     site.lab.run(&["start", "node03"]);

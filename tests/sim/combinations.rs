@@ -16,7 +16,8 @@ use crate::site::Site;
 use crate::trust::onwards;
 use common::error::ExitStatus;
 use etcd_ha::diagnosis::command::Command as Printed;
-use etcd_ha::diagnosis::finding::{Finding, Remedy, Severity};
+use etcd_ha::diagnosis::finding::{Finding, Severity};
+use etcd_ha::diagnosis::remedy::Remedy;
 use etcd_ha::inventory::with_host;
 use etcd_ha::operations::{CertificateAction, Data};
 

@@ -25,6 +25,8 @@
 //! 23. A client loses nothing, and nothing opens without credentials, unless the plan has announced that.
 //! 24. An edit has the outcome that the table of edits states.
 //! 25. After a deploy or a rollback, all members can call each other at the URLs in the member list.
+//! 26. `status`, `explain` and `repair` report the same faults.
+//! 27. No finding contradicts the simulated truth.
 
 use crate::machine::Time;
 use crate::site::Site;

@@ -13,6 +13,7 @@ mod command;
 mod controller;
 mod copies;
 mod dependent;
+mod diagnoses;
 mod edits;
 mod evidence;
 mod facts;
@@ -143,6 +144,11 @@ fn no_history_of_an_outvoted_member_loses_its_writes() {
 #[test]
 fn no_history_of_a_rollback_undoes_more_than_the_last_deploy() {
     check("no_history_of_a_rollback", Runner::run_rollback, |histories| histories.div_ceil(200));
+}
+
+#[test]
+fn no_history_of_two_faults_gets_a_false_diagnosis() {
+    check("no_history_of_two", Runner::run_diagnosis, |histories| histories.div_ceil(25));
 }
 
 /// Each edit is played, unless fewer histories are requested than that takes.

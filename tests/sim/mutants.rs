@@ -14,8 +14,10 @@ use etcd_ha::cluster::own_writes::OwnWrites;
 use etcd_ha::cluster::{Change, Cluster};
 use etcd_ha::desired::Founding;
 use etcd_ha::desired::config::{CLUSTER_ID, value_of};
+use etcd_ha::diagnosis::cause::Cause;
 use etcd_ha::diagnosis::command::Command;
-use etcd_ha::diagnosis::finding::{Finding, Fix, Remedy};
+use etcd_ha::diagnosis::finding::Finding;
+use etcd_ha::diagnosis::remedy::{Fix, Remedy};
 use etcd_ha::fleet::TaskError;
 use etcd_ha::host::HostFacts;
 use etcd_ha::operations::{
@@ -170,6 +172,29 @@ fn wrong_advice_of_a_repair_is_detected() {
             mutant("a repair that offers a recovery too soon", |runner| runner.next_pass = rash, &[17]),
         ],
     );
+}
+
+#[test]
+fn a_wrong_diagnosis_is_detected() {
+    fn without_stopped_members(finding: &mut Finding) {
+        if finding.cause == Cause::Stopped {
+            finding.demote();
+        }
+    }
+    fn slow_ssh_as_lost_quorum(finding: &mut Finding) {
+        if finding.cause == Cause::SlowSsh {
+            *finding = Finding::fault(Cause::NoQuorum { able: 1, voters: 3 });
+        }
+    }
+    for (mutant, invariant) in [(without_stopped_members as fn(&mut Finding), 26), (slow_ssh_as_lost_quorum, 27)] {
+        let violation = search(Runner::run_diagnosis, 1, MAX_HISTORIES, || {
+            let mut runner = Runner::new();
+            runner.print = mutant;
+            runner
+        });
+        let (seed, violation) = violation.expect("no history detected it");
+        assert_eq!(violation.invariant, invariant, "seed {seed}: {violation:?}");
+    }
 }
 
 #[test]

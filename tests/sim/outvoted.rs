@@ -11,7 +11,7 @@ use etcd::client::KeyHash;
 use etcd_ha::cluster::compare::{Answer, Comparison};
 use etcd_ha::cluster::health::{ClusterHealth, Findings};
 use etcd_ha::cluster::own_writes::{Effort, OwnWrites, Sides, Suspect};
-use etcd_ha::diagnosis::finding::Remedy;
+use etcd_ha::diagnosis::remedy::Remedy;
 use etcd_ha::operations::Data;
 
 impl Site {

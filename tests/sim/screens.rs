@@ -3,16 +3,18 @@
 use crate::breakage::all_faults;
 use crate::command::Command;
 use crate::controller::Sim;
-use crate::host_files::Variant;
+use crate::host_files::{Variant, place};
 use crate::runner::Runner;
 use crate::sequence::Sequence;
 use crate::site::Controller;
 use crate::style::{exit_of, steps};
 use common::error::{Error, Explain as _, line};
 use etcd_ha::cluster::Needs;
-use etcd_ha::diagnosis::ClusterStatus;
-use etcd_ha::diagnosis::explain::{ClusterView, Explanation};
+use etcd_ha::diagnosis::explain::Explanation;
+use etcd_ha::diagnosis::observation::{Upkeep, hosts_to_relay};
 use etcd_ha::diagnosis::status::{data, table};
+use etcd_ha::diagnosis::{ClusterStatus, Details, Observation, diagnose};
+use etcd_ha::host::OtherHost;
 use etcd_ha::operations::{NotStarted, Outcome, Pass, Remark, Request, User};
 use etcd_ha::report::{self, Event, Style};
 use std::cell::RefCell;
@@ -64,23 +66,18 @@ impl User for Reader {
 }
 
 impl Sequence<'_> {
-    async fn status_and_explanation(&self) -> (ClusterStatus, Explanation) {
-        self.site.borrow_mut().controller = Controller::default();
+    pub async fn status_and_explanation(&self) -> (ClusterStatus, Explanation) {
+        let findings = self.twin().explain().await;
+        let twin = self.twin();
+        twin.site.borrow_mut().controller = Controller::default();
         let inventory = self.runner.cache.parsed(&self.site.borrow().inventory);
-        let sim = Sim::new(&self.site, &self.runner.cache, &inventory, Variant::Base, 0, &self.shared);
+        let sim = Sim::new(&twin.site, &self.runner.cache, &inventory, Variant::Base, 0, &twin.shared);
         let cluster = sim.state(None, Needs { members: true, ..Needs::default() }, None).await.unwrap();
-        let facts = inventory
-            .hosts
-            .iter()
-            .map(|host| cluster.facts.of(&host.name).required().cloned().map_err(|why| why.to_string()));
-        let status = ClusterStatus::of(
-            &inventory,
-            None,
-            &facts.collect::<Vec<_>>(),
-            &Ok(cluster.members.clone().unwrap()),
-            sim.begun,
-        );
-        (status, Explanation::of(&ClusterView::of(&cluster).unwrap(), self.explain().await))
+        let answer = |host: OtherHost| Some((host.clone(), Some(sim.report_through_others(place(&host.address))?)));
+        let relayed = hosts_to_relay(&cluster).into_iter().filter_map(answer).collect();
+        let details = Details { relayed, upkeep: Some(Upkeep::default()), ..Details::default() };
+        let observation = Observation::new(&cluster, &details);
+        (ClusterStatus::of(&observation, &diagnose(&observation)), Explanation::of(&observation, findings))
     }
 
     /// The notes, the changes and the errors of `repair --dry-run`, and the errors as JSON.
@@ -97,8 +94,13 @@ impl Sequence<'_> {
         for failure in ended.iter().flat_map(|outcome| &outcome.run.failures) {
             text += &format!("error: {}\n{}\n", line(&failure.source), failure.hint().unwrap_or_default());
             let outcome = report::Outcome::Failed { error: line(&failure.source), hint: failure.hint() };
-            let event =
-                Event::TaskFinished { host: failure.host.clone(), task: failure.task.clone(), outcome, seconds: 0.0 };
+            let event = Event::TaskFinished {
+                host: failure.host.clone(),
+                task: failure.task.clone(),
+                outcome,
+                title: None,
+                seconds: 0.0,
+            };
             json += &report::json(&serde_json::to_value(event).unwrap());
         }
         (format!("{text}exit code {}\n", exit_of(&ended).code()), json)
@@ -122,7 +124,7 @@ fn screens(runner: &Runner, size: usize, names: &[&str]) -> Screens {
         sequence.site.borrow_mut().take_backup(&hosts);
         sequence.break_cluster(&faults).await;
         let (status, explanation) = sequence.status_and_explanation().await;
-        let (repair, events) = sequence.preview_repair().await;
+        let (repair, events) = sequence.twin().preview_repair().await;
         screens.text =
             [table::of(&status, false, Style::default(), COLUMNS), explanation.text(COLUMNS, Style::default()), repair];
         screens.json = [report::json(&data::of(&status)), explanation.json(), events];
@@ -146,5 +148,15 @@ fn each_fault_has_its_screens() {
             insta::assert_snapshot!(format!("{name}-text"), page(&text));
             insta::assert_snapshot!(format!("{name}-json"), page(&json));
         });
+    }
+}
+
+#[test]
+fn a_dead_host_and_a_lost_quorum_fit_on_a_small_screen() {
+    for names in [&["power-off"][..], &["power-off", "power-off"]] {
+        for screen in screens(&Runner::new(), 3, names).text {
+            let rows: usize = screen.lines().map(|line| line.len().div_ceil(COLUMNS).max(1)).sum();
+            assert!(rows <= 20, "{rows} rows:\n{screen}");
+        }
     }
 }

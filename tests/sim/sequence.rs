@@ -19,10 +19,10 @@ use common::error::{ExitStatus, Explain as _};
 use etcd_ha::cluster::health::{Verdict, quorum};
 use etcd_ha::cluster::left_out::left_out;
 use etcd_ha::cluster::{Cluster, Needs};
-use etcd_ha::diagnosis::explain::{ClusterView, explain};
+use etcd_ha::diagnosis::Details;
 use etcd_ha::diagnosis::finding::Finding;
 use etcd_ha::inventory::with_version;
-use etcd_ha::operations::{Data, Request, advise};
+use etcd_ha::operations::{Data, Evidence, Request, advise};
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
@@ -87,6 +87,13 @@ impl<'a> Sequence<'a> {
     fn new(runner: &'a Runner, site: Site, clock: Clock, runs: u64) -> Self {
         let (site, shared) = (RefCell::new(site), runner.shared(PATIENCE, clock));
         Self { runner, site, shared, runs: Cell::new(runs), style: Style::Yes }
+    }
+
+    /// A copy of this moment, on which a command can run without an effect on this history.
+    pub fn twin(&self) -> Self {
+        let site = self.site.borrow().without_trace();
+        let clock = Clock::new(site.now);
+        Self::new(self.runner, site, clock, self.runs.get())
     }
 
     fn has_failed(&self) -> bool {
@@ -280,10 +287,8 @@ impl<'a> Sequence<'a> {
         self.site.borrow_mut().controller = Controller::default();
         let inventory = self.runner.cache.parsed(&self.site.borrow().inventory);
         let mut sim = Sim::new(&self.site, &self.runner.cache, &inventory, Variant::Base, 0, &self.shared);
-        let cluster = sim.state(None, Needs { members: true, ..Needs::default() }, None).await;
-        let view = ClusterView::of(&cluster.expect("it needs no host")).expect("the members were asked");
-        let complete = |advice| explain(&ClusterView { advice, ..view.clone() }).findings;
-        let mut findings = advise(&mut sim, complete).await.expect("no simulated host hangs");
+        let mut findings =
+            advise(&mut sim, Evidence::default(), &Details::default()).await.expect("no simulated host hangs");
         findings.iter_mut().for_each(self.runner.print);
         let text = || findings.iter().map(|finding| finding.text("prod.yaml")).collect::<String>();
         self.site.borrow_mut().record(|| format!("EXPLAIN\n{}", text()));

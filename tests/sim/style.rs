@@ -2,7 +2,7 @@
 
 use common::error::{ExitStatus, Explain as _};
 use etcd_ha::cluster::Change;
-use etcd_ha::diagnosis::finding::Fix;
+use etcd_ha::diagnosis::remedy::Fix;
 use etcd_ha::operations::{NotStarted, Outcome, Step};
 use std::collections::BTreeSet;
 

@@ -2,7 +2,7 @@
 
 use super::evidence::Evidence;
 use crate::diagnosis::command::command_line;
-use crate::diagnosis::finding::Remedy;
+use crate::diagnosis::remedy::Remedy;
 use etcd::symptom::Work;
 
 /// Hosts are given by their indexes.

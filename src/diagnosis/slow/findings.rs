@@ -7,7 +7,7 @@ use super::evidence::{Evidence, Logged};
 use super::incidents::{GAP, Incident, incidents};
 use super::span::chains;
 use super::timeline::rfc3339;
-use crate::diagnosis::finding::{Finding, Topic};
+use crate::diagnosis::finding::{Finding, Subject};
 use crate::report::{count, human_bytes, human_seconds, human_span};
 use etcd::symptom::Symptom;
 use std::collections::{BTreeMap, BTreeSet};
@@ -84,13 +84,13 @@ fn finding(evidence: &Evidence, cause: &Cause, incidents: &[Incident<'_>], file:
     };
     let symptoms: Vec<Logged<'_>> = incidents.iter().flat_map(|incident| incident.symptoms.iter().copied()).collect();
     let when = format!("--since {} --until {}", rfc3339(worst.0 - GAP), rfc3339(worst.1.min(worst.0 + 300.0) + GAP));
-    let finding = Finding::notice(kind, headline)
+    let finding = Finding::notice(crate::diagnosis::cause::Cause::Incident { kind, headline })
         .because(incidents.iter().find_map(|incident| incident.suspect.reason.clone()))
         .because(requests(evidence, cause, &symptoms))
         .because(effects(evidence, &symptoms))
         .next(cause.remedies(evidence, file, &when));
     match cause.host() {
-        Some(host) => Finding { topic: Topic::Host, subject: evidence.name(host).to_owned(), ..finding },
+        Some(host) => Finding { subject: Subject::Host(evidence.name(host).to_owned()), ..finding },
         None => finding,
     }
 }

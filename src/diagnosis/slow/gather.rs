@@ -4,8 +4,8 @@ use super::bursts::Bursts;
 use super::counters::Sample;
 use super::evidence::{Evidence, HostEvidence, Run};
 use super::span::Span;
+use crate::cluster::Cluster;
 use crate::cluster::bootstrap::wal_head;
-use crate::diagnosis::explain::{ClusterView, HostView, Unreachable};
 use crate::fleet::{Excerpt, Fleet, Note};
 use crate::host::{HostFacts, HostLayout, Script, with_parameters};
 use crate::inventory::Host;
@@ -59,10 +59,10 @@ fn seconds(time: OffsetDateTime) -> f64 {
     (time - OffsetDateTime::UNIX_EPOCH).as_seconds_f64()
 }
 
-/// Asks the hosts and the members that have answered for the view.
-pub async fn gather(fleet: &Fleet, view: &ClusterView, period: Period) -> Evidence {
-    let hosts = fleet.inventory.hosts.iter().zip(&view.hosts);
-    let answers = join_all(hosts.map(|(host, found)| of_host(fleet, view, host, found, period))).await;
+/// Asks the hosts and the members that have answered already.
+pub async fn gather(fleet: &Fleet, cluster: &Cluster<'_>, period: Period) -> Evidence {
+    let hosts = fleet.inventory.hosts.iter();
+    let answers = join_all(hosts.map(|host| of_host(fleet, cluster, host, period))).await;
     let (hosts, notes): (Vec<HostEvidence>, Vec<Vec<Note>>) = answers.into_iter().unzip();
     let mut runs = runs(notes.concat());
     runs.retain(|run| run.span.meets(period.span));
@@ -72,22 +72,14 @@ pub async fn gather(fleet: &Fleet, view: &ClusterView, period: Period) -> Eviden
     Evidence { period: period.span, heartbeat, ends_now: period.ends_now, hosts, runs }
 }
 
-async fn of_host(
-    fleet: &Fleet,
-    view: &ClusterView,
-    host: &Host,
-    found: &Result<HostView, Unreachable>,
-    period: Period,
-) -> (HostEvidence, Vec<Note>) {
-    let health = view.health.member(&host.name);
-    let listed = || view.health.listed().find(|listed| listed.name == host.name).map(|listed| listed.id);
-    let id = health
-        .and_then(|member| member.id)
-        .or_else(listed)
-        .or_else(|| Some(wal_head(&found.as_ref().ok()?.facts)?.member));
+async fn of_host(fleet: &Fleet, cluster: &Cluster<'_>, host: &Host, period: Period) -> (HostEvidence, Vec<Note>) {
+    let facts = cluster.node(host).facts().required().ok();
+    let health = cluster.members.as_ref().and_then(|members| members.member(&host.name));
+    let listed = || cluster.members.as_ref()?.listed().find(|listed| listed.name == host.name).map(|listed| listed.id);
+    let id = health.and_then(|member| member.id).or_else(listed).or_else(|| Some(wal_head(facts?)?.member));
     let mut evidence =
         HostEvidence { name: host.name.clone(), member: id.map(|id| id.to_string()), ..HostEvidence::default() };
-    let Ok(HostView { facts, .. }) = found else {
+    let Some(facts) = facts else {
         evidence.problems.push("the host does not answer".to_owned());
         return (evidence, Vec::new());
     };

@@ -26,8 +26,8 @@ fn recorded_runs_get_their_causes() {
                 evidence.hosts.iter().all(|host| first.headline().contains(&host.name) == name.contains(&host.name))
             };
             let is_right = match kind.as_str() {
-                "none" => all.iter().all(|finding| finding.kind == "own-run"),
-                kind => all.first().is_some_and(|first| first.kind == kind && names_hosts(first)),
+                "none" => all.iter().all(|finding| finding.cause.kind() == "own-run"),
+                kind => all.first().is_some_and(|first| first.cause.kind() == kind && names_hosts(first)),
             };
             wrong.extend(
                 (!is_right).then(|| format!("{name}: {:?}", all.iter().map(Finding::headline).collect::<Vec<_>>())),
@@ -77,7 +77,11 @@ fn hour(messages: &[Message]) -> Evidence {
 }
 
 fn names(findings: &[Finding]) -> String {
-    findings.iter().map(|finding| format!("{}@{}", finding.kind, finding.subject)).collect::<Vec<_>>().join(" ")
+    findings
+        .iter()
+        .map(|finding| format!("{}@{}", finding.cause.kind(), finding.subject.name()))
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 #[test]

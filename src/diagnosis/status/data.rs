@@ -2,6 +2,8 @@
 
 use crate::cluster::Reach;
 use crate::cluster::health::Verdict;
+use crate::diagnosis::finding::Finding;
+use crate::diagnosis::observation::Quorum;
 use crate::diagnosis::{ClusterStatus, MemberStatus};
 use serde_json::{Value, json};
 use time::OffsetDateTime;
@@ -23,6 +25,8 @@ pub fn of(status: &ClusterStatus) -> Value {
         "voters": status.voters,
         "healthy_members": status.healthy,
         "quorum": status.needed(),
+        "has_quorum": (status.quorum != Quorum::Unknown).then_some(status.quorum == Quorum::Present),
+        "findings": status.findings.iter().map(finding).collect::<Vec<_>>(),
         "leader": status.leader,
         "raft_term": status.term,
         "refused_credentials": status.refused,
@@ -32,6 +36,10 @@ pub fn of(status: &ClusterStatus) -> Value {
         "rewind": status.reach.map(reach),
         "members": status.members.iter().map(|one| member(one, status.at)).collect::<Vec<_>>(),
     })
+}
+
+fn finding(finding: &Finding) -> Value {
+    json!({ "host": finding.host(), "kind": finding.cause.kind(), "fault": finding.is_fault() })
 }
 
 fn reach(reach: Reach) -> Value {

@@ -1,8 +1,9 @@
 //! `etcd-ha status`: one row for each member, and one line for each finding.
 
 pub mod data;
+mod member;
 mod summary;
 pub mod table;
 
-pub(crate) use summary::backups;
-pub use summary::{ClusterStatus, assess, gather};
+pub use member::{MemberState, MemberStatus};
+pub use summary::{ClusterStatus, shows_commands};

@@ -1,27 +1,14 @@
-//! The state of a cluster, member by member. Hosts and members that do not answer are part of it.
+//! The summary of a diagnosis. Hosts and members that do not answer are part of it.
 
-use crate::cluster::health::{ClusterHealth, HealthIssue, Verdict, quorum};
-use crate::cluster::problem::Problem;
-use crate::cluster::restore::LastRestore;
-use crate::cluster::{ExpiredCa, Needs, Reach, endpoints};
-use crate::desired::former::with_former_names;
-use crate::desired::have_expired;
+use super::member::{MemberState, MemberStatus, row, unknown_members};
+use crate::cluster::Reach;
+use crate::cluster::health::{ClusterHealth, Verdict, quorum};
 use crate::diagnosis::backups::BackupStatus;
-use crate::diagnosis::certificates::expired_source;
-use crate::diagnosis::command::Command;
-use crate::diagnosis::drift::drift;
-use crate::diagnosis::finding::Finding;
-use crate::diagnosis::member_status::{Facts, MemberState, MemberStatus, member, unknown_members};
-use crate::diagnosis::unfinished::{left_out_hosts, rotation};
-use crate::fleet::{Depth, Fleet, TaskError};
-use crate::host::{HostFacts, Installation};
-use crate::inventory::{Host, Inventory};
-use common::error::Explain as _;
-use common::error::line;
-use futures::future::join_all;
-use pki::Pki;
-use std::sync::Arc;
-use std::time::Duration;
+use crate::diagnosis::cause::Cause;
+use crate::diagnosis::finding::{Finding, Severity, Subject};
+use crate::diagnosis::observation::{Observation, Quorum};
+use crate::diagnosis::remedy::Remedy;
+use crate::report::{one_line, whole_seconds};
 use time::OffsetDateTime;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,6 +17,7 @@ pub struct ClusterStatus {
     pub cluster: String,
     /// The health of the cluster. `None` if the members were not asked.
     pub verdict: Option<Verdict>,
+    pub quorum: Quorum,
     pub voters: usize,
     /// The number of healthy members.
     pub healthy: usize,
@@ -43,8 +31,12 @@ pub struct ClusterStatus {
     pub term: Option<u64>,
     /// The members in the inventory's order, then those that are not in the inventory.
     pub members: Vec<MemberStatus>,
-    /// Problems of the cluster as a whole, or why the members were not asked.
+    /// The findings, without those that only follow from others.
+    pub findings: Vec<Finding>,
+    /// A line for each finding that neither the headline nor a member's row has.
     pub problems: Vec<String>,
+    /// A line for each finding about a value in the members' rows.
+    pub warnings: Vec<String>,
     /// The credentials of this machine that the members refuse, each with what to do.
     pub refused: Vec<String>,
     /// The members' backups, if the inventory has a schedule.
@@ -57,168 +49,92 @@ pub struct ClusterStatus {
     pub at: OffsetDateTime,
 }
 
-/// Observes all hosts and asks all members at once. `limit` is the time limit for a host's facts after the login. `verify` takes
-/// the commands that would be refused out of findings.
-pub async fn gather(
-    fleet: &Fleet,
-    limit: Duration,
-    verify: impl AsyncFnOnce(&[Finding]) -> Option<Vec<Finding>>,
-) -> ClusterStatus {
-    let (facts, cluster) = assess(fleet, limit).await;
-    let lost = fleet.lost_pki_warning().await;
-    let old = old_folder(fleet).await;
-    let pki =
-        fleet.controller.pki().await.ok().filter(|pki| old.is_none() && (lost.is_none() || pki.rotation().is_some()));
-    let cluster = cluster.map_err(|error| line(&error));
-    let mut status = ClusterStatus::of(&fleet.inventory, pki.as_deref(), &facts, &cluster, OffsetDateTime::now_utc());
-    status.problems.extend(fleet.controller.client_certificate_warnings().await);
-    let clients = pki::Connected::all(&fleet.inventory.pki).unwrap_or_default();
-    let mut served = Inventory::clone(&fleet.inventory);
-    for (host, facts) in served.hosts.iter_mut().zip(&facts) {
-        if let Ok(facts) = facts {
-            *host = with_former_names(host, facts);
+/// Whether `status` prints the commands of this finding, which then have to be checked. `explain` has those of the others.
+#[must_use]
+pub fn shows_commands(finding: &Finding) -> bool {
+    matches!(finding.cause, Cause::Rotation(_) | Cause::LeftOut { .. } | Cause::UnitRewritten)
+}
+
+fn is_about_value_in_row(cause: &Cause) -> bool {
+    matches!(
+        cause,
+        Cause::Drift(_)
+            | Cause::CertificateEnds { .. }
+            | Cause::LittleSpace
+            | Cause::DiskFull
+            | Cause::NearQuota(_)
+            | Cause::MixedVersions
+            | Cause::NewerVersion
+            | Cause::NotEnabled
+            | Cause::RolledBack
+    )
+}
+
+/// The finding in one line. A notice has its steps, since the user has no reason to run `explain`.
+fn line(finding: &Finding, file: &str) -> String {
+    let mut parts = vec![finding.headline()];
+    parts.extend(finding.evidence.first().map(|text| one_line(text)));
+    for step in finding.steps() {
+        match (step, step.command()) {
+            (_, Some(command)) if shows_commands(finding) => parts.push(format!("next is `{}`", command.line(file))),
+            (Remedy::Outside(text), _) if !finding.is_fault() => parts.push(text.trim_end_matches(':').to_owned()),
+            (Remedy::Shell(line), _) if !finding.is_fault() => parts.push(format!("`{line}`")),
+            _ => {}
         }
     }
-    status.problems.extend(endpoints::warnings(&clients, &served));
-    status.rotation = pki::Stage::read(&fleet.inventory.pki).ok().flatten();
-    let mut unfinished = left_out_hosts(&fleet.inventory, facts.iter().flatten().map(AsRef::as_ref));
-    unfinished.extend(status.rotation.map(rotation));
-    if !unfinished.is_empty() {
-        let verified = verify(&unfinished).await;
-        let lines = verified.iter().flatten().map(|finding| finding.lines(&fleet.inventory.shell_path()).join("; "));
-        status.problems.extend(lines.chain(unfinished.iter().filter(|_| verified.is_none()).map(Finding::headline)));
-    }
-    status.problems.extend(old.or(lost.filter(|_| status.rotation.is_none())));
-    status.problems.extend(fleet.inventory.hosts.iter().zip(&facts).find_map(|(host, facts)| {
-        let expired = ExpiredCa::on(host, facts.as_deref().ok()?, status.at)?;
-        Some(format!("{expired}; {}", expired.hint()?))
-    }));
-    if fleet.inventory.pki.is_without_ca_key() {
-        status.problems.extend(pki.iter().flat_map(|pki| pki.warnings()).cloned());
-    }
-    status.problems.extend(fleet.inventory.hosts.iter().zip(&facts).find_map(|(host, facts)| {
-        is_foreign(facts.as_deref().ok()?)
-            .then(|| format!("{} has an etcd that etcd-ha did not set up; {ADOPT}", host.name))
-    }));
-    status
-}
-
-/// A sentence for the user if someone has changed the members' CA with another copy of the PKI folder.
-async fn old_folder(fleet: &Fleet) -> Option<String> {
-    let cluster = fleet.known(Needs::default()).await.ok()?;
-    let pki = cluster.unfit_folder().filter(|pki| !pki.new_ca && pki.last_change.is_some())?;
-    let (folder, since) = (fleet.inventory.pki.dir.display(), pki.since());
-    let lacks = if cluster.has_other_rotation(pki) { "the rotation that is under way" } else { "the cluster's CA" };
-    Some(format!("`{folder}` lacks {lacks}{since}; get the current folder"))
-}
-
-/// What to do about an etcd that others have set up.
-pub(crate) const ADOPT: &str = "`etcd-ha adopt` writes an inventory for it";
-
-/// Whether an etcd runs in the member's place that is neither ours nor adopted.
-pub(crate) fn is_foreign(facts: &HostFacts) -> bool {
-    let has_unit = facts.unit.ready() && facts.running_generation().is_none();
-    let has_ports = facts.other_etcd.is_some() && !facts.listening.is_empty();
-    !facts.installation().is_foreign() && facts.environment.is_none() && (has_unit || has_ports)
-}
-
-/// The facts about the hosts, and the verdict that follows from them and from the members' answers.
-pub async fn assess(fleet: &Fleet, limit: Duration) -> (Vec<Facts>, Result<Arc<ClusterHealth>, TaskError>) {
-    let facts = join_all(fleet.inventory.hosts.iter().map(|host| facts(fleet, host, limit)));
-    let (facts, _) = tokio::join!(facts, fleet.standing_cluster(None));
-    (facts, fleet.verdict(Depth::Quick).await)
-}
-
-async fn facts(fleet: &Fleet, host: &Host, limit: Duration) -> Facts {
-    fleet.connection(host).await.map_err(|error| line(&error))?;
-    match tokio::time::timeout(limit, fleet.facts(host)).await {
-        Ok(facts) => facts.map_err(|error| line(&error)),
-        Err(_) => {
-            Err(format!("host `{}` accepted the login, but did not answer within {} s", host.name, limit.as_secs()))
-        }
-    }
-}
-
-/// The state of the members' backups, if the inventory has a schedule.
-pub(crate) fn backups<'a>(
-    inventory: &Inventory,
-    hosts: impl Iterator<Item = (&'a Host, &'a HostFacts)>,
-    at: OffsetDateTime,
-) -> Option<BackupStatus> {
-    let timers: Vec<_> = hosts.map(|(host, facts)| (host.name.as_str(), facts.backup_timer.as_ref())).collect();
-    inventory.backup.schedule.as_ref().map(|_| BackupStatus::of(&timers, at.unix_timestamp()))
+    parts.join("; ")
 }
 
 impl ClusterStatus {
-    /// Combines the facts about the hosts, in the inventory's order, with the answers of the members.
     #[must_use]
-    pub fn of(
-        inventory: &Inventory,
-        pki: Option<&Pki>,
-        hosts: &[Facts],
-        cluster: &Result<Arc<ClusterHealth>, String>,
-        at: OffsetDateTime,
-    ) -> Self {
-        let health = cluster.as_deref().ok();
-        let status = |(host, facts): (&Host, &Facts)| {
-            let drift = facts.as_deref().ok().map(|facts| drift(inventory, host, pki, facts));
-            MemberStatus { drift, ..member(host, facts, health) }
-        };
-        let mut members: Vec<MemberStatus> = inventory.hosts.iter().zip(hosts).map(status).collect();
+    pub fn of(observation: &Observation<'_>, findings: &[Finding]) -> Self {
+        let cluster = observation.cluster;
+        let health = observation.health.as_deref();
+        let mut others = findings.to_vec();
+        let mut members: Vec<MemberStatus> =
+            cluster.inventory.hosts.iter().map(|host| row(observation, host, &mut others)).collect();
         members.extend(health.into_iter().flat_map(unknown_members));
-        let mut problems: Vec<String> = match cluster {
-            // Unknown and missing members have rows of their own.
-            Ok(health) => health
-                .problems
-                .iter()
-                .filter(|problem| !matches!(problem, Problem::UnknownMember { .. } | Problem::NoMember { .. }))
-                .map(ToString::to_string)
-                .chain(health.not_compared.iter().cloned())
-                .collect(),
-            Err(why) => vec![format!("the members were not asked: {why}")],
-        };
-        // Otherwise its row says why.
-        let is_healthy = |(member, _): &(&MemberStatus, &Facts)| member.state == MemberState::Healthy;
-        problems.extend(members.iter().zip(hosts).filter(is_healthy).filter_map(|(_, facts)| facts.clone().err()));
-        let restore = LastRestore::on(hosts.iter().flatten().map(AsRef::as_ref)).and_then(|last| last.unfinished());
-        problems.extend(restore.map(|restore| restore.to_string()));
-        let observed =
-            inventory.hosts.iter().zip(hosts).filter_map(|(host, facts)| Some((host, facts.as_deref().ok()?)));
-        let file = inventory.shell_path();
-        for (host, facts) in observed.clone() {
-            if facts.installation() == Installation::Rewritten {
-                problems.push(format!(
-                    "{}; `{}` corrects that",
-                    Finding::of_rewritten(host).headline(),
-                    Command::Repair.line(&file)
-                ));
-            } else if let Some(path) = expired_source(host, facts, at).filter(|_| have_expired(facts, at)) {
-                problems.push(format!(
-                    "restart no member: `{path}` on {} has expired; `etcd-ha explain` says what to do",
-                    host.name
-                ));
-            }
-        }
-        let backups = backups(inventory, observed, at);
-        problems.extend(backups.iter().flat_map(|backups| backups.problems.clone()));
         let leader = health.and_then(ClusterHealth::leader);
-        let terms = members.iter().filter_map(|member| Some(member.report.as_ref()?.status.term));
-        Self {
-            cluster: inventory.cluster.clone(),
+        let mut status = Self {
+            cluster: cluster.inventory.cluster.clone(),
             verdict: health.map(|health| health.verdict),
-            voters: health.map_or(inventory.hosts.len(), ClusterHealth::voters),
+            quorum: observation.quorum(),
+            voters: health.map_or(cluster.inventory.hosts.len(), ClusterHealth::voters),
             healthy: health.map_or(0, ClusterHealth::healthy),
             serving: health.map_or(0, ClusterHealth::serving),
             alarm: health.and_then(ClusterHealth::refuses_writes).map(str::to_owned),
             leader: members.iter().find(|member| leader.is_some() && member.id == leader).map(|one| one.name.clone()),
-            term: terms.max(),
-            backups,
-            reach: None,
+            term: members.iter().filter_map(|member| Some(member.report.as_ref()?.status.term)).max(),
             members,
-            problems,
+            findings: findings.iter().filter(|finding| finding.severity != Severity::Effect).cloned().collect(),
+            problems: Vec::new(),
+            warnings: Vec::new(),
             refused: health.map(ClusterHealth::refusal_lines).unwrap_or_default(),
-            rotation: None,
-            at,
+            backups: BackupStatus::of_cluster(cluster),
+            reach: observation.details.upkeep.as_ref().and_then(|upkeep| upkeep.reach),
+            rotation: cluster.local.rotation,
+            at: cluster.local.begun,
+        };
+        let file = cluster.inventory.shell_path();
+        for finding in others.iter().filter(|finding| finding.severity != Severity::Effect) {
+            status.add_line(finding, &file);
+        }
+        status
+    }
+
+    fn add_line(&mut self, finding: &Finding, file: &str) {
+        let cause = &finding.cause;
+        let is_in_headline = cause.is_of_quorum()
+            || matches!(cause, Cause::Credentials { .. } | Cause::NotDeployed | Cause::NoHostReached { .. });
+        if is_in_headline || matches!(finding.subject, Subject::Outsider(_)) {
+            return;
+        }
+        if *cause == Cause::BackupsFail {
+            self.problems.extend(self.backups.iter().flat_map(|backups| backups.problems.clone()));
+        } else if is_about_value_in_row(cause) {
+            self.warnings.push(line(finding, file));
+        } else {
+            self.problems.push(line(finding, file));
         }
     }
 
@@ -228,42 +144,60 @@ impl ClusterStatus {
         quorum(self.voters)
     }
 
-    /// Whether the members that do not answer may serve all the same.
-    fn may_have_quorum(&self) -> bool {
-        // A member that answers, but serves no read, shows that the quorum is lost.
-        let is_open = self.serving > 0 || self.members.iter().all(|member| member.report.is_none());
-        let may_serve = |member: &&MemberStatus| match member.state {
-            // Its open connections may still work.
-            _ if member.is_shut(self.at) => true,
-            MemberState::Unreachable | MemberState::Unhealthy(HealthIssue::Unreachable(_)) => is_open,
-            _ => false,
-        };
-        self.members.iter().filter(may_serve).count() + self.serving >= self.needed()
+    #[must_use]
+    pub fn is_not_deployed(&self) -> bool {
+        self.findings.iter().any(|finding| finding.cause == Cause::NotDeployed)
     }
 
     /// The headline: `cluster prod: healthy, 3 of 3 voters, tolerates 1 failure`.
     #[must_use]
     pub fn head(&self) -> String {
         let Self { cluster, serving, voters, .. } = self;
+        if self.is_not_deployed() {
+            return format!("cluster {cluster}: not deployed yet");
+        }
         let verdict = match self.verdict {
             Some(Verdict::Healthy) => "healthy",
             Some(Verdict::Degraded) => "degraded",
             Some(Verdict::Unhealthy) => "unhealthy",
             None => return format!("cluster {cluster}: the members were not asked"),
         };
-        let spare = match serving.checked_sub(self.needed()) {
-            None if self.may_have_quorum() => "the quorum is unknown".to_owned(),
-            None => format!("no quorum ({} needed)", self.needed()),
-            Some(0) => "tolerates no failure".to_owned(),
-            Some(1) => "tolerates 1 failure".to_owned(),
-            Some(more) => format!("tolerates {more} failures"),
+        if self.quorum == Quorum::Unknown && self.members.iter().all(|member| member.report.is_none()) {
+            return format!("cluster {cluster}: no member answers, the quorum is unknown");
+        }
+        let spare = match (self.quorum, serving.checked_sub(self.needed())) {
+            (Quorum::Unknown, _) => "the quorum is unknown".to_owned(),
+            (Quorum::Lost, _) => format!("no quorum ({} needed)", self.needed()),
+            (Quorum::Present, None) => "but a read proves a quorum".to_owned(),
+            (Quorum::Present, Some(0)) => "tolerates no failure".to_owned(),
+            (Quorum::Present, Some(1)) => "tolerates 1 failure".to_owned(),
+            (Quorum::Present, Some(more)) => format!("tolerates {more} failures"),
         };
+        let mut head = format!("cluster {cluster}: {verdict}, {serving} of {voters} voters, {spare}");
         // Without a quorum, an isolated member may still report itself as the leader.
-        let leader = self.leader.as_ref().filter(|_| *serving >= self.needed());
-        let leader = leader.map(|leader| format!("; leader {leader}")).unwrap_or_default();
+        if self.quorum == Quorum::Present
+            && let Some(leader) = &self.leader
+        {
+            head += &format!("; leader {leader}");
+        }
         let hosts = self.members.iter().filter(|member| member.state != MemberState::NotInInventory).count();
-        let hosts = if hosts == *voters { String::new() } else { format!("; the inventory has {hosts} hosts") };
-        let full = self.alarm.as_ref().map(|alarm| format!("; WRITES ARE REFUSED ({alarm})")).unwrap_or_default();
-        format!("cluster {cluster}: {verdict}, {serving} of {voters} voters, {spare}{leader}{hosts}{full}")
+        if hosts != *voters {
+            head += &format!("; the inventory has {}", crate::report::count(hosts, "host"));
+        }
+        head.extend(self.alarm.iter().map(|alarm| format!("; WRITES ARE REFUSED ({alarm})")));
+        head
+    }
+
+    /// `a rewind reaches back 5 h 12 min`
+    #[must_use]
+    pub fn reach_line(&self) -> Option<String> {
+        Some(match self.reach? {
+            Reach::Creation => "a rewind reaches back to the creation of the cluster".to_owned(),
+            Reach::Backup(taken) => {
+                format!("a rewind reaches back {}", whole_seconds((self.at - taken).as_seconds_f64().max(0.0)))
+            }
+            Reach::Unknown => "how far a rewind reaches is not known; `etcd-ha backup timeline` finds out".to_owned(),
+            Reach::Nothing => return None,
+        })
     }
 }

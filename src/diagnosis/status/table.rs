@@ -1,14 +1,11 @@
 //! The status as a table, followed by a line for each problem.
 
 use crate::cluster::health::{HealthIssue, Verdict};
-use crate::cluster::space::has_room;
+use crate::diagnosis::certificates::EXPIRES_SOON;
 use crate::diagnosis::{BackupStatus, ClusterStatus, MemberState, MemberStatus};
 use crate::report::{Style, human_seconds, table, visible, without_host, wrap};
 use etcd::client::Status;
 use time::OffsetDateTime;
-
-/// Certificates that expire within this number of days are reported. `deploy` renews them in the same period.
-const EXPIRES_SOON: i64 = 30;
 
 /// Less free space is reported, because a member preallocates files of 64 MB.
 const LOW_SPACE: u64 = 64 << 20;
@@ -216,49 +213,22 @@ pub fn has_warnings(status: &ClusterStatus) -> bool {
 
 /// One line per problem.
 fn notes(status: &ClusterStatus) -> Vec<String> {
-    let mut notes: Vec<String> = status.problems.clone();
+    let mut notes: Vec<String> = status.problems.iter().map(|problem| visible(problem)).collect();
     for member in &status.members {
         let name = name(member);
         if let Some(cause) = &member.cause {
             notes.push(format!("{name}: {}", without_host(&name, cause).replace('\n', " ")));
         }
-        if let Some((free, mount)) = &member.free
-            && *free < LOW_SPACE
-        {
-            notes.push(format!("{name}: {} are free on the disk with its data ({})", bytes(*free), visible(mount)));
-        }
-        if let Some((certificate, end)) = &member.ends
-            && (*end - status.at).whole_days() < EXPIRES_SOON
-        {
-            let when = if *end < status.at { "expired" } else { "ends" };
-            notes.push(format!("{name}: its {certificate} certificate {when} on {}", end.date()));
-        }
-        let drift = member.drift.iter().flatten().filter(|one| !one.is_not_deployed());
-        let differences: Vec<String> = drift.map(|one| visible(&one.message)).collect();
-        if !differences.is_empty() {
-            notes.push(format!("{name} differs from the inventory: {}", differences.join("; ")));
-        }
     }
-    notes.extend(filling(status));
+    notes.extend(status.warnings.iter().map(|warning| visible(warning)));
     notes
-}
-
-/// One line for all databases that have reached 80 % of their quota.
-fn filling(status: &ClusterStatus) -> Option<String> {
-    let share = |member: &MemberStatus| {
-        let size = member.report.as_ref()?.status.db_size;
-        let percent = (u128::from(size) * 100).checked_div(member.quota.into())?;
-        (!has_room(size, member.quota)).then(|| format!("{} ({} %)", name(member), percent.max(80)))
-    };
-    let members: Vec<String> = status.members.iter().filter_map(share).collect();
-    let advice = "`etcd-ha usage` shows what fills it";
-    (!members.is_empty()).then(|| format!("the database is near or at its quota on {}; {advice}", members.join(", ")))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::diagnosis::Drift;
+    use crate::diagnosis::observation::Quorum;
     use crate::report::width;
     use etcd::client::Report;
     use etcd::identity::{ClusterId, MemberId};
@@ -313,6 +283,9 @@ mod tests {
     fn healthy() -> ClusterStatus {
         ClusterStatus {
             backups: None,
+            quorum: Quorum::Present,
+            findings: Vec::new(),
+            warnings: Vec::new(),
             reach: None,
             rotation: None,
             refused: Vec::new(),
@@ -330,22 +303,11 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_database_at_80_percent_of_its_quota_is_a_warning() {
-        let line = "the database is near or at its quota on node01 (80 %), node03 (104 %); `etcd-ha usage` shows what fills it";
-        for (sizes, want) in [([79, 79, 79], vec![]), ([80, 79, 104], vec![line])] {
-            let mut status = healthy();
-            for (member, size) in status.members.iter_mut().zip(sizes) {
-                (member.report.as_mut().unwrap().status.db_size, member.quota) = (size << 20, 100 << 20);
-            }
-            assert_eq!(notes(&status), want);
-            assert_eq!(has_warnings(&status), !want.is_empty());
-        }
-    }
-
     fn unhealthy() -> ClusterStatus {
         let mut status = ClusterStatus {
             verdict: Some(Verdict::Unhealthy),
+            quorum: Quorum::Unknown,
+            warnings: vec!["node02: its server certificate ends on 2026-11-30".into()],
             healthy: 1,
             serving: 1,
             alarm: Some("NOSPACE".into()),
@@ -402,8 +364,6 @@ node03  voter   NOSPACE      3.5.16   24K of 2G  expired  no
 
 node01: no answer from `10.19.0.55:22` within 2 s
 node02: its server certificate ends on 2026-11-30
-node02 differs from the inventory: options heartbeat-interval
-node03: its server certificate expired on 2026-11-25
 "
         );
         let narrow = of(&unhealthy(), false, Style::default(), 40);

@@ -1,19 +1,9 @@
 //! The cluster as it was deployed. A repair leaves the inventory's other changes to `deploy`.
 
-use crate::cluster::{Cluster, Fact};
+use crate::cluster::Cluster;
 use crate::desired::deployed::as_deployed;
 use crate::host::HostFacts;
 use crate::inventory::{Host, Inventory, MemberSpec};
-
-/// Whether the host is only waiting for a `deploy`: the cluster has no member for it, and it was never set up, or has left on request.
-pub(in crate::operations) fn is_pending(cluster: &Cluster<'_>, host: &Host) -> bool {
-    let node = cluster.node(host);
-    let is_unused = |facts: &HostFacts| {
-        let is_blank = facts.active.is_none() && facts.releases.is_empty() && !facts.installation().is_foreign();
-        !facts.has_wal() && (is_blank || !facts.successors.is_empty())
-    };
-    node.listed() == Fact::Known(None) && node.facts().is_unknown_or(is_unused)
-}
 
 /// The inventory without pending hosts, with the hosts as they were deployed, and with the version of the host `of` or else
 /// the cluster's.
@@ -26,7 +16,7 @@ pub(in crate::operations) fn deployed(cluster: &Cluster<'_>, of: Option<&str>) -
     let has_found = cluster.observed().any(|(_, facts)| facts.installation().is_foreign());
     let version = version.filter(|version| !has_found || etcd::version::supported(version).is_ok());
     let mut inventory = cluster.inventory.at(version.unwrap_or_else(|| cluster.inventory.version.clone()));
-    inventory.hosts.retain(|host| !is_pending(cluster, host) || of == Some(&host.name));
+    inventory.hosts.retain(|host| !cluster.is_pending(host) || of == Some(&host.name));
     with_deployed_hosts(cluster, inventory, None)
 }
 

@@ -1,9 +1,12 @@
 //! Decides the next pass of a repair. Each remedy is tried once per host and run, so a repair ends.
 
-use super::deployed::{deployed, is_pending};
-use super::findings::{findings, needs_takeover, without_takeover};
+use super::deployed::deployed;
+use super::findings::{blocks_success, findings, needs_takeover, without_takeover};
+use crate::diagnosis::Details;
+use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::Command;
-use crate::diagnosis::finding::{Finding, Fix, Remedy};
+use crate::diagnosis::finding::{Finding, Severity};
+use crate::diagnosis::remedy::{Fix, Remedy};
 use crate::fleet::TaskError;
 use crate::inventory::Host;
 use crate::operations::advice::drop_refused;
@@ -21,7 +24,9 @@ use std::sync::Arc;
 
 impl Decision<'_> {
     pub(in crate::operations) fn repair(&mut self) -> Result<Pass, Halt> {
-        let mut findings = findings(self.cluster, self.evidence)?;
+        let mut findings = findings(self.cluster, self.evidence, Details::default())?;
+        findings
+            .retain(|finding| finding.is_fault() || finding.fix().is_some() || blocks_success(self.cluster, finding));
         let is_blocked = self.leave_takeover_to_user(&mut findings)?;
         for finding in findings.iter_mut().filter(|finding| finding.fix().is_none()) {
             // The check of `repair` as a command would lead here again.
@@ -29,37 +34,20 @@ impl Decision<'_> {
                 drop_refused(finding, self.cluster, self.evidence)?;
             }
         }
-        let text = |finding: &Finding| finding.text(&self.cluster.inventory.shell_path());
+        let shown = findings.iter().filter(|finding| finding.severity != Severity::Effect);
+        let texts: Vec<String> = shown.map(|finding| finding.text(&self.cluster.inventory.shell_path())).collect();
         let Some(fix) = findings.iter().filter_map(Finding::fix).min() else {
-            if findings.is_empty() {
-                if let Some(pass) = self.take_over_rest()? {
-                    return Ok(pass);
-                }
-                let pending = self.cluster.inventory.hosts.iter().filter(|host| is_pending(self.cluster, host));
-                let warning = |host: &Host| format!("`{}` is not a member; `etcd-ha deploy` adds it", host.name);
-                self.remarks.extend(pending.map(warning).map(Remark::Warning));
-                return Ok(Pass::new(
-                    Step::Play,
-                    Playbook::built_in("health")?,
-                    &Arc::new(deployed(self.cluster, None)),
-                ));
+            if findings.iter().any(|finding| blocks_success(self.cluster, finding)) {
+                return Err(self.leave_rest_to_user(&findings, &texts.concat(), is_blocked));
             }
-            let advice: String = findings.iter().map(text).collect();
-            let hint = format!(
-                "`repair` does nothing that could lose data. Choose a step, then run it again:\n{}",
-                advice.trim_end()
-            );
-            if is_blocked && self.evidence.done.is_empty() {
-                return Err(self.not_taken_over(hint));
-            }
-            return Err(Halt::Refused(TaskError::problem(
-                ExitStatus::Unhealthy,
-                "the cluster is not healthy yet: take one of the steps below",
-                hint,
-            )));
+            self.remarks.extend(texts.into_iter().map(Remark::Note));
+            return self.last_pass(&findings);
         };
-        self.remarks.extend(findings.iter().map(text).map(Remark::Note));
-        let subjects = findings.into_iter().filter(|finding| finding.fix() == Some(fix)).map(|finding| finding.subject);
+        self.remarks.extend(texts.into_iter().map(Remark::Note));
+        let subjects = findings
+            .iter()
+            .filter(|finding| finding.fix() == Some(fix))
+            .map(|finding| finding.subject.name().to_owned());
         let pass = self.pass_for(fix, subjects.collect())?;
         if matches!(fix, Fix::RestoreFiles | Fix::Revoke | Fix::Remove | Fix::Rebuild) {
             self.require_rolling()?;
@@ -68,6 +56,38 @@ impl Decision<'_> {
             self.require_takeover(&hosts)?;
         }
         Ok(pass)
+    }
+
+    /// The pass that follows the last fix.
+    fn last_pass(&mut self, findings: &[Finding]) -> Result<Pass, Halt> {
+        if let Some(pass) = self.take_over_rest()? {
+            return Ok(pass);
+        }
+        if !findings.iter().any(|finding| matches!(finding.cause, Cause::OldInventory { .. })) {
+            let pending = self.cluster.inventory.hosts.iter().filter(|host| self.cluster.is_pending(host));
+            let warning = |host: &Host| format!("`{}` is not a member; `etcd-ha deploy` adds it", host.name);
+            self.remarks.extend(pending.map(warning).map(Remark::Warning));
+        }
+        Ok(Pass::new(Step::Play, Playbook::built_in("health")?, &Arc::new(deployed(self.cluster, None))))
+    }
+
+    /// The end of a repair that has no fix for these findings.
+    fn leave_rest_to_user(&self, findings: &[Finding], advice: &str, lacks_takeover: bool) -> Halt {
+        let hint = format!("`repair` risks no data. Choose a step, then run it again:\n{}", advice.trim_end());
+        if lacks_takeover && self.evidence.done.is_empty() {
+            return self.not_taken_over(hint);
+        }
+        let is_of_cluster = |finding: &Finding| {
+            let is_of_controller =
+                matches!(finding.cause, Cause::Credentials { .. } | Cause::NoCredentials | Cause::NoHostReached { .. });
+            finding.is_fault() && !is_of_controller
+        };
+        let problem = if findings.iter().any(is_of_cluster) {
+            "the cluster is not healthy yet: take one of the steps below"
+        } else {
+            "the repair cannot go on from this machine: take one of the steps below"
+        };
+        Halt::Refused(TaskError::problem(ExitStatus::Unhealthy, problem, hint))
     }
 
     /// Turns the remedies that need a takeover into choices, unless the user agrees to one. Returns whether nothing else would help.

@@ -1,13 +1,15 @@
 //! Which members may have writes that the others lack, and the user's choices then.
 
-use super::quorum::silent;
+use super::choices::silent;
 use crate::cluster::bootstrap::strays::{live_cluster, strays};
 use crate::cluster::bootstrap::wal_head;
 use crate::cluster::health::{MemberHealth, quorum};
 use crate::cluster::own_writes::{OwnWrites, Suspect, Suspicion};
 use crate::cluster::{Cluster, HostNode, MemberState};
+use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::{Command, Source};
-use crate::diagnosis::finding::{Finding, Fix, OWN_WRITES, Remedy};
+use crate::diagnosis::finding::Finding;
+use crate::diagnosis::remedy::{Fix, Remedy};
 use crate::host::Installation;
 use crate::inventory::Host;
 use crate::operations::evidence::{Evidence, Halt};
@@ -123,7 +125,7 @@ pub(in crate::operations) fn dispute(
     host: &Host,
 ) -> Result<Option<Finding>, Halt> {
     let name = &host.name;
-    let mut finding = Finding::fault(OWN_WRITES, "its data may have writes that the other members lack").on(host);
+    let mut finding = Finding::of(host, Cause::OwnWrites);
     let has_quorum = cluster.members.as_ref().is_some_and(|members| members.has_undisputed_quorum());
     let found = own_writes(cluster, evidence, host)?;
     match &found {
@@ -166,27 +168,29 @@ fn may_drop_writes(fix: Fix, cluster: &Cluster<'_>, host: &Host) -> bool {
 pub(super) fn leave_own_writes_to_user(
     cluster: &Cluster<'_>,
     evidence: &Evidence,
-    findings: &mut [Finding],
+    findings: &mut Vec<Finding>,
 ) -> Result<(), Halt> {
-    for finding in findings {
-        let Some(host) = finding.host().and_then(|name| cluster.inventory.host(name)) else { continue };
+    for host in &cluster.inventory.hosts {
+        let is_own = |finding: &Finding| finding.host() == Some(&host.name);
         // Without a quorum, an outvoted member has no fix. Its data is still one of the choices.
         let is_outvoted = cluster.members.as_ref().is_some_and(|members| members.has_wrong_data(&host.name));
-        if !is_outvoted && finding.remedies.iter().all(|remedy| remedy.command().is_none()) {
-            continue;
-        }
-        if let Some(mut dispute) = dispute(cluster, evidence, host)? {
-            dispute.evidence.insert(0, finding.cause.clone());
-            if finding.fix().is_none() {
-                let by_hand = finding.remedies.iter().filter(|remedy| remedy.command().is_none());
-                dispute.remedies.splice(..0, by_hand.cloned());
+        let is_at_risk = |finding: &Finding| {
+            let has_command = finding.remedies.iter().any(|remedy| remedy.command().is_some());
+            !matches!(finding.cause, Cause::Moved(_)) && (has_command || (is_outvoted && finding.is_fault()))
+        };
+        let Some(first) = findings.iter().position(|finding| is_own(finding) && is_at_risk(finding)) else { continue };
+        if let Some(dispute) = dispute(cluster, evidence, host)? {
+            findings.iter_mut().filter(|finding| is_own(finding)).for_each(Finding::postpone);
+            findings.insert(first + 1, dispute);
+        } else if own_writes(cluster, evidence, host)? == OwnWrites::NotCompared {
+            for finding in findings.iter_mut().filter(|finding| is_own(finding)) {
+                if finding.fix().is_some_and(|fix| may_drop_writes(fix, cluster, host)) {
+                    finding.postpone();
+                    finding
+                        .remedies
+                        .push(Remedy::run("repair first looks for writes that only this member has:", Command::Repair));
+                }
             }
-            *finding = dispute;
-        } else if finding.fix().is_some_and(|fix| may_drop_writes(fix, cluster, host))
-            && own_writes(cluster, evidence, host)? == OwnWrites::NotCompared
-        {
-            finding.remedies =
-                vec![Remedy::run("repair first looks for writes that only this member has:", Command::Repair)];
         }
     }
     Ok(())

@@ -4,8 +4,10 @@ use super::*;
 use crate::cluster::health::{ClusterHealth, HealthIssue};
 use crate::cluster::testing::State::{Alarm, Learner, NoLeader};
 use crate::cluster::testing::probes;
-use crate::diagnosis::explain::{ClusterView, Explanation, explain};
-use crate::diagnosis::finding::{Finding, Fix, after_refusal};
+use crate::diagnosis::explain::Explanation;
+use crate::diagnosis::finding::{Finding, after_refusal};
+use crate::diagnosis::remedy::Fix;
+use crate::diagnosis::{Details, Observation};
 use crate::inventory::Host;
 use crate::report::Style;
 use common::error::Explain as _;
@@ -39,6 +41,7 @@ fn next(scene: &Scene, done: &[(Fix, &str)]) -> String {
     let done = done.iter().map(|(fix, host)| Step::Repair(*fix, vec![(*host).to_owned()])).collect();
     let mut evidence = Evidence { done, logs: Some(scene.wals.clone()), has_backup: Some(true), ..Evidence::default() };
     evidence.needs.hashes = true;
+    evidence.in_quorum = Some(Vec::new());
     evidence.answers.extend(scene.inventory.hosts.iter().map(|host| (OtherHost::of(host), None)));
     evidence.own_writes = own_writes::everywhere(scene, &OwnWrites::None);
     match next_pass(&request, &scene.cluster(), &evidence).passes {
@@ -76,7 +79,12 @@ fn what_loses_nothing_runs_and_the_rest_is_advice() {
         ("a lost disk", first_down().facts(lose_data), &[], r#"Repair(Rebuild, ["node01"])"#),
         ("a learner", with(&[Learner, Leads, Follows]), &[], r#"Repair(Rebuild, ["node01"])"#),
         ("a full disk", first_down().facts(lose_data).facts(full), &[], "by hand: free some space"),
-        ("a silent host", first_down().unobserved("node01"), &[], "by hand: bring the host back"),
+        (
+            "a silent host",
+            first_down().unobserved("node01"),
+            &[],
+            "`etcd-ha replace -i prod.yaml node01 --with NAME=ADDRESS`",
+        ),
         ("a lost disk and a stopped member", on(two_down(), "node02", stop), &[], r#"Repair(Start, ["node02"])"#),
         ("two lost disks", on(two_down(), "node02", lose_data), &[], "choice: `etcd-ha recover"),
         ("a lost disk and a silent host", two_down().unobserved("node02"), &[], "--without node02` loses"),
@@ -112,7 +120,9 @@ fn an_alarm_costs_no_member_that_agrees_with_the_majority() {
     health.members.iter_mut().for_each(|member| member.issue = None);
     let scene = Scene { members: Some(Arc::new(health)), ..Scene::deployed() };
     assert_eq!(next(&scene, &[]), r#"Repair(Disarm, [""])"#);
-    assert!(next(&scene, &[(Fix::Disarm, "")]).ends_with("the cluster refuses writes (CORRUPT)"));
+    assert!(
+        next(&scene, &[(Fix::Disarm, "")]).ends_with("the cluster refuses writes\n    alarm CORRUPT, raised by node01")
+    );
 }
 
 #[test]
@@ -177,6 +187,7 @@ fn a_pending_host_does_not_block_maintenance() {
 fn evidence(scene: &Scene, has_backup: bool) -> Evidence {
     let mut evidence = Evidence { logs: Some(scene.wals.clone()), has_backup: Some(has_backup), ..Evidence::default() };
     evidence.needs.hashes = true;
+    evidence.in_quorum = Some(Vec::new());
     evidence.answers.extend(scene.inventory.hosts.iter().map(|host| (OtherHost::of(host), None)));
     evidence.own_writes = own_writes::everywhere(scene, &OwnWrites::None);
     evidence
@@ -184,15 +195,13 @@ fn evidence(scene: &Scene, has_backup: bool) -> Evidence {
 
 /// The findings of a repair that has tried nothing yet.
 fn found(scene: &Scene, has_backup: bool) -> Vec<Finding> {
-    advice::advice(&scene.cluster(), &evidence(scene, has_backup), |findings| findings).unwrap()
+    advice::advice(&scene.cluster(), &evidence(scene, has_backup), &Details::default()).unwrap()
 }
 
 /// What `explain` prints.
 pub(super) fn explained(scene: &Scene) -> String {
-    let view = ClusterView::of(&scene.cluster()).unwrap();
-    let complete = |advice| explain(&ClusterView { advice, ..view.clone() }).findings;
-    let findings = advice::advice(&scene.cluster(), &evidence(scene, true), complete).unwrap();
-    Explanation::of(&view, findings).text(200, Style::new(false))
+    Explanation::of(&Observation::new(&scene.cluster(), &Details::default()), found(scene, true))
+        .text(200, Style::new(false))
 }
 
 #[test]
@@ -237,7 +246,7 @@ fn no_restore_is_a_choice_while_the_member_of_a_silent_host_answers() {
     let scene = Scene::deployed().members(&[Down, Down, NoLeader]).facts(lose_data).unobserved("node02");
     let mut evidence = evidence(&scene, true);
     evidence.refusing.push(OtherHost::of(&scene.inventory.hosts[1]));
-    let said = after_refusal(&advice::advice(&scene.cluster(), &evidence, |findings| findings).unwrap(), "prod.yaml");
+    let said = after_refusal(&advice::advice(&scene.cluster(), &evidence, &Details::default()).unwrap(), "prod.yaml");
     assert!(said.iter().all(|line| !line.contains("choice: ")), "{said:?}");
 }
 
@@ -298,7 +307,7 @@ fn explain_prints_the_remedies_of_repair_for_any_two_faults() {
         let said = explained(&scene);
         let commands =
             said.lines().filter_map(|line| Some(&line[line.find("  etcd-ha ").or(line.find(": etcd-ha "))? + 2..]));
-        let changing: Vec<&str> = commands.filter(|command| !command.contains(" snapshot save ")).collect();
+        let changing: Vec<&str> = commands.filter(|command| !command.contains(" backup ")).collect();
         assert!(
             !changing.is_empty() && changing.iter().all(|command| known.contains(&format!("`{command}`"))),
             "{said}{known}"

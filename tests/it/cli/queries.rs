@@ -156,9 +156,9 @@ node01  -     unreachable  -        -   -      -
 node02  -     unreachable  -        -   -      -
 node03  -     unreachable  -        -   -      -
 ";
-    let hosts = "node01: `127.0.0.1:1` refused the connection
-node02: `127.0.0.1:2` refused the connection
-node03: `127.0.0.1:3` refused the connection
+    let hosts = "node01: the host is up, but SSH does not work; `127.0.0.1:1` refused the connection
+node02: the host is up, but SSH does not work; `127.0.0.1:2` refused the connection
+node03: the host is up, but SSH does not work; `127.0.0.1:3` refused the connection
 ";
     let asked = |head: &str, problem: &str| format!("cluster prod: {head}\n\n{table}\n{problem}{hosts}");
     assert_eq!(
@@ -167,7 +167,7 @@ node03: `127.0.0.1:3` refused the connection
             3,
             &asked(
                 "the members were not asked",
-                "the members were not asked: there are no usable certificates in `prod.pki`\n"
+                "the members could not be asked; there are no usable certificates in `prod.pki`\n"
             ),
             "hint: `etcd-ha plan -i prod.yaml` says what `deploy` would do\n"
         )
@@ -177,7 +177,7 @@ node03: `127.0.0.1:3` refused the connection
         desk.run("status -i prod.yaml"),
         said(
             3,
-            &asked("unhealthy, 0 of 3 voters, the quorum is unknown", ""),
+            &asked("no member answers, the quorum is unknown", ""),
             "hint: `etcd-ha explain -i prod.yaml` says why\n"
         )
     );
@@ -193,7 +193,7 @@ node03: `127.0.0.1:3` refused the connection
             *member,
             serde_json::json!({
                 "member": "node01", "id": null, "endpoint": "https://192.0.2.1:2379", "role": "-",
-                "state": "unreachable", "cause": "host `node01`: `127.0.0.1:1` refused the connection", "unit": null,
+                "state": "unreachable", "cause": "the host is up, but SSH does not work; `127.0.0.1:1` refused the connection", "unit": null,
                 "version": null, "db_size": null, "db_in_use": null, "db_quota": null, "raft_term": null,
                 "raft_index": null, "raft_applied_index": null, "raft_lag": null, "disk_free": null, "alarms": [], "certificate": null,
                 "round_trip_ms": null, "drift": null,
@@ -204,6 +204,7 @@ node03: `127.0.0.1:3` refused the connection
             all[0],
             serde_json::json!({
                 "v": 1, "time": null, "cluster": "prod", "health": "unhealthy", "voters": 3, "healthy_members": 0,
+                "has_quorum": null, "findings": [{ "host": null, "kind": "unreachable", "fault": true }],
                 "quorum": 2, "leader": null, "raft_term": null, "refused_credentials": [], "problems": [], "ca_rotation": null, "backup": null, "rewind": null, "members": null,
             })
         );
@@ -273,7 +274,7 @@ fn explain_without_certificates() {
 fn explain_unreachable_hosts() {
     let desk = Desk::with_inventory();
     desk.make_certificates();
-    let words = "cluster prod is unhealthy: 0 of 3 members healthy, quorum is 2
+    let words = "cluster prod does not serve this machine; its quorum is unknown
 
 1. none of the 3 hosts can be reached over SSH; the state of the members is
    unknown
@@ -297,7 +298,7 @@ fn explain_unreachable_hosts() {
     assert_eq!(
         lines[1],
         serde_json::json!({
-            "v": 1, "cluster": "cluster prod is unhealthy: 0 of 3 members healthy, quorum is 2", "well": false, "findings": 1,
+            "v": 1, "cluster": "cluster prod does not serve this machine; its quorum is unknown", "well": false, "findings": 1,
         })
     );
     assert_eq!(desk.logs(), Vec::<PathBuf>::new());

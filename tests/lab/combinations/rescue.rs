@@ -267,7 +267,7 @@ fn play(text: &str) -> usize {
         adopt_from(&site, if is_blank { host % 3 + 1 } else { host }, flags);
         if TOTAL_LOSSES.contains(&fault) {
             let advice = site.run(adviser).exits(3).report().split_whitespace().collect::<Vec<_>>().join(" ");
-            assert!(advice.contains("etcd-ha restore FILE --take-over"), "{advice}");
+            assert!(advice.contains("etcd-ha restore -i lab.yaml FILE --take-over"), "{advice}");
             let ran = site.run("restore given/own.db --take-over --yes-restore lab").exits(0);
             user.commands.push(format!("restore given/own.db\n{}", ran.report()));
         } else {

@@ -143,7 +143,7 @@ rows:
         set: [node02: "mkdir /etc/systemd/system/etcd.service.d; printf '[Service]\\nTimeoutStartSec=3\\n' >/etc/systemd/system/etcd.service.d/own.conf; systemctl daemon-reload"]
         command: status
         exit: 0
-        says: ["node02 differs from the inventory: drop-ins of the unit (/etc/systemd/system/etcd.service.d/own.conf)"]
+        says: ["node02: it differs from the inventory: drop-ins of the unit (/etc/systemd/system/etcd.service.d/own.conf)"]
         heal: [node02: "rm -r /etc/systemd/system/etcd.service.d; systemctl daemon-reload"]
       - id: U11d
         fault: a user replaced the certificate of a host

@@ -1,0 +1,403 @@
+//! Everything that can be wrong with a cluster. Each cause gets its words and its name for programs here.
+
+use crate::cluster::ExpiredCa;
+use crate::cluster::bootstrap::DataProblem;
+use crate::cluster::health::{HealthIssue, Refusal};
+use crate::cluster::problem::Problem;
+use crate::cluster::restore::Unfinished;
+use crate::host::USER;
+use crate::report::human_bytes;
+use etcd::client::CallError;
+use etcd::identity::ClusterId;
+use etcd::signature::Signature;
+use pki::{ExpiringClient, Stage};
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Cause {
+    // Access to the hosts.
+    #[error("the host cannot be reached over SSH")]
+    HostSilent,
+    #[error("the host is up, but SSH does not work")]
+    NoSsh,
+    #[error("the host is up, but too slow to answer over SSH")]
+    SlowSsh,
+    #[error("the login works, but does not get root")]
+    NoRoot,
+    #[error("the state of the host cannot be read")]
+    HostUnreadable,
+    #[error("none of the {hosts} hosts can be reached over SSH; the state of the members is unknown")]
+    NoHostReached { hosts: usize },
+
+    // The host.
+    #[error("the disk with its data is full")]
+    DiskFull,
+    #[error("the disk with its data cannot be mounted")]
+    NotMounted,
+    #[error("the host was not booted with systemd")]
+    NoSystemd,
+    #[error("another etcd uses its data: {holder}")]
+    DataInUse { holder: String },
+    #[error("another program listens on its port {port}")]
+    PortTaken { port: u16 },
+    #[error("the firewall has no rule for one of the members")]
+    FirewallRuleMissing,
+    #[error("the firewall or the address of a member has changed since the ports were opened")]
+    FirewallChanged,
+    #[error("large values do not reach all members: only small packets pass between their hosts")]
+    SmallMtu,
+
+    // The unit and the files.
+    #[error("no member is deployed on this host")]
+    NotSetUp,
+    #[error("the unit is missing")]
+    UnitMissing,
+    #[error("{unit} is masked, so nothing can start it")]
+    UnitMasked { unit: String },
+    #[error("systemd cannot read the unit or one of its drop-ins")]
+    UnitInvalid,
+    #[error("a drop-in has systemd start another program instead of the member's")]
+    ProgramReplaced,
+    #[error("do not restart it: something has replaced the unit of etcd-ha, so its next start may run an older etcd")]
+    UnitRewritten,
+    #[error("only its data is left, as after `etcd-ha destroy`")]
+    OnlyDataLeft,
+    #[error("its configuration or release is missing")]
+    FilesMissing,
+    #[error("the member serves, but the files for its next start are missing")]
+    ServesWithoutFiles,
+    #[error("etcd's user, `{USER}`, may not open {path}")]
+    NoPermission { path: String },
+    #[error("etcd runs, but a reboot would not start it")]
+    NotEnabled,
+    /// The inventory has another name, address, port or folder for the member.
+    #[error("{0}")]
+    Moved(DataProblem),
+
+    // The process.
+    #[error("etcd was stopped, and does not start again by itself")]
+    Stopped,
+    #[error("etcd does not run, and etcd-ha does not manage this member")]
+    NotManaged,
+    #[error("etcd does not stay up, for an unknown reason")]
+    Crashing,
+    #[error("etcd is starting, and still reads its data")]
+    Loading,
+    #[error("the member is receiving the database, and has {} of it", human_bytes(*.bytes))]
+    ReceivingSnapshot { bytes: u64 },
+    #[error("etcd runs, but does not answer: it is frozen, or the host's disk or CPU is far too slow")]
+    Frozen,
+    #[error("the member is not ready")]
+    NotReady,
+    #[error("the member does not serve: {0}")]
+    NotServing(HealthIssue),
+    #[error("the state of the member is unknown, since this machine cannot call it: {0}")]
+    NotAsked(CallError),
+    /// A known message of etcd or systemd.
+    #[error("{}", .0.cause.replace("a member's", "its"))]
+    Logged(&'static Signature),
+
+    // The data.
+    #[error("the member has lost its data: there is no write-ahead log in {path}")]
+    LogLost { path: String },
+    #[error("the member has lost its data: there is a write-ahead log, but no database in {path}")]
+    DatabaseLost { path: String },
+    #[error("the member has lost its data: {path} is empty, or older than the data of the others")]
+    DataTooOld { path: String, signature: &'static Signature },
+    #[error("the write-ahead log in {path} is damaged")]
+    LogDamaged { path: String },
+    #[error("the database file is damaged")]
+    DatabaseDamaged,
+    #[error("the member serves from deleted files")]
+    DataDeleted,
+    #[error("{}", HealthIssue::Diverged)]
+    WrongData,
+    #[error("etcd's alarm CORRUPT names this member")]
+    BlamedByAlarm,
+    #[error("{}", HealthIssue::Stray(*.0))]
+    OtherCluster(ClusterId),
+    #[error("its data dir {0}")]
+    UnclearData(DataProblem),
+    #[error("its data may have writes that the other members lack")]
+    OwnWrites,
+    #[error("the members have different data, and no majority agrees")]
+    DifferentData,
+    #[error("the members belong to different clusters")]
+    DifferentClusters,
+    #[error("it is not known whether all members have the same data")]
+    NotCompared,
+    #[error("etcd has found damaged data; the cluster refuses writes")]
+    Corrupt,
+    #[error("the database {} reached its quota, and the cluster refuses writes", if *.is_full { "has" } else { "had" })]
+    NoSpace { is_full: bool },
+
+    // The member list.
+    #[error("the host is not deployed yet")]
+    NotJoinedYet,
+    #[error("the host was added to the cluster as a new member, but has not started yet")]
+    Awaited,
+    #[error("the member is a learner, and has no vote yet")]
+    Learner,
+    #[error("the member was removed from the cluster{}", if *.has_data { ", but still has its old data" } else { "" })]
+    Removed { has_data: bool },
+    #[error("the cluster lists the member, but it exits, since another one takes it for removed")]
+    TakenForRemoved,
+    #[error("the cluster has no member for this host")]
+    NotListed,
+    #[error("the member was retired{}", went_on_with(.successors))]
+    Retired { successors: Vec<String> },
+    #[error("the member {}, and is not in the inventory", if *.serves { "serves" } else { "does not serve" })]
+    Outsider { serves: bool },
+    #[error("the member was added, but never started, and is not in the inventory")]
+    OutsiderNeverStarted,
+    #[error("the inventory may be an old copy: it has {}, and lacks {}", .unlisted.join(", "), .outsiders.join(", "))]
+    OldInventory { unlisted: Vec<String>, outsiders: Vec<String> },
+    #[error("{0}")]
+    RegisteredElsewhere(Problem),
+    #[error("{0}")]
+    Rival(Problem),
+    #[error("the members disagree; if this lasts longer than a few seconds, they cannot reach each other")]
+    Disagreement,
+
+    // The cluster.
+    #[error("nothing is deployed: no host has a member or data")]
+    NotDeployed,
+    #[error("the hosts are set up, but have not formed a cluster")]
+    NotFounded,
+    #[error("the inventory's hosts were removed from the cluster")]
+    HostsRemoved,
+    #[error("{0}")]
+    Restoring(Unfinished),
+    #[error("there is no quorum: {able} of {voters} members can vote, {} needed", needed(*.voters))]
+    NoQuorum { able: usize, voters: usize },
+    #[error("there is no quorum: enough members run, but they elect no leader")]
+    NoLeader,
+    #[error("the quorum is unknown: no member has confirmed a read to this machine")]
+    QuorumUnknown,
+    #[error("the members have a quorum, but only {serving} of {voters} serve this machine")]
+    TooFewServe { serving: usize, voters: usize },
+    #[error("{summary}")]
+    Unexplained { summary: String },
+
+    // Certificates and logins.
+    #[error("{}{refusal}", if *.has_quorum { "the members have a quorum, but " } else { "" })]
+    Credentials { refusal: Refusal, has_quorum: bool },
+    #[error("the members could not be asked")]
+    NoCredentials,
+    #[error("no TLS connection to its client port is possible")]
+    NoTls,
+    #[error("its certificate has expired or is not valid yet, so the other members refuse it")]
+    CertificateExpired,
+    #[error("its certificate does not name {address}, so the other members refuse it")]
+    NameNotCertified { address: String, signature: &'static Signature },
+    #[error("restart no member: the certificates of {} have expired, so only open connections work", .hosts.join(", "))]
+    AdoptedCertificatesExpired { hosts: Vec<String> },
+    #[error("restart no member: `{path}` has expired")]
+    ExternalCertificateExpired { path: String },
+    #[error("{0}")]
+    CaExpired(ExpiredCa),
+    #[error("the member still accepts a certificate that other members refuse as revoked")]
+    HalfRevoked,
+    #[error("the certificate of its {ports} is not the one in the PKI folder")]
+    ServesOtherCertificate { ports: String },
+    #[error("the certificate of its {ports} is wrong, so new connections fail")]
+    ServesWrongCertificate { ports: String },
+    #[error("its {ports} accepts clients without a certificate")]
+    AcceptsAnyone { ports: String },
+    #[error("its {name} certificate {} on {date}", if *.has_expired { "expired" } else { "ends" })]
+    CertificateEnds { name: String, date: time::Date, has_expired: bool },
+    #[error("{}: {}", .0, effect_on_client(.0))]
+    ClientCertificate(ExpiringClient),
+    #[error("the members refuse a client whose certificate has expired; a restart ends its open connections")]
+    ClientRefused,
+    #[error("{warning}")]
+    PkiFolder { warning: String },
+    #[error("a rotation of the CA is under way: {}", state_of_rotation(*.0))]
+    Rotation(Stage),
+
+    // Backups.
+    #[error("scheduled backups fail or are overdue")]
+    BackupsFail,
+    #[error("{}backups exist", if *.is_empty { "the cluster is empty, but " } else { "" })]
+    BackupsExist { is_empty: bool },
+    #[error("{error}")]
+    BackupsUnknown { error: String },
+    #[error("the members' log no longer reaches a backup, so a rewind cannot replay it")]
+    NoRewind,
+    #[error("it notes no times for `backup rewind --at`")]
+    NoTimeMarks,
+
+    // Conditions that do no harm yet.
+    #[error("another run is changing the cluster, and may cause the problems below")]
+    OtherRun,
+    #[error("its clock is wrong, or this machine's is")]
+    ClockSkew,
+    #[error("the disk is nearly full; etcd stops when the disk is full")]
+    LittleSpace,
+    /// Each member with its share of the quota, in percent.
+    #[error("the database is near or at its quota on {}", shares(.0))]
+    NearQuota(Vec<(String, u64)>),
+    #[error("it differs from the inventory: {}", .0.join("; "))]
+    Drift(Vec<String>),
+    #[error("the member did not answer at the adoption, so the inventory only guesses its options")]
+    OptionsGuessed,
+    #[error("{host} has an etcd that etcd-ha did not set up; `etcd-ha adopt` writes an inventory for it")]
+    NotAdopted { host: String },
+    #[error("the host rolled back its last change, because the member did not become healthy with it")]
+    RolledBack,
+    #[error("the members run different versions: an upgrade is unfinished")]
+    MixedVersions,
+    #[error("the members run a newer version than the inventory has: an upgrade is unfinished, or this is an old copy")]
+    NewerVersion,
+    #[error("{host} may still have the data from before a restore")]
+    LeftOut { host: String },
+    #[error("{} of the {all} endpoints of `{client}` are stale ({})", .stale.len(), .stale.join(", "))]
+    StaleEndpoints { client: String, stale: Vec<String>, all: usize },
+    /// A slow period or an outage in the members' logs.
+    #[error("{headline}")]
+    Incident { kind: &'static str, headline: String },
+}
+
+fn needed(voters: usize) -> String {
+    match crate::cluster::health::quorum(voters) {
+        1 => "1 is".to_owned(),
+        several => format!("{several} are"),
+    }
+}
+
+fn went_on_with(successors: &[String]) -> String {
+    if successors.is_empty() {
+        String::new()
+    } else {
+        format!(", and the cluster went on with {}", successors.join(", "))
+    }
+}
+
+fn effect_on_client(client: &ExpiringClient) -> &'static str {
+    if client.expired {
+        "the members refuse its new connections, and a restart ends the open ones"
+    } else {
+        "no deploy renews it"
+    }
+}
+
+fn state_of_rotation(stage: Stage) -> &'static str {
+    match stage {
+        Stage::Trust => "not all members may trust the new CA yet",
+        Stage::Clients => "members trust the old and the new CA, and clients need their new files",
+        Stage::Switch | Stage::Drop => "members may still trust the old CA",
+        Stage::Abort => "members may still trust the new CA",
+    }
+}
+
+fn shares(members: &[(String, u64)]) -> String {
+    members.iter().map(|(name, percent)| format!("{name} ({percent} %)")).collect::<Vec<_>>().join(", ")
+}
+
+impl Cause {
+    /// The name in JSON. Scripts read it, so it never changes.
+    #[must_use]
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Self::HostSilent | Self::NoSsh | Self::SlowSsh | Self::HostUnreadable | Self::NoHostReached { .. } => {
+                "unreachable"
+            }
+            Self::NoRoot => "no-root",
+            Self::DiskFull => "disk-full",
+            Self::NotMounted => "not-mounted",
+            Self::NoSystemd => "no-systemd",
+            Self::DataInUse { .. } => "data-in-use",
+            Self::PortTaken { .. } => "port-taken",
+            Self::FirewallRuleMissing | Self::FirewallChanged => "firewall",
+            Self::SmallMtu => "mtu",
+            Self::NotSetUp | Self::UnitMissing | Self::OnlyDataLeft | Self::NotJoinedYet => "not-set-up",
+            Self::UnitMasked { .. } => "masked",
+            Self::UnitInvalid => "bad-unit",
+            Self::ProgramReplaced => "replaced",
+            Self::UnitRewritten => "unit-rewritten",
+            Self::FilesMissing | Self::ServesWithoutFiles => "files-missing",
+            Self::NoPermission { .. } => "no-permission",
+            Self::NotEnabled => "not-enabled",
+            Self::Moved(_) | Self::RegisteredElsewhere(_) => "moved",
+            Self::Stopped => "stopped",
+            Self::NotManaged => "not-running",
+            Self::Crashing | Self::NotServing(_) | Self::NotAsked(_) | Self::Unexplained { .. } => "unknown",
+            Self::Loading | Self::NotReady | Self::ReceivingSnapshot { .. } => "starting",
+            Self::Frozen => "silent",
+            Self::Logged(signature) | Self::DataTooOld { signature, .. } | Self::NameNotCertified { signature, .. } => {
+                signature.name
+            }
+            Self::LogLost { .. } | Self::DatabaseLost { .. } => "data-lost",
+            Self::LogDamaged { .. } => "broken-wal",
+            Self::DatabaseDamaged => "broken-db",
+            Self::DataDeleted => "files-gone",
+            Self::WrongData => "wrong-data",
+            Self::BlamedByAlarm | Self::Corrupt => "corrupt",
+            Self::OtherCluster(_) => "other-cluster",
+            Self::UnclearData(_) => "unclear-data",
+            Self::OwnWrites => "own-writes",
+            Self::DifferentData => "different-data",
+            Self::DifferentClusters | Self::Rival(_) => "two-clusters",
+            Self::NotCompared => "not-compared",
+            Self::NoSpace { .. } => "nospace",
+            Self::Awaited => "awaited",
+            Self::Learner => "learner",
+            Self::Removed { .. } | Self::HostsRemoved => "removed",
+            Self::TakenForRemoved => "taken-for-removed",
+            Self::NotListed => "no-member",
+            Self::Retired { .. } => "retired",
+            Self::Outsider { .. } | Self::OutsiderNeverStarted => "stranger",
+            Self::OldInventory { .. } => "old-inventory",
+            Self::Disagreement => "disagreement",
+            Self::NotDeployed | Self::NotFounded => "not-deployed",
+            Self::Restoring(_) => "restoring",
+            Self::NoQuorum { .. } | Self::NoLeader => "no-quorum",
+            Self::QuorumUnknown => "quorum-unknown",
+            Self::TooFewServe { .. } => "too-few-serve",
+            Self::Credentials { .. } | Self::NoCredentials => "credentials",
+            Self::NoTls => "tls",
+            Self::CertificateExpired => "expired",
+            Self::AdoptedCertificatesExpired { .. } | Self::ExternalCertificateExpired { .. } => "certificates-expired",
+            Self::CaExpired(_) => "ca-expired",
+            Self::HalfRevoked => "half-revoked",
+            Self::ServesOtherCertificate { .. } | Self::ServesWrongCertificate { .. } | Self::AcceptsAnyone { .. } => {
+                "certificate"
+            }
+            Self::CertificateEnds { .. } => "certificate-ends",
+            Self::ClientCertificate(_) => "client-certificate",
+            Self::ClientRefused => "client-refused",
+            Self::PkiFolder { .. } => "pki-folder",
+            Self::Rotation(_) => "rotation",
+            Self::BackupsFail => "backups",
+            Self::BackupsExist { .. } => "backups-exist",
+            Self::BackupsUnknown { .. } => "backups-unknown",
+            Self::NoRewind | Self::NoTimeMarks => "rewind",
+            Self::OtherRun => "run-at-work",
+            Self::ClockSkew => "clock",
+            Self::LittleSpace => "little-space",
+            Self::NearQuota(_) => "near-quota",
+            Self::Drift(_) => "drift",
+            Self::OptionsGuessed => "unread",
+            Self::NotAdopted { .. } => "not-adopted",
+            Self::RolledBack => "rolled-back",
+            Self::MixedVersions | Self::NewerVersion => "half-way",
+            Self::LeftOut { .. } => "left-out",
+            Self::StaleEndpoints { .. } => "stale-endpoints",
+            Self::Incident { kind, .. } => kind,
+        }
+    }
+
+    /// Whether the cause only says why a host was not observed.
+    #[must_use]
+    pub fn is_of_access(&self) -> bool {
+        matches!(self, Self::HostSilent | Self::NoSsh | Self::SlowSsh | Self::NoRoot | Self::HostUnreadable)
+    }
+
+    /// Whether too few members serve, or may serve.
+    #[must_use]
+    pub fn is_of_quorum(&self) -> bool {
+        matches!(self, Self::NoQuorum { .. } | Self::NoLeader | Self::QuorumUnknown | Self::TooFewServe { .. })
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,147 @@
+use super::*;
+use crate::host::OtherHost;
+use etcd::signature::known;
+
+const END: time::OffsetDateTime = time::macros::datetime!(2026-12-17 19:00 UTC);
+
+fn examples() -> Vec<Cause> {
+    let names = || vec!["node02".to_owned(), "node03".to_owned()];
+    vec![
+        Cause::HostSilent,
+        Cause::NoSsh,
+        Cause::SlowSsh,
+        Cause::NoRoot,
+        Cause::HostUnreadable,
+        Cause::NoHostReached { hosts: 3 },
+        Cause::DiskFull,
+        Cause::NotMounted,
+        Cause::NoSystemd,
+        Cause::DataInUse { holder: "`old.service`".into() },
+        Cause::PortTaken { port: 2380 },
+        Cause::FirewallRuleMissing,
+        Cause::FirewallChanged,
+        Cause::SmallMtu,
+        Cause::NotSetUp,
+        Cause::UnitMissing,
+        Cause::UnitMasked { unit: "etcd.service".into() },
+        Cause::UnitInvalid,
+        Cause::ProgramReplaced,
+        Cause::UnitRewritten,
+        Cause::OnlyDataLeft,
+        Cause::FilesMissing,
+        Cause::ServesWithoutFiles,
+        Cause::NoPermission { path: "/var/lib/etcd".into() },
+        Cause::NotEnabled,
+        Cause::Moved(DataProblem::Moved { what: "name", was: "a".into(), now: "b".into() }),
+        Cause::Stopped,
+        Cause::NotManaged,
+        Cause::Crashing,
+        Cause::Loading,
+        Cause::ReceivingSnapshot { bytes: 5 << 20 },
+        Cause::Frozen,
+        Cause::NotReady,
+        Cause::NotServing(HealthIssue::NoLeader),
+        Cause::NotAsked(CallError::Ssh("the connection ended".into())),
+        Cause::Logged(known("status=217/USER").unwrap()),
+        Cause::LogLost { path: "/var/lib/etcd".into() },
+        Cause::DatabaseLost { path: "/var/lib/etcd".into() },
+        Cause::DataTooOld { path: "/var/lib/etcd".into(), signature: known("has already been bootstrapped").unwrap() },
+        Cause::LogDamaged { path: "/var/lib/etcd".into() },
+        Cause::DatabaseDamaged,
+        Cause::DataDeleted,
+        Cause::WrongData,
+        Cause::BlamedByAlarm,
+        Cause::OtherCluster(ClusterId(0xbad)),
+        Cause::UnclearData(DataProblem::NotEtcd),
+        Cause::OwnWrites,
+        Cause::DifferentData,
+        Cause::DifferentClusters,
+        Cause::NotCompared,
+        Cause::Corrupt,
+        Cause::NoSpace { is_full: true },
+        Cause::NotJoinedYet,
+        Cause::Awaited,
+        Cause::Learner,
+        Cause::Removed { has_data: true },
+        Cause::TakenForRemoved,
+        Cause::NotListed,
+        Cause::Retired { successors: names() },
+        Cause::Outsider { serves: true },
+        Cause::OutsiderNeverStarted,
+        Cause::OldInventory { unlisted: names(), outsiders: vec!["node04".into()] },
+        Cause::RegisteredElsewhere(Problem::Moved {
+            name: "node03".into(),
+            known: vec!["https://a:2380".into()],
+            desired: "https://b:2380".into(),
+        }),
+        Cause::Rival(Problem::Rival(OtherHost::new("node03", "10.19.0.57", 2379).unwrap(), ClusterId(0xbad))),
+        Cause::Disagreement,
+        Cause::NotDeployed,
+        Cause::NotFounded,
+        Cause::HostsRemoved,
+        Cause::Restoring(Unfinished { what: "the restore".into(), undoing: false }),
+        Cause::NoQuorum { able: 1, voters: 3 },
+        Cause::NoLeader,
+        Cause::QuorumUnknown,
+        Cause::TooFewServe { serving: 1, voters: 3 },
+        Cause::Unexplained { summary: "cluster is degraded".into() },
+        Cause::Credentials { refusal: Refusal::Password, has_quorum: true },
+        Cause::NoCredentials,
+        Cause::NoTls,
+        Cause::CertificateExpired,
+        Cause::NameNotCertified {
+            address: "10.19.1.57".into(),
+            signature: known("does not match any of DNSNames").unwrap(),
+        },
+        Cause::AdoptedCertificatesExpired { hosts: names() },
+        Cause::ExternalCertificateExpired { path: "/etc/ssl/peer.pem".into() },
+        Cause::CaExpired(ExpiredCa { host: "node01".into(), end: END, is_external: false }),
+        Cause::HalfRevoked,
+        Cause::ServesOtherCertificate { ports: "peer port 2380".into() },
+        Cause::ServesWrongCertificate { ports: "peer port 2380".into() },
+        Cause::AcceptsAnyone { ports: "peer port 2380".into() },
+        Cause::CertificateEnds { name: "server".into(), date: END.date(), has_expired: false },
+        Cause::ClientCertificate(ExpiringClient { name: "patroni".parse().unwrap(), not_after: END, expired: true }),
+        Cause::ClientRefused,
+        Cause::PkiFolder { warning: "`prod.pki` has no usable admin certificate".into() },
+        Cause::Rotation(Stage::Clients),
+        Cause::BackupsFail,
+        Cause::BackupsExist { is_empty: true },
+        Cause::BackupsUnknown { error: "the bucket cannot be listed".into() },
+        Cause::NoRewind,
+        Cause::NoTimeMarks,
+        Cause::OtherRun,
+        Cause::ClockSkew,
+        Cause::LittleSpace,
+        Cause::NearQuota(vec![("node01".into(), 95)]),
+        Cause::Drift(vec!["the unit file".into()]),
+        Cause::OptionsGuessed,
+        Cause::NotAdopted { host: "node01".into() },
+        Cause::RolledBack,
+        Cause::MixedVersions,
+        Cause::NewerVersion,
+        Cause::LeftOut { host: "node03".into() },
+        Cause::StaleEndpoints { client: "patroni".into(), stale: vec!["https://10.19.0.59:2379".into()], all: 3 },
+        Cause::Incident { kind: "past-outage", headline: "etcd or the host was down".into() },
+    ]
+}
+
+fn first_word(text: &str) -> String {
+    text.chars().take_while(char::is_ascii_alphanumeric).collect()
+}
+
+#[test]
+fn every_cause_has_its_words_and_its_kind() {
+    let declaration =
+        include_str!("../cause.rs").split("pub enum Cause {").nth(1).unwrap().split("\n}").next().unwrap();
+    let variants = declaration
+        .lines()
+        .filter_map(|line| line.strip_prefix("    "))
+        .map(first_word)
+        .filter(|word| !word.is_empty());
+    let name = |cause: &Cause| first_word(&format!("{cause:?}"));
+    assert_eq!(examples().iter().map(name).collect::<Vec<_>>(), variants.collect::<Vec<_>>());
+    let lines: String =
+        examples().iter().map(|cause| format!("{} ({}): {cause}\n", name(cause), cause.kind())).collect();
+    insta::assert_snapshot!(lines);
+}

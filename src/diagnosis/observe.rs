@@ -1,0 +1,81 @@
+//! Gathers the input of a diagnosis from the hosts, the members and the controller.
+
+use super::certificates::served;
+use super::observation::{Details, Upkeep, hosts_to_relay, may_hide_quorum};
+use crate::cluster::Cluster;
+use crate::fleet::{Depth, Fleet};
+use crate::host::{HostAccess, OtherHost};
+use crate::inventory::Host;
+use crate::probe::narrow_paths;
+use common::error::line;
+use etcd::client::Report;
+use futures::future::join_all;
+use std::time::Duration;
+use time::OffsetDateTime;
+use tokio::time::timeout;
+
+/// Observes all hosts and asks all members at once. `limit` is the time limit for a host's answer after the login.
+pub async fn survey(fleet: &Fleet, depth: Depth, limit: Duration) -> (Cluster<'_>, Details) {
+    let (cluster, error) = fleet.survey(depth, limit).await;
+    let relayed = ask_through_other_hosts(fleet, &cluster);
+    let in_quorum =
+        async { if may_hide_quorum(&cluster) { timeout(limit, fleet.hosts_in_quorum()).await.ok() } else { None } };
+    let (relayed, in_quorum) = tokio::join!(relayed, in_quorum);
+    (cluster, Details { relayed, in_quorum, not_asked: error.map(|error| line(&error)), ..Details::default() })
+}
+
+async fn ask_through_other_hosts(fleet: &Fleet, cluster: &Cluster<'_>) -> Vec<(OtherHost, Option<Report>)> {
+    let ask = async |host: OtherHost| {
+        // A host without any sign of life has already cost one time limit.
+        let is_silent =
+            cluster.facts.errors.get(host.name.as_str()).is_some_and(|failure| failure.access == HostAccess::Silent);
+        let limit = if is_silent { fleet.options.call_limit / 2 } else { Duration::MAX };
+        timeout(limit, fleet.answering(&[host])).await.ok()?.pop()
+    };
+    join_all(hosts_to_relay(cluster).into_iter().map(ask)).await.into_iter().flatten().collect()
+}
+
+/// A survey with the journals, the ports and the paths between the hosts.
+pub async fn examine(fleet: &Fleet, limit: Duration) -> (Cluster<'_>, Details) {
+    // Look for another run first, since the other answers may already show its changes.
+    let holder = async |host| fleet.within(host, limit, fleet.connections.lock_holder(host)).await.ok()?;
+    let running = join_all(fleet.inventory.hosts.iter().map(holder)).await.into_iter().flatten().next();
+    let (cluster, mut details) = survey(fleet, Depth::Hashes, limit).await;
+    details.running = running;
+    let close_up =
+        async |host: &Host| Some((host.name.clone(), timeout(limit, fleet.close_up(host)).await.ok()?.ok()?));
+    details.close_ups =
+        join_all(cluster.observed().map(|(host, _)| close_up(host))).await.into_iter().flatten().collect();
+    // With a PKI folder that does not fit, the ports would seem wrong, and the members would log this machine's certificate as that
+    // of a peer.
+    let fits = cluster.unfit_folder().is_none();
+    let ports =
+        async { if fits { served(fleet, OffsetDateTime::now_utc()).await.unwrap_or_default() } else { Vec::new() } };
+    (details.ports, details.narrow) = tokio::join!(ports, narrow_paths(fleet));
+    (cluster, details)
+}
+
+/// Reads the PKI folder.
+pub async fn upkeep(fleet: &Fleet, cluster: &Cluster<'_>) -> Upkeep {
+    let mut warning = old_folder_warning(cluster);
+    if warning.is_none() && cluster.local.rotation.is_none() {
+        warning = fleet.lost_pki_warning().await;
+    }
+    let pki = if warning.is_none() { fleet.controller.pki().await.ok() } else { None };
+    let mut pki_warnings = Vec::from_iter(warning);
+    if fleet.inventory.pki.is_without_ca_key() {
+        pki_warnings.extend(pki.iter().flat_map(|pki| pki.warnings()).cloned());
+    }
+    let connected = pki::Connected::all(&fleet.inventory.pki).unwrap_or_else(|error| {
+        pki_warnings.push(format!("the clients' endpoints are unknown: {}", line(&error)));
+        Vec::new()
+    });
+    Upkeep { pki, pki_warnings, expiring_clients: fleet.controller.expiring_clients().await, connected, reach: None }
+}
+
+/// The warning if someone has changed the members' CA with another copy of the PKI folder.
+fn old_folder_warning(cluster: &Cluster<'_>) -> Option<String> {
+    let pki = cluster.unfit_folder().filter(|pki| !pki.new_ca && pki.last_change.is_some())?;
+    let lacks = if cluster.has_other_rotation(pki) { "the rotation that is under way" } else { "the cluster's CA" };
+    Some(format!("`{}` lacks {lacks}{}; get the current folder", cluster.inventory.pki.dir.display(), pki.since()))
+}

@@ -1,0 +1,142 @@
+//! What helps against a cause.
+
+use super::command::Command;
+
+/// The loss of the choice `deploy`.
+pub const APPLIES_CHANGES: &str = "loses nothing, but applies the pending changes of the inventory";
+/// The loss of the choice `certs rotate-ca --allow-outage`.
+pub const NEW_CA: &str = "loses no data, but restarts all members at once, and all clients need new files";
+/// The step if the members have a quorum, but do not answer this machine.
+pub const CHECK_CREDENTIALS: &str = "the data needs no repair; check the password in the inventory's `auth`, and that the PKI folder is the current one";
+pub(super) const SEE_ATTEMPT: &str = "see why the attempt above failed";
+
+/// A remedy that loses nothing. Those that others depend on come first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fix {
+    /// Signs the certificates of adopted members again.
+    RenewFound,
+    RenewCertificates,
+    OpenPorts,
+    Start,
+    RollBack,
+    RestoreFiles,
+    Restart,
+    Wait,
+    /// Removes a member that the inventory lacks and that never started.
+    CancelJoin,
+    Remove,
+    Disarm,
+    Rebuild,
+    FreeSpace,
+    /// Restarts members that serve, so it needs all others.
+    Revoke,
+}
+
+impl Fix {
+    /// Whether the fix calls etcd as a user with the role `root`.
+    #[must_use]
+    pub fn needs_etcd_login(self) -> bool {
+        match self {
+            Self::RenewFound
+            | Self::RenewCertificates
+            | Self::OpenPorts
+            | Self::Start
+            | Self::RollBack
+            | Self::RestoreFiles
+            | Self::Restart
+            | Self::Wait => false,
+            Self::CancelJoin | Self::Remove | Self::Disarm | Self::Rebuild | Self::FreeSpace | Self::Revoke => true,
+        }
+    }
+
+    #[must_use]
+    pub fn describe(self) -> &'static str {
+        match self {
+            Self::RenewFound => {
+                "sign the certificates again with the same CA, in their files; no member restarts for that"
+            }
+            Self::RenewCertificates => "renew the certificates",
+            Self::OpenPorts => "open the ports",
+            Self::Start => "start the member",
+            Self::RollBack => "roll that change back",
+            Self::RestoreFiles => "write the member's files again",
+            Self::Restart => "restart the member",
+            Self::Revoke => "restart the member with the revocation list",
+            Self::Wait => "wait for the member",
+            Self::CancelJoin => "take the member off the member list",
+            Self::Remove => {
+                "remove the member, and put its data aside; a new member follows once all other voters serve"
+            }
+            Self::FreeSpace => "compact and defragment the database, and disarm the alarm if that makes room",
+            Self::Disarm => "disarm the alarm",
+            Self::Rebuild => "give the host a member with the data of the others; old data is kept aside",
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Remedy {
+    /// What `repair` does.
+    Repair(Fix),
+    /// A command that loses nothing, and the words that lead up to it, if any.
+    Run(Command, String),
+    /// A command that may lose data or service, and what it loses.
+    Choose(Command, String),
+    /// What a person has to do.
+    Outside(String),
+    /// A command line with which a person looks at the cluster, or works on a host.
+    Shell(String),
+    /// The words that lead up to a command line, and that line, which the user has to complete.
+    Template(String, String),
+    /// What a person has to do once `repair` has tried its fixes.
+    IfFixFails(String),
+}
+
+impl Remedy {
+    pub const REPAIR: Self = Self::Run(Command::Repair, String::new());
+
+    #[must_use]
+    pub fn text(step: impl Into<String>) -> Self {
+        Self::Outside(step.into())
+    }
+
+    #[must_use]
+    pub fn run(lead: impl Into<String>, command: Command) -> Self {
+        Self::Run(command, lead.into())
+    }
+
+    /// This remedy with another command.
+    #[must_use]
+    pub fn with_command(self, command: Command) -> Self {
+        match self {
+            Self::Repair(fix) => Self::Run(command, format!("repair will {}:", fix.describe())),
+            Self::Run(_, lead) => Self::Run(command, lead),
+            Self::Choose(_, loss) => Self::Choose(command, loss),
+            other => other,
+        }
+    }
+
+    /// The command with which etcd-ha changes the cluster, if the remedy is one.
+    #[must_use]
+    pub fn command(&self) -> Option<&Command> {
+        match self {
+            Self::Repair(_) => Some(&Command::Repair),
+            Self::Run(command, _) | Self::Choose(command, _) => Some(command),
+            Self::Outside(_) | Self::Shell(_) | Self::Template(..) | Self::IfFixFails(_) => None,
+        }
+    }
+
+    /// The remedy in the list of `repair`. `file` is the inventory's path, quoted for a shell.
+    #[must_use]
+    pub fn line(&self, file: &str) -> String {
+        match self {
+            Self::Repair(fix) => format!("repair: {}", fix.describe()),
+            Self::Run(command, lead) if lead.is_empty() => format!("next is `{}`", command.line(file)),
+            Self::Run(command, lead) => format!("{lead} `{}`", command.line(file)),
+            Self::Choose(command, loss) => format!("choice: `{}` {loss}", command.line(file)),
+            Self::Outside(step) | Self::IfFixFails(step) => format!("by hand: {step}"),
+            Self::Shell(line) => format!("by hand: `{line}`"),
+            Self::Template(lead, line) => format!("{lead} `{line}`"),
+        }
+    }
+}
