@@ -1,6 +1,5 @@
 //! The earlier names and addresses that a member keeps. An edit of `name`, `address` or `peer_address` does not ask to remove them.
 
-use super::served::{present_options, urls};
 use crate::host::{FormerNames, HostFacts, Installation};
 use crate::inventory::{ClientCertificates, Host, is_extra_name};
 use etcd::client::MemberUrl;
@@ -62,7 +61,8 @@ fn inherited_addresses(host: &Host, facts: &HostFacts) -> Vec<String> {
 
 /// The deployed `address`, if the member has served at it through NAT: the host lacks it, and listens elsewhere.
 fn nat_address(address: &str, facts: &HostFacts) -> Option<IpAddr> {
-    let is_bound = urls(&present_options(facts)?, "listen-client-urls").iter().any(|url| url.host() == address);
+    let urls = facts.environment.as_deref()?.lines().find_map(|line| line.strip_prefix("ETCD_LISTEN_CLIENT_URLS="))?;
+    let is_bound = urls.split(',').any(|url| url.parse::<MemberUrl>().is_ok_and(|url| url.host() == address));
     let address = address.parse().ok()?;
     (!is_bound && facts.lacks_address(address)).then_some(address)
 }
