@@ -23,9 +23,10 @@ const COLUMNS: u16 = 80;
 pub(super) struct Explain {
     #[command(flatten)]
     query: Query,
-    /// The time limit for connecting to a host, and for one call to a member.
-    #[arg(long, value_name = "SECONDS", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=600))]
-    timeout: u64,
+    /// The time limit for connecting to a host [default: 3], and for one call to a member. Without this flag, a host that has accepted
+    /// the connection gets 5 s.
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=600))]
+    timeout: Option<u64>,
     /// Also explain the elections, restarts and slow periods since this time: an age such as `30m`, `24h` or `2d`, or a time as for `logs`.
     #[arg(long, value_name = "TIME", value_parser = times::parse)]
     since: Option<OffsetDateTime>,
@@ -40,7 +41,7 @@ pub(super) struct Explain {
 impl Explain {
     pub(super) fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
-        let patience = Patience::of(Duration::from_secs(self.timeout));
+        let patience = Patience::of_flag(self.timeout, Duration::from_secs(3));
         let period = self.period()?;
         let draft = self.save.as_deref().map(draft_of).transpose()?;
         let answer = self.query.ask_with_version(&context, inventory, patience, async |hosts, stop| {

@@ -39,20 +39,30 @@ pub(super) struct Patience {
     pub call: Duration,
     /// The limit for connecting to a host. A lower limit in the inventory takes precedence.
     pub connect: Option<Duration>,
+    /// A lower limit for a host that gives no sign of life.
+    pub silence: Option<Duration>,
     /// Whether this machine connects to members directly instead of through SSH.
     pub direct: bool,
 }
 
 impl Default for Patience {
     fn default() -> Self {
-        Self { call: Duration::from_secs(5), connect: None, direct: false }
+        Self { call: Duration::from_secs(5), connect: None, silence: None, direct: false }
     }
 }
 
 impl Patience {
     /// One limit for connections and calls.
     pub const fn of(limit: Duration) -> Self {
-        Self { call: limit, connect: Some(limit), direct: false }
+        Self { call: limit, connect: Some(limit), silence: None, direct: false }
+    }
+
+    /// The user's `--timeout` in seconds. Without one, a dead host costs only `default`, and a busy host gets more time.
+    pub fn of_flag(timeout: Option<u64>, default: Duration) -> Self {
+        match timeout {
+            Some(seconds) => Self::of(Duration::from_secs(seconds)),
+            None => Self { silence: Some(default), ..Self::of(Self::default().call) },
+        }
     }
 }
 
@@ -102,6 +112,7 @@ impl Query {
         work: impl AsyncFnOnce(Hosts, watch::Receiver<bool>) -> T,
     ) -> Result<T, Error> {
         patience.connect.into_iter().for_each(|limit| connect_within(&mut inventory, limit));
+        inventory.hosts.iter_mut().for_each(|host| host.ssh.tcp_timeout = patience.silence);
         limits::allow_connections(inventory.hosts.len())?;
         let become_password = self.become_password.read(context)?;
         let reporter = reporter();

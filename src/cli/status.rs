@@ -29,7 +29,8 @@ pub(super) struct Status {
     /// Connect to members directly from this machine instead of through SSH.
     #[arg(long)]
     direct: bool,
-    /// The time limit for connecting to a host, and for each of its answers. The default is 5, and 20 for the state of a host.
+    /// The time limit for connecting to a host [default: 2], and for each of its answers. Without this flag, a host that has accepted
+    /// the connection gets 5 s for each answer, and 20 s for its state.
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=600))]
     timeout: Option<u64>,
     /// Refresh the table at this interval until Ctrl-C.
@@ -46,7 +47,7 @@ impl Status {
         let limit = Duration::from_secs(self.timeout.unwrap_or(20));
         let inventory = self.query.target.load()?;
         let file = inventory.shell_path();
-        let patience = Patience { direct: self.direct, ..Patience::of(Duration::from_secs(self.timeout.unwrap_or(5))) };
+        let patience = Patience { direct: self.direct, ..Patience::of_flag(self.timeout, Duration::from_secs(2)) };
         let show = async |status: &ClusterStatus, again: bool| {
             let text = shown(status, self.output, &context);
             let clear = if again && context.around.stdout_tty { "\x1b[H\x1b[2J" } else { "" };

@@ -206,7 +206,8 @@ async fn open(
             Err(error) => Err(ErrorKind::JumpHost(Arc::new(error)).on(peer)),
         },
         (_, None) => {
-            let (stream, distance) = dial(peer, hop.connect_timeout).await?;
+            let limit = hop.tcp_timeout.unwrap_or(Duration::MAX).min(hop.connect_timeout);
+            let (stream, distance) = dial(peer, limit).await?;
             Ok((Box::new(with_quick_ack(stream)), distance, None))
         }
     }

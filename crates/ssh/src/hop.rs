@@ -24,6 +24,8 @@ pub struct Hop {
     pub algorithms: Algorithms,
     /// The time limit for each of: TCP connect, key exchange, login.
     pub connect_timeout: Duration,
+    /// A lower limit for the TCP connect alone.
+    pub tcp_timeout: Option<Duration>,
     /// The time between two keepalives on an idle connection.
     pub keepalive: Duration,
     /// The number of unanswered keepalives after which the connection counts as dead.

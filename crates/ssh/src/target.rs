@@ -33,6 +33,8 @@ pub struct Target {
     pub config: ConfigFile,
     /// The time limit for each of: TCP connect, key exchange, login.
     pub connect_timeout: Option<Duration>,
+    /// A lower limit for the TCP connect alone, which the kernel of a busy host answers at once.
+    pub tcp_timeout: Option<Duration>,
     /// The time between two keepalives on an idle connection. It counts as dead after three unanswered ones.
     pub keepalive: Option<Duration>,
 }

@@ -32,7 +32,7 @@ impl Verify {
     pub(super) fn run(self, context: &Context) -> Result<ExitStatus, Error> {
         let limit = Duration::from_secs(self.timeout);
         let inventory = self.query.target.load()?;
-        let patience = Patience { call: limit, connect: Some(limit), direct: self.direct };
+        let patience = Patience { direct: self.direct, ..Patience::of(limit) };
         let reports = self.query.ask(context, inventory, patience, async |hosts, _| hosts.certificates().await)??;
         let ports: Vec<_> = reports.iter().map(Port::new).collect();
         context.output.out(&match context.global.output {

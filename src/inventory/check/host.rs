@@ -233,6 +233,7 @@ impl Checker<'_> {
                 Some(at) => ssh::ConfigFile::File(self.local_path(at)),
             },
             connect_timeout: connect_timeout.map(|at| at.value.0),
+            tcp_timeout: None,
             keepalive: keepalive.map(|at| at.value.0),
         }
     }
