@@ -47,7 +47,7 @@ pub fn a_host_without_ssh_is_no_fault_of_the_cluster() {
 }
 
 pub fn a_second_member_that_never_starts_is_named() {
-    let site = Site::up(2).with_release();
+    let site = Site::up(2);
     site.write(&site.inventory(1..=1));
     site.run("deploy").exits(0);
     site.write(&site.inventory(1..=2));
