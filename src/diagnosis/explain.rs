@@ -104,7 +104,7 @@ impl Explanation {
         self.text_with(if self.past.is_some() { FULL_NOTICES } else { usize::MAX }, columns, style)
     }
 
-    /// The same with the details of so many notices.
+    /// Renders the text with the details of only so many notices.
     #[must_use]
     pub fn text_with(&self, mut notices: usize, columns: usize, style: Style) -> String {
         let summary = if self.is_healthy() { style.good(&self.summary) } else { style.bad(&self.summary) };

@@ -58,10 +58,13 @@ fn is_behind_small_mtu(observation: &Observation<'_>, node: &HostNode<'_>) -> bo
 }
 
 fn of_crash(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> {
-    // The closed port that its peers see follows from the crash.
-    let message =
-        relevant_message(observation, node).filter(|logged| logged.line.signature.message != Message::PeerRefuses);
-    let message = message.or_else(|| logged::at_exit(node))?;
+    // What its peers see, such as a closed port, mostly follows from the crash.
+    let is_telling = |logged: &Logged| {
+        let signature = logged.line.signature;
+        signature.specificity == Specificity::Cause
+            || (logged.by == node.host.name && signature.message != Message::PeerRefuses)
+    };
+    let message = relevant_message(observation, node).filter(is_telling).or_else(|| logged::at_exit(node))?;
     let drift = drift(node.cluster.inventory, node.host, None, node.facts);
     let options = drift.iter().find(|difference| difference.kind == "options");
     let config = &node.host.paths.config;
@@ -138,6 +141,10 @@ fn relevant_message(observation: &Observation<'_>, node: &HostNode<'_>) -> Optio
     let health = observation.health.as_ref()?;
     let why = why(host, facts, &health.hosts_by_id(), &observation.journals())?;
     let signature = why.told.signature;
+    // A slow leader names the member to which its heartbeat was late.
+    if signature.message == Message::Slow && why.said_by != host.name {
+        return None;
+    }
     // A healthy member has its data. A listed member has joined again since it was removed.
     let is_healthy = node.member().is_some_and(|member| member.issue.is_none());
     let is_listed = observation.can_change_members() && cluster.node(host).listed().is_known_and(|id| id.is_some());
@@ -164,8 +171,8 @@ fn last_message(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<St
                 "there is no journal of it since the boot; with `Storage=none`, journald keeps none".to_owned(),
             );
         }
-        Some(close_up) => last_said(close_up),
-        None => exit_reason(node.facts.journal.lines()),
+        // systemd may have begun the next start before the whole journal was read.
+        close_up => exit_reason(node.facts.journal.lines()).or_else(|| last_said(close_up?)),
     };
     Some(format!("its last message: {}", message?))
 }

@@ -88,3 +88,12 @@ fn data_that_only_root_can_see_is_not_lost() {
     let explanation = explain(&view(&[Leads, Follows, Follows], vec![Ok(runs()), Ok(runs()), Ok(host)]));
     assert_eq!((kinds(&explanation), explanation.is_healthy()), (vec![("node03", "no-root")], true));
 }
+
+#[test]
+fn a_slow_leader_is_no_fault_of_a_follower() {
+    let late = r#"{"level":"warn","msg":"leader failed to send out heartbeat on time; took too long","to":"a3"}"#;
+    for host in [crashing("out of luck"), unit("activating", "start", 77)] {
+        let hosts = vec![Ok(says(runs(), &[(1.0, late)])), Ok(runs()), Ok(host)];
+        assert_eq!(kinds(&explain(&view(&[Leads, Follows, Down], hosts))), [("node03", "unknown")]);
+    }
+}
