@@ -56,5 +56,6 @@ pub fn two_clusters_live_on_the_same_hosts() {
     events("destroy --data --yes-destroy events").exits(0);
     site.run("health").exits(0).says(&["cluster is healthy"]);
     site.run_with("etcdctl -i lab.yaml get one").exits(0).says(&["node"]);
-    assert_eq!(site.lab.read("node01", "ls -d /opt/etcd* /etc/etcd* /var/lib/etcd*").lines().count(), 3);
+    assert_eq!(site.lab.read("node01", "ls -d /opt/etcd* /etc/etcd* /var/lib/etcd*").lines().count(), 4);
+    assert_eq!(site.lab.read("node01", "ls /etc/etcd-ha.d/*.spec").lines().count(), 1);
 }
