@@ -7,9 +7,10 @@ use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd::signature::known;
 use etcd_ha::cluster::health::{ClusterHealth, MemberHealth, Verdict};
-use etcd_ha::report;
+use etcd_ha::report::{self, Detail, Event, Output, ReportError, Reporter, Sink, without_host};
 use serde_json::json;
 use std::time::Duration;
+use time::OffsetDateTime;
 
 /// Ask every member for its health.
 #[derive(Debug, Args)]
@@ -30,7 +31,13 @@ impl Health {
         let inventory = self.query.target.load()?;
         let path = inventory.shell_path();
         let patience = Patience { direct: self.direct, ..Patience::of(limit) };
-        let health = self.query.ask(&context, inventory, patience, async |hosts, _| hosts.health(limit).await)??;
+        let reporter = || match context.global.detail() {
+            detail if detail > Detail::Normal => context.query_reporter(),
+            _ => Reporter::new(vec![Box::new(Warnings(context.output.clone()))]),
+        };
+        let health = self
+            .query
+            .ask_through(reporter, &context, inventory, patience, async |hosts, _| hosts.health(limit).await)??;
         context.output.out(&match context.global.output {
             OutputFormat::Json => as_json(&health),
             _ => as_text(&health),
@@ -43,6 +50,18 @@ impl Health {
         } else {
             ExitStatus::Unhealthy
         })
+    }
+}
+
+/// Prints what is wrong with hosts whose members answer, such as a changed host key.
+struct Warnings(Output);
+
+impl Sink for Warnings {
+    fn event(&mut self, _at: OffsetDateTime, event: &Event) -> Result<(), ReportError> {
+        if let Event::Warning { host: Some(host), message } = event {
+            self.0.warn(&format!("{host}: {}", without_host(host, message)));
+        }
+        Ok(())
     }
 }
 
