@@ -65,6 +65,15 @@ impl Command {
         }
     }
 
+    /// Whether this is `repair`, with or without a takeover.
+    #[must_use]
+    pub fn is_repair(&self) -> bool {
+        match self {
+            Self::TakingOver(command) => command.is_repair(),
+            command => *command == Self::Repair,
+        }
+    }
+
     /// The subcommand, and its arguments for a shell.
     #[must_use]
     pub fn words(&self) -> (&'static str, String) {

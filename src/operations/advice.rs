@@ -122,7 +122,7 @@ fn preflight(pass: &Pass, cluster: &Cluster<'_>) -> Result<(), TaskError> {
 /// Why the command would be refused now. A decision that gets as far as a snapshot or the clients counts as accepted, since that
 /// takes too long to find out. So does a repair that only lists its choices.
 fn refusal(command: &Command, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Option<TaskError>, Halt> {
-    let is_repair = command.words().0 == "repair";
+    let is_repair = command.is_repair();
     let passes = request_for(command, cluster.inventory).and_then(|request| {
         // A recovery says how to lift sudo's log. Without it, the advice would only have a restore, which loses more.
         let mut evidence = Evidence { takes_over: Some(false), withheld_log: None, ..evidence.clone() };

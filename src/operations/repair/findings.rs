@@ -5,7 +5,6 @@ use super::{choices, suspects};
 use crate::cluster::Cluster;
 use crate::desired::Membership;
 use crate::diagnosis::cause::Cause;
-use crate::diagnosis::command::Command;
 use crate::diagnosis::finding::{Finding, Severity};
 use crate::diagnosis::observation::{hosts_to_relay, may_hide_quorum};
 use crate::diagnosis::remedy::{Fix, Remedy};
@@ -74,27 +73,5 @@ pub(super) fn blocks_success(cluster: &Cluster<'_>, finding: &Finding) -> bool {
         }
         Cause::Moved(_) => true,
         cause => finding.is_fault() || cause.is_of_access(),
-    }
-}
-
-/// Whether the remedy of the finding changes files of an installation that is not taken over.
-pub(super) fn needs_takeover(cluster: &Cluster<'_>, finding: &Finding) -> bool {
-    let mut foreign = cluster.observed().filter(|(_, facts)| facts.installation().is_foreign());
-    match finding.fix() {
-        Some(Fix::RenewFound) => foreign.next().is_some(),
-        Some(Fix::RestoreFiles | Fix::Revoke | Fix::Remove | Fix::Rebuild) => {
-            foreign.any(|(host, _)| finding.host() == Some(&host.name))
-        }
-        _ => false,
-    }
-}
-
-/// Leaves the remedies to the user that need a takeover.
-pub(in crate::operations) fn without_takeover(cluster: &Cluster<'_>, findings: &mut [Finding]) {
-    for finding in findings.iter_mut().filter(|finding| needs_takeover(cluster, finding)) {
-        let fix = finding.fix().map(Fix::describe).unwrap_or_default();
-        let loss = format!("loses nothing, but takes the members over; it will {fix}");
-        finding.postpone();
-        finding.remedies.push(Remedy::Choose(Command::TakingOver(Command::Repair.into()), loss));
     }
 }

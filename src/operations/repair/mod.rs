@@ -6,7 +6,9 @@ mod deployed;
 mod findings;
 mod passes;
 mod suspects;
+mod takeover;
 
 pub(super) use deployed::{deployed, with_deployed_hosts};
-pub(super) use findings::{findings, without_takeover};
+pub(super) use findings::findings;
 pub(super) use suspects::{dispute, is_left_out, own_writes, suspicion};
+pub(super) use takeover::without_takeover;

@@ -1,10 +1,10 @@
 //! Decides the next pass of a repair. Each remedy is tried once per host and run, so a repair ends.
 
 use super::deployed::deployed;
-use super::findings::{blocks_success, findings, needs_takeover, without_takeover};
+use super::findings::{blocks_success, findings};
+use super::takeover::{needs_takeover, without_takeover};
 use crate::diagnosis::Details;
 use crate::diagnosis::cause::Cause;
-use crate::diagnosis::command::Command;
 use crate::diagnosis::finding::{Finding, Severity};
 use crate::diagnosis::remedy::{Fix, Remedy};
 use crate::fleet::TaskError;
@@ -30,7 +30,7 @@ impl Decision<'_> {
         let is_blocked = self.leave_takeover_to_user(&mut findings)?;
         for finding in findings.iter_mut().filter(|finding| finding.fix().is_none()) {
             // The check of `repair` as a command would lead here again.
-            if finding.remedies.iter().all(|remedy| remedy.command() != Some(&Command::Repair)) {
+            if !finding.remedies.iter().any(|remedy| matches!(remedy, Remedy::Run(command, _) if command.is_repair())) {
                 drop_refused(finding, self.cluster, self.evidence)?;
             }
         }

@@ -1,6 +1,7 @@
 //! Which members may have writes that the others lack, and the user's choices then.
 
 use super::choices::silent;
+use super::takeover::needs_takeover;
 use crate::cluster::bootstrap::strays::{live_cluster, strays};
 use crate::cluster::bootstrap::wal_head;
 use crate::cluster::health::{MemberHealth, quorum};
@@ -185,10 +186,15 @@ pub(super) fn leave_own_writes_to_user(
         } else if own_writes(cluster, evidence, host)? == OwnWrites::NotCompared {
             for finding in findings.iter_mut().filter(|finding| is_own(finding)) {
                 if finding.fix().is_some_and(|fix| may_drop_writes(fix, cluster, host)) {
+                    let command = if needs_takeover(cluster, finding) {
+                        Command::TakingOver(Command::Repair.into())
+                    } else {
+                        Command::Repair
+                    };
                     finding.postpone();
                     finding
                         .remedies
-                        .push(Remedy::run("repair first looks for writes that only this member has:", Command::Repair));
+                        .push(Remedy::run("repair first looks for writes that only this member has:", command));
                 }
             }
         }

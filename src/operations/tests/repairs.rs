@@ -323,3 +323,19 @@ fn a_deploy_that_its_preflight_refuses_is_not_advised() {
         assert!(said.contains("take that change") && !said.contains("etcd-ha deploy -i"), "{said}");
     }
 }
+
+#[test]
+fn data_that_was_too_large_to_compare_is_left_to_a_repair() {
+    let mut health = cluster(&[Follows, Leads, Follows]);
+    health.members[0].issue = Some(HealthIssue::Diverged);
+    for (is_foreign, want) in
+        [(false, "etcd-ha repair -i prod.yaml"), (true, "etcd-ha repair -i prod.yaml --take-over")]
+    {
+        let scene = Scene { members: Some(Arc::new(health.clone())), ..Scene::deployed() };
+        let scene = scene.facts(|facts| facts.has_foreign_unit = is_foreign);
+        let evidence =
+            Evidence { own_writes: own_writes::everywhere(&scene, &OwnWrites::NotCompared), ..evidence(&scene, true) };
+        let said = advice::advice(&scene.cluster(), &evidence, &Details::default()).unwrap()[0].text("prod.yaml");
+        assert!(said.contains(&format!("only this member has: `{want}`")), "{said}");
+    }
+}
