@@ -33,8 +33,9 @@ impl Problem {
 impl ClusterHealth {
     /// The members that the inventory lacks, and their problems.
     fn unknown(&self) -> impl Iterator<Item = (&Listed, &Problem)> {
-        self.problems.iter().filter_map(|problem| match problem {
-            Problem::UnknownMember { id, .. } => Some((self.list().iter().find(|member| member.id == *id)?, problem)),
+        let listed: BTreeMap<MemberId, &Listed> = self.list().iter().map(|member| (member.id, member)).collect();
+        self.problems.iter().filter_map(move |problem| match problem {
+            Problem::UnknownMember { id, .. } => Some((*listed.get(id)?, problem)),
             _ => None,
         })
     }

@@ -115,8 +115,9 @@ pub(super) fn rivals(observation: &Observation<'_>) -> Vec<Finding> {
 
 pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
     let Some(members) = observation.cluster.members.as_deref() else { return Vec::new() };
+    let may_be_old_copy = old_inventory(observation).is_some();
     let mut findings: Vec<Finding> =
-        members.outside().iter().map(|(id, host)| outsider(observation, members, *id, host)).collect();
+        members.outside().iter().map(|(id, host)| outsider(members, *id, host, may_be_old_copy)).collect();
     findings.extend(rivals(observation));
     for problem in &members.problems {
         if matches!(problem, Problem::Moved { .. }) {
@@ -146,11 +147,11 @@ pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
 }
 
 /// The finding for a member that the inventory lacks.
-fn outsider(observation: &Observation<'_>, members: &ClusterHealth, id: MemberId, host: &UnknownHost) -> Finding {
+fn outsider(members: &ClusterHealth, id: MemberId, host: &UnknownHost, may_be_old_copy: bool) -> Finding {
     let never_started = members.list().iter().any(|member| member.id == id && member.name.is_empty());
     let cause = if never_started { Cause::OutsiderNeverStarted } else { Cause::Outsider { serves: host.serves } };
     let mut finding = Finding { subject: Subject::Outsider(host.to_string()), ..Finding::fault(cause) };
-    if host.serves && old_inventory(observation).is_some() {
+    if host.serves && may_be_old_copy {
         return finding.outside(GET_CURRENT);
     }
     finding = finding.outside("if the member is wanted, add its host to the inventory");
