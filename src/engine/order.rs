@@ -19,6 +19,8 @@ pub(super) fn order(due: &[(String, Change)], cluster: &ClusterHealth, down: imp
             .is_some_and(|own| listed(own).is_some_and(|it| !it.peer_urls.contains(&own.probe.peer_url)))
     };
     let joins_last = cluster.voters() != 2 && due.iter().any(|(host, _)| moves(host));
+    // Two voters cannot spare one, so the only voter changes before the learner's turn gives it a vote.
+    let becomes_pair = cluster.voters() == 1 && cluster.members.len() == 2;
     let rank = |(host, change): &&(String, Change)| {
         let Some(member) = cluster.members.iter().find(|member| &member.probe.host == host) else { return 0 };
         match member.serves() {
@@ -26,6 +28,7 @@ pub(super) fn order(due: &[(String, Change)], cluster: &ClusterHealth, down: imp
             false if member.id.is_none() && !cluster.list().is_empty() => 2,
             false if down(host) => 0,
             false if member.issue == Some(HealthIssue::Learner) && change.takes_down() => 4,
+            false if becomes_pair && member.issue == Some(HealthIssue::Learner) && *change == Change::Activate => 6,
             false => 1,
             true if member.id.is_some() && member.id == leader => 5,
             true => 3,
@@ -67,6 +70,7 @@ mod tests {
             // The leader is unknown: keep the inventory's order.
             (&[Leads, FollowsOther(3), Follows], "123"),
             (&[Leads], "1"),
+            (&[Learner, Leads], "21"),
         ] {
             let hosts: Vec<String> = (1..=states.len()).map(name).collect();
             let order: String = order(&hosts, &cluster(states), |_| false).iter().map(|host| &host[5..]).collect();
