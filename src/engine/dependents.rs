@@ -49,7 +49,13 @@ impl<W: World> Steps<'_, W> {
         if failures.iter().any(|failure| failure.source.is_of_lock()) {
             return;
         }
-        let hosts = &self.engine.inventory.hosts;
+        let hosts: Vec<&Host> = self
+            .engine
+            .inventory
+            .hosts
+            .iter()
+            .filter(|host| self.with_dependents.borrow().contains(&host.name))
+            .collect();
         if failures.is_empty() && self.touched.get() && !self.stopped() {
             join_all(hosts.iter().map(|host| self.wait_for_member_with_dependents(host))).await;
         }
@@ -58,9 +64,6 @@ impl<W: World> Steps<'_, W> {
 
     /// Waits for a starting member whose dependent units are stopped. A playbook need not wait for each member that it starts.
     async fn wait_for_member_with_dependents(&self, host: &Host) {
-        if !self.with_dependents.borrow().contains(&host.name) {
-            return;
-        }
         let Ok(facts) = self.engine.world.facts(host).await else { return };
         if facts.stopped_dependents.is_empty() || facts.fenced || !facts.unit.comes_up() {
             return;
