@@ -38,6 +38,7 @@ pub fn wrap(text: &str, columns: usize) -> Vec<String> {
         let bare = paragraph.trim_start_matches(' ');
         let indent = &paragraph[..paragraph.len() - bare.len()];
         let mut line = indent.to_string();
+        let mut used = indent.len();
         let mut spaces = 0;
         for word in bare.trim_end().split(' ') {
             let begins = line.len() == indent.len();
@@ -47,12 +48,15 @@ pub fn wrap(text: &str, columns: usize) -> Vec<String> {
             }
             if begins {
                 // No space before the first word.
-            } else if width(&line) + 1 + spaces + width(word) > columns {
+            } else if used + 1 + spaces + width(word) > columns {
                 lines.push(std::mem::replace(&mut line, indent.to_string()));
+                used = indent.len();
             } else {
                 line.push_str(&" ".repeat(1 + spaces));
+                used += 1 + spaces;
             }
             line.push_str(word);
+            used += width(word);
             spaces = 0;
         }
         lines.push(line);
