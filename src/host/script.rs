@@ -43,9 +43,10 @@ pub(super) const MEMBER: &str =
 pub(super) static MEMBER_FUNCTIONS: LazyLock<String> =
     LazyLock::new(|| [ENTER, LISTENS, OPEN_ETCDCTL, MEMBER, RETIRE, LAYOUT1, include_str!("layout1_keep.sh")].concat());
 
-/// The script that observes a host, without its parameters.
+/// The script that observes a host, without its parameters. Comment lines are left out, because every SSH connection keeps
+/// a buffer for the largest script that it has sent.
 pub(super) static OBSERVATION: LazyLock<String> = LazyLock::new(|| {
-    [
+    let parts = [
         WORK,
         RETIRE,
         OF_DISK,
@@ -61,8 +62,8 @@ pub(super) static OBSERVATION: LazyLock<String> = LazyLock::new(|| {
         include_str!("layout1_observe.sh"),
         UNTRUSTED,
         include_str!("observe.sh"),
-    ]
-    .concat()
+    ];
+    parts.concat().split_inclusive('\n').filter(|line| !line.trim_start().starts_with("# ")).collect()
 });
 
 /// A script after assignments of its parameters, whose names are in capitals.
