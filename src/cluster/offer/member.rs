@@ -61,6 +61,11 @@ impl Offer {
     #[must_use]
     pub fn present(host: &Host, facts: &HostFacts) -> Option<Self> {
         let mut offer = Self::of(present_options(facts)?, host, facts);
+        // From 3.6 on, etcd ignores this variable, which other tools still write.
+        let version = facts.started.as_ref().and_then(|started| started.version.as_ref());
+        if version.is_some_and(|version| (version.major, version.minor) >= (3, 6)) {
+            offer.options.remove("enable-v2");
+        }
         offer.listeners.retain(|listener| !facts.lacks_address(listener.socket.ip()));
         let certificate = facts.certificates.get("server");
         let former = facts.spec_state().map(|state| state.deployed.former.clone()).unwrap_or_default();

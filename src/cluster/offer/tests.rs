@@ -1,7 +1,7 @@
 use super::*;
 use crate::cluster::testing::inventory;
 use crate::desired::config::environment;
-use crate::host::{DataDir, HostFacts, HostFirewall};
+use crate::host::{DataDir, HostFacts, HostFirewall, Started};
 use etcd::identity::ClusterId;
 use etcd::snapshot::Auth;
 use pki::Connected;
@@ -156,4 +156,17 @@ fn only_what_was_to_stay_is_tried_after_a_turn() {
     let member = members("etcd: { metrics: {} } | listen: [0.0.0.0]", "", 1).remove(0);
     let endpoints: Vec<String> = staying(&member.before, &member.after, None).iter().map(ToString::to_string).collect();
     assert_eq!(endpoints, ["https://10.0.0.1:2379", "https://127.0.0.1:2379"]);
+}
+
+#[test]
+fn only_a_version_with_the_v2_api_can_lose_it() {
+    let inventory = inventory("cluster: prod\nhosts:\n  - { name: n1, address: 10.0.0.1 }\n");
+    for (version, is_lost) in [("3.5.30", true), ("3.6.14", false), ("3.7.1", false)] {
+        let variable = "ETCD_ENABLE_V2=true".to_owned();
+        let started =
+            Started { variables: vec![variable.clone()], version: version.parse().ok(), ..Started::default() };
+        let facts = HostFacts { environment: Some(variable), started: Some(started), ..HostFacts::default() };
+        let losses = Offer::present(&inventory.hosts[0], &facts).unwrap().losses(&Offer::default());
+        assert_eq!(losses.contains(&feature::Feature::V2Api), is_lost, "{version}");
+    }
 }
