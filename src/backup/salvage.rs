@@ -52,7 +52,7 @@ impl<'a> Files<'a> {
     fn current(host: &'a Host, facts: &HostFacts) -> Self {
         let layout = HostLayout::of(host);
         let release = facts.generation().and_then(Generation::release_folder);
-        let found = facts.started.as_ref().and_then(|started| started.program.as_deref());
+        let found = facts.service.started.as_ref().and_then(|started| started.program.as_deref());
         let etcd = release.map(|release| format!("{release}/etcd")).or(found.map(str::to_owned));
         Self {
             host,
@@ -162,7 +162,7 @@ impl Backups<'_> {
         let facts = self.fleet.facts(host).await?;
         let (files, mut replayed) = (Files::current(host, &facts), None);
         // Nothing is written on the hosts of such a cluster.
-        if !host.adopted.is_some_and(|adopted| adopted.read_only) {
+        if !host.is_read_only() {
             replayed = self.replay_current(host, &facts).await.inspect_err(|error| self.warn(line(error))).ok();
             self.fleet.connection(host).await?.run(Script::new("delete the copy", &script(&files, "discard"))).await?;
         }
@@ -292,7 +292,7 @@ impl Backups<'_> {
     pub async fn discard_copies(&self) -> Result<(), TaskError> {
         for host in &self.fleet.inventory.hosts {
             let facts = self.fleet.facts(host).await?;
-            if facts.account || facts.data_user(host) != USER {
+            if facts.system.has_etcd_user || facts.data_user(host) != USER {
                 let text = script(&Files::current(host, &facts), "discard");
                 self.fleet.connection(host).await?.run(Script::new("delete the copy", &text)).await?;
             }
@@ -303,7 +303,7 @@ impl Backups<'_> {
     /// Applies the member's log, unless the program on its host would raise the version of the data.
     async fn replay_current(&self, host: &Host, facts: &HostFacts) -> Result<Opened, TaskError> {
         if facts.installation().is_foreign()
-            && let Some(program) = facts.started.as_ref().and_then(|started| started.version.as_ref())
+            && let Some(program) = facts.service.started.as_ref().and_then(|started| started.version.as_ref())
             && let Ok(Some(stored)) = stored_cluster(&self.fleet.connection(host).await?, &host.paths.data).await
             && let Some(data) = stored.version.filter(|data| (1..program.minor).contains(&data.minor))
         {

@@ -2,6 +2,7 @@
 
 use super::bootstrap::wal_head;
 use crate::desired::config::{CLUSTER, found_environment, has_place_of, peer_url, value_of};
+use crate::host::facts::UnitOwner;
 use crate::host::{FOUND, HostFacts, HostLayout, Process, Started, UnitState, digest_of, is_ours};
 use crate::inventory::{Adopted, Host};
 use etcd::options::{environment_name, started};
@@ -40,7 +41,7 @@ pub fn options_of(process: &Started) -> Result<etcd::options::Started, String> {
 /// Whether the host has the inventory's member. Its data shows that or, if that is lost or wrong, its files or its options.
 fn is_member(host: &Host, adopted: Adopted, cluster: &str, facts: &HostFacts) -> bool {
     let has_place = || {
-        let options = options_of(facts.started.as_ref()?).ok()?.options;
+        let options = options_of(facts.service.started.as_ref()?).ok()?.options;
         let urls = match options.get("initial-advertise-peer-urls") {
             Some(urls) => urls,
             None if wal_head(facts).is_none() => options.get("listen-peer-urls")?,
@@ -49,7 +50,7 @@ fn is_member(host: &Host, adopted: Adopted, cluster: &str, facts: &HostFacts) ->
         let urls: Vec<String> = urls.split(',').map(str::to_owned).collect();
         Some(has_place_of(&urls, &peer_url(host)) && options.get("name") == Some(&host.name))
     };
-    let is_recorded = facts.environment.as_deref().is_some_and(|text| value_of(text, CLUSTER) == Some(cluster));
+    let is_recorded = facts.config.environment.as_deref().is_some_and(|text| value_of(text, CLUSTER) == Some(cluster));
     wal_head(facts).map_or(adopted.read_only, |wal| wal.cluster == adopted.cluster_id)
         || is_recorded
         || has_place() == Some(true)
@@ -66,39 +67,49 @@ fn variables(host: &Host, started: &Started) -> BTreeSet<String> {
     options.iter().map(|(name, value)| format!("{}={value}", environment_name(name))).collect()
 }
 
+fn unit_owner(adopted: Adopted, facts: &HostFacts) -> UnitOwner {
+    if adopted.read_only {
+        return UnitOwner::ReadOnly;
+    }
+    let is_our_unit = facts.service.unit_text.as_deref().is_some_and(is_ours);
+    let has_other_unit = facts.unit.is_loaded() && !is_our_unit;
+    let is_foreign = match facts.config.active.as_deref() {
+        None => !is_our_unit,
+        Some(FOUND) => has_other_unit,
+        // After `destroy`, a package's unit is there again, and nothing is left to return to.
+        Some(_) if facts.generation().is_none_or(|active| active.sha256("etcd.service").is_none()) => {
+            has_other_unit && facts.unit.runs()
+        }
+        Some(_) if has_other_unit || facts.service.replaces.is_some() => return UnitOwner::Rewritten,
+        Some(_) => false,
+    };
+    if is_foreign { UnitOwner::Foreign } else { UnitOwner::Ours }
+}
+
 /// Describes an adopted member of the cluster with this name like one of ours. Any other etcd stays foreign.
 #[must_use]
 pub fn recognized(host: &Host, cluster: &str, mut facts: HostFacts) -> HostFacts {
     let Some(adopted) = host.adopted.filter(|adopted| is_member(host, *adopted, cluster, &facts)) else {
-        return HostFacts { started: None, ..facts };
+        facts.service.started = None;
+        return facts;
     };
-    let is_our_unit = facts.unit_text.as_deref().is_some_and(is_ours);
-    let has_unit = facts.unit.load == "loaded" && !is_our_unit;
-    match facts.active.as_deref() {
-        _ if adopted.read_only => facts.has_foreign_unit = true,
-        None => facts.has_foreign_unit = !is_our_unit,
-        Some(FOUND) => facts.has_foreign_unit = has_unit,
-        // After `destroy`, a package's unit is there again, and nothing is left to return to.
-        Some(_) if facts.generation().is_none_or(|active| active.sha256("etcd.service").is_none()) => {
-            facts.has_foreign_unit = has_unit && facts.unit.runs();
-        }
-        Some(_) => facts.has_rewritten_unit = has_unit || facts.replaces.is_some(),
-    }
-    let variables = facts.started.as_ref().map(|started| variables(host, started));
-    if facts.has_foreign_unit {
+    facts.service.unit_owner = unit_owner(adopted, &facts);
+    let variables = facts.service.started.as_ref().map(|started| variables(host, started));
+    if facts.installation().is_foreign() {
         for name in ["ca", "peer-ca", "server", "peer"] {
-            let source = facts.sources_of_certificates.get(&format!("{name}.pem"));
-            facts.certificates.extend(source.map(|source| (name.to_owned(), source.certificates.clone())));
+            let source = facts.tls.sources.get(&format!("{name}.pem"));
+            facts.tls.certificates.extend(source.map(|source| (name.to_owned(), source.certificates.clone())));
         }
         facts
+            .config
             .environment
             .get_or_insert_with(|| found_environment(host, &variables.clone().unwrap_or_default(), cluster));
     }
-    let pid = facts.started.as_ref().map_or(0, |started| started.pid);
+    let pid = facts.service.started.as_ref().map_or(0, |started| started.pid);
     if adopted.read_only && pid != 0 && !facts.unit.runs() {
         let (load, active, sub) = ("loaded".into(), "active".into(), "running".into());
         facts.unit = UnitState { load, active, sub, main_pid: pid, ..UnitState::default() };
-        facts.other_etcd = None;
+        facts.neighbours.process = None;
     }
     if let Some(variables) = variables.filter(|_| facts.unit.runs()) {
         facts.process = Some(Process { generation: Some(digest_of(FOUND).to_owned()), variables });

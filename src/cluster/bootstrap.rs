@@ -21,7 +21,7 @@ pub use owner::of_others;
 /// Whether the host has data of a cluster that had a quorum. The member need not run.
 #[must_use]
 pub fn has_member(facts: &HostFacts) -> bool {
-    wal_head(facts).is_some_and(|wal| wal.had_leader || facts.join.is_none())
+    wal_head(facts).is_some_and(|wal| wal.had_leader || facts.config.join.is_none())
 }
 
 /// Decides which cluster the members form or belong to.

@@ -10,6 +10,7 @@ use super::problem::Problem;
 use super::{Change, Cluster, HostNode, MemberState};
 use crate::desired::config::{client_url, peer_url};
 use crate::desired::{Founding, Membership};
+use crate::host::facts::ConfigFolder;
 use crate::host::{DataDir, HostFacts, OtherHost, SpecRecord, UnitState};
 use crate::inventory::Host;
 use etcd::client::{CORRUPT, CallError, Listed, NOSPACE, Report, Status};
@@ -69,14 +70,14 @@ impl Foreseen {
         if facts.unit.main_pid != node.facts.unit.main_pid || (change == Change::Activate && is_silent) {
             self.restarted.insert(key.clone());
         }
-        facts.join = facts.join.filter(|_| !starts);
+        facts.config.join = facts.config.join.filter(|_| !starts);
         self.facts.insert(key, Arc::new(facts));
     }
 
     /// Adds the record of specs that a host gets with its last change.
     pub fn store_specs(&mut self, host: &Host, record: SpecRecord) {
         if let Some(facts) = self.facts.get_mut(&key_of(host)) {
-            Arc::make_mut(facts).specs = Some(Arc::new(record));
+            Arc::make_mut(facts).config.specs = Some(Arc::new(record));
         }
     }
 
@@ -151,7 +152,14 @@ impl Foreseen {
                 main_pid: facts.unit.main_pid.max(1),
                 ..facts.unit.clone()
             };
-            (key_of(host), Arc::new(HostFacts { unit, join: None, ..facts.clone() }))
+            (
+                key_of(host),
+                Arc::new(HostFacts {
+                    unit,
+                    config: ConfigFolder { join: None, ..facts.config.clone() },
+                    ..facts.clone()
+                }),
+            )
         };
         let ready: BTreeMap<_, _> = starting.map(ready).collect();
         ready.iter().for_each(|(host, facts)| cluster.facts.replace(&host.name, facts.clone()));

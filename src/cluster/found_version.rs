@@ -35,7 +35,7 @@ impl Cluster<'_> {
     pub fn program_version(&self, host: &Host) -> Option<Runs> {
         let facts = self.node(host).facts().required().ok();
         member_version(&host.name, self.members.as_deref(), facts)
-            .or_else(|| Some(Runs { version: facts?.started.as_ref()?.version.clone()?, answers: false }))
+            .or_else(|| Some(Runs { version: facts?.service.started.as_ref()?.version.clone()?, answers: false }))
     }
 
     /// The release with which the members are taken over. `None` if all of them are ours, or run a version before 3.4.

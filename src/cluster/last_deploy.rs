@@ -25,7 +25,7 @@ impl<'a> HostRollback<'a> {
         let Some(number) = deploy else { return Self::LastChange };
         let state = facts.spec_state().filter(|state| state.deploy.number == number);
         let is_undone = state.is_some_and(|state| matches!(state.undo, Undo::Done { .. }));
-        if facts.fallback.is_some() && facts.unconfirmed().is_some() && !is_undone {
+        if facts.config.fallback.is_some() && facts.unconfirmed().is_some() && !is_undone {
             return Self::LastChange;
         }
         match state.map(|state| (state, &state.undo)) {
@@ -39,9 +39,9 @@ impl<'a> HostRollback<'a> {
 
     fn to(previous: &'a Deployed, state: &SpecState, facts: &HostFacts) -> Self {
         let (then, now) = (&previous.spec, &state.deployed.spec);
-        let kept = facts.generations.get(&previous.generation).zip(facts.generation());
+        let kept = facts.config.generations.get(&previous.generation).zip(facts.generation());
         let keeps_trust = kept.is_some_and(|(kept, active)| active.trusts_like(kept));
-        let is_last_change = facts.previous.as_ref() == Some(&previous.generation) && !state.is_changed_since;
+        let is_last_change = facts.config.previous.as_ref() == Some(&previous.generation) && !state.is_changed_since;
         if previous.generation == state.deployed.generation || (is_last_change && keeps_trust) {
             Self::KeptFiles(previous)
         } else if then == now || then.version.minor != now.version.minor || then.peer_scheme() != now.peer_scheme() {
@@ -56,7 +56,7 @@ impl<'a> HostRollback<'a> {
 impl Cluster<'_> {
     /// The latest deploy that any host has begun, even if the host has rolled it back.
     fn last_deploy(&self) -> Option<&Deploy> {
-        let states = self.observed().flat_map(|(_, facts)| &facts.specs).flat_map(|specs| &specs.states);
+        let states = self.observed().flat_map(|(_, facts)| &facts.config.specs).flat_map(|specs| &specs.states);
         states.map(|state| &state.deploy).max_by_key(|deploy| deploy.number)
     }
 
@@ -86,7 +86,7 @@ impl Cluster<'_> {
         let last = self.last_deploy()?;
         // An earlier release of etcd-ha writes files without a record.
         let is_unrecorded =
-            |facts: &HostFacts| facts.specs.is_some() && facts.has_wal() && facts.spec_state().is_none();
+            |facts: &HostFacts| facts.config.specs.is_some() && facts.has_wal() && facts.spec_state().is_none();
         if self.observed().any(|(_, facts)| is_unrecorded(facts)) {
             return None;
         }
@@ -94,7 +94,7 @@ impl Cluster<'_> {
         // A repair or a replacement may have taken some members over before the deploy took the rest.
         let ends_takeover = self.observed().any(|(_, facts)| {
             let is_of_last = facts.spec_state().is_some_and(|state| state.deploy.number == last.number);
-            is_of_last && facts.previous.as_deref() == Some(FOUND)
+            is_of_last && facts.config.previous.as_deref() == Some(FOUND)
         });
         if ends_takeover && !has_earlier_spec {
             return None;

@@ -28,7 +28,7 @@ pub fn outside(inventory: &Inventory, hosts: impl IntoIterator<Item = OtherHost>
 /// The hosts that are still to be retired, by the lists on these hosts.
 #[must_use]
 pub fn left_out<'a>(inventory: &Inventory, hosts: impl Iterator<Item = &'a HostFacts>) -> Vec<OtherHost> {
-    outside(inventory, hosts.filter(|facts| !facts.is_retired()).flat_map(|facts| facts.left_out.clone()))
+    outside(inventory, hosts.filter(|facts| !facts.is_retired()).flat_map(|facts| facts.restores.left_out.clone()))
 }
 
 /// The host of a member, unless that has never started.
@@ -49,7 +49,7 @@ pub fn entry_for(inventory: &Inventory, other: &OtherHost) -> Option<Host> {
 #[must_use]
 pub fn retirement(host: &Host, facts: &HostFacts) -> Option<(String, String)> {
     let (mark, name) = (facts.retired_data()?, &host.name);
-    let successors: Vec<String> = facts.successors.iter().map(ToString::to_string).collect();
+    let successors: Vec<String> = facts.retirement.successors.iter().map(ToString::to_string).collect();
     let went_on = if successors.is_empty() {
         String::new()
     } else {

@@ -113,7 +113,7 @@ impl HostNode<'_> {
             && match self.member_state() {
                 MemberState::New | MemberState::Lost { .. } | MemberState::Removed(_) => true,
                 // The others have to be started first, to tell.
-                MemberState::Unknown => self.facts.active.is_none() && !self.facts.has_wal(),
+                MemberState::Unknown => self.facts.config.active.is_none() && !self.facts.has_wal(),
                 MemberState::Added(_) | MemberState::Learner(_) | MemberState::Voter(_) => false,
             }
     }

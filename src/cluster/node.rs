@@ -42,8 +42,9 @@ impl<'a> Cluster<'a> {
     pub fn is_pending(&self, host: &Host) -> bool {
         let node = self.node(host);
         let is_unused = |facts: &HostFacts| {
-            let is_blank = facts.active.is_none() && facts.releases.is_empty() && !facts.installation().is_foreign();
-            !facts.has_wal() && (is_blank || !facts.successors.is_empty())
+            let is_blank =
+                facts.config.active.is_none() && facts.releases.is_empty() && !facts.installation().is_foreign();
+            !facts.has_wal() && (is_blank || !facts.retirement.successors.is_empty())
         };
         node.facts().is_unknown_or(is_unused) && node.listed() == Fact::Known(None)
     }
@@ -52,7 +53,7 @@ impl<'a> Cluster<'a> {
     #[must_use]
     pub fn is_not_deployed_yet(&self, host: &Host) -> bool {
         self.is_pending(host)
-            && self.node(host).facts().is_known_and(|facts| facts.successors.is_empty())
+            && self.node(host).facts().is_known_and(|facts| facts.retirement.successors.is_empty())
             && self.members.as_ref().is_some_and(|members| members.unknown_members().next().is_none())
     }
 

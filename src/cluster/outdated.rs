@@ -39,9 +39,9 @@ impl Outdated {
 /// Whether the same process serves with the same certificates, or none runs.
 fn is_same_server(before: &HostFacts, after: &HostFacts) -> bool {
     let process = |facts: &HostFacts| (facts.unit.main_pid, facts.unit.started_at, facts.unit.ready());
-    before.boot_id == after.boot_id
+    before.system.boot_id == after.system.boot_id
         && process(before) == process(after)
-        && before.sources_of_certificates == after.sources_of_certificates
+        && before.tls.sources == after.tls.sources
         && tls_files(before).eq(tls_files(after))
 }
 

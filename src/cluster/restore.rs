@@ -64,7 +64,7 @@ pub struct LastRestore<'a> {
 
 impl<'a> LastRestore<'a> {
     pub fn on(hosts: impl Iterator<Item = &'a HostFacts>) -> Option<Self> {
-        let all: Vec<_> = hosts.filter_map(|facts| facts.restore.as_ref()).collect();
+        let all: Vec<_> = hosts.filter_map(|facts| facts.restores.last.as_ref()).collect();
         let record = all.iter().map(|host| &host.record).max_by_key(|record| (record.number, record.begun))?;
         Some(Self { record, stages: all.iter().filter(|host| host.record == *record).map(|host| host.stage).collect() })
     }

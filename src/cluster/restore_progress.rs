@@ -27,7 +27,7 @@ impl Cluster<'_> {
     pub fn has_all_restored_data(&self, record: &RestoreRecord) -> bool {
         let has_data = |own: &HostRestore| own.record == *record && own.has_data;
         record.version == self.inventory.version
-            && self.observed().all(|(_, facts)| facts.restore.as_ref().is_some_and(has_data))
+            && self.observed().all(|(_, facts)| facts.restores.last.as_ref().is_some_and(has_data))
     }
 
     /// Whether the members still have the data that the restore or undo of this run replaces, and clients may have written to it.
@@ -35,7 +35,7 @@ impl Cluster<'_> {
     pub fn is_before_swap(&self) -> bool {
         match self.local.restore.map(|restore| restore.action) {
             Some(Action::Undo) => self.restore_reached(Stage::Verified) && !self.restore_reached(Stage::Undoing),
-            _ => !self.restore_reached(Stage::Swapped) && self.observed().all(|(_, facts)| !facts.fenced),
+            _ => !self.restore_reached(Stage::Swapped) && self.observed().all(|(_, facts)| !facts.restores.fenced),
         }
     }
 
@@ -52,13 +52,14 @@ impl HostNode<'_> {
     /// Whether the host has the restored data of this run, in use or not.
     #[must_use]
     pub fn has_restored_data(&self) -> bool {
-        self.restore_stage() >= Some(Stage::Staged) && self.facts.restore.as_ref().is_some_and(|host| host.has_data)
+        self.restore_stage() >= Some(Stage::Staged)
+            && self.facts.restores.last.as_ref().is_some_and(|host| host.has_data)
     }
 
     /// How far the host has come with the restore of this run.
     #[must_use]
     pub fn restore_stage(&self) -> Option<Stage> {
-        let (host, own) = self.facts.restore.as_ref().zip(self.cluster.local.restore)?;
+        let (host, own) = self.facts.restores.last.as_ref().zip(self.cluster.local.restore)?;
         (host.record == own.record).then_some(host.stage)
     }
 }

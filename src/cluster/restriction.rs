@@ -28,7 +28,7 @@ impl Restriction {
             _ if matches!(self, Self::Rewritten { .. }) => false,
             Change::Start | Change::RollBack => true,
             // It completes a rollback.
-            Change::Restart => facts.is_some_and(|facts| facts.active.is_some() && !facts.runs_active()),
+            Change::Restart => facts.is_some_and(|facts| facts.config.active.is_some() && !facts.runs_active()),
             _ => false,
         }
     }

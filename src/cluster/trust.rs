@@ -33,7 +33,7 @@ impl ExpiredCa {
     /// Whether all CAs in one of the member's active files have expired.
     #[must_use]
     pub fn on(host: &Host, facts: &HostFacts, now: OffsetDateTime) -> Option<Self> {
-        let ends = ["ca", "peer-ca"].into_iter().filter_map(|name| end_of_trust(facts.certificates.get(name)?));
+        let ends = ["ca", "peer-ca"].into_iter().filter_map(|name| end_of_trust(facts.tls.certificates.get(name)?));
         let end = ends.min().filter(|end| *end <= now && facts.has_wal())?;
         Some(Self { host: host.name.clone(), end, is_external: host.tls.files.is_some() })
     }
@@ -43,14 +43,14 @@ impl LocalPki {
     /// Whether the folder is at a rotation that the host's record calls aborted.
     #[must_use]
     pub fn is_aborted_on(&self, facts: &HostFacts) -> bool {
-        self.rotation.as_ref().is_some_and(|(id, aborts)| !aborts && facts.pki_record.is_aborted(id))
+        self.rotation.as_ref().is_some_and(|(id, aborts)| !aborts && facts.tls.pki_record.is_aborted(id))
     }
 
     /// Whether the host's record has a rotation of another folder that has not ended. An earlier release records no end.
     #[must_use]
     pub fn lacks_rotation_on(&self, facts: &HostFacts) -> bool {
         let has_ended = |new: &str| facts.trusted_ca() == Some(new) || sha256(&self.ca) == new;
-        let mut others = facts.pki_record.other_rotations(self.rotation.as_ref().map(|(id, _)| id.as_str()));
+        let mut others = facts.tls.pki_record.other_rotations(self.rotation.as_ref().map(|(id, _)| id.as_str()));
         others.any(|(new, repeats)| !has_ended(new) && (repeats || !self.former_cas.contains(new)))
     }
 
@@ -58,10 +58,10 @@ impl LocalPki {
     #[must_use]
     pub fn lacks_ca_of(&self, host: &Host, facts: &HostFacts) -> bool {
         let Some(trusted) = facts.trusted_ca().filter(|_| host.tls.has_certificates()) else { return false };
-        if let Some((source, active)) = facts.sources_of_certificates.get("ca.pem").zip(facts.certificates.get("ca")) {
+        if let Some((source, active)) = facts.tls.sources.get("ca.pem").zip(facts.tls.certificates.get("ca")) {
             let is_replaced = || {
                 self.rotation.is_none()
-                    && facts.pki_record.has_finished_rotation()
+                    && facts.tls.pki_record.has_finished_rotation()
                     && shared_cas(&[active, &source.certificates]).is_empty()
             };
             return self.lacks_rotation_on(facts) || self.is_aborted_on(facts) || is_replaced();
@@ -71,7 +71,7 @@ impl LocalPki {
             && self.former_cas.contains(trusted)
             && self.later_ca.as_deref() != Some(trusted);
         let is_adopted =
-            || host.adopted.is_some() && facts.certificates.get("ca").is_some_and(|ca| has_no_other(ca, &self.ca));
+            || host.adopted.is_some() && facts.tls.certificates.get("ca").is_some_and(|ca| has_no_other(ca, &self.ca));
         self.is_aborted_on(facts)
             || (host.tls.is_issued() && !(trusted == sha256(&self.ca) || is_former || is_adopted()))
     }
@@ -107,14 +107,16 @@ impl Cluster<'_> {
     pub fn trusted(&self) -> Trusted {
         let members = || self.observed().map(|(_, facts)| facts).filter(|facts| facts.has_wal());
         let shared = |name: &str| {
-            shared_cas(&members().filter_map(|facts| Some(facts.certificates.get(name)?.as_str())).collect::<Vec<_>>())
+            shared_cas(
+                &members().filter_map(|facts| Some(facts.tls.certificates.get(name)?.as_str())).collect::<Vec<_>>(),
+            )
         };
         Trusted {
             clients: shared("ca"),
             peers: shared("peer-ca"),
             files: members().filter_map(|facts| Some(facts.trusted_ca()?.to_owned())).collect(),
-            revoked: members().flat_map(|facts| facts.revoked.clone()).collect(),
-            record: members().fold(Record::default(), |all, facts| all.merged(&facts.pki_record)),
+            revoked: members().flat_map(|facts| facts.tls.revoked.clone()).collect(),
+            record: members().fold(Record::default(), |all, facts| all.merged(&facts.tls.pki_record)),
         }
     }
 
@@ -141,7 +143,8 @@ impl Cluster<'_> {
     #[must_use]
     pub fn has_other_rotation(&self, pki: &LocalPki) -> bool {
         let has_more = |(host, facts): (&Host, &HostFacts)| {
-            pki.lacks_ca_of(host, facts) && facts.certificates.get("ca").is_some_and(|cas| has_other_cas(cas, &pki.ca))
+            pki.lacks_ca_of(host, facts)
+                && facts.tls.certificates.get("ca").is_some_and(|cas| has_other_cas(cas, &pki.ca))
         };
         self.observed().any(|(host, facts)| pki.lacks_rotation_on(facts) || has_more((host, facts)))
     }

@@ -16,7 +16,7 @@ pub fn member_version(host: &str, members: Option<&ClusterHealth>, facts: Option
         return Some(Runs { version, answers: true });
     }
     let facts = facts.filter(|facts| facts.data.is_some())?;
-    let found = facts.started.as_ref().filter(|_| facts.installation().is_foreign());
+    let found = facts.service.started.as_ref().filter(|_| facts.installation().is_foreign());
     let version = found.and_then(|started| started.version.clone()).or_else(|| facts.active_version())?;
     Some(Runs { version, answers: false })
 }
@@ -67,10 +67,10 @@ impl Cluster<'_> {
     pub fn has_other_minors(&self) -> bool {
         let other = |version: &Version| version.minor != self.inventory.version.minor;
         let kept = self.observed().flat_map(|(_, facts)| {
-            let names = [&facts.active, &facts.fallback, &facts.newer, &facts.previous];
+            let names = [&facts.config.active, &facts.config.fallback, &facts.config.newer, &facts.config.previous];
             names.into_iter().flatten().filter_map(|name| facts.version_of(name))
         });
-        let programs = self.observed().filter_map(|(_, facts)| facts.started.as_ref()?.version.clone());
+        let programs = self.observed().filter_map(|(_, facts)| facts.service.started.as_ref()?.version.clone());
         self.answering().next().is_some() && self.answering().chain(kept).chain(programs).any(|version| other(&version))
     }
 }

@@ -43,13 +43,14 @@ impl CertificateFile {
         }
         if let Some(list) = &host.kept_certificates {
             let cas = [("ca", "ca.pem"), ("peer-ca", "peer-ca.pem")];
-            let cas = cas.into_iter().filter_map(|(stem, name)| Some(Self::new(name, facts.certificates.get(stem)?)));
+            let cas =
+                cas.into_iter().filter_map(|(stem, name)| Some(Self::new(name, facts.tls.certificates.get(stem)?)));
             let list = (!list.is_empty()).then(|| Self::new(REVOCATIONS, list));
             return Some(cas.chain(Self::active(host, facts)?).chain(list).collect());
         }
         let from_elsewhere = || {
             let copy = |(name, path): (&'static str, &str)| {
-                Some(Self::copy(name, path.to_owned(), &facts.sources_of_certificates.get(name)?.sha256))
+                Some(Self::copy(name, path.to_owned(), &facts.tls.sources.get(name)?.sha256))
             };
             host.tls.files.as_ref()?.by_name().into_iter().map(copy).collect::<Option<Vec<_>>>()
         };
@@ -84,7 +85,7 @@ impl CertificateFile {
     fn renewed(host: &Host, facts: &HostFacts, pki: &Pki) -> Option<Vec<Self>> {
         let own = pki.member(&host.name)?;
         let is_newer = |(name, own): (&str, &pki::Pair)| {
-            facts.certificates.get(name).is_some_and(|new| pki::is_renewal_of(new, &own.certificate, pki.ca_pem()))
+            facts.tls.certificates.get(name).is_some_and(|new| pki::is_renewal_of(new, &own.certificate, pki.ca_pem()))
         };
         ([("server", own.server), ("peer", own.peer)].into_iter().all(is_newer) && is_as_staged(facts))
             .then(|| Self::active(host, facts))?
@@ -93,7 +94,7 @@ impl CertificateFile {
     /// Copies of the certificates and keys that the member has.
     #[must_use]
     pub fn active(host: &Host, facts: &HostFacts) -> Option<Vec<Self>> {
-        let (active, generation, config) = (facts.active.as_ref()?, facts.generation()?, &host.paths.config);
+        let (active, generation, config) = (facts.config.active.as_ref()?, facts.generation()?, &host.paths.config);
         let is_old = facts.installation() == Installation::Layout1;
         let folder = if is_old { format!("{config}/ssl") } else { format!("{config}/generations/{active}/ssl") };
         let copy = |name: &'static str| {
@@ -150,13 +151,13 @@ pub(super) fn name_suffix<'a>(digests: impl Iterator<Item = &'a str>, environmen
 fn is_as_staged(facts: &HostFacts) -> bool {
     let names = ["ca.pem"].into_iter().chain(LEAVES).chain([REVOCATIONS]);
     let digests = names.filter_map(|name| facts.generation()?.sha256(&format!("ssl/{name}")));
-    let suffix = name_suffix(digests, facts.environment.as_deref().unwrap_or_default());
-    facts.active.as_ref().is_some_and(|name| name.contains(&format!("-{suffix}")))
+    let suffix = name_suffix(digests, facts.config.environment.as_deref().unwrap_or_default());
+    facts.config.active.as_ref().is_some_and(|name| name.contains(&format!("-{suffix}")))
 }
 
 /// Whether one of the member's own certificates on the host has expired.
 #[must_use]
 pub fn have_expired(facts: &HostFacts, now: OffsetDateTime) -> bool {
-    let ends = ["server", "peer"].into_iter().filter_map(|name| pki::not_after(facts.certificates.get(name)?));
+    let ends = ["server", "peer"].into_iter().filter_map(|name| pki::not_after(facts.tls.certificates.get(name)?));
     ends.min().is_some_and(|end| end < now)
 }

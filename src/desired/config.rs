@@ -110,7 +110,7 @@ pub fn peer_url(host: &Host) -> String {
 /// The peer address in the host's active files, unless that is a name.
 #[must_use]
 pub fn former_address(facts: &HostFacts) -> Option<IpAddr> {
-    peer_url_in(facts.environment.as_deref()?)?.parse::<etcd::client::MemberUrl>().ok()?.host().parse().ok()
+    peer_url_in(facts.config.environment.as_deref()?)?.parse::<etcd::client::MemberUrl>().ok()?.host().parse().ok()
 }
 
 /// Whether one of the URLs has the address and the port of `url`. A move to TLS changes only the scheme.
@@ -129,7 +129,7 @@ pub fn listening_for_peers(host: &Host, facts: &HostFacts) -> Vec<IpAddr> {
     if let Some(address) = host.peer_address.clone() {
         return listening(&Host { address, listen: Vec::new(), extra_names: Vec::new(), ..host.clone() }, facts);
     }
-    let present = facts.environment.as_deref().and_then(|text| value_of(text, "ETCD_LISTEN_PEER_URLS"));
+    let present = facts.config.environment.as_deref().and_then(|text| value_of(text, "ETCD_LISTEN_PEER_URLS"));
     let is_narrow = present.is_some_and(|urls| !urls.contains("//0.0.0.0:") && !urls.contains("//[::]:"));
     if is_narrow && !host.extra_names.is_empty() && !facts.installation().is_foreign() {
         return listening(&Host { extra_names: Vec::new(), ..host.clone() }, facts);

@@ -18,7 +18,7 @@ pub fn deployed_entry(host: &Host, facts: &HostFacts) -> Option<Host> {
 /// the inventory, which describe the host as it is now. New names reach only the certificates.
 #[must_use]
 pub fn as_deployed(host: &Host, facts: &HostFacts) -> Option<Host> {
-    if facts.installation().is_foreign() && facts.environment.as_deref().is_some_and(is_ours) {
+    if facts.installation().is_foreign() && facts.config.environment.as_deref().is_some_and(is_ours) {
         // The inventory is the only description of its options in our terms.
         let Tls { clients, peers, .. } = served(&present_options(facts)?, &host.tls)?;
         return Some(Host { tls: Tls { clients, peers, ..host.tls.clone() }, ..host.clone() });
@@ -48,6 +48,7 @@ mod tests {
     use super::*;
     use crate::desired::config::environment;
     use crate::desired::unit::unit;
+    use crate::host::facts::{ConfigFolder, Service};
     use crate::inventory::{Hardening, Inventory, Metrics};
     use etcd::identity::ClusterId;
 
@@ -60,7 +61,11 @@ mod tests {
 
     fn files(host: &Host) -> HostFacts {
         let text = environment(host, &HostFacts::default(), &"3.5.16".parse().unwrap(), "prod", ClusterId(1));
-        HostFacts { environment: Some(text), unit_text: Some(unit(host)), ..HostFacts::default() }
+        HostFacts {
+            config: ConfigFolder { environment: Some(text), ..ConfigFolder::default() },
+            service: Service { unit_text: Some(unit(host)), ..Service::default() },
+            ..HostFacts::default()
+        }
     }
 
     #[test]
@@ -91,7 +96,7 @@ mod tests {
     fn a_line_that_was_appended_by_hand_is_no_setting() {
         let host = hosts("etcd: { settings: { log-level: warn } }", "").remove(0);
         let mut facts = files(&host);
-        facts.environment.iter_mut().for_each(|text| text.push_str("ETCD_HEARTBEAT_INTERVAL=abc\n"));
+        facts.config.environment.iter_mut().for_each(|text| text.push_str("ETCD_HEARTBEAT_INTERVAL=abc\n"));
         assert_eq!(as_deployed(&host, &facts), Some(host));
     }
 }

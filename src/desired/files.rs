@@ -99,14 +99,14 @@ impl Desired {
             copy.is_some_and(|copy| copy.is_empty() || copy.starts_with('.'))
         };
         let fits = |name: &&String| {
-            own(name) && facts.generations.get(*name).is_some_and(|generation| self.is_in(generation, &folder))
+            own(name) && facts.config.generations.get(*name).is_some_and(|generation| self.is_in(generation, &folder))
         };
-        if let Some(there) = facts.active.iter().chain(facts.generations.keys()).find(fits) {
+        if let Some(there) = facts.config.active.iter().chain(facts.config.generations.keys()).find(fits) {
             return there.clone();
         }
         let copies = (1..).map(|copy| format!("{}.{copy}", self.generation));
         let mut names = std::iter::once(self.generation.clone()).chain(copies);
-        names.find(|name| !facts.generations.contains_key(name)).unwrap_or_default()
+        names.find(|name| !facts.config.generations.contains_key(name)).unwrap_or_default()
     }
 
     /// Whether a generation has the desired files, with the right owners and modes, and this release.

@@ -13,10 +13,10 @@ fn identity(facts: &HostFacts) -> Option<[String; 3]> {
             [&spec.name, &spec.address, spec.peer_address.as_ref().unwrap_or(&spec.address)].map(String::clone),
         );
     }
-    if !matches!(facts.installation(), Installation::Ours | Installation::Layout1) {
+    if !matches!(facts.installation(), Installation::Ours | Installation::Layout1 | Installation::Retired(_)) {
         return None;
     }
-    let value = |prefix: &str| facts.environment.as_deref()?.lines().find_map(|line| line.strip_prefix(prefix));
+    let value = |prefix: &str| facts.config.environment.as_deref()?.lines().find_map(|line| line.strip_prefix(prefix));
     let address = |prefix: &str| Some(value(prefix)?.parse::<MemberUrl>().ok()?.host().to_owned());
     let name = value("ETCD_NAME=")?.to_owned();
     Some([name, address("ETCD_ADVERTISE_CLIENT_URLS=")?, address("ETCD_INITIAL_ADVERTISE_PEER_URLS=")?])
@@ -36,14 +36,14 @@ fn has_name(host: &Host) -> bool {
 /// The addresses that an emptied host may have had in its certificate, before a name took their place. The PKI folder knows which.
 #[must_use]
 pub fn addresses_to_inherit(host: &Host, facts: &HostFacts) -> Vec<String> {
-    if !has_name(host) || facts.certificates.contains_key("server") || !facts.successors.is_empty() {
+    if !has_name(host) || facts.tls.certificates.contains_key("server") || !facts.retirement.successors.is_empty() {
         return Vec::new();
     }
     external_addresses(facts).collect()
 }
 
 fn external_addresses(facts: &HostFacts) -> impl Iterator<Item = String> {
-    facts.addresses.iter().filter(|address| !address.is_loopback()).map(IpAddr::to_string)
+    facts.network.addresses.iter().filter(|address| !address.is_loopback()).map(IpAddr::to_string)
 }
 
 /// The host's addresses that its certificate has, but its spec has not.
@@ -52,7 +52,7 @@ fn inherited_addresses(host: &Host, facts: &HostFacts) -> Vec<String> {
         return Vec::new();
     }
     let Some(state) = facts.spec_state() else { return Vec::new() };
-    let Some(certificate) = facts.certificates.get("server").and_then(|text| pki::Profile::of(text)) else {
+    let Some(certificate) = facts.tls.certificates.get("server").and_then(|text| pki::Profile::of(text)) else {
         return Vec::new();
     };
     let written = state.deployed.spec.applied_to(host).names();
@@ -61,7 +61,8 @@ fn inherited_addresses(host: &Host, facts: &HostFacts) -> Vec<String> {
 
 /// The deployed `address`, if the member has served at it through NAT: the host lacks it, and listens elsewhere.
 fn nat_address(address: &str, facts: &HostFacts) -> Option<IpAddr> {
-    let urls = facts.environment.as_deref()?.lines().find_map(|line| line.strip_prefix("ETCD_LISTEN_CLIENT_URLS="))?;
+    let urls =
+        facts.config.environment.as_deref()?.lines().find_map(|line| line.strip_prefix("ETCD_LISTEN_CLIENT_URLS="))?;
     let is_bound = urls.split(',').any(|url| url.parse::<MemberUrl>().is_ok_and(|url| url.host() == address));
     let address = address.parse().ok()?;
     (!is_bound && facts.lacks_address(address)).then_some(address)
@@ -78,7 +79,7 @@ pub fn is_gone(name: &str, former: &FormerNames, facts: &HostFacts) -> bool {
 /// `extra_names`, and then removes it.
 #[must_use]
 pub fn former_names(host: &Host, facts: &HostFacts) -> FormerNames {
-    let has_left = !facts.successors.is_empty();
+    let has_left = !facts.retirement.successors.is_empty();
     if has_left {
         return FormerNames::default();
     }
@@ -97,7 +98,7 @@ pub fn former_names(host: &Host, facts: &HostFacts) -> FormerNames {
     former.names = former.names.iter().filter(stays).cloned().collect();
     former.addresses.retain(|address| {
         let is_written = host.address.parse() == Ok(*address) || host.extra_addresses().any(|extra| extra == *address);
-        may_listen_on_all(host) && !is_written && !address.is_loopback() && facts.addresses.contains(address)
+        may_listen_on_all(host) && !is_written && !address.is_loopback() && facts.network.addresses.contains(address)
     });
     former
 }

@@ -36,11 +36,11 @@ pub fn present_state(inventory: &Inventory, host: &Host, facts: &HostFacts) -> O
     if let Some(state) = facts.spec_state() {
         return Some(state.clone());
     }
-    let (generation, version) = (facts.active.clone()?, facts.active_version()?);
+    let (generation, version) = (facts.config.active.clone()?, facts.active_version()?);
     let mut spec = MemberSpec::of(inventory, &read_files(host, facts)?);
     spec.version = version;
-    spec.shared.backup.rewind = facts.marks_unit.is_some();
-    if facts.backup_timer.is_none() {
+    spec.shared.backup.rewind = facts.backups.marks_unit.is_some();
+    if facts.backups.timer.is_none() {
         spec.shared.backup.job = None;
     }
     if !spec.is_valid() {
@@ -93,14 +93,15 @@ pub fn next_record(
         is_open_to_all: is_open_to_all(facts),
     };
     let mut states = vec![next_state(occasion, facts, present.as_ref(), deployed)];
-    let kept = facts.specs.as_ref().zip(facts.unconfirmed()).and_then(|(specs, kept)| specs.state_of(kept)).cloned();
+    let kept =
+        facts.config.specs.as_ref().zip(facts.unconfirmed()).and_then(|(specs, kept)| specs.state_of(kept)).cloned();
     states.extend(present.into_iter().chain(kept).filter(|state| state.deployed.generation != generation));
     SpecRecord::new(states)
 }
 
 /// Whether the staged generation has other certificates than the active one.
 fn has_new_certificates(facts: &HostFacts, generation: &str) -> bool {
-    let Some((staged, active)) = facts.generations.get(generation).zip(facts.generation()) else { return false };
+    let Some((staged, active)) = facts.config.generations.get(generation).zip(facts.generation()) else { return false };
     ["ssl/ca.pem", "ssl/server.pem"].iter().any(|name| staged.sha256(name) != active.sha256(name))
 }
 
@@ -146,10 +147,10 @@ fn undo_of_deploy(facts: &HostFacts, present: &SpecState) -> Undo {
     if !facts.has_wal() {
         return Undo::Nothing;
     }
-    if facts.fallback.is_some() && facts.unconfirmed().is_some() && !matches!(present.undo, Undo::Done { .. }) {
+    if facts.config.fallback.is_some() && facts.unconfirmed().is_some() && !matches!(present.undo, Undo::Done { .. }) {
         return present.undo.clone();
     }
-    let certificate = facts.certificates.get("server").map(|text| pki::only_certificates(text)).unwrap_or_default();
-    let job = facts.backup_timer.as_ref().map(|timer| timer.digest.clone());
+    let certificate = facts.tls.certificates.get("server").map(|text| pki::only_certificates(text)).unwrap_or_default();
+    let job = facts.backups.timer.as_ref().map(|timer| timer.digest.clone());
     Undo::To { previous: Box::new(present.deployed.clone()), certificate, job }
 }

@@ -10,7 +10,7 @@ use std::net::IpAddr;
 /// The options of the member's process or, without one, of its next start. `None` if it has neither.
 #[must_use]
 pub fn present_options(facts: &HostFacts) -> Option<Options> {
-    let Some(variables) = facts.process_variables() else { return facts.environment.as_deref().map(values) };
+    let Some(variables) = facts.process_variables() else { return facts.config.environment.as_deref().map(values) };
     let pairs = variables.iter().filter_map(|line| line.split_once('='));
     Some(pairs.map(|(name, value)| (option_name(name), value.to_owned())).collect())
 }
@@ -74,7 +74,7 @@ pub fn as_served(host: &Host, facts: &HostFacts) -> Host {
         running.client_port = first.port();
     }
     // A fenced member has its own address, and the inventory describes one that others have started.
-    if facts.fenced || facts.installation().awaits_takeover() {
+    if facts.restores.fenced || facts.installation().awaits_takeover() {
         return running;
     }
     if let Some(url) = urls(&options, "listen-peer-urls").first() {

@@ -23,7 +23,9 @@ pub fn unit_on(host: &Host, facts: &HostFacts) -> String {
         return kept.clone();
     }
     let text = unit(host);
-    if !facts.config_is_exposed && !facts.unit_text.as_deref().is_some_and(|deployed| deployed.contains(EXPOSED)) {
+    if !facts.path_problems.config_is_exposed
+        && !facts.service.unit_text.as_deref().is_some_and(|deployed| deployed.contains(EXPOSED))
+    {
         return text;
     }
     let (layout, config) = (HostLayout::of(host), &host.paths.config);

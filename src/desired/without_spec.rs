@@ -14,12 +14,12 @@ pub(super) fn read_files(host: &Host, facts: &HostFacts) -> Option<Host> {
     if facts.installation() == Installation::Layout1 || facts.installation().is_foreign() {
         return None;
     }
-    let environment = facts.environment.as_deref().filter(|text| is_ours(text))?;
+    let environment = facts.config.environment.as_deref().filter(|text| is_ours(text))?;
     let options = values(environment);
     let mut deployed = Host { settings: settings_in(environment), ..host.clone() };
     read_addresses(&mut deployed, &options);
     deployed.tls = served(&options, &host.tls).unwrap_or(deployed.tls);
-    if let Some(unit) = facts.unit_text.as_deref().filter(|text| is_ours(text)) {
+    if let Some(unit) = facts.service.unit_text.as_deref().filter(|text| is_ours(text)) {
         deployed.unit = extra_lines(unit);
         deployed.hardening = hardening_of(unit);
     }
@@ -35,7 +35,7 @@ pub(super) fn read_files(host: &Host, facts: &HostFacts) -> Option<Host> {
     let listen: Vec<IpAddr> =
         urls(&options, "listen-peer-urls").iter().filter_map(|url| url.host().parse().ok()).collect();
     if host.tls.is_issued()
-        && let Some(certificate) = facts.certificates.get("server").and_then(|text| Profile::of(text))
+        && let Some(certificate) = facts.tls.certificates.get("server").and_then(|text| Profile::of(text))
         && certificate.common_name == deployed.name
     {
         read_extra_names(&mut deployed, &certificate, &listen);

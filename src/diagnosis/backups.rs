@@ -22,8 +22,8 @@ impl BackupStatus {
     #[must_use]
     pub fn of_cluster(cluster: &Cluster<'_>) -> Option<Self> {
         cluster.inventory.backup.schedule.as_ref()?;
-        let deployed = cluster.observed().filter(|(_, facts)| facts.unit_text.is_some() || facts.has_wal());
-        let timers: Vec<_> = deployed.map(|(host, facts)| (host.name.as_str(), facts.backup_timer.as_ref())).collect();
+        let deployed = cluster.observed().filter(|(_, facts)| facts.service.unit_text.is_some() || facts.has_wal());
+        let timers: Vec<_> = deployed.map(|(host, facts)| (host.name.as_str(), facts.backups.timer.as_ref())).collect();
         (!timers.is_empty()).then(|| Self::of(&timers, cluster.local.begun.unix_timestamp()))
     }
 

@@ -237,7 +237,7 @@ pub(super) const EXPIRES_SOON: i64 = 30;
 
 /// The name of the host's certificate that expires first, and when.
 pub(super) fn first_expiry(facts: &HostFacts) -> Option<(String, OffsetDateTime)> {
-    let all = facts.certificates.iter().filter_map(|(name, text)| Some((name.clone(), pki::not_after(text)?)));
+    let all = facts.tls.certificates.iter().filter_map(|(name, text)| Some((name.clone(), pki::not_after(text)?)));
     all.min_by_key(|(_, end)| *end)
 }
 
@@ -245,7 +245,7 @@ pub(super) fn first_expiry(facts: &HostFacts) -> Option<(String, OffsetDateTime)
 #[must_use]
 pub fn expired_source<'h>(host: &'h Host, facts: &HostFacts, now: OffsetDateTime) -> Option<&'h str> {
     let has_expired = |name: &str| {
-        let text = facts.sources_of_certificates.get(name).map_or("", |source| &source.certificates);
+        let text = facts.tls.sources.get(name).map_or("", |source| &source.certificates);
         let mut ends = text.split_inclusive("-----END CERTIFICATE-----").filter_map(pki::not_after);
         let end = if name.ends_with("ca.pem") { ends.max() } else { ends.next() };
         end.is_some_and(|end| end < now)

@@ -44,12 +44,12 @@ pub fn drift(inventory: &Inventory, host: &Host, pki: Option<&Pki>, facts: &Host
             kind: "not_taken_over",
             message: "the unit that others set up; `deploy --take-over` replaces it".to_owned(),
         };
-        return host.adopted.filter(|adopted| !adopted.read_only).map(|_| drift).into_iter().collect();
+        return if facts.installation().is_read_only() { Vec::new() } else { vec![drift] };
     }
     if facts.installation() == Installation::Rewritten {
         return vec![Drift { kind: "unit", message: "a unit that something else has written".to_owned() }];
     }
-    if !facts.files.contains_key(&layout.unit_file()) && facts.active.is_none() && facts.releases.is_empty() {
+    if !facts.files.contains_key(&layout.unit_file()) && facts.config.active.is_none() && facts.releases.is_empty() {
         return vec![Drift { kind: "not_deployed", message: "nothing is deployed here yet".to_owned() }];
     }
     let (unit, desired) = (&facts.unit, &inventory.version);
@@ -62,12 +62,12 @@ pub fn drift(inventory: &Inventory, host: &Host, pki: Option<&Pki>, facts: &Host
     let version = facts.active_version();
     let actual = version.as_ref().map_or_else(|| "an unknown version".to_owned(), |actual| format!("version {actual}"));
     add_if(version.as_ref() != Some(desired), "version", &format!("{actual} instead of {desired}"));
-    let active = facts.environment.as_deref().unwrap_or_default();
+    let active = facts.config.environment.as_deref().unwrap_or_default();
     let is_foreign = !active.is_empty() && !is_ours(active);
     add_if(is_foreign, "foreign_environment", "an environment file that etcd-ha did not write");
     // The cluster ID in the file is not an option of etcd, so its value does not matter.
     let environment = config::environment(host, facts, desired, &inventory.cluster, ClusterId(0));
-    let is_revoked = !pki.map_or(&facts.revoked, |pki| &pki.revocations().serials).is_empty();
+    let is_revoked = !pki.map_or(&facts.tls.revoked, |pki| &pki.revocations().serials).is_empty();
     let environment = config::with_revocations(environment, host, is_revoked);
     let is_old = facts.installation() == Installation::Layout1;
     add_if(is_old, "layout", "the files of an older etcd-ha (host layout 1)");
@@ -76,8 +76,12 @@ pub fn drift(inventory: &Inventory, host: &Host, pki: Option<&Pki>, facts: &Host
     let changes = config::option_changes(if is_old { &moved } else { active }, &environment);
     let options: Vec<String> = changes.into_iter().map(|change| change.name).collect();
     add_if(!options.is_empty(), "options", &format!("options {}", options.join(", ")));
-    let has_old_unit = is_old && facts.unit_text.as_deref().is_some_and(is_ours);
-    add_if(!has_old_unit && facts.unit_text.as_deref() != Some(&unit::unit_on(host, facts)), "unit", "the unit file");
+    let has_old_unit = is_old && facts.service.unit_text.as_deref().is_some_and(is_ours);
+    add_if(
+        !has_old_unit && facts.service.unit_text.as_deref() != Some(&unit::unit_on(host, facts)),
+        "unit",
+        "the unit file",
+    );
     add_if(!unit.drop_ins.is_empty(), "drop_ins", &format!("drop-ins of the unit ({})", unit.drop_ins));
     if let Some(pki) = pki {
         let has = |file: &CertificateFile| facts.generation().is_some_and(|active| file.is_in(active));
@@ -86,7 +90,7 @@ pub fn drift(inventory: &Inventory, host: &Host, pki: Option<&Pki>, facts: &Host
         let authorities =
             files.unwrap_or_else(|| host.tls.is_issued().then(|| CertificateFile::of_ca(pki)).into_iter().collect());
         add_if(!authorities.iter().filter(|file| file.is_ca()).all(has), "ca", "the CA");
-        let accepts_revoked = host.tls.has_certificates() && !pki.revocations().serials.is_subset(&facts.revoked);
+        let accepts_revoked = host.tls.has_certificates() && !pki.revocations().serials.is_subset(&facts.tls.revoked);
         add_if(accepts_revoked, "revocations", "it accepts a revoked certificate");
         add_if(!is_current, "certificates", "the certificates, or their owners and modes");
     }
@@ -103,6 +107,6 @@ pub fn drift(inventory: &Inventory, host: &Host, pki: Option<&Pki>, facts: &Host
     add_if(unit.needs_reload, "needs_reload", "systemd has not reloaded the changed unit file");
     add_if(facts.has_leftovers(), "staged", "staged files of an interrupted run");
     add_if(facts.unconfirmed().is_some(), "unconfirmed", "the last change is not confirmed yet");
-    add_if(facts.rolled_back.is_some(), "rolled_back", "the host rolled the last change back");
+    add_if(facts.config.rolled_back.is_some(), "rolled_back", "the host rolled the last change back");
     drift
 }

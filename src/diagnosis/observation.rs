@@ -93,8 +93,8 @@ pub fn may_hide_quorum(cluster: &Cluster<'_>) -> bool {
 /// Whether the host has no unit for a member.
 pub(super) fn has_no_unit(facts: &HostFacts) -> bool {
     let load = facts.unit.load.as_str();
-    let is_missing = load == "not-found" || (facts.unit_text.is_none() && load != "loaded");
-    facts.booted_by_systemd && load != "masked" && is_missing
+    let is_missing = load == "not-found" || (facts.service.unit_text.is_none() && load != "loaded");
+    facts.system.booted_by_systemd && load != "masked" && is_missing
 }
 
 impl<'a> Observation<'a> {

@@ -27,7 +27,7 @@ fn status_if(scene: &Scene, unreachable: Option<&str>) -> ClusterStatus {
 
 /// The active generation.
 fn active(facts: &mut HostFacts) -> &mut Generation {
-    facts.generations.get_mut(facts.active.as_ref().unwrap()).unwrap()
+    facts.config.generations.get_mut(facts.config.active.as_ref().unwrap()).unwrap()
 }
 
 /// The drift of `node01`.
@@ -39,7 +39,7 @@ fn drift_of(scene: Scene) -> Vec<String> {
 #[test]
 fn drift_of_hosts() {
     let conf = |facts: &mut HostFacts, from: &str, to: &str| {
-        facts.environment = facts.environment.as_ref().map(|text| text.replace(from, to));
+        facts.config.environment = facts.config.environment.as_ref().map(|text| text.replace(from, to));
     };
     let none: &[&str] = &[];
     for (what, scene, want) in [
@@ -64,7 +64,8 @@ fn drift_of_hosts() {
         (
             "the unit was changed without a reload",
             Scene::deployed().facts(|facts| {
-                facts.unit_text = facts.unit_text.as_ref().map(|text| text.replace("RestartSec=2", "RestartSec=9"));
+                facts.service.unit_text =
+                    facts.service.unit_text.as_ref().map(|text| text.replace("RestartSec=2", "RestartSec=9"));
                 facts.unit.needs_reload = true;
             }),
             &["the unit file", "systemd has not reloaded the changed unit file"],
@@ -96,15 +97,15 @@ fn drift_of_hosts() {
         (
             "a run was killed",
             Scene::deployed().facts(|facts| {
-                facts.generations.insert("staged-1".into(), Generation::default());
-                facts.generations.insert("older-1".into(), Generation::default());
-                facts.fallback = Some("older-1".into());
+                facts.config.generations.insert("staged-1".into(), Generation::default());
+                facts.config.generations.insert("older-1".into(), Generation::default());
+                facts.config.fallback = Some("older-1".into());
             }),
             &["staged files of an interrupted run", "the last change is not confirmed yet"],
         ),
         (
             "the host rolled back",
-            Scene::deployed().facts(|facts| facts.rolled_back = Some("1 abc failed".into())),
+            Scene::deployed().facts(|facts| facts.config.rolled_back = Some("1 abc failed".into())),
             &["the host rolled the last change back"],
         ),
         (

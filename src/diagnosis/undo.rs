@@ -38,7 +38,7 @@ pub enum Undo {
 
 /// What a host knows of the last restore, apart from one that undoes it.
 fn to_undo(facts: &HostFacts) -> Option<&HostRestore> {
-    facts.restore.iter().chain(&facts.previous_restore).find(|restore| !restore.record.undoes)
+    facts.restores.last.iter().chain(&facts.restores.previous).find(|restore| !restore.record.undoes)
 }
 
 /// The inventory with this version, and with the settings that each host had before the restore that is being undone.
@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn a_higher_quota_makes_room_for_the_old_data() {
-        let mut scene = Scene::deployed().facts(|facts| facts.restore = Some(restored(Done)));
+        let mut scene = Scene::deployed().facts(|facts| facts.restores.last = Some(restored(Done)));
         scene.inventory.hosts[0].settings.insert(QUOTA_OPTION.into(), (8_u64 << 30).to_string());
         let former = former_inventory(&scene.cluster(), &Version::new(3, 5, 12));
         assert_eq!(quota_in_settings(&former.hosts[0].settings), 8 << 30);
@@ -202,7 +202,7 @@ mod tests {
             let mut scene = Scene::deployed();
             scene.facts = scene.facts.into_iter().take(hosts).collect();
             for facts in scene.facts.values_mut().map(Arc::make_mut) {
-                (facts.restore, facts.previous_restore) = (restores.first().cloned(), restores.get(1).cloned());
+                (facts.restores.last, facts.restores.previous) = (restores.first().cloned(), restores.get(1).cloned());
             }
             let said = match undo(&scene.cluster(), false) {
                 Ok(Undo::Restore { record, inventory, .. }) => {

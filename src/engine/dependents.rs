@@ -14,7 +14,7 @@ impl<W: World> Steps<'_, W> {
     pub fn find_dependents(&self, cluster: &Cluster<'_>) {
         let limit = self.engine.limit;
         for (host, facts) in cluster.observed().filter(|(host, _)| limit.is_empty() || limit.contains(&host.name)) {
-            if !facts.unit.dependents.is_empty() || !facts.stopped_dependents.is_empty() {
+            if !facts.unit.dependents.is_empty() || !facts.service.stopped_dependents.is_empty() {
                 self.with_dependents.borrow_mut().insert(host.name.clone());
             }
         }
@@ -35,7 +35,7 @@ impl<W: World> Steps<'_, W> {
         if !self.with_dependents.borrow().contains(&host.name) {
             return None;
         }
-        if self.engine.world.facts(host).await.ok()?.stopped_dependents.is_empty() {
+        if self.engine.world.facts(host).await.ok()?.service.stopped_dependents.is_empty() {
             return None;
         }
         let task = HostTaskKind::start_dependents();
@@ -65,7 +65,7 @@ impl<W: World> Steps<'_, W> {
     /// Waits for a starting member whose dependent units are stopped. A playbook need not wait for each member that it starts.
     async fn wait_for_member_with_dependents(&self, host: &Host) {
         let Ok(facts) = self.engine.world.facts(host).await else { return };
-        if facts.stopped_dependents.is_empty() || facts.fenced || !facts.unit.comes_up() {
+        if facts.service.stopped_dependents.is_empty() || facts.restores.fenced || !facts.unit.comes_up() {
             return;
         }
         if self.verify(host, &HostTaskKind::wait_healthy()).await.is_err() {

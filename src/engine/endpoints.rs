@@ -23,7 +23,7 @@ fn staying_endpoints(node: &HostNode<'_>, change: Change) -> Option<Vec<Endpoint
     let (after, certificate) = match change {
         Change::RollBack => (
             Offer::present(host, &facts.before_last_change()?)?,
-            facts.previous_certificate.as_deref().and_then(Profile::of),
+            facts.tls.previous_certificate.as_deref().and_then(Profile::of),
         ),
         Change::Activate => {
             let file = node.desired().ok()?.certificates.iter().find(|file| file.name == "server.pem");

@@ -13,7 +13,8 @@ use crate::inventory::Host;
 /// member. For other changes, the controller's own new connection is the test.
 fn affects_connections(node: &HostNode<'_>) -> bool {
     let facts = node.facts;
-    let (Ok(desired), Some(active), Some(environment)) = (node.desired(), facts.generation(), &facts.environment)
+    let (Ok(desired), Some(active), Some(environment)) =
+        (node.desired(), facts.generation(), &facts.config.environment)
     else {
         return true;
     };
@@ -22,7 +23,7 @@ fn affects_connections(node: &HostNode<'_>) -> bool {
     };
     facts.installation().is_foreign()
         || facts.unconfirmed().is_some()
-        || facts.unit_text.as_ref() != Some(&desired.unit)
+        || facts.service.unit_text.as_ref() != Some(&desired.unit)
         || active.release_folder() != Some(&desired.release_folder(node.host, facts))
         || !desired.certificates.iter().all(|file| file.is_in(active))
         || option_changes(environment, &desired.environment).iter().any(|option| is_of_connections(&option.name))
@@ -38,7 +39,7 @@ impl<W: World> Steps<'_, W> {
         }
         // Calls to another address are not the same calls.
         let moves = !facts.installation().is_foreign()
-            && facts.environment.as_deref().and_then(peer_url_in).is_some_and(|url| url != peer_url(host));
+            && facts.config.environment.as_deref().and_then(peer_url_in).is_some_and(|url| url != peer_url(host));
         let before = match change {
             Change::Activate if !affects_connections(node) => None,
             _ if moves || self.without_quorum.get() || !facts.unit.ready() => Some(Handshakes::new()),

@@ -17,7 +17,7 @@ pub(super) struct Progress {
 impl Progress {
     /// Whether the member is starting and its process has worked since the last observation.
     pub fn goes_on(&mut self, facts: &HostFacts, now: Instant) -> bool {
-        let Some(work) = facts.work.filter(|_| facts.unit.runs() && !facts.unit.ready()) else {
+        let Some(work) = facts.service.work.filter(|_| facts.unit.runs() && !facts.unit.ready()) else {
             self.last = None;
             return false;
         };
@@ -42,13 +42,14 @@ impl Progress {
 mod tests {
     use super::*;
     use crate::host::UnitState;
+    use crate::host::facts::Service;
 
     #[test]
     fn a_start_makes_progress_as_long_as_its_process_works() {
         let begun = Instant::now();
         let facts = |active: &str, main_pid, work| HostFacts {
             unit: UnitState { active: active.into(), main_pid, ..UnitState::default() },
-            work,
+            service: Service { work, ..Service::default() },
             ..HostFacts::default()
         };
         let mut progress = Progress::default();

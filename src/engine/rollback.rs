@@ -169,7 +169,7 @@ impl<W: World> Steps<'_, W> {
         let result = result.await;
         self.rolling_back.update(|members| members - 1);
         // If the members agreed on the newer version meanwhile, the host has noticed it and keeps that version.
-        let stays = self.engine.world.facts(host).await.is_ok_and(|now| now.active == facts.active);
+        let stays = self.engine.world.facts(host).await.is_ok_and(|now| now.config.active == facts.config.active);
         let before = facts.unconfirmed().and_then(|before| facts.version_of(before));
         let cause = Box::new(failure.source);
         let source = match (before.filter(|_| stays), facts.active_version(), result) {

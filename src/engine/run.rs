@@ -156,7 +156,7 @@ impl<W: World> Engine<'_, W> {
     async fn warn_of_outage(&self) {
         let hosts = &self.inventory.hosts;
         let facts = join_all(hosts.iter().map(|host| self.world.facts(host))).await;
-        let down = facts.iter().flatten().filter(|facts| !facts.unit.runs() || facts.fenced).count();
+        let down = facts.iter().flatten().filter(|facts| !facts.unit.runs() || facts.restores.fenced).count();
         if hosts.len() - down < quorum(hosts.len()) {
             let message =
                 format!("clients have no cluster: {down} of {} members are stopped or closed to them", hosts.len());

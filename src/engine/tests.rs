@@ -7,6 +7,7 @@ use crate::cluster::testing::State::{self, *};
 use crate::cluster::testing::cluster;
 use crate::cluster::{Change, Cluster, HostNode, Needs, after};
 use crate::fleet::TaskError;
+use crate::host::facts::ConfigFolder;
 use crate::host::{HostFacts, digest_of};
 use crate::inventory::Host;
 use crate::playbook::Playbook;
@@ -67,7 +68,9 @@ impl Bench {
     /// Everything is as it was at first, and confirmed.
     fn recovers(&self) {
         let before = (*self.scene.facts["node01"]).clone();
-        self.becomes(&HEALTHY, |facts| *facts = HostFacts { fallback: None, ..before });
+        self.becomes(&HEALTHY, |facts| {
+            *facts = HostFacts { config: ConfigFolder { fallback: None, ..before.config }, ..before }
+        });
     }
 
     async fn run(&self, mode: &str, tasks: &str, dry: bool) -> Run {
@@ -113,7 +116,7 @@ impl World for Bench {
         if members.member("node02").is_some_and(|member| member.probe.report.is_err()) {
             let mut facts = (*self.scene.facts["node02"]).clone();
             crash(&mut facts);
-            facts.journal = REMOVED.into();
+            facts.service.journal = REMOVED.into();
             cluster.facts.replace("node02", Arc::new(facts));
         }
         cluster.members = Some(members);
@@ -162,8 +165,8 @@ fn unconfirmed(version: &str) -> Scene {
     let scene = Scene::deployed();
     let before = scene.desired().as_generation(&format!("/opt/etcd/releases/{version}"));
     scene.facts(|facts| {
-        facts.generations.insert("older-1".into(), before);
-        facts.fallback = Some("older-1".into());
+        facts.config.generations.insert("older-1".into(), before);
+        facts.config.fallback = Some("older-1".into());
     })
 }
 
@@ -234,9 +237,11 @@ async fn an_interruption_between_activation_and_restart_rolls_the_files_back() {
             bench.stop.send_replace(true);
             let cluster = bench.scene.cluster();
             let next = after(&bench.scene.node(&cluster), Change::Activate);
-            let fallback = next.previous.clone();
+            let fallback = next.config.previous.clone();
             assert_eq!(next.running_generation(), fallback.as_deref().map(digest_of));
-            bench.becomes(&[Follows, NoLeader, Leads], |facts| *facts = HostFacts { fallback, ..next });
+            bench.becomes(&[Follows, NoLeader, Leads], |facts| {
+                *facts = HostFacts { config: ConfigFolder { fallback, ..next.config }, ..next }
+            });
         }
         "rollback" => bench.recovers(),
         _ => {}
@@ -303,12 +308,12 @@ async fn a_start_has_time_as_long_as_it_makes_progress() {
             "restart" => bench.becomes(&[Down, Leads, Follows], |facts| {
                 let digest = facts.running_generation().map(str::to_owned);
                 starting(facts, digest.as_deref());
-                facts.work = Some(0);
+                facts.service.work = Some(0);
             }),
             "look" if bench.looks.get() == bench.ready_after => bench.recovers(),
             "look" => {
                 let mut facts = bench.facts.borrow_mut();
-                facts.work = facts.work.map(|before| before + bench.work);
+                facts.service.work = facts.service.work.map(|before| before + bench.work);
             }
             _ => {}
         });
@@ -363,7 +368,9 @@ async fn a_member_has_time_as_long_as_its_snapshot_grows() {
                 starting(facts, digest.as_deref());
             }),
             "look" if bench.looks.get() >= bench.ready_after => bench.recovers(),
-            "look" => bench.facts.borrow_mut().incoming_snapshot = u64::try_from(bench.looks.get().min(500)).ok(),
+            "look" => {
+                bench.facts.borrow_mut().service.incoming_snapshot = u64::try_from(bench.looks.get().min(500)).ok()
+            }
             _ => {}
         });
         let bench = Bench { ready_after, ..bench };

@@ -60,7 +60,7 @@ impl<W: World> Steps<'_, W> {
 
     /// Shows a snapshot that any member receives, or else `message`, in the line of `host`.
     pub fn show_wait(&self, host: &str, task: &str, message: &str, cluster: &Cluster<'_>) {
-        match cluster.observed().find_map(|(receiver, facts)| Some((receiver, facts.incoming_snapshot?))) {
+        match cluster.observed().find_map(|(receiver, facts)| Some((receiver, facts.service.incoming_snapshot?))) {
             Some((receiver, received)) => {
                 let message = format!("{} is receiving the leader's snapshot", receiver.name);
                 self.show_transfer(host, task, &message, received, cluster);
@@ -74,8 +74,9 @@ impl<W: World> Steps<'_, W> {
         let is_due = transfers.observed_at.is_none_or(|at| at.elapsed() > INTERVAL);
         let mut advances = false;
         for (host, facts) in cluster.observed() {
-            advances |= transfers.by_host.entry(host.name.clone()).or_default().advances(facts.incoming_snapshot);
-            if is_due && facts.incoming_snapshot.is_some() {
+            advances |=
+                transfers.by_host.entry(host.name.clone()).or_default().advances(facts.service.incoming_snapshot);
+            if is_due && facts.service.incoming_snapshot.is_some() {
                 self.engine.world.forget(host, false).await;
                 transfers.observed_at = Some(Instant::now());
             }

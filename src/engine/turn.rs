@@ -28,7 +28,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// The quota of the member's database after its next start, in bytes. `None` if that is unknown.
 fn quota(cluster: &Cluster<'_>, host: &Host, change: Change) -> Option<u64> {
     let facts = cluster.node(host).facts().required().ok();
-    match (change, facts.and_then(|facts| facts.environment.as_deref())) {
+    match (change, facts.and_then(|facts| facts.config.environment.as_deref())) {
         (Change::RollBack, _) => None,
         (Change::Activate, _) | (_, None) => Some(quota_in_settings(&host.settings)),
         (_, Some(environment)) => Some(quota_in_file(environment)),

@@ -50,7 +50,7 @@ impl<W: World> Steps<'_, W> {
         let (mut progress, mut longest) = (Progress::default(), limit + patience * (LONGEST - 1));
         let mut host_seen = Instant::now();
         let mut observed = self.observe(host, task, None).await?;
-        if observed.facts.work.is_some() {
+        if observed.facts.service.work.is_some() {
             // An earlier wait may have used up the time limit, and detecting progress takes two observations.
             progress.goes_on(&observed.facts, host_seen);
             limit = limit.max(host_seen + 3 * HOST_PAUSE);
@@ -59,7 +59,7 @@ impl<W: World> Steps<'_, W> {
         let mut first_look = Some(Duration::ZERO);
         loop {
             let waits_for_member = waiting.exit == ExitStatus::Unhealthy;
-            let received = if waits_for_member { observed.facts.incoming_snapshot } else { None };
+            let received = if waits_for_member { observed.facts.service.incoming_snapshot } else { None };
             if transfer.advances(received) {
                 // The time for the start, and for the later waits of this turn, counts from the end of the transfer.
                 let since = Instant::now();

@@ -59,7 +59,7 @@ impl Fleet {
         let access = self.standing_access().await.ok()?;
         let has_names = !pki::details(&access.certificate, OffsetDateTime::now_utc())?.names.is_empty();
         let hosts = self.observed_hosts().await;
-        let mut cas = hosts.iter().filter_map(|(_, facts)| facts.certificates.get("ca"));
+        let mut cas = hosts.iter().filter_map(|(_, facts)| facts.tls.certificates.get("ca"));
         let is_foreign = self.trusts_other_cas().await && !cas.all(|ca| pki::is_issued_by(&access.certificate, ca));
         (!has_names && !is_foreign).then_some(access)
     }
@@ -68,8 +68,9 @@ impl Fleet {
     pub(crate) async fn access_on(&self, host: &Host) -> Result<Access, TaskError> {
         let own = self.own_access().await;
         let facts = self.facts(host).await?;
-        let is_of_other_ca =
-            |own: &Access| facts.certificates.get("ca").is_some_and(|ca| pki::shared_cas(&[ca, &own.ca]).is_empty());
+        let is_of_other_ca = |own: &Access| {
+            facts.tls.certificates.get("ca").is_some_and(|ca| pki::shared_cas(&[ca, &own.ca]).is_empty())
+        };
         if own.as_ref().is_ok_and(|own| !is_of_other_ca(own)) {
             return own;
         }

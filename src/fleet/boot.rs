@@ -27,9 +27,9 @@ impl Fleet {
             self.connections.disconnect(host).await;
             self.observe_again(host).await;
             match self.facts(host).await {
-                Ok(facts) if facts.boot_id != before => {
+                Ok(facts) if facts.system.boot_id != before => {
                     let back = back.get_or_insert_with(Instant::now);
-                    if facts.neighbours.values().all(|runs| *runs) || back.elapsed() > NEIGHBOURS {
+                    if facts.neighbours.units.values().all(|runs| *runs) || back.elapsed() > NEIGHBOURS {
                         return Ok(true);
                     }
                 }

@@ -25,7 +25,7 @@ impl NameClaim {
         if former.is_empty() && host.unproven_names.is_empty() {
             return None;
         }
-        let mut certificates = Vec::from_iter(facts.certificates.get("server").cloned());
+        let mut certificates = Vec::from_iter(facts.tls.certificates.get("server").cloned());
         if let Some(Undo::To { certificate, .. }) = facts.spec_state().map(|state| &state.undo) {
             certificates.push(certificate.clone());
         }

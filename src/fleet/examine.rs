@@ -17,7 +17,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 
 /// Why the member keeps crashing, if it does and the cause is known.
 pub(crate) fn crash_cause(facts: &HostFacts) -> Option<&'static Signature> {
-    known(&facts.unit.keeps_crashing().then(|| exit_reason(facts.journal.lines())).flatten()?)
+    known(&facts.unit.keeps_crashing().then(|| exit_reason(facts.service.journal.lines())).flatten()?)
 }
 
 impl Fleet {

@@ -82,7 +82,7 @@ impl Fleet {
                 ("UNIT", &HostLayout::of(host).unit),
                 ("FILE", &host.log_file().unwrap_or_default()),
                 ("ACCOUNT", &facts.data_user(host)),
-                ("MAY_BE_POD", &host.adopted.is_some_and(|adopted| adopted.read_only)),
+                ("MAY_BE_POD", &host.is_read_only()),
                 ("SINCE", &period.start.max(0.0).floor()),
                 ("UNTIL", &period.end.max(0.0).ceil()),
                 ("WORDS", &WORDS.join("\n")),

@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 /// The certificates in the host's own files, by their paths.
 pub(crate) fn leaves<'a>(host: &'a Host, facts: &'a HostFacts) -> BTreeMap<&'a str, &'a str> {
     let files = host.tls.files.iter().flat_map(|files| [("server.pem", &files.cert), ("peer.pem", &files.peer_cert)]);
-    let text = |name: &str| Some(facts.sources_of_certificates.get(name)?.certificates.as_str());
+    let text = |name: &str| Some(facts.tls.sources.get(name)?.certificates.as_str());
     files.filter_map(|(name, path)| Some((path.as_str(), text(name)?))).collect()
 }
 
@@ -21,7 +21,7 @@ impl Fleet {
         let mut found: Vec<(String, Zeroizing<String>)> = Vec::new();
         for (host, facts) in self.observed_hosts().await {
             for (name, path) in host.tls.files.iter().flat_map(|files| files.by_name()) {
-                let Some((ca, key)) = facts.sources_of_certificates.get(name).zip(facts.ca_keys.get(path)) else {
+                let Some((ca, key)) = facts.tls.sources.get(name).zip(facts.tls.ca_keys.get(path)) else {
                     continue;
                 };
                 if found.iter().any(|(known, key)| {

@@ -99,7 +99,7 @@ impl Fleet {
             key: Zeroizing::new(key.to_owned()),
             login: None,
         };
-        let generation = staged.or(facts.active.as_deref()).and_then(|name| facts.generations.get(name));
+        let generation = staged.or(facts.config.active.as_deref()).and_then(|name| facts.config.generations.get(name));
         if let Some(own) = pki.member(&host.name).map(|own| own.peer)
             && generation.and_then(|files| files.sha256("ssl/peer.pem"))
                 == Some(&crate::desired::sha256(&own.certificate))

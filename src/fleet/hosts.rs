@@ -278,17 +278,16 @@ impl Fleet {
     }
 
     /// New facts of a host, with what the inventory and this run know about its member.
-    pub(crate) async fn completed(&self, host: &Host, facts: HostFacts) -> Arc<HostFacts> {
+    pub(crate) async fn completed(&self, host: &Host, mut facts: HostFacts) -> Arc<HostFacts> {
         let Some(state) = self.state(host) else { return Arc::new(facts) };
         let examined = state.examined.lock().await.filter(|(member, _)| member_in(&facts) == Some(*member));
-        let facts = Arc::new(recognized(
-            host,
-            &self.inventory.cluster,
-            HostFacts { damaged: examined.and_then(|(_, file)| file), ..facts },
-        ));
+        if let Some((_, Some(file))) = examined {
+            facts.data_files.mark_damaged(file);
+        }
+        let facts = Arc::new(recognized(host, &self.inventory.cluster, facts));
         self.controller.see_names(host, &facts).await;
-        if let Some(ca) = facts.certificates.get("ca") {
-            self.controller.see_list(Some(ca), &facts.revocation_list).await;
+        if let Some(ca) = facts.tls.certificates.get("ca") {
+            self.controller.see_list(Some(ca), &facts.tls.revocation_list).await;
         }
         facts
     }
@@ -376,7 +375,7 @@ impl Fleet {
     /// A part of it is not available.
     pub async fn desired(&self, host: &Host) -> Result<Desired, TaskError> {
         let facts = self.facts(host).await?;
-        let arch = Arch::from_uname(&facts.machine).ok_or_else(|| TaskError::unobserved(host))?;
+        let arch = Arch::from_uname(&facts.system.machine).ok_or_else(|| TaskError::unobserved(host))?;
         let archive = self.controller.archive(arch).await?;
         let membership = self.membership().await??;
         let pki = match self.controller.pki().await {
@@ -401,7 +400,7 @@ impl Fleet {
 /// The error for a member whose certificates are neither on its host nor in the PKI folder.
 fn without_certificates(host: &Host, facts: &HostFacts) -> TaskError {
     let mut files = host.tls.files.iter().flat_map(|files| files.by_name());
-    let (problem, hint) = match files.find(|(name, _)| !facts.sources_of_certificates.contains_key(*name)) {
+    let (problem, hint) = match files.find(|(name, _)| !facts.tls.sources.contains_key(*name)) {
         Some((_, path)) => (
             format!("`{path}` of its `certificates` is missing"),
             "put the file on the host; with the CA key, etcd-ha issues the certificates of a host that has no `certificates`",

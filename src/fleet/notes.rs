@@ -139,12 +139,12 @@ impl Fleet {
         }
         let notes = self.notes(host).await.ok()?;
         let facts = self.last_facts(host).await;
-        let current = facts.as_ref().and_then(|facts| facts.environment.as_deref());
+        let current = facts.as_ref().and_then(|facts| facts.config.environment.as_deref());
         let inventory = &self.inventory;
         let desired = facts.as_ref().map(|facts| {
             let environment =
                 config::environment(host, facts, &inventory.version, &inventory.cluster, self.fresh.cluster_id());
-            config::with_revocations(environment, host, !facts.revoked.is_empty())
+            config::with_revocations(environment, host, !facts.tls.revoked.is_empty())
         });
         let changes = current.zip(desired).map(|(current, desired)| config::option_changes(current, &desired));
         let options: Vec<String> = changes.into_iter().flatten().map(|change| change.name).collect();

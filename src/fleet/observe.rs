@@ -41,7 +41,7 @@ impl Fleet {
         }
         let membership = self.membership().await.ok();
         self.require_known_formats()?;
-        let deployed = |facts: &Arc<HostFacts>| facts.unit_text.is_some() || facts.unit.runs();
+        let deployed = |facts: &Arc<HostFacts>| facts.service.unit_text.is_some() || facts.unit.runs();
         let members = if needs.members {
             Some(self.standing_cluster(since).await?)
         } else if self.current_facts().values().any(deployed) {
@@ -163,7 +163,7 @@ impl Fleet {
         let mut architectures = BTreeSet::new();
         for host in &self.inventory.hosts {
             if let Ok(facts) = self.facts(host).await {
-                architectures.extend(Arch::from_uname(&facts.machine));
+                architectures.extend(Arch::from_uname(&facts.system.machine));
             }
         }
         architectures

@@ -55,7 +55,7 @@ impl Fleet {
 
     /// The union of their records.
     pub(crate) async fn pki_record(&self) -> Record {
-        self.recording_hosts().await.iter().fold(Record::default(), |all, (_, facts)| all.merged(&facts.pki_record))
+        self.recording_hosts().await.iter().fold(Record::default(), |all, (_, facts)| all.merged(&facts.tls.pki_record))
     }
 
     /// Whether another copy of the PKI folder has aborted the rotation that is under way in this one.
@@ -81,9 +81,9 @@ impl Fleet {
         let _ = self.facts(source).await;
         let own = self.controller.pki().await.map(|pki| pki.revocations().clone()).unwrap_or_default();
         let hosts = self.recording_hosts().await;
-        let longer = hosts.iter().filter(|(_, facts)| facts.revoked.len() > own.serials.len());
-        let longest = longer.max_by_key(|(_, facts)| facts.revoked.len());
-        data_encoding::BASE64.encode(longest.map_or(&own.der, |(_, facts)| &facts.revocation_list))
+        let longer = hosts.iter().filter(|(_, facts)| facts.tls.revoked.len() > own.serials.len());
+        let longest = longer.max_by_key(|(_, facts)| facts.tls.revoked.len());
+        data_encoding::BASE64.encode(longest.map_or(&own.der, |(_, facts)| &facts.tls.revocation_list))
     }
 
     /// Adds to each observed host's record what the others have, the folder's client certificates and, with `rotation`, its rotation.
@@ -101,7 +101,7 @@ impl Fleet {
             all = all.with_rotation(&rotation);
         }
         let add = async |(host, facts): &(&Host, Arc<HostFacts>)| {
-            let lines = all.lines_beyond(&facts.pki_record);
+            let lines = all.lines_beyond(&facts.tls.pki_record);
             if !lines.is_empty() {
                 let parameters: [(&str, &dyn std::fmt::Display); 2] =
                     [("CONFIG", &host.paths.config), ("ADDED", &lines)];

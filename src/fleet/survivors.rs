@@ -29,14 +29,14 @@ pub struct Survivor<'a> {
 
 /// Whether the member has lost the disk with its log. A failed first start also leaves a database, which is empty.
 fn has_only_database(facts: &HostFacts) -> bool {
-    facts.without_wal && facts.join.is_none()
+    facts.data_files.lacks_wal() && facts.config.join.is_none()
 }
 
 /// The survivors, the best one first: by the end of their logs, as raft would elect them.
 #[must_use]
 pub fn survivors<'a>(cluster: &Cluster<'a>, wals: &BTreeMap<String, Wal>) -> Vec<Survivor<'a>> {
     let survivor = |(host, facts): (&'a Host, &HostFacts)| {
-        let url = facts.environment.as_deref().and_then(peer_url_in);
+        let url = facts.config.environment.as_deref().and_then(peer_url_in);
         let found = Found::on(host, facts);
         let crash = crash_cause(facts).filter(|cause| cause.needs_new_member).map(|cause| cause.cause);
         Survivor {

@@ -78,8 +78,8 @@ pub fn why(host: &Host, facts: &HostFacts, ids: &BTreeMap<MemberId, String>, jou
 /// in the inventory, so the addresses of the interfaces count, too.
 fn connects_from(facts: &HostFacts, address: &str) -> bool {
     let Ok(address) = address.parse::<IpAddr>() else { return false };
-    facts.sources.values().any(|source| *source == address)
-        || (!address.is_loopback() && facts.addresses.contains(&address))
+    facts.network.sources.values().any(|source| *source == address)
+        || (!address.is_loopback() && facts.network.addresses.contains(&address))
 }
 
 /// Whether the Go runtime ended the process with this message.
@@ -134,11 +134,12 @@ impl Fleet {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::facts::Network;
 
     #[test]
     fn a_host_without_known_routes_connects_from_its_interfaces() {
         let addresses = ["127.0.0.1", "10.0.0.7", "fd00::7"].iter().map(|text| text.parse().unwrap()).collect();
-        let facts = HostFacts { addresses, ..HostFacts::default() };
+        let facts = HostFacts { network: Network { addresses, ..Network::default() }, ..HostFacts::default() };
         for (address, want) in [("10.0.0.7", true), ("fd00::7", true), ("10.0.0.8", false), ("127.0.0.1", false)] {
             assert_eq!(connects_from(&facts, address), want, "{address}");
         }

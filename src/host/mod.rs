@@ -12,7 +12,7 @@ mod connection;
 mod disk;
 mod elevate;
 mod error;
-mod facts;
+pub mod facts;
 mod firewall;
 mod framing;
 mod held;
@@ -52,7 +52,7 @@ pub use facts::{
 };
 pub use firewall::{HostFirewall, OpenPort};
 pub use held::Held;
-pub use installation::Installation;
+pub use installation::{Installation, RetiredBy};
 pub use installed::{InstalledFile, InstalledFiles, InstalledKind};
 pub use installer::install_hint;
 pub use job_failure::JobFailure;

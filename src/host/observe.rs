@@ -68,19 +68,21 @@ impl Observer<'_> {
         let received = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0.0, |since| since.as_secs_f64());
         let (mut facts, config) = (HostFacts::since(self.earlier, answer), &self.layout.paths.config);
         LAYOUT
-            .check(format_args!("{config}/layout"), facts.layout)
-            .and_then(|()| SPEC_RECORD.check(self.layout.spec_record(), facts.specs.as_ref().map(|specs| specs.format)))
+            .check(format_args!("{config}/layout"), facts.config.layout)
+            .and_then(|()| {
+                SPEC_RECORD.check(self.layout.spec_record(), facts.config.specs.as_ref().map(|specs| specs.format))
+            })
             .map_err(|newer| HostError::Newer { host: connection.host().to_owned(), newer: newer.into() })?;
-        if let Some(unread) = &facts.unread_restore {
+        if let Some(unread) = &facts.restores.unread {
             return Err(unread.error(connection.host(), config));
         }
-        facts.clock = facts.clock.or_else(|| Some(received + self.earlier?.clock_skew?));
-        facts.clock_skew = facts.clock.map(|clock| clock - received);
-        facts.own_name_unknown = connection.own_name_unknown();
-        if facts.input_logged {
+        facts.system.clock = facts.system.clock.or_else(|| Some(received + self.earlier?.system.clock_skew?));
+        facts.system.clock_skew = facts.system.clock.map(|clock| clock - received);
+        facts.login.own_name_unknown = connection.own_name_unknown();
+        if facts.login.input_logged {
             connection.set_input_logged();
         }
-        facts.distrust = connection.check_trust().err().map(|error| (common::error::line(&error), error.hint()));
+        facts.login.distrust = connection.check_trust().err().map(|error| (common::error::line(&error), error.hint()));
         Ok(facts)
     }
 
@@ -100,7 +102,7 @@ impl Observer<'_> {
             &[
                 ("DELIMITER", &random_text()),
                 ("AGAIN", &yes(earlier.is_some())),
-                ("CHECKED", &yes(earlier.is_some_and(|earlier| earlier.systemd.is_some()))),
+                ("CHECKED", &yes(earlier.is_some_and(|earlier| earlier.system.systemd.is_some()))),
                 ("ADOPTED", &yes(layout.is_adopted)),
                 ("SOURCES", &sources.collect::<String>()),
                 ("LOGS", &layout.logs.join(" ")),

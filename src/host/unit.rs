@@ -77,6 +77,20 @@ impl UnitState {
         }
     }
 
+    /// Whether systemd has found the unit, and could read it.
+    pub fn is_loaded(&self) -> bool {
+        self.load == "loaded"
+    }
+
+    pub fn is_masked(&self) -> bool {
+        self.load == "masked"
+    }
+
+    /// Whether a boot starts the unit.
+    pub fn is_enabled(&self) -> bool {
+        self.enabled == "enabled"
+    }
+
     /// Whether the unit has a process, ready or still starting.
     #[must_use]
     pub fn runs(&self) -> bool {

@@ -161,6 +161,11 @@ impl Inventory {
 }
 
 impl Host {
+    /// Whether the inventory says that something else keeps managing the member.
+    pub fn is_read_only(&self) -> bool {
+        self.adopted.is_some_and(|adopted| adopted.read_only)
+    }
+
     /// The file to which a member logs, if nothing goes to the journal.
     #[must_use]
     pub fn log_file(&self) -> Option<&str> {

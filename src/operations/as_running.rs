@@ -21,7 +21,7 @@ impl Decision<'_> {
         let hosts = self.cluster.observed().filter(|(host, facts)| Some(host.name.as_str()) != anew && !facts.is_new());
         let versions =
             hosts.filter(|(_, facts)| !facts.is_retired()).filter_map(|(host, facts)| match facts.installation() {
-                Installation::Foreign { .. } => {
+                Installation::Foreign { .. } | Installation::ReadOnly { .. } => {
                     let runs = member_version(&host.name, self.cluster.members.as_deref(), Some(facts))?.version;
                     etcd::version::supported(&runs).is_ok().then_some(runs)
                 }

@@ -276,12 +276,12 @@ impl Decision<'_> {
         let pki = self.pki()?;
         let must_restart = self.with_data().any(|facts| {
             let has_ca = facts.trusted_ca() == Some(&sha256(&pki.ca));
-            let is_external = !pki.is_rotating && !facts.sources_of_certificates.is_empty();
-            !(has_ca || is_external) || facts.revoked != pki.revoked || (facts.unit.runs() && !facts.runs_active())
+            let is_external = !pki.is_rotating && !facts.tls.sources.is_empty();
+            !(has_ca || is_external) || facts.tls.revoked != pki.revoked || (facts.unit.runs() && !facts.runs_active())
         });
         let name = if must_restart && self.needs_outage(members)? { "certs-outage" } else { "certs" };
         let has_job =
-            members.inventory.backup.client.is_some() && self.with_data().any(|facts| facts.backup_timer.is_some());
+            members.inventory.backup.client.is_some() && self.with_data().any(|facts| facts.backups.timer.is_some());
         let playbook = if has_job { Playbook::built_in(name)? } else { Playbook::built_in(name)?.without_backup_job() };
         let playbook = if members.is_partial { playbook.without_health() } else { playbook };
         Ok(Pass::new(Step::Certificates, playbook, &members.inventory).within(&[]))
@@ -339,11 +339,11 @@ impl Decision<'_> {
             let Fact::Known(facts) = cluster.facts.of(&host.name) else { continue };
             // A newer etcd-ha may have another unit, which would need a restart.
             let staged = facts.generation().and_then(|active| active.sha256("etcd.service"));
-            host.kept_unit = facts.unit_text.clone().filter(|text| staged == Some(&sha256(text)));
+            host.kept_unit = facts.service.unit_text.clone().filter(|text| staged == Some(&sha256(text)));
             if facts.installation() == Installation::Layout1 {
                 return Err(refused(format!("`{}` has to move to the present host layout", host.name), deploy));
             }
-            if facts.environment.as_deref().and_then(peer_url_in).is_some_and(|url| url != peer_url(host)) {
+            if facts.config.environment.as_deref().and_then(peer_url_in).is_some_and(|url| url != peer_url(host)) {
                 return Err(refused(format!("the inventory has another address for `{}`", host.name), deploy));
             }
         }
@@ -378,7 +378,7 @@ impl Decision<'_> {
             return Err(refused(problem, "add its host to the inventory, or remove it with `etcd-ha deploy --prune`"));
         }
         let returns_to_old_unit = |facts: &HostFacts| {
-            let restore = facts.restore.as_ref().filter(|restore| restore.has_old);
+            let restore = facts.restores.last.as_ref().filter(|restore| restore.has_old);
             let old = restore.and_then(|restore| restore.old_release.parse::<Version>().ok());
             old.is_some_and(|old| old.minor < etcd::version::oldest().minor)
         };

@@ -23,7 +23,7 @@ impl Decision<'_> {
         next: impl Fn(&Host, &HostFacts) -> Option<Offer>,
     ) -> Result<Vec<ClientEffect>, Halt> {
         let mut members = Vec::new();
-        for (host, facts) in self.cluster.observed().filter(|(_, facts)| !facts.fenced) {
+        for (host, facts) in self.cluster.observed().filter(|(_, facts)| !facts.restores.fenced) {
             let entry = deployed_entry(host, facts);
             let before = if facts.has_wal() { Offer::present(entry.as_ref().unwrap_or(host), facts) } else { None };
             let before = before.unwrap_or_default();

@@ -67,7 +67,7 @@ impl Decision<'_> {
             .observed()
             .map(|(_, facts)| facts)
             .filter(|facts| facts.has_wal())
-            .max_by_key(|facts| facts.revoked.len());
+            .max_by_key(|facts| facts.tls.revoked.len());
         for pass in passes.iter_mut().filter(|pass| pass.playbook.stages_config()) {
             let mut kept = Inventory::clone(&pass.scope.inventory);
             for host in kept.hosts.iter_mut().filter(|host| host.tls.has_certificates()) {
@@ -80,7 +80,7 @@ impl Decision<'_> {
                         self.way_out(pass, host),
                     ));
                 }
-                host.kept_certificates = Some(list.map(|facts| facts.revocation_list.clone()).unwrap_or_default());
+                host.kept_certificates = Some(list.map(|facts| facts.tls.revocation_list.clone()).unwrap_or_default());
             }
             pass.scope.inventory = Arc::new(kept);
             self.remarks.push(Remark::Warning(format!("the members keep their certificates, since {lacks}")));

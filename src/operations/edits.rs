@@ -6,7 +6,7 @@ use super::pass::Pass;
 use super::restore::refused;
 use crate::cluster::bootstrap::{Found, has_member};
 use crate::desired::next_record::{Occasion, next_spec, present_state};
-use crate::host::{HostFacts, HostLayout, Installation};
+use crate::host::{HostFacts, HostLayout};
 use crate::inventory::{Host, KeyChange, MemberSpec, Treatment};
 use crate::tasks::HostTaskKind;
 
@@ -34,7 +34,7 @@ fn refusal(host: &Host, change: &KeyChange) -> Halt {
 impl Decision<'_> {
     /// The changed key because of which the inventory does not lead to the member that the host has.
     fn hiding_key(&self, host: &Host, facts: &HostFacts) -> Option<KeyChange> {
-        if facts.installation() != Installation::None && facts.unit_text.is_some() {
+        if facts.config.environment.is_some() && facts.service.unit_text.is_some() {
             return None;
         }
         let change = |key: &str, old: &str, new: &str| KeyChange {
@@ -42,21 +42,21 @@ impl Decision<'_> {
             old: Some(old.to_owned()),
             new: Some(new.to_owned()),
         };
-        if let Some(config) = facts.unit_text.as_deref().and_then(HostLayout::config_folder_in)
+        if let Some(config) = facts.service.unit_text.as_deref().and_then(HostLayout::config_folder_in)
             && config != host.paths.config
-            && facts.never_started.is_none()
+            && facts.neighbours.never_started.is_none()
             && facts.has_wal()
         {
             return Some(change("paths.config", config, &host.paths.config));
         }
         let is_same_member = |spec: &&MemberSpec| {
-            let is_in_use = facts.neighbours.contains_key(&format!("{}.service", spec.service));
+            let is_in_use = facts.neighbours.units.contains_key(&format!("{}.service", spec.service));
             let shares_a_place = spec.peer_port == host.peer_port
                 || spec.client_port == host.client_port
                 || spec.paths.data == host.paths.data;
             spec.cluster == self.request.inventory.cluster && is_in_use && shares_a_place
         };
-        let states = facts.other_specs.iter().filter_map(|record| record.states.first());
+        let states = facts.neighbours.specs.iter().filter_map(|record| record.states.first());
         let other = states.map(|state| &state.deployed.spec).find(is_same_member)?;
         Some(change("service", &other.service, &host.service))
     }

@@ -16,9 +16,10 @@ use std::sync::Arc;
 /// Whether the host answers, and lacks the certificates for a member: the files that the inventory names, or any for a new host.
 fn lacks_certificates(cluster: &Cluster<'_>, host: &Host) -> bool {
     let Some(files) = host.tls.files.as_ref().filter(|_| host.adopted.is_some()) else { return false };
-    cluster.node(host).facts().is_known_and(|facts| {
-        files.by_name().iter().any(|(name, _)| !facts.sources_of_certificates.contains_key(*name))
-    })
+    cluster
+        .node(host)
+        .facts()
+        .is_known_and(|facts| files.by_name().iter().any(|(name, _)| !facts.tls.sources.contains_key(*name)))
 }
 
 pub(super) fn can_issue(cluster: &Cluster<'_>, host: &Host) -> bool {

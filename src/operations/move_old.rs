@@ -56,7 +56,8 @@ impl Decision<'_> {
         };
         self.require_outage(&old, allowed)?;
         let found = found(cluster);
-        let is_stopped = |(_, facts): &(&Host, &HostFacts)| facts.unit.stopped() && facts.not_owned.is_none();
+        let is_stopped =
+            |(_, facts): &(&Host, &HostFacts)| facts.unit.stopped() && facts.path_problems.not_owned.is_none();
         if !done.contains(&Step::StopOld) && !found.iter().all(is_stopped) {
             let pass = Pass::new(Step::StopOld, Playbook::built_in("stop-old")?, inventory);
             let mut warnings = vec![format!(

@@ -18,11 +18,11 @@ use std::sync::Arc;
 fn lacks_next_address(next: &Host, present: &Host, facts: &HostFacts) -> bool {
     let Ok(address) = next.peer_address().parse() else { return false };
     let keeps_present = !present.peer_address().parse().is_ok_and(|own| facts.lacks_address(own));
-    let certificate = facts.certificates.get("peer").and_then(|text| Profile::of(text));
+    let certificate = facts.tls.certificates.get("peer").and_then(|text| Profile::of(text));
     present.tls.is_issued()
         && present.tls.peers == PeerScheme::Https
         && keeps_present
-        && facts.addresses.contains(&address)
+        && facts.network.addresses.contains(&address)
         && certificate.is_some_and(|certificate| !certificate.covers(next.peer_address()))
 }
 
@@ -30,7 +30,7 @@ impl Decision<'_> {
     /// `None` if no member needs it before the pass `next`, or if the members are in no state for it.
     fn peer_addresses(&self, next: &Pass) -> Result<Option<Pass>, Halt> {
         let is_moving = |(host, facts): (&Host, &HostFacts)| {
-            let present = facts.environment.as_deref().and_then(peer_url_in);
+            let present = facts.config.environment.as_deref().and_then(peer_url_in);
             next.entry_for(host).is_some_and(|entry| present.is_some_and(|url| url != peer_url(entry)))
         };
         if self.evidence.done.contains(&Step::PeerAddresses) || !self.cluster.observed().any(is_moving) {
@@ -47,7 +47,7 @@ impl Decision<'_> {
             if let Some(entry) = next.entry_for(host).filter(|entry| lacks_next_address(entry, &present, facts)) {
                 present.coming_names.push(entry.peer_address().to_owned());
                 present.unproven_names.extend(entry.unproven_names.iter().cloned());
-                present.kept_unit.clone_from(&facts.unit_text);
+                present.kept_unit.clone_from(&facts.service.unit_text);
                 limit.push(present.name.clone());
             }
             hosts.push(present);

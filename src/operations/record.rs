@@ -131,8 +131,8 @@ impl Decision<'_> {
                 let retired = cluster
                     .observed()
                     .map(|(_, facts)| facts)
-                    .filter(|facts| facts.is_retired() || facts.retired.is_some());
-                known.extend(retired.flat_map(|facts| facts.successors.clone()));
+                    .filter(|facts| facts.is_retired() || facts.retirement.mark.is_some());
+                known.extend(retired.flat_map(|facts| facts.retirement.successors.clone()));
                 known.extend(hosts_in(inventory, &file.peer_urls));
             }
         }

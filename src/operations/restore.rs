@@ -200,7 +200,9 @@ impl Decision<'_> {
         let hosts: Vec<Host> = restore.left_out.iter().filter(is_unnamed).filter_map(host).collect();
         let former = restore.record.former.cluster_id;
         // A host of the inventory may answer on a second address.
-        let is_own = |facts: &HostFacts| self.cluster.observed().any(|(_, own)| own.machine_id == facts.machine_id);
+        let is_own = |facts: &HostFacts| {
+            self.cluster.observed().any(|(_, own)| own.system.machine_id == facts.system.machine_id)
+        };
         let is_former = |(host, facts): &(&Host, &HostFacts)| {
             let there = Found::on(host, facts).cluster();
             !is_own(facts) && there.is_some_and(|id| former.is_none_or(|former| former == id.0))

@@ -44,7 +44,9 @@ impl<'a> Member<'a> {
     /// The host with the files that it has kept and returns to.
     fn with_kept_files(&self) -> Option<HostFacts> {
         match self.rollback {
-            HostRollback::KeptFiles(previous) if Some(&previous.generation) == self.facts.active.as_ref() => None,
+            HostRollback::KeptFiles(previous) if Some(&previous.generation) == self.facts.config.active.as_ref() => {
+                None
+            }
             HostRollback::KeptFiles(_) | HostRollback::LastChange => self.facts.before_last_change(),
             HostRollback::Nothing | HostRollback::NewFiles(_) => None,
         }
@@ -203,7 +205,7 @@ fn names_in<'h>(inventory: &Inventory, hosts: impl Iterator<Item = &'h Host>) ->
 
 /// Refuses files with which the member would listen on an address that its host has lost.
 fn require_addresses(member: &Member<'_>) -> Result<(), Halt> {
-    let Some(kept) = member.with_kept_files().and_then(|facts| facts.environment) else { return Ok(()) };
+    let Some(kept) = member.with_kept_files().and_then(|facts| facts.config.environment) else { return Ok(()) };
     let options = values(&kept);
     let all = ["listen-client-urls", "listen-peer-urls"].into_iter().flat_map(|name| listeners(&options, name));
     match all.map(|listener| listener.socket.ip()).find(|address| member.facts.lacks_address(*address)) {

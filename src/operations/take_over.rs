@@ -154,7 +154,7 @@ impl Decision<'_> {
             .observed()
             .filter_map(|(host, facts)| Some((wal_head(facts)?.cluster, host.adopted?.cluster_id)))
             .peekable();
-        let is_taken_over = cluster.observed().any(|(_, facts)| facts.active.is_some());
+        let is_taken_over = cluster.observed().any(|(_, facts)| facts.config.active.is_some());
         match ids.peek().copied() {
             Some((other, adopted))
                 if !is_taken_over
@@ -224,7 +224,7 @@ impl Decision<'_> {
     /// Fails unless our unit can take the place of the member's, and the host can bring that back. Announces what the user has to know.
     pub(super) fn require_same_unit(&mut self, host: &Host, facts: &HostFacts) -> Result<(), Halt> {
         require_read(self.cluster, host, facts)?;
-        if let Some(other) = &facts.beside_log {
+        if let Some(other) = &facts.path_problems.beside_log {
             let problem = format!(
                 "etcd-ha's unit would give the folder of the log on `{}` to the member, and {} with it",
                 host.name,
@@ -237,7 +237,8 @@ impl Decision<'_> {
         }
         require_own_drop_ins(host, facts)?;
         self.remarks.push(Remark::Warning(TURN_OFF.to_owned()));
-        let had_v2 = facts.started.as_ref().and_then(|started| started.version.as_ref()).is_some_and(version::is_old);
+        let had_v2 =
+            facts.service.started.as_ref().and_then(|started| started.version.as_ref()).is_some_and(version::is_old);
         if had_v2 && !host.settings.contains_key("enable-v2") {
             self.remarks.push(Remark::Warning(
                 "the v2 API ends: health checks and clients that call `/v2/…` get 404".to_owned(),

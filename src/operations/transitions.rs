@@ -44,9 +44,16 @@ fn first_with_both(version: &Version) -> Option<Version> {
 impl Decision<'_> {
     /// What the host's member serves. `None` if it has none.
     fn serves(&self, host: &Host) -> Option<Tls> {
-        let facts = self.cluster.node(host).facts().required().ok().filter(|facts| facts.has_wal() && !facts.fenced)?;
+        let facts = self
+            .cluster
+            .node(host)
+            .facts()
+            .required()
+            .ok()
+            .filter(|facts| facts.has_wal() && !facts.restores.fenced)?;
         served(
-            &present_options(facts).filter(|_| facts.environment.is_some() || facts.installation().is_foreign())?,
+            &present_options(facts)
+                .filter(|_| facts.config.environment.is_some() || facts.installation().is_foreign())?,
             &host.tls,
         )
     }

@@ -171,12 +171,12 @@ async fn listen(fleet: &Fleet, host: &Host, port: u16) -> (PortState, Option<Hel
         unit if unit.ready() => return (PortState::Open, None),
         unit if unit.is_stopping() => return (PortState::Restarting, None),
         // It waits for the others.
-        unit if unit.runs() && !unit.keeps_crashing() && facts.listening.contains(&port) => {
+        unit if unit.runs() && !unit.keeps_crashing() && facts.network.listening.contains(&port) => {
             return (PortState::Open, None);
         }
         // Another listener would take the port from the member.
         unit if !unit.stopped() => return (PortState::Restarting, None),
-        _ if facts.listening.contains(&port) => {
+        _ if facts.network.listening.contains(&port) => {
             return unknown(format!("something else listens on port {port} of host `{name}`"));
         }
         _ => {}
@@ -218,7 +218,7 @@ fn listens_elsewhere(facts: &HostFacts, address: Option<IpAddr>, port: u16) -> b
         let own = url.host().parse().unwrap_or(IpAddr::from([127, 0, 0, 1]));
         url.port() == port && (own.is_unspecified() || address.is_none_or(|address| address == own))
     };
-    !facts.fenced && !listeners.is_empty() && !listeners.iter().any(is_there)
+    !facts.restores.fenced && !listeners.is_empty() && !listeners.iter().any(is_there)
 }
 
 /// A port on an address, or on all of them, as systemd writes it.

@@ -127,7 +127,7 @@ async fn keeps_clients_out(fleet: &Fleet, host: &Host) -> bool {
             members.list().iter().any(|member| member.learner && member.peer_urls.contains(&peer_url(host)))
         })
     };
-    host.is_private() || facts.fenced || (facts.unit.runs() && is_learner.await)
+    host.is_private() || facts.restores.fenced || (facts.unit.runs() && is_learner.await)
 }
 
 /// The warning if another host does not reach this one's client port. The controller would not notice: it goes through SSH.

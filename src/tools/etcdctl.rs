@@ -146,7 +146,7 @@ type Unsuitable = (String, &'static str);
 /// The etcdctl of the active release. `allow_down` accepts a host whose member does not run.
 fn active_etcdctl(facts: &HostFacts, allow_down: bool) -> Result<String, Unsuitable> {
     let ours = facts.generation().and_then(Generation::release_folder).map(|release| format!("{release}/etcdctl"));
-    let found = facts.started.as_ref().and_then(|process| process.etcdctl.clone());
+    let found = facts.service.started.as_ref().and_then(|process| process.etcdctl.clone());
     let Some(etcdctl) = found.or(ours) else {
         if facts.installation().is_foreign() {
             let hint = "install one on the host, or run your own with `etcd-ha connect tunnel`";
@@ -235,6 +235,7 @@ fn failed(problem: String, hint: Option<String>) -> TaskError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::facts::ConfigFolder;
     use crate::host::{FileKind, FileState, UnitState};
     use std::collections::BTreeMap;
 
@@ -253,8 +254,11 @@ mod tests {
                     main_pid: pid,
                     ..UnitState::default()
                 },
-                active: Some("1".to_owned()),
-                generations: BTreeMap::from([("1".to_owned(), active)]),
+                config: ConfigFolder {
+                    active: Some("1".to_owned()),
+                    generations: BTreeMap::from([("1".to_owned(), active)]),
+                    ..ConfigFolder::default()
+                },
                 ..HostFacts::default()
             }
         };

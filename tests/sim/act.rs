@@ -115,11 +115,13 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>, host_files: impl Fn() -> 
         HostTaskKind::ActivatePrevious(task) if task.spec_only => {
             Vec::from_iter(task.record(node).map(|record| Step::StoreSpecs(record.into())))
         }
-        HostTaskKind::ActivatePrevious(_) if node.facts.fallback.is_some() && node.facts.unconfirmed().is_some() => {
+        HostTaskKind::ActivatePrevious(_)
+            if node.facts.config.fallback.is_some() && node.facts.unconfirmed().is_some() =>
+        {
             vec![Step::RollBack]
         }
         HostTaskKind::ActivatePrevious(task) => {
-            activate(node, node.facts.previous.clone().expect("it is checked"), true, None, task.record(node))
+            activate(node, node.facts.config.previous.clone().expect("it is checked"), true, None, task.record(node))
         }
         HostTaskKind::Stop(_) => vec![Step::StopTimer, Step::Stop],
         HostTaskKind::Crash(_) => vec![Step::Kill],
@@ -146,8 +148,9 @@ pub fn activate(
     let takes_over = node.facts.installation().is_foreign() && !newer && node.cluster.local.restore.is_none();
     let mut steps = if takes_over { vec![Step::StopTimer, Step::KeepFound] } else { Vec::new() };
     steps.push(Step::BeginActivation(generation.clone(), record.map(Arc::new)));
-    let turn =
-        node.turn.filter(|_| takes_over || node.facts.active.as_ref().is_some_and(|active| *active != generation));
+    let turn = node
+        .turn
+        .filter(|_| takes_over || node.facts.config.active.as_ref().is_some_and(|active| *active != generation));
     if turn.is_some() || node.facts.kept().is_some() {
         steps.push(Step::StopTimer);
     }
@@ -173,7 +176,11 @@ fn renew(node: &HostNode<'_>) -> Vec<Step> {
 pub fn start(node: &HostNode<'_>) -> Vec<Step> {
     let unit = &node.facts.unit;
     let mut steps = renew(node);
-    steps.push(if unit.enabled == "enabled" || node.facts.active.is_none() { Step::Reload } else { Step::Enable });
+    steps.push(if unit.enabled == "enabled" || node.facts.config.active.is_none() {
+        Step::Reload
+    } else {
+        Step::Enable
+    });
     if !unit.ready() && (unit.runs() || unit.crashed()) {
         steps.push(Step::StopForStart);
     }

@@ -71,7 +71,7 @@ impl Dependent {
 
     pub fn add_to(&self, facts: &mut HostFacts) {
         facts.unit.dependents.extend((self.state != State::NotInstalled).then(|| UNIT.to_owned()));
-        facts.stopped_dependents.extend(self.is_listed.then(|| UNIT.to_owned()));
+        facts.service.stopped_dependents.extend(self.is_listed.then(|| UNIT.to_owned()));
     }
 }
 

@@ -7,6 +7,7 @@ use crate::machine::{Data, Disk, Machine, Phase, Stage};
 use crate::site::Site;
 use etcd::identity::WalHead;
 use etcd_ha::desired::config::fence_address;
+use etcd_ha::host::facts::{ConfigFolder, Login, Mounts, Restores, Retirement, Service, System, TlsFiles};
 use etcd_ha::host::{
     BINARIES, DataDir, FileKind, FileState, HostFacts, HostLayout, InstalledFile, InstalledFiles, InstalledKind,
     Process, Release, Space, UnitState,
@@ -19,33 +20,7 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
     let space = Space { free: 60 << 30, mount: "/".into(), in_memory: false, free_inodes: Some(16_000_000) };
     let disk = &machine.disk;
     let mut facts = HostFacts {
-        kernel: "Linux".into(),
-        machine: "x86_64".into(),
-        machine_id: format!("machine{place}"),
-        boot_id: boot_id(machine, place),
-        clock: Some(1.8e9),
-        clock_skew: Some(0.01),
-        uid: Some(0),
-        account: disk.prepared,
-        booted_by_systemd: true,
-        systemd: Some(252),
         unit: unit(machine, host),
-        space: [&paths.install, &paths.config, &paths.data, &paths.bin]
-            .map(|path| (path.clone(), space.clone()))
-            .into(),
-        generations: disk.generations.iter().map(|(name, files)| (name.clone(), files.generation.clone())).collect(),
-        active: disk.active.clone(),
-        fallback: disk.fallback.clone(),
-        newer: disk.newer.clone(),
-        previous: disk.previous.clone(),
-        rolled_back: disk.rolled_back.as_ref().map(|digest| format!("0 {digest} failed")),
-        unit_text: disk.unit.as_ref().map(|text| text.text.clone()),
-        environment: disk.files().map(|files| files.environment.text.clone()),
-        previous_environment: disk.previous_files().map(|files| files.environment.text.clone()),
-        specs: disk.specs.clone(),
-        revoked: disk.files().map(|files| files.revoked.clone()).unwrap_or_default(),
-        pki_record: disk.pki_record.clone(),
-        join: disk.join.clone(),
         data: disk.data.as_ref().map(|data| DataDir { wal: wal(data), raft_snapshot: data.raft_snapshot }),
         releases: disk
             .releases
@@ -54,21 +29,66 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
                 (version.clone(), Release { archive_sha256: release.archive_sha256.clone(), whole: true })
             })
             .collect(),
-        old_data: disk.retired,
-        retired: (disk.data.is_none() && !disk.successors.is_empty()).then(|| "/mark".to_owned()),
-        successors: disk.successors.clone(),
-        left_out: disk.left_out.clone(),
+        system: System {
+            kernel: "Linux".into(),
+            machine: "x86_64".into(),
+            machine_id: format!("machine{place}"),
+            boot_id: boot_id(machine, place),
+            clock: Some(1.8e9),
+            clock_skew: Some(0.01),
+            has_etcd_user: disk.prepared,
+            booted_by_systemd: true,
+            systemd: Some(252),
+            ..System::default()
+        },
+        login: Login { uid: Some(0), ..Login::default() },
+        mounts: Mounts {
+            space: [&paths.install, &paths.config, &paths.data, &paths.bin]
+                .map(|path| (path.clone(), space.clone()))
+                .into(),
+            ..Mounts::default()
+        },
+        config: ConfigFolder {
+            generations: disk
+                .generations
+                .iter()
+                .map(|(name, files)| (name.clone(), files.generation.clone()))
+                .collect(),
+            active: disk.active.clone(),
+            fallback: disk.fallback.clone(),
+            newer: disk.newer.clone(),
+            previous: disk.previous.clone(),
+            rolled_back: disk.rolled_back.as_ref().map(|digest| format!("0 {digest} failed")),
+            environment: disk.files().map(|files| files.environment.text.clone()),
+            previous_environment: disk.previous_files().map(|files| files.environment.text.clone()),
+            specs: disk.specs.clone(),
+            join: disk.join.clone(),
+            ..ConfigFolder::default()
+        },
+        service: Service { unit_text: disk.unit.as_ref().map(|text| text.text.clone()), ..Service::default() },
+        tls: TlsFiles {
+            revoked: disk.files().map(|files| files.revoked.clone()).unwrap_or_default(),
+            pki_record: disk.pki_record.clone(),
+            ..TlsFiles::default()
+        },
+        retirement: Retirement {
+            old_data: disk.retired,
+            mark: (disk.data.is_none() && !disk.successors.is_empty()).then(|| "/mark".to_owned()),
+            successors: disk.successors.clone(),
+            ..Retirement::default()
+        },
+        restores: Restores { left_out: disk.left_out.clone(), ..Restores::default() },
         ..HostFacts::default()
     };
     if machine.has_firewall {
         let (open, addresses) = (disk.open_ports.clone(), [host.address.clone()].into());
         facts.firewall = etcd_ha::host::HostFirewall { program: Some("ufw"), open, addresses, is_current: true };
     }
-    if !facts.revoked.is_empty() {
-        facts.revocation_list.clone_from(&Folder::Revoked.pki(Variant::Base).revocations().der);
+    if !facts.tls.revoked.is_empty() {
+        facts.tls.revocation_list.clone_from(&Folder::Revoked.pki(Variant::Base).revocations().der);
     }
     if machine.unit.phase == Phase::Waiting || machine.unit.restarts > 0 {
-        facts.journal = machine.unit.journal.to_owned();
+        facts.service.journal = machine.unit.journal.to_owned();
     }
     if let Some(process) = &machine.process {
         let generation = process.environment.digest.clone();
@@ -76,10 +96,10 @@ pub fn observe(machine: &Machine, host: &Host, place: usize) -> HostFacts {
         variables.extend(process.fenced.then(|| format!("ETCD_LISTEN_CLIENT_URLS={}", fence_address(host).url())));
         facts.process = Some(Process { generation, variables });
         if process.stage >= Stage::Peers {
-            facts.listening.insert(host.peer_port);
+            facts.network.listening.insert(host.peer_port);
         }
         if process.stage >= Stage::Serves {
-            facts.listening.insert(host.client_port);
+            facts.network.listening.insert(host.client_port);
         }
     }
     files(&mut facts, disk, host);

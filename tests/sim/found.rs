@@ -68,7 +68,7 @@ pub fn as_found(machine: &Machine, host: &Host, mut facts: HostFacts) -> HostFac
         disk.generations.get(FOUND).filter(|_| runs || (machine.has_old_unit() && machine.process.is_none()))
     {
         let has_program = runs || disk.releases.contains_key(&found.release.version);
-        facts.started = Some(Started {
+        facts.service.started = Some(Started {
             pid: facts.unit.main_pid,
             variables: found.environment.options.iter().cloned().collect(),
             program: has_program.then(|| "/usr/bin/etcd".to_owned()),
@@ -77,8 +77,8 @@ pub fn as_found(machine: &Machine, host: &Host, mut facts: HostFacts) -> HostFac
         });
     }
     if disk.hides_found {
-        facts.generations.remove(FOUND);
-        (facts.active, facts.environment) = (None, None);
+        facts.config.generations.remove(FOUND);
+        (facts.config.active, facts.config.environment) = (None, None);
         facts.files.retain(|path, _| !path.starts_with(&host.paths.bin));
         facts.releases.retain(|_, _| disk.prepared);
     }

@@ -20,6 +20,7 @@ use etcd_ha::diagnosis::finding::Finding;
 use etcd_ha::diagnosis::remedy::{Fix, Remedy};
 use etcd_ha::fleet::TaskError;
 use etcd_ha::host::HostFacts;
+use etcd_ha::host::facts::{PathProblems, Service, TlsFiles};
 use etcd_ha::operations::{
     CertificateAction, Data, Evidence, Halt, Intent, Next, Pass, Request, Step, TakeOver, next_pass,
 };
@@ -214,7 +215,10 @@ fn a_printed_command_that_is_refused_is_detected() {
 #[test]
 fn an_old_copy_that_lets_a_client_back_in_is_detected() {
     fn blind(facts: Arc<HostFacts>) -> Arc<HostFacts> {
-        Arc::new(HostFacts { revoked: Default::default(), revocation_list: Vec::new(), ..(*facts).clone() })
+        Arc::new(HostFacts {
+            tls: TlsFiles { revoked: Default::default(), revocation_list: Vec::new(), ..facts.tls.clone() },
+            ..(*facts).clone()
+        })
     }
     let is_of_copy = |runner: &Runner, seed, trace| {
         let (violation, trace) = runner.run_combination(seed, trace);
@@ -303,7 +307,10 @@ fn every_mutant_of_an_edit_is_detected() {
     }
     /// Finds no file of any setting missing.
     fn unchecked(facts: Arc<HostFacts>) -> Arc<HostFacts> {
-        Arc::new(HostFacts { missing_files: Default::default(), ..(*facts).clone() })
+        Arc::new(HostFacts {
+            path_problems: PathProblems { missing_files: Default::default(), ..facts.path_problems.clone() },
+            ..(*facts).clone()
+        })
     }
     fn unmoved(request: &Request, cluster: &Cluster<'_>, evidence: &Evidence) -> Next {
         let task = if matches!(request.intent, Intent::Rollback) { "move_member" } else { "" };
@@ -440,7 +447,10 @@ fn forgetful(facts: Arc<HostFacts>) -> Arc<HostFacts> {
 }
 
 fn without_dependents(facts: Arc<HostFacts>) -> Arc<HostFacts> {
-    Arc::new(HostFacts { stopped_dependents: Default::default(), ..(*facts).clone() })
+    Arc::new(HostFacts {
+        service: Service { stopped_dependents: Default::default(), ..facts.service.clone() },
+        ..(*facts).clone()
+    })
 }
 
 /// Activates changes without restarting the members.

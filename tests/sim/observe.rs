@@ -99,7 +99,7 @@ impl Sim<'_> {
 
     /// Whether a host of this run has shown a revocation list.
     pub fn sees_revocations(&self) -> bool {
-        let has_list = |facts: Arc<HostFacts>| !(self.shared.show)(facts).revoked.is_empty();
+        let has_list = |facts: Arc<HostFacts>| !(self.shared.show)(facts).tls.revoked.is_empty();
         self.hosts.iter().any(|host| host.last.borrow().clone().is_some_and(has_list))
     }
 
@@ -206,7 +206,7 @@ impl Sim<'_> {
         }
         let membership = self.membership().await;
         let seen = |place: usize| self.hosts[place].facts.borrow().clone().map(self.shared.show);
-        let deployed = |facts: Arc<HostFacts>| facts.unit_text.is_some() || facts.unit.runs();
+        let deployed = |facts: Arc<HostFacts>| facts.service.unit_text.is_some() || facts.unit.runs();
         let deployed = self.places().filter_map(|(place, _)| seen(place)).any(deployed);
         let members = if needs.members || deployed { Some(self.members(since).await) } else { None };
         let (mut desired, mut files) = (BTreeMap::new(), BTreeMap::new());

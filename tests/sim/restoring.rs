@@ -86,7 +86,7 @@ pub fn steps(task: &HostTaskKind, node: &HostNode<'_>) -> Option<Vec<Step>> {
         HostTaskKind::StageData(_) => {
             let record = Arc::new(restore().record.clone());
             let founding = Founding::of(node.cluster.inventory, record.token.clone());
-            let abandons = node.facts.restore.as_ref().is_some_and(|earlier| earlier.stage <= Stage::Staged);
+            let abandons = node.facts.restores.last.as_ref().is_some_and(|earlier| earlier.stage <= Stage::Staged);
             let stage = [Shift, Begin(record), Unpack(founding), Write(Stage::Staged)];
             [own(if abandons { &cancel } else { &[] }), own(&stage)].concat()
         }
@@ -134,8 +134,8 @@ impl Restores {
                     .unwrap_or_default(),
             }
         });
-        (facts.restore, facts.previous_restore) = (restores.next(), restores.next());
-        (facts.restore_data, facts.fenced) = (!self.folders.is_empty(), self.fenced);
+        (facts.restores.last, facts.restores.previous) = (restores.next(), restores.next());
+        (facts.restores.has_data, facts.restores.fenced) = (!self.folders.is_empty(), self.fenced);
     }
 
     fn note(&mut self) -> Result<&mut Note, &'static str> {

@@ -45,7 +45,7 @@ impl Sim<'_> {
     ) -> Result<(), TaskError> {
         for (place, host) in self.places() {
             let Fact::Known(facts) = cluster.node(host).facts() else { continue };
-            if let Some(list) = list(facts).filter(|list| *list != facts.left_out) {
+            if let Some(list) = list(facts).filter(|list| *list != facts.restores.left_out) {
                 self.script(place, &[Step::NoteLeftOut(list)]).await?;
                 self.forget(host, true).await;
             }
@@ -90,9 +90,11 @@ impl Sim<'_> {
             return if moved { Ok(false) } else { Err(TaskError::Member { member, source }) };
         }
         if let HostTaskKind::AddMember(_) = task {
-            let known: BTreeSet<_> = node.cluster.observed().flat_map(|(_, facts)| &facts.left_out).collect();
+            let known: BTreeSet<_> = node.cluster.observed().flat_map(|(_, facts)| &facts.restores.left_out).collect();
             let list: Vec<_> = known.into_iter().filter(|other| other.address != node.host.address).cloned().collect();
-            let is_due = |facts: &HostFacts| facts.machine_id == node.facts.machine_id || !facts.left_out.is_empty();
+            let is_due = |facts: &HostFacts| {
+                facts.system.machine_id == node.facts.system.machine_id || !facts.restores.left_out.is_empty()
+            };
             self.note_left_out(node.cluster, |facts| is_due(facts).then(|| list.clone())).await?;
         }
         let change = match (task, node.member_state()) {
@@ -125,7 +127,7 @@ impl Sim<'_> {
         }
         let ran = self.script(place, &script).await;
         if let HostTaskKind::Reboot(_) = task {
-            return self.wait_for_boot(place, &node.facts.boot_id).await.map(|()| false);
+            return self.wait_for_boot(place, &node.facts.system.boot_id).await.map(|()| false);
         }
         ran?;
         let patience = Time::try_from(self.shared.patience.as_millis()).unwrap_or(Time::MAX);
@@ -266,7 +268,7 @@ impl World for Sim<'_> {
                 let restore = self.scope.restore.as_ref().expect("the task needs it");
                 let earlier = left_out(cluster.inventory, cluster.observed().map(|(_, facts)| facts));
                 let list = outside(cluster.inventory, earlier.into_iter().chain(restore.left_out.clone()));
-                let takes_part = |facts: &HostFacts| restore.action == Action::Restore || facts.restore.is_some();
+                let takes_part = |facts: &HostFacts| restore.action == Action::Restore || facts.restores.last.is_some();
                 self.note_left_out(cluster, |facts| takes_part(facts).then(|| list.clone())).await?;
                 for host in task.hosts_to_disable(restore) {
                     self.script(place(&host.address), &[Step::StopTimer, Step::Disable, Step::Stop]).await?;
@@ -275,7 +277,7 @@ impl World for Sim<'_> {
             ControllerTaskKind::ForgetLeftOut(_) => {
                 let address = &cluster.leaving().expect("the task needs it").address;
                 let others = |facts: &HostFacts| {
-                    facts.left_out.iter().filter(|other| other.address != *address).cloned().collect()
+                    facts.restores.left_out.iter().filter(|other| other.address != *address).cloned().collect()
                 };
                 self.note_left_out(cluster, |facts| Some(others(facts))).await?;
             }

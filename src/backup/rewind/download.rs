@@ -70,7 +70,7 @@ impl Backups<'_> {
 
     /// The marks by the later of the host's clock and this machine's, so that a rewind has no write after its time by either one.
     pub(super) async fn marks_on(&self, host: &Host) -> Result<Vec<Mark>, TaskError> {
-        let skew = self.fleet.facts(host).await?.clock_skew.unwrap_or_default().trunc() as i64;
+        let skew = self.fleet.facts(host).await?.system.clock_skew.unwrap_or_default().trunc() as i64;
         let marks = Mark::read_all(&self.ask_for(host, "read the time marks", "marks").await?, skew.min(0));
         if skew.unsigned_abs() > MAX_SKEW && !marks.is_empty() {
             self.warn(format!(

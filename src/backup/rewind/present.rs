@@ -93,7 +93,7 @@ impl Backups<'_> {
         let version = async |host: &Host| {
             let report = members.as_ref().and_then(|members| members.member(&host.name)?.probe.report.as_ref().ok());
             let facts = self.fleet.facts(host).await.ok()?;
-            let found = facts.started.as_ref().and_then(|started| started.version.clone());
+            let found = facts.service.started.as_ref().and_then(|started| started.version.clone());
             report.and_then(|report| report.status.version.parse().ok()).or(found).or(facts.active_version())
         };
         let versions = join_all(hosts.iter().map(|host| version(host))).await;

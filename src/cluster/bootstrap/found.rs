@@ -58,13 +58,17 @@ impl Found {
     #[must_use]
     pub fn on(host: &Host, facts: &HostFacts) -> Self {
         let wal = wal_head(facts);
-        let environment = facts.environment.clone().filter(|text| is_ours(text));
+        let environment = facts.config.environment.clone().filter(|text| is_ours(text));
         let damage = match wal {
-            _ if !facts.has_wal() || environment.is_none() || facts.join.is_some() || facts.unit.ready() => None,
+            _ if !facts.has_wal() || environment.is_none() || facts.config.join.is_some() || facts.unit.ready() => None,
             None => Some(Damage::UnreadableLog),
-            Some(_) => facts.without_database.then_some(Damage::NoDatabase).or(facts.damaged.map(Damage::Within)),
+            Some(_) => facts
+                .data_files
+                .lacks_database()
+                .then_some(Damage::NoDatabase)
+                .or(facts.data_files.damaged().map(Damage::Within)),
         };
-        let mut restores = facts.restore.iter().chain(&facts.previous_restore).map(|restore| &restore.record);
+        let mut restores = facts.restores.last.iter().chain(&facts.restores.previous).map(|restore| &restore.record);
         let restored = restores.find(|record| wal.is_some_and(|wal| wal.cluster.0 == record.cluster_id));
         Self {
             host: host.name.clone(),
@@ -78,13 +82,13 @@ impl Found {
             has_wal: facts.has_wal(),
             wal,
             damage,
-            without_wal: facts.without_wal,
+            without_wal: facts.data_files.lacks_wal(),
             environment,
-            first_start: facts.join.is_some(),
-            founding: facts.join.as_deref().and_then(Founding::read),
+            first_start: facts.config.join.is_some(),
+            founding: facts.config.join.as_deref().and_then(Founding::read),
             address: host.address.clone(),
             restored: restored.map(|record| record.number),
-            left_out: facts.left_out.iter().map(|other| other.address.clone()).collect(),
+            left_out: facts.restores.left_out.iter().map(|other| other.address.clone()).collect(),
             ca: facts.generation().and_then(|active| active.sha256("ssl/ca.pem")).map(str::to_owned),
             retired: facts.is_retired(),
         }
@@ -116,7 +120,7 @@ impl Found {
 
     /// Whether the member serves from files that were deleted, so that it cannot start again.
     pub(crate) fn runs_without_files(host: &Host, facts: &HostFacts) -> bool {
-        let runs_ours = facts.uid == Some(0) && (facts.runs_active() || facts.installation().is_foreign());
+        let runs_ours = facts.login.uid == Some(0) && (facts.runs_active() || facts.installation().is_foreign());
         runs_ours && facts.unit.ready() && !facts.can_start() && moved(&Self::on(host, facts)).is_empty()
     }
 

@@ -62,18 +62,18 @@ impl Offer {
     pub fn present(host: &Host, facts: &HostFacts) -> Option<Self> {
         let mut offer = Self::of(present_options(facts)?, host, facts);
         // From 3.6 on, etcd ignores this variable, which other tools still write.
-        let version = facts.started.as_ref().and_then(|started| started.version.as_ref());
+        let version = facts.service.started.as_ref().and_then(|started| started.version.as_ref());
         if version.is_some_and(|version| (version.major, version.minor) >= (3, 6)) {
             offer.options.remove("enable-v2");
         }
         offer.listeners.retain(|listener| !facts.lacks_address(listener.socket.ip()));
-        let certificate = facts.certificates.get("server");
+        let certificate = facts.tls.certificates.get("server");
         let former = facts.spec_state().map(|state| state.deployed.former.clone()).unwrap_or_default();
         offer.names =
             certificate.and_then(|text| Profile::of(text)).unwrap_or_else(|| planned_names(host, &former.names));
         offer.names.names.retain(|name| !is_gone(name, &former, facts));
         offer.issuer = certificate.and_then(|text| issuer(text));
-        offer.client_cas = facts.certificates.get("ca").cloned();
+        offer.client_cas = facts.tls.certificates.get("ca").cloned();
         Some(offer)
     }
 
@@ -84,7 +84,7 @@ impl Offer {
         let mut offer = Self::of(options, host, facts).behind_firewall_of(inventory);
         let source = |name: &str| {
             host.tls.files.as_ref()?;
-            Some(facts.sources_of_certificates.get(name)?.certificates.as_str())
+            Some(facts.tls.sources.get(name)?.certificates.as_str())
         };
         let planned = || planned_names(host, &former_names(host, facts).names);
         offer.names = source("server.pem").and_then(Profile::of).unwrap_or_else(planned);
@@ -123,12 +123,13 @@ impl Offer {
             listeners: lists.into_iter().flat_map(|name| listeners(&options, name)).collect(),
             networks: rules.map(|rule| rule.source.clone()).collect::<Option<_>>().unwrap_or_default(),
             addresses: facts
+                .network
                 .addresses
                 .iter()
                 .copied()
                 .filter(|own| !own.is_loopback() && !is_link_local(own))
                 .collect(),
-            loopbacks: facts.addresses.iter().copied().filter(IpAddr::is_loopback).collect(),
+            loopbacks: facts.network.addresses.iter().copied().filter(IpAddr::is_loopback).collect(),
             has_firewall: facts.firewall.program.is_some(),
             filters,
             options,

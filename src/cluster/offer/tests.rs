@@ -1,6 +1,7 @@
 use super::*;
 use crate::cluster::testing::inventory;
 use crate::desired::config::environment;
+use crate::host::facts::{ConfigFolder, Network, Service};
 use crate::host::{DataDir, HostFacts, HostFirewall, Started};
 use etcd::identity::ClusterId;
 use etcd::snapshot::Auth;
@@ -19,10 +20,16 @@ fn members(before: &str, after: &str, changed: usize) -> Vec<MemberChange> {
     let member = |index: usize| {
         let host = &old.hosts[index];
         let facts = HostFacts {
-            environment: Some(environment(host, &HostFacts::default(), &old.version, "prod", ClusterId(1))),
-            addresses: [0, 1].map(|network| [10, 0, network, index as u8 + 1].into()).into(),
             firewall: HostFirewall { program: Some("ufw"), ..HostFirewall::default() },
             data: Some(DataDir { wal: vec![0], raft_snapshot: 0 }),
+            config: ConfigFolder {
+                environment: Some(environment(host, &HostFacts::default(), &old.version, "prod", ClusterId(1))),
+                ..ConfigFolder::default()
+            },
+            network: Network {
+                addresses: [0, 1].map(|network| [10, 0, network, index as u8 + 1].into()).into(),
+                ..Network::default()
+            },
             ..HostFacts::default()
         };
         let next = if index < changed { &new } else { &old };
@@ -165,7 +172,11 @@ fn only_a_version_with_the_v2_api_can_lose_it() {
         let variable = "ETCD_ENABLE_V2=true".to_owned();
         let started =
             Started { variables: vec![variable.clone()], version: version.parse().ok(), ..Started::default() };
-        let facts = HostFacts { environment: Some(variable), started: Some(started), ..HostFacts::default() };
+        let facts = HostFacts {
+            config: ConfigFolder { environment: Some(variable), ..ConfigFolder::default() },
+            service: Service { started: Some(started), ..Service::default() },
+            ..HostFacts::default()
+        };
         let losses = Offer::present(&inventory.hosts[0], &facts).unwrap().losses(&Offer::default());
         assert_eq!(losses.contains(&feature::Feature::V2Api), is_lost, "{version}");
     }

@@ -1,5 +1,6 @@
 use super::*;
 use crate::desired::unit::unit;
+use crate::host::facts::Network;
 use crate::inventory::Inventory;
 use proptest::prelude::*;
 use std::process::Command;
@@ -232,8 +233,12 @@ fn a_digest_of_everything_that_a_process_depends_on() {
 #[test]
 fn a_member_listens_on_addresses_of_its_host() {
     let (own, public) = ("10.19.0.55".parse().unwrap(), "10.0.0.5".parse().unwrap());
-    let local = HostFacts { sources: [(own, own)].into(), ..HostFacts::default() };
-    let behind_nat = HostFacts { sources: [(own, public)].into(), ..HostFacts::default() };
+    let local =
+        HostFacts { network: Network { sources: [(own, own)].into(), ..Network::default() }, ..HostFacts::default() };
+    let behind_nat = HostFacts {
+        network: Network { sources: [(own, public)].into(), ..Network::default() },
+        ..HostFacts::default()
+    };
     let both = "https://10.19.0.55:2379,https://[fd00::55]:2379,https://127.0.0.1:2379";
     for (host, facts, want) in [
         ("address: 10.19.0.55", &local, "https://10.19.0.55:2379,https://127.0.0.1:2379"),

@@ -75,7 +75,7 @@ pub async fn check(
                 findings.extend(network::judge(host, &reached, &probes, firewall));
                 let own = names.iter().filter(|(asked, _)| reached[*asked].name == host.name);
                 findings.extend(own.map(|(_, problem)| network::wrong_name(problem)));
-                findings.extend(Arch::from_uname(&facts.machine).and_then(|arch| releases.get(&arch).cloned()));
+                findings.extend(Arch::from_uname(&facts.system.machine).and_then(|arch| releases.get(&arch).cloned()));
                 findings
             }
         };
@@ -113,7 +113,7 @@ async fn releases<'a>(
 ) -> BTreeMap<Arch, Finding> {
     let version = fleet.inventory.version.to_string();
     let without = hosts.filter(|facts| !facts.releases.contains_key(&version));
-    let archs: BTreeSet<Arch> = without.filter_map(|facts| Arch::from_uname(&facts.machine)).collect();
+    let archs: BTreeSet<Arch> = without.filter_map(|facts| Arch::from_uname(&facts.system.machine)).collect();
     let mut findings = BTreeMap::new();
     for arch in archs {
         progress(&format!("fetching etcd {version}"));

@@ -5,6 +5,7 @@ use super::log_space;
 use super::{disk, file_systems};
 use crate::cluster::space::quota_in_settings;
 use crate::desired::unit::OPEN_FILES;
+use crate::host::facts::System;
 use crate::host::{HostFacts, Resources, Space};
 use crate::inventory::Host;
 use crate::report::human_bytes;
@@ -36,7 +37,7 @@ pub(super) struct HostCheck<'a> {
 
 impl HostCheck<'_> {
     pub fn judge(&self) -> Vec<Finding> {
-        let HostFacts { kernel, machine, .. } = self.facts;
+        let HostFacts { system: System { kernel, machine, .. }, .. } = self.facts;
         let mut all = vec![
             self.or_objection(
                 Finding::new("system", Verdict::Ok, format!("{kernel} {machine}"))
@@ -60,7 +61,7 @@ impl HostCheck<'_> {
     fn system(&self) -> Vec<Finding> {
         let (host, facts) = (self.host, self.facts);
         let ok = |subject, measured: &str| Finding::new(subject, Verdict::Ok, measured);
-        let systemd = facts.systemd.map_or_else(|| "systemd".to_owned(), |version| version.to_string());
+        let systemd = facts.system.systemd.map_or_else(|| "systemd".to_owned(), |version| version.to_string());
         let user = if self.objects(Subject::Privilege) { "" } else { "root" };
         let ports = format!("{} and {}", host.peer_port, host.client_port);
         let ports = format!("{ports} {}", if facts.unit.runs() { "are used by its member" } else { "are free" });
@@ -102,7 +103,7 @@ impl HostCheck<'_> {
     fn clock(&self) -> Vec<Finding> {
         let mut all = Vec::new();
         let zone = self.resources.as_ref().ok().and_then(|resources| resources.zone.as_deref());
-        if let Some(skew) = self.facts.clock_skew {
+        if let Some(skew) = self.facts.system.clock_skew {
             let way = if skew > 0.0 { "ahead" } else { "behind" };
             let clock = Finding::new("clock", Verdict::Ok, format!("{:.2} s {way}", skew.abs())).expected(
                 format!("{NOTED_SKEW:.0} s off the controller's; fails beyond {MAX_SKEW:.0} s"),
@@ -113,7 +114,7 @@ impl HostCheck<'_> {
                 all.push(time_zone(zone, skew));
             }
         }
-        if let (Some(from), Some(clock)) = (self.valid_from, self.facts.clock) {
+        if let (Some(from), Some(clock)) = (self.valid_from, self.facts.system.clock) {
             let certificates = if clock < from {
                 let measured = format!("not valid there for another {:.0} s", from - clock);
                 Finding::new("certificates", Verdict::Failed, measured).hint("set the clocks by NTP")
@@ -161,7 +162,7 @@ impl HostCheck<'_> {
         let writing = writing.expected("the inventory's paths and temporary files", Source::ETCD_HA);
         all.push(self.or_objection(writing, &[Subject::Writing]));
         all.extend(file_systems::judge(host, resources));
-        if let Some(files) = resources.open_files.filter(|_| facts.booted_by_systemd) {
+        if let Some(files) = resources.open_files.filter(|_| facts.system.booted_by_systemd) {
             all.push(open_files(files));
         }
         all
@@ -178,7 +179,7 @@ impl HostCheck<'_> {
             ("data space", data, for_data, quota, Source::LIMITS, Subject::DataSpace),
         ];
         let finding = |(name, path, needed, threshold, source, subject)| {
-            let Space { free, mount, .. } = self.facts.space.get::<String>(path)?;
+            let Space { free, mount, .. } = self.facts.mounts.space.get::<String>(path)?;
             let verdict = if *free < needed { Verdict::Warning } else { Verdict::Ok };
             let found = Finding::new(name, verdict, format!("{} free on {mount}", human_bytes(*free)));
             Some(self.or_objection(found.expected(threshold, source).whole("free_bytes", *free), &[subject]))

@@ -12,10 +12,10 @@ const DEFAULT: u64 = 5;
 /// `for_data` is the number of bytes that the database still needs.
 pub(super) fn judge(host: &Host, facts: &HostFacts, for_data: u64) -> Option<Finding> {
     let files = host.settings.get("max-wals")?.parse::<u64>().ok().filter(|files| *files > DEFAULT)?;
-    let space = facts.space.get(HostLayout::of(host).wal.rsplit_once('/')?.0)?;
-    let is_shared = facts.space.get(&host.paths.data).is_some_and(|data| data.mount == space.mount);
+    let space = facts.mounts.space.get(HostLayout::of(host).wal.rsplit_once('/')?.0)?;
+    let is_shared = facts.mounts.space.get(&host.paths.data).is_some_and(|data| data.mount == space.mount);
     // etcd allocates the next file in advance.
-    let missing = files.saturating_sub(facts.wal_files).saturating_add(1).saturating_mul(FILE);
+    let missing = files.saturating_sub(facts.data_files.wal_count).saturating_add(1).saturating_mul(FILE);
     let needed = missing.saturating_add(if is_shared { for_data } else { 0 });
     let measured = format!("{} free on {}", human_bytes(space.free), space.mount);
     let finding = if space.free < needed {
@@ -33,6 +33,7 @@ mod tests {
     use super::*;
     use crate::cluster::testing::inventory;
     use crate::host::Space;
+    use crate::host::facts::{DataFiles, Mounts};
 
     #[test]
     fn the_missing_files_need_room_beside_the_database() {
@@ -48,8 +49,15 @@ mod tests {
             let inventory = inventory(&format!("cluster: a\n{sections}\nhosts: [{{ name: a, address: 10.0.0.1 }}]"));
             let space = Space { free: free << 30, mount: "/".to_owned(), in_memory: false, free_inodes: None };
             let space = ["/var/lib/etcd", "/var/lib/etcd/member"].map(|path| (path.to_owned(), space.clone())).into();
-            let finding =
-                judge(&inventory.hosts[0], &HostFacts { space, wal_files, ..HostFacts::default() }, for_data << 30);
+            let finding = judge(
+                &inventory.hosts[0],
+                &HostFacts {
+                    mounts: Mounts { space, ..Mounts::default() },
+                    data_files: DataFiles { wal_count: wal_files, ..DataFiles::default() },
+                    ..HostFacts::default()
+                },
+                for_data << 30,
+            );
             assert_eq!(finding.map(|finding| finding.verdict), want, "{sections} {free} {wal_files}");
         }
     }

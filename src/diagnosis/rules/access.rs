@@ -37,7 +37,7 @@ pub(super) fn finding(observation: &Observation<'_>, host: &Host) -> Finding {
             Some(issue) => format!("etcd answers there, but is not healthy: {issue}"),
         }]);
     }
-    let is_read_only = host.adopted.is_some_and(|adopted| adopted.read_only);
+    let is_read_only = host.is_read_only();
     // The address may belong to another machine by now.
     let has_answered = observation.details.relayed.iter().any(|(other, _)| other.name == host.name);
     let may_be_gone = matches!(access, HostAccess::Silent | HostAccess::NoSsh) && !has_answered;
@@ -54,7 +54,7 @@ pub(super) fn finding(observation: &Observation<'_>, host: &Host) -> Finding {
 
 /// The finding if another user than root has observed a member. That user sees neither its data nor its process.
 pub(super) fn without_root(node: &HostNode<'_>) -> Option<Finding> {
-    if node.facts.uid? == 0 || has_no_unit(node.facts) || !node.facts.booted_by_systemd {
+    if node.facts.login.uid? == 0 || has_no_unit(node.facts) || !node.facts.system.booted_by_systemd {
         return None;
     }
     let is_healthy = node.member().is_some_and(|member| member.issue.is_none());

@@ -17,7 +17,9 @@ pub(crate) fn expired_certificates_hide_quorum(cluster: &Cluster<'_>) -> bool {
 
 /// The place of a CA key on a host.
 pub(crate) fn key_on_host(cluster: &Cluster<'_>) -> Option<String> {
-    cluster.observed().find_map(|(host, facts)| Some(format!("`{}` on {}", facts.ca_keys.values().next()?, host.name)))
+    cluster
+        .observed()
+        .find_map(|(host, facts)| Some(format!("`{}` on {}", facts.tls.ca_keys.values().next()?, host.name)))
 }
 
 /// Whether the certificates in the members' own files can be signed again.

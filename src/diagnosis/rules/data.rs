@@ -85,7 +85,7 @@ fn contradicted(node: &HostNode<'_>) -> Option<Finding> {
 fn not_joined(node: &HostNode<'_>) -> Option<Finding> {
     let HostNode { host, facts, cluster, .. } = *node;
     let state = node.member_state();
-    if has_no_unit(facts) && facts.data.is_none() && !host.adopted.is_some_and(|adopted| adopted.read_only) {
+    if has_no_unit(facts) && facts.data.is_none() && !host.is_read_only() {
         let evidence = match state {
             MemberState::Lost { learner: false, .. } => {
                 "the cluster expects its member, which has lost everything".to_owned()
@@ -94,7 +94,7 @@ fn not_joined(node: &HostNode<'_>) -> Option<Finding> {
         };
         return Some(Finding::of(host, Cause::NotSetUp).because([evidence]));
     }
-    if let Some(bytes) = facts.incoming_snapshot {
+    if let Some(bytes) = facts.service.incoming_snapshot {
         return Some(Finding::of(host, Cause::ReceivingSnapshot { bytes }));
     }
     let mut listed = cluster.members.iter().flat_map(|members| members.listed());
@@ -139,7 +139,7 @@ fn unusable_data(observation: &Observation<'_>, node: &HostNode<'_>) -> Finding 
             (Cause::LogDamaged { path }, Some("the newest file has an invalid record"))
         }
         Some(Damage::Within(DataFile::Database)) => (Cause::DatabaseDamaged, Some("the check of its pages fails")),
-        None if facts.without_database => (Cause::DatabaseLost { path: host.paths.data.clone() }, None),
+        None if facts.data_files.lacks_database() => (Cause::DatabaseLost { path: host.paths.data.clone() }, None),
         None if !facts.has_wal() => (Cause::LogLost { path }, None),
         None => match logged::at_exit(node) {
             Some(message) if message.line.signature.needs_new_member => {

@@ -22,19 +22,19 @@ pub(super) fn unit_state(facts: &HostFacts) -> String {
 pub(super) fn obstacles(observation: &Observation<'_>, node: &HostNode<'_>) -> Vec<Finding> {
     let HostNode { host, facts, .. } = *node;
     let mut findings = Vec::new();
-    if facts.space.get(&host.paths.data).is_some_and(Space::is_full) {
+    if facts.mounts.space.get(&host.paths.data).is_some_and(Space::is_full) {
         let down = (!facts.unit.ready()).then(|| unit_state(facts));
         let finding = Finding::of(host, Cause::DiskFull).because(disk_usage(observation, node)).because(down);
         findings.push(finding.next(make_room(observation, node)));
     }
-    if facts.unit.load == "masked" {
+    if facts.unit.is_masked() {
         let unit = node.layout().unit;
         let unmask = observation.exec(host, &format!("systemctl unmask {unit}"));
         findings.push(
             Finding::of(host, Cause::UnitMasked { unit }).because([unit_state(facts)]).next([unmask, Remedy::REPAIR]),
         );
     }
-    if let Some(other) = facts.other_etcd.as_ref().filter(|other| other.uses_data) {
+    if let Some(other) = facts.neighbours.process.as_ref().filter(|other| other.uses_data) {
         findings.push(data_in_use(observation, node, other));
     }
     // A new member would write below the mount point, and not to the disk.
@@ -59,7 +59,7 @@ fn data_in_use(observation: &Observation<'_>, node: &HostNode<'_>, other: &Other
 /// The usage of the disk with the data directory.
 pub(super) fn disk_usage(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<String> {
     let data = &node.host.paths.data;
-    let Space { free, mount, free_inodes, .. } = node.facts.space.get(data)?;
+    let Space { free, mount, free_inodes, .. } = node.facts.mounts.space.get(data)?;
     let size = observation.close_up(node.host).and_then(|close_up| close_up.data_disk);
     let size = size.map_or_else(String::new, |size| format!(" of {}", human_bytes(size)));
     let inodes =
@@ -72,7 +72,7 @@ pub(super) fn disk_usage(observation: &Observation<'_>, node: &HostNode<'_>) -> 
 pub(super) fn make_room(observation: &Observation<'_>, node: &HostNode<'_>) -> [Remedy; 2] {
     let data = &node.host.paths.data;
     // Other programs may share the disk.
-    let mount = node.facts.space.get(data).map_or(data, |space| &space.mount);
+    let mount = node.facts.mounts.space.get(data).map_or(data, |space| &space.mount);
     let depth = if mount == data { 1 } else { 2 };
     [
         Remedy::text(format!(
@@ -99,11 +99,11 @@ pub(super) fn rewritten_unit(node: &HostNode<'_>) -> Option<Finding> {
 pub(super) fn not_startable(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> {
     let HostNode { host, facts, .. } = *node;
     let unit = &facts.unit;
-    if !facts.booted_by_systemd {
+    if !facts.system.booted_by_systemd {
         let finding = Finding::of(host, Cause::NoSystemd).because(["there is no /run/systemd/system".to_owned()]);
         return Some(finding.outside("run etcd on another host"));
     }
-    if let Some(drop_in) = &facts.replaces
+    if let Some(drop_in) = &facts.service.replaces
         && !unit.ready()
         && !facts.installation().is_foreign()
     {
@@ -126,9 +126,8 @@ pub(super) fn not_startable(observation: &Observation<'_>, node: &HostNode<'_>) 
 pub(super) fn has_files(node: &HostNode<'_>) -> bool {
     let HostNode { host, facts, .. } = *node;
     if facts.installation().is_foreign() {
-        let lacks_program = facts.started.as_ref().is_some_and(|started| started.program.is_none());
-        return host.adopted.is_some_and(|adopted| adopted.read_only)
-            || (facts.unit.load == "loaded" && !lacks_program);
+        let lacks_program = facts.service.started.as_ref().is_some_and(|started| started.program.is_none());
+        return facts.installation().is_read_only() || (facts.unit.is_loaded() && !lacks_program);
     }
     // A release in another folder than the inventory's is not observed.
     let folder = facts.generation().and_then(Generation::release_folder);
@@ -136,7 +135,7 @@ pub(super) fn has_files(node: &HostNode<'_>) -> bool {
     let release = facts.generation().and_then(|generation| facts.releases.get(generation.release()?));
     let has_release =
         facts.installation() == Installation::Layout1 || is_elsewhere || release.is_some_and(|release| release.whole);
-    facts.unit_text.is_some() && facts.environment.is_some() && has_release
+    facts.service.unit_text.is_some() && facts.config.environment.is_some() && has_release
 }
 
 /// The faults of a member that serves, which its next start would show or end.
@@ -155,7 +154,7 @@ pub(super) fn before_next_start(observation: &Observation<'_>, node: &HostNode<'
     if node.member().is_some_and(|member| member.issue.is_some()) {
         return findings;
     }
-    if facts.unit.enabled != "enabled" && !facts.installation().is_foreign() {
+    if !facts.unit.is_enabled() && !facts.installation().is_foreign() {
         let notice =
             Finding::notice(Cause::NotEnabled).on(host).because([format!("the unit is {}", facts.unit.enabled)]);
         findings.push(notice.run([Fix::Start]).if_fix_fails(SEE_ATTEMPT));

@@ -28,7 +28,7 @@ const READS_DATA: [&str; 7] = [
 
 pub(super) fn refine(observation: &Observation<'_>, node: &HostNode<'_>, mut finding: Finding) -> Finding {
     if finding.cause == Cause::NotManaged {
-        let has_unit = node.facts.unit.load == "loaded";
+        let has_unit = node.facts.unit.is_loaded();
         return if has_unit { finding.because(last_message(observation, node)) } else { finding };
     }
     let has_fix = finding.fix().is_some_and(|fix| fix != Fix::Wait);
@@ -172,7 +172,7 @@ fn last_message(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<St
             );
         }
         // systemd may have begun the next start before the whole journal was read.
-        close_up => exit_reason(node.facts.journal.lines()).or_else(|| last_said(close_up?)),
+        close_up => exit_reason(node.facts.service.journal.lines()).or_else(|| last_said(close_up?)),
     };
     Some(format!("its last message: {}", message?))
 }

@@ -33,7 +33,8 @@ impl From<Why> for Logged {
 
 /// The message with which the member keeps crashing. Every observation of a host has it.
 pub(super) fn at_exit(node: &HostNode<'_>) -> Option<Logged> {
-    let line = KnownLine { signature: crash_cause(node.facts)?, summary: exit_reason(node.facts.journal.lines())? };
+    let line =
+        KnownLine { signature: crash_cause(node.facts)?, summary: exit_reason(node.facts.service.journal.lines())? };
     Some(Logged { line, by: node.host.name.clone(), age: None, from: None })
 }
 
@@ -66,8 +67,10 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>, logged
             of(Cause::NameNotCertified { address, signature }).next([step])
         }
         Message::Expired | Message::ToldExpired => {
-            let skew =
-                facts.clock_skew.map(|skew| format!("its clock differs from this machine's by {:.0} s", skew.abs()));
+            let skew = facts
+                .system
+                .clock_skew
+                .map(|skew| format!("its clock differs from this machine's by {:.0} s", skew.abs()));
             let finding = if signature.message == Message::Expired { of(Cause::CertificateExpired) } else { plain };
             finding
                 .because(skew)
@@ -158,7 +161,7 @@ fn general_steps(
     let mut steps = vec![Remedy::text(format!(
         "{next}; the member was started as the inventory says, so deploy changes nothing until the inventory or the host changes"
     ))];
-    if node.facts.previous.is_some() {
+    if node.facts.config.previous.is_some() {
         steps.push(Remedy::run("this restores the files from before the last change:", Command::Rollback));
     }
     steps

@@ -23,7 +23,7 @@ pub(super) fn pending(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
     if !node.cluster.is_pending(host) {
         return None;
     }
-    let mut finding = if node.facts.successors.is_empty() {
+    let mut finding = if node.facts.retirement.successors.is_empty() {
         Finding::notice(Cause::NotJoinedYet).on(host).next([observation.deploy("this adds its member:")])
     } else {
         let lead = "take the host out of the inventory, or give the cluster a new member there:";
@@ -60,7 +60,7 @@ pub(super) fn old_inventory(observation: &Observation<'_>) -> Option<Finding> {
 /// The finding if the member must not start again. No repair overrides that.
 pub(super) fn retired(node: &HostNode<'_>) -> Option<Finding> {
     let (_, step) = retirement(node.host, node.facts)?;
-    let successors = node.facts.successors.iter().map(ToString::to_string).collect();
+    let successors = node.facts.retirement.successors.iter().map(ToString::to_string).collect();
     Some(Finding::of(node.host, Cause::Retired { successors }).outside(step))
 }
 

@@ -48,7 +48,7 @@ fn rotation(stage: Stage) -> Finding {
 }
 
 fn clock(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> {
-    let skew = node.facts.clock_skew.filter(|skew| skew.abs() > MAX_SKEW)?;
+    let skew = node.facts.system.clock_skew.filter(|skew| skew.abs() > MAX_SKEW)?;
     let direction = if skew > 0.0 { "ahead of" } else { "behind" };
     let evidence = format!("it is {} {direction} this machine's", whole_seconds(skew.abs()));
     Some(Finding::notice(Cause::ClockSkew).because([evidence]).next([observation.exec(node.host, "timedatectl")]))
@@ -56,7 +56,7 @@ fn clock(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> 
 
 fn little_space(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> {
     let data = &node.host.paths.data;
-    let space = node.facts.space.get(data)?;
+    let space = node.facts.mounts.space.get(data)?;
     let size = observation.close_up(node.host).and_then(|close_up| close_up.data_disk);
     let needed = size.map_or(MIN_SPACE, |size| (size / 10).clamp(MIN_SPACE, MIN_SPACE_OF_LARGE_DISK));
     // A full disk is a fault.
@@ -68,7 +68,7 @@ fn little_space(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Fi
 }
 
 fn options_guessed(_: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> {
-    if !node.host.adopted?.unread || node.facts.active.is_some() || node.facts.unit.load != "loaded" {
+    if !node.host.adopted?.unread || node.facts.config.active.is_some() || !node.facts.unit.is_loaded() {
         return None;
     }
     let notice = Finding::notice(Cause::OptionsGuessed)
@@ -86,7 +86,7 @@ fn foreign_unit_not_enabled(observation: &Observation<'_>, node: &HostNode<'_>) 
 }
 
 fn rolled_back(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> {
-    let was_tried = node.facts.rolled_back.as_ref()?.split_ascii_whitespace().last() != Some("untried");
+    let was_tried = node.facts.config.rolled_back.as_ref()?.split_ascii_whitespace().last() != Some("untried");
     let evidence =
         if was_tried { "the member was started with it and failed" } else { "the member was never started with it" };
     Some(Finding::notice(Cause::RolledBack).because([evidence.to_owned()]).next([observation.line("plan", "")]))

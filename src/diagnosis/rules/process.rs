@@ -11,7 +11,7 @@ use crate::diagnosis::finding::Finding;
 use crate::diagnosis::observation::{Observation, has_no_unit};
 use crate::diagnosis::remedy::{APPLIES_CHANGES, Fix};
 use crate::fleet::crash_cause;
-use crate::host::HostFacts;
+use crate::host::{HostFacts, Installation, RetiredBy};
 use crate::report::whole_seconds;
 use etcd::client::CallError;
 use etcd::signature::known;
@@ -20,12 +20,12 @@ pub(super) const CHECK_NETWORK: &str = "check the network between this host and 
 
 pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> {
     let HostNode { host, facts, cluster, .. } = *node;
-    if host.adopted.is_some_and(|adopted| adopted.read_only) && facts.unit.is_down() {
+    if host.is_read_only() && facts.unit.is_down() {
         return Some(not_managed(observation, node));
     }
     let has_only_data =
-        |facts: &HostFacts| facts.unit_text.is_none() && facts.releases.is_empty() && !facts.unit.runs();
-    if facts.destroyed
+        |facts: &HostFacts| facts.service.unit_text.is_none() && facts.releases.is_empty() && !facts.unit.runs();
+    if facts.installation() == Installation::Retired(RetiredBy::Destroy)
         || (!facts.installation().is_foreign() && cluster.observed().all(|(_, facts)| has_only_data(facts)))
     {
         return Some(
@@ -65,6 +65,7 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
         }
         issue => {
             let cause = facts
+                .service
                 .incoming_snapshot
                 .map_or(Cause::NotServing(issue.clone()), |bytes| Cause::ReceivingSnapshot { bytes });
             Finding::of(host, cause).because([unit_state(facts)]).run([Fix::Wait]).if_fix_fails(CHECK_NETWORK)
@@ -79,7 +80,7 @@ fn see_logs(node: &HostNode<'_>) -> String {
 /// The finding for an adopted member that is down, and that something else starts.
 fn not_managed(observation: &Observation<'_>, node: &HostNode<'_>) -> Finding {
     let finding = Finding::of(node.host, Cause::NotManaged);
-    if node.facts.unit.load != "loaded" {
+    if !node.facts.unit.is_loaded() {
         let next =
             "start it with what set it up; for a pod, `crictl ps -a` and the journal of the kubelet say why it is down";
         return finding.because([format!("no process uses {}", node.host.paths.data)]).outside(next);
@@ -110,7 +111,7 @@ fn stopped(observation: &Observation<'_>, node: &HostNode<'_>) -> Finding {
     let HostNode { host, facts, cluster, .. } = *node;
     let since = observation.close_up(host).and_then(|close_up| close_up.inactive_for);
     let since = since.map_or_else(String::new, |since| format!(" for {}", whole_seconds(since)));
-    let enabled = if facts.unit.enabled == "enabled" { "" } else { "; a reboot would not start it either" };
+    let enabled = if facts.unit.is_enabled() { "" } else { "; a reboot would not start it either" };
     let finding = Finding::of(host, Cause::Stopped).because([format!("{}{since}{enabled}", unit_state(facts))]);
     let finding = if facts.installation().is_foreign() && cluster.start_would_upgrade() {
         finding.because(["its program would upgrade the cluster".to_owned()]).run([Fix::RestoreFiles])

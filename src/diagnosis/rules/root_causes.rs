@@ -72,13 +72,13 @@ fn obstacles_to_restore(observation: &Observation<'_>) -> Vec<Finding> {
 /// Whether an etcd runs in the member's place that is neither ours nor adopted.
 fn has_unadopted_etcd(facts: &HostFacts) -> bool {
     let has_unit = facts.unit.ready() && facts.running_generation().is_none();
-    let has_ports = facts.other_etcd.is_some() && !facts.listening.is_empty();
-    !facts.installation().is_foreign() && facts.environment.is_none() && (has_unit || has_ports)
+    let has_ports = facts.neighbours.process.is_some() && !facts.network.listening.is_empty();
+    !facts.installation().is_foreign() && facts.config.environment.is_none() && (has_unit || has_ports)
 }
 
 /// The finding if the inventory was written by hand for a cluster that runs already.
 fn not_adopted(observation: &Observation<'_>) -> Option<Finding> {
-    if observation.nodes().any(|node| node.facts.environment.is_some() || !node.facts.releases.is_empty()) {
+    if observation.nodes().any(|node| node.facts.config.environment.is_some() || !node.facts.releases.is_empty()) {
         return None;
     }
     let node = observation.nodes().find(|node| has_unadopted_etcd(node.facts))?;
@@ -113,7 +113,7 @@ fn hosts_removed(observation: &Observation<'_>) -> Option<Finding> {
     if !all_facts().any(HostFacts::is_retired) || all_facts().any(HostFacts::has_wal) {
         return None;
     }
-    let successors = outside(inventory, all_facts().flat_map(|facts| facts.successors.clone()));
+    let successors = outside(inventory, all_facts().flat_map(|facts| facts.retirement.successors.clone()));
     if successors.is_empty()
         && !(all_facts().count() == inventory.hosts.len() && all_facts().all(HostFacts::is_retired))
     {
@@ -129,8 +129,9 @@ fn retired_without_successor(observation: &Observation<'_>) -> Vec<Finding> {
     if cluster.members.as_ref().is_some_and(|members| members.has_quorum()) {
         return Vec::new();
     }
-    let has_successor =
-        |facts: &HostFacts| outside(cluster.inventory, facts.successors.clone()).len() < facts.successors.len();
+    let has_successor = |facts: &HostFacts| {
+        outside(cluster.inventory, facts.retirement.successors.clone()).len() < facts.retirement.successors.len()
+    };
     observation
         .nodes()
         .filter(|node| !has_successor(node.facts))

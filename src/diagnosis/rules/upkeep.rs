@@ -88,7 +88,7 @@ fn no_time_marks(node: &HostNode<'_>) -> Option<Finding> {
     let facts = node.facts;
     if !node.cluster.inventory.backup.rewind
         || !facts.unit.ready()
-        || facts.notes_marks
+        || facts.backups.notes_marks
         || facts.installation().is_foreign()
     {
         return None;

@@ -83,7 +83,8 @@ async fn of_host(fleet: &Fleet, cluster: &Cluster<'_>, host: &Host, period: Peri
         evidence.problems.push("the host does not answer".to_owned());
         return (evidence, Vec::new());
     };
-    evidence.skew = facts.clock_skew.filter(|skew| skew.is_finite() && skew.abs() > MIN_SKEW).unwrap_or_default();
+    evidence.skew =
+        facts.system.clock_skew.filter(|skew| skew.is_finite() && skew.abs() > MIN_SKEW).unwrap_or_default();
     let answers = health.is_some_and(|member| member.probe.report.is_ok());
     let first = sample(fleet, host, facts, answers).await;
     sleep(INTERVAL).await;
@@ -96,7 +97,7 @@ async fn of_host(fleet: &Fleet, cluster: &Cluster<'_>, host: &Host, period: Peri
 async fn sample(fleet: &Fleet, host: &Host, facts: &HostFacts, answers: bool) -> Sample {
     let ports: BTreeSet<u16> = fleet.inventory.hosts.iter().map(|host| host.peer_port).collect();
     let filter: Vec<String> = ports.iter().map(|port| format!("sport = :{port} or dport = :{port}")).collect();
-    let process = facts.started.as_ref().map_or(facts.unit.main_pid, |started| started.pid);
+    let process = facts.service.started.as_ref().map_or(facts.unit.main_pid, |started| started.pid);
     let text = with_parameters(
         &[("PID", &process), ("WAL", &HostLayout::of(host).wal), ("FILTER", &format!("( {} )", filter.join(" or ")))],
         include_str!("counters.sh"),

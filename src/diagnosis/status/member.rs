@@ -155,7 +155,9 @@ pub(super) fn row(observation: &Observation<'_>, host: &Host, findings: &mut Vec
         lag,
         ends: facts.and_then(first_expiry),
         drift: facts.map(|facts| drift(observation.cluster.inventory, host, pki, facts)),
-        free: facts.and_then(|facts| facts.space.get(&host.paths.data)).map(|space| (space.free, space.mount.clone())),
+        free: facts
+            .and_then(|facts| facts.mounts.space.get(&host.paths.data))
+            .map(|space| (space.free, space.mount.clone())),
     }
 }
 

@@ -67,7 +67,14 @@ impl OldHost {
 }
 
 fn generations_of(facts: HostFacts) -> impl PartialEq + std::fmt::Debug {
-    (facts.active, facts.previous, facts.generations, facts.environment, facts.certificates, facts.join)
+    (
+        facts.config.active,
+        facts.config.previous,
+        facts.config.generations,
+        facts.config.environment,
+        facts.tls.certificates,
+        facts.config.join,
+    )
 }
 
 #[test]
@@ -75,9 +82,9 @@ fn the_facts_stay_the_same_wherever_the_move_is_interrupted() {
     for shell in shells(&SHELLS) {
         let old = OldHost::with("");
         let found = old.facts(shell);
-        assert!(found.installation() == Installation::Layout1 && !found.has_leftovers() && found.join.is_none());
+        assert!(found.installation() == Installation::Layout1 && !found.has_leftovers() && found.config.join.is_none());
         assert_eq!(found.active_version().unwrap().to_string(), "3.5.30");
-        assert_eq!(found.version_of(found.previous.as_ref().unwrap()).unwrap().to_string(), "3.5.16");
+        assert_eq!(found.version_of(found.config.previous.as_ref().unwrap()).unwrap().to_string(), "3.5.16");
         let found = generations_of(found);
         let read = |path: &str| std::fs::read_to_string(old.folder.path().join(path)).unwrap();
         let mut moves = 0;
@@ -113,9 +120,9 @@ fn unfinished_runs_of_the_first_release_are_understood() {
     ] {
         let old = OldHost::with(more);
         let found = old.facts("sh");
-        assert_eq!(found.active.as_deref().map(crate::host::digest_of), Some("bb"), "{what}");
+        assert_eq!(found.config.active.as_deref().map(crate::host::digest_of), Some("bb"), "{what}");
         assert_eq!(
-            (found.previous.as_deref().map(crate::host::digest_of), found.is_new()),
+            (found.config.previous.as_deref().map(crate::host::digest_of), found.is_new()),
             (previous, is_new),
             "{what}"
         );
@@ -128,5 +135,5 @@ fn unfinished_runs_of_the_first_release_are_understood() {
 fn a_foreign_environment_file_is_left_alone() {
     let old = OldHost::with("echo ETCD_NAME=other >etcd.conf");
     assert!(old.change("sh", 0));
-    assert_eq!(old.facts("sh").active, None);
+    assert_eq!(old.facts("sh").config.active, None);
 }

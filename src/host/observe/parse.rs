@@ -2,6 +2,7 @@
 
 use super::sections::expand;
 use crate::host::backup_timer::BackupTimer;
+use crate::host::facts::FileHealth;
 use crate::host::facts::{DataDir, FileKind, FileState, HostFacts, OtherEtcd, Package, Process, Release, Space};
 use crate::host::other_host::OtherHost;
 use crate::host::restore::HostRestore;
@@ -25,8 +26,11 @@ impl HostFacts {
     /// Parses an answer that leaves out what the `earlier` facts have.
     pub(super) fn since(earlier: Option<&Self>, answer: &[u8]) -> Self {
         let text = expand(answer);
-        let (kernel, machine) = earlier.map(|facts| (facts.kernel.clone(), facts.machine.clone())).unwrap_or_default();
-        let mut facts = Self { kernel, machine, ..Self::default() };
+        let mut facts = Self::default();
+        if let Some(earlier) = earlier {
+            facts.system.kernel.clone_from(&earlier.system.kernel);
+            facts.system.machine.clone_from(&earlier.system.machine);
+        }
         let (mut backup_files, mut checked) = (Vec::new(), None);
         let mut properties = BTreeMap::new();
         let mut process = Process::default();
@@ -39,83 +43,90 @@ impl HostFacts {
             match key {
                 "uname" => {
                     if let Some((kernel, machine)) = value.split_once(' ') {
-                        (facts.kernel, facts.machine) = (kernel.to_owned(), machine.to_owned());
+                        (facts.system.kernel, facts.system.machine) = (kernel.to_owned(), machine.to_owned());
                     }
                 }
-                "machine-id" => facts.machine_id = value.to_owned(),
-                "boot-id" => facts.boot_id = value.to_owned(),
-                "clock" => facts.clock = value.parse().ok(),
-                "uid" => facts.uid = value.parse().ok(),
-                "missing" => facts.missing.push(value.to_owned()),
-                "lacks" => facts.lacks.extend(["ss", "ip"].into_iter().find(|program| *program == value)),
-                "installer" => facts.installer = Some(value.to_owned()),
-                "selinux" => facts.lacks_semanage = value != "semanage",
+                "machine-id" => facts.system.machine_id = value.to_owned(),
+                "boot-id" => facts.system.boot_id = value.to_owned(),
+                "clock" => facts.system.clock = value.parse().ok(),
+                "uid" => facts.login.uid = value.parse().ok(),
+                "missing" => facts.programs.missing_required.push(value.to_owned()),
+                "lacks" => {
+                    facts.programs.missing_optional.extend(["ss", "ip"].into_iter().find(|program| *program == value))
+                }
+                "installer" => facts.programs.installer = Some(value.to_owned()),
+                "selinux" => facts.selinux.lacks_semanage = value != "semanage",
                 "firewall" => facts.firewall.read(value),
-                "label" => facts.labels.extend(selinux_type(value)),
-                "default-label" => facts.default_labels.extend(selinux_type(value)),
-                "boot-mount" => _ = facts.boot_mounts.insert(value.trim_end_matches('/').to_owned()),
-                "account" => facts.account = true,
-                "booted" => facts.booted_by_systemd = true,
-                "systemd" => facts.systemd = value.split_ascii_whitespace().nth(1).and_then(|v| v.parse().ok()),
+                "label" => facts.selinux.labels.extend(selinux_type(value)),
+                "default-label" => facts.selinux.default_labels.extend(selinux_type(value)),
+                "boot-mount" => _ = facts.mounts.at_boot.insert(value.trim_end_matches('/').to_owned()),
+                "account" => facts.system.has_etcd_user = true,
+                "booted" => facts.system.booted_by_systemd = true,
+                "systemd" => facts.system.systemd = value.split_ascii_whitespace().nth(1).and_then(|v| v.parse().ok()),
                 "unit" => properties.extend(value.split_once('=')),
                 "neighbour" => {
                     let neighbour = value.split_once(' ').map(|(unit, state)| (unit.to_owned(), state == "runs"));
-                    facts.neighbours.extend(neighbour);
+                    facts.neighbours.units.extend(neighbour);
                 }
                 "other-etcd" => {
                     let parts: Vec<&str> = value.splitn(3, '|').collect();
                     if let [process, uses, group] = parts[..]
                         && let Ok(process) = process.parse()
-                        && facts.other_etcd.as_ref().is_none_or(|other| !other.uses_data)
+                        && facts.neighbours.process.as_ref().is_none_or(|other| !other.uses_data)
                     {
-                        facts.other_etcd =
+                        facts.neighbours.process =
                             Some(OtherEtcd { process, uses_data: !uses.is_empty(), group: group.into() });
                     }
                 }
-                "incoming-snapshot" => facts.incoming_snapshot = value.parse().ok(),
-                "work" => facts.work = value.parse().ok(),
+                "incoming-snapshot" => facts.service.incoming_snapshot = value.parse().ok(),
+                "work" => facts.service.work = value.parse().ok(),
                 "generation" => process.generation = Some(value.to_owned()),
                 "variable" => _ = process.variables.insert(value.to_owned()),
-                "journal" => facts.journal = decode(value),
+                "journal" => facts.service.journal = decode(value),
                 "restore" | "restore.previous" => match HostRestore::read(key, value) {
-                    Ok(restore) if key == "restore" => facts.restore = Some(restore),
-                    Ok(restore) => facts.previous_restore = Some(restore),
-                    Err(unread) => _ = facts.unread_restore.get_or_insert(unread),
+                    Ok(restore) if key == "restore" => facts.restores.last = Some(restore),
+                    Ok(restore) => facts.restores.previous = Some(restore),
+                    Err(unread) => _ = facts.restores.unread.get_or_insert(unread),
                 },
-                "left-out" => facts.left_out.extend(OtherHost::read(value)),
-                "successors" => facts.successors.extend(OtherHost::read(value)),
-                "dependents" => facts.stopped_dependents.extend(units_in(value)),
-                "destroyed" => facts.destroyed = true,
-                "retired" => facts.retired = Some(value.to_owned()),
-                "old-data" => facts.old_data = true,
-                "restore-data" => facts.restore_data = true,
-                "fenced" => facts.fenced = true,
-                "backup" => facts.backup_timer.get_or_insert_default().read(value),
-                "marks-unit" => facts.marks_unit = Some(decode(value)),
-                "notes-marks" => facts.notes_marks = true,
-                "wal-files" => facts.wal_files = value.parse().unwrap_or_default(),
-                "without-wal" => facts.without_wal = true,
-                "without-database" => facts.without_database = true,
-                "exposed" => facts.exposed = Some(value.to_owned()),
-                "exposed-config" => (facts.exposed, facts.config_is_exposed) = (Some(value.to_owned()), true),
-                "closed" => _ = facts.closed_parents.insert(value.to_owned()),
-                "beside-log" => facts.beside_log = Some(value.to_owned()),
-                "ca-key" => {
-                    facts.ca_keys.extend(value.split_once(' ').map(|(ca, key)| (ca.to_owned(), key.to_owned())))
+                "left-out" => facts.restores.left_out.extend(OtherHost::read(value)),
+                "successors" => facts.retirement.successors.extend(OtherHost::read(value)),
+                "dependents" => facts.service.stopped_dependents.extend(units_in(value)),
+                "destroyed" => facts.retirement.destroyed = true,
+                "retired" => facts.retirement.mark = Some(value.to_owned()),
+                "old-data" => facts.retirement.old_data = true,
+                "restore-data" => facts.restores.has_data = true,
+                "fenced" => facts.restores.fenced = true,
+                "backup" => facts.backups.timer.get_or_insert_default().read(value),
+                "marks-unit" => facts.backups.marks_unit = Some(decode(value)),
+                "notes-marks" => facts.backups.notes_marks = true,
+                "wal-files" => facts.data_files.wal_count = value.parse().unwrap_or_default(),
+                "without-wal" => facts.data_files.wal = FileHealth::Missing,
+                "without-database" => facts.data_files.database = FileHealth::Missing,
+                "exposed" => facts.path_problems.exposed = Some(value.to_owned()),
+                "exposed-config" => {
+                    (facts.path_problems.exposed, facts.path_problems.config_is_exposed) =
+                        (Some(value.to_owned()), true)
                 }
-                "not-owned" => facts.not_owned = Some(value.to_owned()),
+                "closed" => _ = facts.path_problems.closed_parents.insert(value.to_owned()),
+                "beside-log" => facts.path_problems.beside_log = Some(value.to_owned()),
+                "ca-key" => {
+                    facts.tls.ca_keys.extend(value.split_once(' ').map(|(ca, key)| (ca.to_owned(), key.to_owned())))
+                }
+                "not-owned" => facts.path_problems.not_owned = Some(value.to_owned()),
                 "space-of" => layout.push(value.to_owned()),
                 "space" => {
                     spaces.extend(space(value));
-                    facts.boot_mounts.extend(value.split_once(" zfs ").map(|(_, mount)| mount.trim().to_owned()));
+                    facts.mounts.at_boot.extend(value.split_once(" zfs ").map(|(_, mount)| mount.trim().to_owned()));
                 }
-                "input-logged" => facts.input_logged = true,
-                "never-started" => facts.never_started = Some(value.to_owned()),
-                "replaces" => facts.replaces = Some(value.to_owned()),
-                "hides-nothing" => facts.hides_nothing = true,
-                "noexec" => _ = facts.noexec.insert(value.to_owned()),
-                "package" => facts.packages.extend(value.split_once(' ').and_then(|(by, name)| Package::new(by, name))),
-                "read-only" => facts.read_only.push(value.to_owned()),
+                "input-logged" => facts.login.input_logged = true,
+                "never-started" => facts.neighbours.never_started = Some(value.to_owned()),
+                "replaces" => facts.service.replaces = Some(value.to_owned()),
+                "hides-nothing" => facts.system.hides_nothing = true,
+                "noexec" => _ = facts.mounts.noexec.insert(value.to_owned()),
+                "package" => {
+                    facts.programs.packages.extend(value.split_once(' ').and_then(|(by, name)| Package::new(by, name)))
+                }
+                "read-only" => facts.mounts.read_only.push(value.to_owned()),
                 "stat" => {
                     if let Some((path, state, stamp)) = stat(value) {
                         stamps.insert(path.clone(), stamp);
@@ -125,39 +136,40 @@ impl HostFacts {
                 "sha256" => digests.extend(value.split_once("  ").map(|(digest, path)| (path, digest))),
                 "backup-file" => backup_files.push(value),
                 "checked" => checked = earlier,
-                "layout" => facts.layout = value.parse().ok(),
-                "rolled-back" => facts.rolled_back = Some(value.to_owned()),
-                "missing-file" => _ = facts.missing_files.insert(value.to_owned()),
-                "closed-file" => _ = facts.closed_files.insert(value.to_owned()),
-                "odd" => facts.odd.push(value.to_owned()),
-                "unit-text" => facts.unit_text = Some(decode(value)),
-                "environment" => facts.environment = Some(decode(value)),
+                "layout" => facts.config.layout = value.parse().ok(),
+                "rolled-back" => facts.config.rolled_back = Some(value.to_owned()),
+                "missing-file" => _ = facts.path_problems.missing_files.insert(value.to_owned()),
+                "closed-file" => _ = facts.path_problems.closed_files.insert(value.to_owned()),
+                "odd" => facts.path_problems.non_regular_files.push(value.to_owned()),
+                "unit-text" => facts.service.unit_text = Some(decode(value)),
+                "environment" => facts.config.environment = Some(decode(value)),
                 "certificate" => {
                     let certificate = value.split_once(' ').map(|(name, text)| (name.to_owned(), decode(text)));
-                    facts.certificates.extend(certificate);
+                    facts.tls.certificates.extend(certificate);
                 }
                 "revoked" => {
-                    facts.revocation_list = data_encoding::BASE64.decode(value.as_bytes()).unwrap_or_default();
+                    facts.tls.revocation_list = data_encoding::BASE64.decode(value.as_bytes()).unwrap_or_default();
                     // The observation drops a NUL byte at the end of a file.
-                    let whole = [&facts.revocation_list[..], &[0]].concat();
-                    if pki::revoked_serials(&facts.revocation_list).is_none() && pki::revoked_serials(&whole).is_some()
+                    let whole = [&facts.tls.revocation_list[..], &[0]].concat();
+                    if pki::revoked_serials(&facts.tls.revocation_list).is_none()
+                        && pki::revoked_serials(&whole).is_some()
                     {
-                        facts.revocation_list = whole;
+                        facts.tls.revocation_list = whole;
                     }
-                    facts.revoked = pki::revoked_serials(&facts.revocation_list).unwrap_or_default();
+                    facts.tls.revoked = pki::revoked_serials(&facts.tls.revocation_list).unwrap_or_default();
                 }
-                "pki-record" => facts.pki_record.add(value),
+                "pki-record" => facts.tls.pki_record.add(value),
                 "source" => {
                     if let [name, sha256, text] = value.splitn(3, ' ').collect::<Vec<_>>()[..] {
                         let source = CertificateSource { sha256: sha256.to_owned(), certificates: decode(text) };
-                        facts.sources_of_certificates.insert(name.to_owned(), source);
+                        facts.tls.sources.insert(name.to_owned(), source);
                     }
                 }
-                "previous-environment" => facts.previous_environment = Some(decode(value)),
-                "previous-certificate" => facts.previous_certificate = Some(decode(value)),
-                "specs" => facts.specs = Some(SpecRecord::read(&decode(value)).into()),
-                "other-specs" => facts.other_specs.push(SpecRecord::read(&decode(value))),
-                "join" => facts.join = Some(decode(value)),
+                "previous-environment" => facts.config.previous_environment = Some(decode(value)),
+                "previous-certificate" => facts.tls.previous_certificate = Some(decode(value)),
+                "specs" => facts.config.specs = Some(SpecRecord::read(&decode(value)).into()),
+                "other-specs" => facts.neighbours.specs.push(SpecRecord::read(&decode(value))),
+                "join" => facts.config.join = Some(decode(value)),
                 // etcd chooses the names in there, so they are not printed.
                 "data" => _ = facts.data.get_or_insert_with(DataDir::default),
                 "wal" => {
@@ -176,31 +188,32 @@ impl HostFacts {
                 }
                 "listen" => {
                     let port = value.rsplit_once(':').and_then(|(_, port)| u16::from_str_radix(port, 16).ok());
-                    facts.listening.extend(port);
+                    facts.network.listening.extend(port);
                 }
                 "socket" => {
                     let own = value.split_ascii_whitespace().find_map(|word| word.rsplit_once(':'));
-                    facts.listening.extend(own.and_then(|(_, port)| port.parse::<u16>().ok()));
-                    facts.sockets.extend(own.and_then(socket));
+                    facts.network.listening.extend(own.and_then(|(_, port)| port.parse::<u16>().ok()));
+                    facts.network.sockets.extend(own.and_then(socket));
                 }
                 "route" => {
-                    facts.sources.extend(route(value));
-                    facts.routed.extend(routed(value));
-                    facts.addresses.extend(interface_address(value));
+                    facts.network.sources.extend(route(value));
+                    facts.network.routed.extend(routed(value));
+                    facts.network.addresses.extend(interface_address(value));
                 }
-                "former-route" => facts.former_routes.extend(former_route(value)),
+                "former-route" => facts.network.former_routes.extend(former_route(value)),
                 _ => {
                     if let Some(key) = key.strip_prefix("started-") {
-                        facts.started.get_or_insert_default().read(key, value);
+                        facts.service.started.get_or_insert_default().read(key, value);
                     }
                 }
             }
         }
         if let Some(earlier) = checked {
-            (facts.systemd, facts.hides_nothing) = (earlier.systemd, earlier.hides_nothing);
-            (facts.noexec, facts.packages) = (earlier.noexec.clone(), earlier.packages.clone());
+            (facts.system.systemd, facts.system.hides_nothing) = (earlier.system.systemd, earlier.system.hides_nothing);
+            (facts.mounts.noexec, facts.programs.packages) =
+                (earlier.mounts.noexec.clone(), earlier.programs.packages.clone());
         }
-        if let Some(timer) = facts.backup_timer.as_mut().filter(|_| !backup_files.is_empty()) {
+        if let Some(timer) = facts.backups.timer.as_mut().filter(|_| !backup_files.is_empty()) {
             let own = backup_files.iter().filter_map(|path| digests.get(path)?.get(..64));
             timer.digest = BackupTimer::digest_of(own);
         }
@@ -210,7 +223,7 @@ impl HostFacts {
             }
         }
         generations(&mut facts);
-        facts.space = layout.into_iter().zip(spaces).collect();
+        facts.mounts.space = layout.into_iter().zip(spaces).collect();
         facts.releases =
             unpacked.into_iter().filter_map(|(version, lines)| release(version, &lines, &stamps)).collect();
         facts.unit = UnitState::parse(&properties);
@@ -226,16 +239,22 @@ fn generations(facts: &mut HostFacts) {
     for (path, state) in &facts.files {
         if let Some((_, rest)) = path.split_once("/generations/") {
             if let Some((name, file)) = rest.split_once('/') {
-                facts.generations.entry(name.to_owned()).or_default().files.insert(file.to_owned(), state.clone());
+                facts
+                    .config
+                    .generations
+                    .entry(name.to_owned())
+                    .or_default()
+                    .files
+                    .insert(file.to_owned(), state.clone());
             }
         } else if let FileKind::Link { target } = &state.kind
             && let Some(name) = target.strip_prefix("generations/")
         {
             let link = match path.rsplit('/').next() {
-                Some("active") => &mut facts.active,
-                Some("fallback") => &mut facts.fallback,
-                Some("newer") => &mut facts.newer,
-                Some("previous") => &mut facts.previous,
+                Some("active") => &mut facts.config.active,
+                Some("fallback") => &mut facts.config.fallback,
+                Some("newer") => &mut facts.config.newer,
+                Some("previous") => &mut facts.config.previous,
                 _ => continue,
             };
             *link = Some(name.to_owned());

@@ -1,6 +1,7 @@
 use super::parse::{former_route, route, routed};
 use super::*;
 use crate::host::facts::{FileKind, Release, Space};
+use crate::host::facts::{Login, Mounts, Network, System};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::process::Command;
@@ -65,27 +66,27 @@ fn files_links_and_digests_are_observed() {
         let output = common::testing::command(shell).args(["-euc", &script_below(root)]).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         let facts = HostFacts::of(&output.stdout);
-        assert_eq!(facts.kernel, "Linux");
+        assert_eq!(facts.system.kernel, "Linux");
         assert_eq!(facts.data.as_ref().unwrap().raft_snapshot, 0x3f2);
-        assert!(facts.account && !facts.has_leftovers());
-        assert_eq!(facts.active.as_deref(), Some("0123456789abcdef-01234567"));
-        assert_eq!((facts.previous.as_deref(), facts.unconfirmed()), (Some("older"), None));
-        assert_eq!(facts.environment.as_deref(), Some("ETCD_NAME=node01\n"));
-        assert_eq!(facts.join.as_deref(), Some("ETCD_INITIAL_CLUSTER_TOKEN=t\n"));
-        assert_eq!(facts.certificates, BTreeMap::from([("server".to_owned(), "certificate\n".to_owned())]));
+        assert!(facts.system.has_etcd_user && !facts.has_leftovers());
+        assert_eq!(facts.config.active.as_deref(), Some("0123456789abcdef-01234567"));
+        assert_eq!((facts.config.previous.as_deref(), facts.unconfirmed()), (Some("older"), None));
+        assert_eq!(facts.config.environment.as_deref(), Some("ETCD_NAME=node01\n"));
+        assert_eq!(facts.config.join.as_deref(), Some("ETCD_INITIAL_CLUSTER_TOKEN=t\n"));
+        assert_eq!(facts.tls.certificates, BTreeMap::from([("server".to_owned(), "certificate\n".to_owned())]));
         let sha256 = "6db7d803e74f1ffa7d8f5adc0bf95b3e15bf4c8373fffadf546227cc6c6742cb";
-        assert_eq!(facts.generations["older"].sha256("etcd.conf"), Some(sha256));
+        assert_eq!(facts.config.generations["older"].sha256("etcd.conf"), Some(sha256));
         assert_eq!(facts.active_version(), Some(semver::Version::new(3, 5, 16)));
         assert_eq!(facts.link(&format!("{root}/bin/etcd")), Some("../conf/active/bin/etcd"));
         assert_eq!(facts.data.as_ref().unwrap().wal, [1, 2, 3]);
         assert_eq!(facts.releases["3.5.16"], Release { archive_sha256: "abc".into(), whole: true });
-        assert!(facts.space[&format!("{root}/data")].free > 0);
-        assert_eq!(facts.clock.map(|clock| clock > 1.7e9), Some(true));
+        assert!(facts.mounts.space[&format!("{root}/data")].free > 0);
+        assert_eq!(facts.system.clock.map(|clock| clock > 1.7e9), Some(true));
         assert!(!facts.unit.runs() && !facts.unit.crashed());
         // This needs iproute2.
         let has_ip =
             Command::new("ip").arg("-V").output().inspect_err(|_| eprintln!("skipped: ip is not installed")).is_ok();
-        assert_eq!(facts.sources, has_ip.then_some((LOOPBACK, LOOPBACK)).into_iter().collect());
+        assert_eq!(facts.network.sources, has_ip.then_some((LOOPBACK, LOOPBACK)).into_iter().collect());
     }
 }
 
@@ -109,11 +110,15 @@ fn files_arrive_byte_for_byte_and_cannot_forge_facts() {
             let facts =
                 HostFacts::of(&common::testing::command(shell).args(["-euc", &script]).output().unwrap().stdout);
             assert_eq!(
-                (facts.environment.as_deref(), &*facts.certificates["peer"]),
+                (facts.config.environment.as_deref(), &*facts.tls.certificates["peer"]),
                 (Some(content), content),
                 "{shell}"
             );
-            assert_eq!((facts.join.as_deref(), facts.fenced), (Some("own"), false), "{shell}: {content:?}");
+            assert_eq!(
+                (facts.config.join.as_deref(), facts.restores.fenced),
+                (Some("own"), false),
+                "{shell}: {content:?}"
+            );
             assert_eq!(facts.data.unwrap().wal, log, "{shell}");
         }
     }
@@ -131,7 +136,7 @@ fn a_revocation_list_may_end_with_a_nul_byte() {
         let der = [&list[..list.len() - 2], &end].concat();
         std::fs::write(root.path().join("conf/active/ssl/crl.der"), &der).unwrap();
         let output = Command::new("sh").args(["-euc", &script_below(root.path().to_str().unwrap())]).output().unwrap();
-        assert_eq!(HostFacts::of(&output.stdout).revocation_list, der, "{end:?}");
+        assert_eq!(HostFacts::of(&output.stdout).tls.revocation_list, der, "{end:?}");
     }
 }
 
@@ -139,9 +144,15 @@ fn a_revocation_list_may_end_with_a_nul_byte() {
 fn later_facts_keep_the_checks_of_a_new_host_until_it_has_our_unit() {
     let earlier = HostFacts::of(format!("{FRESH}hides-nothing yes\npackage dpkg etcd-server\n").as_bytes());
     let staged = HostFacts::since(Some(&earlier), b"checked before\n");
-    assert_eq!((staged.systemd, staged.hides_nothing, &staged.packages), (Some(252), true, &earlier.packages));
+    assert_eq!(
+        (staged.system.systemd, staged.system.hides_nothing, &staged.programs.packages),
+        (Some(252), true, &earlier.programs.packages)
+    );
     let active = HostFacts::since(Some(&staged), b"");
-    assert_eq!((active.machine.as_str(), active.systemd, active.packages.len()), ("x86_64", None, 0));
+    assert_eq!(
+        (active.system.machine.as_str(), active.system.systemd, active.programs.packages.len()),
+        ("x86_64", None, 0)
+    );
 }
 
 #[test]
@@ -193,7 +204,7 @@ fn a_data_dir_with_only_lost_and_found_is_empty() {
 fn invalid_lines_are_left_out() {
     let facts =
         HostFacts::of(b"\xff\xfe\nstat |||\nspace x\nclock soon\nwal !!!\nunit\nrelease a\nlisten zz\nsha256 a\n");
-    assert_eq!(facts.files.len() + facts.space.len() + facts.releases.len() + facts.listening.len(), 0);
+    assert_eq!(facts.files.len() + facts.mounts.space.len() + facts.releases.len() + facts.network.listening.len(), 0);
 }
 
 /// What the script printed on real hosts (Debian 12, systemd 252).
@@ -206,14 +217,6 @@ const CRASHED: &str = include_str!("crashed.txt");
 fn a_fresh_host() {
     let facts = HostFacts::of(FRESH.as_bytes());
     let expected = HostFacts {
-        kernel: "Linux".into(),
-        machine: "x86_64".into(),
-        machine_id: "abf1f3779dc34fc0bc2222995ba675bf".into(),
-        boot_id: "6eca7999-3ed3-47f5-9dfe-26af0662eef7".into(),
-        clock: Some(1_797_630_531.781_945_8),
-        uid: Some(0),
-        booted_by_systemd: true,
-        systemd: Some(252),
         unit: UnitState {
             load: "not-found".into(),
             active: "inactive".into(),
@@ -221,19 +224,36 @@ fn a_fresh_host() {
             result: "success".into(),
             ..UnitState::default()
         },
-        space: ["/opt/etcd", "/etc/etcd", "/var/lib/etcd", "/usr/local/bin"]
-            .map(|path| {
-                let space = Space {
-                    free: 71_900_628 * 1024,
-                    mount: "/".into(),
-                    in_memory: false,
-                    free_inodes: Some(16_310_227),
-                };
-                (path.to_owned(), space)
-            })
-            .into(),
-        sources: [("10.19.0.56".parse().unwrap(), "10.19.8.57".parse().unwrap())].into(),
-        routed: ["10.19.0.56".parse().unwrap()].into(),
+        system: System {
+            kernel: "Linux".into(),
+            machine: "x86_64".into(),
+            machine_id: "abf1f3779dc34fc0bc2222995ba675bf".into(),
+            boot_id: "6eca7999-3ed3-47f5-9dfe-26af0662eef7".into(),
+            clock: Some(1_797_630_531.781_945_8),
+            booted_by_systemd: true,
+            systemd: Some(252),
+            ..System::default()
+        },
+        login: Login { uid: Some(0), ..Login::default() },
+        mounts: Mounts {
+            space: ["/opt/etcd", "/etc/etcd", "/var/lib/etcd", "/usr/local/bin"]
+                .map(|path| {
+                    let space = Space {
+                        free: 71_900_628 * 1024,
+                        mount: "/".into(),
+                        in_memory: false,
+                        free_inodes: Some(16_310_227),
+                    };
+                    (path.to_owned(), space)
+                })
+                .into(),
+            ..Mounts::default()
+        },
+        network: Network {
+            sources: [("10.19.0.56".parse().unwrap(), "10.19.8.57".parse().unwrap())].into(),
+            routed: ["10.19.0.56".parse().unwrap()].into(),
+            ..Network::default()
+        },
         ..HostFacts::default()
     };
     assert_eq!(facts, expected);
@@ -244,8 +264,8 @@ fn a_fresh_host() {
 #[test]
 fn a_host_observed_without_privileges() {
     let facts = HostFacts::of(FRESH_AS_A_USER.as_bytes());
-    assert_eq!(facts.uid, Some(1000));
-    assert_eq!(facts.read_only, ["/opt/etcd", "/etc/etcd", "/var/lib/etcd", "/usr/local/bin"]);
+    assert_eq!(facts.login.uid, Some(1000));
+    assert_eq!(facts.mounts.read_only, ["/opt/etcd", "/etc/etcd", "/var/lib/etcd", "/usr/local/bin"]);
 }
 
 #[test]
@@ -269,9 +289,9 @@ fn a_running_member() {
     assert!(facts.unit.runs() && facts.unit.ready() && !facts.unit.crashed());
     assert_eq!(facts.unit.describe(), "active (running)");
     assert_eq!(facts.running_generation(), Some("3c7135c8eed23b66"));
-    assert_eq!((facts.account, facts.has_leftovers(), facts.systemd), (true, false, None));
-    assert_eq!(facts.active.as_deref(), Some("3c7135c8eed23b66-658854c4"));
-    assert!(facts.runs_active() && facts.previous.is_some() && facts.unconfirmed().is_none());
+    assert_eq!((facts.system.has_etcd_user, facts.has_leftovers(), facts.system.systemd), (true, false, None));
+    assert_eq!(facts.config.active.as_deref(), Some("3c7135c8eed23b66-658854c4"));
+    assert!(facts.runs_active() && facts.config.previous.is_some() && facts.unconfirmed().is_none());
     assert_eq!(facts.active_version(), Some(semver::Version::new(3, 5, 16)));
     let active = facts.generation().unwrap();
     let key = &active.files["ssl/server-key.pem"];
@@ -283,11 +303,11 @@ fn a_running_member() {
     assert_eq!((&data.kind, data.mode, data.owner.as_str()), (&FileKind::Folder, 0o700, "etcd:etcd"));
     let archive = "b827ddc8a107beff9448eb66a57de22ded6357a49a2be6417d0a870735097c6d".to_owned();
     assert_eq!(facts.releases, [("3.5.16".to_owned(), Release { archive_sha256: archive, whole: true })].into());
-    assert_eq!(facts.listening, [2379, 2380].into());
+    assert_eq!(facts.network.listening, [2379, 2380].into());
     assert_eq!(facts.data.as_ref().map(|data| data.wal.len()), Some(1024));
-    assert!(facts.environment.unwrap().ends_with("HA_GENERATION=3c7135c8eed23b66\n"));
-    assert!(facts.unit_text.unwrap().ends_with("WantedBy=multi-user.target\n"));
-    assert_eq!(facts.journal, "");
+    assert!(facts.config.environment.unwrap().ends_with("HA_GENERATION=3c7135c8eed23b66\n"));
+    assert!(facts.service.unit_text.unwrap().ends_with("WantedBy=multi-user.target\n"));
+    assert_eq!(facts.service.journal, "");
 }
 
 #[test]
@@ -299,7 +319,7 @@ fn a_crashed_member() {
         "activating (auto-restart), last result exit-code with status 1, restarted once by systemd"
     );
     assert_eq!(facts.running_generation(), None);
-    assert!(facts.journal.contains("bind: address already in use"), "{}", facts.journal);
+    assert!(facts.service.journal.contains("bind: address already in use"), "{}", facts.service.journal);
 }
 
 #[test]
@@ -375,7 +395,7 @@ fn only_an_open_file_is_an_incoming_snapshot() {
             let output =
                 common::testing::command(shell).args(["-euc", &script]).current_dir(top.path()).output().unwrap();
             assert!(output.status.success(), "{output:?}");
-            assert_eq!(HostFacts::of(&output.stdout).incoming_snapshot, want, "{shell}: {files}");
+            assert_eq!(HostFacts::of(&output.stdout).service.incoming_snapshot, want, "{shell}: {files}");
         }
     }
 }

@@ -28,7 +28,7 @@ pub(in crate::operations) fn findings(
     mut details: Details,
 ) -> Result<Vec<Finding>, Halt> {
     // Without a unit on any host, the members are asked only on request.
-    let has_no_unit = cluster.observed().all(|(_, facts)| facts.unit_text.is_none() && !facts.unit.runs());
+    let has_no_unit = cluster.observed().all(|(_, facts)| facts.service.unit_text.is_none() && !facts.unit.runs());
     let is_new = matches!(cluster.membership, Some(Ok(Membership::Founding(_))));
     evidence.require_hashes(has_no_unit && !is_new)?;
     let silent = hosts_to_relay(cluster);

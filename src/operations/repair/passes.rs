@@ -111,8 +111,10 @@ impl Decision<'_> {
 
     /// Whether only other hosts take scheduled backups or note time marks. Otherwise the inventory's job is left to `deploy`.
     fn lacks_backup_job(&self, name: &str) -> bool {
-        let with_job =
-            self.cluster.observed().filter(|(_, facts)| facts.backup_timer.is_some() || facts.marks_unit.is_some());
+        let with_job = self
+            .cluster
+            .observed()
+            .filter(|(_, facts)| facts.backups.timer.is_some() || facts.backups.marks_unit.is_some());
         let names: Vec<&str> = with_job.map(|(host, _)| host.name.as_str()).collect();
         !names.is_empty() && !names.contains(&name)
     }

@@ -20,7 +20,8 @@ use etcd::wal::LogRelation;
 /// Whether a restore has replaced the host's cluster without the host.
 pub(in crate::operations) fn is_left_out(cluster: &Cluster<'_>, host: &Host) -> bool {
     let is_member = cluster.node(host).listed().is_known_and(|id| id.is_some());
-    !is_member && cluster.observed().flat_map(|(_, facts)| &facts.left_out).any(|other| other.address == host.address)
+    !is_member
+        && cluster.observed().flat_map(|(_, facts)| &facts.restores.left_out).any(|other| other.address == host.address)
 }
 
 /// Why the host's data has to be compared before it is dropped. `None` if it has none, or agrees with the others.

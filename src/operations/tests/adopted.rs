@@ -1,6 +1,7 @@
 //! The passes for adopted clusters, and from HTTP to TLS.
 
 use super::{decide, deploy, replace, said, said_with};
+use crate::host::facts::UnitOwner;
 use crate::inventory::{ClientSchemes, PeerScheme};
 use crate::operations::{Intent, TakeOver};
 use crate::playbook::Playbook;
@@ -70,13 +71,13 @@ fn adopted_members_change_only_by_a_takeover() {
         ("a member that is down", found(TLS).facts(stop), rolling(), "deploy"),
         (
             "a private folder above the data",
-            found(TLS).facts(|facts| facts.closed_parents = ["/srv".to_owned()].into()),
+            found(TLS).facts(|facts| facts.path_problems.closed_parents = ["/srv".to_owned()].into()),
             rolling(),
             "deploy",
         ),
         (
             "a shared folder for logs",
-            found(TLS).facts(|facts| facts.beside_log = Some("/var/log/db/a".to_owned())),
+            found(TLS).facts(|facts| facts.path_problems.beside_log = Some("/var/log/db/a".to_owned())),
             rolling(),
             "etcd-ha's unit would give",
         ),
@@ -107,15 +108,18 @@ fn a_rescue_needs_a_takeover_only_to_change_the_old_installation() {
     use crate::operations::Data;
     let not_ours = "etcd-ha has not taken over";
     let down = |change: fn(&mut HostFacts)| found(TLS).members(&[Down, Leads, Follows]).facts(stop).facts(change);
-    let stopped =
-        || down(|facts| facts.started = Some(Started { program: Some("/bin/etcd".to_owned()), ..Started::default() }));
+    let stopped = || {
+        down(|facts| {
+            facts.service.started = Some(Started { program: Some("/bin/etcd".to_owned()), ..Started::default() })
+        })
+    };
     let lost = || down(|facts| facts.data = None);
     let unread = || {
         let mut scene = found(TLS);
         scene.inventory.hosts[0].adopted.as_mut().unwrap().unread = true;
         scene
     };
-    let rewritten = || Scene::deployed().facts_of_all(|facts| facts.has_rewritten_unit = true);
+    let rewritten = || Scene::deployed().facts_of_all(|facts| facts.service.unit_owner = UnitOwner::Rewritten);
     let restore = || Intent::Restore {
         data: Data::Backup { name: Some("a.db".to_owned()), again: false, other_cluster: false },
         without: Vec::new(),
@@ -126,7 +130,7 @@ fn a_rescue_needs_a_takeover_only_to_change_the_old_installation() {
         ("a stopped member", stopped(), Intent::Repair, "Start node01", "Start node01"),
         (
             "a lost program",
-            down(|facts| facts.started = Some(Started::default())),
+            down(|facts| facts.service.started = Some(Started::default())),
             Intent::Repair,
             not_ours,
             "RestoreFiles node01",
@@ -214,7 +218,7 @@ fn a_command_is_refused_on_a_read_only_cluster_even_with_nothing_to_do() {
 fn no_advice_is_a_command_that_adopted_members_refuse() {
     let disabled = || {
         let scene = found(TLS).facts(|facts| facts.unit.enabled = "disabled".to_owned());
-        scene.facts_of_all(|facts| facts.booted_by_systemd = true)
+        scene.facts_of_all(|facts| facts.system.booted_by_systemd = true)
     };
     let mut read_only = disabled();
     read_only.inventory.hosts.iter_mut().flat_map(|host| &mut host.adopted).for_each(|it| it.read_only = true);
@@ -242,7 +246,7 @@ fn no_advice_is_a_command_that_adopted_members_refuse() {
 fn with_stray_program(version: &str) -> Scene {
     use crate::cluster::testing::State::{Down, Follows, Leads};
     let scene = found(TLS).members(&[Down, Leads, Follows]).facts(crate::tasks::tests::scene::crash);
-    scene.facts(|facts| facts.started.as_mut().unwrap().version = version.parse().ok())
+    scene.facts(|facts| facts.service.started.as_mut().unwrap().version = version.parse().ok())
 }
 
 /// The versions that the passes of a takeover install.
@@ -274,7 +278,7 @@ fn a_repair_starts_no_programs_that_would_upgrade_the_data() {
     use crate::cluster::testing::State::Down;
     let stopped = |data: &str| {
         let scene = found(TLS).members(&[Down, Down, Down]).facts_of_all(stop).agreed(data);
-        scene.facts_of_all(|facts| facts.started.as_mut().unwrap().version = "3.6.14".parse().ok())
+        scene.facts_of_all(|facts| facts.service.started.as_mut().unwrap().version = "3.6.14".parse().ok())
     };
     assert!(said(&stopped("3.6.0"), Intent::Repair).starts_with("Start"));
     assert!(said_with(&stopped("3.5.0"), Intent::Repair, TakeOver::Rolling).starts_with("RestoreFiles"));

@@ -8,6 +8,8 @@ use crate::diagnosis::explain::Explanation;
 use crate::diagnosis::finding::{Finding, after_refusal};
 use crate::diagnosis::remedy::Fix;
 use crate::diagnosis::{Details, Observation};
+use crate::host::facts::System;
+use crate::host::facts::UnitOwner;
 use crate::inventory::Host;
 use crate::report::Style;
 use common::error::Explain as _;
@@ -55,7 +57,7 @@ fn next(scene: &Scene, done: &[(Fix, &str)]) -> String {
 fn what_loses_nothing_runs_and_the_rest_is_advice() {
     let with = |states: &[State]| Scene::deployed().members(states);
     let first_down = || with(&[Down, Leads, Follows]);
-    let full = |facts: &mut HostFacts| facts.space.values_mut().for_each(|space| space.free = 0);
+    let full = |facts: &mut HostFacts| facts.mounts.space.values_mut().for_each(|space| space.free = 0);
     let two_down = || with(&[Down, Down, NoLeader]).facts(lose_data);
     let mut moves = with(&[Leads, Follows, Follows]).facts_of_all(|facts| facts.releases.clear());
     moves.inventory.hosts.iter_mut().for_each(|host| host.paths.install = "/srv/etcd".to_owned());
@@ -70,7 +72,7 @@ fn what_loses_nothing_runs_and_the_rest_is_advice() {
         ("a healthy cluster", with(&[Leads, Follows, Follows]), &[][..], "Play"),
         (
             "half a revocation",
-            with(&[Leads, Follows, Follows]).facts(|facts| _ = facts.revoked.insert("1f".to_owned())),
+            with(&[Leads, Follows, Follows]).facts(|facts| _ = facts.tls.revoked.insert("1f".to_owned())),
             &[],
             r#"Repair(Revoke, ["node02", "node03"])"#,
         ),
@@ -162,7 +164,7 @@ fn a_member_with_wrong_data_leaves_without_waiting_for_a_release() {
 
 #[test]
 fn only_a_host_that_has_lost_its_backup_job_gets_one() {
-    let with_job = |facts: &mut HostFacts| facts.backup_timer = Some(Default::default());
+    let with_job = |facts: &mut HostFacts| facts.backups.timer = Some(Default::default());
     let lost = || Scene::deployed().members(&[Down, Leads, Follows]).facts(lose_data);
     let schedules = |scene: Scene| {
         format!("{:?}", decide(&scene, Intent::Repair, None).0.unwrap()[0].playbook).contains("ScheduleBackups")
@@ -210,7 +212,7 @@ fn an_address_that_a_host_has_lost_is_not_to_be_taken_back() {
     for host in &mut scene.inventory.hosts {
         host.address = host.address.replace("10.19.0.", "10.20.0.");
         let address = host.address.parse().unwrap();
-        Arc::make_mut(scene.facts.get_mut(&host.name).unwrap()).sources = [(address, address)].into();
+        Arc::make_mut(scene.facts.get_mut(&host.name).unwrap()).network.sources = [(address, address)].into();
     }
     for said in [next(&scene, &[]), explained(&scene)] {
         assert!(!said.contains("take that change") && !said.contains("correct"), "{said}");
@@ -230,7 +232,7 @@ fn a_pending_move_hides_no_fault_of_another_host() {
 #[test]
 fn explain_knows_what_repair_finds_on_members_that_serve() {
     let serving = || Scene::deployed().members(&[Leads, Follows, Follows]);
-    let half_revoked = serving().facts(|facts| _ = facts.revoked.insert("1f".to_owned()));
+    let half_revoked = serving().facts(|facts| _ = facts.tls.revoked.insert("1f".to_owned()));
     for (scene, cause, command) in [
         (half_revoked, "node02: the member still accepts", "etcd-ha repair"),
         (serving().facts(|facts| facts.releases.clear()), "node01: the member serves, but", "etcd-ha deploy"),
@@ -253,7 +255,7 @@ fn no_restore_is_a_choice_while_the_member_of_a_silent_host_answers() {
 #[test]
 fn a_repair_of_hosts_with_only_their_data_ends() {
     let scene = Scene::deployed().members(&[Down, Down, Down]).facts_of_all(stop);
-    let scene = scene.facts_of_all(|facts| (facts.unit_text, facts.releases) = Default::default());
+    let scene = scene.facts_of_all(|facts| (facts.service.unit_text, facts.releases) = Default::default());
     assert_eq!(
         decide(&scene, Intent::Repair, None).0.unwrap_err(),
         "the cluster is not healthy yet: take one of the steps below"
@@ -292,7 +294,10 @@ fn explain_prints_the_remedies_of_repair_for_any_two_faults() {
     let faults: [Option<fn(&mut HostFacts)>; 4] = [
         Some(stop),
         Some(lose_data),
-        Some(|facts| *facts = HostFacts { booted_by_systemd: true, ..HostFacts::default() }),
+        Some(|facts| {
+            *facts =
+                HostFacts { system: System { booted_by_systemd: true, ..System::default() }, ..HostFacts::default() }
+        }),
         None,
     ];
     for (first, second) in faults.iter().flat_map(|first| faults.iter().map(move |second| (first, second))) {
@@ -332,7 +337,8 @@ fn data_that_was_too_large_to_compare_is_left_to_a_repair() {
         [(false, "etcd-ha repair -i prod.yaml"), (true, "etcd-ha repair -i prod.yaml --take-over")]
     {
         let scene = Scene { members: Some(Arc::new(health.clone())), ..Scene::deployed() };
-        let scene = scene.facts(|facts| facts.has_foreign_unit = is_foreign);
+        let scene = scene
+            .facts(|facts| facts.service.unit_owner = if is_foreign { UnitOwner::Foreign } else { UnitOwner::Ours });
         let evidence =
             Evidence { own_writes: own_writes::everywhere(&scene, &OwnWrites::NotCompared), ..evidence(&scene, true) };
         let said = advice::advice(&scene.cluster(), &evidence, &Details::default()).unwrap()[0].text("prod.yaml");

@@ -8,7 +8,7 @@ fn at(stage: Stage, scene: Scene) -> Scene {
     let record = decide(&Scene::deployed(), backup("a.db"), None).0.unwrap().remove(0).scope.restore.unwrap().record;
     let (old_release, old_environment) = Default::default();
     let restore = HostRestore { record, stage, has_data: true, has_old: true, old_release, old_environment };
-    scene.facts_of_all(|facts| facts.restore = Some(restore.clone()))
+    scene.facts_of_all(|facts| facts.restores.last = Some(restore.clone()))
 }
 
 fn of_backup(again: bool) -> Data {
@@ -20,7 +20,7 @@ fn a_complete_restore_still_deletes_the_hosts_that_it_left_out() {
     let mut scene = at(Stage::Done, scene(&[Leads, Follows, Down], 3));
     let gone = scene.inventory.hosts.remove(2);
     scene.facts.remove(&gone.name);
-    let scene = scene.facts_of_all(|facts| facts.left_out = vec![OtherHost::of(&gone)]);
+    let scene = scene.facts_of_all(|facts| facts.restores.left_out = vec![OtherHost::of(&gone)]);
     for (data, step) in [(of_backup(false), "Play"), (of_backup(true), "Restore")] {
         let pass = decide(&scene, Intent::Restore { data, without: vec![gone.clone()] }, None).0.unwrap().remove(0);
         assert!(format!("{:?}", pass.step).starts_with(step), "{:?}", pass.step);
@@ -30,19 +30,19 @@ fn a_complete_restore_still_deletes_the_hosts_that_it_left_out() {
     assert!(said(&scene, backup("a.db")).ends_with("is complete"));
     let recover = Intent::Restore { data: Data::Survivor { from: None }, without: vec![gone.clone()] };
     assert!(said(&scene, recover).contains("nothing to recover"));
-    let old = scene.facts_of_all(|facts| facts.restore.as_mut().unwrap().record.begun -= time::Duration::WEEK);
+    let old = scene.facts_of_all(|facts| facts.restores.last.as_mut().unwrap().record.begun -= time::Duration::WEEK);
     assert!(said(&old, Intent::Restore { data: of_backup(false), without: vec![gone] }).ends_with("is complete"));
 }
 
 #[test]
 fn a_restore_that_cannot_go_on_begins_anew_on_request() {
     let unfinished = || at(Stage::Swapped, Scene::deployed());
-    let lost = || unfinished().facts(|facts| facts.restore.as_mut().unwrap().has_data = false);
+    let lost = || unfinished().facts(|facts| facts.restores.last.as_mut().unwrap().has_data = false);
     for (what, scene, again, want) in [
         ("all hosts have the data", unfinished(), true, "Restore 1"),
         ("a disk is lost, or not mounted", lost(), false, "Restore 1"),
         ("the same with `--again`", lost(), true, "Restore 2"),
-        ("a new host", unfinished().facts(|facts| facts.restore = None), true, "Restore 2"),
+        ("a new host", unfinished().facts(|facts| facts.restores.last = None), true, "Restore 2"),
         ("another version", unfinished().wanting_version("3.5.30"), true, "Restore 2"),
     ] {
         assert_eq!(said(&scene, Intent::Restore { data: of_backup(again), without: Vec::new() }), want, "{what}");

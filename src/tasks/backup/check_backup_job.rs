@@ -53,7 +53,8 @@ impl HostTask for CheckBackupJob {
         let (tests, problems): (Vec<String>, Vec<String>) =
             failed.map(|(_, (test, problem))| (test, problem.to_owned())).unzip();
         let missing: Vec<&str> = tests.iter().filter_map(|test| test.strip_prefix(HAS)).collect();
-        let install = (!missing.is_empty()).then(|| install_hint(node.facts.installer.as_deref(), missing) + ", or ");
+        let install =
+            (!missing.is_empty()).then(|| install_hint(node.facts.programs.installer.as_deref(), missing) + ", or ");
         let hint = Some(install.unwrap_or_default() + "change `backup` in the inventory");
         if problems.is_empty() {
             Ok(Decision::Nothing)

@@ -46,7 +46,7 @@ impl ScheduleBackups {
     /// The host's timer, if it runs with the desired files.
     fn installed<'a>(&self, node: &HostNode<'a>) -> Option<&'a BackupTimer> {
         let files = self.files(node);
-        node.facts.backup_timer.as_ref().filter(|timer| !files.is_empty() && timer.digest == BackupJob::digest(&files))
+        node.facts.backups.timer.as_ref().filter(|timer| !files.is_empty() && timer.digest == BackupJob::digest(&files))
     }
 
     /// The change to the job's files.
@@ -54,7 +54,7 @@ impl ScheduleBackups {
         let stays = node.cluster.leaving().is_some_and(|leaving| leaving.name != node.host.name);
         let schedule = node.cluster.inventory.backup.schedule.as_ref().filter(|_| !self.remove);
         let restores = node.cluster.local.restore.is_some();
-        match (schedule, &node.facts.backup_timer) {
+        match (schedule, &node.facts.backups.timer) {
             // The user may have stopped it for the restore.
             (_, Some(timer)) if restores && timer.paused && timer.untried.is_none() => Decision::Nothing,
             (None, Some(_)) if !stays && !restores => {
@@ -85,7 +85,8 @@ impl ScheduleBackups {
     #[must_use]
     pub fn record(&self, node: &HostNode<'_>) -> Option<SpecRecord> {
         let (Occasion::Deploy(deploy), Some(state)) = (&self.occasion, node.facts.spec_state()) else { return None };
-        let (timer, inventory, deployed) = (node.facts.backup_timer.as_ref()?, node.cluster.inventory, &state.deployed);
+        let (timer, inventory, deployed) =
+            (node.facts.backups.timer.as_ref()?, node.cluster.inventory, &state.deployed);
         // An interrupted deploy has stored the spec, and has left the job to this run.
         let is_left_over = matches!(&state.undo, Undo::To { previous, job, .. }
             if job.as_ref() == Some(&timer.digest) && changes_job(&previous.spec, &deployed.spec));

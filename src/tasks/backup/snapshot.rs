@@ -104,9 +104,7 @@ fn silent<'a>(cluster: &'a Cluster<'_>) -> Option<&'a Host> {
 fn last<'a>(cluster: &'a Cluster<'_>) -> Result<Option<&'a Manifest>, Reason> {
     let (snapshots, wals) = (cluster.local.kept.as_ref().required()?, cluster.local.wals.as_ref().required()?);
     // A member that is being stopped accepts no more writes.
-    let may_write = |HostFacts { unit, .. }: &HostFacts| {
-        (unit.runs() && unit.active != "deactivating") || unit.enabled == "enabled"
-    };
+    let may_write = |HostFacts { unit, .. }: &HostFacts| (unit.runs() && !unit.is_stopping()) || unit.is_enabled();
     if has_no_data(cluster) || cluster.nodes().any(|node| node.facts().is_unknown_or(may_write)) {
         return Ok(None);
     }
@@ -158,7 +156,7 @@ impl Snapshot {
                 });
                 // An interrupted run has taken it before it stopped the members.
                 let stopping = cluster.restore_reached(Stage::Stopped)
-                    && cluster.observed().any(|(_, facts)| facts.unit.active == "deactivating");
+                    && cluster.observed().any(|(_, facts)| facts.unit.is_stopping());
                 let recovers = cluster
                     .local
                     .restore

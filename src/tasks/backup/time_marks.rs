@@ -17,12 +17,12 @@ impl MarksChange {
     pub fn of(node: &HostNode<'_>, remove: bool, optional: bool) -> Option<Self> {
         let (facts, cluster) = (&node.facts, node.cluster);
         if cluster.inventory.backup.rewind && !remove {
-            let works =
-                facts.marks_unit == Some(marks_unit(&node.layout())) && (facts.notes_marks || !facts.unit.ready());
-            return (!works && facts.account).then_some(Self::Install);
+            let works = facts.backups.marks_unit == Some(marks_unit(&node.layout()))
+                && (facts.backups.notes_marks || !facts.unit.ready());
+            return (!works && facts.system.has_etcd_user).then_some(Self::Install);
         }
         let stays = cluster.leaving().is_some_and(|leaving| leaving.name != node.host.name);
-        (facts.marks_unit.is_some() && !stays && (remove || !optional)).then_some(Self::Remove)
+        (facts.backups.marks_unit.is_some() && !stays && (remove || !optional)).then_some(Self::Remove)
     }
 
     pub fn summary(self) -> Summary {

@@ -51,7 +51,7 @@ pub(crate) fn objections<'a>(
         let ours = |text: &Option<String>| text.as_deref().is_some_and(is_ours);
         let layout = HostLayout::of(host);
         let (file, record, name) = (layout.unit_file(), layout.environment_file(), &host.name);
-        match &facts.unit_text {
+        match &facts.service.unit_text {
             Some(text) if !is_ours(text) => {
                 problems.push(format!("host `{name}`: `{file}` was not written by etcd-ha"));
             }
@@ -60,7 +60,7 @@ pub(crate) fn objections<'a>(
                 host.paths.config
             )),
             // An interrupted run of ours leaves no such state: the unit is deleted before the record.
-            Some(_) if !ours(&facts.environment) && (facts.unit.runs() || facts.data.is_some()) => {
+            Some(_) if !ours(&facts.config.environment) && (facts.unit.runs() || facts.data.is_some()) => {
                 let why = format!("`{record}` does not exist or was not written by etcd-ha");
                 problems.push(format!("host `{name}`: nothing tells to which cluster its member belongs, since {why}"));
             }

@@ -133,14 +133,14 @@ pub(super) fn notes(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     let mut notes = surroundings::notes(host, facts);
     notes.extend(super::setting_files::objections(host, facts).into_iter().filter(|one| one.weight == Weight::Warning));
     let mut note = |subject, message: String| notes.push(Objection::warning(subject, message));
-    if let Some(skew) = facts.clock_skew.filter(|skew| skew.abs() > NOTED_SKEW) {
+    if let Some(skew) = facts.system.clock_skew.filter(|skew| skew.abs() > NOTED_SKEW) {
         note(Subject::Clock, format!("its clock is {:.1} s {} the controller's", skew.abs(), direction(skew)));
     }
-    if facts.own_name_unknown {
+    if facts.login.own_name_unknown {
         let message = "sudo does not find the host's own name, and may wait for DNS every time: put it into /etc/hosts";
         note(Subject::Privilege, message.to_owned());
     }
-    if let Some(message) = facts.rolled_back.as_deref().and_then(rolled_back) {
+    if let Some(message) = facts.config.rolled_back.as_deref().and_then(rolled_back) {
         note(Subject::LastChange, message);
     }
     if let Some(message) = dependents_warning(facts) {
@@ -150,25 +150,25 @@ pub(super) fn notes(host: &Host, facts: &HostFacts) -> Vec<Objection> {
         note(Subject::Foreign, message);
     }
     for path in iter::once(&host.paths.data).chain(&host.paths.wal) {
-        if let Some(Space { mount, .. }) = facts.space.get(path).filter(|space| space.in_memory) {
+        if let Some(Space { mount, .. }) = facts.mounts.space.get(path).filter(|space| space.in_memory) {
             let message = format!("`{path}` is in memory ({mount}): the member loses its data when the host reboots");
             note(Subject::DataSpace, message);
         }
     }
-    if let Some(folder) = &facts.exposed {
+    if let Some(folder) = &facts.path_problems.exposed {
         let message = format!(
             "another user can change `{folder}`, and so replace etcd or its configuration: give that folder to root alone, or choose other `paths`"
         );
         note(Subject::Foreign, message);
     }
-    if let Some(folder) = &facts.never_started {
+    if let Some(folder) = &facts.neighbours.never_started {
         let message = format!(
             "a former deploy with other `paths` never started its member: delete `{folder}`, which has keys of that member"
         );
         note(Subject::Foreign, message);
     }
     if facts.data.is_none()
-        && let Some(space) = facts.space.get(&host.paths.data)
+        && let Some(space) = facts.mounts.space.get(&host.paths.data)
         && space.free < 4 * DATA_SPACE
     {
         let (mib, mount) = (space.free >> 20, &space.mount);
@@ -190,57 +190,64 @@ fn direction(skew: f64) -> &'static str {
 /// Why the host cannot run a member at all.
 pub(crate) fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
     let (host, facts) = (node.host, node.facts);
-    if facts.kernel != "Linux" {
-        let message = format!("it runs `{}`; etcd-ha deploys to Linux", facts.kernel);
+    if facts.system.kernel != "Linux" {
+        let message = format!("it runs `{}`; etcd-ha deploys to Linux", facts.system.kernel);
         return vec![Objection::failed(Subject::System, message)];
     }
     let mut unfit = Vec::new();
     let mut failed = |subject, message: String, hint: Option<&str>| {
         unfit.push(Objection::failed(subject, message).hint(hint.map(str::to_owned)));
     };
-    if let Some((message, hint)) = &facts.distrust {
+    if let Some((message, hint)) = &facts.login.distrust {
         failed(Subject::Privilege, message.clone(), hint.as_deref());
     }
-    if Arch::from_uname(&facts.machine).is_none() {
-        let message = format!("there is no etcd release for its architecture `{}`", facts.machine);
+    if Arch::from_uname(&facts.system.machine).is_none() {
+        let message = format!("there is no etcd release for its architecture `{}`", facts.system.machine);
         failed(Subject::Architecture, message, Some("use a host with amd64 or arm64"));
     }
-    if Arch::from_uname(&facts.machine) == Some(Arch::Arm64) && node.cluster.inventory.version.minor < 5 {
+    if Arch::from_uname(&facts.system.machine) == Some(Arch::Arm64) && node.cluster.inventory.version.minor < 5 {
         let hint = "set `etcd.version` to 3.5 or later";
         failed(Subject::Architecture, "etcd 3.4 refuses to start on arm64".to_owned(), Some(hint));
     }
-    if !facts.booted_by_systemd {
+    if !facts.system.booted_by_systemd {
         let message = "the host was not booted by systemd (/run/systemd/system is not there)";
         failed(
             Subject::Systemd,
             message.to_owned(),
             Some("use a host, or a container, with systemd as its init system"),
         );
-    } else if let Some(version) = facts.systemd.filter(|version| *version < OLDEST_SYSTEMD) {
+    } else if let Some(version) = facts.system.systemd.filter(|version| *version < OLDEST_SYSTEMD) {
         failed(
             Subject::Systemd,
             format!("its systemd {version} is older than {OLDEST_SYSTEMD}"),
             Some("upgrade the host's distribution"),
         );
     }
-    if facts.uid != Some(0) {
+    if facts.login.uid != Some(0) {
         let hint = "log in as root, or set `become: sudo` or `become: doas`";
         failed(Subject::Privilege, "the user who logs in is not root".to_owned(), Some(hint));
     }
-    if !facts.missing.is_empty() {
-        let hint = install_hint(facts.installer.as_deref(), facts.missing.iter().map(String::as_str));
-        failed(Subject::Commands, format!("commands are missing: {}", facts.missing.join(", ")), Some(&hint));
+    if !facts.programs.missing_required.is_empty() {
+        let hint = install_hint(
+            facts.programs.installer.as_deref(),
+            facts.programs.missing_required.iter().map(String::as_str),
+        );
+        failed(
+            Subject::Commands,
+            format!("commands are missing: {}", facts.programs.missing_required.join(", ")),
+            Some(&hint),
+        );
     }
-    for path in &facts.read_only {
+    for path in &facts.mounts.read_only {
         failed(Subject::Writing, format!("`{path}` cannot be written"), Some(&read_only_hint(host, path)));
     }
-    if let Some(drop_in) = facts.replaces.as_ref().filter(|_| !facts.installation().has_other_unit()) {
+    if let Some(drop_in) = facts.service.replaces.as_ref().filter(|_| !facts.installation().has_other_unit()) {
         let message = format!("`{drop_in}` has systemd start another program instead of the member's");
         let hint = "delete its `ExecStart=` lines, or the whole file, and run `systemctl daemon-reload` on the host; options of etcd \
                     belong into the inventory's `etcd.settings`";
         failed(Subject::Foreign, message, Some(hint));
     }
-    if facts.hides_nothing && host.hardening == Hardening::Full {
+    if facts.system.hides_nothing && host.hardening == Hardening::Full {
         let message =
             "systemd cannot hide files from a service there, as in unprivileged containers, and would not start etcd";
         let hint = "set `hardening: minimal` in the inventory. etcd can then read whatever its user `etcd` may; it still has \
@@ -248,7 +255,7 @@ pub(crate) fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
         failed(Subject::Systemd, message.to_owned(), Some(hint));
     }
     if let Some(Space { mount, .. }) =
-        facts.space.get(&host.paths.install).filter(|space| facts.noexec.contains(&space.mount))
+        facts.mounts.space.get(&host.paths.install).filter(|space| facts.mounts.noexec.contains(&space.mount))
     {
         let message =
             format!("no program can be run from `{}`, since {mount} is mounted with `noexec`", host.paths.install);
@@ -278,7 +285,7 @@ pub(crate) fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
     let data = [&host.paths.data].into_iter().chain(&host.paths.wal).filter(|_| facts.data.is_none());
     let data = data.map(|path| (Subject::DataSpace, path, DATA_SPACE, "etcd's data"));
     for (subject, path, needed, what) in release.into_iter().chain(data) {
-        let Some(space) = facts.space.get(path) else { continue };
+        let Some(space) = facts.mounts.space.get(path) else { continue };
         let hint = "delete files there, or choose another disk with `paths` in the inventory";
         if space.free < needed {
             let (free, needed) = (space.free >> 20, needed >> 20);
@@ -288,7 +295,7 @@ pub(crate) fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
             failed(subject, format!("inodes are nearly used up on {}", space.mount), Some(hint));
         }
     }
-    if let Some(skew) = facts.clock_skew.filter(|skew| skew.abs() > MAX_SKEW) {
+    if let Some(skew) = facts.system.clock_skew.filter(|skew| skew.abs() > MAX_SKEW) {
         let (seconds, direction) = (skew.abs(), direction(skew));
         let message =
             format!("its clock is {seconds:.0} s {direction} the controller's; certificates would not be valid there");
@@ -307,5 +314,7 @@ pub(crate) fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
 
 /// Cloned machines may share the machine ID, and containers the boot ID.
 fn same_machine(one: &HostFacts, other: &HostFacts) -> bool {
-    !one.machine_id.is_empty() && one.machine_id == other.machine_id && one.boot_id == other.boot_id
+    !one.system.machine_id.is_empty()
+        && one.system.machine_id == other.system.machine_id
+        && one.system.boot_id == other.system.boot_id
 }

@@ -12,9 +12,9 @@ pub(crate) fn occupant(host: &Host, facts: &HostFacts) -> Option<Objection> {
 
 /// Another running etcd that uses the member's data directory or ports.
 fn other_etcd(host: &Host, facts: &HostFacts) -> Option<Objection> {
-    let other = facts.other_etcd.as_ref()?;
+    let other = facts.neighbours.process.as_ref()?;
     // The member's own process may already listen.
-    let ports = facts.listening.iter().filter(|_| !facts.unit.runs());
+    let ports = facts.network.listening.iter().filter(|_| !facts.unit.runs());
     let mut used: Vec<String> = ports.map(|port| format!("port {port}")).collect();
     if other.uses_data {
         used.push(format!("`{}`", host.paths.data));
@@ -34,13 +34,13 @@ fn other_etcd(host: &Host, facts: &HostFacts) -> Option<Objection> {
 }
 
 fn has_our_unit(facts: &HostFacts) -> bool {
-    facts.unit_text.as_deref().is_some_and(is_ours)
+    facts.service.unit_text.as_deref().is_some_and(is_ours)
 }
 
 /// A package that was installed beside the member. That is no reason to refuse a deploy, which changes nothing about it.
 pub(super) fn later_package(facts: &HostFacts) -> Option<String> {
-    let package = facts.packages.first().filter(|_| has_our_unit(facts))?;
-    if facts.generations.contains_key(FOUND) {
+    let package = facts.programs.packages.first().filter(|_| has_our_unit(facts))?;
+    if facts.config.generations.contains_key(FOUND) {
         return Some(format!(
             "its package `{}` is still installed: a removal of it would stop the member and delete its data. Once no rollback to it is \
              needed, remove it without its scripts: `{}{}`",
@@ -59,8 +59,9 @@ pub(super) fn later_package(facts: &HostFacts) -> Option<String> {
 
 /// A package of the distribution that would change the member.
 fn package(host: &Host, facts: &HostFacts) -> Option<Objection> {
-    let was_taken_over = host.adopted.is_some() && facts.active.is_some();
+    let was_taken_over = host.adopted.is_some() && facts.config.active.is_some();
     let package = facts
+        .programs
         .packages
         .first()
         .filter(|_| !has_our_unit(facts) && !facts.installation().is_foreign() && !was_taken_over)?;
@@ -95,27 +96,27 @@ pub(crate) fn foreign(host: &Host, facts: &HostFacts) -> Vec<Objection> {
         fragment if fragment == unit_file => {}
         fragment => found(Subject::Foreign, format!("another etcd runs there, from `{fragment}`")),
     }
-    let texts = [(&unit_file, &facts.unit_text), (&layout.environment_file(), &facts.environment)];
+    let texts = [(&unit_file, &facts.service.unit_text), (&layout.environment_file(), &facts.config.environment)];
     for (path, text) in texts.into_iter().skip(usize::from(facts.installation().has_other_unit())) {
         if text.as_ref().is_some_and(|text| !is_ours(text)) {
             found(Subject::Foreign, format!("`{path}` is there and was not written by etcd-ha"));
         }
     }
     if has_our_unit(facts)
-        && !facts.unit_text.as_ref().is_some_and(|text| layout.is_started_by(text))
-        && facts.never_started.is_none()
+        && !facts.service.unit_text.as_ref().is_some_and(|text| layout.is_started_by(text))
+        && facts.neighbours.never_started.is_none()
     {
         let config = &host.paths.config;
         let message = format!("`{unit_file}` belongs to a member with another `paths.config` than `{config}`");
         found(Subject::Foreign, message);
     }
-    for path in &facts.odd {
+    for path in &facts.path_problems.non_regular_files {
         found(Subject::Foreign, format!("`{path}` is not a file (is the unit masked?)"));
     }
     let releases = format!("{}/releases/", host.paths.install);
     for binary in BINARIES {
         let path = format!("{}/{binary}", host.paths.bin);
-        let ours = [Some(&host.paths.config), facts.never_started.as_ref()];
+        let ours = [Some(&host.paths.config), facts.neighbours.never_started.as_ref()];
         let ours = |target: &str| ours.iter().flatten().any(|folder| target.starts_with(&format!("{folder}/active/")));
         match facts.files.get(&path).map(|state| &state.kind) {
             None => {}

@@ -40,7 +40,7 @@ impl HostTask for Preflight {
 
     fn probe(&self, node: &HostNode<'_>) -> Option<String> {
         // A host that has our unit was tried before.
-        marked_removed::probe(node).or_else(|| node.facts.unit_text.is_none().then(Inabilities::script))
+        marked_removed::probe(node).or_else(|| node.facts.service.unit_text.is_none().then(Inabilities::script))
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
@@ -131,7 +131,7 @@ fn has_space(node: &HostNode<'_>) -> Result<(), TaskError> {
 pub(crate) fn require_space(node: &HostNode<'_>, data: u64, what: &str, hint: &str) -> Result<(), TaskError> {
     let paths = &node.host.paths;
     for (path, needed) in [(&paths.data, data)].into_iter().chain(paths.wal.iter().map(|path| (path, WAL_SPACE))) {
-        if let Some(space) = node.facts.space.get(path).filter(|space| space.free < needed) {
+        if let Some(space) = node.facts.mounts.space.get(path).filter(|space| space.free < needed) {
             let (free, needed) = (human_bytes(space.free), human_bytes(needed));
             let problem = format!("{free} are free on {}, and {what} needs {needed}", space.mount);
             return Err(TaskError::refused(problem, hint));

@@ -45,12 +45,12 @@ fn problem(file: &SettingFile, host: &Host, facts: &HostFacts) -> Option<String>
         Some("is no absolute path".to_owned())
     } else if file.is_written && is_sandboxed && !is_temporary {
         Some("is read-only in etcd's sandbox".to_owned())
-    } else if facts.missing_files.contains(&file.path) {
+    } else if facts.path_problems.missing_files.contains(&file.path) {
         Some(if file.is_written { "is in a folder that does not exist" } else { "does not exist" }.to_owned())
     } else if !file.is_written && is_sandboxed && is_hidden {
         Some("is hidden in etcd's sandbox".to_owned())
     } else {
-        facts.closed_files.contains(&file.path).then(|| format!("is closed to the user `{USER}`"))
+        facts.path_problems.closed_files.contains(&file.path).then(|| format!("is closed to the user `{USER}`"))
     }
 }
 
@@ -72,7 +72,7 @@ pub(super) fn objections(host: &Host, facts: &HostFacts) -> Vec<Objection> {
                 "put the file on each host, into a folder such as {config}/files, and let the user `{USER}` read it"
             )
         };
-        let active = values(facts.environment.as_deref().unwrap_or_default());
+        let active = values(facts.config.environment.as_deref().unwrap_or_default());
         let is_in_use = facts.unit.ready() && active.get(file.option).is_some_and(|value| value.contains(&file.path));
         // A drop-in may provide the file.
         let objection = if is_in_use || has_own_drop_ins(host, facts) { Objection::warning } else { Objection::failed };
@@ -101,12 +101,16 @@ pub(crate) fn unusable_files(host: &Host, facts: &HostFacts) -> Vec<Objection> {
 mod tests {
     use super::*;
     use crate::cluster::testing::inventory;
+    use crate::host::facts::PathProblems;
 
     #[test]
     fn a_file_that_etcd_could_not_use_is_found() {
         let facts = HostFacts {
-            missing_files: ["/etc/missing".to_owned()].into(),
-            closed_files: ["/etc/closed".to_owned()].into(),
+            path_problems: PathProblems {
+                missing_files: ["/etc/missing".to_owned()].into(),
+                closed_files: ["/etc/closed".to_owned()].into(),
+                ..PathProblems::default()
+            },
             ..HostFacts::default()
         };
         for (setting, more, want) in [

@@ -28,24 +28,25 @@ pub fn inabilities(cannot: Inabilities) -> Vec<Objection> {
 pub(super) fn notes(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     let lacks = |program: &&str| {
         let effect = if *program == "ss" { UNGUARDED } else { "so not all hosts can change their addresses at once" };
-        let hint = install_hint(facts.installer.as_deref(), [*program]);
+        let hint = install_hint(facts.programs.installer.as_deref(), [*program]);
         Objection::warning(Subject::Commands, format!("`{program}` is missing, {effect}; {hint}"))
     };
-    let selinux = (facts.lacks_semanage && facts.unit_text.is_none()).then(|| {
+    let selinux = (facts.selinux.lacks_semanage && facts.service.unit_text.is_none()).then(|| {
         let message = format!(
             "`semanage` is missing, so relabelling the file system would undo the SELinux labels of `{}`; {}",
             host.paths.install,
-            install_hint(facts.installer.as_deref(), ["semanage"])
+            install_hint(facts.programs.installer.as_deref(), ["semanage"])
         );
         Objection::warning(Subject::Writing, message)
     });
-    facts.lacks.iter().map(lacks).chain(selinux).collect()
+    facts.programs.missing_optional.iter().map(lacks).chain(selinux).collect()
 }
 
 /// Warnings about disks with the member's data that nothing is known to mount after a reboot.
 pub(crate) fn unlisted_mounts(host: &Host, facts: &HostFacts) -> Vec<Objection> {
-    let is_listed = |mount: &String| [mount, &mount_unit(mount)].iter().any(|name| facts.boot_mounts.contains(*name));
-    let spaces = iter::once(&host.paths.data).chain(&host.paths.wal).filter_map(|path| facts.space.get(path));
+    let is_listed =
+        |mount: &String| [mount, &mount_unit(mount)].iter().any(|name| facts.mounts.at_boot.contains(*name));
+    let spaces = iter::once(&host.paths.data).chain(&host.paths.wal).filter_map(|path| facts.mounts.space.get(path));
     let unlisted = spaces.filter(|space| space.mount != "/" && !space.in_memory && !is_listed(&space.mount));
     let mut warnings: Vec<Objection> = unlisted
         .map(|space| {

@@ -22,9 +22,9 @@ fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
 
 /// The sockets of other programs. Without `ss`, only their ports are known.
 fn foreign_sockets(facts: &HostFacts) -> Vec<SocketAddr> {
-    let mut sockets: Vec<SocketAddr> = facts.sockets.iter().copied().collect();
+    let mut sockets: Vec<SocketAddr> = facts.network.sockets.iter().copied().collect();
     if sockets.is_empty() {
-        sockets.extend(facts.listening.iter().map(|port| SocketAddr::from((Ipv4Addr::UNSPECIFIED, *port))));
+        sockets.extend(facts.network.listening.iter().map(|port| SocketAddr::from((Ipv4Addr::UNSPECIFIED, *port))));
     }
     if !facts.unit.runs() {
         return sockets;
@@ -69,6 +69,7 @@ pub(super) fn objections(host: &Host, facts: &HostFacts, hint: &str) -> Vec<Obje
 mod tests {
     use super::*;
     use crate::cluster::testing::inventory;
+    use crate::host::facts::Network;
 
     #[test]
     fn a_port_is_taken_only_at_the_same_address() {
@@ -81,7 +82,10 @@ mod tests {
             ("extra_names: [10.0.0.9], listen: [10.0.0.1]", "10.0.0.9:2379", false),
         ] {
             let inventory = inventory(&format!("cluster: prod\nhosts: [{{ name: a, address: 10.0.0.1, {keys} }}]"));
-            let facts = HostFacts { sockets: [socket.parse().unwrap()].into(), ..HostFacts::default() };
+            let facts = HostFacts {
+                network: Network { sockets: [socket.parse().unwrap()].into(), ..Network::default() },
+                ..HostFacts::default()
+            };
             assert_eq!(objections(&inventory.hosts[0], &facts, "").len(), usize::from(is_taken), "{keys}: {socket}");
         }
     }

@@ -129,11 +129,12 @@ fn conflicts(all: &[Setup]) -> Vec<Conflict> {
 }
 
 fn source(facts: &HostFacts, name: &str) -> Option<Profile> {
-    Profile::of(&facts.sources_of_certificates.get(&format!("{name}.pem"))?.certificates)
+    Profile::of(&facts.tls.sources.get(&format!("{name}.pem"))?.certificates)
 }
 
 fn present(facts: &HostFacts, name: &str) -> Option<Profile> {
     facts
+        .tls
         .certificates
         .get(name)
         .and_then(|text| Profile::of(text))

@@ -47,7 +47,7 @@ impl Activate {
 
 fn is_active(node: &HostNode<'_>, desired: &Desired) -> bool {
     !node.facts.installation().is_foreign()
-        && node.facts.active.as_ref() == Some(&desired.generation_on(node.host, node.facts))
+        && node.facts.config.active.as_ref() == Some(&desired.generation_on(node.host, node.facts))
 }
 
 /// Whether the member is unreachable and needs only new certificates of the same CA, for example because the old ones have
@@ -74,7 +74,7 @@ fn has_texts(node: &HostNode<'_>, desired: &Desired, active: &Generation) -> boo
 /// Whether the host has a file that allows the first start. If the host is slow, the other members may have formed the new cluster
 /// since the file was written, which makes no difference. A member that was replaced since then has another ID.
 fn may_start(node: &HostNode<'_>, desired: &Desired) -> bool {
-    let written = node.facts.join.as_deref();
+    let written = node.facts.config.join.as_deref();
     let membership = node.cluster.membership.as_ref().and_then(|membership| membership.as_ref().ok());
     let founds = |founding: &Founding| {
         let replaced =
@@ -109,7 +109,7 @@ fn changes(node: &HostNode<'_>, desired: &Desired) -> Vec<Summary> {
         let ca = !active.is_some_and(|active| desired.has_ca(active));
         changes.push(Summary::new(if ca { "activate CA and certificates" } else { "activate certificates" }));
     }
-    if node.starts_first() && (facts.retired.is_some() || !may_start(node, desired)) {
+    if node.starts_first() && (facts.retirement.mark.is_some() || !may_start(node, desired)) {
         changes.push(Summary::new(format!("allow the first start ({})", layout.join_file())));
     }
     let mut text = |path: String, old: &Option<String>, new: &str| {
@@ -120,10 +120,10 @@ fn changes(node: &HostNode<'_>, desired: &Desired) -> Vec<Summary> {
     };
     text(
         layout.environment_file(),
-        &keep_found::environment(node).or_else(|| facts.environment.clone()),
+        &keep_found::environment(node).or_else(|| facts.config.environment.clone()),
         &desired.environment,
     );
-    text(layout.unit_file(), &facts.unit_text, &desired.unit);
+    text(layout.unit_file(), &facts.service.unit_text, &desired.unit);
     let linked = |name: &str| {
         facts.link(&format!("{}/{name}", node.host.paths.bin)) == Some(&format!("{}/bin/{name}", layout.active()))
     };
@@ -193,7 +193,7 @@ fn after(
     join: Option<&str>,
     record: Option<&SpecRecord>,
 ) -> String {
-    let other = !first.is_empty() || node.facts.active.as_deref().is_some_and(|active| active != generation);
+    let other = !first.is_empty() || node.facts.config.active.as_deref().is_some_and(|active| active != generation);
     let rollback = node.turn.filter(|_| other);
     let timeout = rollback.map(|turn| (turn.patience + GRACE).as_secs().to_string()).unwrap_or_default();
     let yes = |is: bool| if is { "yes" } else { "" };
@@ -206,7 +206,7 @@ fn after(
         ("TIMEOUT", &timeout),
         ("ROLLBACK", &rollback),
         ("UNCONFIRMED", &yes(node.facts.kept().is_some())),
-        ("ENABLED", &yes(node.facts.unit.enabled == "enabled")),
+        ("ENABLED", &yes(node.facts.unit.is_enabled())),
         ("LAYOUT", &LAYOUT.version),
         ("BINARIES", &BINARIES.join(" ")),
     ];

@@ -19,7 +19,7 @@ pub struct ActivateCertificates {
 
 /// Whether only a turn can test the certificate: it is managed elsewhere, and the peers never see it. The gate has to allow that turn.
 fn needs_turn(node: &HostNode<'_>) -> bool {
-    let source = |name: &str| node.facts.sources_of_certificates.get(name);
+    let source = |name: &str| node.facts.tls.sources.get(name);
     let members = node.cluster.members.as_deref();
     source("server.pem") != source("peer.pem")
         && node.cluster.local.rotation.is_none()

@@ -41,14 +41,14 @@ impl HostTask for ActivatePrevious {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let facts = node.facts;
         match HostRollback::of(facts, self.deploy) {
-            HostRollback::KeptFiles(previous) if facts.active.as_ref() == Some(&previous.generation) => {
+            HostRollback::KeptFiles(previous) if facts.config.active.as_ref() == Some(&previous.generation) => {
                 let store = Decision::one(Change::Harmless, "store the member's earlier spec");
                 return Ok(if self.spec_only { store } else { Decision::Nothing });
             }
             HostRollback::KeptFiles(_) | HostRollback::LastChange if !self.spec_only => {}
             _ => return Ok(Decision::Nothing),
         }
-        if let Some(fallback) = facts.unconfirmed().filter(|_| facts.fallback.is_some()) {
+        if let Some(fallback) = facts.unconfirmed().filter(|_| facts.config.fallback.is_some()) {
             // For a member that does not serve, it is the repair.
             if node.member().is_some_and(MemberHealth::serves) {
                 keeps_trust(node, fallback)?;
@@ -56,13 +56,14 @@ impl HostTask for ActivatePrevious {
             return Ok(Decision::one(Change::RollBack, "roll back the last change, which is not confirmed yet"));
         }
         let Some(previous) = previous(node) else { return Ok(Decision::Nothing) };
-        if !facts.generations.contains_key(previous) {
+        if !facts.config.generations.contains_key(previous) {
             let (problem, hint) =
                 ("its files from before the last change are gone", "take the change back in the inventory, and deploy");
             return Err(TaskError::problem(ExitStatus::Failed, problem, hint));
         }
         keeps_trust(node, previous)?;
-        let peer_urls = facts.previous_environment.as_deref().and_then(|text| value_of(text, "ETCD_LISTEN_PEER_URLS"));
+        let peer_urls =
+            facts.config.previous_environment.as_deref().and_then(|text| value_of(text, "ETCD_LISTEN_PEER_URLS"));
         if peer_urls.is_some_and(|urls| urls.starts_with("http:")) && has_tls_for_peers(node) {
             let problem =
                 "before the last change it served peers without TLS, and the other members call it with TLS now";
@@ -70,7 +71,7 @@ impl HostTask for ActivatePrevious {
             return Err(TaskError::refused(problem, hint));
         }
         let Some(then) = facts.version_of(previous) else { return Ok(Decision::Nothing) };
-        let release = facts.generations.get(previous).and_then(|generation| generation.release());
+        let release = facts.config.generations.get(previous).and_then(|generation| generation.release());
         if !release.and_then(|name| facts.releases.get(name)).is_some_and(|release| release.whole) {
             let problem = format!("its previous release {then} is no longer on the host");
             let hint = format!("set `etcd.version: {then}` and deploy");
@@ -124,7 +125,7 @@ impl HostTask for ActivatePrevious {
             let text = record.map(|record| record.script(&node.layout())).unwrap_or_default();
             return context.run(Script::new("store the spec", &text)).await;
         }
-        if node.facts.fallback.is_some() && node.facts.unconfirmed().is_some() {
+        if node.facts.config.fallback.is_some() && node.facts.unconfirmed().is_some() {
             return roll_back(context, node.host).await;
         }
         let Some(previous) = previous(node) else { return Ok(()) };
@@ -136,7 +137,7 @@ impl HostTask for ActivatePrevious {
 
 /// Refuses a generation with other CAs or revocations, or with certificates of a CA that is being dropped.
 fn keeps_trust(node: &HostNode<'_>, target: &str) -> Result<(), TaskError> {
-    let both = node.facts.generation().zip(node.facts.generations.get(target)).filter(|_| target != FOUND);
+    let both = node.facts.generation().zip(node.facts.config.generations.get(target)).filter(|_| target != FOUND);
     let is_finishing = node.cluster.local.rotation.is_some_and(pki::Stage::is_finishing);
     if !is_finishing && both.is_none_or(|(active, target)| active.trusts_like(target)) {
         return Ok(());
@@ -156,5 +157,5 @@ fn has_tls_for_peers(node: &HostNode<'_>) -> bool {
 
 /// The generation to return to.
 fn previous<'a>(node: &HostNode<'a>) -> Option<&'a String> {
-    node.facts.previous.as_ref().filter(|previous| node.facts.active.as_ref() != Some(previous))
+    node.facts.config.previous.as_ref().filter(|previous| node.facts.config.active.as_ref() != Some(previous))
 }

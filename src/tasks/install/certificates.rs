@@ -79,7 +79,7 @@ pub(crate) fn same_trust(host: &Host, facts: &HostFacts, ca_pem: &str, pki: &Loc
         return Ok(());
     }
     same_ca(host, facts, ca_pem, pki)?;
-    if facts.data.is_some() && !facts.revoked.is_subset(&pki.revoked) {
+    if facts.data.is_some() && !facts.tls.revoked.is_subset(&pki.revoked) {
         let problem = format!("the member on `{}` refuses certificates that the PKI folder has not revoked", host.name);
         let hint = format!(
             "use the PKI folder in which they were revoked, or copy `{}` from the host into this one",
@@ -129,8 +129,8 @@ fn same_ca(host: &Host, facts: &HostFacts, ca_pem: &str, pki: &LocalPki) -> Resu
         return Ok(());
     }
     // A file from elsewhere may have the same CA in another form, or with its successor.
-    let source = facts.sources_of_certificates.get("ca.pem");
-    let active = facts.certificates.get("ca").filter(|_| host.adopted.is_some() || source.is_some());
+    let source = facts.tls.sources.get("ca.pem");
+    let active = facts.tls.certificates.get("ca").filter(|_| host.adopted.is_some() || source.is_some());
     if active.is_some_and(|active| pki::overlap(active, source.map_or(ca_pem, |source| &source.certificates))) {
         return Ok(());
     }

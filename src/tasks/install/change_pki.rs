@@ -79,7 +79,7 @@ fn require_trusted(stage: Stage, rotation: &Rotation, cluster: &Cluster<'_>) -> 
     let is_new = |certificate: &str| pki::is_issued_by(certificate, &rotation.new);
     if stage == Stage::Abort
         && let Some((host, _)) =
-            cluster.observed().find(|(_, facts)| facts.certificates.get("peer").is_some_and(|own| is_new(own)))
+            cluster.observed().find(|(_, facts)| facts.tls.certificates.get("peer").is_some_and(|own| is_new(own)))
     {
         let problem = format!("the member on `{}` has a certificate of the new CA already", host.name);
         return Err(TaskError::refused(problem, "go on with `etcd-ha certs rotate-ca --finish`"));

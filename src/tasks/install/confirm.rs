@@ -18,7 +18,7 @@ impl HostTask for Confirm {
         let facts = node.facts;
         Ok(if facts.kept().is_some() && (self.always || facts.runs_active()) {
             Decision::one(Change::Confirm, "confirm the change: stop the rollback timer")
-        } else if facts.rolled_back.is_some() && facts.unit.ready() {
+        } else if facts.config.rolled_back.is_some() && facts.unit.ready() {
             // The run has already reported the rollback.
             Decision::one(Change::Confirm, "forget the change that the host rolled back by itself")
         } else {

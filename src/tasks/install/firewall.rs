@@ -88,6 +88,7 @@ fn needed(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> Rules {
                 .facts()
                 .required()
                 .ok()?
+                .network
                 .sources
                 .get(&host.peer_address().parse().ok()?)
                 .map(IpAddr::to_string)
@@ -168,7 +169,7 @@ impl Firewall {
             Some(_) => {
                 // A host that was not observed may connect from any of the addresses. So may the hosts that `restore --undo` brings back.
                 let knows_all = is_managed(cluster)
-                    && (facts.left_out.is_empty() || !facts.restore_data)
+                    && (facts.restores.left_out.is_empty() || !facts.restores.has_data)
                     && staying(cluster).all(|host| cluster.node(host).is_observed())
                     && cluster
                         .members

@@ -24,7 +24,7 @@ pub(super) fn environment(node: &HostNode<'_>) -> Option<String> {
         (Installation::Foreign { runs: true }, Some(variables)) => {
             Some(found_environment(node.host, variables, &node.cluster.inventory.cluster))
         }
-        (Installation::Foreign { .. }, _) => node.facts.environment.clone(),
+        (Installation::Foreign { .. }, _) => node.facts.config.environment.clone(),
         _ => None,
     }
 }
@@ -33,20 +33,21 @@ pub(super) fn environment(node: &HostNode<'_>) -> Option<String> {
 pub(super) fn script(node: &HostNode<'_>) -> Result<String, TaskError> {
     let (host, facts, desired) = (node.host, node.facts, node.desired()?);
     let runs = member_version(&host.name, node.cluster.members.as_deref(), Some(facts));
-    let process = facts.started.as_ref();
+    let process = facts.service.started.as_ref();
     let version = runs.map(|runs| runs.version).or_else(|| process?.version.clone());
     // A package upgrade may have replaced the file of a process.
     let program =
         process.and_then(|it| if it.pid == 0 { it.program.clone() } else { Some(format!("/proc/{}/exe", it.pid)) });
     // What an earlier run has read from the process is more exact than what the unit says.
-    let is_kept = facts.active.as_deref() == Some(FOUND) && process.is_none_or(|process| process.pid == 0);
+    let is_kept = facts.config.active.as_deref() == Some(FOUND) && process.is_none_or(|process| process.pid == 0);
     // Root reads any data.
     let (user, group) = process.map(|process| process.owner).unwrap_or_default();
     let owner = (user != 0).then(|| {
         let owner = format!("{user}:{group}");
         format!("{MARK}\n[Service]\n{}{}", give_data(host, &owner), give_logs(host, &owner))
     });
-    let packages = facts.packages.iter().filter(|package| package.is_deb).map(|package| format!("{} ", package.name));
+    let packages =
+        facts.programs.packages.iter().filter(|package| package.is_deb).map(|package| format!("{} ", package.name));
     Ok(with_parameters(
         &[
             ("ACCOUNT", &USER),
@@ -76,13 +77,13 @@ impl HostTask for KeepFound {
         let is_due = match node.facts.installation() {
             // A process that is ending cannot be read.
             Installation::Foreign { runs: true } if !node.facts.unit.is_stopping() => true,
-            other => other.is_foreign() && node.facts.active.as_deref() != Some(FOUND),
+            other => other.is_foreign() && node.facts.config.active.as_deref() != Some(FOUND),
         };
         Ok(if is_due { Decision::one(Change::Stage, SUMMARY) } else { Decision::Nothing })
     }
 
     fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        if node.facts.active.as_deref() == Some(FOUND) { Ok(Decision::Nothing) } else { self.check(node) }
+        if node.facts.config.active.as_deref() == Some(FOUND) { Ok(Decision::Nothing) } else { self.check(node) }
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {

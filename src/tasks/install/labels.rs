@@ -22,8 +22,8 @@ fn desired(host: &Host, with_data: bool) -> Vec<(String, &'static str)> {
 pub(super) fn changes(host: &Host, facts: &HostFacts, with_data: bool) -> Vec<Summary> {
     let is_wrong = |(path, kind): &(String, &str)| {
         let is_replaced = |own: &String| own != kind && GENERIC.split(' ').any(|generic| generic == own);
-        let lacks_rule = facts.default_labels.get(path).is_some_and(is_replaced);
-        facts.labels.get(path).is_some_and(|own| is_replaced(own) || (own == kind && lacks_rule))
+        let lacks_rule = facts.selinux.default_labels.get(path).is_some_and(is_replaced);
+        facts.selinux.labels.get(path).is_some_and(|own| is_replaced(own) || (own == kind && lacks_rule))
     };
     desired(host, with_data)
         .into_iter()
@@ -41,6 +41,7 @@ pub(super) fn script(host: &Host, with_data: bool) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::facts::Selinux;
     use crate::inventory::Inventory;
     use common::testing::{SHELLS, run_in, shells};
 
@@ -105,7 +106,10 @@ mod tests {
         let inventory = Inventory::parse("a.yaml".as_ref(), "cluster: a\nhosts: [192.0.2.1]\n").unwrap();
         let of = |kind: &str| [("/opt/etcd/releases".into(), kind.into())].into();
         for (own, default, count) in [("bin_t", "usr_t", 1), ("bin_t", "bin_t", 0), ("etcd_exec_t", "usr_t", 0)] {
-            let facts = HostFacts { labels: of(own), default_labels: of(default), ..HostFacts::default() };
+            let facts = HostFacts {
+                selinux: Selinux { labels: of(own), default_labels: of(default), ..Selinux::default() },
+                ..HostFacts::default()
+            };
             assert_eq!(changes(&inventory.hosts[0], &facts, true).len(), count, "{own} {default}");
         }
     }
@@ -121,7 +125,10 @@ mod tests {
             ("/var/lib/etcd", "unlabeled_t", true, 1),
             ("/var/lib/etcd", "unlabeled_t", false, 0),
         ] {
-            let facts = HostFacts { labels: [(path.into(), kind.into())].into(), ..HostFacts::default() };
+            let facts = HostFacts {
+                selinux: Selinux { labels: [(path.into(), kind.into())].into(), ..Selinux::default() },
+                ..HostFacts::default()
+            };
             assert_eq!(changes(&inventory.hosts[0], &facts, with_data).len(), count, "{path} {kind}");
         }
     }

@@ -50,7 +50,7 @@ impl HostTask for PrepareHost {
             return Err(TaskError::problem(ExitStatus::Usage, problem, WHY_NOT_ROOT));
         }
         let mut changes = Vec::new();
-        if !node.facts.account {
+        if !node.facts.system.has_etcd_user {
             changes.push(Summary::new(format!("create the system user `{USER}`")));
         }
         for folder in folders(node.host, !leaves_data(node)) {
@@ -71,10 +71,10 @@ impl HostTask for PrepareHost {
                 Some(_) => {}
             }
         }
-        if let Some(path) = node.facts.not_owned.as_ref().filter(|_| !leaves_data(node)) {
+        if let Some(path) = node.facts.path_problems.not_owned.as_ref().filter(|_| !leaves_data(node)) {
             changes.push(Summary::new(format!("give `{USER}` its data, of which {path} belongs to another user")));
         }
-        for folder in &node.facts.closed_parents {
+        for folder in &node.facts.path_problems.closed_parents {
             changes.push(Summary::new(format!(
                 "let others pass `{folder}`, but not list it, so that `{USER}` reaches its data"
             )));
@@ -85,8 +85,8 @@ impl HostTask for PrepareHost {
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let open = |folder: &String| format!("enter {}\nchmod o+x .\n", ssh::quote(folder));
-        let text =
-            script(node.host, !leaves_data(node)) + &node.facts.closed_parents.iter().map(open).collect::<String>();
+        let text = script(node.host, !leaves_data(node))
+            + &node.facts.path_problems.closed_parents.iter().map(open).collect::<String>();
         context.run(Script::new("create the user and the folders", &text)).await
     }
 }

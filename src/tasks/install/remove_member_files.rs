@@ -92,7 +92,7 @@ impl HostTask for RemoveMemberFiles {
             warnings.push(format!("the backups that it took stay in `{}`", backup.member_folder));
         }
         let others: Vec<&str> = installed.others.iter().map(String::as_str).collect();
-        let drop_ins = node.facts.unit.drop_ins.replace(node.facts.retired.as_deref().unwrap_or_default(), "");
+        let drop_ins = node.facts.unit.drop_ins.replace(node.facts.retirement.mark.as_deref().unwrap_or_default(), "");
         for stays in [&others[..], &[drop_ins.trim()]].into_iter().filter(|all| all.iter().any(|path| !path.is_empty()))
         {
             let shown: Vec<_> = stays.iter().take(5).map(|path| format!("`{path}`")).collect();

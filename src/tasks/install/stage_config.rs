@@ -44,7 +44,7 @@ impl HostTask for StageConfig {
             let ca = String::from_utf8_lossy(&ca.content);
             same_trust(node.host, node.facts, &ca, node.cluster.local.pki.as_ref().required()?)?;
         }
-        if node.facts.generations.contains_key(&desired.generation_on(node.host, node.facts)) {
+        if node.facts.config.generations.contains_key(&desired.generation_on(node.host, node.facts)) {
             return Ok(Decision::Nothing);
         }
         Ok(Decision::one(Change::Stage, "stage configuration, certificates and unit"))

@@ -32,10 +32,10 @@ fn lost_learner(node: &HostNode<'_>) -> Option<MemberId> {
 
 /// Gives the new host the list of those that restores left out, so that it outlasts the present members. The host itself leaves it.
 async fn pass_on_left_out(node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-    let known: BTreeSet<_> = node.cluster.observed().flat_map(|(_, facts)| &facts.left_out).collect();
+    let known: BTreeSet<_> = node.cluster.observed().flat_map(|(_, facts)| &facts.restores.left_out).collect();
     let list: Vec<_> = known.into_iter().filter(|other| other.address != node.host.address).cloned().collect();
     for (host, facts) in node.cluster.observed() {
-        let own = &facts.left_out;
+        let own = &facts.restores.left_out;
         if *own != list && (host.name == node.host.name || !own.is_empty()) {
             context.fleet.write_left_out(host, &list).await?;
         }

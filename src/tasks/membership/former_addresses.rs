@@ -64,7 +64,7 @@ fn needed(node: &HostNode<'_>) -> Vec<Route> {
     let hosts = || cluster.inventory.hosts.iter();
     let moving: BTreeMap<&str, Moving> =
         cluster.observed().filter_map(|(host, facts)| Some((host.name.as_str(), Moving::of(host, facts)?))).collect();
-    let begun = cluster.observed().any(|(_, facts)| !facts.former_routes.is_empty());
+    let begun = cluster.observed().any(|(_, facts)| !facts.network.former_routes.is_empty());
     let has_quorum = cluster.members.as_deref().is_none_or(ClusterHealth::has_quorum);
     let are_needed = if begun {
         // The member has connections from its former address until it restarts in its turn.
@@ -88,7 +88,7 @@ fn needed(node: &HostNode<'_>) -> Vec<Route> {
 
 /// The former address that the host uses at the moment.
 fn own_address(facts: &HostFacts) -> Option<IpAddr> {
-    facts.former_routes.iter().find(|(to, from)| **from == Some(**to)).map(|(own, _)| *own)
+    facts.network.former_routes.iter().find(|(to, from)| **from == Some(**to)).map(|(own, _)| *own)
 }
 
 /// Replaces the present routes by these. Only connections between members use them.
@@ -126,7 +126,7 @@ fn obstacle(node: &HostNode<'_>, routes: &[Route]) -> Option<String> {
         }
     }
     let routed =
-        |host: &&Host| host.name != node.host.name && node.facts.routed.iter().any(|routed| has(host, *routed));
+        |host: &&Host| host.name != node.host.name && node.facts.network.routed.iter().any(|routed| has(host, *routed));
     let other = hosts().find(routed)?;
     Some(format!("the members know only former addresses, and it reaches `{}` through a router", other.name))
 }
@@ -143,7 +143,7 @@ async fn is_taken(context: &TaskContext<'_>, address: IpAddr) -> bool {
 
 impl HostTask for FormerAddresses {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        let (routes, present) = (needed(node), &node.facts.former_routes);
+        let (routes, present) = (needed(node), &node.facts.network.former_routes);
         let own = Moving::of(node.host, node.facts).map(|moving| moving.former);
         // Routes to members that have moved meanwhile do no harm, unless they lead from the wrong address.
         if routes.is_empty() == present.is_empty()
@@ -166,7 +166,7 @@ impl HostTask for FormerAddresses {
     }
 
     fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        let waits = !node.facts.former_routes.is_empty() && has_member(node.facts);
+        let waits = !node.facts.network.former_routes.is_empty() && has_member(node.facts);
         if waits { readiness(node) } else { Ok(Decision::Nothing) }
     }
 
@@ -178,8 +178,9 @@ impl HostTask for FormerAddresses {
         let routes = needed(node);
         let own = routes.iter().find(|route| route.by.is_none()).map(|route| route.to);
         // If another network has it now, that machine cannot notice the routes.
-        let near = own.filter(|own| node.facts.sources.contains_key(own) && !node.facts.routed.contains(own));
-        if let Some(own) = near.filter(|_| node.facts.former_routes.is_empty())
+        let near =
+            own.filter(|own| node.facts.network.sources.contains_key(own) && !node.facts.network.routed.contains(own));
+        if let Some(own) = near.filter(|_| node.facts.network.former_routes.is_empty())
             && is_taken(context, own).await
         {
             let problem = format!("the members know only former addresses, and another machine has {own} now");

@@ -30,7 +30,7 @@ fn require_reached(cluster: &Cluster<'_>) -> Result<(), TaskError> {
     let Some(host) = cluster.leaving().filter(|host| !cluster.node(host).is_observed()) else {
         return Ok(());
     };
-    if !cluster.observed().flat_map(|(_, facts)| &facts.left_out).any(|other| other.address == host.address) {
+    if !cluster.observed().flat_map(|(_, facts)| &facts.restores.left_out).any(|other| other.address == host.address) {
         return Ok(());
     }
     let problem = format!("`{}` cannot be reached, so it may still serve the data from before a restore", host.name);

@@ -27,7 +27,7 @@ impl MoveMember {
             let url = peer_url(node.host);
             return (!listed.peer_urls.contains(&url)).then_some((listed, url));
         }
-        let url = peer_url_in(node.facts.environment.as_deref()?)?;
+        let url = peer_url_in(node.facts.config.environment.as_deref()?)?;
         let is_gone = former_address(node.facts).is_some_and(|address| node.facts.has_lost_address(address));
         (!has_place_of(&listed.peer_urls, url) && !is_gone).then(|| (listed, url.to_owned()))
     }
@@ -41,7 +41,7 @@ fn unnamed_source(node: &HostNode<'_>) -> Option<String> {
     let address = node.host.peer_address().parse().ok().filter(|_| node.host.tls.is_issued())?;
     let others = node.cluster.inventory.hosts.iter().filter_map(|host| host.peer_address().parse().ok());
     let others = others.filter(|other| *other != address && node.facts.has_address(address));
-    let sources = others.filter_map(|other| node.facts.sources.get(&other));
+    let sources = others.filter_map(|other| node.facts.network.sources.get(&other));
     sources.map(ToString::to_string).find(|source| !names.contains(source))
 }
 

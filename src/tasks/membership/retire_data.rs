@@ -30,9 +30,9 @@ impl HostTask for RetireData {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let unit = &node.facts.unit;
         let leaves = node.cluster.leaving().is_some_and(|leaving| leaving.name == node.host.name);
-        let has_unit =
-            (node.facts.unit_text.is_some() && node.facts.active.is_some()) || node.facts.installation().is_foreign();
-        let lacks_mark = has_unit && node.facts.retired.is_none();
+        let has_unit = (node.facts.service.unit_text.is_some() && node.facts.config.active.is_some())
+            || node.facts.installation().is_foreign();
+        let lacks_mark = has_unit && node.facts.retirement.mark.is_none();
         let text = match node.member_state() {
             MemberState::Removed(id) => {
                 format!(
@@ -46,7 +46,7 @@ impl HostTask for RetireData {
             }
             // Its data is gone, or on a disk that may come back.
             MemberState::New | MemberState::Unknown
-                if leaves && (lacks_mark || unit.enabled == "enabled" || !unit.stopped()) =>
+                if leaves && (lacks_mark || unit.is_enabled() || !unit.stopped()) =>
             {
                 "stop the removed member for good".to_owned()
             }
@@ -81,8 +81,11 @@ impl HostTask for RetireData {
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let wal = node.host.paths.wal.as_deref().unwrap_or_default();
         let text = include_str!("retire_data.sh");
-        let rest_of =
-            if node.has_rest() && node.facts.without_wal { HostLayout::of(node.host).wal } else { String::new() };
+        let rest_of = if node.has_rest() && node.facts.data_files.lacks_wal() {
+            HostLayout::of(node.host).wal
+        } else {
+            String::new()
+        };
         let members = node.cluster.members.iter().filter(|_| node.cluster.leaving().is_some());
         let staying: Vec<OtherHost> = members.flat_map(|members| members.list()).filter_map(host_of).collect();
         let own: [(&str, &dyn Display); 5] = [

@@ -20,7 +20,7 @@ impl ForgetLeftOut {
     fn lists<'a>(&self, cluster: &Cluster<'a>) -> Vec<(&'a Host, Vec<OtherHost>)> {
         let leaving = cluster.leaving().filter(|host| self.gone || cluster.node(host).is_observed());
         let list = |(host, facts): (&'a Host, &HostFacts)| {
-            let (address, old) = (&leaving?.address, &facts.left_out);
+            let (address, old) = (&leaving?.address, &facts.restores.left_out);
             let new: Vec<OtherHost> = old.iter().filter(|other| other.address != *address).cloned().collect();
             (new != *old).then_some((host, new))
         };

@@ -41,7 +41,7 @@ fn list<'a>(cluster: &Cluster<'a>) -> Result<(Vec<OtherHost>, Vec<&'a Host>), Ta
     let list = outside(cluster.inventory, earlier.into_iter().chain(request(cluster)?.left_out.clone()));
     // An undo leaves hosts alone that the restore did not reach.
     let restores = request(cluster)?.action == Action::Restore;
-    let differs = |facts: &HostFacts| (restores || facts.restore.is_some()) && facts.left_out != list;
+    let differs = |facts: &HostFacts| (restores || facts.restores.last.is_some()) && facts.restores.left_out != list;
     let hosts = cluster.observed().filter(|(_, facts)| differs(facts)).map(|(host, _)| host).collect();
     Ok((list, hosts))
 }

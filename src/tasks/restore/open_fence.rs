@@ -18,7 +18,7 @@ impl HostTask for OpenFence {
         let fence = fence_address(node.host).url();
         let runs_fenced =
             node.facts.process.iter().flat_map(|process| &process.variables).any(|line| line.ends_with(&fence));
-        if node.restore_stage() >= Some(Stage::Verified) && !node.facts.fenced && !runs_fenced {
+        if node.restore_stage() >= Some(Stage::Verified) && !node.facts.restores.fenced && !runs_fenced {
             return Ok(Decision::Nothing);
         }
         Ok(Decision::one(Change::Stop, "open etcd to clients, once all members have the same data as the backup"))

@@ -37,7 +37,7 @@ impl HostTask for StageData {
         let (restore, host) = (request(node.cluster)?, node.host);
         let (desired, file) = (node.desired()?, restore.file.as_ref().ok_or_else(|| TaskError::unobserved(host))?);
         let record = &restore.record;
-        let abandoned = node.facts.restore.as_ref().filter(|earlier| earlier.stage <= Stage::Staged);
+        let abandoned = node.facts.restores.last.as_ref().filter(|earlier| earlier.stage <= Stage::Staged);
         let mut words = vec![
             record.text(),
             abandoned.map(|earlier| earlier.record.folder()).unwrap_or_default(),

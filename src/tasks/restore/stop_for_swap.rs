@@ -14,7 +14,7 @@ pub struct StopForSwap {}
 
 impl HostTask for StopForSwap {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        let may_run = !node.facts.unit.stopped() || node.facts.unit.enabled == "enabled";
+        let may_run = !node.facts.unit.stopped() || node.facts.unit.is_enabled();
         let due = match (request(node.cluster)?.action, node.restore_stage()) {
             (Action::Undo, Some(Stage::Undoing)) => may_run,
             (Action::Undo, stage) => (Some(Stage::Stopped)..Some(Stage::Undoing)).contains(&stage),

@@ -31,7 +31,7 @@ fn require_safe_version(node: &HostNode<'_>) -> Result<(), TaskError> {
 /// etcd writes a second file before it deletes the first.
 fn require_disk_space(node: &HostNode<'_>, database: &Database) -> Result<(), TaskError> {
     let needed = database.in_use.saturating_add(RESERVE);
-    let Some(space) = node.facts.space.get(&node.host.paths.data).filter(|space| space.free < needed) else {
+    let Some(space) = node.facts.mounts.space.get(&node.host.paths.data).filter(|space| space.free < needed) else {
         return Ok(());
     };
     let (free, needed) = (human_bytes(space.free), human_bytes(needed));

@@ -46,7 +46,7 @@ pub struct Reboot {
 
 /// The units of other clusters that run on the host.
 fn running<'a>(node: &HostNode<'a>) -> impl Iterator<Item = &'a str> {
-    node.facts.neighbours.iter().filter(|(_, runs)| **runs).map(|(unit, _)| unit.as_str())
+    node.facts.neighbours.units.iter().filter(|(_, runs)| **runs).map(|(unit, _)| unit.as_str())
 }
 
 /// The unit for which the probe objects, and why.
@@ -58,7 +58,7 @@ fn objection<'a>(node: &HostNode<'a>) -> Option<(&'a str, Objection)> {
 /// A member of another cluster that runs on the host, and the name of a host where another one is down. That cluster may need both.
 fn needed<'a>(node: &'a HostNode<'_>) -> Option<(&'a str, &'a str)> {
     running(node).find_map(|unit| {
-        let down = node.cluster.observed().find(|(_, facts)| facts.neighbours.get(unit) == Some(&false));
+        let down = node.cluster.observed().find(|(_, facts)| facts.neighbours.units.get(unit) == Some(&false));
         down.map(|(host, _)| (unit, host.name.as_str()))
     })
 }
@@ -135,7 +135,7 @@ impl HostTask for Reboot {
             Err(error) if !error.is_connection_lost() => return Err(error),
             _ => {}
         }
-        if context.fleet.wait_for_boot(node.host, &node.facts.boot_id, LIMIT).await? {
+        if context.fleet.wait_for_boot(node.host, &node.facts.system.boot_id, LIMIT).await? {
             return Ok(());
         }
         let problem = format!("the host did not come back within {} min after its reboot", LIMIT.as_secs() / 60);

@@ -30,11 +30,11 @@ pub struct Restart {
 pub(crate) fn outdated(node: &HostNode<'_>) -> Option<&'static str> {
     let facts = node.facts;
     let process = facts.process.as_ref()?;
-    let options = options_in(facts.environment.as_deref().unwrap_or_default());
+    let options = options_in(facts.config.environment.as_deref().unwrap_or_default());
     // Drop-ins of the unit may add options.
     let altered = || runs_with_others(&process.variables, &options, !facts.unit.drop_ins.is_empty());
     match facts.running_generation().filter(|_| facts.installation() != Installation::TakingOver) {
-        _ if facts.installation() == (Installation::Foreign { runs: true }) => None,
+        _ if facts.installation().runs_foreign() => None,
         None => Some("its process was not started by etcd-ha's unit"),
         Some(_) if !facts.runs_active() && altered() => Some("the configuration was changed"),
         Some(_) if !facts.runs_active() => Some("the binary, unit or CA was changed"),
@@ -48,7 +48,7 @@ pub(crate) fn outdated(node: &HostNode<'_>) -> Option<&'static str> {
 /// An option of etcd that the process has got, although neither its files nor a drop-in set it.
 fn inherited(node: &HostNode<'_>) -> Option<String> {
     let (facts, process) = (node.facts, node.facts.process.as_ref()?);
-    let own = options_in(facts.environment.as_deref().unwrap_or_default());
+    let own = options_in(facts.config.environment.as_deref().unwrap_or_default());
     if facts.installation().is_foreign()
         || !facts.unit.drop_ins.is_empty()
         || !facts.runs_active()

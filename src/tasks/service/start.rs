@@ -48,11 +48,11 @@ impl HostTask for Start {
         }
         let mut changes = Vec::new();
         let has_unit = if node.facts.installation().is_foreign() {
-            node.facts.active.is_some() && !self.new
+            node.facts.config.active.is_some() && !self.new
         } else {
-            node.facts.unit_text.is_some()
+            node.facts.service.unit_text.is_some()
         };
-        if unit.enabled != "enabled" && has_unit {
+        if !unit.is_enabled() && has_unit {
             changes.push(Summary::new(format!("enable {}, so that a reboot starts it", node.layout().unit)));
         }
         if later {
@@ -69,9 +69,9 @@ impl HostTask for Start {
 
     fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         // A host that got no files while the member list was unknown starts in its turn.
-        let was_skipped = node.is_to_be_added() || (node.facts.active.is_none() && node.facts.unit.is_down());
+        let was_skipped = node.is_to_be_added() || (node.facts.config.active.is_none() && node.facts.unit.is_down());
         // A member that was ready before is no longer new.
-        if self.new && (was_skipped || (self.leaves_to_turn(node) && node.facts.join.is_none())) {
+        if self.new && (was_skipped || (self.leaves_to_turn(node) && node.facts.config.join.is_none())) {
             return Ok(Decision::Nothing);
         }
         readiness(node)
@@ -126,7 +126,7 @@ pub(crate) fn fit(node: &HostNode<'_>) -> Result<(), TaskError> {
         ));
     }
     if !node.facts.installation().has_other_unit()
-        && (node.facts.unit_text.is_none() || node.facts.environment.is_none())
+        && (node.facts.service.unit_text.is_none() || node.facts.config.environment.is_none())
     {
         return Err(TaskError::problem(ExitStatus::Failed, "no member is set up on it", "`etcd-ha deploy` sets it up"));
     }

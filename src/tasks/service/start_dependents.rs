@@ -23,7 +23,7 @@ pub(crate) fn dependents_warning(facts: &HostFacts) -> Option<String> {
 
 /// The warnings for a member that stops for good.
 pub(crate) fn left_stopped(facts: &HostFacts) -> Vec<String> {
-    let units = facts.unit.dependents.union(&facts.stopped_dependents);
+    let units = facts.unit.dependents.union(&facts.service.stopped_dependents);
     units.map(|unit| stays_stopped(unit)).collect()
 }
 
@@ -34,10 +34,10 @@ pub(crate) fn stays_stopped(unit: &str) -> String {
 impl HostTask for StartDependents {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let facts = node.facts;
-        if facts.stopped_dependents.is_empty() || !facts.unit.ready() || facts.fenced {
+        if facts.service.stopped_dependents.is_empty() || !facts.unit.ready() || facts.restores.fenced {
             return Ok(Decision::Nothing);
         }
-        let units = Vec::from_iter(facts.stopped_dependents.iter().cloned()).join(", ");
+        let units = Vec::from_iter(facts.service.stopped_dependents.iter().cloned()).join(", ");
         Ok(Decision::one(Change::StartDependents, format!("start {units} again")))
     }
 

@@ -33,7 +33,11 @@ pub(super) fn crashed(node: &HostNode<'_>) -> Result<(), TaskError> {
 /// The error for a member that keeps crashing.
 fn unsteady(node: &HostNode<'_>) -> TaskError {
     let state = node.facts.unit.describe();
-    TaskError::Crashed { state, last_message: exit_reason(node.facts.journal.lines()), unit: node.layout().unit }
+    TaskError::Crashed {
+        state,
+        last_message: exit_reason(node.facts.service.journal.lines()),
+        unit: node.layout().unit,
+    }
 }
 
 /// Whether the member has exited because another one takes it for removed. It will do so at every start.

@@ -3,6 +3,8 @@
 use super::scene::{CLUSTER, Scene, stop};
 use super::{Case, case, changes, fails, nothing};
 use crate::cluster::adopted::recognized;
+use crate::host::facts::{ConfigFolder, PathProblems};
+use crate::host::facts::{Service, UnitOwner};
 use crate::host::{FOUND, HostFacts, Installation, Started};
 use crate::inventory::Adopted;
 use std::sync::Arc;
@@ -18,11 +20,16 @@ pub(crate) fn found(flags: &str) -> Scene {
             ..Started::default()
         };
         let facts = HostFacts {
-            unit_text: Some("[Service]\n".to_owned()),
-            started: Some(started),
-            not_owned: Some("/var/lib/etcd/member".to_owned()),
-            environment: None,
-            active: None,
+            service: Service {
+                unit_text: Some("[Service]\n".to_owned()),
+                started: Some(started),
+                ..scene.facts[&host.name].service.clone()
+            },
+            path_problems: PathProblems {
+                not_owned: Some("/var/lib/etcd/member".to_owned()),
+                ..scene.facts[&host.name].path_problems.clone()
+            },
+            config: ConfigFolder { environment: None, active: None, ..scene.facts[&host.name].config.clone() },
             ..HostFacts::clone(&scene.facts[&host.name])
         };
         scene.facts.insert(host.name.clone(), Arc::new(recognized(host, "prod", facts)));
@@ -32,15 +39,16 @@ pub(crate) fn found(flags: &str) -> Scene {
 
 pub(super) fn cases() -> Vec<Case> {
     let running = || found("--name=a");
-    let kept = || running().facts(|facts| facts.active = Some(FOUND.to_owned()));
-    let ready_to_move =
-        kept().facts(stop).facts(|facts| (facts.unit.enabled, facts.not_owned) = ("disabled".into(), None));
+    let kept = || running().facts(|facts| facts.config.active = Some(FOUND.to_owned()));
+    let ready_to_move = kept()
+        .facts(stop)
+        .facts(|facts| (facts.unit.enabled, facts.path_problems.not_owned) = ("disabled".into(), None));
     let keep = || changes(["take the member over, and keep its unit and program for a rollback"]);
     let halt = || changes(["stop etcd: clients cannot read or write from here on"]);
     let plain_before = Scene::deployed().facts(|facts| {
-        facts.previous_environment = Some("ETCD_LISTEN_PEER_URLS=http://10.19.0.55:2380\n".to_owned());
-        facts.previous = Some("0-0".to_owned());
-        facts.generations.insert("0-0".to_owned(), facts.generation().unwrap().clone());
+        facts.config.previous_environment = Some("ETCD_LISTEN_PEER_URLS=http://10.19.0.55:2380\n".to_owned());
+        facts.config.previous = Some("0-0".to_owned());
+        facts.config.generations.insert("0-0".to_owned(), facts.generation().unwrap().clone());
     });
     vec![
         case("keep_found", "it runs as found", running(), keep()),
@@ -61,7 +69,7 @@ pub(super) fn cases() -> Vec<Case> {
         case(
             "prepare_host",
             "our user could not reach it",
-            running().facts(|facts| facts.closed_parents = ["/srv".to_owned()].into()),
+            running().facts(|facts| facts.path_problems.closed_parents = ["/srv".to_owned()].into()),
             changes(["let others pass `/srv`, but not list it, so that `etcd` reaches its data"]),
         ),
         case("restart", "it runs as found", running().rolling(), nothing()),
@@ -85,7 +93,12 @@ fn only_data_of_the_adopted_cluster_is_recognized() {
     let other = recognized(
         host,
         "prod",
-        HostFacts { has_foreign_unit: false, process: None, environment: None, ..HostFacts::clone(facts) },
+        HostFacts {
+            service: Service { unit_owner: UnitOwner::Ours, ..facts.service.clone() },
+            process: None,
+            config: ConfigFolder { environment: None, ..facts.config.clone() },
+            ..HostFacts::clone(facts)
+        },
     );
-    assert!(!other.installation().awaits_takeover() && other.started.is_none());
+    assert!(!other.installation().awaits_takeover() && other.service.started.is_none());
 }

@@ -239,7 +239,7 @@ fn unanswered() -> Vec<Case> {
     // Its first start is not complete, and its WAL has no entry from a leader.
     let bootstrap = |facts: &mut HostFacts| {
         stop(facts);
-        facts.join = Some(String::new());
+        facts.config.join = Some(String::new());
         let head = (1..).find(|length| read_wal_head(&WAL[..*length]).is_some()).unwrap();
         facts.data = Some(DataDir { wal: WAL[..head].to_vec(), ..DataDir::default() });
     };

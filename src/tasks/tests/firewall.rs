@@ -169,7 +169,7 @@ pub(super) fn cases() -> Vec<Case> {
             "firewall",
             "a port from before a rollback",
             with_ufw(&[56, 57]).facts(|facts| {
-                facts.environment =
+                facts.config.environment =
                     Some("ETCD_LISTEN_METRICS_URLS=http://127.0.0.1:9,http://[::1]:8,http://0.0.0.0:2381\n".to_owned())
             }),
             changes(["ufw on `node01`: open port 2381 for all"]),
@@ -191,12 +191,12 @@ pub(super) fn cases() -> Vec<Case> {
             CLOSE,
             "a restore can be undone",
             with_ufw(&[56, 57, 99]).facts(|facts| {
-                facts.left_out.push(crate::host::OtherHost {
+                facts.restores.left_out.push(crate::host::OtherHost {
                     name: "old".to_owned(),
                     address: "10.19.0.99".to_owned(),
                     port: 2379,
                 });
-                facts.restore_data = true;
+                facts.restores.has_data = true;
             }),
             nothing(),
         ),

@@ -46,7 +46,7 @@ fn neighbours(own: bool, other: bool) -> Scene {
     let mut scene = probed(0);
     for (host, runs) in [("node01", own), ("node02", other)] {
         let facts = Arc::make_mut(scene.facts.get_mut(host).unwrap());
-        facts.neighbours.insert("etcd-events.service".to_owned(), runs);
+        facts.neighbours.units.insert("etcd-events.service".to_owned(), runs);
     }
     scene
 }

@@ -5,6 +5,7 @@ use super::{Case, case, changes, fails, not_yet, nothing};
 use crate::cluster::testing::State::{self, *};
 use crate::cluster::testing::{listing, probes};
 use crate::desired::{Founding, Membership};
+use crate::host::facts::FileHealth;
 use crate::host::{DataDir, HostFacts};
 use etcd::client::Listed;
 use etcd::identity::{ClusterId, MemberId};
@@ -71,7 +72,7 @@ fn all_moved() -> Scene {
         let new = Ipv4Addr::from(u32::from(former) + 50);
         host.address = new.to_string();
         let facts = Arc::make_mut(scene.facts.get_mut(&host.name).unwrap());
-        facts.sources.insert(former.into(), new.into());
+        facts.network.sources.insert(former.into(), new.into());
     }
     scene
 }
@@ -79,13 +80,15 @@ fn all_moved() -> Scene {
 /// The same with the routes to former addresses on `node01`: each address, and its own one for connections to it.
 fn with_routes(scene: Scene, routes: &[(&str, Option<&str>)]) -> Scene {
     let address = |text: &str| text.parse().unwrap();
-    scene.facts(|facts| facts.former_routes.extend(routes.iter().map(|(to, from)| (address(to), from.map(address)))))
+    scene.facts(|facts| {
+        facts.network.former_routes.extend(routes.iter().map(|(to, from)| (address(to), from.map(address))))
+    })
 }
 
 fn without_data(facts: &mut HostFacts) {
     crash(facts);
     (facts.data, facts.process) = (None, None);
-    facts.journal.clear();
+    facts.service.journal.clear();
 }
 
 fn lost() -> Scene {
@@ -96,7 +99,8 @@ fn lost() -> Scene {
 fn damaged() -> Scene {
     Scene::deployed().members(&[Down, Leads, Follows]).facts(|facts| {
         crash(facts);
-        facts.journal = r#"{"level":"fatal","msg":"failed to open WAL","error":"walpb: crc mismatch"}"#.to_owned();
+        facts.service.journal =
+            r#"{"level":"fatal","msg":"failed to open WAL","error":"walpb: crc mismatch"}"#.to_owned();
     })
 }
 
@@ -134,7 +138,7 @@ pub(super) fn cases() -> Vec<Case> {
                 let membership = Some(Ok(Membership::Standing(founding.cluster_id())));
                 let join = Membership::Founding(founding).join_file(&inventory);
                 let scene = Scene { membership, ..Scene::deployed() }.facts(without_data);
-                let scene = scene.facts(|facts| facts.join = Some(join)).rolling();
+                let scene = scene.facts(|facts| facts.config.join = Some(join)).rolling();
                 listed(scene, &[Down, Leads, Follows], |list| {
                     list[0] = Listed { id: MemberId(0xb1), client_urls: Vec::new(), learner: true, ..list[0].clone() };
                 })
@@ -160,7 +164,7 @@ pub(super) fn cases() -> Vec<Case> {
             "it connects from a third address",
             {
                 let (other, third) = ("10.19.0.56".parse().unwrap(), "10.19.0.77".parse().unwrap());
-                moved(Scene::deployed().rolling()).facts(|facts| _ = facts.sources.insert(other, third))
+                moved(Scene::deployed().rolling()).facts(|facts| _ = facts.network.sources.insert(other, third))
             },
             fails("the host connects to the others from 10.19.0.77, which its new certificate would not name"),
         ),
@@ -180,7 +184,7 @@ pub(super) fn cases() -> Vec<Case> {
         case(
             "former_addresses",
             "the hosts are in different networks",
-            all_moved().facts(|facts| _ = facts.routed.insert("10.19.0.106".parse().unwrap())),
+            all_moved().facts(|facts| _ = facts.network.routed.insert("10.19.0.106".parse().unwrap())),
             fails("the members know only former addresses, and it reaches `node02` through a router"),
         ),
         case(
@@ -205,7 +209,7 @@ pub(super) fn cases() -> Vec<Case> {
             {
                 let environment = "ETCD_INITIAL_ADVERTISE_PEER_URLS=https://10.19.0.105:2380\n";
                 let scene = with_routes(all_moved(), &OF_NODE01).rolling();
-                scene.facts(|facts| facts.environment = Some(environment.to_owned()))
+                scene.facts(|facts| facts.config.environment = Some(environment.to_owned()))
             },
             changes(["connect to members at their former addresses until all know the new ones"]),
         ),
@@ -250,7 +254,7 @@ pub(super) fn cases() -> Vec<Case> {
             "it has a log, but no database",
             Scene::deployed()
                 .facts(crash)
-                .facts(|facts| facts.without_database = true)
+                .facts(|facts| facts.data_files.database = FileHealth::Missing)
                 .members(&[Down, Leads, Follows])
                 .rolling(),
             changes(["remove its member from the cluster, which has lost its data"]),
@@ -270,7 +274,7 @@ pub(super) fn cases() -> Vec<Case> {
         case(
             REPLACES,
             "no room beside the old data",
-            damaged().facts(|facts| facts.space.values_mut().for_each(|space| space.free = 200 << 20)),
+            damaged().facts(|facts| facts.mounts.space.values_mut().for_each(|space| space.free = 200 << 20)),
             fails("200.00 MiB are free on /, and a new member needs 256.02 MiB"),
         ),
         case(
@@ -311,7 +315,7 @@ pub(super) fn cases() -> Vec<Case> {
         case(
             "preflight",
             "its host is added again with the rest of the old data",
-            listed(lost().facts(|facts| facts.without_wal = true), &[Down, Leads, Follows], |list| {
+            listed(lost().facts(|facts| facts.data_files.wal = FileHealth::Missing), &[Down, Leads, Follows], |list| {
                 drop(list.remove(0));
             }),
             fails("host `node01`: data dir `/var/lib/etcd` is not empty, but is no etcd data dir"),
@@ -319,9 +323,13 @@ pub(super) fn cases() -> Vec<Case> {
         case(
             "retire_data",
             "the disk with the write-ahead log was lost",
-            listed(lost().facts(|facts| facts.without_wal = true).rolling(), &[Down, Leads, Follows], |list| {
-                drop(list.remove(0));
-            }),
+            listed(
+                lost().facts(|facts| facts.data_files.wal = FileHealth::Missing).rolling(),
+                &[Down, Leads, Follows],
+                |list| {
+                    drop(list.remove(0));
+                },
+            ),
             changes(["move what is left of the old member's data to /var/lib/etcd/member.old-…"]),
         ),
         case(
@@ -400,7 +408,7 @@ pub(super) fn cases() -> Vec<Case> {
 /// A removed member without data, whose unit is stopped and disabled.
 fn disabled(mark: Option<&str>) -> Scene {
     let scene = lost().facts(super::scene::stop).facts(|facts| {
-        (facts.unit.enabled, facts.retired) = ("disabled".into(), mark.map(str::to_owned));
+        (facts.unit.enabled, facts.retirement.mark) = ("disabled".into(), mark.map(str::to_owned));
     });
     Scene { leaving: Some("node01".into()), ..listed(scene, &[Down, Leads, Follows], |list| drop(list.remove(0))) }
 }

@@ -57,28 +57,29 @@ pub(super) fn cases() -> Vec<Case> {
     foreign(
         "the distribution's package, whose etcd is stopped",
         Scene { membership: Some(Err(vec![data_error("node01", DataProblem::NotEtcd)])), ..Scene::fresh() }
-            .facts(|facts| facts.packages = [package.clone()].into()),
+            .facts(|facts| facts.programs.packages = [package.clone()].into()),
         "its package `etcd-server` also manages etcd: an upgrade of it could restart the member, and its removal delete \
          `/var/lib/etcd` or the user `etcd`",
     );
     foreign(
         "no service can be kept from files",
-        Scene::fresh().facts(|facts| facts.hides_nothing = true),
+        Scene::fresh().facts(|facts| facts.system.hides_nothing = true),
         "systemd cannot hide files from a service there, as in unprivileged containers, and would not start etcd",
     );
     foreign(
         "a drop-in for another program",
-        Scene::fresh().facts(|facts| facts.replaces = Some("/etc/systemd/system/etcd.service.d/old.conf".into())),
+        Scene::fresh()
+            .facts(|facts| facts.service.replaces = Some("/etc/systemd/system/etcd.service.d/old.conf".into())),
         "`/etc/systemd/system/etcd.service.d/old.conf` has systemd start another program instead of the member's",
     );
     foreign(
         "programs cannot be run",
-        Scene::fresh().facts(|facts| facts.noexec = ["/".to_owned()].into()),
+        Scene::fresh().facts(|facts| facts.mounts.noexec = ["/".to_owned()].into()),
         "no program can be run from `/opt/etcd`, since / is mounted with `noexec`",
     );
     let elsewhere = "10.19.0.99".parse().unwrap();
     let mut listens = Scene::fresh().facts(|facts| {
-        facts.sources = [(elsewhere, "10.19.0.55".parse().unwrap())].into();
+        facts.network.sources = [(elsewhere, "10.19.0.55".parse().unwrap())].into();
     });
     listens.inventory.hosts[0].listen = vec![elsewhere];
     foreign("an address of another host", listens, "the host does not have the address 10.19.0.99 of its `listen`");
@@ -89,8 +90,8 @@ pub(super) fn cases() -> Vec<Case> {
             ..Scene::fresh()
         }
         .facts(move |facts| {
-            facts.listening = [2379, 2380].into();
-            facts.other_etcd = Some(other.clone());
+            facts.network.listening = [2379, 2380].into();
+            facts.neighbours.process = Some(other.clone());
         })
     };
     foreign(
@@ -112,8 +113,8 @@ pub(super) fn cases() -> Vec<Case> {
         "another etcd that uses the data, for which the member waits",
         Scene::deployed().facts(|facts| {
             starting(facts, None);
-            facts.listening = [2380].into();
-            facts.other_etcd = Some(OtherEtcd { process: 5896, uses_data: true, group: "/".into() });
+            facts.network.listening = [2380].into();
+            facts.neighbours.process = Some(OtherEtcd { process: 5896, uses_data: true, group: "/".into() });
         }),
         "another etcd runs there (process 5896), and uses `/var/lib/etcd`",
     );
@@ -127,25 +128,26 @@ pub(super) fn cases() -> Vec<Case> {
     );
     foreign(
         "someone else's unit",
-        Scene::fresh().facts(|facts| facts.unit_text = Some("[Unit]\n".into())),
+        Scene::fresh().facts(|facts| facts.service.unit_text = Some("[Unit]\n".into())),
         "`/etc/systemd/system/etcd.service` is there and was not written by etcd-ha",
     );
     foreign(
         "a member of ours with another paths.config",
         Scene::deployed().facts(|facts| {
-            let text = facts.unit_text.take().unwrap_or_default();
-            facts.unit_text = Some(text.replace("EnvironmentFile=/etc/etcd/", "EnvironmentFile=/srv/etcd/"));
+            let text = facts.service.unit_text.take().unwrap_or_default();
+            facts.service.unit_text = Some(text.replace("EnvironmentFile=/etc/etcd/", "EnvironmentFile=/srv/etcd/"));
         }),
         "`/etc/systemd/system/etcd.service` belongs to a member with another `paths.config` than `/etc/etcd`",
     );
     foreign(
         "someone else's environment file",
-        Scene::fresh().facts(|facts| facts.environment = Some("ETCD_NAME=other\n".into())),
+        Scene::fresh().facts(|facts| facts.config.environment = Some("ETCD_NAME=other\n".into())),
         "`/etc/etcd/active/etcd.conf` is there and was not written by etcd-ha",
     );
     foreign(
         "a masked unit",
-        Scene::fresh().facts(|facts| facts.odd = vec!["/etc/systemd/system/etcd.service".into()]),
+        Scene::fresh()
+            .facts(|facts| facts.path_problems.non_regular_files = vec!["/etc/systemd/system/etcd.service".into()]),
         "`/etc/systemd/system/etcd.service` is not a file (is the unit masked?)",
     );
     foreign(
@@ -164,7 +166,7 @@ pub(super) fn cases() -> Vec<Case> {
     );
     foreign(
         "taken ports",
-        Scene::fresh().facts(|facts| facts.listening = [2379, 2380].into()),
+        Scene::fresh().facts(|facts| facts.network.listening = [2379, 2380].into()),
         "something else listens on the client port 2379\n    something else listens on the peer port 2380",
     );
     cases

@@ -6,6 +6,7 @@ use crate::cluster::bootstrap::{BootstrapError, DataProblem};
 use crate::cluster::health::ClusterHealth;
 use crate::cluster::testing::State::*;
 use crate::cluster::testing::probes;
+use crate::host::facts::System;
 use crate::host::{HostFacts, Space};
 use crate::tasks::HostTask as _;
 use common::error::ExitStatus;
@@ -29,7 +30,7 @@ pub(super) fn data_error(host: &str, problem: DataProblem) -> BootstrapError {
 
 fn space(facts: &mut HostFacts, path: &str, mib: u64, inodes: u64) {
     let space = Space { free: mib << 20, mount: "/srv".into(), in_memory: false, free_inodes: Some(inodes) };
-    facts.space.insert(path.into(), space);
+    facts.mounts.space.insert(path.into(), space);
 }
 
 /// The desired quota of the members. They run with 2 GiB, and their databases have 25,000 bytes.
@@ -59,7 +60,7 @@ pub(super) fn cases() -> Vec<Case> {
         case(
             "preflight",
             "its member runs, and the unit file is gone",
-            Scene::deployed().facts(|facts| (facts.unit.fragment, facts.unit_text) = (String::new(), None)),
+            Scene::deployed().facts(|facts| (facts.unit.fragment, facts.service.unit_text) = (String::new(), None)),
             nothing(),
         ),
         case(
@@ -68,29 +69,33 @@ pub(super) fn cases() -> Vec<Case> {
             Scene { membership: None, ..Scene::fresh() },
             nothing(),
         ),
-        unfit("no Linux", |facts| facts.kernel = "FreeBSD".into(), "it runs `FreeBSD`; etcd-ha deploys to Linux"),
+        unfit(
+            "no Linux",
+            |facts| facts.system.kernel = "FreeBSD".into(),
+            "it runs `FreeBSD`; etcd-ha deploys to Linux",
+        ),
         unfit(
             "an architecture without releases",
-            |facts| facts.machine = "riscv64".into(),
+            |facts| facts.system.machine = "riscv64".into(),
             "there is no etcd release for its architecture `riscv64`",
         ),
         unfit(
             "no systemd",
-            |facts| facts.booted_by_systemd = false,
+            |facts| facts.system.booted_by_systemd = false,
             "the host was not booted by systemd (/run/systemd/system is not there)",
         ),
-        unfit("an old systemd", |facts| facts.systemd = Some(237), "its systemd 237 is older than 239"),
+        unfit("an old systemd", |facts| facts.system.systemd = Some(237), "its systemd 237 is older than 239"),
         case(
             "preflight",
             "3.4 on arm64",
-            Scene::fresh().wanting_version("3.4.30").facts(|facts| facts.machine = "aarch64".into()),
+            Scene::fresh().wanting_version("3.4.30").facts(|facts| facts.system.machine = "aarch64".into()),
             fails("etcd 3.4 refuses to start on arm64"),
         ),
-        unfit("no privilege", |facts| facts.uid = Some(1000), "the user who logs in is not root"),
-        unfit("nobody knows who it is", |facts| facts.uid = None, "the user who logs in is not root"),
+        unfit("no privilege", |facts| facts.login.uid = Some(1000), "the user who logs in is not root"),
+        unfit("nobody knows who it is", |facts| facts.login.uid = None, "the user who logs in is not root"),
         unfit(
             "commands are missing",
-            |facts| facts.missing = vec!["tar".into(), "gzip".into()],
+            |facts| facts.programs.missing_required = vec!["tar".into(), "gzip".into()],
             "commands are missing: tar, gzip",
         ),
         case(
@@ -100,7 +105,11 @@ pub(super) fn cases() -> Vec<Case> {
             fails("its `mv` cannot replace a link, which every change needs"),
         ),
         case("preflight", "an ss that closes nothing", Scene { probe: Some(66), ..Scene::fresh() }, nothing()),
-        unfit("read-only places", |facts| facts.read_only = vec!["/opt/etcd".into()], "`/opt/etcd` cannot be written"),
+        unfit(
+            "read-only places",
+            |facts| facts.mounts.read_only = vec!["/opt/etcd".into()],
+            "`/opt/etcd` cannot be written",
+        ),
         unfit(
             "no room for the release",
             |facts| space(facts, "/opt/etcd", 149, 1_000_000),
@@ -114,14 +123,14 @@ pub(super) fn cases() -> Vec<Case> {
         unfit("no inodes", |facts| space(facts, "/var/lib/etcd", 9000, 999), "inodes are nearly used up on /srv"),
         unfit(
             "a wrong clock",
-            |facts| facts.clock_skew = Some(-7200.4),
+            |facts| facts.system.clock_skew = Some(-7200.4),
             "its clock is 7200 s behind the controller's; certificates would not be valid there",
         ),
         unfit(
             "several at once",
             |facts| {
-                facts.booted_by_systemd = false;
-                facts.missing = vec!["tar".into()];
+                facts.system.booted_by_systemd = false;
+                facts.programs.missing_required = vec!["tar".into()];
             },
             "the host was not booted by systemd (/run/systemd/system is not there)\n    commands are missing: tar",
         ),
@@ -141,7 +150,10 @@ pub(super) fn cases() -> Vec<Case> {
             "a clone's machine id",
             {
                 let mut scene = Scene::fresh();
-                let clone = HostFacts { boot_id: "another".into(), ..(*scene.facts["node01"]).clone() };
+                let clone = HostFacts {
+                    system: System { boot_id: "another".into(), ..scene.facts["node01"].system.clone() },
+                    ..(*scene.facts["node01"]).clone()
+                };
                 scene.facts.insert("node03".into(), Arc::new(clone));
                 scene
             },
@@ -198,7 +210,7 @@ pub(super) fn cases() -> Vec<Case> {
             "a file system that counts no inodes",
             Scene::fresh().facts(|facts| {
                 let space = Space { free: 60 << 30, mount: "/".into(), in_memory: false, free_inodes: None };
-                facts.space.insert("/var/lib/etcd".into(), space);
+                facts.mounts.space.insert("/var/lib/etcd".into(), space);
             }),
             nothing(),
         ),
@@ -429,29 +441,29 @@ fn warnings() {
         ("all is well", Scene::fresh(), vec![]),
         (
             "a clock ahead",
-            Scene::fresh().facts(|facts| facts.clock_skew = Some(2.56)),
+            Scene::fresh().facts(|facts| facts.system.clock_skew = Some(2.56)),
             vec!["its clock is 2.6 s ahead of the controller's"],
         ),
         (
             "a clock behind",
-            Scene::fresh().facts(|facts| facts.clock_skew = Some(-61.0)),
+            Scene::fresh().facts(|facts| facts.system.clock_skew = Some(-61.0)),
             vec!["its clock is 61.0 s behind the controller's"],
         ),
-        ("a clock that nobody minds", Scene::fresh().facts(|facts| facts.clock_skew = Some(-2.0)), vec![]),
+        ("a clock that nobody minds", Scene::fresh().facts(|facts| facts.system.clock_skew = Some(-2.0)), vec![]),
         (
             "a host that does not know its own name",
-            Scene::fresh().facts(|facts| facts.own_name_unknown = true),
+            Scene::fresh().facts(|facts| facts.login.own_name_unknown = true),
             vec!["sudo does not find the host's own name, and may wait for DNS every time: put it into /etc/hosts"],
         ),
         (
             "data in memory",
             Scene::fresh().facts(|facts| {
                 space(facts, "/var/lib/etcd", 9000, 1_000_000);
-                facts.space.values_mut().for_each(|space| space.in_memory = true);
+                facts.mounts.space.values_mut().for_each(|space| space.in_memory = true);
             }),
             vec!["`/var/lib/etcd` is in memory (/srv): the member loses its data when the host reboots"],
         ),
-        ("an unknown clock", Scene::fresh().facts(|facts| facts.clock_skew = None), vec![]),
+        ("an unknown clock", Scene::fresh().facts(|facts| facts.system.clock_skew = None), vec![]),
         (
             "a small disk",
             Scene::fresh().facts(small),
@@ -460,20 +472,24 @@ fn warnings() {
         ("a small disk that holds data already", Scene::deployed().facts(small), vec![]),
         (
             "a change that was tried and rolled back",
-            Scene::deployed().facts(|facts| facts.rolled_back = Some("1763953537 0123abcd failed".into())),
+            Scene::deployed().facts(|facts| facts.config.rolled_back = Some("1763953537 0123abcd failed".into())),
             vec![
                 "it rolled back its last change at 2025-11-24 03:05:37 UTC: its member did not become healthy with it",
             ],
         ),
         (
             "a change that was not even tried",
-            Scene::deployed().facts(|facts| facts.rolled_back = Some("1763953537 0123abcd untried".into())),
+            Scene::deployed().facts(|facts| facts.config.rolled_back = Some("1763953537 0123abcd untried".into())),
             vec![
                 "it rolled back its last change at 2025-11-24 03:05:37 UTC: the run that made it ended before the member was \
                  restarted",
             ],
         ),
-        ("a note that somebody cut", Scene::deployed().facts(|facts| facts.rolled_back = Some(String::new())), vec![]),
+        (
+            "a note that somebody cut",
+            Scene::deployed().facts(|facts| facts.config.rolled_back = Some(String::new())),
+            vec![],
+        ),
     ] {
         let cluster = scene.cluster();
         let said = crate::tasks::check::preflight::Preflight::default().warnings(&scene.node(&cluster));
@@ -496,8 +512,9 @@ fn the_cluster_version_is_looked_up_when_it_matters() {
 
 #[test]
 fn protections_that_are_not_available_cause_warnings() {
-    let without_semanage = |scene: Scene| scene.facts(|facts| facts.lacks_semanage = true);
-    let without_ss = Scene::deployed().facts(|facts| (facts.lacks, facts.installer) = (vec!["ss"], Some("dnf".into())));
+    let without_semanage = |scene: Scene| scene.facts(|facts| facts.selinux.lacks_semanage = true);
+    let without_ss = Scene::deployed()
+        .facts(|facts| (facts.programs.missing_optional, facts.programs.installer) = (vec!["ss"], Some("dnf".into())));
     for (scene, want) in [
         (Scene { probe: Some(66), ..Scene::fresh() }, Some("`ss -K` closes no connections there")),
         (without_ss, Some("run `dnf install iproute` on the host")),

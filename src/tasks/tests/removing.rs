@@ -86,7 +86,7 @@ pub(super) fn cases() -> Vec<Case> {
     let not_the_last =
         fails("cannot take a snapshot: no member runs, and no earlier snapshot is known to have all data");
     let foreign =
-        |facts: &mut crate::host::HostFacts| facts.unit_text = Some("[Service]\nExecStart=/bin/etcd\n".into());
+        |facts: &mut crate::host::HostFacts| facts.service.unit_text = Some("[Service]\nExecStart=/bin/etcd\n".into());
     vec![
         case(
             "remove_member_files",

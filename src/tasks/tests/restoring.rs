@@ -37,7 +37,7 @@ fn at(stages: &[Stage]) -> Scene {
     let mut scene = Scene::deployed();
     for (facts, &stage) in scene.facts.values_mut().zip(stages) {
         let facts = Arc::make_mut(facts);
-        (facts.restore, facts.restore_data) = (
+        (facts.restores.last, facts.restores.has_data) = (
             Some(HostRestore {
                 record: record(),
                 stage,
@@ -66,16 +66,16 @@ fn retiring(reached: bool) -> Scene {
     let mut scene = Scene { leaving: Some("node03".into()), ..Scene::deployed() };
     scene.facts.retain(|name, _| reached || *name != "node03");
     let host = OtherHost::of(&scene.inventory.hosts[2]);
-    scene.facts(|facts| facts.left_out = vec![host])
+    scene.facts(|facts| facts.restores.left_out = vec![host])
 }
 
 fn undo_of(cluster_id: u64) -> Scene {
     asking(undo(&[Done]), |restore| restore.record.cluster_id = cluster_id)
-        .facts(|facts| facts.restore.iter_mut().for_each(|restore| restore.record.cluster_id = cluster_id))
+        .facts(|facts| facts.restores.last.iter_mut().for_each(|restore| restore.record.cluster_id = cluster_id))
 }
 
 fn unmounted(facts: &mut HostFacts) {
-    facts.restore.as_mut().unwrap().has_data = false;
+    facts.restores.last.as_mut().unwrap().has_data = false;
 }
 
 fn disabled(facts: &mut HostFacts) {
@@ -93,12 +93,12 @@ pub(super) fn cases() -> Vec<Case> {
     let mut scheduled = Scene { backup_job: Some(BackupJob::default()), ..Scene::deployed() };
     scheduled.inventory.backup.schedule = Some("hourly".into());
     let digest = BackupJob::digest(&BackupJob::default().files(&scheduled.inventory, &scheduled.inventory.hosts[0]));
-    let installed = scheduled.clone().facts(|facts| facts.backup_timer = Some(BackupTimer { digest, ..BackupTimer::default() }));
+    let installed = scheduled.clone().facts(|facts| facts.backups.timer = Some(BackupTimer { digest, ..BackupTimer::default() }));
     let remove = r#"{"schedule_backups": {"remove": true}}"#;
     let mut rewinds = Scene::deployed();
     rewinds.inventory.backup.rewind = true;
     let unit = crate::desired::marks_unit(&crate::host::HostLayout::of(&rewinds.inventory.hosts[0]));
-    let marking = |scene: Scene, runs| scene.facts(|facts| (facts.marks_unit, facts.notes_marks) = (Some(unit.clone()), runs));
+    let marking = |scene: Scene, runs| scene.facts(|facts| (facts.backups.marks_unit, facts.backups.notes_marks) = (Some(unit.clone()), runs));
     vec![
         case("schedule_backups", "no time marks", rewinds.clone(), changes(["note time marks for rewinds"])),
         case("schedule_backups", "their unit runs", marking(rewinds.clone(), true), nothing()),
@@ -112,7 +112,7 @@ pub(super) fn cases() -> Vec<Case> {
         case("schedule_backups", "no schedule", Scene::deployed(), nothing()),
         case("schedule_backups", "no timer", scheduled, changes(["install the backup timer (hourly)"])),
         case("schedule_backups", "it is installed", installed.clone(), nothing()),
-        case("schedule_backups", "its trial failed", installed.clone().facts(|facts| facts.backup_timer.as_mut().unwrap().untried = Some("full".into())),
+        case("schedule_backups", "its trial failed", installed.clone().facts(|facts| facts.backups.timer.as_mut().unwrap().untried = Some("full".into())),
             changes(["try the backup job again"])),
         case("schedule_backups", "authentication was enabled", Scene { probe: Some(0), ..installed.clone() }, changes(["try the backup job again"])),
         case(r#"{"schedule_backups": {"optional": true}}"#, "no credentials", Scene { backup_job: None, ..installed.clone() }, nothing()),
@@ -173,7 +173,7 @@ pub(super) fn cases() -> Vec<Case> {
         case("verify_restore", "the host of that member does not answer", undo(&[Undone]).members(&[Leads, Follows, Down]).unobserved("node03"),
             not_yet("2 of 3 members serve again")),
         case("open_fence", "verified", at(&[Swapped]), opens()),
-        case("open_fence", "interrupted", at(&[Verified]).facts(|facts| facts.fenced = true), opens()),
+        case("open_fence", "interrupted", at(&[Verified]).facts(|facts| facts.restores.fenced = true), opens()),
         case("open_fence", "open", at(&[Verified]), nothing()),
         case("finish_restore", "open", at(&[Verified]), changes(["note that the restore is complete"])),
         case("finish_restore", "complete", at(&[Done]), nothing()),
@@ -221,9 +221,9 @@ fn a_host_may_leave_if_the_others_have_completed_the_restore() {
 pub(super) fn guard_cases() -> Vec<Case> {
     let recovery = |stage| {
         asking(at(&[stage; 3]), |restore| restore.record.recovers = true)
-            .facts_of_all(|facts| facts.restore.iter_mut().for_each(|restore| restore.record.recovers = true))
+            .facts_of_all(|facts| facts.restores.last.iter_mut().for_each(|restore| restore.record.recovers = true))
     };
-    let retired = || Scene::deployed().facts(stop).facts(|facts| facts.retired = Some("/mark".into()));
+    let retired = || Scene::deployed().facts(stop).facts(|facts| facts.retirement.mark = Some("/mark".into()));
     let without = asking(undo(&[Done]), |restore| {
         restore.record.former.left_out.extend(OtherHost::new("gone", "10.19.0.9", 2379))
     });

@@ -26,16 +26,16 @@ fn kept(version: &str) -> Scene {
     let scene = Scene::deployed();
     let before = desired(&scene);
     scene.facts(|facts| {
-        facts.generations.insert("older-1".into(), before);
-        facts.previous = Some("older-1".into());
+        facts.config.generations.insert("older-1".into(), before);
+        facts.config.previous = Some("older-1".into());
         facts.releases.insert(version.into(), Release { archive_sha256: "4".repeat(64), whole: true });
     })
 }
 
 /// The last change is not confirmed.
 fn unconfirmed(facts: &mut HostFacts) {
-    facts.generations.insert("older-1".into(), Generation::default());
-    facts.fallback = Some("older-1".into());
+    facts.config.generations.insert("older-1".into(), Generation::default());
+    facts.config.fallback = Some("older-1".into());
 }
 
 const OUTDATED: &str = "restart etcd: the binary, unit or CA was changed";
@@ -63,7 +63,7 @@ fn start() -> Vec<Case> {
         case(
             "start",
             "there is data, and no unit",
-            stopped().facts(|facts| (facts.unit_text, facts.unit.enabled) = (None, String::new())),
+            stopped().facts(|facts| (facts.service.unit_text, facts.unit.enabled) = (None, String::new())),
             fails("no member is set up on it"),
         ),
         case(
@@ -195,7 +195,7 @@ fn rollback() -> Vec<Case> {
         case(
             "activate_previous",
             "those files are gone",
-            Scene::deployed().facts(|facts| facts.previous = Some("gone".into())),
+            Scene::deployed().facts(|facts| facts.config.previous = Some("gone".into())),
             fails("its files from before the last change are gone"),
         ),
         case("activate_previous", "it had other settings", kept("3.5.16"), return_to("etcd 3.5.16 as now")),
@@ -240,7 +240,7 @@ fn rollback() -> Vec<Case> {
         case(
             "confirm",
             "the host rolled its last change back, and the member is ready",
-            Scene::deployed().facts(|facts| facts.rolled_back = Some("1763953537 0123abcd failed".into())),
+            Scene::deployed().facts(|facts| facts.config.rolled_back = Some("1763953537 0123abcd failed".into())),
             changes(["forget the change that the host rolled back by itself"]),
         ),
     ]
@@ -369,7 +369,8 @@ fn a_crash_says_where_the_whole_story_is() {
     let next = "`ss -ltnp` on that host names it: stop it, or choose other ports";
     assert_eq!(hint, Some(format!("{next}; {story}")));
     // An unknown message has no explanation.
-    let case = Case { scene: Scene::deployed().facts(crash).facts(|facts| facts.journal = "exit\n".into()), ..case };
+    let case =
+        Case { scene: Scene::deployed().facts(crash).facts(|facts| facts.service.journal = "exit\n".into()), ..case };
     assert_eq!(refusal(&case, &case.scene.cluster()).1.as_deref(), Some(story));
 }
 
@@ -383,7 +384,7 @@ fn a_member_that_exits_since_another_takes_it_for_removed() {
         ("it crashes for another reason", crash, r#"{"level":"fatal","msg":"listener failed"}"#, false),
         ("it has joined again", |facts| facts.unit.restarts = 2, removed, false),
     ] {
-        let scene = Scene::deployed().facts(change).facts(|facts| facts.journal = journal.into());
+        let scene = Scene::deployed().facts(change).facts(|facts| facts.service.journal = journal.into());
         assert_eq!(was_turned_away(&scene.facts["node01"]), want, "{what}");
     }
 }

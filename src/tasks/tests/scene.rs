@@ -6,6 +6,7 @@ use crate::cluster::restore::Restore;
 use crate::cluster::testing::{State, cluster, id, inventory};
 use crate::cluster::{Change, Cluster, Disruption, Fact, HostNode, Local, LocalPki, Needs, SnapshotPlace, Turn, after};
 use crate::desired::{BackupJob, Desired, Founding, Membership};
+use crate::host::facts::{Login, Mounts, System};
 use crate::host::{DataDir, FileKind, FileState, HostFacts, InstalledFiles, Process, Release, Space, UnitState};
 use crate::inventory::{Host, Inventory, Paths};
 use etcd::identity::{ClusterId, read_wal_head};
@@ -208,7 +209,7 @@ impl Scene {
     /// The same with `install`, `config`, `data` and `bin` of `node01` elsewhere.
     pub fn below(mut self, [install, config, data, bin]: [String; 4]) -> Self {
         self.inventory.hosts[0].paths = Paths { install, config, data, bin, wal: None, wal_name: "wal".to_owned() };
-        let deployed = self.facts["node01"].account;
+        let deployed = self.facts["node01"].system.has_etcd_user;
         self = self.desiring("3.5.16", pki());
         if deployed {
             let fresh = untouched(&self.inventory.hosts[0], 1);
@@ -306,7 +307,7 @@ pub(crate) fn wal_of(place: usize) -> Vec<u8> {
 /// The user, the folders, the release and the data of a member.
 fn prepare(facts: &mut HostFacts, host: &Host, desired: &Desired) {
     let paths = &host.paths;
-    facts.account = true;
+    facts.system.has_etcd_user = true;
     let shared = [
         paths.install.clone(),
         format!("{}/releases", paths.install),
@@ -319,7 +320,7 @@ fn prepare(facts: &mut HostFacts, host: &Host, desired: &Desired) {
     facts.releases.insert(desired.archive.version.to_string(), release);
     let place = host.name.strip_prefix("node0").and_then(|place| place.parse().ok());
     facts.data = Some(DataDir { wal: place.map_or_else(|| WAL.to_vec(), wal_of), ..DataDir::default() });
-    facts.listening = [host.client_port, host.peer_port].into();
+    facts.network.listening = [host.client_port, host.peer_port].into();
     facts.unit.main_pid = 291;
 }
 
@@ -364,15 +365,6 @@ fn untouched(host: &Host, number: u32) -> HostFacts {
     let Host { paths, .. } = host;
     let space = Space { free: 60 << 30, mount: "/".into(), in_memory: false, free_inodes: Some(16_000_000) };
     HostFacts {
-        kernel: "Linux".into(),
-        machine: "x86_64".into(),
-        machine_id: format!("machine{number}"),
-        boot_id: format!("boot{number}"),
-        clock: Some(1.8e9),
-        clock_skew: Some(0.01),
-        uid: Some(0),
-        booted_by_systemd: true,
-        systemd: Some(252),
         unit: UnitState {
             load: "not-found".into(),
             active: "inactive".into(),
@@ -380,9 +372,24 @@ fn untouched(host: &Host, number: u32) -> HostFacts {
             result: "success".into(),
             ..UnitState::default()
         },
-        space: [&paths.install, &paths.config, &paths.data, &paths.bin]
-            .map(|path| (path.clone(), space.clone()))
-            .into(),
+        system: System {
+            kernel: "Linux".into(),
+            machine: "x86_64".into(),
+            machine_id: format!("machine{number}"),
+            boot_id: format!("boot{number}"),
+            clock: Some(1.8e9),
+            clock_skew: Some(0.01),
+            booted_by_systemd: true,
+            systemd: Some(252),
+            ..System::default()
+        },
+        login: Login { uid: Some(0), ..Login::default() },
+        mounts: Mounts {
+            space: [&paths.install, &paths.config, &paths.data, &paths.bin]
+                .map(|path| (path.clone(), space.clone()))
+                .into(),
+            ..Mounts::default()
+        },
         ..HostFacts::default()
     }
 }
@@ -412,7 +419,7 @@ pub(crate) fn run(facts: &mut HostFacts, generation: Option<&str>) {
         fragment: "/etc/systemd/system/etcd.service".into(),
         ..UnitState::default()
     };
-    let environment = facts.environment.clone().unwrap_or_default();
+    let environment = facts.config.environment.clone().unwrap_or_default();
     let variables = environment.lines().filter(|line| line.starts_with("ETCD_")).map(str::to_owned).collect();
     facts.process = Some(Process { generation: generation.map(str::to_owned), variables });
 }
@@ -424,7 +431,7 @@ pub(crate) fn stop(facts: &mut HostFacts) {
     facts.unit.active = "inactive".into();
     facts.unit.sub = "dead".into();
     facts.process = None;
-    facts.listening.clear();
+    facts.network.listening.clear();
 }
 
 /// The process runs, but has not reported to systemd that it is ready.
@@ -442,7 +449,7 @@ pub(crate) fn crash(facts: &mut HostFacts) {
     facts.unit.result = "exit-code".into();
     facts.unit.exit_status = 1;
     facts.unit.restarts = 3;
-    facts.journal =
+    facts.service.journal =
         "{\"level\":\"fatal\",\"msg\":\"discovery failed\",\"error\":\"listen tcp 10.19.0.55:2380: bind: address already in use\"}\n"
             .into();
 }

@@ -76,7 +76,7 @@ fn compact() -> Vec<Case> {
 
 fn defragment() -> Vec<Case> {
     let (half, text) = (|states| sized(states, 400, 200), "defragment the database: 200.00 MiB of 400.00 MiB are free");
-    let tight = half(HEALTHY).facts(|facts| facts.space.values_mut().for_each(|space| space.free = 300 << 20));
+    let tight = half(HEALTHY).facts(|facts| facts.mounts.space.values_mut().for_each(|space| space.free = 300 << 20));
     let near = || sized(HEALTHY, 90, 45);
     [
         ("little is free", sized(HEALTHY, 400, 350), nothing()),

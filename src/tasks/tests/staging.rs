@@ -6,6 +6,7 @@ use crate::cluster::testing::State::*;
 use crate::cluster::{Change, after};
 use crate::desired::config::{self, value_of};
 use crate::desired::{Desired, Membership};
+use crate::host::facts::ConfigFolder;
 use crate::host::{GENERATION, Generation, HostFacts, Release};
 use crate::tasks::install::activate::Activate;
 use crate::tasks::{Decision, HostTask as _};
@@ -17,12 +18,12 @@ fn staged(scene: Scene) -> Scene {
     let desired = scene.desired();
     let (name, files) =
         (desired.generation_on(host, facts), desired.as_generation(&desired.release_folder(host, facts)));
-    scene.facts(|facts| _ = facts.generations.insert(name, files))
+    scene.facts(|facts| _ = facts.config.generations.insert(name, files))
 }
 
 /// The active generation of `node01`.
 fn active(facts: &mut HostFacts) -> &mut Generation {
-    facts.generations.get_mut(facts.active.as_ref().unwrap()).unwrap()
+    facts.config.generations.get_mut(facts.config.active.as_ref().unwrap()).unwrap()
 }
 
 /// A deployed host that should get certificates of another CA.
@@ -59,7 +60,8 @@ pub(super) fn cases() -> Vec<Case> {
         case(
             "prepare_host",
             "root has restored the data",
-            Scene::deployed().facts(|facts| facts.not_owned = Some("/var/lib/etcd/member/snap/db".into())),
+            Scene::deployed()
+                .facts(|facts| facts.path_problems.not_owned = Some("/var/lib/etcd/member/snap/db".into())),
             changes(["give `etcd` its data, of which /var/lib/etcd/member/snap/db belongs to another user"]),
         ),
         case(
@@ -265,7 +267,7 @@ pub(super) fn cases() -> Vec<Case> {
             "activate_certificates",
             "a leaf from elsewhere, for clients alone",
             wanting_another_leaf().facts(|facts| {
-                facts.sources_of_certificates.insert("server.pem".into(), Default::default());
+                facts.tls.sources.insert("server.pem".into(), Default::default());
             }),
             nothing(),
         ),
@@ -279,7 +281,7 @@ pub(super) fn cases() -> Vec<Case> {
         case(
             "activate",
             "another unit in its turn",
-            Scene::deployed().facts(|facts| facts.unit_text = Some("older".into())).rolling(),
+            Scene::deployed().facts(|facts| facts.service.unit_text = Some("older".into())).rolling(),
             changes(["write /etc/systemd/system/etcd.service"]),
         ),
         case(
@@ -292,7 +294,7 @@ pub(super) fn cases() -> Vec<Case> {
             "activate",
             "staged files that are not needed",
             Scene::deployed()
-                .facts(|facts| _ = facts.generations.insert("other".into(), Generation::default()))
+                .facts(|facts| _ = facts.config.generations.insert("other".into(), Generation::default()))
                 .rolling(),
             changes(["delete files that an interrupted run left staged"]),
         ),
@@ -382,12 +384,18 @@ fn the_desired_files() {
     }
     // A generation with changed files is not overwritten, since it may be active.
     let altered = (desired.generation.clone(), Generation::default());
-    let facts = HostFacts { generations: [altered].into(), ..HostFacts::default() };
+    let facts = HostFacts {
+        config: ConfigFolder { generations: [altered].into(), ..ConfigFolder::default() },
+        ..HostFacts::default()
+    };
     assert_eq!(desired.generation_on(host, &facts), format!("{}.1", desired.generation));
     // After a second change, the first name is free again, and the active copy has the desired files.
     let (copy, release) = (format!("{}.2", desired.generation), desired.release_folder(host, &facts));
     let generations = [(copy.clone(), desired.as_generation(&release))].into();
-    let facts = HostFacts { active: Some(copy.clone()), generations, ..HostFacts::default() };
+    let facts = HostFacts {
+        config: ConfigFolder { active: Some(copy.clone()), generations, ..ConfigFolder::default() },
+        ..HostFacts::default()
+    };
     assert_eq!(desired.generation_on(host, &facts), copy);
     let stranger = crate::inventory::Host { name: "node09".into(), ..host.clone() };
     let membership = scene.membership.clone().unwrap().unwrap();

@@ -67,7 +67,7 @@ pub(crate) fn unanswered(cluster: &Cluster<'_>, change: &VersionChange) -> Optio
 /// Whether the cluster ever had a leader. Without one, clients cannot have written anything.
 fn had_leader(cluster: &Cluster<'_>) -> bool {
     cluster.observed().any(|(_, facts)| {
-        let started = facts.environment.is_some() && facts.join.is_none();
+        let started = facts.config.environment.is_some() && facts.config.join.is_none();
         started || wal_head(facts).is_some_and(|head| head.had_leader)
     })
 }

@@ -158,14 +158,14 @@ pub fn changes(read: &[(&Member, &Host, Arc<HostFacts>)], inventory: &Inventory,
     changes.extend(dependents.into_iter().map(|unit| {
         format!("restart `{unit}` with its member, since it depends on etcd's unit; `Wants=` there avoids that")
     }));
-    let packages = facts().flat_map(|facts| &facts.packages).filter(|package| package.is_deb);
+    let packages = facts().flat_map(|facts| &facts.programs.packages).filter(|package| package.is_deb);
     changes.extend(
         packages
             .take(1)
             .map(|package| format!("hold the package `{}`, so that apt leaves the member alone", package.name)),
     );
     let mut differences = Vec::new();
-    let closed: BTreeSet<&String> = facts().flat_map(|facts| &facts.closed_parents).collect();
+    let closed: BTreeSet<&String> = facts().flat_map(|facts| &facts.path_problems.closed_parents).collect();
     changes.extend(
         closed.into_iter().map(|folder| {
             format!("let others pass {}, but not list it, so that `etcd` reaches its data", quoted(folder))

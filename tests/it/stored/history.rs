@@ -58,12 +58,12 @@ fn a_restore_record_opens_and_never_counts_as_absent() {
         HostFacts::of(format!("restore {{{host}, \"record\": {record}}}\n").as_bytes())
     };
     let text = fs::read_to_string(fixture("second/restore-record.json")).unwrap();
-    let restore = facts(text.trim()).restore.unwrap();
+    let restore = facts(text.trim()).restores.last.unwrap();
     assert_eq!((restore.stage, restore.record.revision, restore.record.keys), (Stage::Done, 179_822_334_000_000, 1));
     let written = restore.record.text();
-    assert_eq!(facts(&written).restore, Some(restore));
+    assert_eq!(facts(&written).restores.last, Some(restore));
     for unread in [written.replace("\"format\":1", "\"format\":2"), "{".to_owned()] {
         let facts = facts(&unread);
-        assert!(facts.restore.is_none() && facts.unread_restore.is_some(), "{unread}");
+        assert!(facts.restores.last.is_none() && facts.restores.unread.is_some(), "{unread}");
     }
 }

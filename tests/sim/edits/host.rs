@@ -10,6 +10,8 @@ use crate::network::addresses;
 use etcd_ha::cluster::HostNode;
 use etcd_ha::desired::next_record::Occasion;
 use etcd_ha::desired::{BackupJob, marks_unit};
+use etcd_ha::host::facts::FileHealth;
+use etcd_ha::host::facts::Neighbours;
 use etcd_ha::host::{BackupTimer, CertificateSource, HostFacts, HostLayout, SpecRecord, UNIT};
 use etcd_ha::inventory::Host;
 use etcd_ha::tasks::HostTaskKind;
@@ -63,7 +65,7 @@ pub fn extra_steps(task: &HostTaskKind, node: &HostNode<'_>) -> Vec<Step> {
             }
             let job = node.cluster.local.backup_job.clone().required().expect("the task needs it");
             let digest = job.map(|job| BackupJob::digest(&job.files(inventory, host)));
-            if digest.as_ref() != node.facts.backup_timer.as_ref().map(|timer| &timer.digest) {
+            if digest.as_ref() != node.facts.backups.timer.as_ref().map(|timer| &timer.digest) {
                 steps.extend(task.record(node).map(|record| Step::StoreSpecs(record.into())));
                 steps.push(Step::Extra(Extra::Job(digest)));
             }
@@ -78,20 +80,29 @@ fn observe_at_paths(machine: &Machine, host: &Host, place: usize) -> HostFacts {
     let (paths, disk) = (&host.paths, &machine.disk);
     if HostLayout::of(host).unit != UNIT {
         return HostFacts {
-            neighbours: [(UNIT.to_owned(), machine.process.is_some())].into(),
-            other_specs: disk.specs.iter().map(|record| SpecRecord::clone(record)).collect(),
+            neighbours: Neighbours {
+                units: [(UNIT.to_owned(), machine.process.is_some())].into(),
+                specs: disk.specs.iter().map(|record| SpecRecord::clone(record)).collect(),
+                ..Neighbours::default()
+            },
             ..observe(&Machine::default(), host, place)
         };
     }
     let mut facts = observe(machine, host, place);
     if paths.config != "/etc/etcd" {
-        (facts.generations, facts.active, facts.environment, facts.previous, facts.previous_environment) =
-            Default::default();
+        (
+            facts.config.generations,
+            facts.config.active,
+            facts.config.environment,
+            facts.config.previous,
+            facts.config.previous_environment,
+        ) = Default::default();
     }
     if paths.data != "/var/lib/etcd" {
         facts.data = None;
     } else if HostLayout::of(host).wal != "/var/lib/etcd/member/wal" {
-        (facts.data, facts.without_wal) = (Some(Default::default()), true);
+        facts.data = Some(Default::default());
+        facts.data_files.wal = FileHealth::Missing;
     }
     let folders = &disk.extras.folders;
     for missing in [&paths.install, &paths.bin].into_iter().filter(|path| !folders.contains(*path)) {
@@ -103,40 +114,39 @@ fn observe_at_paths(machine: &Machine, host: &Host, place: usize) -> HostFacts {
 
 fn add_network(facts: &mut HostFacts, machine: &Machine, host: &Host, place: usize) {
     let own = addresses(place).map(IpAddr::from);
-    facts.addresses = own.into_iter().chain([Ipv4Addr::LOCALHOST.into()]).collect();
-    facts.sources = (0..HOSTS).flat_map(|other| addresses(other).map(IpAddr::from).into_iter().zip(own)).collect();
-    facts.sockets.insert((Ipv4Addr::UNSPECIFIED, TAKEN_PORT).into());
+    facts.network.addresses = own.into_iter().chain([Ipv4Addr::LOCALHOST.into()]).collect();
+    facts.network.sources =
+        (0..HOSTS).flat_map(|other| addresses(other).map(IpAddr::from).into_iter().zip(own)).collect();
+    facts.network.sockets.insert((Ipv4Addr::UNSPECIFIED, TAKEN_PORT).into());
     if let Some(process) = machine.process.as_ref().filter(|process| process.stage >= Stage::Peers) {
         let text = &process.environment;
-        facts.sockets.extend(
+        facts.network.sockets.extend(
             [&text.client_urls, &text.peer_urls, &text.metrics_urls].into_iter().flatten().map(|url| url.socket()),
         );
     }
     let ports = [Some(host.client_port), Some(host.peer_port), host.metrics.map(|metrics| metrics.port)];
-    facts.sockets.retain(|socket| ports.contains(&Some(socket.port())));
-    facts.listening = facts.sockets.iter().map(SocketAddr::port).collect();
+    facts.network.sockets.retain(|socket| ports.contains(&Some(socket.port())));
+    facts.network.listening = facts.network.sockets.iter().map(SocketAddr::port).collect();
 }
 
 impl Workplace {
     pub fn observe(&self, machine: &Machine, host: &Host, place: usize) -> HostFacts {
         let (mut facts, disk) = (observe_at_paths(machine, host, place), &machine.disk);
         add_network(&mut facts, machine, host, place);
-        if facts.active.is_some() {
+        if facts.config.active.is_some() {
             let texts = |files: Option<&HostFiles>| Some(files?.certificates.as_ref()?.texts.clone());
-            facts.certificates = texts(disk.files()).unwrap_or_default();
-            facts.previous_certificate = texts(disk.previous_files()).and_then(|mut texts| texts.remove("server"));
+            facts.tls.certificates = texts(disk.files()).unwrap_or_default();
+            facts.tls.previous_certificate = texts(disk.previous_files()).and_then(|mut texts| texts.remove("server"));
         }
         for file in host.tls.files.iter().flat_map(|_| self.authority.files_on(place)) {
             let certificates = pki::only_certificates(str::from_utf8(&file.content).unwrap());
-            facts
-                .sources_of_certificates
-                .insert(file.name.to_owned(), CertificateSource { sha256: file.sha256, certificates });
+            facts.tls.sources.insert(file.name.to_owned(), CertificateSource { sha256: file.sha256, certificates });
         }
         let read = HostLayout::of(host).setting_files.into_iter().filter(|file| !file.is_written);
-        facts.missing_files = read.map(|file| file.path).collect();
-        facts.backup_timer = disk.extras.job.clone().map(|digest| BackupTimer { digest, ..BackupTimer::default() });
-        facts.marks_unit.clone_from(&disk.extras.marks_unit);
-        facts.notes_marks = facts.marks_unit.is_some();
+        facts.path_problems.missing_files = read.map(|file| file.path).collect();
+        facts.backups.timer = disk.extras.job.clone().map(|digest| BackupTimer { digest, ..BackupTimer::default() });
+        facts.backups.marks_unit.clone_from(&disk.extras.marks_unit);
+        facts.backups.notes_marks = facts.backups.marks_unit.is_some();
         facts
     }
 }

@@ -1,4 +1,5 @@
 use super::*;
+use crate::host::facts::{Login, Mounts, System};
 use crate::host::{DataDir, Mount};
 use crate::inventory::Inventory;
 use std::path::Path;
@@ -12,14 +13,20 @@ fn host(settings: &str) -> Host {
 fn facts(host: &Host) -> HostFacts {
     let space = Space { free: 60 << 30, mount: "/".into(), in_memory: false, free_inodes: None };
     HostFacts {
-        kernel: "Linux".into(),
-        machine: "x86_64".into(),
-        clock: Some(1.8e9),
-        clock_skew: Some(0.01),
-        uid: Some(0),
-        booted_by_systemd: true,
-        systemd: Some(252),
-        space: [&host.paths.install, &host.paths.data].map(|path| (path.clone(), space.clone())).into(),
+        system: System {
+            kernel: "Linux".into(),
+            machine: "x86_64".into(),
+            clock: Some(1.8e9),
+            clock_skew: Some(0.01),
+            booted_by_systemd: true,
+            systemd: Some(252),
+            ..System::default()
+        },
+        login: Login { uid: Some(0), ..Login::default() },
+        mounts: Mounts {
+            space: [&host.paths.install, &host.paths.data].map(|path| (path.clone(), space.clone())).into(),
+            ..Mounts::default()
+        },
         ..HostFacts::default()
     }
 }
@@ -115,28 +122,32 @@ fn thresholds() {
         ("", |_, r| r.zone = Some("+0530".into()), None),
         (
             "",
-            |s, _| s.clock_skew = Some(7200.4),
+            |s, _| s.system.clock_skew = Some(7200.4),
             Some(("time zone", Warning, "+0000, and its clock is 2 h ahead: is local time set as UTC?")),
         ),
         (
             "",
-            |s, _| s.clock_skew = Some(-3541.0),
+            |s, _| s.system.clock_skew = Some(-3541.0),
             Some(("time zone", Warning, "+0000, and its clock is 1 h behind: is local time set as UTC?")),
         ),
-        ("", |s, _| s.clock_skew = Some(3660.0), None),
-        ("", |s, _| s.clock_skew = Some(59.0), None),
-        ("", |s, _| s.clock = Some(1.7e9), None),
-        ("", |s, _| s.clock = Some(1.7e9 - 90.0), Some(("certificates", Failed, "not valid there for another 90 s"))),
+        ("", |s, _| s.system.clock_skew = Some(3660.0), None),
+        ("", |s, _| s.system.clock_skew = Some(59.0), None),
+        ("", |s, _| s.system.clock = Some(1.7e9), None),
+        (
+            "",
+            |s, _| s.system.clock = Some(1.7e9 - 90.0),
+            Some(("certificates", Failed, "not valid there for another 90 s")),
+        ),
         (
             "quota-backend-bytes: 4GiB",
-            |s, _| s.space.get_mut("/var/lib/etcd").unwrap().free = (4 << 30) - 1,
+            |s, _| s.mounts.space.get_mut("/var/lib/etcd").unwrap().free = (4 << 30) - 1,
             Some(("data space", Warning, "4.00 GiB free on /")),
         ),
-        ("quota-backend-bytes: 4GiB", |s, _| s.space.get_mut("/var/lib/etcd").unwrap().free = 4 << 30, None),
+        ("quota-backend-bytes: 4GiB", |s, _| s.mounts.space.get_mut("/var/lib/etcd").unwrap().free = 4 << 30, None),
         (
             "",
             |s, _| {
-                s.space.get_mut("/var/lib/etcd").unwrap().free = 1 << 30;
+                s.mounts.space.get_mut("/var/lib/etcd").unwrap().free = 1 << 30;
                 s.data = Some(DataDir::default());
             },
             None,
@@ -217,7 +228,10 @@ fn objections_of_a_deploy_replace_findings() {
 #[test]
 fn only_the_system_is_judged_without_linux() {
     let host = host("");
-    let facts = HostFacts { kernel: "FreeBSD".into(), machine: "amd64".into(), ..HostFacts::default() };
+    let facts = HostFacts {
+        system: System { kernel: "FreeBSD".into(), machine: "amd64".into(), ..System::default() },
+        ..HostFacts::default()
+    };
     assert_eq!(check(&host, &facts).judge().len(), 1);
 }
 

@@ -95,10 +95,10 @@ fn an_unknown_member_and_a_learner() {
 #[test]
 fn notices() {
     let host = runs().with(|facts| {
-        facts.clock_skew = Some(-300.0);
+        facts.system.clock_skew = Some(-300.0);
         facts.unit.enabled = "disabled".into();
-        facts.rolled_back = Some("1795660677 abc failed".into());
-        facts.space =
+        facts.config.rolled_back = Some("1795660677 abc failed".into());
+        facts.mounts.space =
             [("/var/lib/etcd".into(), Space { free: 1 << 20, mount: "/".into(), in_memory: false, free_inodes: None })]
                 .into();
     });

@@ -13,7 +13,7 @@ fn a_full_disk() {
         r#"{"level":"fatal","msg":"failed to commit tx","error":"write /var/lib/etcd/member/snap/db: no space left on device"}"#,
     );
     let space = Space { free: 4096, mount: "/var/lib/etcd".into(), in_memory: false, free_inodes: None };
-    host = host.with(move |facts| facts.space = [("/var/lib/etcd".into(), space.clone())].into());
+    host = host.with(move |facts| facts.mounts.space = [("/var/lib/etcd".into(), space.clone())].into());
     let explanation = explain(&view(&[Leads, Down, Follows], vec![Ok(runs()), Ok(host), Ok(runs())]));
     let finding = &explanation.findings[0];
     assert_eq!(finding.cause.to_string(), "the disk with its data is full");
@@ -23,7 +23,7 @@ fn a_full_disk() {
     // The member has not noticed it yet.
     let mut host = runs();
     let space = Space { free: 0, mount: "/".into(), in_memory: false, free_inodes: None };
-    host = host.with(move |facts| facts.space = [("/var/lib/etcd".into(), space.clone())].into());
+    host = host.with(move |facts| facts.mounts.space = [("/var/lib/etcd".into(), space.clone())].into());
     let explanation = explain(&view(&[Leads, Follows, Follows], vec![Ok(runs()), Ok(host), Ok(runs())]));
     assert_eq!(kinds(&explanation), [("node02", "disk-full")]);
     assert!(!explanation.is_healthy());

@@ -3,20 +3,21 @@
 use super::scenes::*;
 use crate::cluster::testing::State::*;
 use crate::host::Holder;
+use crate::host::facts::UnitOwner;
 
 /// Another deploy would change nothing.
 #[test]
 fn no_deploy_if_the_member_fails_with_the_desired_options() {
     let words = "listen tcp 192.0.2.1:2381: bind: cannot assign requested address";
     for (previous, rollback) in [(Some("older"), true), (None, false)] {
-        let hosts = vec![Ok(crashing(words).with(move |facts| facts.previous = previous.map(str::to_owned))); 3];
+        let hosts = vec![Ok(crashing(words).with(move |facts| facts.config.previous = previous.map(str::to_owned))); 3];
         let said = text(&explain(&view(&[Down, Down, Down], hosts)));
         assert!(!said.contains("etcd-ha deploy"), "{said}");
         assert_eq!(said.contains("etcd-ha rollback -i prod.yaml"), rollback, "{said}");
     }
     let said = text(&explain(&view(
         &[Down, Down, Down],
-        vec![Ok(crashing(words).with(|facts| facts.unit_text = Some("[Service]".into()))); 3],
+        vec![Ok(crashing(words).with(|facts| facts.service.unit_text = Some("[Service]".into()))); 3],
     )));
     assert!(said.contains("etcd-ha deploy"), "{said}");
 }
@@ -73,10 +74,10 @@ fn a_closed_port_is_not_the_cause_of_a_crash() {
 #[test]
 fn a_host_has_all_its_findings() {
     let host = runs().with(|facts| {
-        facts.has_rewritten_unit = true;
-        facts.space.values_mut().for_each(|space| space.free = 0);
+        facts.service.unit_owner = UnitOwner::Rewritten;
+        facts.mounts.space.values_mut().for_each(|space| space.free = 0);
     });
-    let revoking = || Ok(runs().with(|facts| _ = facts.revoked.insert("1f".to_owned())));
+    let revoking = || Ok(runs().with(|facts| _ = facts.tls.revoked.insert("1f".to_owned())));
     let explanation = explain(&view(&[Leads, Follows, Follows], vec![revoking(), revoking(), Ok(host)]));
     assert_eq!(kinds(&explanation), ["disk-full", "unit-rewritten", "half-revoked"].map(|kind| ("node03", kind)));
     assert!(explanation.findings.iter().all(|finding| finding.fix().is_none()), "{explanation:?}");
@@ -84,7 +85,7 @@ fn a_host_has_all_its_findings() {
 
 #[test]
 fn data_that_only_root_can_see_is_not_lost() {
-    let host = runs().with(|facts| (facts.uid, facts.data) = (Some(1000), None));
+    let host = runs().with(|facts| (facts.login.uid, facts.data) = (Some(1000), None));
     let explanation = explain(&view(&[Leads, Follows, Follows], vec![Ok(runs()), Ok(runs()), Ok(host)]));
     assert_eq!((kinds(&explanation), explanation.is_healthy()), (vec![("node03", "no-root")], true));
 }

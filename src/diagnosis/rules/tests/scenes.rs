@@ -85,7 +85,7 @@ pub fn explain(view: &View) -> Explanation {
         };
         let facts = Arc::make_mut(scene.facts.get_mut(name).unwrap());
         host.changes.iter().for_each(|change| change(facts));
-        facts.journal = host.close_up.journal.iter().map(|line| line.message.clone() + "\n").collect();
+        facts.service.journal = host.close_up.journal.iter().map(|line| line.message.clone() + "\n").collect();
         details.close_ups.insert(name.to_owned(), host.close_up.clone());
     }
     let mut cluster = scene.cluster();

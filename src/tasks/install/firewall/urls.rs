@@ -11,7 +11,7 @@ pub(super) fn urls(texts: &[String]) -> impl Iterator<Item = MemberUrl> {
 
 /// The URLs in an option of the host's active files, if other hosts can reach them. After a rollback, the inventory has others.
 pub(super) fn active_urls(facts: &HostFacts, option: &str) -> Vec<MemberUrl> {
-    let options = options_in(facts.environment.as_deref().unwrap_or_default());
+    let options = options_in(facts.config.environment.as_deref().unwrap_or_default());
     let list = options.iter().find_map(|line| line.strip_prefix(option)?.strip_prefix('=')).unwrap_or_default();
     list.split(',').filter_map(|text| text.parse::<MemberUrl>().ok()).filter(|url| !is_loopback(url.host())).collect()
 }
