@@ -3,7 +3,7 @@
 //! A run appends a line when it first changes a host and another one when it ends. If it is killed, the second line is
 //! missing. The file is the same for all controllers.
 
-use crate::host::{ENTER, ORIGIN, RunName, with_parameters};
+use crate::host::{ENTER, ORIGIN, RunName, VISIBLE, with_parameters};
 use crate::report::{cluster_folder, cut, one_line};
 use common::error::{ExitStatus, NewerFormat, StoredFormat};
 use serde::{Deserialize, Serialize};
@@ -129,7 +129,7 @@ pub(super) fn append(file: &str, note: &Note) -> String {
 /// The script that prints the last records.
 pub(super) fn tail(file: &str) -> String {
     let file = quote(file);
-    format!("if [ -f {file} ]; then tail -c {TAIL} {file}; fi\n")
+    format!("{VISIBLE}require_visible {file}\nif [ -f {file} ]; then tail -c {TAIL} {file}; fi\n")
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The scripts that take, check and release the lock of a host.
 
 use super::lock_holder::RunName;
-use super::script::{ORIGIN, with_parameters};
+use super::script::{ORIGIN, VISIBLE, with_parameters};
 use serde_json::json;
 use std::time::Duration;
 
@@ -56,7 +56,7 @@ pub(super) fn take(folder: &str, run: &RunName, again: bool, silence: Duration, 
 
 /// Prints the holder.
 pub(super) fn status(folder: &str) -> String {
-    with_parameters(&[("LOCK", &folder)], &[FUNCTIONS, include_str!("lock_status.sh")].concat())
+    with_parameters(&[("LOCK", &folder)], &[FUNCTIONS, VISIBLE, include_str!("lock_status.sh")].concat())
 }
 
 /// Takes the lock away from a run.

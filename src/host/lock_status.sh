@@ -1,6 +1,7 @@
 # shellcheck shell=sh
-# Prints who holds the lock, or `free`. Needs lock_functions.sh. It takes a shared lock for a moment, for which a run that wants the lock
-# waits.
+# Prints who holds the lock, or `free`. Needs lock_functions.sh and visible.sh. It takes a shared lock for a moment, for which a run that
+# wants the lock waits.
+require_visible "$LOCK/lock"
 if [ ! -e "$LOCK/lock" ]; then echo free; exit 0; fi
 exec 9<"$LOCK/lock"
 tries=0

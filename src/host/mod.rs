@@ -71,8 +71,8 @@ pub use resources::{Mount, Resources};
 pub use restore::{Former, HostRestore, RESTORE_DATA, RestoreRecord, Stage};
 pub use run::Script;
 pub use script::{
-    AS_USER, ENTER, LISTENS, OPEN_ETCDCTL, ORIGIN, RECEIVE, RETIRE, SELINUX, STARTED, SUDO_LOG, UNTRUSTED, WAL_HEAD,
-    enter_own, member_script, rollback_script, run_own, with_parameters,
+    AS_USER, ENTER, LISTENS, OPEN_ETCDCTL, ORIGIN, RECEIVE, RETIRE, SELINUX, STARTED, SUDO_LOG, UNTRUSTED, VISIBLE,
+    WAL_HEAD, enter_own, member_script, rollback_script, run_own, with_parameters,
 };
 pub use spec_record::{Deploy, Deployed, FormerNames, SpecRecord, SpecState, Undo};
 pub use started::{CertificateSource, Started, decode};

@@ -8,6 +8,8 @@ use std::sync::LazyLock;
 
 /// `enter PATH [MODE]`, `only_ours PATH` and `require_own`: safe work in folders that other users control.
 pub const ENTER: &str = include_str!("enter.sh");
+/// `require_visible PATH`: for a script that takes a missing file for an answer, and may run without root.
+pub const VISIBLE: &str = include_str!("visible.sh");
 /// `v KEY VALUE`, `is_numbered FILE` and `exposed_part PATH`: for names and paths that another user may have chosen.
 pub const UNTRUSTED: &str = include_str!("untrusted.sh");
 /// `open_etcdctl FOLDER`: before root runs an etcdctl that etcd-ha has installed.
@@ -229,6 +231,22 @@ mod tests {
                 let ran = common::testing::run_in(shell, &script, b"", None);
                 assert_eq!((ran.status, ran.stderr.as_str()), (status, ""), "{shell}: {write_mark}");
             }
+        }
+    }
+
+    #[test]
+    fn a_file_in_a_closed_folder_is_not_absent() {
+        let folder = tempfile::tempdir().unwrap();
+        let closed = folder.path().join("closed");
+        create_dir_all(&closed).unwrap();
+        set_permissions(folder.path(), Permissions::from_mode(0o755)).unwrap();
+        set_permissions(&closed, Permissions::from_mode(0o600)).unwrap();
+        let run = "if [ $(id -u) = 0 ]; then setpriv --reuid 65534 sh; else sh; fi";
+        for (path, status) in [("", 0), ("absent", 0), ("absent/a/b", 0), ("closed/a", 1), ("closed/a/b", 1)] {
+            let path = folder.path().join(path).display().to_string();
+            let script = format!("{VISIBLE}require_visible {}\n", ssh::quote(&path));
+            let ran = common::testing::sh(run, script.as_bytes(), None);
+            assert_eq!((ran.status, ran.stderr.contains("may not enter")), (status, status == 1), "{path}");
         }
     }
 }

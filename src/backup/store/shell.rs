@@ -1,7 +1,7 @@
 //! Backups in a folder of another host.
 
 use crate::fleet::TaskError;
-use crate::host::{Connection, RECEIVE, Script, Stream, with_parameters};
+use crate::host::{Connection, RECEIVE, Script, Stream, VISIBLE, with_parameters};
 use common::error::ExitStatus;
 use common::units::disk_time;
 use etcd::snapshot::ENCRYPTED;
@@ -15,9 +15,10 @@ use tokio::io::AsyncWriteExt as _;
 const AT_ONCE: usize = 500;
 
 pub(super) async fn list(connection: &Connection, folder: &str) -> Result<BTreeMap<String, u64>, TaskError> {
-    let text = "[ ! -e \"$FOLDER\" ] || { cd \"$FOLDER\"; find . -maxdepth 1 -type f -exec stat -c '%s %n' {} +; }\n";
+    let find = "[ ! -e \"$FOLDER\" ] || { cd \"$FOLDER\"; find . -maxdepth 1 -type f -exec stat -c '%s %n' {} +; }\n";
+    let text = [VISIBLE, "require_visible \"$FOLDER\"\n", find].concat();
     let answer =
-        connection.run(Script::read_only("list backups", &with_parameters(&[("FOLDER", &folder)], text))).await?;
+        connection.run(Script::read_only("list backups", &with_parameters(&[("FOLDER", &folder)], &text))).await?;
     let file = |line: &str| {
         let (size, name) = line.split_once(" ./").filter(|(_, name)| !name.contains('/'))?;
         Some((name.to_owned(), size.parse().ok()?))
