@@ -86,12 +86,13 @@ impl History {
                 }
             }
         }
+        let answered = records.len();
         let runs = merge(records);
         if context.is_json() {
             let logs = folder.as_deref().and_then(|folder| local::list(folder).ok()).unwrap_or_default();
             context.output.out(&as_json(&runs, &logs))?;
         } else if runs.is_empty() {
-            context.output.out(&format!("the hosts have no record of a run in `{}`\n", host_log_file(&cluster)))?;
+            context.output.out(&without_runs(&host_log_file(&cluster), answered, errors.is_empty()))?;
         } else {
             context.output.out(&table(&rows(&runs, OffsetDateTime::now_utc())))?;
         }
@@ -134,6 +135,17 @@ impl History {
             table(&local::rows(&runs, OffsetDateTime::now_utc()))
         };
         Ok((text, exit))
+    }
+}
+
+/// The output if no run was found. `is_complete` says whether all records of all hosts were read.
+fn without_runs(file: &str, answered: usize, is_complete: bool) -> String {
+    if is_complete {
+        format!("the hosts have no record of a run in `{file}`\n")
+    } else if answered == 0 {
+        "the history is not known: no host could be asked\n".to_owned()
+    } else {
+        format!("no run was found in `{file}`, but not all records could be read\n")
     }
 }
 
@@ -255,5 +267,14 @@ mod tests {
              \"changes\":null,\"exit\":null,\"message\":null,\"seconds\":null,\"goes_on\":null,\"last_host\":null,\
              \"last_task\":null,\"unreadable_lines\":null,\"log\":null,\"bytes\":null}\n"
         );
+    }
+
+    #[test]
+    fn only_complete_records_prove_an_empty_history() {
+        for (answered, is_complete, words) in
+            [(3, true, "have no record"), (2, false, "not all records could be read"), (0, false, "is not known")]
+        {
+            assert!(without_runs("prod.log", answered, is_complete).contains(words), "{words}");
+        }
     }
 }
