@@ -8,8 +8,8 @@ fn names_unreachable_hosts() {
     let errors: String = (1..=3)
         .map(|n| format!("node0{n} could not be asked: host `node0{n}`: `127.0.0.1:{n}` refused the connection\n"))
         .collect();
-    let none = "the hosts have no record of a run in `/var/log/etcd-ha/prod.log`\n";
-    assert_eq!(desk.run("history -i prod.yaml"), said(1, none, &errors));
+    let unknown = "the history is not known: no host could be asked\n";
+    assert_eq!(desk.run("history -i prod.yaml"), said(1, unknown, &errors));
     assert_eq!(desk.run("-o json history -i prod.yaml"), said(1, "", &errors));
 }
 
