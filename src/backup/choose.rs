@@ -68,6 +68,17 @@ fn local_file(path: &Path) -> Result<Option<PathBuf>, TaskError> {
     })
 }
 
+/// Fails if nothing was found, and a place that could not be read may have the backup.
+fn require_answer(name: &str, found: usize, failures: &[(Place, TaskError)]) -> Result<(), TaskError> {
+    if found > 0 || failures.is_empty() {
+        return Ok(());
+    }
+    let places: Vec<String> = failures.iter().map(|(place, _)| format!("`{place}`")).collect();
+    let problem = format!("the backup `{name}` was not found, but {} could not be searched", places.join(", "));
+    let hint = "run the same command again when that works, or name a backup by its path or URL";
+    Err(TaskError::problem(ExitStatus::Failed, problem, hint))
+}
+
 impl Backups<'_> {
     /// All copies of the backup that the user names: by [`LATEST`], its name, its path or its URL.
     #[boxed(?Send)]
@@ -91,6 +102,7 @@ impl Backups<'_> {
         }
         let Listing { backups, failures } = self.list_named(&self.all_places(&[]), name).await;
         failures.iter().for_each(|(_, error)| self.warn(line(error)));
+        require_answer(name, backups.len(), &failures)?;
         Ok(backups)
     }
 
@@ -98,13 +110,14 @@ impl Backups<'_> {
         let hint = "name the backup instead of `latest`; `etcd-ha backup list` shows all";
         let Listing { backups: mut copies, failures } = self.sample(&self.places(&[])).await;
         let mut backups = distinct(&copies);
-        for (place, error) in failures {
+        for (place, error) in &failures {
             if !matches!(place, Place::Member { .. }) {
-                let problem = format!("it is not known which backup is the latest: {}", line(&error));
+                let problem = format!("it is not known which backup is the latest: {}", line(error));
                 return Err(TaskError::problem(ExitStatus::Failed, with_candidates(&problem, &backups, None), hint));
             }
-            self.warn(format!("{}; a newer backup may be there", line(&error)));
+            self.warn(format!("{}; a newer backup may be there", line(error)));
         }
+        require_answer(LATEST, backups.len(), &failures)?;
         let Some(newest) = backups.first().cloned() else { return Ok(Vec::new()) };
         newest.require_known_format()?;
         let restores = purpose == Purpose::Restore;
@@ -216,4 +229,18 @@ impl Backups<'_> {
 
 pub(super) fn has_several_clusters(backups: &[Stored]) -> bool {
     backups.windows(2).any(|pair| pair[0].entry().point.cluster != pair[1].entry().point.cluster)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_place_that_was_not_read_may_have_the_backup() {
+        let place = Place::Member { host: "node01".into(), folder: "/backups".into() };
+        let failed = [(place, TaskError::Unobserved { host: "node01".into() })];
+        for (found, failures, is_answer) in [(0, &[][..], true), (1, &failed, true), (0, &failed, false)] {
+            assert_eq!(require_answer(LATEST, found, failures).is_ok(), is_answer, "{found} {failures:?}");
+        }
+    }
 }

@@ -5,7 +5,7 @@ use super::logs::OLDEST;
 use crate::backup::session::Backups;
 use crate::backup::store::Store;
 use crate::cluster::Reach;
-use crate::inventory::{Host, Place};
+use crate::inventory::Host;
 use common::boxed;
 use etcd::snapshot::Manifest;
 use futures::future::join_all;
@@ -65,13 +65,12 @@ impl Backups<'_> {
         let list = async |place| tokio::time::timeout(limit, self.sample_in(&Store::new(self, place))).await.ok()?.ok();
         let (on_hosts, lists) = tokio::join!(tokio::time::timeout(limit, on_hosts), join_all(places.iter().map(list)));
         let Ok(Some((cluster_id, minor, starts))) = on_hosts else { return Reach::Unknown };
-        let mut silent = places.iter().zip(&lists).filter(|(_, list)| list.is_none());
         match reach(
             starts,
             lists.iter().flatten().flatten().filter_map(|backup| of_cluster(backup, &cluster_id)),
             minor,
         ) {
-            Reach::Nothing if silent.any(|(place, _)| !matches!(place, Place::Member { .. })) => Reach::Unknown,
+            Reach::Nothing if lists.iter().any(Option::is_none) => Reach::Unknown,
             reach => reach,
         }
     }
