@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::host::BackupTimer;
-use crate::report::whole_seconds;
+use crate::report::{some_of, whole_seconds};
 
 /// How long a backup may take after it is due, in seconds.
 const GRACE: i64 = 30;
@@ -11,8 +11,10 @@ const GRACE: i64 = 30;
 pub struct BackupStatus {
     /// The age of the last backup that reached all targets, in seconds.
     pub age: Option<i64>,
-    /// Whether two backups are overdue.
-    pub overdue: bool,
+    /// Whether two backups are overdue. `None` if that depends on a host in `unread`.
+    pub overdue: Option<bool>,
+    /// The hosts whose timers could not be read. Each timer knows only the backups of its own member.
+    pub unread: Vec<String>,
     /// Timers that are missing, and jobs that fail, even if another member steps in. Each names its remedy.
     pub problems: Vec<String>,
 }
@@ -23,8 +25,23 @@ impl BackupStatus {
     pub fn of_cluster(cluster: &Cluster<'_>) -> Option<Self> {
         cluster.inventory.backup.schedule.as_ref()?;
         let deployed = cluster.observed().filter(|(_, facts)| facts.service.unit_text.is_some() || facts.has_wal());
+        let unread = cluster.inventory.hosts.iter().filter(|host| !cluster.node(host).is_observed());
+        let unread = unread.map(|host| host.name.clone()).collect();
         let timers: Vec<_> = deployed.map(|(host, facts)| (host.name.as_str(), facts.backups.timer.as_ref())).collect();
-        (!timers.is_empty()).then(|| Self::of(&timers, cluster.local.begun.unix_timestamp()))
+        (!timers.is_empty()).then(|| Self::of(&timers, cluster.local.begun.unix_timestamp()).with_unread(unread))
+    }
+
+    fn with_unread(mut self, unread: Vec<String>) -> Self {
+        if !unread.is_empty() && self.is_overdue() {
+            self.overdue = None;
+        }
+        Self { unread, ..self }
+    }
+
+    /// Whether two backups are known to be overdue.
+    #[must_use]
+    pub fn is_overdue(&self) -> bool {
+        self.overdue == Some(true)
     }
 
     /// Combines the timers of the hosts that answer. `now` is in seconds since the epoch.
@@ -51,7 +68,8 @@ impl BackupStatus {
             };
         Self {
             age: good.map(|good| now.saturating_sub(good).max(0)),
-            overdue: due.is_some_and(|due| now - GRACE > due),
+            overdue: Some(due.is_some_and(|due| now - GRACE > due)),
+            unread: Vec::new(),
             problems: hosts.iter().filter_map(problem).collect(),
         }
     }
@@ -59,8 +77,12 @@ impl BackupStatus {
     /// `last good backup: 12 min 05 s ago`
     #[must_use]
     pub fn line(&self) -> String {
+        if !self.unread.is_empty() && (self.age.is_none() || self.overdue.is_none()) {
+            let others = self.age.map_or("none".to_owned(), |age| format!("one {} ago", whole_seconds(age as f64)));
+            return format!("last good backup: unknown without {}; the others took {others}", some_of(&self.unread));
+        }
         let age = self.age.map_or("none yet".to_owned(), |age| format!("{} ago", whole_seconds(age as f64)));
-        let overdue = if self.overdue { "; WARNING: two backups are overdue" } else { "" };
+        let overdue = if self.is_overdue() { "; WARNING: two backups are overdue" } else { "" };
         format!("last good backup: {age}{overdue}")
     }
 }
@@ -106,7 +128,21 @@ mod tests {
             ("a stopped timer", timer(Some(900), 1100), BackupTimer::default(), (Some(100), false, 2)),
         ] {
             let status = BackupStatus::of(&[("a", Some(&one)), ("b", Some(&other))], 1000);
-            assert_eq!((status.age, status.overdue, status.problems.len()), want, "{what}");
+            assert_eq!((status.age, status.is_overdue(), status.problems.len()), want, "{what}");
+        }
+    }
+
+    #[test]
+    fn a_host_that_was_not_read_may_take_the_backups() {
+        for (good, due, overdue, line) in [
+            (None, 300, None, "unknown without b; the others took none"),
+            (None, 2000, Some(false), "unknown without b; the others took none"),
+            (Some(950), 960, None, "unknown without b; the others took one 50 s ago"),
+            (Some(950), 2000, Some(false), "50 s ago"),
+        ] {
+            let timer = BackupTimer { digest: "a".into(), good, due: Some(due), ..BackupTimer::default() };
+            let status = BackupStatus::of(&[("a", Some(&timer))], 1000).with_unread(vec!["b".into()]);
+            assert_eq!((status.overdue, status.line()), (overdue, format!("last good backup: {line}")));
         }
     }
 }

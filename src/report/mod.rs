@@ -35,7 +35,7 @@ pub use plain::Plain;
 pub use reporter::{Hold, Reporter, Sink};
 pub use run_log::{RunLog, cluster_folder, run_log_path, state_folder};
 pub use screen::Surroundings;
-pub use story::{Detail, Story, without_host};
+pub use story::{Detail, Story, some_of, without_host};
 pub use style::{Style, Symbols};
 pub use terminal::Terminal;
 pub use text::{Taming, cut, one_line, pad, table, visible, width, wrap};

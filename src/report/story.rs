@@ -290,7 +290,8 @@ pub fn without_host(host: &str, error: &str) -> String {
 }
 
 /// The names, or the number of hosts if there are many.
-fn some_of(hosts: &[String]) -> String {
+#[must_use]
+pub fn some_of(hosts: &[String]) -> String {
     if hosts.len() > 7 {
         return count(hosts.len(), "host");
     }

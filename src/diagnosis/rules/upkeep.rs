@@ -42,7 +42,7 @@ pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
 
 fn failing_backups(observation: &Observation<'_>) -> Option<Finding> {
     let backups = BackupStatus::of_cluster(observation.cluster)?;
-    if !backups.overdue && backups.problems.is_empty() {
+    if !backups.is_overdue() && backups.problems.is_empty() {
         return None;
     }
     let finding = Finding::fault(Cause::BackupsFail).because(backups.problems.clone()).because([backups.line()]);

@@ -208,7 +208,7 @@ fn reported<T: ToString>(member: &MemberStatus, value: impl Fn(&Status) -> T) ->
 /// Whether the table highlights anything, or has a line about a problem.
 #[must_use]
 pub fn has_warnings(status: &ClusterStatus) -> bool {
-    !notes(status).is_empty() || status.backups.as_ref().is_some_and(|backups| backups.overdue)
+    !notes(status).is_empty() || status.backups.as_ref().is_some_and(|backups| backups.overdue != Some(false))
 }
 
 /// One line per problem.
