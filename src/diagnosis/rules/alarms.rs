@@ -8,7 +8,7 @@ use crate::diagnosis::command::Command;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::observation::Observation;
 use crate::diagnosis::remedy::{Fix, Remedy};
-use crate::report::human_bytes;
+use crate::report::{human_bytes, some_of};
 use etcd::client::{CORRUPT, NOSPACE};
 use std::collections::BTreeSet;
 
@@ -29,7 +29,7 @@ fn raised_by(members: &ClusterHealth, kind: &str) -> BTreeSet<String> {
 
 fn evidence(members: &ClusterHealth, kind: &str) -> Option<String> {
     let names = Vec::from_iter(raised_by(members, kind));
-    (!names.is_empty()).then(|| format!("alarm {kind}, raised by {}", names.join(", ")))
+    (!names.is_empty()).then(|| format!("alarm {kind}, raised by {}", some_of(&names)))
 }
 
 fn voters(members: &ClusterHealth) -> impl Iterator<Item = &MemberHealth> {
