@@ -7,7 +7,7 @@ use super::latency::{self, Latency};
 use crate::desired::config::listening_for_peers;
 use crate::desired::served::{present_options, urls};
 use crate::fleet::Fleet;
-use crate::host::{Connection, Held, HostError, HostFacts, LISTENS, with_parameters};
+use crate::host::{Connection, Held, HostError, HostFacts, LISTENS, Script, with_parameters};
 use crate::inventory::Host;
 use etcd::client::{Access, CallError, MemberUrl};
 use etcd::handshake::probe;
@@ -30,6 +30,9 @@ const ECHO_START: Duration = Duration::from_secs(20);
 
 /// The number of bytes in a large request. Ethernet has packets of 1500 bytes, and 9000 at most.
 const AMOUNT: usize = 16 << 10;
+
+/// The time in which a host has to show that its SSH connection works, after an attempt got no answer.
+const SIGN_OF_LIFE: Duration = Duration::from_secs(10);
 
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -253,22 +256,54 @@ async fn connect(
     loop {
         let attempt =
             connection.session().reach(if port == Port::Peer { to.peer_address() } else { &to.address }, port.of(to));
-        let failure = match tokio::time::timeout(LIMIT, attempt).await {
-            Ok(Ok(stream)) => return Ok(stream),
-            Ok(Err(error)) if error.is_tunnel_prohibited() => {
+        let has_ssh = async { connection.run(Script::read_only("test the connection", ":\n")).await.is_ok() };
+        let failure = match outcome(attempt, has_ssh).await {
+            Attempt::Opened(stream) => return Ok(stream),
+            Attempt::Failed(error) if error.is_tunnel_prohibited() => {
                 let why = format!(
                     "host `{}` forbids TCP forwarding and has no bash: one of them is needed to probe its peers",
                     from.name
                 );
                 return Err(PortState::Unknown(why));
             }
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no answer within {} s", LIMIT.as_secs()),
+            Attempt::Failed(error) if error.is_tunnel_refused() => error.to_string(),
+            Attempt::Failed(error) => return Err(PortState::Unknown(error.to_string())),
+            Attempt::SshSilent => {
+                return Err(PortState::Unknown(format!("host `{}` stopped answering over SSH", from.name)));
+            }
+            Attempt::PortSilent => format!("no answer within {} s", LIMIT.as_secs()),
         };
         if started.elapsed() >= patience {
             return Err(PortState::Closed(failure));
         }
         tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// How an attempt to connect through a host's SSH server has ended.
+#[derive(Debug, PartialEq, Eq)]
+enum Attempt<S, E> {
+    Opened(S),
+    Failed(E),
+    PortSilent,
+    SshSilent,
+}
+
+/// Silence says something about the port only if the SSH server answers a later request, `has_ssh`, before this one.
+async fn outcome<S, E>(
+    attempt: impl Future<Output = Result<S, E>>,
+    has_ssh: impl Future<Output = bool>,
+) -> Attempt<S, E> {
+    let mut attempt = std::pin::pin!(attempt);
+    if let Ok(result) = tokio::time::timeout(LIMIT, &mut attempt).await {
+        return result.map_or_else(Attempt::Failed, Attempt::Opened);
+    }
+    if tokio::time::timeout(SIGN_OF_LIFE, has_ssh).await != Ok(true) {
+        return Attempt::SshSilent;
+    }
+    match tokio::time::timeout(PAUSE, attempt).await {
+        Ok(Ok(stream)) => Attempt::Opened(stream),
+        Ok(Err(_)) | Err(_) => Attempt::PortSilent,
     }
 }
 
@@ -316,6 +351,7 @@ async fn returns_data(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), amount
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures::FutureExt as _;
 
     #[tokio::test(start_paused = true)]
     async fn a_slow_or_silent_listener_is_no_narrow_path() {
@@ -330,6 +366,22 @@ mod tests {
                 tokio::io::copy(&mut reader.take(returned), &mut writer).await
             };
             assert_eq!(tokio::join!(state_of_listener(near), listener).0, expected);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_ssh_closes_no_port() {
+        for (what, (port_after, port), (ssh_after, has_ssh), expected) in [
+            ("open", (0, Ok(())), (99, false), Attempt::Opened(())),
+            ("refused", (0, Err(())), (99, false), Attempt::Failed(())),
+            ("a firewall drops it", (99, Err(())), (0, true), Attempt::PortSilent),
+            ("sshd pauses", (7, Ok(())), (7, true), Attempt::Opened(())),
+            ("sshd hangs", (99, Ok(())), (99, true), Attempt::SshSilent),
+            ("the connection breaks", (5, Err(())), (5, false), Attempt::SshSilent),
+        ] {
+            let after = |seconds| tokio::time::sleep(Duration::from_secs(seconds));
+            let found = outcome(after(port_after).map(|()| port), after(ssh_after).map(|()| has_ssh)).await;
+            assert_eq!(found, expected, "{what}");
         }
     }
 }
