@@ -43,8 +43,7 @@ pub async fn check(
     // With `--limit`, the other hosts are not observed.
     let cluster =
         if all { fleet.observe(None, Needs::default(), None).await } else { fleet.known(Needs::default()).await };
-    let cluster = cluster.ok();
-    let compared = all && cluster.as_ref().is_some_and(|cluster| cluster.membership.is_some());
+    let compared = all && cluster.as_ref().is_ok_and(|cluster| cluster.membership.is_some());
     let valid_from = valid_from(&fleet.inventory).await;
     progress(&format!("probing the ports of {}", count(reached.len(), "host")));
     let (probes, latencies) = probe_and_measure(fleet, &reached, &[Port::Peer, Port::Client], latency).await;
@@ -62,11 +61,12 @@ pub async fn check(
         fleet.inventory.firewall == Firewall::Manage && (lacks_rules || answers.iter().flatten().any(is_closed));
     let mut report = Report { findings: Vec::new(), paths, timing };
     for (host, answer) in hosts.iter().zip(answers) {
-        let findings = match answer {
-            Err(error) => vec![unreachable(&error)],
-            Ok(Answer { facts, resources, disk }) => {
-                let node = |cluster| HostNode { cluster, host, facts: &facts, turn: None, probe: None };
-                let mut objections = cluster.as_ref().map(|cluster| objections(&node(cluster))).unwrap_or_default();
+        let findings = match (answer, &cluster) {
+            (Err(error), _) => vec![unreachable(&error)],
+            (Ok(_), Err(error)) => vec![not_judged(error)],
+            (Ok(Answer { facts, resources, disk }), Ok(cluster)) => {
+                let node = HostNode { cluster, host, facts: &facts, turn: None, probe: None };
+                let mut objections = objections(&node);
                 objections.extend(resources.iter().flat_map(|resources| inabilities(resources.inabilities)));
                 let check = HostCheck { host, facts: &facts, objections, resources, disk, compared, valid_from };
                 let mut findings = check.judge();
@@ -124,6 +124,12 @@ async fn releases<'a>(
         findings.insert(arch, finding);
     }
     findings
+}
+
+/// Most results are good only because a deploy has no objection, so there are none without the state of the cluster.
+fn not_judged(error: &TaskError) -> Finding {
+    let finding = Finding::new("system", Verdict::Failed, format!("not checked: {}", line(error)));
+    Finding { hint: error.hint(), ..finding }
 }
 
 fn unreachable(error: &TaskError) -> Finding {
