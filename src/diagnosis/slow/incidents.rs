@@ -2,13 +2,14 @@
 
 use super::cause::Cause;
 use super::clocks;
+use super::counters::Counter;
 use super::evidence::{Evidence, Logged};
 use super::membership::absences;
 use super::outages::outages;
 use super::quorum;
 use super::span::{Span, chains};
 use super::strains::{Strain, past, present};
-use super::suspects::{Suspect, suspects};
+use super::suspects::{FREEZE, Suspect, suspects};
 use etcd::symptom::Symptom;
 
 /// Symptoms that are at most so many seconds apart belong together.
@@ -76,17 +77,28 @@ fn main_host(evidence: &Evidence, symptoms: &[Logged<'_>]) -> Option<usize> {
     (0..evidence.hosts.len()).find(|host| time(*host) > 0.8 * all)
 }
 
+/// Whether the cause is a busy host on which etcd's own work went on while requests waited for seconds. They waited for another member,
+/// whose pause of a few seconds is in no log.
+fn is_merely_busy(evidence: &Evidence, cause: &Cause, symptoms: &[Logged<'_>]) -> bool {
+    let Cause::Cpu(host) = *cause else { return false };
+    let longest = symptoms.iter().map(|(_, burst)| burst.longest).fold(0.0, f64::max);
+    let has_stalled =
+        symptoms.iter().any(|(own, burst)| *own == host && burst.is_local() && burst.longest >= longest / 8.0);
+    longest >= FREEZE && !has_stalled && evidence.hosts[host].samples[1].get(Counter::Throttled) < longest
+}
+
 /// The cause of symptoms that the logs do not explain. There are several if several hosts lack the same.
 fn by_counters(evidence: &Evidence, span: Span, symptoms: &[Logged<'_>]) -> Vec<Suspect> {
     let (slow, mut local) = (slow_seconds(symptoms), symptoms.to_vec());
     local.retain(|(_, burst)| burst.is_local());
     let is_local = slow_seconds(&local) > slow / 4.0;
     let host = main_host(evidence, if is_local { &local } else { symptoms });
-    let fits = |strain: &Strain| match host {
+    let is_in_place = |strain: &Strain| match host {
         Some(host) if is_local => strain.cause.is_on(host),
         Some(host) => strain.cause.concerns(host),
         None => !is_local || local.iter().any(|(host, _)| strain.cause.is_on(*host)),
     };
+    let fits = |strain: &Strain| is_in_place(strain) && !is_merely_busy(evidence, &strain.cause, symptoms);
     let mut strains: Vec<Strain> =
         present(evidence, true).into_iter().filter(|strain| evidence.period.1 - span.1 < GAP && fits(strain)).collect();
     let is_certain = !strains.is_empty();
@@ -114,7 +126,7 @@ fn by_counters(evidence: &Evidence, span: Span, symptoms: &[Logged<'_>]) -> Vec<
     let reason = match strains.iter().map(named).collect::<Vec<String>>().join(" or ") {
         all if !all.is_empty() => format!("the counters fit {all}"),
         _ if is_local => "the disk, the CPU or the memory was short, but no counter stands out".to_owned(),
-        _ => "no counter of disks, CPUs, memory or links stands out".to_owned(),
+        _ => "no counter of disks, CPUs, memory or links explains it; a member may have paused".to_owned(),
     };
     vec![Suspect { reason: Some(reason), ..Suspect::new(Cause::Undecided(host), span) }]
 }

@@ -12,7 +12,7 @@ use etcd::symptom::{Symptom, Work};
 use std::collections::BTreeSet;
 
 /// A member that is silent for so many seconds is more than slow.
-const FREEZE: f64 = 2.0;
+pub(super) const FREEZE: f64 = 2.0;
 /// The cluster needs up to so many seconds to settle after it has lost or gained a member.
 const SETTLING: f64 = 8.0;
 /// Requests that move fewer bytes per second have mostly waited. Counting a key is as much work as sending some bytes.

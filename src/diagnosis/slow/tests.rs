@@ -366,3 +366,18 @@ fn members_that_a_run_starts_late_are_no_lost_quorum() {
     evidence.runs.push(Run { command: "deploy".into(), by: "ops".into(), span: Span(90.0, 150.0) });
     assert_eq!(names(&findings(&evidence, "x")), "");
 }
+
+#[test]
+fn a_busy_host_is_not_blamed_for_the_pause_of_another() {
+    for (what, own_work, throttled, expected) in [
+        ("requests wait for the quorum", None, 0.0, "slow@a"),
+        ("its own work stalls, too", Some((0, 3598, SlowApply, 1)), 0.0, "slow-cpu@a"),
+        ("its limit stops it", None, 50.0, "slow-cpu@a"),
+    ] {
+        let mut evidence = hour(&Vec::from_iter([(0, 3598, SlowRequest, 4)].into_iter().chain(own_work)));
+        for (sample, waited) in evidence.hosts[0].samples.iter_mut().zip([200.0, 202.0]) {
+            sample.counters.extend([(Counter::Waiting, waited), (Counter::Throttled, throttled)]);
+        }
+        assert_eq!(names(&findings(&evidence, "x")), expected, "{what}");
+    }
+}
