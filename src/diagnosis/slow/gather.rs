@@ -1,14 +1,15 @@
 //! Collects the evidence from all hosts at once. It changes nothing.
 
 use super::bursts::Bursts;
-use super::counters::Sample;
+use super::counters::{Counter, Sample};
 use super::evidence::{Evidence, HostEvidence, Run};
 use super::span::Span;
 use crate::cluster::Cluster;
 use crate::cluster::bootstrap::wal_head;
 use crate::fleet::{Excerpt, Fleet, Note};
-use crate::host::{HostFacts, HostLayout, Script, with_parameters};
+use crate::host::{HostAccess, HostFacts, HostLayout, Script, with_parameters};
 use crate::inventory::Host;
+use crate::report::without_host;
 use common::error::line;
 use etcd::metrics::Metrics;
 use futures::future::join_all;
@@ -80,7 +81,10 @@ async fn of_host(fleet: &Fleet, cluster: &Cluster<'_>, host: &Host, period: Peri
     let mut evidence =
         HostEvidence { name: host.name.clone(), member: id.map(|id| id.to_string()), ..HostEvidence::default() };
     let Some(facts) = facts else {
-        evidence.problems.push("the host does not answer".to_owned());
+        evidence.problems.push(match cluster.facts.errors.get(host.name.as_str()) {
+            Some(failure) if failure.access != HostAccess::Silent => without_host(&host.name, &failure.message),
+            _ => "the host does not answer".to_owned(),
+        });
         return (evidence, Vec::new());
     };
     evidence.skew =
@@ -91,6 +95,12 @@ async fn of_host(fleet: &Fleet, cluster: &Cluster<'_>, host: &Host, period: Peri
     evidence.samples = [first, sample(fleet, host, facts, answers).await];
     read_log(fleet, host, facts, period, &mut evidence).await;
     let notes = timeout(LIMIT, fleet.log(host)).await.ok().and_then(Result::ok);
+    if notes.is_none() {
+        evidence.problems.push("its record of the runs of etcd-ha was not read".to_owned());
+    }
+    if evidence.samples.iter().any(|sample| !sample.counters.contains_key(&Counter::Uptime)) {
+        evidence.problems.push("the counters of its kernel were not read".to_owned());
+    }
     (evidence, notes.map(|(notes, _)| notes).unwrap_or_default())
 }
 

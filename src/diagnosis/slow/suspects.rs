@@ -238,8 +238,9 @@ fn silent_peers(evidence: &Evidence, outages: &[Outage], known: &[Suspect]) -> V
         // The last reports may come after it has woken up.
         let is_silent = own.is_silent(Span(reported.0 - 5.0, (reported.1 - SETTLING).max(reported.0)));
         let counters = &own.samples[1];
+        let was_sampled = counters.get(Counter::Uptime) > 0.0;
         let has_ended = counters.get(Counter::Started) - own.skew > span.0
-            || counters.get(Counter::Running) + counters.get(Counter::Syncs) == 0.0;
+            || (was_sampled && counters.get(Counter::Running) + counters.get(Counter::Syncs) == 0.0);
         let suspect = |cause: Cause, reason: String| Suspect {
             reason: Some(reason),
             weight: span.seconds().min(60.0),

@@ -381,3 +381,12 @@ fn a_busy_host_is_not_blamed_for_the_pause_of_another() {
         assert_eq!(names(&findings(&evidence, "x")), expected, "{what}");
     }
 }
+
+#[test]
+fn only_counters_that_were_read_show_that_a_process_is_gone() {
+    for (counters, expected) in [(vec![(Counter::Uptime, 4001.0)], "past-outage@a"), (vec![], "frozen-host@a")] {
+        let mut evidence = hour(&[(1, 3570, PeerTimeout("a".into()), 0), (2, 3598, PeerTimeout("a".into()), 0)]);
+        evidence.hosts[0].samples[1].counters = counters.into_iter().collect();
+        assert_eq!(names(&findings(&evidence, "x")), expected);
+    }
+}
