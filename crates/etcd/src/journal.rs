@@ -42,6 +42,15 @@ pub enum Subject {
 pub struct KnownLine {
     pub summary: String,
     pub signature: &'static Signature,
+    /// Whether etcd's prober of peers wrote it, which repeats its last result until the next attempt.
+    pub is_of_prober: bool,
+}
+
+impl KnownLine {
+    fn read(line: &str) -> Option<Self> {
+        let text = full_text(line);
+        Some(Self { signature: known(&text)?, summary: summary(line), is_of_prober: text.starts_with("prober ") })
+    }
 }
 
 /// The summary of the line that tells best why the last process ended: the last fatal one or panic, else why the server stopped,
@@ -120,9 +129,7 @@ pub(crate) fn without_port(address: &str) -> String {
 
 /// The line with the most specific signature; the last one of several.
 pub fn most_specific<'a>(lines: impl Iterator<Item = &'a str>) -> Option<KnownLine> {
-    lines
-        .filter_map(|line| Some(KnownLine { signature: known(&full_text(line))?, summary: summary(line) }))
-        .max_by_key(|line| line.signature.specificity)
+    lines.filter_map(KnownLine::read).max_by_key(|line| line.signature.specificity)
 }
 
 /// The lines since the last start of the process, or all lines if the journal contains no start.

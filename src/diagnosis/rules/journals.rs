@@ -123,8 +123,7 @@ pub(super) fn of_healthy_member(observation: &Observation<'_>, node: &HostNode<'
     let matters = if message.by == node.host.name {
         matches!(signature.message, Message::DiskFull | Message::Gateway)
     } else {
-        // A peer's prober repeats its last result until the next attempt.
-        !message.line.summary.starts_with("prober ")
+        !message.line.is_of_prober
     };
     if !matters || signature.specificity != Specificity::Cause {
         return None;

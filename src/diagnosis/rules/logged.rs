@@ -33,8 +33,11 @@ impl From<Why> for Logged {
 
 /// The message with which the member keeps crashing. Every observation of a host has it.
 pub(super) fn at_exit(node: &HostNode<'_>) -> Option<Logged> {
-    let line =
-        KnownLine { signature: crash_cause(node.facts)?, summary: exit_reason(node.facts.service.journal.lines())? };
+    let line = KnownLine {
+        signature: crash_cause(node.facts)?,
+        summary: exit_reason(node.facts.service.journal.lines())?,
+        is_of_prober: false,
+    };
     Some(Logged { line, by: node.host.name.clone(), age: None, from: None })
 }
 
