@@ -8,7 +8,7 @@ use crate::host::HostFacts;
 use crate::inventory::{ClientNetworks, Firewall, Host, Inventory};
 use etcd::client::{MemberUrl, url_host};
 use etcd::identity::ClusterId;
-use etcd::options::Options;
+use etcd::options::{Options, is_removed};
 use pki::Profile;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -61,10 +61,9 @@ impl Offer {
     #[must_use]
     pub fn present(host: &Host, facts: &HostFacts) -> Option<Self> {
         let mut offer = Self::of(present_options(facts)?, host, facts);
-        // From 3.6 on, etcd ignores this variable, which other tools still write.
-        let version = facts.service.started.as_ref().and_then(|started| started.version.as_ref());
-        if version.is_some_and(|version| (version.major, version.minor) >= (3, 6)) {
-            offer.options.remove("enable-v2");
+        // etcd ignores the variables of removed options, which other tools still write.
+        if let Some(version) = facts.service.started.as_ref().and_then(|started| started.version.as_ref()) {
+            offer.options.retain(|name, _| !is_removed(name, version));
         }
         offer.listeners.retain(|listener| !facts.lacks_address(listener.socket.ip()));
         let certificate = facts.tls.certificates.get("server");

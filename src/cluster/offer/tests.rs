@@ -168,7 +168,9 @@ fn only_what_was_to_stay_is_tried_after_a_turn() {
 #[test]
 fn only_a_version_with_the_v2_api_can_lose_it() {
     let inventory = inventory("cluster: prod\nhosts:\n  - { name: n1, address: 10.0.0.1 }\n");
-    for (version, is_lost) in [("3.5.30", true), ("3.6.14", false), ("3.7.1", false)] {
+    for (version, is_lost) in
+        [("3.3.27", true), ("3.5.30", true), ("3.6.14", false), ("3.7.1", false), ("3.8.0", false)]
+    {
         let variable = "ETCD_ENABLE_V2=true".to_owned();
         let started =
             Started { variables: vec![variable.clone()], version: version.parse().ok(), ..Started::default() };

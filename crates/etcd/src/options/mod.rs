@@ -15,4 +15,4 @@ pub use checks::{ADVISED_QUOTA_BYTES, DEFAULT_ELECTION_MS, DEFAULT_HEARTBEAT_MS,
 pub use common::units::bytes as size;
 pub use resolve::{Conflict, Resolved, for_stopover, resolve};
 pub use started::{Options, Started, started};
-pub use table::{environment_name, managed, option_name};
+pub use table::{environment_name, is_removed, managed, option_name};

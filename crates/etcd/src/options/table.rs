@@ -311,6 +311,14 @@ pub(super) fn find(name: &str) -> Option<&'static EtcdOption> {
     options().find(|option| option.name == name)
 }
 
+/// Whether only earlier minor versions have this option. Nothing is known to end after the last version of the table.
+#[must_use]
+pub fn is_removed(name: &str, version: &Version) -> bool {
+    find(name).is_some_and(|EtcdOption { known, .. }| {
+        known.0.last() == Some(&None) && known.minors().all(|(minor, _)| minor < version.minor)
+    })
+}
+
 /// The reason why users cannot set an option.
 #[must_use]
 pub fn managed(name: &str) -> Option<&'static str> {
