@@ -187,12 +187,19 @@ impl Hosts {
         let hosts = &fleet.inventory.hosts;
         let facts =
             join_all(hosts.iter().map(|host| fleet.facts(host))).await.into_iter().collect::<Result<Vec<_>, _>>()?;
-        let v2_keys = match hosts.iter().zip(&facts).find(|(_, facts)| facts.has_data()) {
+        let mut unread_v2_keys = None;
+        let with_data = hosts.iter().zip(&facts).filter(|(_, facts)| facts.has_data());
+        let v2_keys = match with_data.min_by_key(|(_, facts)| !facts.unit.ready()) {
             Some((host, facts)) if facts.unit.ready() => fleet.v2_keys(host).await?,
             // Its files may be the reason why it is down.
             Some((host, _)) => match fleet.v2_keys(host).await {
                 Err(error) if error.is_output_logged() => return Err(error.into()),
-                keys => keys.unwrap_or_default(),
+                Err(error) => {
+                    unread_v2_keys =
+                        Some(format!("it may have v2 keys, which no backup has: {}", common::error::line(&error)));
+                    None
+                }
+                Ok(keys) => keys,
             },
             None => None,
         };
@@ -207,6 +214,7 @@ impl Hosts {
         if list.source == ListSource::Options {
             risks.insert(0, LIST_OF_OPTIONS.to_owned());
         }
+        risks.extend(unread_v2_keys);
         risks.extend(inventory.warnings.iter().cloned());
         let read: Vec<_> = read()
             .zip(facts)
