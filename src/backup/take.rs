@@ -8,12 +8,14 @@ use crate::cluster::Needs;
 use crate::cluster::health::{ClusterHealth, MemberHealth};
 use crate::desired::sha256;
 use crate::fleet::{Taken, TaskError, main_cluster};
+use crate::host::HostFacts;
 use crate::inventory::{Host, Place};
 use common::boxed;
 use common::error::{ExitStatus, line};
 use etcd::snapshot::timestamp;
-use futures::future::{Either, select};
+use futures::future::{Either, join_all, select};
 use std::cell::Cell;
+use std::sync::Arc;
 use storage::StorageError;
 use time::OffsetDateTime;
 use tokio::sync::Notify;
@@ -53,14 +55,22 @@ fn clusters(members: &ClusterHealth) -> String {
     each.collect::<Vec<_>>().join(", ")
 }
 
-/// Replaces the advice to deploy, which cannot make new certificates for members that run.
-fn without_certificates(error: TaskError) -> TaskError {
-    if !matches!(&error, TaskError::Pki(cause) if matches!(**cause, pki::PkiError::NoCertificates(_))) {
-        return error;
+/// Replaces the advice to deploy, which cannot make new certificates for members that run. `hosts` has `None` for a host that was
+/// not observed.
+fn without_certificates(error: &TaskError, cluster: &str, hosts: &[Option<Arc<HostFacts>>]) -> TaskError {
+    let is_empty = |facts: &HostFacts| {
+        facts.service.unit_text.is_none()
+            && !facts.unit.runs()
+            && facts.data.is_none()
+            && facts.neighbours.process.is_none()
+    };
+    if hosts.iter().all(|facts| facts.as_deref().is_some_and(is_empty)) {
+        let problem = format!("cluster {cluster} is not deployed yet");
+        return TaskError::problem(ExitStatus::Failed, problem, "`etcd-ha deploy` creates it");
     }
     let hint = "no host has given its member's certificates either: put back the PKI folder, or let `etcd-ha adopt` read a cluster \
                 that was set up otherwise";
-    TaskError::problem(ExitStatus::Failed, line(&error), hint)
+    TaskError::problem(ExitStatus::Failed, line(error), hint)
 }
 
 impl Backups<'_> {
@@ -88,7 +98,14 @@ impl Backups<'_> {
     /// The member is not up to date, or has other data than the others.
     #[boxed(?Send)]
     pub async fn take(&self, from: Option<&str>) -> Result<Opened, TaskError> {
-        let mut members = self.fleet.standing_cluster(None).await.map_err(without_certificates)?;
+        let mut members = match self.fleet.standing_cluster(None).await {
+            Err(TaskError::Pki(cause)) if matches!(*cause, pki::PkiError::NoCertificates(_)) => {
+                let inventory = &self.fleet.inventory;
+                let hosts = join_all(inventory.hosts.iter().map(async |host| self.fleet.facts(host).await.ok())).await;
+                return Err(without_certificates(&TaskError::Pki(cause), &inventory.cluster, &hosts));
+            }
+            members => members?,
+        };
         if let Some(denial) = members.denial() {
             return Err(TaskError::problem(ExitStatus::Unhealthy, denial.to_string(), denial.remedy()));
         }
@@ -279,5 +296,16 @@ mod tests {
         let (members, outvoted) = (cluster(&[Leads, Follows, Follows]), ["node02".to_owned()]);
         assert_eq!(source(&members, None, &outvoted).unwrap().probe.host, "node03");
         assert!(source(&members, Some("node02"), &outvoted).is_err());
+    }
+
+    #[test]
+    fn only_hosts_that_are_known_to_be_empty_are_not_deployed() {
+        let empty = Some(Arc::new(HostFacts::default()));
+        let mut deployed = HostFacts::default();
+        deployed.service.unit_text = Some(String::new());
+        for (second, want) in [(empty.clone(), true), (None, false), (Some(Arc::new(deployed)), false)] {
+            let error = without_certificates(&TaskError::Interrupted, "prod", &[empty.clone(), second]);
+            assert_eq!(line(&error) == "cluster prod is not deployed yet", want, "{error}");
+        }
     }
 }
