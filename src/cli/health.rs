@@ -7,6 +7,7 @@ use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd::signature::known;
 use etcd_ha::cluster::health::{ClusterHealth, MemberHealth, Verdict};
+use etcd_ha::diagnosis::observation::Quorum;
 use etcd_ha::report::{self, Detail, Event, Output, ReportError, Reporter, Sink, without_host};
 use serde_json::json;
 use std::time::Duration;
@@ -35,14 +36,19 @@ impl Health {
             detail if detail > Detail::Normal => context.query_reporter(),
             _ => Reporter::new(vec![Box::new(Warnings(context.output.clone()))]),
         };
-        let health = self
-            .query
-            .ask_through(reporter, &context, inventory, patience, async |hosts, _| hosts.health(limit).await)??;
+        let (health, quorum) =
+            self.query
+                .ask_through(reporter, &context, inventory, patience, async |hosts, _| hosts.health(limit).await)??;
         context.output.out(&match context.global.output {
             OutputFormat::Json => as_json(&health),
             _ => as_text(&health),
         })?;
         if context.global.output == OutputFormat::Text {
+            if quorum == Some(Quorum::Unknown) {
+                context
+                    .output
+                    .err("the quorum is unknown: the members that could not be asked may still serve clients\n");
+            }
             context.output.err(&causes(&health, &path));
         }
         Ok(if health.verdict == Verdict::Healthy && health.refusals().is_empty() {

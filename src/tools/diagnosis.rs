@@ -7,7 +7,7 @@ use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::Command;
 use crate::diagnosis::explain::Explanation;
 use crate::diagnosis::finding::Finding;
-use crate::diagnosis::observation::Upkeep;
+use crate::diagnosis::observation::{Quorum, Upkeep};
 use crate::diagnosis::observe::{examine, survey, upkeep};
 use crate::diagnosis::remedy::Remedy;
 use crate::diagnosis::slow::{self, Period};
@@ -25,25 +25,26 @@ use tokio::sync::watch;
 const CALLS_PER_OBSERVATION: u32 = 4;
 
 impl Hosts {
-    /// The members' answers and the verdict. Fails if a certificate is missing or has expired.
+    /// The members' answers with the verdict, and the quorum if the hosts were observed. Fails if a certificate is missing or has expired.
     #[boxed(?Send)]
-    pub async fn health(&self, limit: Duration) -> Result<Arc<ClusterHealth>, TaskError> {
+    pub async fn health(&self, limit: Duration) -> Result<(Arc<ClusterHealth>, Option<Quorum>), TaskError> {
         let fleet = &self.fleet;
         // `--direct` needs no SSH, unless the PKI folder is lost.
         fleet.standing_access().await?;
         if !fleet.options.direct {
             let (cluster, details) = survey(fleet, Depth::Quick, limit).await;
-            if let Some(health) = Observation::new(&cluster, &details).health {
+            let observation = Observation::new(&cluster, &details);
+            if let Some(health) = observation.health.clone() {
                 for (host, _) in &details.relayed {
                     if let Some(failure) = cluster.facts.errors.get(host.name.as_str()) {
                         let why = without_host(&host.name, &failure.message);
                         fleet.warn(&host.name, format!("its member was asked by another route: {why}"));
                     }
                 }
-                return Ok(health);
+                return Ok((health, Some(observation.quorum())));
             }
         }
-        fleet.verdict(Depth::Quick).await
+        Ok((fleet.verdict(Depth::Quick).await?, None))
     }
 
     #[boxed(?Send)]

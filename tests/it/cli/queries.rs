@@ -239,7 +239,8 @@ fn health_of_unreachable_members() {
         )
     };
     let cluster = "cluster is unhealthy: 0 of 3 members healthy, quorum is 2\n";
-    let hint = "hint: `etcd-ha explain -i prod.yaml` says why, and what to do\n";
+    let hint = "the quorum is unknown: the members that could not be asked may still serve clients\n\
+                hint: `etcd-ha explain -i prod.yaml` says why, and what to do\n";
     assert_eq!(ended, said(3, &[&member(1), &member(2), &member(3), cluster].map(String::from).concat(), hint));
     let ended = desk.run("-o json health -i prod.yaml --timeout 2");
     assert_eq!((ended.status, ended.stderr.as_str()), (3, ""));
