@@ -5,6 +5,7 @@ use crate::cluster::bootstrap::Found;
 use crate::cluster::compare::{Answer, Comparison, shared_revision};
 use crate::cluster::health::ClusterHealth;
 use crate::cluster::space::known_quota;
+use crate::host::OtherHost;
 use crate::inventory::Host;
 use common::boxed;
 use etcd::client::{CallError, MemberClient, Report};
@@ -20,6 +21,9 @@ const SMALL_DATABASE: u64 = 128 << 20;
 
 /// The pause between two comparisons of the members.
 pub(super) const PAUSE: Duration = Duration::from_millis(300);
+
+/// How long the end of a run waits for a member whose host has no SSH, and may be dead.
+const RELAY_LIMIT: Duration = Duration::from_secs(3);
 
 /// How closely the members' data is compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,6 +78,26 @@ impl Fleet {
             *cached = Arc::new(ClusterHealth::clone(cached).with_findings(&*self.findings.lock().await));
         }
         self.cluster(None).await
+    }
+
+    /// The verdict at the end of a run. Members whose hosts have no SSH are asked through the other hosts, so it is not for the gate.
+    ///
+    /// # Errors
+    /// There are no certificates to ask the members with.
+    #[boxed(?Send)]
+    pub async fn closing_verdict(&self) -> Result<Arc<ClusterHealth>, TaskError> {
+        let health = self.verdict(Depth::Quick).await?;
+        if health.reports().next().is_none() {
+            return Ok(health);
+        }
+        let lacks_ssh = |host: &&Host| {
+            health.member(&host.name).is_some_and(|member| matches!(member.probe.report, Err(CallError::Ssh(_))))
+        };
+        let ask =
+            async |host| tokio::time::timeout(RELAY_LIMIT, self.answering(&[OtherHost::of(host)])).await.ok()?.pop();
+        let answers = join_all(self.inventory.hosts.iter().filter(lacks_ssh).map(ask)).await;
+        let answers: Vec<_> = answers.into_iter().flatten().collect();
+        Ok(if answers.is_empty() { health } else { Arc::new(health.with_relayed(&answers)) })
     }
 
     /// Compares the members' hashes if one serves that the last such comparison has missed.
