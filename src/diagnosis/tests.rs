@@ -235,3 +235,12 @@ fn lag_quota_and_alarms_belong_to_one_member() {
     assert_eq!(of(1), (Some(0), 2 << 30, "NOSPACE".into()));
     assert_eq!(of(2), (Some(7), 2 << 30, String::new()));
 }
+
+#[test]
+fn only_root_sees_that_no_cluster_was_formed() {
+    for (uid, want) in [(0, true), (1000, false)] {
+        let scene = Scene { membership: Scene::fresh().membership, ..Scene::deployed() };
+        let findings = status(&scene.facts_of_all(|facts| facts.login.uid = Some(uid))).findings;
+        assert_eq!(findings.iter().any(|finding| finding.cause == cause::Cause::NotFounded), want, "{uid}");
+    }
+}

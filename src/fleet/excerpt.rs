@@ -89,7 +89,8 @@ impl Fleet {
             ],
             &[AS_USER, include_str!("excerpt.sh")].concat(),
         );
-        let incomplete = || TaskError::problem(ExitStatus::Failed, "the log ends early", "try `etcd-ha logs`");
+        let incomplete =
+            || TaskError::problem(ExitStatus::Failed, "the log was not read to its end", "try `etcd-ha logs`");
         let mut stream = self.connection(host).await?.stream("read the journal", &script).await?;
         let (mut decoder, mut lines, mut has_failed) = (GzDecoder::new(Vec::new()), Lines::default(), false);
         while let Some(said) = stream.next().await? {

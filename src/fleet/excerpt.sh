@@ -25,6 +25,7 @@ files() {
   elif [ "$MAY_BE_POD" = true ] && [ "$(systemctl show "$UNIT" -p LoadState --value)" != loaded ]; then
     files root /var/log/pods/kube-system_etcd-*/etcd/*.log*
   else
+    [ "$(id -u)" = 0 ] || journal --system -n 0 >/dev/null || echo '# failed'
     # A unit that has only lines of systemd sends its output elsewhere.
     last=$(journal -u "$UNIT" -n 200 | cut -d ' ' -f 2)
     if [ -z "$last" ] || echo "$last" | grep -qv '^systemd\['; then journal --system | begins; fi

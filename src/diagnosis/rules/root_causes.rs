@@ -99,6 +99,10 @@ pub(super) fn not_founded(observation: &Observation<'_>) -> Option<Finding> {
     if !matches!(observation.cluster.membership, Some(Ok(Membership::Founding(_)))) {
         return None;
     }
+    // Only root sees the members' data.
+    if observation.nodes().any(|node| access::without_root(&node).is_some()) {
+        return None;
+    }
     let has_data = observation.nodes().any(|node| node.facts.has_wal());
     Some(
         Finding::fault(Cause::NotFounded)
