@@ -35,6 +35,11 @@ pub fn starts_as_desired(inventory: &Inventory, host: &Host, facts: &HostFacts) 
     !facts.unit.ready() && !drift(inventory, host, None, facts).iter().any(Drift::affects_start)
 }
 
+/// Whether the host's files and process could be read, which takes root.
+pub(super) fn is_comparable(facts: &HostFacts) -> bool {
+    facts.login.uid.is_none_or(|uid| uid == 0)
+}
+
 /// The differences between `host` and the inventory. Certificates are only compared if `pki` is given.
 #[must_use]
 pub fn drift(inventory: &Inventory, host: &Host, pki: Option<&Pki>, facts: &HostFacts) -> Vec<Drift> {

@@ -244,3 +244,11 @@ fn only_root_sees_that_no_cluster_was_formed() {
         assert_eq!(findings.iter().any(|finding| finding.cause == cause::Cause::NotFounded), want, "{uid}");
     }
 }
+
+#[test]
+fn the_drift_is_unknown_without_root() {
+    for (uid, is_known) in [(0, true), (1000, false)] {
+        let status = status(&Scene::deployed().facts(|facts| facts.login.uid = Some(uid)));
+        assert_eq!(status.members[0].drift.is_some(), is_known, "{uid}");
+    }
+}

@@ -7,7 +7,7 @@ use crate::desired::have_expired;
 use crate::diagnosis::backups::BackupStatus;
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::certificates::{EXPIRES_SOON, expired_source, first_expiry};
-use crate::diagnosis::drift::drift;
+use crate::diagnosis::drift::{drift, is_comparable};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::observation::{Observation, Upkeep};
 use crate::diagnosis::remedy::Remedy;
@@ -78,7 +78,11 @@ fn expiry(node: &HostNode<'_>) -> Option<Finding> {
 }
 
 fn drifted(node: &HostNode<'_>, upkeep: &Upkeep) -> Option<Finding> {
-    let drift = drift(node.cluster.inventory, node.host, upkeep.pki.as_deref(), node.facts);
+    let drift = if is_comparable(node.facts) {
+        drift(node.cluster.inventory, node.host, upkeep.pki.as_deref(), node.facts)
+    } else {
+        Vec::new()
+    };
     let differences: Vec<String> =
         drift.into_iter().filter(|one| !one.is_not_deployed()).map(|one| one.message).collect();
     (!differences.is_empty()).then(|| Finding::notice(Cause::Drift(differences)))

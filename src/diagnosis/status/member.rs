@@ -5,7 +5,7 @@ use crate::cluster::problem::Problem;
 use crate::cluster::space::quota_in_use;
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::certificates::first_expiry;
-use crate::diagnosis::drift::{Drift, drift};
+use crate::diagnosis::drift::{Drift, drift, is_comparable};
 use crate::diagnosis::finding::{Finding, Severity};
 use crate::diagnosis::observation::Observation;
 use crate::host::HostFacts;
@@ -154,7 +154,9 @@ pub(super) fn row(observation: &Observation<'_>, host: &Host, findings: &mut Vec
         alarms,
         lag,
         ends: facts.and_then(first_expiry),
-        drift: facts.map(|facts| drift(observation.cluster.inventory, host, pki, facts)),
+        drift: facts
+            .filter(|facts| is_comparable(facts))
+            .map(|facts| drift(observation.cluster.inventory, host, pki, facts)),
         free: facts
             .and_then(|facts| facts.mounts.space.get(&host.paths.data))
             .map(|space| (space.free, space.mount.clone())),
