@@ -3,13 +3,18 @@
 //! A pure function of every member's answer. It opens only if every *other* voter is healthy and caught up, all agree
 //! on the members and the leader, and a quorum remains.
 
+mod closed;
+mod margin;
+
+pub use closed::{Closed, Consequence, FirstStep};
+pub use margin::Margin;
+
 use super::change::{Change, Risk};
 use super::health::{ClusterHealth, HealthIssue, MemberHealth, quorum};
 use super::problem::Problem;
 use crate::host::UnitState;
 use etcd::client::{CallError, NOSPACE};
 use std::collections::BTreeMap;
-use std::fmt;
 use std::time::Duration;
 
 /// How many raft entries a voter may lag behind and still count as caught up.
@@ -20,9 +25,6 @@ pub const RECENT: Duration = Duration::from_millis(250);
 /// The maximum age of the answers that outlast a change of files, and with which a turn begins. Each risky change in the turn passes
 /// the gate again.
 pub const LATELY: Duration = Duration::from_secs(1);
-
-/// What to do about a member that does not serve, and that the inventory lacks.
-const PRUNE: &str = "`etcd-ha deploy --prune` removes it; or add its host to the inventory, and repair it";
 
 #[derive(Debug, Clone, Copy)]
 pub struct GateInput<'a> {
@@ -54,22 +56,14 @@ pub enum Gate {
     Wait(String),
     /// The change would break the quorum, or it is unknown whether it would.
     Refuse {
-        reason: String,
+        reason: Closed,
         /// What to do first, if that is known.
-        fix: Option<String>,
+        fix: Option<FirstStep>,
     },
 }
 
-/// The quorum margin.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Margin {
-    pub voters: usize,
-    /// The number of healthy voters, including the one to be changed.
-    pub healthy: usize,
-}
-
 impl Gate {
-    fn refuse(reason: String) -> Self {
+    fn refuse(reason: Closed) -> Self {
         Self::Refuse { reason, fix: None }
     }
 }
@@ -82,23 +76,6 @@ impl Process {
     }
 }
 
-impl Margin {
-    #[must_use]
-    pub fn has_quorum(&self) -> bool {
-        self.healthy >= quorum(self.voters)
-    }
-}
-
-impl fmt::Display for Margin {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { voters, healthy } = *self;
-        let needed = quorum(voters);
-        let spare = healthy.saturating_sub(needed);
-        let word = if voters == 1 { "voter" } else { "voters" };
-        write!(f, "{voters} {word}, {healthy} healthy, {needed} needed: {spare} to spare")
-    }
-}
-
 /// Decides whether the change of the member on `host` may begin now.
 #[must_use]
 pub fn gate(scene: &GateInput<'_>, host: &str) -> Gate {
@@ -106,11 +83,11 @@ pub fn gate(scene: &GateInput<'_>, host: &str) -> Gate {
     let margin = Margin { voters: health.voters(), healthy: health.serving() };
     let target_healthy = health.member(host).is_some_and(MemberHealth::serves);
     if let Some(problem) = health.problems.iter().find(|problem| matches!(problem, Problem::Clusters(..))) {
-        return Gate::refuse(problem.to_string());
+        return Gate::refuse(Closed::Problem(problem.clone()));
     }
     // Without a login, the member list is unknown.
     if let Some(denial) = health.denial().filter(|_| target_healthy || scene.change.changes_list()) {
-        return Gate::Refuse { reason: denial.to_string(), fix: Some(denial.remedy().to_owned()) };
+        return Gate::Refuse { reason: Closed::Denied(denial.clone()), fix: Some(FirstStep::LogIn(denial)) };
     }
     let wrong_data = || would_spread_wrong_data(scene, host);
     match scene.change.risk() {
@@ -127,9 +104,8 @@ pub fn gate(scene: &GateInput<'_>, host: &str) -> Gate {
 
 /// Why the data that restores have put aside on a member's host must stay. The task asks this, too, so that a plan refuses.
 #[must_use]
-pub fn why_keep_old_data(member: Option<&MemberHealth>) -> Option<String> {
-    (!member.is_some_and(MemberHealth::serves))
-        .then(|| "the member does not serve, so the old data may be the only good one".to_owned())
+pub fn why_keep_old_data(member: Option<&MemberHealth>) -> Option<Closed> {
+    (!member.is_some_and(MemberHealth::serves)).then_some(Closed::OldDataNeeded)
 }
 
 /// Why a downgrade must wait: no member could be changed afterwards, and the cluster would stay between two versions.
@@ -149,7 +125,7 @@ fn may_take_down(scene: &GateInput<'_>, host: &str, margin: Margin, target_healt
     if let Some(problem) = health.problems.iter().find(|problem| matches!(problem, Problem::FilesGone(_)))
         && target_healthy
     {
-        return Gate::Refuse { reason: problem.to_string(), fix: Some("`etcd-ha explain` says what to do".to_owned()) };
+        return Gate::Refuse { reason: Closed::Problem(problem.clone()), fix: Some(FirstStep::Explain) };
     }
     if voters <= 1 {
         return Gate::Go(margin);
@@ -166,7 +142,7 @@ fn may_take_down(scene: &GateInput<'_>, host: &str, margin: Margin, target_healt
         && target_healthy
         && let Some(full) = health.no_room_in(quota)
     {
-        return Gate::Refuse { reason: full.to_string(), fix: Some(full.cure()) };
+        return Gate::Refuse { reason: Closed::Full(full), fix: Some(FirstStep::RaiseQuota(full)) };
     }
     let left = if target_healthy { healthy - 1 } else { healthy };
     for other in health.members.iter().filter(|member| member.probe.host != host && health.votes(member)) {
@@ -178,7 +154,7 @@ fn may_take_down(scene: &GateInput<'_>, host: &str, margin: Margin, target_healt
             Some(
                 issue @ (HealthIssue::Alarm(_) | HealthIssue::Learner | HealthIssue::Diverged | HealthIssue::Stray(_)),
             ) => {
-                return Gate::refuse(format!("member `{name}`: {issue} ({margin})"));
+                return Gate::refuse(Closed::Unhealthy(name.clone(), issue.clone(), margin));
             }
             // The quorum includes neither this member nor the one to be repaired.
             Some(_) if !target_healthy && healthy >= quorum(voters) => {}
@@ -192,37 +168,32 @@ fn may_take_down(scene: &GateInput<'_>, host: &str, margin: Margin, target_healt
                 return Gate::Wait(format!("member `{name}` is starting: {issue}"));
             }
             Some(HealthIssue::Unreachable(CallError::Ssh(_))) => {
-                return Gate::refuse(format!(
-                    "`{name}` cannot be reached over SSH, so its member may be down ({margin})"
-                ));
+                return Gate::refuse(Closed::NoSsh(name.clone(), margin));
             }
             Some(HealthIssue::Unreachable(CallError::Tls(_))) => {
-                return Gate::refuse(format!("TLS to `{name}` fails, so it is unknown whether it votes ({margin})"));
+                return Gate::refuse(Closed::NoTls(name.clone(), margin));
             }
             Some(HealthIssue::Unreachable(_)) => {
                 let so = match quorum(voters) {
-                    _ if !health.proves_quorum() => "there is no quorum",
-                    needed if left < needed => "the quorum would be lost",
-                    _ => "is to be repaired first",
+                    _ if !health.proves_quorum() => Consequence::NoQuorum,
+                    needed if left < needed => Consequence::QuorumLost,
+                    _ => Consequence::RepairFirst,
                 };
                 let stopped = scene.processes.get(name).is_some_and(|process| process.unit.stopped());
-                let fix = stopped.then(|| format!("`etcd-ha start --limit {name}` starts it"));
-                return Gate::Refuse { reason: format!("`{name}` is already down, and {so} ({margin})"), fix };
+                let fix = stopped.then(|| FirstStep::Start(name.clone()));
+                return Gate::Refuse { reason: Closed::AlreadyDown(name.clone(), so, margin), fix };
             }
         }
     }
     if left < quorum(voters)
         && let Some(unknown) = health.lost_unknown_voter()
     {
-        let reason = format!("{unknown}, and the quorum needs it ({margin})");
-        return Gate::Refuse { reason, fix: Some(PRUNE.to_owned()) };
+        let reason = Closed::OutsiderNeeded(unknown.clone(), Consequence::NeededForQuorum, margin);
+        return Gate::Refuse { reason, fix: Some(FirstStep::Prune) };
     }
     if left < quorum(voters) {
         // All others are healthy, so there are two voters. With three, two would remain.
-        let reason = format!("two members cannot spare one, three can ({margin})");
-        let fix =
-            "`etcd-ha stop` stops both members, and clients with them; `etcd-ha deploy` then changes and starts them";
-        return Gate::Refuse { reason, fix: Some(fix.to_owned()) };
+        return Gate::Refuse { reason: Closed::TwoMembers(margin), fix: Some(FirstStep::StopBoth) };
     }
     for (probe, report) in health.reports().filter(|(probe, _)| probe.host != host) {
         let (name, status) = (&probe.host, &report.status);
@@ -247,11 +218,11 @@ fn would_spread_wrong_data(scene: &GateInput<'_>, host: &str) -> Option<Gate> {
         // Only its data is left, which is put aside before a new member is added.
         Some(member) if !health.votes(member) && scene.change.changes_list() => return None,
         Some(_) if matches!(scene.change, Change::RemoveMember | Change::Stop | Change::Harmless) => return None,
-        Some(member) => format!("member `{host}`: {}", member.issue.as_ref()?),
+        Some(member) => Closed::WrongData(host.to_owned(), member.issue.clone()?),
         None if !scene.change.changes_list() && scene.processes.get(host).is_some_and(Process::is_down) => return None,
-        None => health.undecided()?.to_string(),
+        None => Closed::Problem(health.undecided()?.clone()),
     };
-    Some(Gate::Refuse { reason, fix: Some(health.data_remedy()) })
+    Some(Gate::Refuse { reason, fix: Some(FirstStep::for_data(health)) })
 }
 
 /// Decides whether the member list may change. A new member joins without a vote. Its promotion raises the quorum, and it is
@@ -270,17 +241,20 @@ fn may_change_list(scene: &GateInput<'_>, host: &str, margin: Margin, target_hea
         Change::Promote if healthy + 1 >= quorum(voters + 1) => return Gate::Go(margin),
         Change::RemoveMember if !margin.has_quorum() => return may_get_quorum(health, margin),
         Change::RemoveMember if is_learner => return Gate::Go(margin),
-        Change::RemoveMember if voters == 1 => return Gate::refuse("it is the last member".to_owned()),
+        Change::RemoveMember if voters == 1 => return Gate::refuse(Closed::LastMember),
         Change::RemoveMember if healthy - usize::from(target_healthy) >= quorum(voters - 1) => return Gate::Go(margin),
         _ => {}
     }
     let so = match scene.change {
-        Change::RemoveMember => "the quorum would be lost",
-        _ => "all voters have to be up to add a member",
+        Change::RemoveMember => Consequence::QuorumLost,
+        _ => Consequence::NoJoin,
     };
     let Some(down) = health.members.iter().find(|member| health.votes(member) && !member.serves()) else {
         let Some(unknown) = health.lost_unknown_voter() else { return Gate::Go(margin) };
-        return Gate::Refuse { reason: format!("{unknown}, and {so} ({margin})"), fix: Some(PRUNE.to_owned()) };
+        return Gate::Refuse {
+            reason: Closed::OutsiderNeeded(unknown.clone(), so, margin),
+            fix: Some(FirstStep::Prune),
+        };
     };
     let name = &down.probe.host;
     let unit = scene.processes.get(name).map(|process| &process.unit);
@@ -289,19 +263,17 @@ fn may_change_list(scene: &GateInput<'_>, host: &str, margin: Margin, target_hea
         Some(issue) if unit.is_some_and(|unit| unit.runs() && !unit.ready()) => {
             Gate::Wait(format!("member `{name}` is starting: {issue}"))
         }
-        Some(HealthIssue::Unreachable(CallError::Ssh(_))) => {
-            Gate::refuse(format!("`{name}` cannot be reached over SSH; if its member is down, {so} ({margin})"))
-        }
+        Some(HealthIssue::Unreachable(CallError::Ssh(_))) => Gate::refuse(Closed::MayBeDown(name.clone(), so, margin)),
         Some(HealthIssue::Unreachable(_)) | None => Gate::Refuse {
-            reason: format!("`{name}` is down, and {so} ({margin})"),
+            reason: Closed::Down(name.clone(), so, margin),
             fix: Some(match unit {
-                Some(unit) if unit.stopped() => format!("`etcd-ha start --limit {name}` starts it"),
-                _ => format!("repair it first, or replace it: `etcd-ha replace {name}`"),
+                Some(unit) if unit.stopped() => FirstStep::Start(name.clone()),
+                _ => FirstStep::RepairOrReplace(name.clone()),
             }),
         },
         Some(issue) => Gate::Refuse {
-            reason: format!("member `{name}`: {issue} ({margin})"),
-            fix: issue.is_wrong_data().then(|| health.data_remedy()),
+            reason: Closed::Unhealthy(name.clone(), issue.clone(), margin),
+            fix: issue.is_wrong_data().then(|| FirstStep::for_data(health)),
         },
     }
 }
@@ -309,7 +281,7 @@ fn may_change_list(scene: &GateInput<'_>, host: &str, margin: Margin, target_hea
 /// Decides whether a host's data may be put aside. Whatever that data is, the cluster must serve without it.
 fn may_retire(health: &ClusterHealth, host: &str, margin: Margin) -> Gate {
     if health.member(host).is_some_and(|member| member.serves() && health.votes(member)) {
-        return Gate::refuse(format!("member `{host}` is still a voter ({margin})"));
+        return Gate::refuse(Closed::StillVoter(host.to_owned(), margin));
     }
     if margin.has_quorum() { Gate::Go(margin) } else { may_get_quorum(health, margin) }
 }
@@ -331,9 +303,8 @@ fn may_get_quorum(health: &ClusterHealth, margin: Margin) -> Gate {
     if able.len() >= quorum(margin.voters) {
         return Gate::Wait(format!("there is no quorum to decide it yet ({margin})"));
     }
-    let names = others.iter().map(|member| format!("`{}`", member.probe.host));
-    let names: Vec<String> = names.chain(health.lost_unknown_voter().map(|unknown| unknown.to_string())).collect();
-    Gate::refuse(format!("there is no quorum to decide it ({margin}); to be repaired: {}", names.join(", ")))
+    let hosts = others.iter().map(|member| member.probe.host.clone()).collect();
+    Gate::refuse(Closed::NoQuorum { hosts, outsider: health.lost_unknown_voter().cloned(), margin })
 }
 
 /// Decides whether the history may be compacted, or a member may pause. Neither repairs a member, so all of them have to serve.
@@ -343,7 +314,7 @@ fn may_get_quorum(health: &ClusterHealth, margin: Margin) -> Gate {
 fn may_free_space(scene: &GateInput<'_>, margin: Margin) -> Gate {
     let health = scene.health;
     if let Some(unknown) = health.lost_unknown_voter() {
-        return Gate::Refuse { reason: format!("{unknown} ({margin})"), fix: Some(PRUNE.to_owned()) };
+        return Gate::Refuse { reason: Closed::OutsiderDown(unknown.clone(), margin), fix: Some(FirstStep::Prune) };
     }
     let mut wait = None;
     for member in health.members.iter().filter(|member| !member.serves()) {
@@ -353,23 +324,23 @@ fn may_free_space(scene: &GateInput<'_>, margin: Margin) -> Gate {
             // A member that is being defragmented runs, but may not answer.
             HealthIssue::Unreachable(_) if process.is_none_or(Process::is_down) => {
                 let stopped = process.is_some_and(|process| process.unit.stopped());
-                stopped.then(|| format!("`etcd-ha start --limit {name}` starts it"))
+                stopped.then(|| FirstStep::Start(name.clone()))
             }
             HealthIssue::Unreachable(_) | HealthIssue::NoLeader | HealthIssue::Call(_) => {
                 wait = wait.or(Some(format!("member `{name}`: {issue}")));
                 continue;
             }
-            HealthIssue::Diverged | HealthIssue::Stray(_) => Some(health.data_remedy()),
+            HealthIssue::Diverged | HealthIssue::Stray(_) => Some(FirstStep::for_data(health)),
             HealthIssue::Alarm(_) | HealthIssue::Learner => None,
         };
-        return Gate::Refuse { reason: format!("all members have to serve; member `{name}`: {issue}"), fix };
+        return Gate::Refuse { reason: Closed::NotAllServe(name.clone(), issue.clone()), fix };
     }
     for problem in &health.problems {
         match problem {
             Problem::Lists | Problem::Leaders => wait = wait.or(Some(problem.to_string())),
             Problem::Alarm(kind) if kind == NOSPACE => {}
             Problem::AtQuota(_) | Problem::Moved { .. } | Problem::UnknownMember { failure: None, .. } => {}
-            _ => return Gate::refuse(problem.to_string()),
+            _ => return Gate::refuse(Closed::Problem(problem.clone())),
         }
     }
     let behind = health.reports().find_map(|(probe, report)| {

@@ -2,7 +2,6 @@
 
 use super::health::ClusterHealth;
 use crate::inventory::Inventory;
-use common::error::{ExitStatus, Explain};
 
 /// `etcd-ha replace OLD --with NAME[=ADDRESS]`, and what is known of the old host.
 #[derive(Debug, Clone, Copy)]
@@ -27,7 +26,7 @@ pub enum Order {
 }
 
 /// The member cannot move to the other host.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
     #[error("`--with {0}` has no address, and the inventory has no such host")]
     NoAddress(String),
@@ -45,42 +44,6 @@ pub enum Refused {
     NoSpare(String),
     #[error("the new host has the data of the member on `{0}`")]
     SameData(String),
-}
-
-impl Explain for Refused {
-    fn hint(&self) -> Option<String> {
-        Some(match self {
-            Self::NoAddress(name) => format!("add it: `--with {name}=ADDRESS`"),
-            Self::NoPlace => {
-                "write the new host into it, and run `etcd-ha deploy`; then `etcd-ha remove` the old one".into()
-            }
-            Self::Stopped(name) => format!(
-                "`etcd-ha start --limit {name}` starts it; then the cluster can spare a member all the time while it moves. If its \
-                 data is damaged, `etcd-ha explain` says so"
-            ),
-            Self::NoHost(_) => {
-                "check the name; `etcd-ha status` lists the members. If it was replaced already, nothing is left to do"
-                    .into()
-            }
-            Self::NameInUse { .. } => "give the new host the name of the old one, or one that is not in use".into(),
-            Self::Shrinks { old, .. } => {
-                format!("name a new host; or, if that is what you want, `etcd-ha remove {old}`")
-            }
-            Self::NoSpare(_) => "repair the other members first, or give the new host another name".into(),
-            Self::SameData(_) => {
-                "if it is the same machine, change its `address` in the inventory, and run `etcd-ha deploy`; \
-                                  if it is a clone, use a host without that data"
-                    .into()
-            }
-        })
-    }
-
-    fn exit(&self) -> ExitStatus {
-        match self {
-            Self::Stopped(_) | Self::Shrinks { .. } | Self::NoSpare(_) | Self::SameData(_) => ExitStatus::Refused,
-            Self::NoAddress(_) | Self::NoPlace | Self::NoHost(_) | Self::NameInUse { .. } => ExitStatus::Usage,
-        }
-    }
 }
 
 impl Replacement<'_> {

@@ -116,18 +116,3 @@ pub struct Unfinished {
     pub what: String,
     pub undoing: bool,
 }
-
-impl common::error::Explain for Unfinished {
-    fn hint(&self) -> Option<String> {
-        let hint = if self.undoing {
-            "`etcd-ha restore --undo` finishes it"
-        } else {
-            "`etcd-ha restore --continue` finishes it, and `etcd-ha restore --undo` returns to the data from before"
-        };
-        Some(format!("{hint}; if that fails, `etcd-ha restore FILE --again` begins another restore"))
-    }
-
-    fn exit(&self) -> common::error::ExitStatus {
-        common::error::ExitStatus::Refused
-    }
-}

@@ -2,7 +2,6 @@
 
 use super::change::Change;
 use crate::host::HostFacts;
-use common::error::{ExitStatus, Explain};
 
 /// Why most changes are refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -31,26 +30,5 @@ impl Restriction {
             Change::Restart => facts.is_some_and(|facts| facts.config.active.is_some() && !facts.runs_active()),
             _ => false,
         }
-    }
-}
-
-impl Explain for Restriction {
-    fn hint(&self) -> Option<String> {
-        Some(match self {
-            Self::ReadOnly => {
-                "`status`, `explain`, `etcdctl`, `backup`, `usage` and `maintain` work; change the members with what set them up"
-                    .to_owned()
-            }
-            Self::Rewritten { file, .. } => {
-                format!("turn off the tool that set the members up; `etcd-ha repair -i {file}` puts etcd-ha's unit back")
-            }
-            Self::NotTakenOver { file, .. } => format!(
-                "`etcd-ha deploy -i {file} --take-over` does that, with one restart each; `--dry-run` shows what changes"
-            ),
-        })
-    }
-
-    fn exit(&self) -> ExitStatus {
-        ExitStatus::Refused
     }
 }

@@ -88,17 +88,6 @@ pub struct NoRoom {
     pub quota: u64,
 }
 
-impl NoRoom {
-    #[must_use]
-    pub fn cure(&self) -> String {
-        let setting = setting_for(self.size);
-        format!(
-            "write `{setting}` into the inventory's `etcd.settings` and run `etcd-ha deploy`; \
-             `etcd-ha explain` says how to free space instead"
-        )
-    }
-}
-
 /// The setting with which a database of `size` bytes fills at most half of its quota.
 #[must_use]
 pub fn setting_for(size: u64) -> String {
@@ -218,8 +207,7 @@ mod tests {
             (8 << 30, "16GiB"),
             (u64::MAX, "34359738368GiB"),
         ] {
-            let cure = NoRoom { size, quota: 0 }.cure();
-            assert!(cure.starts_with(&format!("write `quota-backend-bytes: {want}` into")), "{cure}");
+            assert_eq!(setting_for(size), format!("quota-backend-bytes: {want}"));
         }
     }
 

@@ -4,8 +4,7 @@ use super::state::{Cluster, LocalPki};
 use crate::desired::sha256;
 use crate::host::HostFacts;
 use crate::inventory::Host;
-use common::error::{ExitStatus, Explain};
-use pki::{EXPIRED_CA, Record, Trusted, end_of_trust, format_time, has_other_cas, shared_cas};
+use pki::{Record, Trusted, end_of_trust, format_time, has_other_cas, shared_cas};
 use time::OffsetDateTime;
 
 /// Members with an expired CA live on their open connections. One that restarts cannot return to the others.
@@ -15,18 +14,6 @@ pub struct ExpiredCa {
     pub host: String,
     pub end: OffsetDateTime,
     pub is_external: bool,
-}
-
-impl Explain for ExpiredCa {
-    fn hint(&self) -> Option<String> {
-        let hint = "renew the files of `certificates` on all hosts, then run `etcd-ha stop` and `etcd-ha deploy`; or replace the CA \
-                    with `etcd-ha certs rotate-ca --allow-outage`";
-        Some(if self.is_external { hint } else { EXPIRED_CA }.to_owned())
-    }
-
-    fn exit(&self) -> ExitStatus {
-        ExitStatus::Refused
-    }
 }
 
 impl ExpiredCa {

@@ -1,10 +1,16 @@
 //! Everything that can be wrong with a cluster. Each cause gets its words and its name for programs here.
 
-use crate::cluster::ExpiredCa;
-use crate::cluster::bootstrap::DataProblem;
+mod obstacle;
+
+pub use obstacle::{Obstacle, RightFolder};
+
+use crate::cluster::bootstrap::{BootstrapError, DataProblem};
+use crate::cluster::gate::Closed;
 use crate::cluster::health::{HealthIssue, Refusal};
 use crate::cluster::problem::Problem;
+use crate::cluster::replacement::Refused;
 use crate::cluster::restore::Unfinished;
+use crate::cluster::{ExpiredCa, Restriction};
 use crate::host::USER;
 use crate::report::human_bytes;
 use etcd::client::CallError;
@@ -93,7 +99,7 @@ pub enum Cause {
     #[error("the state of the member is unknown, since this machine cannot call it: {0}")]
     NotAsked(CallError),
     /// A known message of etcd or systemd.
-    #[error("{}", .0.cause.replace("a member's", "its"))]
+    #[error("{}", .0.own_cause)]
     Logged(&'static Signature),
 
     // The data.
@@ -255,6 +261,18 @@ pub enum Cause {
     /// A slow period or an outage in the members' logs.
     #[error("{headline}")]
     Incident { kind: &'static str, headline: String },
+
+    // Only refusals have these.
+    #[error("{0}")]
+    Gate(Box<Closed>),
+    #[error("{0}")]
+    DataDir(Box<BootstrapError>),
+    #[error("{0}")]
+    Restricted(Restriction),
+    #[error("{0}")]
+    NotReplaced(Refused),
+    #[error("{0}")]
+    Obstacle(Box<Obstacle>),
 }
 
 fn needed(voters: usize) -> String {
@@ -383,6 +401,9 @@ impl Cause {
             Self::LeftOut { .. } => "left-out",
             Self::StaleEndpoints { .. } => "stale-endpoints",
             Self::Incident { kind, .. } => kind,
+            Self::Gate(_) | Self::DataDir(_) | Self::Restricted(_) | Self::NotReplaced(_) | Self::Obstacle(_) => {
+                "refused"
+            }
         }
     }
 

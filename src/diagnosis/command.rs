@@ -12,6 +12,20 @@ pub enum Command {
     Prune,
     TakeOver,
     Upgrade(Version),
+    /// Takes over members that are too old to be changed one at a time.
+    UpgradeAtOnce(Version),
+    Downgrade(Version),
+    /// The members on these hosts or, without any, all.
+    Start(Vec<String>),
+    Stop(Vec<String>),
+    RebootAll,
+    Destroy,
+    /// Deletes the data that restores have put aside.
+    DiscardOld,
+    /// Extends the CA, with all members at once.
+    RenewCa,
+    /// Begins a rotation in the place of another one.
+    Supersede,
     Repair,
     Maintain,
     Rollback,
@@ -49,6 +63,14 @@ pub enum Source {
 
 impl Command {
     pub const DEPLOY: Self = Self::Deploy(Vec::new());
+    pub const START: Self = Self::Start(Vec::new());
+    pub const STOP: Self = Self::Stop(Vec::new());
+    pub const UNDO: Self = Self::Restore(Source::Before, Vec::new());
+
+    #[must_use]
+    pub fn restore_latest() -> Self {
+        Self::Restore(Source::Backup("latest".to_owned()), Vec::new())
+    }
 
     #[must_use]
     pub fn remove(host: &OtherHost) -> Self {
@@ -60,7 +82,16 @@ impl Command {
     pub fn taking_over(&self) -> Option<Self> {
         match self {
             Self::Deploy(limit) if limit.is_empty() => Some(Self::TakeOver),
-            Self::TakeOver | Self::Maintain | Self::Rollback | Self::TakingOver(_) => None,
+            Self::TakeOver
+            | Self::Maintain
+            | Self::Rollback
+            | Self::TakingOver(_)
+            | Self::UpgradeAtOnce(_)
+            | Self::Start(_)
+            | Self::Stop(_)
+            | Self::RebootAll
+            | Self::Destroy
+            | Self::DiscardOld => None,
             other => Some(Self::TakingOver(other.clone().into())),
         }
     }
@@ -86,6 +117,15 @@ impl Command {
             Self::Prune => ("deploy", "--prune".to_owned()),
             Self::TakeOver => ("deploy", "--take-over".to_owned()),
             Self::Upgrade(version) => ("upgrade", version.to_string()),
+            Self::UpgradeAtOnce(version) => ("upgrade", format!("{version} --allow-outage")),
+            Self::Downgrade(version) => ("upgrade", format!("{version} --allow-downgrade")),
+            Self::Start(limit) => ("start", list("--limit", limit)),
+            Self::Stop(limit) => ("stop", list("--limit", limit)),
+            Self::RebootAll => ("reboot", "--all".to_owned()),
+            Self::Destroy => ("destroy", String::new()),
+            Self::DiscardOld => ("restore", "--discard-old".to_owned()),
+            Self::RenewCa => ("certs renew", "--ca --allow-outage".to_owned()),
+            Self::Supersede => ("certs rotate-ca", "--supersede".to_owned()),
             Self::TakingOver(command) => {
                 let (name, arguments) = command.words();
                 (name, arguments + " --take-over")
@@ -120,6 +160,14 @@ impl Command {
     pub fn line(&self, file: &str) -> String {
         let (name, arguments) = self.words();
         command_line(file, name, &arguments)
+    }
+}
+
+/// Without the program and the inventory: `start --limit node02`.
+impl std::fmt::Display for Command {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let (name, arguments) = self.words();
+        f.write_str(format!("{name} {arguments}").trim_end())
     }
 }
 

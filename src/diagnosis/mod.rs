@@ -13,6 +13,7 @@ pub mod kubeadm;
 pub mod logs;
 pub mod observation;
 pub mod observe;
+pub mod refusal;
 pub mod remedy;
 pub(crate) mod rules;
 pub mod slow;

@@ -204,6 +204,6 @@ impl<'a> Observation<'a> {
         if limit.len() == self.cluster.inventory.hosts.len() || self.nodes().any(|node| node.facts.data.is_none()) {
             limit.clear();
         }
-        Remedy::run(lead.replace("`etcd-ha deploy`", "deploy"), Command::Deploy(limit))
+        Remedy::run(lead, Command::Deploy(limit))
     }
 }

@@ -1,9 +1,10 @@
 //! Decides whether a cluster has lost its quorum for good, and from which member it is recovered.
 
+use super::cause::Obstacle;
+use super::refusal::Refusal;
 use crate::cluster::Cluster;
-use crate::cluster::bootstrap::STALE_INVENTORY;
 use crate::cluster::health::{ClusterHealth, quorum};
-use crate::fleet::{Survivor, TaskError};
+use crate::fleet::Survivor;
 use crate::inventory::Host;
 
 /// The survivor to recover from. `gone` is the number of hosts that the user left out, and `from` the survivor that the user names.
@@ -15,60 +16,35 @@ pub fn best<'a>(
     survivors: &[Survivor<'a>],
     gone: usize,
     from: Option<&str>,
-) -> Result<&'a Host, TaskError> {
-    let refuse = |problem: &str, hint: &str| Err(TaskError::refused(problem, hint));
+) -> Result<&'a Host, Refusal> {
     let members = cluster.members.as_deref();
     if members.is_some_and(|members| members.undecided().is_some()) {
         if from.is_none() {
-            return refuse(
-                "the members have different data",
-                "`etcd-ha explain` compares them, and `--from HOST` names the one to keep",
-            );
+            return Err(Obstacle::DataDiffers.into());
         }
     } else if members.is_some_and(ClusterHealth::has_quorum) {
-        return refuse(
-            "the cluster has a quorum, so there is nothing to recover",
-            "`etcd-ha replace HOST` brings back a lost member",
-        );
+        return Err(Obstacle::HasQuorum.into());
     }
     if survivors.is_empty() && cluster.observed().any(|(_, facts)| facts.is_retired()) {
-        return refuse("no host has data, and some were removed from the cluster", STALE_INVENTORY);
+        return Err(Obstacle::OnlyRemovedHosts.into());
     }
     let Some(best) = survivors.iter().find(|survivor| from.is_none_or(|name| name == survivor.host.name)) else {
-        let problem = from.map_or("no host has data of a member".to_owned(), |name| format!("`{name}` has no data"));
-        return refuse(
-            &problem,
-            "mount the data disks if they are missing; otherwise `etcd-ha restore latest` restores the last backup",
-        );
+        return Err(from.map_or(Obstacle::NoSurvivor, |host| Obstacle::NoDataOn { host: host.to_owned() }).into());
     };
     if from.is_some() {
         return Ok(best.host);
     }
     let intact: Vec<_> = survivors.iter().filter(|survivor| survivor.damage.is_none()).collect();
     if intact.iter().any(|other| other.cluster != best.cluster || other.last.is_none()) {
-        let problem = "the logs cannot be compared: one is unreadable, or belongs to another cluster";
-        return refuse(
-            problem,
-            "`etcd-ha explain` checks all members, and `--from HOST` names the one to recover from",
-        );
+        return Err(Obstacle::LogsNotComparable.into());
     }
     let listed = members.filter(|members| !members.list().is_empty()).map(ClusterHealth::voters);
     let voters = listed.unwrap_or(cluster.inventory.hosts.len() + gone);
     if intact.len() < quorum(voters) {
         return Ok(best.host);
     }
-    let way = if intact.iter().any(|survivor| survivor.moved) {
-        "their addresses have changed: `etcd-ha deploy` connects them again"
-    } else {
-        "`etcd-ha start` starts those that are stopped, and `etcd-ha explain` says what else they need"
-    };
-    refuse(
-        &format!("{} of {voters} members have their data, so the quorum can come back without any loss", intact.len()),
-        &format!(
-            "{way}. If that fails, or the inventory lacks members, `--from {}` recovers nevertheless",
-            best.host.name
-        ),
-    )
+    let have_moved = intact.iter().any(|survivor| survivor.moved);
+    Err(Obstacle::QuorumCanReturn { intact: intact.len(), voters, best: best.host.name.clone(), have_moved }.into())
 }
 
 #[cfg(test)]

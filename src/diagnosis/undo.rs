@@ -1,5 +1,7 @@
 //! Decides how the last restore can be undone.
 
+use super::cause::Obstacle;
+use super::refusal::Refusal;
 use crate::cluster::Cluster;
 use crate::cluster::bootstrap::Found;
 use crate::cluster::health::quorum;
@@ -7,7 +9,6 @@ use crate::cluster::restore::LastRestore;
 use crate::cluster::space::{OPTION as QUOTA_OPTION, quota_in_settings};
 use crate::desired::config::settings_in;
 use crate::desired::deployed::{as_deployed, keep_endpoints};
-use crate::fleet::TaskError;
 use crate::host::{HostFacts, HostRestore, RestoreRecord, Stage};
 use crate::inventory::{Host, Inventory};
 use data_encoding::BASE64;
@@ -75,50 +76,40 @@ pub fn former_inventory(cluster: &Cluster<'_>, version: &Version) -> Inventory {
 ///
 /// # Errors
 /// It is such a restore.
-pub fn require_hosts(last: &LastRestore<'_>) -> Result<(), TaskError> {
+pub fn require_hosts(last: &LastRestore<'_>) -> Result<(), Refusal> {
     if !last.is_stranded() {
         return Ok(());
     }
-    let problem = format!(
-        "{} has {} members, and too few of their hosts are left for a quorum",
-        last.record, last.record.members
-    );
-    let hint = "bring them back, or begin a new restore on the hosts that are left: `etcd-ha restore FILE`, with the same `--without`";
-    Err(TaskError::refused(problem, hint))
+    Err(Obstacle::RestoreStranded { restore: last.record.to_string(), members: last.record.members }.into())
 }
 
 /// Why the old cluster could not serve again.
-fn outage(cluster: &Cluster<'_>, record: &RestoreRecord, is_done: bool) -> Option<TaskError> {
+fn outage(cluster: &Cluster<'_>, record: &RestoreRecord, is_done: bool) -> Option<Refusal> {
     if record.serving == 0 {
-        let problem = format!("no member served before {record}, so clients would have no cluster");
-        let hint = "if the lost hosts are back, put them into the inventory, and add `--allow-outage`";
-        return is_done.then(|| TaskError::refused(problem, hint));
+        return is_done.then(|| Obstacle::NoneServedBefore { restore: record.to_string() }.into());
     }
     let has_old = |&(host, facts): &(&Host, &HostFacts)| {
         to_undo(facts).is_some_and(|own| own.record == *record && own.has_old)
             || Found::on(host, facts).wal.is_some_and(|wal| wal.cluster.0 != record.cluster_id)
     };
     let (there, voters) = (cluster.observed().filter(has_old).count(), record.former.members.len().max(record.serving));
-    let problem = format!(
-        "only {there} of the {voters} members from before {record} are among the hosts with their data: no quorum"
-    );
-    let hint = "put their hosts back into the inventory; or `etcd-ha restore FILE` restores the snapshot from before, which \
-                `etcd-ha backup list` shows";
-    (there < quorum(voters)).then(|| TaskError::refused(problem, hint))
+    (there < quorum(voters))
+        .then(|| Obstacle::TooFewFromBefore { restore: record.to_string(), present: there, voters }.into())
 }
 
 /// Decides how to undo the last restore.
 ///
 /// # Errors
 /// There is none, or the cluster would be down afterwards, and `allow_outage` is false.
-pub fn undo(cluster: &Cluster<'_>, allow_outage: bool) -> Result<Undo, TaskError> {
-    let none = || TaskError::refused("the hosts have no restore to undo", "`etcd-ha restore FILE` begins one");
-    let last = cluster.last_restore().ok_or_else(none)?;
+pub fn undo(cluster: &Cluster<'_>, allow_outage: bool) -> Result<Undo, Refusal> {
+    let last = cluster.last_restore().ok_or(Obstacle::NothingToUndo)?;
     let restores = || cluster.observed().filter_map(|(host, facts)| Some((host.name.as_str(), to_undo(facts)?)));
     let record = match (last.record.undoes, last.is_only_staged()) {
         (false, true) => return Ok(Undo::Cancel(last.record.clone())),
         (false, false) => last.record,
-        (true, true) => restores().map(|(_, own)| &own.record).max_by_key(|record| record.number).ok_or_else(none)?,
+        (true, true) => {
+            restores().map(|(_, own)| &own.record).max_by_key(|record| record.number).ok_or(Obstacle::NothingToUndo)?
+        }
         (true, false) if last.is_at(Stage::Done) => return Ok(Undo::Done),
         (true, false) => return require_hosts(&last).map(|()| Undo::Resume(last.record.clone())),
     };

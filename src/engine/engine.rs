@@ -2,6 +2,7 @@
 
 use crate::cluster::Restriction;
 use crate::cluster::gate::{GateFn, Margin};
+use crate::diagnosis::refusal::Refusal;
 use crate::fleet::TaskError;
 use crate::host::HostFacts;
 use crate::inventory::Inventory;
@@ -46,7 +47,7 @@ impl<W> Engine<'_, W> {
     pub(super) fn require_allowed(&self, decided: &Decision, facts: Option<&HostFacts>) -> Result<(), TaskError> {
         match (self.restriction, decided) {
             (Some(restriction), Decision::Do(change, _)) if !restriction.allows(*change, facts) => {
-                Err(TaskError::explained(restriction))
+                Err(Refusal::from(restriction.clone()).into())
             }
             _ => Ok(()),
         }

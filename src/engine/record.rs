@@ -3,6 +3,7 @@
 use super::failure::Failure;
 use super::plan::{Pending, Plan};
 use crate::cluster::{Change, Cluster};
+use crate::diagnosis::refusal::Refusal;
 use crate::fleet::TaskError;
 use crate::inventory::Host;
 use crate::report::{Event, Outcome};
@@ -16,6 +17,8 @@ pub(super) struct Record<'a> {
     report: &'a dyn Fn(Event),
     /// The changes that were made.
     pub plan: RefCell<Plan>,
+    /// The events of refusals whose commands are not checked yet.
+    pub withheld: RefCell<Vec<(Event, Refusal)>>,
     /// The number of changes that were made.
     pub changes: Cell<usize>,
     /// The members that a rolling play is changing: when their turn began, and what was changed.
@@ -30,6 +33,7 @@ impl<'a> Record<'a> {
         Self {
             report,
             plan: RefCell::default(),
+            withheld: RefCell::default(),
             changes: Cell::default(),
             turns: RefCell::default(),
             warned: RefCell::default(),
@@ -62,7 +66,13 @@ impl<'a> Record<'a> {
         };
         let seconds = begun.elapsed().as_secs_f64();
         let title = self.titles.borrow_mut().remove(&(host.to_owned(), task.to_owned()));
-        (self.report)(Event::TaskFinished { host: host.to_owned(), task: task.to_owned(), title, outcome, seconds });
+        let event = Event::TaskFinished { host: host.to_owned(), task: task.to_owned(), title, outcome, seconds };
+        match result.err().and_then(TaskError::refusal) {
+            Some(refusal) if refusal.commands().next().is_some() => {
+                self.withheld.borrow_mut().push((event, refusal.clone()))
+            }
+            _ => (self.report)(event),
+        }
     }
 
     pub fn turn_begins(&self, host: &str) {

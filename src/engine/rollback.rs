@@ -228,7 +228,8 @@ impl<W: World> Steps<'_, W> {
         let input = GateInput { change: Change::RollBack, health: &members, processes: &BTreeMap::new(), quota: None };
         match (self.engine.gate)(&input, &host.name) {
             Gate::Go(_) => None,
-            Gate::Wait(reason) | Gate::Refuse { reason, .. } => Some(reason),
+            Gate::Wait(reason) => Some(reason),
+            Gate::Refuse { reason, .. } => Some(reason.to_string()),
         }
     }
 

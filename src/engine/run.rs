@@ -9,6 +9,7 @@ use super::world::World;
 use crate::cluster::health::quorum;
 use crate::cluster::{Cluster, Needs};
 use crate::desired::Membership;
+use crate::diagnosis::refusal::Refusal;
 use crate::fleet::TaskError;
 use crate::inventory::Host;
 use crate::playbook::{LEADER, NamedTask, Play, Tasks};
@@ -25,6 +26,8 @@ use semver::Version;
 pub struct Run {
     /// The failures. The run stops after the play in which they happen.
     pub failures: Vec<Failure>,
+    /// The events of refusals that advise a command. The caller checks the commands, and then reports the events.
+    pub withheld: Vec<(Event, Refusal)>,
     /// The play in which the run stopped, unless it completed.
     pub stopped_in: Option<String>,
     /// The number of plays after that.
@@ -120,7 +123,7 @@ impl<W: World> Engine<'_, W> {
                 let cluster = self.world.observe(None, Needs::default(), None).await.ok();
                 let other = cluster.as_ref().filter(|cluster| cluster.local.restore.is_none());
                 if let Some(restore) = other.and_then(Cluster::unfinished_restore) {
-                    return Err(TaskError::explained(&restore));
+                    return Err(Refusal::from(restore).into());
                 }
                 run.founded = self.founds_cluster(cluster.as_ref())?;
                 gone = cluster.as_ref().and_then(gone_host);
@@ -148,6 +151,7 @@ impl<W: World> Engine<'_, W> {
         run.failures.sort_by_key(place);
         run.changes = steps.record.changes.get();
         run.touched = steps.touched.get();
+        run.withheld = steps.record.withheld.take();
         run.plan = steps.record.plan.into_inner();
         Ok(run)
     }

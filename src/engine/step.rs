@@ -300,7 +300,7 @@ impl<'a, W: World> Steps<'a, W> {
         if let Err(refusal) = self.pass_gate(host, change).await {
             // systemd may have started the member with the new files meanwhile. It is healthy then, and needs no restart.
             self.engine.world.forget(host, true).await;
-            let started = matches!(refusal, TaskError::Gate { .. }) && self.due(host, task).await?.is_none();
+            let started = refusal.is_of_gate() && self.due(host, task).await?.is_none();
             return if started { Ok(false) } else { Err(refusal) };
         }
         if self.rolling.get() {

@@ -12,12 +12,13 @@ use crate::cluster::gate::{Gate, GateInput, LATELY, Margin, Process, RECENT};
 use crate::cluster::health::{Verdict, quorum};
 use crate::cluster::space::{quota_in_file, quota_in_settings};
 use crate::cluster::{Change, Cluster, Needs};
+use crate::diagnosis::refusal::Refusal;
 use crate::fleet::TaskError;
 use crate::inventory::Host;
 use crate::playbook::NamedTask;
 use crate::tasks::{HostTaskKind, ObservedIn, Waiting};
 use common::boxed;
-use common::error::{ExitStatus, Explain as _};
+use common::error::ExitStatus;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -139,7 +140,7 @@ impl<W: World> Steps<'_, W> {
                     run.failures.extend(failure);
                 }
                 Ok(None) => self.declined.set(true),
-                Err(TaskError::Gate { .. }) if !self.is_still_due(next, play.tasks).await => idle.push(next),
+                Err(error) if error.is_of_gate() && !self.is_still_due(next, play.tasks).await => idle.push(next),
                 Err(source) => run.failures.push(self.record.failed(&next.name, "gate", source)),
             }
             (last, is_settled) = (Some(next), false);
@@ -189,7 +190,9 @@ impl<W: World> Steps<'_, W> {
         let gate = match &answer {
             Ok((margin, None)) => margin.to_string(),
             Ok((_, Some(reason))) => format!("would wait: {reason}"),
-            Err(TaskError::Gate { reason, .. }) => format!("would be refused: {reason}"),
+            Err(TaskError::Refused(refusal)) if refusal.change.is_some() => {
+                format!("would be refused: {}", refusal.reason())
+            }
             Err(error) => error.to_string(),
         };
         let is_open = matches!(answer, Ok((_, None)));
@@ -309,7 +312,7 @@ impl<W: World> Steps<'_, W> {
             if (change.takes_down() || change.activates())
                 && let Err(expired) = cluster.require_valid_ca()
             {
-                return Err(TaskError::Gate { change, reason: expired.to_string(), fix: expired.hint() });
+                return Err(Refusal { change: Some(change), ..expired.into() }.into());
             }
             let (processes, quota) = (self.processes(&cluster), quota(&cluster, host, change));
             match (self.engine.gate)(&GateInput { change, health: &members, processes: &processes, quota }, &host.name)
@@ -326,7 +329,9 @@ impl<W: World> Steps<'_, W> {
                 {
                     return Ok((Margin { voters: 2, healthy: 2 }, None));
                 }
-                Gate::Refuse { reason, fix } => return Err(TaskError::Gate { change, reason, fix }),
+                Gate::Refuse { reason, fix } => {
+                    return Err(Refusal { change: Some(change), ..Refusal::of_gate(reason, fix) }.into());
+                }
                 Gate::Wait(reason) if is_skipped => {
                     return Ok((Margin { voters: members.voters(), healthy: members.voters() }, Some(reason)));
                 }

@@ -1,7 +1,9 @@
 //! Why a task failed.
 
+use crate::cluster::Reason;
 use crate::cluster::bootstrap::BootstrapError;
-use crate::cluster::{Change, Reason};
+use crate::diagnosis::cause::{Cause, Obstacle};
+use crate::diagnosis::refusal::Refusal;
 use crate::host::{HostAccess, HostError, HostFailure};
 use crate::inventory::Host;
 use common::error::{ExitStatus, Explain};
@@ -74,9 +76,9 @@ pub enum TaskError {
     /// The start makes progress, but takes longer than [`LONGEST`] allows.
     #[error("etcd is still starting after {} s: {waited_for}", limit.as_secs())]
     StartsTooLong { waited_for: String, limit: Duration },
-    /// The change would cost the cluster its quorum.
-    #[error("not {}: {reason}", change.done().unwrap_or("changed"))]
-    Gate { change: Change, reason: String, fix: Option<String> },
+    /// The state of the cluster does not allow the request.
+    #[error(transparent)]
+    Refused(Box<Refusal>),
     #[error("the member was not changed, because an earlier step failed")]
     Untouched {
         #[source]
@@ -185,6 +187,29 @@ impl TaskError {
         HostFailure { access, message: common::error::line(self), hint: self.hint() }
     }
 
+    /// The refusal from which this error has its hint.
+    #[must_use]
+    pub fn refusal(&self) -> Option<&Refusal> {
+        match self {
+            Self::Refused(refusal) => Some(refusal),
+            Self::RolledBack { cause } | Self::Untouched { cause } => cause.refusal(),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn refusal_mut(&mut self) -> Option<&mut Refusal> {
+        match self {
+            Self::Refused(refusal) => Some(refusal),
+            Self::RolledBack { cause } | Self::Untouched { cause } => cause.refusal_mut(),
+            _ => None,
+        }
+    }
+
+    /// Whether the gate has refused a change.
+    pub(crate) fn is_of_gate(&self) -> bool {
+        matches!(self, Self::Refused(refusal) if refusal.change.is_some())
+    }
+
     /// Whether a member did not become healthy.
     pub(crate) fn is_unhealthy(&self) -> bool {
         matches!(
@@ -254,13 +279,23 @@ impl From<ReleaseError> for TaskError {
     }
 }
 
+impl From<Refusal> for TaskError {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(Box::new(refusal))
+    }
+}
+
+impl From<Obstacle> for TaskError {
+    fn from(obstacle: Obstacle) -> Self {
+        Refusal::from(obstacle).into()
+    }
+}
+
 impl From<Vec<BootstrapError>> for TaskError {
     fn from(errors: Vec<BootstrapError>) -> Self {
-        Self::Problems {
-            problems: errors.iter().map(ToString::to_string).collect(),
-            hint: errors.first().and_then(Explain::hint),
-            exit: ExitStatus::Refused,
-        }
+        let steps = errors.first().map(|first| Refusal::from(first.clone()).steps).unwrap_or_default();
+        let causes = errors.into_iter().map(|error| Cause::DataDir(error.into())).collect();
+        Refusal { causes, steps, exit: ExitStatus::Refused, change: None, file: None }.into()
     }
 }
 
@@ -280,7 +315,7 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
 
 /// Why the host cannot return to `version`.
 pub(crate) fn below_cluster_version(version: &Version, cluster: &Version) -> String {
-    format!("the cluster version is {cluster}, and etcd {version} refuses to start with it")
+    Obstacle::BelowClusterVersion { old: version.clone(), cluster: cluster.clone(), can_downgrade: false }.to_string()
 }
 
 fn quote(last_message: Option<&str>) -> String {
@@ -328,8 +363,7 @@ impl Explain for TaskError {
                     "the same command with `--dry-run` finds such members, and says how `{host}` joins the cluster again"
                 )
             }
-            Self::Gate { fix: Some(fix), .. } => fix.clone(),
-            Self::Gate { .. } => "`etcd-ha explain` checks all members, and names what to repair first".into(),
+            Self::Refused(refusal) => return refusal.hint(),
             Self::TimedOut { why: Some(why), .. } => {
                 format!("{}; `etcd-ha explain` checks all members", why.told.signature.next)
             }
@@ -372,7 +406,8 @@ impl Explain for TaskError {
                 exit @ (ExitStatus::Refused | ExitStatus::Interrupted) => exit,
                 _ => ExitStatus::RolledBack,
             },
-            Self::Gate { .. } | Self::NotSpared { .. } | Self::BadBackup { .. } => ExitStatus::Refused,
+            Self::Refused(refusal) => refusal.exit,
+            Self::NotSpared { .. } | Self::BadBackup { .. } => ExitStatus::Refused,
             Self::RollbackFailed { .. } | Self::StartsTooLong { .. } => ExitStatus::Unhealthy,
             Self::Interrupted => ExitStatus::Interrupted,
             Self::Storage(error) => error.exit(),

@@ -1,21 +1,24 @@
-//! Advice that runs: a finding keeps only the commands that [`next_pass`] accepts for the observed cluster.
+//! Advice that runs: a finding or a refusal keeps only the commands that [`next_pass`] accepts for the observed cluster.
 
 use super::evidence::{Evidence, Halt, Need};
+use super::maintain::processes;
 use super::next_pass::next_pass;
-use super::pass::Pass;
+use super::pass::{self, Pass};
 use super::repair::{findings, without_takeover};
 use super::request::{CertificateAction, Data, Intent, Request, TakeOver};
 use super::site::Site;
 use super::take_over::{restriction, with_hint};
 use crate::backup::LATEST;
-use crate::cluster::own_writes::Effort;
-use crate::cluster::{Cluster, HostNode, Restriction};
+use crate::cluster::gate::{Closed, Gate, GateInput, gate};
+use crate::cluster::own_writes::{Effort, OwnWrites};
+use crate::cluster::{Change, Cluster, HostNode, Restriction};
 use crate::desired::upgrade::Choice;
 use crate::diagnosis::Details;
 use crate::diagnosis::command::{Command, Source};
 use crate::diagnosis::finding::{Finding, Severity};
 use crate::diagnosis::kubeadm::{self, is_of_kubeadm};
 use crate::diagnosis::observation::hosts_to_relay;
+use crate::diagnosis::refusal::{Joint, Refusal, Step};
 use crate::diagnosis::remedy::Remedy;
 use crate::engine::World as _;
 use crate::fleet::TaskError;
@@ -23,7 +26,7 @@ use crate::host::OtherHost;
 use crate::inventory::Inventory;
 use crate::playbook::{Playbook, Tasks};
 use crate::tasks::{HostTaskKind, same_trust};
-use common::error::{ExitStatus, Explain as _};
+use common::error::{ExitStatus, Explain as _, line};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -46,11 +49,31 @@ fn request_for(command: &Command, inventory: &Inventory) -> Result<Request, Halt
         Command::Prune => deploy(true)?,
         Command::TakeOver => return taking_over(&Command::DEPLOY),
         Command::TakingOver(command) => return taking_over(&command),
-        Command::Upgrade(version) => {
+        Command::UpgradeAtOnce(version) => {
+            return Ok(Request {
+                take_over: TakeOver::WithOutage,
+                ..request_for(&Command::Upgrade(version), &inventory)?
+            });
+        }
+        Command::Upgrade(version) | Command::Downgrade(version) => {
             inventory = inventory.at(version);
-            let upgrade = Choice { is_requested: true, ..Choice::default() };
+            let upgrade =
+                Choice { is_requested: true, downgrade: matches!(command, Command::Downgrade(_)), ..Choice::default() };
             Intent::Deploy { playbook: Playbook::built_in("deploy")?, upgrade, prune: false }
         }
+        Command::Start(hosts) => {
+            limit = hosts;
+            Intent::Playbook(Playbook::built_in("start")?)
+        }
+        Command::Stop(hosts) => {
+            limit = hosts;
+            Intent::Stop
+        }
+        Command::RebootAll => Intent::Playbook(Playbook::built_in("reboot-all")?),
+        Command::Destroy => Intent::Destroy { data: false },
+        Command::DiscardOld => Intent::Restore { data: Data::Current, without: Vec::new() },
+        Command::RenewCa => Intent::Certificates { action: CertificateAction::Renew { ca: true }, allow_outage: true },
+        Command::Supersede => Intent::Certificates { action: CertificateAction::Supersede, allow_outage: false },
         Command::Repair => Intent::Repair,
         Command::Maintain => Intent::Maintain,
         Command::Rollback => Intent::Rollback,
@@ -104,19 +127,53 @@ fn request_for(command: &Command, inventory: &Inventory) -> Result<Request, Halt
 
 /// Fails if the checks with which the pass begins refuse a host.
 fn preflight(pass: &Pass, cluster: &Cluster<'_>) -> Result<(), TaskError> {
+    let is_plain = pass.scope.restore.is_none() && pass.scope.leaving.is_none() && !pass.playbook.plays.is_empty();
+    if is_plain && let Some(unfinished) = cluster.unfinished_restore() {
+        return Err(Refusal::from(unfinished).into());
+    }
     let keeps = pass.scope.inventory.hosts.iter().any(|host| host.kept_certificates.is_some());
     if let Some(pki) = cluster.unfit_folder().filter(|_| pass.playbook.stages_config() && !keeps) {
         cluster.observed().try_for_each(|(host, facts)| same_trust(host, facts, &pki.ca, pki))?;
     }
     let Some(Tasks::Hosts { tasks, .. }) = pass.playbook.plays.first().map(|play| &play.tasks) else { return Ok(()) };
     let cluster = &Cluster { inventory: &pass.scope.inventory, ..cluster.clone() };
+    // A start of all members helps even if it is refused on some hosts.
+    let decides = |task: &HostTaskKind| {
+        matches!(task, HostTaskKind::Preflight(_)) || (matches!(task, HostTaskKind::Start(_)) && !pass.limit.is_empty())
+    };
     for (host, facts) in cluster.observed().filter(|(host, _)| pass.limit.is_empty() || pass.limit.contains(&host.name))
     {
-        for named in tasks.iter().filter(|named| matches!(named.task, HostTaskKind::Preflight(_))) {
+        for named in tasks.iter().filter(|named| decides(&named.task)) {
             named.task.check(&HostNode { cluster, host, facts, turn: None, probe: None })?;
         }
     }
     Ok(())
+}
+
+/// Fails if the pass takes out a member while there is no quorum.
+fn require_quorum(pass: &Pass, cluster: &Cluster<'_>) -> Result<(), TaskError> {
+    let (Some(host), Some(health)) = (&pass.scope.leaving, cluster.members.as_deref()) else { return Ok(()) };
+    let is_listed = health.member(host).is_some_and(|member| member.id.is_some())
+        || health.unknown_hosts().iter().any(|other| other.name == *host);
+    let input = GateInput { change: Change::RemoveMember, health, processes: &processes(cluster), quota: None };
+    match gate(&input, host) {
+        Gate::Refuse { reason, fix } if is_listed && !health.has_quorum() => Err(Refusal::of_gate(reason, fix).into()),
+        _ => Ok(()),
+    }
+}
+
+/// Fails if the pass adds a member while another voter is down.
+fn require_other_voters(pass: &Pass, cluster: &Cluster<'_>) -> Result<(), TaskError> {
+    let (pass::Step::Join(host), Some(health)) = (&pass.step, cluster.members.as_deref()) else { return Ok(()) };
+    let mut health = health.clone();
+    health.members.retain(|member| member.probe.host != *host);
+    let input = GateInput { change: Change::AddMember, health: &health, processes: &processes(cluster), quota: None };
+    match gate(&input, host) {
+        Gate::Refuse { reason: reason @ (Closed::Down(..) | Closed::MayBeDown(..)), fix } => {
+            Err(Refusal::of_gate(reason, fix).into())
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Why the command would be refused now. A decision that gets as far as a snapshot or the clients counts as accepted, since that
@@ -128,11 +185,29 @@ fn refusal(command: &Command, cluster: &Cluster<'_>, evidence: &Evidence) -> Res
         let mut evidence = Evidence { takes_over: Some(false), withheld_log: None, ..evidence.clone() };
         let facts = |name: &str| cluster.facts.of(name).required().ok().cloned();
         evidence.hosts.extend(cluster.inventory.hosts.iter().map(|host| (OtherHost::of(host), facts(&host.name))));
-        let passes =
-            next_pass(&request, &Cluster { inventory: &request.inventory, ..cluster.clone() }, &evidence).passes?;
+        // Clients and a member's own writes can only add reasons against these, so the check goes on without them.
+        let changes_members =
+            matches!(request.intent, Intent::Remove { .. } | Intent::Replace { .. }) && !request.discards_writes;
+        if changes_members {
+            evidence.clients.get_or_insert_default();
+            evidence.connections.get_or_insert_default();
+        }
+        let passes = loop {
+            match next_pass(&request, &Cluster { inventory: &request.inventory, ..cluster.clone() }, &evidence).passes {
+                Err(Halt::Needs(Need::OwnWrites(suspect))) if changes_members => {
+                    evidence.own_writes.push((*suspect, OwnWrites::None));
+                }
+                passes => break passes?,
+            }
+        };
         // After a pass that fails, a repair goes on with its next remedy.
         let first = passes.first().filter(|_| !is_repair);
-        first.map_or(Ok(()), |pass| preflight(pass, cluster).map_err(Halt::Refused))
+        first.map_or(Ok(()), |pass| {
+            preflight(pass, cluster)
+                .and_then(|()| require_quorum(pass, cluster))
+                .and_then(|()| require_other_voters(pass, cluster))
+                .map_err(Halt::Refused)
+        })
     });
     match passes {
         Err(Halt::Needs(
@@ -143,40 +218,86 @@ fn refusal(command: &Command, cluster: &Cluster<'_>, evidence: &Evidence) -> Res
     }
 }
 
+/// The command as it would be accepted, which may be with `--take-over`, or why it is refused.
+fn runnable(command: &Command, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Result<Command, TaskError>, Halt> {
+    let Some(error) = refusal(command, cluster, evidence)? else { return Ok(Ok(command.clone())) };
+    Ok(match (command.taking_over(), restriction(cluster)) {
+        (Some(other), Some(Restriction::NotTakenOver { .. })) => {
+            refusal(&other, cluster, evidence)?.map_or(Ok(other), Err)
+        }
+        _ => Err(error),
+    })
+}
+
+/// The step in the place of a refused command. It has the hint of that refusal, unless the hint leads to yet another one.
+fn why_not(name: &str, error: &TaskError, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<String, Halt> {
+    if restriction(cluster) == Some(Restriction::ReadOnly) {
+        return Ok("etcd-ha only reads this cluster: correct it with what set it up".to_owned());
+    }
+    let mut why = with_hint(error);
+    for command in error.refusal().into_iter().flat_map(Refusal::commands) {
+        if refusal(command, cluster, evidence)?.is_some() {
+            why = line(error);
+        }
+    }
+    Ok(format!("`{name}` would help, but is refused: {why}"))
+}
+
 /// Takes the commands that would be refused out of a finding. If none is left, the finding says why.
 pub(super) fn drop_refused(finding: &mut Finding, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<(), Halt> {
-    let (mut refused, restriction) = (None, restriction(cluster));
+    let mut refused = None;
     for remedy in std::mem::take(&mut finding.remedies) {
         let Some(command) = remedy.command() else {
             finding.remedies.push(remedy);
             continue;
         };
-        let Some(mut error) = refusal(command, cluster, evidence)? else {
-            finding.remedies.push(remedy);
-            continue;
-        };
-        if let Some(other) =
-            command.taking_over().filter(|_| matches!(restriction, Some(Restriction::NotTakenOver { .. })))
-        {
-            let Some(again) = refusal(&other, cluster, evidence)? else {
-                finding.remedies.push(remedy.with_command(other));
-                continue;
-            };
-            error = again;
+        match runnable(command, cluster, evidence)? {
+            Ok(same) if same == *command => finding.remedies.push(remedy),
+            Ok(other) => finding.remedies.push(remedy.with_command(other)),
+            Err(error) => _ = refused.get_or_insert((command.words().0, error)),
         }
-        refused.get_or_insert((command.words().0, error));
     }
-    let Some((name, error)) = refused.filter(|_| finding.remedies.iter().all(|remedy| remedy.command().is_none()))
-    else {
-        return Ok(());
-    };
-    match restriction {
-        Some(Restriction::ReadOnly) => {
-            finding.remedies.push(Remedy::text("etcd-ha only reads this cluster: correct it with what set it up"))
-        }
-        _ => finding.remedies.push(Remedy::text(format!("`{name}` would help, but is refused: {}", with_hint(&error)))),
+    if let Some((name, error)) = refused
+        && finding.remedies.iter().all(|remedy| remedy.command().is_none())
+    {
+        finding.remedies.push(Remedy::text(why_not(name, &error, cluster, evidence)?));
     }
     Ok(())
+}
+
+/// A refusal without the commands that would be refused, too. If none is left, it says why in the place of the first.
+pub(super) fn checked(original: &Refusal, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Refusal, Halt> {
+    let mut checked = Refusal { steps: Vec::new(), ..original.clone() };
+    let mut refused = None;
+    for (joint, mut step) in original.steps.iter().cloned() {
+        if let Step::Run { command, .. } = &mut step {
+            match runnable(command, cluster, evidence)? {
+                Ok(accepted) => *command = accepted,
+                Err(error) => {
+                    refused.get_or_insert((checked.steps.len(), command.to_string(), error));
+                    continue;
+                }
+            }
+        }
+        checked.steps.push((joint, step));
+    }
+    if let Some((place, name, error)) = refused
+        && checked.commands().next().is_none()
+    {
+        checked.steps.insert(place, (Joint::Also, Step::Text(why_not(&name, &error, cluster, evidence)?)));
+    }
+    Ok(checked)
+}
+
+/// Replaces each refusal by its [`checked`] form, unless it takes too long to find that out.
+pub(super) async fn check_refusals(site: &mut impl Site, refusals: Vec<&mut Refusal>) {
+    let all: Option<Vec<Refusal>> = search(site, Evidence::default(), |cluster, evidence| {
+        refusals.iter().map(|refusal| checked(refusal, cluster, evidence)).collect()
+    })
+    .await;
+    for (refusal, checked) in refusals.into_iter().zip(all.unwrap_or_default()) {
+        *refusal = checked;
+    }
 }
 
 /// The findings with the steps that a user can take now, and without the commands that would be refused.
@@ -222,12 +343,12 @@ pub(crate) async fn verify(site: &mut impl Site, known: Evidence, findings: &[Fi
     search(site, known, |cluster, evidence| accepted(findings.to_vec(), cluster, evidence)).await
 }
 
-/// Finds out what `find` asks for, until it has its findings.
-async fn search(
+/// Finds out what `find` asks for, until it has its result.
+async fn search<T>(
     site: &mut impl Site,
     known: Evidence,
-    find: impl Fn(&Cluster<'_>, &Evidence) -> Result<Vec<Finding>, Halt>,
-) -> Option<Vec<Finding>> {
+    find: impl Fn(&Cluster<'_>, &Evidence) -> Result<T, Halt>,
+) -> Option<T> {
     let mut evidence = Evidence { effort: Effort::Quick, ..known };
     let search = async {
         loop {

@@ -13,18 +13,17 @@ use super::take_over::found;
 use crate::cluster::{Fact, LocalPki};
 use crate::desired::config::{peer_url, peer_url_in};
 use crate::desired::sha256;
+use crate::diagnosis::cause::Obstacle;
 use crate::diagnosis::rules::{expired_certificates_hide_quorum, is_renewable};
 use crate::fleet::TaskError;
 use crate::host::{HostFacts, Installation};
 use crate::inventory::{ClientCertificates, Host, Inventory, without_certificates};
 use crate::playbook::Playbook;
-use crate::tasks::{ChangePki, ControllerTaskKind, Issued, OTHER_ROTATION, no_other_list, require_tls_fit, same_trust};
-use common::error::{Explain as _, line};
+use crate::tasks::{ChangePki, ControllerTaskKind, Issued, no_other_list, require_tls_fit, same_trust};
+use common::error::Explain as _;
 use pki::{PkiError, Stage};
 use semver::Version;
 use std::sync::Arc;
-
-const ROTATE: &str = "etcd-ha certs rotate-ca";
 
 /// The members as they were deployed, and what the user allows for them.
 struct Members {
@@ -109,16 +108,9 @@ impl Decision<'_> {
                 self.remarks.push(Remark::Note("No rotation of the CA is under way.\n".to_owned()));
                 Ok(Vec::new())
             }
-            (Rotate | Finish, Some(Stage::Abort)) => {
-                Err(refused("the rotation is being aborted", format!("`{ROTATE} --abort` completes that")))
-            }
-            (Finish, Some(Stage::Trust)) => {
-                Err(refused("the clients' new files are not written yet", format!("run `{ROTATE}` first")))
-            }
-            (Abort, Some(Stage::Switch | Stage::Drop)) => Err(refused(
-                "the members are changing to the new CA already",
-                format!("go on with `{ROTATE} --finish`"),
-            )),
+            (Rotate | Finish, Some(Stage::Abort)) => Err(Obstacle::Aborting.into()),
+            (Finish, Some(Stage::Trust)) => Err(Obstacle::ClientFilesMissing.into()),
+            (Abort, Some(Stage::Switch | Stage::Drop)) => Err(Obstacle::Switching.into()),
             (Abort, Some(_)) if !self.has_changed(&ChangePki::Enter(Stage::Abort)) => {
                 self.change_and_apply(&members, ChangePki::Enter(Stage::Abort))
             }
@@ -147,7 +139,7 @@ impl Decision<'_> {
     fn require_no_other_rotation(&self) -> Result<(), Halt> {
         match self.cluster.local.pki.as_ref().required() {
             Ok(pki) if self.cluster.has_other_rotation(pki) => {
-                Err(refused(format!("another PKI folder has begun a rotation{}", pki.since()), OTHER_ROTATION))
+                Err(Obstacle::OtherRotation { since: pki.since() }.into())
             }
             _ => Ok(()),
         }
@@ -199,8 +191,7 @@ impl Decision<'_> {
         }
         // A CA from elsewhere would stay as it is on those hosts.
         if external == members.inventory.hosts.len() || (with_ca && external > 0) {
-            let hint = format!("renew the files of `certificates`, and deploy; after `{ROTATE}`, etcd-ha issues them");
-            return Err(refused("the members' certificates are managed elsewhere", hint));
+            return Err(Obstacle::ExternalCertificates.into());
         }
         if with_ca {
             return self.change_and_apply(members, ChangePki::RenewCa);
@@ -319,20 +310,19 @@ impl Decision<'_> {
 
     /// The inventory of the members as they are, if nothing else has to be completed first.
     fn all_members(&self) -> Result<Arc<Inventory>, Halt> {
-        let (cluster, deploy) = (self.cluster, "complete that with `etcd-ha deploy` first");
+        let cluster = self.cluster;
         if let Some(unfinished) = cluster.unfinished_restore() {
             return Err(unfinished.into());
         }
         if self.with_data().next().is_none() {
             cluster.nodes().try_for_each(|node| node.facts().required().map(drop)).map_err(TaskError::from)?;
-            return Err(refused("no host has a member", "`etcd-ha deploy` creates the cluster, with its certificates"));
+            return Err(Obstacle::NoMembers.into());
         }
         let versions = cluster.versions();
         if versions.iter().any(|member| member.version != versions[0].version) {
             let newest = versions.iter().map(|member| &member.version).max().unwrap_or(&cluster.inventory.version);
-            let hint = format!("complete the upgrade first: `etcd-ha upgrade {newest}`");
             let is_ahead = *newest > cluster.inventory.version;
-            return Err(refused("the members run different versions", if is_ahead { &hint } else { deploy }));
+            return Err(Obstacle::VersionsDiffer { newest: newest.clone(), is_ahead }.into());
         }
         let mut inventory = deployed(cluster, None);
         for host in &mut inventory.hosts {
@@ -341,17 +331,14 @@ impl Decision<'_> {
             let staged = facts.generation().and_then(|active| active.sha256("etcd.service"));
             host.kept_unit = facts.service.unit_text.clone().filter(|text| staged == Some(&sha256(text)));
             if facts.installation() == Installation::Layout1 {
-                return Err(refused(format!("`{}` has to move to the present host layout", host.name), deploy));
+                return Err(Obstacle::OldLayout { host: host.name.clone() }.into());
             }
             if facts.config.environment.as_deref().and_then(peer_url_in).is_some_and(|url| url != peer_url(host)) {
-                return Err(refused(format!("the inventory has another address for `{}`", host.name), deploy));
+                return Err(Obstacle::AddressPending { host: host.name.clone() }.into());
             }
         }
         if !inventory.hosts.iter().any(|host| host.tls.has_certificates()) {
-            return Err(refused(
-                "the members use no certificates",
-                "`tls: { clients: both }` and `etcd-ha deploy` add them",
-            ));
+            return Err(Obstacle::NoCertificates.into());
         }
         Ok(Arc::new(inventory))
     }
@@ -359,23 +346,16 @@ impl Decision<'_> {
     /// Requires that a change of trust reaches every member, and that no undo can lead to files from before.
     fn require_every_member(&self, members: &Members) -> Result<(), Halt> {
         for host in &members.inventory.hosts {
-            let name = &host.name;
-            if let Fact::Unknown(why) = self.cluster.node(host).facts() {
-                let first = if self.cannot_remove() {
-                    "`--allow-outage` goes on without it".to_owned()
-                } else {
-                    format!("run `etcd-ha remove {name}` first")
-                };
-                let (error, hint) = (
-                    TaskError::from(why),
-                    format!("every member has to get the change; if `{name}` is gone for good, {first}"),
-                );
-                return Err(Halt::Refused(TaskError::problem(error.exit(), line(&error), hint)));
+            if !self.cluster.node(host).is_observed() {
+                return Err(Obstacle::HostWouldMissChange {
+                    host: host.name.clone(),
+                    can_remove: !self.cannot_remove(),
+                }
+                .into());
             }
         }
         if let Some(other) = self.cluster.members.iter().flat_map(|members| members.unknown_members()).next() {
-            let problem = format!("the inventory lacks the member `{}`, which would not get the change", other.name);
-            return Err(refused(problem, "add its host to the inventory, or remove it with `etcd-ha deploy --prune`"));
+            return Err(Obstacle::OutsiderWouldMissChange { name: other.name.clone() }.into());
         }
         let returns_to_old_unit = |facts: &HostFacts| {
             let restore = facts.restores.last.as_ref().filter(|restore| restore.has_old);
@@ -383,9 +363,7 @@ impl Decision<'_> {
             old.is_some_and(|old| old.minor < etcd::version::oldest().minor)
         };
         if self.with_data().any(returns_to_old_unit) {
-            let problem =
-                "`etcd-ha restore --undo` would return to the old units, with the certificates that they accept";
-            return Err(refused(problem, "give that up first: `etcd-ha restore --discard-old`"));
+            return Err(Obstacle::UndoWouldTrustOld.into());
         }
         Ok(())
     }

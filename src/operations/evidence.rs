@@ -4,10 +4,15 @@ use super::pass::Step;
 use crate::backup::{PutBack, Wanted};
 use crate::cluster::offer::ClientConnection;
 use crate::cluster::own_writes::{Effort, OwnWrites, Suspect};
-use crate::cluster::{Cluster, Needs};
+use crate::cluster::replacement::Refused;
+use crate::cluster::restore::Unfinished;
+use crate::cluster::{Cluster, ExpiredCa, Needs, Restriction, health};
+use crate::diagnosis::cause::Obstacle;
+use crate::diagnosis::refusal::Refusal;
 use crate::fleet::{TaskError, V2Keys};
 use crate::host::{HostFacts, OtherHost, RestoreRecord};
-use crate::inventory::Host;
+use crate::inventory::{Host, NoSuchHost};
+use crate::yaml::DocumentError;
 use common::error::Explain;
 use etcd::client::Report;
 use etcd::snapshot::Auth;
@@ -26,11 +31,33 @@ pub enum Halt {
     Refused(TaskError),
 }
 
-impl<E: Explain> From<E> for Halt {
-    fn from(error: E) -> Self {
-        Self::Refused(TaskError::explained(&error))
+impl From<TaskError> for Halt {
+    fn from(error: TaskError) -> Self {
+        Self::Refused(error)
     }
 }
+
+/// Lets `?` turn these errors into a [`Halt`].
+macro_rules! halt_from {
+    ($convert:expr; $($error:ty),+) => {$(
+        impl From<$error> for Halt {
+            fn from(error: $error) -> Self {
+                Self::Refused($convert(error))
+            }
+        }
+    )+};
+}
+
+fn typed(error: impl Into<Refusal>) -> TaskError {
+    TaskError::from(error.into())
+}
+
+fn in_words(error: impl Explain) -> TaskError {
+    TaskError::explained(&error)
+}
+
+halt_from!(typed; Refusal, Obstacle, Restriction, Unfinished, ExpiredCa, Refused);
+halt_from!(in_words; DocumentError, pki::PkiError, NoSuchHost, health::Refusal);
 
 /// The question behind each field of [`Evidence`].
 #[derive(Debug, Clone, PartialEq)]

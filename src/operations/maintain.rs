@@ -7,10 +7,12 @@ use crate::cluster::gate::{Gate, GateInput, Process, gate};
 use crate::cluster::problem::Problem;
 use crate::cluster::space::{Database, has_room};
 use crate::cluster::{Change, Cluster};
+use crate::diagnosis::refusal::Refusal;
 use crate::fleet::TaskError;
 use crate::inventory::Inventory;
 use crate::playbook::Playbook;
 use crate::report::human_bytes;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The only pass. It is refused unless all members are there, since the need of the others is unknown.
@@ -19,20 +21,27 @@ pub(super) fn maintain(request: &Request, cluster: &Cluster<'_>) -> Result<Pass,
     let Some(health) = cluster.members.as_deref() else {
         return Err(Halt::Refused(TaskError::refused("no member can be asked for the size of its database", explain)));
     };
-    let processes = cluster.observed().map(|(host, facts)| {
-        (host.name.clone(), Process { unit: facts.unit.clone(), stuck: facts.unit.keeps_crashing() })
-    });
     let mut inventory = Inventory::clone(&request.inventory);
     inventory.hosts.retain(|host| !cluster.is_pending(host));
     let mut health = health.clone();
     health.members.retain(|member| inventory.host(&member.probe.host).is_some());
     health.problems.retain(|problem| !matches!(problem, Problem::NoMember { host } if inventory.host(host).is_none()));
-    let input = GateInput { change: Change::Defragment, health: &health, processes: &processes.collect(), quota: None };
+    let input = GateInput { change: Change::Defragment, health: &health, processes: &processes(cluster), quota: None };
     if let Some(Gate::Refuse { reason, fix }) = inventory.hosts.first().map(|host| gate(&input, &host.name)) {
-        return Err(Halt::Refused(TaskError::refused(reason, fix.as_deref().unwrap_or(explain))));
+        return Err(Refusal::of_gate(reason, fix).into());
     }
     let pass = Pass::new(Step::Play, Playbook::built_in("maintain")?, &Arc::new(inventory)).within(&request.limit);
     Ok(Pass { warnings: warning(cluster).into_iter().collect(), ..pass })
+}
+
+/// The members' processes, for a question to the gate outside of a run.
+pub(super) fn processes(cluster: &Cluster<'_>) -> BTreeMap<String, Process> {
+    cluster
+        .observed()
+        .map(|(host, facts)| {
+            (host.name.clone(), Process { unit: facts.unit.clone(), stuck: facts.unit.keeps_crashing() })
+        })
+        .collect()
 }
 
 /// What the plan cannot say about a database that is full, or nearly.

@@ -8,6 +8,7 @@ use super::restore::{pass_for, refused};
 use super::take_over::found;
 use crate::cluster::member_version;
 use crate::cluster::restore::{Action, Restore};
+use crate::diagnosis::cause::Obstacle;
 use crate::fleet::survivors;
 use crate::host::HostFacts;
 use crate::inventory::Host;
@@ -72,10 +73,7 @@ impl Decision<'_> {
         let is_known =
             survivors.len() == inventory.hosts.len() && survivors.iter().all(|survivor| survivor.last.is_some());
         let Some(newest) = survivors.first().filter(|_| is_known && found.iter().all(is_stopped)) else {
-            return Err(refused(
-                "not all members are stopped with a log that can be read",
-                "`etcd-ha start` starts the old members again",
-            ));
+            return Err(Obstacle::OldMembersNotStopped.into());
         };
         let file = self.evidence.snapshot(Origin::Survivor(newest.host.clone().into()))?;
         let mut restore = self.restore_of(file, inventory, true, &[])?;
@@ -89,14 +87,7 @@ impl Decision<'_> {
         if allowed != TakeOver::WithOutage || version::is_old(&inventory.version) || !self.request.limit.is_empty() {
             let to =
                 if version::is_old(&inventory.version) { version::recommended() } else { inventory.version.clone() };
-            return Err(refused(
-                format!("etcd {old} is too old to be taken over one member at a time"),
-                format!(
-                    "`etcd-ha upgrade {to} -i {} --allow-outage` stops all members and moves the data; `etcd-ha restore --undo` leads \
-                     back. Without an outage, upgrade it to 3.3 by hand first",
-                    inventory.shell_path()
-                ),
-            ));
+            return Err(Obstacle::TooOldToRoll { old: old.clone(), target: to, file: inventory.shell_path() }.into());
         }
         let is_missing =
             |host: &&Host| !cluster.node(host).facts().is_known_and(|facts| facts.installation().is_foreign());

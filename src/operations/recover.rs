@@ -10,6 +10,7 @@ use crate::cluster::health::quorum;
 use crate::cluster::left_out::retirement;
 use crate::cluster::own_writes::{OwnWrites, Suspect, Suspicion};
 use crate::cluster::restore::{Action, Restore, Unfinished};
+use crate::diagnosis::cause::Obstacle;
 use crate::diagnosis::remedy::CHECK_CREDENTIALS;
 use crate::diagnosis::survivors::best;
 use crate::fleet::{Survivor, survivors};
@@ -77,8 +78,7 @@ impl Decision<'_> {
         for host in self.cluster.inventory.hosts.iter().filter(|host| from.is_none_or(|name| name == host.name)) {
             let OwnWrites::Found(sides) = own_writes(self.cluster, self.evidence, host)? else { continue };
             if from.is_none() {
-                let hint = "`etcd-ha repair` lists the choices, and `--from HOST` names the data to keep";
-                return Err(refused(format!("`{}` may have writes that the other members lack", host.name), hint));
+                return Err(Obstacle::MayHaveOwnWrites { host: host.name.clone() }.into());
             }
             self.remarks.push(Remark::Note(sides.describe().join("\n") + "\n"));
             return Ok(Some(host.clone()));

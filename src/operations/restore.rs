@@ -9,6 +9,7 @@ use crate::cluster::bootstrap::Found;
 use crate::cluster::gate::why_keep_old_data;
 use crate::cluster::left_out::{entry_for, left_out, retirement};
 use crate::cluster::restore::{Action, LastRestore, Restore};
+use crate::diagnosis::cause::Obstacle;
 use crate::diagnosis::undo::{Undo, former_inventory, require_hosts, undo};
 use crate::fleet::TaskError;
 use crate::host::{HostFacts, OtherHost, Stage};
@@ -262,8 +263,7 @@ impl Decision<'_> {
             }
         }
         let Some(name) = name else {
-            let hint = "`etcd-ha restore FILE` begins one, and goes on with one that has stopped no member yet";
-            return Err(refused("the hosts have no restore to continue", hint));
+            return Err(Obstacle::NothingToContinue.into());
         };
         let file = open(name)?;
         let serves = cluster.members.as_ref().is_some_and(|members| members.has_quorum());

@@ -1,5 +1,6 @@
 //! Runs a request: previews it, asks, locks the hosts, and runs one pass after the other.
 
+use super::advice::check_refusals;
 use super::consent::Consent;
 use super::evidence::{Evidence, Halt, Need, Origin};
 use super::next_pass::{Next, NextPassFn, Remark};
@@ -10,8 +11,10 @@ use super::site::{Site, User};
 use crate::cluster::gate::GateFn;
 use crate::cluster::own_writes::Effort;
 use crate::cluster::{Cluster, Foreseen};
+use crate::diagnosis::refusal::Refusal;
 use crate::engine::{Ask, Engine, Failure, Preview, Run, Turns, World};
 use crate::fleet::TaskError;
+use crate::inventory::Inventory;
 use crate::report::{self, Event, Reporter};
 use common::error::{ExitStatus, Explain as _, line};
 use std::cell::RefCell;
@@ -48,6 +51,8 @@ struct Runner<'a, S, U> {
     site: &'a mut S,
     user: &'a U,
     settings: &'a Settings<'a>,
+    /// The inventory as the user's next command will find it.
+    inventory: Arc<Inventory>,
     evidence: Evidence,
     consent: Consent,
     told: Vec<Remark>,
@@ -72,6 +77,7 @@ pub async fn run(
         site,
         user,
         settings,
+        inventory: request.inventory.clone(),
         evidence: Evidence { effort, ..Evidence::default() },
         consent: Consent::All,
         told: Vec::new(),
@@ -131,6 +137,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
 
     async fn until_fulfilled(&mut self, outcome: &mut Outcome) -> Result<(), Ended> {
         let mut request = Request { inventory: self.site.inventory().await?, ..self.request.clone() };
+        self.inventory = request.inventory.clone();
         'decide: loop {
             let passes = self.decide(&request, outcome).await?;
             outcome.run.versions.truncate(outcome.run.passes);
@@ -142,6 +149,9 @@ impl<S: Site, U: User> Runner<'_, S, U> {
                     return Ok(());
                 }
                 request.inventory = edited.map_or(request.inventory, Arc::new);
+                if !outcome.dry {
+                    self.inventory = request.inventory.clone();
+                }
                 if decides_again && (is_foreseen || !outcome.dry) {
                     continue 'decide;
                 }
@@ -168,7 +178,10 @@ impl<S: Site, U: User> Runner<'_, S, U> {
             self.tell(remarks);
             let need = match passes {
                 Ok(passes) => return Ok(passes),
-                Err(Halt::Refused(error)) => return Err(error.into()),
+                Err(Halt::Refused(mut error)) => {
+                    self.check_advice(error.refusal_mut(), &Scope::of(&request.inventory)).await;
+                    return Err(error.into());
+                }
                 Err(Halt::Needs(Need::TakeOver)) => {
                     self.evidence.takes_over = Some(!request.dry_run && self.user.allows_takeover().await?);
                     continue;
@@ -216,7 +229,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
     }
 
     /// The preview of the pass, if the user has to be asked again: about a new step, new changes, or a new warning.
-    async fn preview_to_confirm(&self, pass: &Pass, is_first: bool) -> Result<Option<Outcome>, NotStarted> {
+    async fn preview_to_confirm(&mut self, pass: &Pass, is_first: bool) -> Result<Option<Outcome>, NotStarted> {
         if matches!(self.consent, Consent::All) {
             return Ok(None);
         }
@@ -293,27 +306,63 @@ impl<S: Site, U: User> Runner<'_, S, U> {
     }
 
     /// Has the engine run the pass's playbook, and adds the result.
-    async fn play(&self, pass: Pass, outcome: &mut Outcome) -> Result<(), NotStarted> {
-        let mut run = if outcome.dry {
+    async fn play(&mut self, pass: Pass, outcome: &mut Outcome) -> Result<(), NotStarted> {
+        let played = if outcome.dry {
             let world = Preview { world: self.site.world(), foreseen: &self.foreseen };
             let report = |event| {
                 if Preview::<S::World>::reports(&event) {
                     self.emit(event);
                 }
             };
-            Run {
-                changes: 0,
-                touched: false,
-                turns: Turns::default(),
-                ..self.play_in(&world, &pass, &report, None).await?
-            }
+            let played = self.play_in(&world, &pass, &report, None).await;
+            played.map(|run| Run { changes: 0, touched: false, turns: Turns::default(), ..run })
         } else {
-            self.play_in(self.site.world(), &pass, &|event| self.emit(event), self.settings.ask).await?
+            self.play_in(self.site.world(), &pass, &|event| self.emit(event), self.settings.ask).await
         };
+        let mut run = match played {
+            Ok(run) => run,
+            Err(mut error) => {
+                self.check_advice(error.refusal_mut(), &pass.scope).await;
+                return Err(NotStarted::Failed(error));
+            }
+        };
+        self.report_refusals(&mut run, &pass.scope).await;
         run.plan.pending.retain(|change| !outcome.run.plan.repeats(change));
         outcome.passes.push(Planned { plan: run.plan.clone(), pass });
         outcome.run.add(run);
         Ok(())
+    }
+
+    /// Reports the events that the engine has withheld, with checked commands.
+    async fn report_refusals(&mut self, run: &mut Run, scope: &Scope) {
+        let of_events = run.withheld.iter_mut().map(|(_, refusal)| refusal);
+        let of_failures = run.failures.iter_mut().filter_map(|failure| failure.source.refusal_mut());
+        self.check_advice(of_events.chain(of_failures), scope).await;
+        for (mut event, refusal) in run.withheld.drain(..) {
+            if let Event::TaskFinished { outcome: report::Outcome::Failed { hint, .. }, .. } = &mut event {
+                *hint = refusal.hint();
+            }
+            self.emit(event);
+        }
+    }
+
+    /// Checks the commands of refusals against the user's inventory and the real cluster, and returns to `scope`. The commands
+    /// stay as they are if that fails, or if the user stops the run.
+    async fn check_advice(&mut self, refusals: impl IntoIterator<Item = &mut Refusal>, scope: &Scope) {
+        let refusals: Vec<_> = refusals.into_iter().filter(|refusal| refusal.commands().next().is_some()).collect();
+        if refusals.is_empty() {
+            return;
+        }
+        if self.site.enter(&Scope::of(&self.inventory)).await.is_ok() {
+            let mut stop = self.settings.stop.clone();
+            tokio::select! {
+                biased;
+                Ok(_) = stop.wait_for(|is_stopped| *is_stopped) => {}
+                () = check_refusals(self.site, refusals) => {}
+            }
+        }
+        // The refusal is the result of the pass, also if a lock is lost by now.
+        _ = self.site.enter(scope).await;
     }
 
     async fn play_in(
@@ -322,7 +371,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
         pass: &Pass,
         report: &dyn Fn(Event),
         ask: Option<&Ask>,
-    ) -> Result<Run, NotStarted> {
+    ) -> Result<Run, TaskError> {
         let Settings { health_timeout, forks, ref stop, gate, .. } = *self.settings;
         let engine = Engine {
             world,
@@ -338,7 +387,7 @@ impl<S: Site, U: User> Runner<'_, S, U> {
             ask,
             stop: stop.clone(),
         };
-        engine.run().await.map_err(NotStarted::Failed)
+        engine.run().await
     }
 
     fn emit(&self, event: Event) {

@@ -11,8 +11,10 @@ use super::restore::refused;
 use crate::cluster::adopted::is_guessed;
 use crate::cluster::bootstrap::wal_head;
 use crate::cluster::{Change, Cluster, Restriction};
+use crate::diagnosis::cause::{Cause, Obstacle};
 use crate::diagnosis::certificates::expired_source;
 use crate::diagnosis::command::adopt_again;
+use crate::diagnosis::refusal::{Joint, Refusal};
 use crate::fleet::TaskError;
 use crate::host::{HostFacts, HostLayout, Installation};
 use crate::inventory::Host;
@@ -113,13 +115,7 @@ impl Decision<'_> {
         let Some((host, _)) = found(self.cluster).into_iter().find(|(host, _)| has_written(host)) else {
             return Ok(());
         };
-        Err(refused(
-            format!(
-                "the cluster runs etcd {kept}, but the inventory has {written}, like the program on `{}`",
-                host.name
-            ),
-            format!("set `etcd.version` to {kept}; or upgrade all members: `etcd-ha upgrade {written} --take-over`"),
-        ))
+        Err(Obstacle::StrayVersion { host: host.name.clone(), kept, written: written.clone() }.into())
     }
 
     /// Names what differs from the version that a rescue keeps: the inventory, and the programs of the old units.
@@ -191,7 +187,9 @@ impl Decision<'_> {
 
     pub(super) fn not_taken_over(&self, hint: impl Into<String>) -> Halt {
         let hosts = found(self.cluster).iter().map(|(host, _)| host.name.clone()).collect();
-        refused(Restriction::NotTakenOver { hosts, file: String::new() }.to_string(), hint)
+        Refusal::of(Cause::Restricted(Restriction::NotTakenOver { hosts, file: String::new() }))
+            .text(Joint::Also, hint)
+            .into()
     }
 
     /// Requires that our unit may and can take the place of the one on these hosts.

@@ -3,6 +3,7 @@
 mod adopted;
 mod copies;
 mod own_writes;
+mod refusals;
 mod repairs;
 mod restores;
 

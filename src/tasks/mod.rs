@@ -31,7 +31,7 @@ pub use context::{Applied, TaskContext};
 pub use decision::{Decision, ObservedIn, Summary, TextDiff, Waiting};
 pub use entry::Entry;
 pub use general::template::VARIABLES;
-pub(crate) use install::certificates::{OTHER_ROTATION, no_other_list, require_unfrozen, same_trust};
+pub(crate) use install::certificates::{no_other_list, require_unfrozen, same_trust};
 pub use install::change_pki::ChangePki;
 pub(crate) use install::firewall::Firewall;
 pub use install::rollback::{BUSY, GRACE, roll_back, rolled_back};

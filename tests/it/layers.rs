@@ -186,7 +186,12 @@ const ITEMS: &[(&str, &str, &[&str])] = &[
     ("backup", "ssh", &["Progress", "quote", "Said"]),
     ("tasks", "ssh", &["quote"]),
     ("operations", "ssh", &["quote"]),
+    ("operations", "yaml", &["DocumentError"]),
     ("diagnosis", "ssh", &["quote", "SshError"]),
+    // Refusals and their causes, which are pure.
+    ("fleet", "diagnosis", &["cause", "refusal"]),
+    ("tasks", "diagnosis", &["cause", "refusal"]),
+    ("engine", "diagnosis", &["refusal"]),
     // The processor of a host.
     ("diagnosis", "release", &["Arch"]),
     ("backup", "release", &["Arch"]),
@@ -197,7 +202,6 @@ const ITEMS: &[(&str, &str, &[&str])] = &[
         "pki",
         &[
             "Connected",
-            "EXPIRED_CA",
             "KeyAlgorithm",
             "Member",
             "Profile",

@@ -159,6 +159,9 @@ impl Command {
             ["deploy", "--prune"] => return Self::Deploy { prune: true },
             ["deploy", "--limit", hosts] => return Self::DeployOn(hosts.split(',').map(host).collect()),
             ["upgrade", version] => return Self::Upgrade(version.to_owned()),
+            ["stop"] => return Self::Stop(None),
+            ["stop", "--limit", word] => return Self::Stop(Some(host(word))),
+            ["destroy"] => return Self::Destroy { data: false },
             ["repair"] => return Self::Repair,
             ["rollback"] => return Self::Rollback,
             ["remove", word] => return Self::Remove { host: host(word), forget: false },
@@ -166,8 +169,8 @@ impl Command {
             ["recover", ..] => Data::Survivor { from: value("--from").map(str::to_owned) },
             ["restore", "--undo", ..] => Data::Before { allow_outage: false },
             ["restore", "--continue", ..] => Data::Backup { name: None, again: false, other_cluster: false },
-            ["restore", name, "--again", ..] => {
-                Data::Backup { name: Some(name.to_owned()), again: true, other_cluster: false }
+            ["restore", name, ..] if !name.starts_with("--") => {
+                Data::Backup { name: Some(name.to_owned()), again: words.contains(&"--again"), other_cluster: false }
             }
             _ => panic!("the simulation does not know `{arguments}`"),
         };

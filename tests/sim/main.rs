@@ -34,6 +34,7 @@ mod outvoted;
 mod promises;
 mod raft;
 mod random;
+mod refusals;
 mod repairs;
 mod request;
 mod restoring;
@@ -149,6 +150,11 @@ fn no_history_of_a_rollback_undoes_more_than_the_last_deploy() {
 #[test]
 fn no_history_of_two_faults_gets_a_false_diagnosis() {
     check("no_history_of_two", Runner::run_diagnosis, |histories| histories.div_ceil(25));
+}
+
+#[test]
+fn no_history_of_a_refusal_advises_a_refused_command() {
+    check("no_history_of_a_refusal", Runner::run_refusal, |histories| histories.div_ceil(25));
 }
 
 /// Each edit is played, unless fewer histories are requested than that takes.

@@ -8,7 +8,8 @@ use crate::shared::Decided;
 use crate::{Play, search};
 use common::error::ExitStatus;
 use etcd_ha::cluster::bootstrap::{Found, membership};
-use etcd_ha::cluster::gate::{Gate, GateInput, MAX_LAG, Margin, gate};
+use etcd_ha::cluster::gate::{Closed, Gate, GateInput, MAX_LAG, Margin, gate};
+use etcd_ha::cluster::health::Refusal;
 use etcd_ha::cluster::health::quorum;
 use etcd_ha::cluster::own_writes::OwnWrites;
 use etcd_ha::cluster::{Change, Cluster};
@@ -414,13 +415,16 @@ fn counting(scene: &GateInput<'_>, host: &str) -> Gate {
 
 fn silent(scene: &GateInput<'_>, host: &str) -> Gate {
     match gate(scene, host) {
-        Gate::Refuse { .. } => Gate::Refuse { reason: String::new(), fix: None },
+        Gate::Refuse { .. } => Gate::Refuse {
+            reason: Closed::Denied(Refusal::Admin { problem: String::new(), has_ca_key: false }),
+            fix: None,
+        },
         answer => answer,
     }
 }
 
 fn closed(_scene: &GateInput<'_>, _host: &str) -> Gate {
-    Gate::Refuse { reason: "it is always closed".to_owned(), fix: None }
+    Gate::Refuse { reason: Closed::LastMember, fix: None }
 }
 
 /// Refuses to restart the second member, whose turn may come after others.

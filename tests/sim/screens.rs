@@ -35,7 +35,7 @@ const SEVERAL: [(usize, &[&str]); 8] = [
 
 /// A user who only reads.
 #[derive(Default)]
-struct Reader {
+pub struct Reader {
     notes: RefCell<String>,
 }
 

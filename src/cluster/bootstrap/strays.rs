@@ -69,13 +69,19 @@ pub fn set_apart(mut probes: Vec<MemberProbe>, strays: &BTreeMap<String, Cluster
     probes
 }
 
-/// What to do if a single member turns away most hosts with data as removed ones, which is the effect of `--force-new-cluster`.
+/// The host of a single member that turns away most hosts with data as removed ones, which is the effect of `--force-new-cluster`.
 #[must_use]
-pub fn forced_out(found: &[Found], members: &ClusterHealth) -> Option<String> {
+pub fn forced_by(found: &[Found], members: &ClusterHealth) -> Option<String> {
     let [only] = members.list() else { return None };
     let host = members.hosts_by_id().remove(&only.id)?;
     let removed = found.iter().filter(|host| host.wal.is_some_and(|wal| wal.member != only.id)).count();
-    (removed >= quorum(found.len())).then(|| {
+    (removed >= quorum(found.len())).then_some(host)
+}
+
+/// What to do about the member of [`forced_by`].
+#[must_use]
+pub fn forced_out(found: &[Found], members: &ClusterHealth) -> Option<String> {
+    forced_by(found, members).map(|host| {
         format!(
             "leave every data dir as it is: `{host}` turns most members away, as after `--force-new-cluster`. If that was a \
              mistake, `etcd-ha stop --limit {host}` lets them form their cluster again. Replace them only if `{host}` has the right data"
@@ -86,6 +92,7 @@ pub fn forced_out(found: &[Found], members: &ClusterHealth) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::gate::FirstStep;
     use crate::cluster::health::{ClusterHealth, Verdict};
     use crate::cluster::testing::State::*;
     use crate::cluster::testing::{name, probes};
@@ -137,6 +144,6 @@ mod tests {
         probes[0].report.as_mut().unwrap().status.cluster = ClusterId(0xc1);
         let health = ClusterHealth::assess(set_apart(probes, &BTreeMap::new()));
         assert_eq!((health.verdict, health.list().len(), health.serving()), (Verdict::Unhealthy, 3, 2));
-        assert!(health.data_remedy().contains("replace node01"));
+        assert_eq!(FirstStep::for_data(&health), FirstStep::ReplaceData(name(1)));
     }
 }

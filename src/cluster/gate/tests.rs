@@ -29,7 +29,7 @@ fn words(gate: &Gate) -> String {
         Gate::Go(margin) => format!("go: {margin}"),
         Gate::Wait(reason) => format!("wait: {reason}"),
         Gate::Refuse { reason, fix: None } => format!("refuse: {reason}"),
-        Gate::Refuse { reason, fix: Some(fix) } => format!("refuse: {reason}; fix: {fix}"),
+        Gate::Refuse { reason, fix: Some(fix) } => format!("refuse: {reason}; fix: {fix:?}"),
     }
 }
 
@@ -127,8 +127,7 @@ fn answers() {
             "one of two",
             &[Leads, Follows],
             2,
-            "refuse: two members cannot spare one, three can (2 voters, 2 healthy, 2 needed: 0 to spare); fix: \
-             `etcd-ha stop` stops both members, and clients with them; `etcd-ha deploy` then changes and starts them"
+            "refuse: two members cannot spare one, three can (2 voters, 2 healthy, 2 needed: 0 to spare); fix: StopBoth"
                 .into(),
         ),
         ("the one of two that is down", &[NoLeader, Down], 2, "wait: member `node01`: no leader".into()),
@@ -163,9 +162,7 @@ fn a_full_database_allows_restarts_with_a_higher_quota() {
     let (enough, too_little) = (Some(40_000), Some(30_000));
     let full = Alarm("NOSPACE");
     let go = "go: 3 voters, 3 healthy, 2 needed: 1 to spare";
-    let refuse = "refuse: the database is full: it has 0 MiB of a quota of 0 MiB; fix: write `quota-backend-bytes: 1GiB` into \
-                  the inventory's `etcd.settings` and run `etcd-ha deploy`; `etcd-ha explain` says how to free space \
-                  instead";
+    let refuse = "refuse: the database is full: it has 0 MiB of a quota of 0 MiB; fix: RaiseQuota(NoRoom { size: 25000, quota: 30000 })";
     let down = "refuse: `node03` is already down, and the quorum would be lost \
                 (3 voters, 2 healthy, 2 needed: 0 to spare)";
     let corrupt = "refuse: member `node03`: alarm CORRUPT (3 voters, 2 healthy, 2 needed: 0 to spare)";
@@ -221,7 +218,7 @@ fn waits_for_other_units_that_are_not_ready() {
     let health = cluster(&[Leads, Follows, Down]);
     for (process, want) in [
         (starting, format!("wait: member `node03` is starting: {refused}")),
-        (stopped, format!("{down}; fix: `etcd-ha start --limit node03` starts it")),
+        (stopped, format!("{down}; fix: Start(\"node03\")")),
         (ended, down.to_owned()),
         (frozen, down.to_owned()),
     ] {
@@ -280,8 +277,7 @@ fn a_member_that_is_not_in_the_inventory_counts() {
             members.push(added);
         }
         let health = ClusterHealth::assess(probes);
-        let rest = ", and does not serve: its state is unknown, and the quorum needs it (4 voters, 3 healthy, 3 needed: 0 to spare); fix: `etcd-ha \
-                    deploy --prune` removes it; or add its host to the inventory, and repair it";
+        let rest = ", and does not serve: its state is unknown, and the quorum needs it (4 voters, 3 healthy, 3 needed: 0 to spare); fix: Prune";
         assert_eq!(words(&ask(&health, "node01")), format!("{want}{rest}"));
         assert_eq!(
             words(&ask(&health.with_unknown(&[(id(4), None)].into()), "node01")),
@@ -346,7 +342,7 @@ fn deleting_data_and_downgrading_are_gated() {
 fn the_member_list_changes_only_with_all_voters() {
     let margin = "(3 voters, 2 healthy, 2 needed: 0 to spare)";
     let go = |healthy| format!("go: 3 voters, {healthy} healthy, 2 needed: {} to spare", healthy - 2);
-    let repair = "fix: repair it first, or replace it: `etcd-ha replace node03`";
+    let repair = "fix: RepairOrReplace(\"node03\")";
     for (what, change, states, want) in [
         ("all are healthy", Change::AddMember, &[Leads, Follows, Follows][..], go(3)),
         ("a learner does not matter", Change::AddMember, &[Leads, Follows, Follows, Learner], go(3)),

@@ -123,6 +123,13 @@ fn examples() -> Vec<Cause> {
         Cause::LeftOut { host: "node03".into() },
         Cause::StaleEndpoints { client: "patroni".into(), stale: vec!["https://10.19.0.59:2379".into()], all: 3 },
         Cause::Incident { kind: "past-outage", headline: "etcd or the host was down".into() },
+        Cause::Gate(Closed::LastMember.into()),
+        Cause::DataDir(
+            BootstrapError { host: "node01".into(), data_dir: "/data".into(), problem: DataProblem::NotEtcd }.into(),
+        ),
+        Cause::Restricted(Restriction::ReadOnly),
+        Cause::NotReplaced(Refused::NoPlace),
+        Cause::Obstacle(Obstacle::HasQuorum.into()),
     ]
 }
 

@@ -8,7 +8,7 @@ use crate::playbook::Playbook;
 use crate::tasks::tests::adopted::found;
 use crate::tasks::tests::scene::{Scene, stop};
 
-const TLS: &str =
+pub(super) const TLS: &str =
     "--listen-client-urls=https://10.19.0.55:2379 --listen-peer-urls=https://10.19.0.55:2380 --peer-cert-file=/c";
 const PLAIN: &str = "--listen-client-urls=http://10.19.0.55:2379 --listen-peer-urls=http://10.19.0.55:2380";
 

@@ -3,6 +3,7 @@
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 use crate::cluster::restore::Action;
 use crate::cluster::{Change, Cluster, Needs, Reason, SnapshotPlace};
+use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Fleet, Taken, TaskError, main_cluster, on_disk};
 use crate::host::{DataDir, HostFacts, Stage};
 use crate::inventory::Host;
@@ -135,8 +136,7 @@ struct Plan<'a> {
 
 /// The error if a snapshot is required, and not possible.
 fn impossible(why: &str) -> TaskError {
-    let hint = "start a member (`etcd-ha start`, `etcd-ha health`), or continue without a snapshot: `--no-snapshot`";
-    TaskError::refused(format!("cannot take a snapshot: {why}"), hint)
+    Obstacle::NoSnapshot { why: why.to_owned() }.into()
 }
 
 impl Snapshot {

@@ -1,13 +1,14 @@
 //! `compare_members`: checks that all members have the same data before another version uses it.
 
 use crate::cluster::compare::unsound;
+use crate::cluster::gate::FirstStep;
 use crate::cluster::health::{ClusterHealth, MemberHealth};
 use crate::cluster::problem::Problem;
 use crate::cluster::{Cluster, SnapshotPlace};
+use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Depth, Fleet, TaskError};
 use crate::tasks::upgrade::version_change::{pending, unanswered};
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
-use common::error::ExitStatus;
 use serde::Deserialize;
 use std::sync::Arc;
 
@@ -99,7 +100,7 @@ pub(crate) fn require_sound(members: &ClusterHealth) -> Result<(), TaskError> {
     {
         return Err(TaskError::unsound(problems));
     }
-    Err(TaskError::Problems { problems, hint: Some(members.data_remedy()), exit: ExitStatus::Unhealthy })
+    Err(Obstacle::Unsound { findings: problems, step: FirstStep::for_data(members) }.into())
 }
 
 #[cfg(test)]

@@ -4,13 +4,14 @@ use super::foreign::{foreign, later_package, occupant};
 pub use super::objection::{Objection, Subject, Weight};
 pub use super::surroundings::inabilities;
 use super::surroundings::{self, read_only_hint, unlisted_mounts};
-use crate::cluster::bootstrap::strays::forced_out;
+use crate::cluster::bootstrap::strays::forced_by;
 use crate::cluster::bootstrap::{BootstrapError, DataProblem, Found};
 use crate::cluster::health::{ClusterHealth, MemberHealth};
 use crate::cluster::space::{quota_in_settings, quota_in_use, setting_for};
 use crate::cluster::{Cluster, HostNode, MemberState};
 use crate::desired::config::listening;
 use crate::desired::{Membership, upgrade};
+use crate::diagnosis::refusal::Refusal;
 use crate::host::{HostFacts, Space, install_hint};
 use crate::inventory::{Hardening, Host};
 use crate::report::human_bytes;
@@ -60,8 +61,9 @@ pub(crate) fn unusable_data(node: &HostNode<'_>, cluster: ClusterId) -> Option<B
         MemberState::Lost { learner: false, .. } => DataProblem::Lost { cluster, quorum, damage: found.damage },
         MemberState::Unknown if found.is_lost() => DataProblem::Lost { cluster, quorum: false, damage: found.damage },
         MemberState::Removed(member) => {
-            let advice = node.cluster.members.as_deref().and_then(|members| forced_out(&node.cluster.found(), members));
-            DataProblem::Removed { member, cluster, advice }
+            let forced_by =
+                node.cluster.members.as_deref().and_then(|members| forced_by(&node.cluster.found(), members));
+            DataProblem::Removed { member, cluster, forced_by }
         }
         _ if node.has_rest() => DataProblem::NotEtcd,
         _ => return None,
@@ -76,7 +78,7 @@ pub fn objections(node: &HostNode<'_>) -> Vec<Objection> {
         return iter::once(other).chain(unfit(node)).chain(notes(node.host, node.facts)).collect();
     }
     let data = data_problems(node).into_iter();
-    let data = data.map(|error| Objection::failed(Subject::Data, error.to_string()).hint(error.hint()));
+    let data = data.map(|error| Objection::failed(Subject::Data, error.to_string()).hint(Refusal::from(error).hint()));
     data.chain(version_objection(node))
         .chain(quota_below_database(node))
         .chain(unfit(node))

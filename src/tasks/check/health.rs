@@ -4,6 +4,7 @@ use super::compare_members::{compared, require_sound};
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth, Verdict};
 use crate::cluster::problem::Problem;
 use crate::cluster::{Cluster, Needs};
+use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Depth, Fleet, TaskError};
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
 use common::error::ExitStatus;
@@ -31,10 +32,8 @@ impl ControllerTask for Health {
         let unhealthy: Vec<_> = members.members.iter().filter(|member| member.issue.is_some()).collect();
         let is_learner = |member: &&MemberHealth| member.issue == Some(HealthIssue::Learner);
         if !unhealthy.is_empty() && members.problems.is_empty() && unhealthy.iter().all(is_learner) {
-            let names: Vec<_> = unhealthy.iter().map(|member| format!("`{}`", member.probe.host)).collect();
-            let problem = format!("no vote yet: {} joined as a learner", names.join(", "));
-            let hint = "`etcd-ha deploy` gives it one, once it has all data";
-            return Err(TaskError::problem(ExitStatus::Unhealthy, problem, hint));
+            let hosts = unhealthy.iter().map(|member| member.probe.host.clone()).collect();
+            return Err(Obstacle::OnlyLearners { hosts }.into());
         }
         let lines: Vec<String> = unhealthy.iter().map(|member| member.line()).chain([members.summary()]).collect();
         Ok(Decision::unhealthy(lines.join("\n    "), ObservedIn::Cluster))

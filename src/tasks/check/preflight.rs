@@ -8,9 +8,9 @@ use super::foreign::{foreign, occupant};
 use crate::cluster::bootstrap::DataProblem;
 use crate::cluster::health::ClusterHealth;
 use crate::cluster::{HostNode, MemberState, Needs};
+use crate::diagnosis::cause::Obstacle;
 use crate::fleet::TaskError;
-use crate::host::{Inabilities, OLD_DATA};
-use crate::report::human_bytes;
+use crate::host::Inabilities;
 use crate::tasks::check::setting_files::unusable_files;
 use crate::tasks::membership::remove_member::unusable;
 use crate::tasks::service::start::require_not_retired;
@@ -102,19 +102,10 @@ fn intact(node: &HostNode<'_>) -> Result<(), TaskError> {
     if !has_data || unusable(node).is_some() || unit.ready() || (unit.comes_up() && !unit.keeps_crashing()) {
         return Ok(());
     }
-    let (name, data) = (&node.host.name, &node.host.paths.data);
-    let problem = "its member is down, but nothing says that its data is damaged";
     // Unlike ours, other units start etcd without data.
-    let stop = if node.facts.installation().has_other_unit() {
-        format!("`etcd-ha exec {name} -- systemctl disable --now {}`, then ", node.host.service)
-    } else {
-        String::new()
-    };
-    let hint = format!(
-        "`etcd-ha start --limit {name}` starts it, and `etcd-ha explain` says why it is down. To replace it nevertheless, move \
-         its data aside first: {stop}`etcd-ha exec {name} -- mv {data}/member {data}/{OLD_DATA}1`"
-    );
-    Err(TaskError::refused(problem, hint))
+    let other_unit = node.facts.installation().has_other_unit().then(|| node.host.service.clone());
+    Err(Obstacle::DownWithData { host: node.host.name.clone(), data_dir: node.host.paths.data.clone(), other_unit }
+        .into())
 }
 
 /// Fails if a new member's data does not fit on the host. The old member's data stays there, too.
@@ -123,18 +114,17 @@ fn has_space(node: &HostNode<'_>) -> Result<(), TaskError> {
         return Ok(());
     }
     let database = node.cluster.members.as_deref().map_or(0, ClusterHealth::largest_database);
-    let hint = "free some space; the old data is kept beside the new";
-    require_space(node, database.saturating_add(WAL_SPACE), "a new member", hint)
+    require_space(node, database.saturating_add(WAL_SPACE), false)
 }
 
 /// Fails unless the data directory has `data` bytes free, and a separate disk has room for another write-ahead log.
-pub(crate) fn require_space(node: &HostNode<'_>, data: u64, what: &str, hint: &str) -> Result<(), TaskError> {
+pub(crate) fn require_space(node: &HostNode<'_>, data: u64, for_restore: bool) -> Result<(), TaskError> {
     let paths = &node.host.paths;
     for (path, needed) in [(&paths.data, data)].into_iter().chain(paths.wal.iter().map(|path| (path, WAL_SPACE))) {
         if let Some(space) = node.facts.mounts.space.get(path).filter(|space| space.free < needed) {
-            let (free, needed) = (human_bytes(space.free), human_bytes(needed));
-            let problem = format!("{free} are free on {}, and {what} needs {needed}", space.mount);
-            return Err(TaskError::refused(problem, hint));
+            return Err(
+                Obstacle::NoDiskSpace { mount: space.mount.clone(), free: space.free, needed, for_restore }.into()
+            );
         }
     }
     Ok(())

@@ -10,7 +10,8 @@ use crate::cluster::{Change, HostNode};
 use crate::desired::config::value_of;
 use crate::desired::next_record::Occasion;
 use crate::desired::upgrade::DOWNGRADES_FROM;
-use crate::fleet::{TaskError, below_cluster_version};
+use crate::diagnosis::cause::Obstacle;
+use crate::fleet::TaskError;
 use crate::host::{FOUND, Script, SpecRecord, Undo};
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
@@ -78,16 +79,8 @@ impl HostTask for ActivatePrevious {
             return Err(TaskError::problem(ExitStatus::Failed, problem, hint));
         }
         if let Some(cluster) = node.cluster.agreed_version.as_ref().filter(|cluster| cluster.minor > then.minor) {
-            let hint = if cluster.minor >= DOWNGRADES_FROM {
-                format!(
-                    "a rollback cannot cross a minor version; `etcd-ha upgrade {then} --allow-downgrade` returns, and keeps all data"
-                )
-            } else {
-                "install a newer patch release of the current version instead; only a restore of the snapshot from before the \
-                 upgrade leads back, and loses all later writes"
-                    .to_owned()
-            };
-            return Err(TaskError::refused(below_cluster_version(&then, cluster), hint));
+            let can_downgrade = cluster.minor >= DOWNGRADES_FROM;
+            return Err(Obstacle::BelowClusterVersion { old: then, cluster: cluster.clone(), can_downgrade }.into());
         }
         let version = match facts.active_version() {
             Some(now) if now != then => format!("etcd {then} instead of {now}"),
@@ -142,10 +135,7 @@ fn keeps_trust(node: &HostNode<'_>, target: &str) -> Result<(), TaskError> {
     if !is_finishing && both.is_none_or(|(active, target)| active.trusts_like(target)) {
         return Ok(());
     }
-    let problem = "its last change was to the CA or the revoked certificates, which a rollback does not undo";
-    let hint = "take other changes back in the inventory, and deploy; `etcd-ha certs rotate-ca --abort` ends a rotation, and \
-                `etcd-ha certs issue` gives a revoked client a new certificate";
-    Err(TaskError::refused(problem, hint))
+    Err(Obstacle::TrustChanged.into())
 }
 
 fn has_tls_for_peers(node: &HostNode<'_>) -> bool {

@@ -3,16 +3,13 @@
 use crate::cluster::{Change, Cluster, Fact, LocalPki, Needs};
 use crate::desired::config::REVOCATION_OPTIONS;
 use crate::desired::sha256;
+use crate::diagnosis::cause::{Obstacle, RightFolder};
 use crate::fleet::{Fleet, TaskError, blocking};
 use crate::host::{HostFacts, HostLayout};
 use crate::inventory::Host;
 use crate::tasks::check::tls_fit::{Issued, require_tls_fit};
 use crate::tasks::{ControllerTask, Decision, Summary};
 use serde::Deserialize;
-
-/// What to do if another PKI folder has begun a rotation.
-pub(crate) const OTHER_ROTATION: &str = "a rotation is under way: use the PKI folder that has begun it. If that folder is lost, \
-                                         `etcd-ha certs rotate-ca --supersede` begins one that takes its place";
 
 /// Issue the certificates.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -105,23 +102,15 @@ pub(crate) fn no_other_list(host: &Host) -> Result<(), TaskError> {
 /// cluster its quorum, and no health check would notice.
 fn same_ca(host: &Host, facts: &HostFacts, ca_pem: &str, pki: &LocalPki) -> Result<(), TaskError> {
     let since = pki.since();
-    let problem = format!("the member on `{}` trusts another CA than the one in the PKI folder{since}", host.name);
+    let other_ca = |folder| Err(Obstacle::OtherCa { host: host.name.clone(), since: since.clone(), folder }.into());
     if pki.lacks_rotation_on(facts) && facts.data.is_some() {
-        return Err(TaskError::refused(problem, OTHER_ROTATION));
+        return other_ca(RightFolder::Rotating);
     }
     if pki.is_aborted_on(facts) {
-        let problem = format!("the rotation that is under way in the PKI folder was aborted{since}");
-        let hint = "this folder is an older copy: use the current one, or end the rotation with `etcd-ha certs rotate-ca --abort`";
-        return Err(TaskError::refused(problem, hint));
+        return Err(Obstacle::RotationWasAborted { since }.into());
     }
     if pki.later_ca.is_some() && facts.trusted_ca() == pki.later_ca.as_deref() {
-        let problem = format!(
-            "the member on `{}` has finished the rotation that is under way in the PKI folder{since}",
-            host.name
-        );
-        let hint = "this folder is an older copy: use the one that finished it or, if that is lost, move this one away, and run \
-                    `etcd-ha certs rotate-ca`";
-        return Err(TaskError::refused(problem, hint));
+        return Err(Obstacle::RotationWasFinished { host: host.name.clone(), since }.into());
     }
     // A renewal or a rotation leads from such a file to the present one.
     let is_former = facts.trusted_ca().is_some_and(|trusted| pki.former_cas.contains(trusted));
@@ -151,15 +140,10 @@ fn same_ca(host: &Host, facts: &HostFacts, ca_pem: &str, pki: &LocalPki) -> Resu
     }
     let Some(trusted) = facts.trusted_ca().filter(|trusted| *trusted != sha256(ca_pem)) else { return Ok(()) };
     if let Some(folder) = pki.other_cas.get(trusted) {
-        let folder = folder.display();
-        let hint = format!("`{folder}` has that CA: write `pki: {{ dir: {folder} }}` into the inventory");
-        return Err(TaskError::refused(problem, hint));
+        return other_ca(RightFolder::At(folder.clone()));
     }
     if pki.last_change.is_some() && !pki.new_ca {
-        let hint = "get the current PKI folder; if that is lost, move this one away, and run `etcd-ha certs rotate-ca`";
-        return Err(TaskError::refused(problem, hint));
+        return other_ca(RightFolder::Newer);
     }
-    let hint = "put back the PKI folder with which the cluster was created (`pki.dir`, `pki.ca_cert`); to change to another CA, or if \
-                the folder is lost, run `etcd-ha certs rotate-ca`";
-    Err(TaskError::refused(problem, hint))
+    other_ca(RightFolder::Original)
 }

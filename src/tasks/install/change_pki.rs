@@ -2,6 +2,7 @@
 
 use super::certificates::require_unfrozen;
 use crate::cluster::{Change, Cluster};
+use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Fleet, NameClaims, TaskError, blocking, members_to_certify};
 use crate::inventory::Inventory;
 use crate::tasks::{ControllerTask, Decision};
@@ -81,8 +82,7 @@ fn require_trusted(stage: Stage, rotation: &Rotation, cluster: &Cluster<'_>) -> 
         && let Some((host, _)) =
             cluster.observed().find(|(_, facts)| facts.tls.certificates.get("peer").is_some_and(|own| is_new(own)))
     {
-        let problem = format!("the member on `{}` has a certificate of the new CA already", host.name);
-        return Err(TaskError::refused(problem, "go on with `etcd-ha certs rotate-ca --finish`"));
+        return Err(Obstacle::HasNewCertificate { host: host.name.clone() }.into());
     }
     let backup = &cluster.inventory.backup;
     if stage == Stage::Switch

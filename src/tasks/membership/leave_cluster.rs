@@ -1,10 +1,10 @@
 //! `leave_cluster`: removes a member from the cluster, whether its host can be reached or not.
 
 use crate::cluster::{Change, Cluster, Fact, Needs};
+use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Fleet, TaskError};
 use crate::inventory::Host;
 use crate::tasks::{ControllerTask, Decision};
-use common::error::ExitStatus;
 use etcd::identity::MemberId;
 use serde::Deserialize;
 
@@ -18,10 +18,7 @@ fn leaving<'a>(cluster: &Cluster<'a>) -> Result<Option<(&'a Host, MemberId)>, Ta
     let Some(host) = cluster.leaving() else { return Ok(None) };
     match cluster.node(host).listed() {
         Fact::Known(id) => Ok(id.map(|id| (host, id))),
-        Fact::Unknown(_) => {
-            let hint = "`etcd-ha explain` says why, `etcd-ha destroy` removes the whole cluster";
-            Err(TaskError::problem(ExitStatus::Unhealthy, "no member answers", hint))
-        }
+        Fact::Unknown(_) => Err(Obstacle::NoMemberAnswers.into()),
     }
 }
 

@@ -3,6 +3,7 @@
 use super::readmit_left_out::ReadmitLeftOut;
 use super::restoring::{LIMIT, request, script};
 use crate::cluster::{Cluster, HostNode};
+use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Fleet, TaskError};
 use crate::host::{Script, Stage};
 use crate::tasks::decision::Decision;
@@ -45,10 +46,7 @@ impl ControllerTask for CheckLogs {
             if cluster.restore_reached(Stage::Stopped) {
                 resume_service(cluster, fleet).await?;
             }
-            return Err(TaskError::refused(
-                format!("the member on `{}` has taken writes since the copy, which the recovery would lose", host.name),
-                "the members keep their data; to replace the data nevertheless, run `etcd-ha stop` first",
-            ));
+            return Err(Obstacle::WritesSinceCopy { host: host.name.clone() }.into());
         }
         Ok(())
     }

@@ -4,6 +4,7 @@ use super::restoring::request;
 use crate::cluster::bootstrap::{DataProblem, Found, of_others};
 use crate::cluster::restore::{Action, Restore};
 use crate::cluster::{Cluster, HostNode};
+use crate::diagnosis::cause::Obstacle;
 use crate::fleet::TaskError;
 use crate::host::Stage;
 use crate::tasks::check::fitness::{DATA_SPACE, unfit};
@@ -34,12 +35,10 @@ fn is_current(cluster: &Cluster<'_>, restore: &Restore) -> bool {
 fn check_members(cluster: &Cluster<'_>, restore: &Restore) -> Result<(), TaskError> {
     let Some(members) = &cluster.members else { return Ok(()) };
     if restore.recovers() && !restore.record.former.is_overruled && members.has_undisputed_quorum() {
-        let hint = "`etcd-ha restore --undo` takes back what was begun";
-        return Err(TaskError::refused("the cluster has a quorum again, and may have newer data", hint));
+        return Err(Obstacle::QuorumIsBack.into());
     }
     let Some(other) = cluster.nodes().find(|node| node.host().is_none() && node.serves()) else { return Ok(()) };
-    let problem = format!("the member {other} is not among the hosts, and would go on serving other data");
-    Err(TaskError::refused(problem, format!("add it to the inventory, or remove it first: `etcd-ha remove {other}`")))
+    Err(Obstacle::OutsiderWouldServe { outsider: other.to_string() }.into())
 }
 
 fn check_host(node: &HostNode<'_>, restore: &Restore) -> Result<(), TaskError> {
@@ -58,8 +57,7 @@ fn check_host(node: &HostNode<'_>, restore: &Restore) -> Result<(), TaskError> {
         return Ok(());
     }
     let needed = restore.record.size.saturating_mul(2).saturating_add(DATA_SPACE);
-    let hint = "free some space; `etcd-ha restore --discard-old` deletes the data that earlier restores replaced";
-    require_space(node, needed, "the restore", hint)
+    require_space(node, needed, true)
 }
 
 impl HostTask for CheckRestore {
@@ -91,10 +89,7 @@ impl HostTask for CheckRestore {
         } else if !cluster.restore_reached(Stage::Stopped) {
             check_host(node, restore)?;
         } else if !node.has_restored_data() {
-            let hint = format!(
-                "mount its disks. If they are lost, add `--without {name}`, or begin anew: `etcd-ha restore FILE --again`"
-            );
-            return Err(TaskError::refused("the host does not have the restored data", hint));
+            return Err(Obstacle::RestoredDataMissing { host: name.clone() }.into());
         } else if restore.record.version != cluster.inventory.version {
             let hint = format!("set `etcd.version` to {} until it is finished", restore.record.version);
             return Err(TaskError::refused("the restore began with another version", hint));

@@ -30,7 +30,7 @@ impl HostTask for DiscardOldData {
             return Ok(Decision::Nothing);
         }
         if let Some(problem) = why_keep_old_data(node.member()) {
-            return Err(TaskError::refused(problem, Self::hint(node.host)));
+            return Err(TaskError::refused(problem.to_string(), Self::hint(node.host)));
         }
         let folders = folders(node.host);
         Ok(Decision::one(Change::DiscardOld, format!("delete {folders}: no restore can be undone after that")))

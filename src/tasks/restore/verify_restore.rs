@@ -5,12 +5,12 @@ use super::restoring::request;
 use crate::cluster::problem::Problem;
 use crate::cluster::restore::Action;
 use crate::cluster::{Cluster, Needs};
+use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Depth, Fleet, TaskError};
 use crate::host::{HostFacts, RestoreRecord, Stage};
 use crate::inventory::Host;
 use crate::tasks::check::compare_members::compared;
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
-use common::error::ExitStatus;
 use etcd::client::KeyHash;
 use futures::future::try_join_all;
 use serde::Deserialize;
@@ -18,8 +18,6 @@ use serde::Deserialize;
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct VerifyRestore {}
-
-const UNSEEN: &str = "no client has seen this data; `etcd-ha restore --undo` returns to the data from before";
 
 const UNCOMPARED: &str = "They open to clients without a comparison with the backup, and keep its alarms. Give the inventory's `auth` the \
                           password from the time of the backup, then run `etcd-ha status`";
@@ -34,11 +32,14 @@ async fn compare(fleet: &Fleet, host: &Host, record: &RestoreRecord) -> Result<b
     if (hash, keys) == (record.hash, record.keys) {
         return Ok(true);
     }
-    let problem = format!(
-        "member `{name}` has {keys} keys with hash {hash:08x}, the backup {} with {:08x}",
-        record.keys, record.hash
-    );
-    Err(TaskError::refused(problem, UNSEEN))
+    Err(Obstacle::UnlikeBackup {
+        host: name.to_owned(),
+        keys,
+        hash,
+        backup_keys: record.keys,
+        backup_hash: record.hash,
+    }
+    .into())
 }
 
 impl ControllerTask for VerifyRestore {
@@ -81,7 +82,7 @@ impl ControllerTask for VerifyRestore {
             fleet.warn("controller", why.to_owned());
             let members = compared(fleet, Depth::Hashes).await?;
             if let Some(problem) = members.problems.iter().find(|problem| matches!(problem, Problem::Data(_))) {
-                return Err(TaskError::problem(ExitStatus::Unhealthy, problem.to_string(), UNSEEN));
+                return Err(Obstacle::RestoredDataDiffers { problem: problem.clone() }.into());
             }
         }
         let Some(host) = hosts.first() else { return Ok(()) };

@@ -1,11 +1,11 @@
 //! `disarm_alarm`: makes a cluster accept writes again after its database was full.
 
-use crate::cluster::space::{Database, has_room, quota_in_settings, quota_in_use, setting_for};
+use crate::cluster::gate::FirstStep;
+use crate::cluster::space::{Database, has_room, quota_in_settings, quota_in_use};
 use crate::cluster::{Change, Cluster, Needs};
+use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Fleet, TaskError};
-use crate::report::human_bytes;
 use crate::tasks::{ControllerTask, Decision};
-use common::error::ExitStatus;
 use serde::Deserialize;
 
 /// If the database was full and every member has room again, have the cluster accept writes.
@@ -24,19 +24,13 @@ fn require_room(cluster: &Cluster<'_>) -> Result<(), TaskError> {
     let databases = cluster.inventory.hosts.iter().filter_map(|host| Some((&host.name, Database::of(cluster, host)?)));
     let full = databases.filter(|(_, database)| database.is_full());
     let Some((host, database)) = full.max_by_key(|(_, database)| database.in_use) else { return Ok(()) };
-    let (size, quota) = (human_bytes(database.size), human_bytes(database.quota));
-    let problem =
-        format!("the cluster refuses writes: the database of `{host}` still has {size} of a quota of {quota}");
-    let hint = if database.needs_compaction() {
-        format!(
-            "live keys fill it. Write `{}` into the inventory's `etcd.settings` and run `etcd-ha deploy`; or delete keys, and run \
-             `etcd-ha maintain` again. `etcd-ha usage` shows the largest prefixes",
-            setting_for(database.size)
-        )
-    } else {
-        "`etcd-ha maintain` without `--limit` defragments all members".to_owned()
-    };
-    Err(TaskError::problem(ExitStatus::Unhealthy, problem, hint))
+    Err(Obstacle::StillFull {
+        host: host.clone(),
+        size: database.size,
+        quota: database.quota,
+        of_live_keys: database.needs_compaction(),
+    }
+    .into())
 }
 
 impl ControllerTask for DisarmAlarm {
@@ -56,7 +50,7 @@ impl ControllerTask for DisarmAlarm {
         match members.no_room_in(quotas.min().unwrap_or_default()) {
             Some(full) if !self.in_force => {
                 let problem = format!("{full}, and the cluster refuses writes");
-                Err(TaskError::problem(ExitStatus::Unhealthy, problem, full.cure()))
+                Err(Obstacle::Unsound { findings: vec![problem], step: FirstStep::RaiseQuota(full) }.into())
             }
             _ => Ok(Decision::one(Change::AllowWrites, DISARM)),
         }
@@ -70,10 +64,7 @@ impl ControllerTask for DisarmAlarm {
             let report = member.and_then(|member| member.probe.report.as_ref().ok());
             let quota = quota_in_use(report, facts.process.as_ref().map(|process| &process.variables));
             if !report.is_some_and(|report| has_room(report.status.db_size, quota)) {
-                let problem =
-                    format!("the cluster refuses writes, and member `{}` does not have its new quota yet", host.name);
-                let hint = "run `etcd-ha deploy` for all members, without `--limit`";
-                return Err(TaskError::problem(ExitStatus::Unhealthy, problem, hint));
+                return Err(Obstacle::OldQuota { host: host.name.clone() }.into());
             }
         }
         let Some(host) = fleet.inventory.hosts.first() else { return Ok(()) };

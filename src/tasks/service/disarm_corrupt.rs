@@ -1,11 +1,12 @@
 //! `disarm_corrupt`: makes a cluster accept writes again after the member with wrong data has left it.
 
+use crate::cluster::gate::FirstStep;
 use crate::cluster::health::{ClusterHealth, MemberHealth};
 use crate::cluster::problem::Problem;
 use crate::cluster::{Change, Cluster};
+use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Depth, Fleet, TaskError};
 use crate::tasks::{ControllerTask, Decision};
-use common::error::ExitStatus;
 use etcd::client::CORRUPT;
 use serde::Deserialize;
 
@@ -33,7 +34,7 @@ impl ControllerTask for DisarmCorrupt {
         let members = fleet.verdict(Depth::Hashes).await?;
         if let Some(doubt) = doubts(&members).first() {
             let problem = format!("the alarm CORRUPT stays, and the cluster refuses writes: {doubt}");
-            return Err(TaskError::problem(ExitStatus::Unhealthy, problem, members.data_remedy()));
+            return Err(Obstacle::Unsound { findings: vec![problem], step: FirstStep::for_data(&members) }.into());
         }
         fleet.change_list(async |leader| leader.disarm_corrupt().await).await
     }

@@ -2,6 +2,7 @@
 
 use crate::cluster::{Change, HostNode};
 use crate::desired::served::as_served;
+use crate::diagnosis::cause::Obstacle;
 use crate::fleet::TaskError;
 use crate::host::{OPEN_ETCDCTL, Script, with_parameters};
 use crate::tasks::check::surroundings::unlisted_mounts;
@@ -93,8 +94,7 @@ impl HostTask for Reboot {
                 Some((unit, host)) => format!("its `{unit}` may be needed, since that of `{host}` is down"),
             },
             (Some(_), None) => {
-                let hint = "`etcd-ha reboot --all` reboots it in any case";
-                return Err(TaskError::problem(ExitStatus::Failed, "the host does not say when it booted", hint));
+                return Err(Obstacle::BootTimeUnknown.into());
             }
         };
         let hint = format!(

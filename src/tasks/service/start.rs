@@ -8,12 +8,13 @@ use crate::cluster::bootstrap::has_member;
 use crate::cluster::left_out::retirement;
 use crate::cluster::{Change, HostNode};
 use crate::desired::Membership;
+use crate::diagnosis::cause::{Cause, Obstacle};
+use crate::diagnosis::refusal::{Joint, Refusal};
 use crate::fleet::TaskError;
 use crate::host::{Script, with_parameters};
 use crate::tasks::check::fitness::unusable_data;
 use crate::tasks::install::rollback::{parameters, renewed};
 use crate::tasks::{Decision, HostTask, Summary, TaskContext};
-use common::error::ExitStatus;
 use serde::Deserialize;
 use std::time::Duration;
 
@@ -102,7 +103,9 @@ pub(crate) async fn start(node: &HostNode<'_>, context: &TaskContext<'_>) -> Res
 
 /// Fails if the member must never start with its data again.
 pub(crate) fn require_not_retired(node: &HostNode<'_>) -> Result<(), TaskError> {
-    retirement(node.host, node.facts).map_or(Ok(()), |(problem, hint)| Err(TaskError::refused(problem, hint)))
+    let Some((_, step)) = retirement(node.host, node.facts) else { return Ok(()) };
+    let successors = node.facts.retirement.successors.iter().map(ToString::to_string).collect();
+    Err(Refusal::of(Cause::Retired { successors }).text(Joint::Also, step).into())
 }
 
 /// Fails if the host cannot start a member: no files, or data that does not fit.
@@ -120,15 +123,12 @@ pub(crate) fn fit(node: &HostNode<'_>) -> Result<(), TaskError> {
     }
     require_not_retired(node)?;
     if node.facts.installation().is_foreign() && node.facts.unit.load == "not-found" {
-        return Err(TaskError::refused(
-            "the member has no unit",
-            "`etcd-ha repair --take-over` installs etcd-ha's unit",
-        ));
+        return Err(Obstacle::NoUnit.into());
     }
     if !node.facts.installation().has_other_unit()
         && (node.facts.service.unit_text.is_none() || node.facts.config.environment.is_none())
     {
-        return Err(TaskError::problem(ExitStatus::Failed, "no member is set up on it", "`etcd-ha deploy` sets it up"));
+        return Err(Obstacle::NothingToStart.into());
     }
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 use crate::cluster::bootstrap::wal_head;
 use crate::cluster::{Cluster, SnapshotPlace};
+use crate::diagnosis::cause::Obstacle;
 use crate::fleet::TaskError;
 use crate::tasks::{Decision, ObservedIn};
 use semver::Version;
@@ -58,10 +59,7 @@ pub(crate) fn unanswered(cluster: &Cluster<'_>, change: &VersionChange) -> Optio
     if consented {
         return Some(Ok(Decision::Nothing));
     }
-    let problem = format!("no member runs, so their data cannot be compared or saved before {change}");
-    let hint = "start the members with their current version (`etcd-ha start`), then run the same command again; or continue \
-                without a comparison and a snapshot: `--no-snapshot`";
-    Some(Err(TaskError::refused(problem, hint)))
+    Some(Err(Obstacle::NoneRuns { change: change.to_string() }.into()))
 }
 
 /// Whether the cluster ever had a leader. Without one, clients cannot have written anything.

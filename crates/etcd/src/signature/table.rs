@@ -15,6 +15,8 @@ pub struct Signature {
     pub needs_new_member: bool,
     /// The meaning of the message, a clause.
     pub cause: &'static str,
+    /// The same after the name of the member that it is about.
+    pub own_cause: &'static str,
     /// The next step, without a full stop.
     pub next: &'static str,
     /// Whether that step works only for a member whose files are made from the inventory.
@@ -47,11 +49,16 @@ const fn cause(
         specificity: Specificity::Cause,
         needs_new_member: false,
         cause,
+        own_cause: cause,
         next,
     }
 }
 
 impl Signature {
+    const fn of_member(self, own_cause: &'static str) -> Self {
+        Self { own_cause, ..self }
+    }
+
     fn matches(&self, text: &str) -> bool {
         self.messages.iter().any(|message| message.split('…').all(|part| text.contains(part)))
     }
@@ -121,15 +128,16 @@ pub(super) const SIGNATURES: &[Signature] = &[
     // Certificates of the member.
     cause(Message::NotAPair, "not-a-pair", &["private key does not match public key"],
         "certificate and key do not belong together",
-        "run `etcd-ha deploy` again, which replaces both").with_inventory(),
+        "run deploy again, which replaces both").with_inventory(),
     cause(Message::CertificateCut, "certificate-cut", &["failed to find any PEM data in certificate input"],
         "a certificate file is empty or truncated",
-        "run `etcd-ha deploy` again, which replaces the certificates").with_inventory(),
+        "run deploy again, which replaces the certificates").with_inventory(),
 
     // Certificates of peers. Most details are in the journal of the member that refuses.
     cause(Message::NoClientUsage, "no-client-usage", &["specifies an incompatible key usage"],
         "a member's peer certificate is not valid for clients, and members are each other's clients",
-        "have the peer certificates issued for both server and client authentication"),
+        "have the peer certificates issued for both server and client authentication")
+        .of_member("its peer certificate is not valid for clients, and members are each other's clients"),
     cause(Message::WrongDnsName, "wrong-dns-name", &["does not match any of DNSNames"],
         "a member connects from an address that its certificate does not contain",
         "add that address to `extra_names` of the host it belongs to"),
@@ -138,13 +146,14 @@ pub(super) const SIGNATURES: &[Signature] = &[
         "add that address to `extra_names` of the host it belongs to"),
     cause(Message::Expired, "expired", &["certificate has expired or is not yet valid"],
         "a certificate has expired or is not valid yet, or a clock is wrong",
-        "compare the hosts' clocks, then run `etcd-ha deploy`, which renews expired certificates").with_inventory(),
+        "compare the hosts' clocks, then run deploy, which renews expired certificates").with_inventory(),
     cause(Message::ToldExpired, "told-expired", &["tls: expired certificate"],
         "the other side reports that the member's certificate has expired or is not valid yet",
-        "compare the hosts' clocks, then run `etcd-ha deploy`, which renews expired certificates").with_inventory().ambiguous(),
+        "compare the hosts' clocks, then run deploy, which renews expired certificates").with_inventory().ambiguous(),
     cause(Message::OtherCa, "other-ca", &["certificate signed by unknown authority"],
         "a member's certificate is from another CA than the trusted one",
-        "all members have to trust the CA before certificates from it are used: deploy from the PKI folder of the others").with_inventory(),
+        "all members have to trust the CA before certificates from it are used: deploy from the PKI folder of the others").with_inventory()
+        .of_member("its certificate is from another CA than the trusted one"),
     cause(Message::ToldOtherCa, "told-other-ca", &["unknown certificate authority"],
         "the other side does not trust the CA of the member's certificate",
         "all members have to trust the CA before certificates from it are used: deploy from the PKI folder of the others").with_inventory().ambiguous(),
@@ -158,13 +167,13 @@ pub(super) const SIGNATURES: &[Signature] = &[
     // Server certificates, as etcd-ha's own client reports them.
     cause(Message::ServedExpired, "served-expired", &["invalid peer certificate: certificate expired"],
         "its server certificate has expired",
-        "run `etcd-ha deploy`, which renews expired certificates").with_inventory(),
+        "run deploy, which renews expired certificates").with_inventory(),
     cause(Message::ServedOtherCa, "served-other-ca", &["invalid peer certificate: UnknownIssuer"],
         "its server certificate is from another CA than the one in the PKI folder",
-        "run `etcd-ha deploy` from the PKI folder that the members have their certificates from").with_inventory(),
+        "run deploy from the PKI folder that the members have their certificates from").with_inventory(),
     cause(Message::ServedWrongName, "served-wrong-name", &["invalid peer certificate: certificate not valid for name"],
         "its server certificate does not contain the address that it is reached at",
-        "run `etcd-ha deploy`, which replaces the certificates").with_inventory(),
+        "run deploy, which replaces the certificates").with_inventory(),
 
     // Identity and data.
     cause(Message::Bootstrapped, "bootstrapped", &["has already been bootstrapped"],
@@ -198,10 +207,12 @@ pub(super) const SIGNATURES: &[Signature] = &[
     // Connections between members.
     cause(Message::PeerSilent, "peer-silent", &["dial tcp …i/o timeout"],
         "a member's peer port does not answer",
-        "open the peer port between the hosts, and check that they are up").effect(),
+        "open the peer port between the hosts, and check that they are up").effect()
+        .of_member("its peer port does not answer"),
     cause(Message::PeerRefuses, "peer-refuses", &["connect: connection refused"],
         "nothing listens on a member's peer port",
-        "start that member").effect(),
+        "start that member").effect()
+        .of_member("nothing listens on its peer port"),
 
     // The disk.
     cause(Message::DiskFull, "disk-full", &["no space left on device"],
@@ -240,19 +251,19 @@ pub(super) const SIGNATURES: &[Signature] = &[
     // systemd.
     cause(Message::WrongArchitecture, "wrong-architecture", &["Failed at step EXEC…Exec format error"],
         "the binary is for another architecture, or damaged",
-        "run `etcd-ha deploy` again, which checks the release on that host").with_inventory(),
+        "run deploy again, which checks the release on that host").with_inventory(),
     cause(Message::NoBinary, "no-binary", &["Failed at step EXEC…No such file or directory"],
         "the binary is missing",
-        "run `etcd-ha deploy` again, which installs it").with_inventory(),
+        "run deploy again, which installs it").with_inventory(),
     cause(Message::ClosedBinary, "closed-binary", &["Failed at step EXEC…Permission denied"],
         "etcd's user has no access to the binary or a folder above it, or its file system is mounted noexec",
         "give all users access to the folders above `paths.install`, or choose another folder"),
     cause(Message::NoUser, "no-user", &["status=217/USER"],
         "etcd's user does not exist",
-        "run `etcd-ha deploy` again, which creates it").with_inventory(),
+        "run deploy again, which creates it").with_inventory(),
     cause(Message::NoEnvironment, "no-environment", &["Failed to load environment files"],
         "the file with etcd's options is missing",
-        "run `etcd-ha deploy` again, which writes it").with_inventory(),
+        "run deploy again, which writes it").with_inventory(),
     cause(Message::BadUnit, "bad-unit", &["bad unit file setting"],
         "systemd does not understand the unit, or a drop-in of it",
         "`systemd-analyze verify etcd.service` on that host names the line"),
@@ -263,8 +274,8 @@ pub(super) const SIGNATURES: &[Signature] = &[
     // General messages, which the ones above may contain.
     cause(Message::NoPermission, "no-permission", &[": permission denied"],
         "etcd's user has no access to that file or folder",
-        "run `etcd-ha deploy` again, which sets owners and modes; that user needs access to the folders above, too").with_inventory(),
+        "run deploy again, which sets owners and modes; that user needs access to the folders above, too").with_inventory(),
     cause(Message::FileMissing, "file-missing", &["open …: no such file or directory"],
         "a file that the options name is missing",
-        "run `etcd-ha deploy` again, which writes its own files; the inventory's settings name the others").with_inventory().ambiguous(),
+        "run deploy again, which writes its own files; the inventory's settings name the others").with_inventory().ambiguous(),
 ];
