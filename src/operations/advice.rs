@@ -10,6 +10,7 @@ use super::site::Site;
 use super::take_over::{restriction, with_hint};
 use crate::backup::LATEST;
 use crate::cluster::gate::{Closed, Gate, GateInput, gate};
+use crate::cluster::health::HealthIssue;
 use crate::cluster::own_writes::{Effort, OwnWrites};
 use crate::cluster::{Change, Cluster, HostNode, Restriction};
 use crate::desired::upgrade::Choice;
@@ -162,16 +163,19 @@ fn require_quorum(pass: &Pass, cluster: &Cluster<'_>) -> Result<(), TaskError> {
     }
 }
 
-/// Fails if the pass adds a member while another voter is down.
+/// Fails if the pass adds a member while another voter does not serve.
 fn require_other_voters(pass: &Pass, cluster: &Cluster<'_>) -> Result<(), TaskError> {
     let (pass::Step::Join(host), Some(health)) = (&pass.step, cluster.members.as_deref()) else { return Ok(()) };
     let mut health = health.clone();
-    health.members.retain(|member| member.probe.host != *host);
+    // The gate would wait for a member that only lacks a leader, and not get to the one that is down.
+    health.members.retain(|member| member.probe.host != *host && member.issue != Some(HealthIssue::NoLeader));
     let input = GateInput { change: Change::AddMember, health: &health, processes: &processes(cluster), quota: None };
     match gate(&input, host) {
-        Gate::Refuse { reason: reason @ (Closed::Down(..) | Closed::MayBeDown(..)), fix } => {
-            Err(Refusal::of_gate(reason, fix).into())
-        }
+        Gate::Refuse {
+            reason:
+                reason @ (Closed::Down(..) | Closed::MayBeDown(..) | Closed::OutsiderNeeded(..) | Closed::Unhealthy(..)),
+            fix,
+        } => Err(Refusal::of_gate(reason, fix).into()),
         _ => Ok(()),
     }
 }
