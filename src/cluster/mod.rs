@@ -28,6 +28,7 @@ mod restore_progress;
 mod restriction;
 pub mod space;
 mod state;
+mod survivor;
 mod trust;
 mod versions;
 
@@ -41,6 +42,7 @@ pub use outdated::Outdated;
 pub use reach::Reach;
 pub use restriction::Restriction;
 pub use state::{Cluster, Disruption, HostNode, Local, LocalPki, Needs, SnapshotPlace, Turn};
+pub use survivor::Survivor;
 pub use trust::ExpiredCa;
 pub use versions::member_version;
 

@@ -2,9 +2,8 @@
 
 use super::cause::Obstacle;
 use super::refusal::Refusal;
-use crate::cluster::Cluster;
 use crate::cluster::health::{ClusterHealth, quorum};
-use crate::fleet::Survivor;
+use crate::cluster::{Cluster, Survivor};
 use crate::inventory::Host;
 
 /// The survivor to recover from. `gone` is the number of hosts that the user left out, and `from` the survivor that the user names.

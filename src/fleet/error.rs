@@ -314,7 +314,7 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
 }
 
 /// Why the host cannot return to `version`.
-pub(crate) fn below_cluster_version(version: &Version, cluster: &Version) -> String {
+fn below_cluster_version(version: &Version, cluster: &Version) -> String {
     Obstacle::BelowClusterVersion { old: version.clone(), cluster: cluster.clone(), can_downgrade: false }.to_string()
 }
 

@@ -1,31 +1,15 @@
 //! Ranks the hosts that still have a member's data.
 
 use super::crash_cause;
-use crate::cluster::Cluster;
 use crate::cluster::bootstrap::{Damage, Found};
+use crate::cluster::{Cluster, Survivor};
 use crate::desired::config::{peer_url, peer_url_in};
 use crate::host::HostFacts;
 use crate::inventory::Host;
-use etcd::identity::ClusterId;
 use etcd::signature::Message;
-use etcd::wal::{LogPosition, Wal};
+use etcd::wal::Wal;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-
-/// A host that still has a member's data.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Survivor<'a> {
-    pub host: &'a Host,
-    /// The last entry of its log, if that can be read.
-    pub last: Option<LogPosition>,
-    /// Why etcd cannot start with the data.
-    pub damage: Option<&'static str>,
-    /// Whether its database may be readable, whatever the state of its log.
-    pub has_database: bool,
-    pub(crate) cluster: Option<ClusterId>,
-    /// Whether the inventory has another address for it than its member.
-    pub(crate) moved: bool,
-}
 
 /// Whether the member has lost the disk with its log. A failed first start also leaves a database, which is empty.
 fn has_only_database(facts: &HostFacts) -> bool {

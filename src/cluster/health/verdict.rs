@@ -2,7 +2,6 @@
 
 use super::{ClusterHealth, HealthIssue, MemberHealth, MemberProbe, Verdict};
 use crate::cluster::compare::Comparison;
-use crate::cluster::left_out::KEEP_RIVAL;
 use crate::cluster::problem::Problem;
 use crate::host::OtherHost;
 use etcd::client::{CORRUPT, NOSPACE};
@@ -168,20 +167,6 @@ impl ClusterHealth {
     pub fn refuses_writes(&self) -> Option<&str> {
         let at_quota = self.problems.iter().any(|problem| matches!(problem, Problem::AtQuota(_)));
         self.alarms().map(|alarm| alarm.kind.as_str()).min().or(at_quota.then_some(NOSPACE))
-    }
-
-    /// What to do about members with different data.
-    #[must_use]
-    pub fn data_remedy(&self) -> String {
-        if let Some(Problem::Rival(host, _)) =
-            self.problems.iter().find(|problem| matches!(problem, Problem::Rival(..)))
-        {
-            return format!("`etcd-ha remove {host}` stops its etcd for good, and keeps its data; {KEEP_RIVAL}");
-        }
-        let Some(MemberHealth { probe, .. }) = self.with_wrong_data().next() else {
-            return "`etcd-ha explain` compares the members, and names the next step".to_owned();
-        };
-        format!("`etcd-ha replace {}` puts that member's data aside, and has the majority send theirs", probe.host)
     }
 }
 

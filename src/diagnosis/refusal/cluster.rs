@@ -12,7 +12,7 @@ use crate::cluster::space::setting_for;
 use crate::cluster::{ExpiredCa, Restriction};
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::{Command, Source};
-use common::error::{ExitStatus, Explain};
+use common::error::ExitStatus;
 
 impl Refusal {
     #[must_use]
@@ -114,12 +114,6 @@ impl From<ExpiredCa> for Refusal {
                 .command(Command::RenewCa, " extends the CA")
                 .run(And, "", new_ca, " replaces it")
         }
-    }
-}
-
-impl Explain for ExpiredCa {
-    fn hint(&self) -> Option<String> {
-        Refusal::from(self.clone()).hint()
     }
 }
 

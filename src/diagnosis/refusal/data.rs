@@ -7,7 +7,6 @@ use super::steps::{
 use crate::cluster::bootstrap::{BootstrapError, DataProblem, STALE_INVENTORY};
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::Command;
-use common::error::Explain;
 
 /// The step before data is moved. Most units start etcd again and again, and one that finds no data serves an empty cluster.
 const STOP_FIRST: &str = "stop and disable any unit of etcd there";
@@ -136,11 +135,5 @@ impl From<BootstrapError> for Refusal {
                 ),
             ),
         }
-    }
-}
-
-impl Explain for BootstrapError {
-    fn hint(&self) -> Option<String> {
-        Refusal::from(self.clone()).hint()
     }
 }

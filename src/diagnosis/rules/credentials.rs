@@ -5,6 +5,7 @@ use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::Command;
 use crate::diagnosis::finding::{Finding, Subject};
 use crate::diagnosis::observation::{Observation, Quorum};
+use crate::diagnosis::refusal;
 use crate::diagnosis::remedy::{Fix, NEW_CA, Remedy};
 use common::error::Explain as _;
 
@@ -36,7 +37,8 @@ fn finding(observation: &Observation<'_>, refusal: &Refusal) -> Finding {
 pub(super) fn missing(observation: &Observation<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for error in observation.cluster.membership.iter().filter_map(|membership| membership.as_ref().err()).flatten() {
-        let finding = Finding::fault(Cause::UnclearData(error.problem.clone())).next(error.hint().map(Remedy::text));
+        let finding = Finding::fault(Cause::UnclearData(error.problem.clone()))
+            .next(refusal::Refusal::from(error.clone()).hint().map(Remedy::text));
         findings.push(Finding { subject: Subject::Host(error.host.clone()), ..finding });
     }
     let why = observation.details.not_asked.as_deref().unwrap_or("this machine has no valid certificates for them");

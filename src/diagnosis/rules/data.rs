@@ -12,6 +12,7 @@ use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::Command;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::observation::{Observation, has_no_unit};
+use crate::diagnosis::refusal::Refusal;
 use crate::diagnosis::remedy::{Fix, SEE_ATTEMPT};
 use crate::fleet::crash_cause;
 use crate::host::DataFile;
@@ -200,5 +201,7 @@ pub(super) fn unclear(node: &HostNode<'_>) -> Option<Finding> {
     let errors = node.cluster.membership.as_ref()?.as_ref().err()?;
     let mut own = errors.iter().filter(|error| error.host == node.host.name);
     let error = own.find(|error| matches!(error.problem, Foreign(_) | SameMember { .. } | Unrecorded { .. }))?;
-    Some(Finding::of(node.host, Cause::UnclearData(error.problem.clone())).outside(error.hint()?))
+    Some(
+        Finding::of(node.host, Cause::UnclearData(error.problem.clone())).outside(Refusal::from(error.clone()).hint()?),
+    )
 }

@@ -145,13 +145,13 @@ fn general_steps(
     signature: &Signature,
     has_fix: bool,
 ) -> Vec<Remedy> {
-    let next = signature.next.replace("`etcd-ha deploy`", "deploy");
+    let next = signature.next;
     if node.facts.installation().is_foreign() {
         // The inventory does not describe the files of such a member.
         return vec![Remedy::text(if signature.next_needs_inventory {
             "correct that in the member's own files, or:"
         } else {
-            &next
+            next
         })];
     }
     if !starts_as_desired(node.cluster.inventory, node.host, node.facts) {

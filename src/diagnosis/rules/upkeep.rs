@@ -10,6 +10,7 @@ use crate::diagnosis::certificates::{EXPIRES_SOON, expired_source, first_expiry}
 use crate::diagnosis::drift::{drift, is_comparable};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::observation::{Observation, Upkeep};
+use crate::diagnosis::refusal::Refusal;
 use crate::diagnosis::remedy::Remedy;
 use crate::inventory::Host;
 use common::error::Explain as _;
@@ -22,7 +23,7 @@ pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
         upkeep.pki_warnings.iter().map(|warning| Finding::notice(Cause::PkiFolder { warning: warning.clone() })),
     );
     if let Some(expired) = observation.nodes().find_map(|node| ExpiredCa::on(node.host, node.facts, now)) {
-        let hint = expired.hint().map(Remedy::text);
+        let hint = Refusal::from(expired.clone()).hint().map(Remedy::text);
         findings.push(Finding::notice(Cause::CaExpired(expired)).next(hint));
     }
     if upkeep.reach == Some(Reach::Nothing) {
