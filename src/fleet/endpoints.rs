@@ -21,7 +21,13 @@ impl Fleet {
             Ok(Ok(stream)) => stream,
             Ok(Err(error)) if error.is_tunnel_refused() => return Some(Err("the connection is refused".to_owned())),
             Ok(Err(_)) => return None,
-            Err(_) => return Some(Err(format!("no answer within {} s", limit.as_secs()))),
+            Err(_) => {
+                return Some(Err(format!(
+                    "it or the SSH server of `{}` did not answer within {} s",
+                    from.name,
+                    limit.as_secs()
+                )));
+            }
         };
         if !endpoint.has_tls {
             return Some(Ok(()));

@@ -15,7 +15,7 @@ use crate::cluster::health::{ClusterHealth, Verdict};
 use crate::diagnosis::Details;
 use crate::diagnosis::finding::Finding;
 use crate::engine::{Failure, Plan, unless_stopped};
-use crate::fleet::{Depth, Fleet, FleetOptions, TaskError};
+use crate::fleet::{Fleet, FleetOptions, TaskError};
 use crate::inventory::Inventory;
 use crate::report::{Activity, Event, Waits};
 use common::error::{ExitStatus, Explain as _, line};
@@ -84,7 +84,7 @@ impl<'a> Remote<'a> {
         let mut finished = Finished::default();
         if let Some(Outcome { run, dry, .. }) = outcome {
             if request.intent.ends_in_service() && !dry && run.exit() == ExitStatus::Done {
-                finished.health = fleet.verdict(Depth::Quick).await.ok();
+                finished.health = fleet.closing_verdict().await.ok();
             }
             if self.is_locked && request.intent.ends_in_service() && run.exit() == ExitStatus::Done {
                 self.record_pki(false).await;

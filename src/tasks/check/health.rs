@@ -8,6 +8,7 @@ use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Depth, Fleet, TaskError};
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
 use common::error::ExitStatus;
+use etcd::client::CallError;
 use serde::Deserialize;
 
 /// Check that all members are healthy.
@@ -35,7 +36,13 @@ impl ControllerTask for Health {
             let hosts = unhealthy.iter().map(|member| member.probe.host.clone()).collect();
             return Err(Obstacle::OnlyLearners { hosts }.into());
         }
-        let lines: Vec<String> = unhealthy.iter().map(|member| member.line()).chain([members.summary()]).collect();
+        let mut lines: Vec<String> = unhealthy.iter().map(|member| member.line()).chain([members.summary()]).collect();
+        if unhealthy.iter().any(|member| matches!(member.probe.report, Err(CallError::Ssh(_)))) {
+            lines.push(
+                "a member whose host has no SSH may still serve; `etcd-ha health` asks through the other hosts"
+                    .to_owned(),
+            );
+        }
         Ok(Decision::unhealthy(lines.join("\n    "), ObservedIn::Cluster))
     }
 
