@@ -1,5 +1,6 @@
 //! Detects whether a member that is starting makes progress. With a large database a start takes minutes.
 
+use crate::fleet::Why;
 use crate::host::HostFacts;
 use crate::tasks::BUSY;
 use std::time::Duration;
@@ -7,6 +8,14 @@ use tokio::time::Instant;
 
 /// The minimum time between two observations that are compared.
 const APART: Duration = Duration::from_secs(1);
+
+/// The age in seconds up to which a failed handshake is not from before the start. Peers retry many times a second.
+const RECENT: f64 = 5.0;
+
+/// Whether the member's handshakes fail right now. That takes CPU time, but is no progress.
+pub(super) fn fails_handshakes(why: &Why) -> bool {
+    why.told.signature.message.is_of_certificate() && why.age <= RECENT
+}
 
 /// The last observation of a process that is starting.
 #[derive(Debug, Default)]

@@ -7,6 +7,7 @@ use crate::cluster::testing::State::{self, *};
 use crate::cluster::testing::cluster;
 use crate::cluster::{Change, Cluster, HostNode, Needs, after};
 use crate::fleet::TaskError;
+use crate::fleet::Why;
 use crate::host::facts::ConfigFolder;
 use crate::host::{HostFacts, digest_of};
 use crate::inventory::Host;
@@ -39,6 +40,8 @@ struct Bench {
     /// How much a process that is starting works between two observations, and after how many it is ready.
     work: u64,
     ready_after: usize,
+    /// What the journals show.
+    why: Option<Why>,
     /// What follows from everything that is done, from every observation in a wait (`look`) and after every change (`forget`).
     follows: fn(&Self, &str),
 }
@@ -55,6 +58,7 @@ impl Bench {
             looks: Cell::default(),
             work: 0,
             ready_after: 0,
+            why: None,
             follows,
         }
     }
@@ -146,6 +150,10 @@ impl World for Bench {
     async fn roll_back(&self, _host: &Host) -> Result<Applied, TaskError> {
         self.does("rollback");
         Ok(Applied::default())
+    }
+
+    async fn why(&self, _host: &Host) -> Option<Why> {
+        self.why.clone()
     }
 
     async fn ending_clients(&self) -> Vec<String> {
@@ -383,5 +391,28 @@ async fn a_member_has_time_as_long_as_its_snapshot_grows() {
             assert_eq!(waited_for, "the leader's snapshot stopped arriving after 500 bytes");
             assert!(begun.elapsed().abs_diff(*limit) < Duration::from_secs(5), "{limit:?}");
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn failing_handshakes_are_no_progress() {
+    let line =
+        r#"{"level":"warn","msg":"rejected connection","error":"tls: \"10.19.0.55\" does not match any of DNSNames"}"#;
+    for (age, is_cut_short) in [(0.1, true), (100.0, false)] {
+        let mut bench = Bench::new(unconfirmed("3.5.16"), |bench, what| match what {
+            "restart" => bench.becomes(&[Down, Leads, Follows], |facts| {
+                let digest = facts.running_generation().map(str::to_owned);
+                starting(facts, digest.as_deref());
+                facts.service.work = Some(0);
+            }),
+            "look" => bench.facts.borrow_mut().service.work.iter_mut().for_each(|work| *work += 100),
+            _ => {}
+        });
+        let told = etcd::journal::most_specific([line].into_iter()).unwrap();
+        bench.why = Some(Why { said_by: "node02".to_owned(), age, told, from: None });
+        let begun = Instant::now();
+        let said = format!("{:?}", bench.run("rolling", "restart: { always: true }", false).await.failures);
+        assert_eq!(said.contains("WrongDnsName"), is_cut_short, "{said}");
+        assert_eq!(begun.elapsed() < Duration::from_secs(200), is_cut_short, "{:?}", begun.elapsed());
     }
 }

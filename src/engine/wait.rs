@@ -1,6 +1,6 @@
 //! Waits with a time limit, which report their reason and end with Ctrl-C.
 
-use super::progress::Progress;
+use super::progress::{Progress, fails_handshakes};
 use super::step::{Disrupted, Steps};
 use super::transfer::{Transfer, Transfers};
 use super::world::World;
@@ -45,6 +45,8 @@ impl<W: World> Steps<'_, W> {
         }
         let (mut limit, patience) = (self.limit(), self.engine.health_timeout);
         let first_limit = limit;
+        // When the journals have to show that a busy process does more than repeat handshakes.
+        let mut next_doubt = limit;
         let mut transfer = Transfer::default();
         // The time limit moves on while the start makes progress, up to a maximum.
         let (mut progress, mut longest) = (Progress::default(), limit + patience * (LONGEST - 1));
@@ -98,6 +100,12 @@ impl<W: World> Steps<'_, W> {
             match decide(task, &observed.node(host))? {
                 Decision::Wait(next) => waiting = next,
                 Decision::Nothing | Decision::Probe | Decision::Do(..) => return Ok(true),
+            }
+            if waits_for_member && received.is_none() && next_doubt < now && now < limit {
+                next_doubt = now + patience;
+                if self.engine.world.why(host).await.is_some_and(|why| fails_handshakes(&why)) {
+                    limit = now;
+                }
             }
         }
     }
