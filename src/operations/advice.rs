@@ -173,7 +173,11 @@ fn require_other_voters(pass: &Pass, cluster: &Cluster<'_>) -> Result<(), TaskEr
     match gate(&input, host) {
         Gate::Refuse {
             reason:
-                reason @ (Closed::Down(..) | Closed::MayBeDown(..) | Closed::OutsiderNeeded(..) | Closed::Unhealthy(..)),
+                reason @ (Closed::NoQuorum { .. }
+                | Closed::Down(..)
+                | Closed::MayBeDown(..)
+                | Closed::OutsiderNeeded(..)
+                | Closed::Unhealthy(..)),
             fix,
         } => Err(Refusal::of_gate(reason, fix).into()),
         _ => Ok(()),

@@ -349,9 +349,13 @@ impl<S: Site, U: User> Runner<'_, S, U> {
     /// Checks the commands of refusals against the user's inventory and the real cluster, and returns to `scope`. The commands
     /// stay as they are if that fails, or if the user stops the run.
     async fn check_advice(&mut self, refusals: impl IntoIterator<Item = &mut Refusal>, scope: &Scope) {
-        let refusals: Vec<_> = refusals.into_iter().filter(|refusal| refusal.commands().next().is_some()).collect();
+        let mut refusals: Vec<_> = refusals.into_iter().filter(|refusal| refusal.commands().next().is_some()).collect();
         if refusals.is_empty() {
             return;
+        }
+        if let Intent::Restore { without, .. } = &self.request.intent {
+            let names: Vec<String> = without.iter().map(|host| host.name.clone()).collect();
+            refusals.iter_mut().for_each(|refusal| refusal.restore_without(&names));
         }
         if self.site.enter(&Scope::of(&self.inventory)).await.is_ok() {
             let mut stop = self.settings.stop.clone();

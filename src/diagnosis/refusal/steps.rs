@@ -74,6 +74,17 @@ impl Refusal {
         })
     }
 
+    /// Makes the advised restores leave out the hosts that the refused one has left out.
+    pub fn restore_without(&mut self, hosts: &[String]) {
+        for (_, step) in &mut self.steps {
+            if let Step::Run { command: Command::Restore(_, without), .. } = step
+                && without.is_empty()
+            {
+                *without = hosts.to_vec();
+            }
+        }
+    }
+
     /// The causes, one on each line.
     #[must_use]
     pub fn reason(&self) -> String {

@@ -220,3 +220,10 @@ fn a_hint_stops_the_unit_before_it_moves_data() {
         assert!(hint.split_once(" move ").unwrap().0.contains("stop and disable"), "{hint}");
     }
 }
+
+#[test]
+fn an_advised_restore_leaves_out_the_same_hosts() {
+    let mut refusal = Refusal::from(Obstacle::NoSurvivor);
+    refusal.restore_without(&[host()]);
+    assert!(refusal.hint().unwrap().contains("`etcd-ha restore latest --without node02`"));
+}
