@@ -14,15 +14,14 @@ use crate::cli::flags::become_password::BecomePassword;
 use crate::cli::flags::common::{FORKS, RollingArgs, select_hosts};
 use crate::cli::flags::login::{LoginPassword, credentials};
 use crate::cli::flags::target::Target;
-use crate::cli::limits;
 use crate::cli::operation::execution::{Dialogue, Execution};
 use crate::cli::operation::run_options::{Confirmation, RunOptions};
-use crate::cli::pki_folder;
 use crate::cli::query::{Patience, Query};
 use crate::cli::terminal::confirm::{pause, require_terminal};
 use crate::cli::terminal::interrupt;
 use crate::cli::timings::report_round_trips;
 use crate::cli::who::{run_id, who};
+use crate::cli::{limits, pki_folder};
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd::version;
@@ -93,7 +92,7 @@ impl Operation {
         if let (Some(_), Some(_), Some(storage::SecretSource::File(_))) =
             (upgrade, &inventory.backup.schedule, &inventory.backup.identity)
         {
-            inventory.backup.check_identity()?;
+            storage::encryption::check_identity(inventory.backup.identity.as_ref(), &inventory.backup.recipients)?;
         }
         let become_password = self.become_password.read(context)?;
         let password = self.login.read(context)?;

@@ -45,7 +45,7 @@ impl Controller {
     pub(super) async fn backup_job(&self) -> Result<&BackupJob, TaskError> {
         let inventory = self.inventory.clone();
         let load = async || {
-            let job = blocking(move || BackupJob::load(&inventory.backup)).await??;
+            let job = blocking(move || crate::desired::load_backup_job(&inventory.backup)).await??;
             let login = self.login().await?.filter(|_| self.inventory.backup.client.is_none());
             Ok(login.into_iter().fold(job, BackupJob::with_login))
         };
@@ -59,7 +59,7 @@ impl Controller {
     pub async fn login(&self) -> Result<Option<&Login>, TaskError> {
         let read = async || {
             let Some((user, source)) = self.inventory.auth.clone() else { return Ok::<_, TaskError>(None) };
-            let text = blocking(move || source.read()).await??;
+            let text = blocking(move || storage::read_secret(&source)).await??;
             Ok(Some(Login { user, password: text.lines().next().unwrap_or_default().to_owned().into() }))
         };
         Ok(self.login.get_or_try_init(read).await?.as_ref())

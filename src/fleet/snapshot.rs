@@ -39,7 +39,10 @@ impl Fleet {
     /// It cannot.
     pub async fn check_identity(&self) -> Result<(), TaskError> {
         let inventory = self.inventory.clone();
-        Ok(blocking(move || inventory.backup.check_identity()).await??)
+        Ok(blocking(move || {
+            storage::encryption::check_identity(inventory.backup.identity.as_ref(), &inventory.backup.recipients)
+        })
+        .await??)
     }
 
     /// Encrypts a file for the inventory's recipients. Returns the size and the SHA-256 of the result.

@@ -4,7 +4,7 @@ use super::rules;
 use common::words::{Finding, quoted};
 use std::fmt;
 use std::path::PathBuf;
-use storage::{BucketSettings, Login, SecretSource, StorageError};
+use storage::{BucketSettings, Login, SecretSource};
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct BackupSettings {
@@ -25,20 +25,6 @@ pub struct BackupSettings {
     pub targets: Vec<BackupTarget>,
     /// Whether the members keep a longer log, and note when they apply its entries.
     pub rewind: bool,
-}
-
-impl BackupSettings {
-    /// Checks the private key against the recipients. A controller can take backups without having that key.
-    ///
-    /// # Errors
-    /// The key can be read, and fits none of them.
-    pub fn check_identity(&self) -> Result<(), StorageError> {
-        let Some(identity) = self.identity.as_ref().filter(|_| !self.recipients.is_empty()) else { return Ok(()) };
-        match storage::encryption::check_identity(identity, &self.recipients) {
-            Err(StorageError::Unreadable { .. }) => Ok(()),
-            checked => checked,
-        }
-    }
 }
 
 /// Which backups to keep: the `last` ones, and the newest one of so many hours, days and weeks that have a backup.

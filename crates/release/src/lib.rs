@@ -28,5 +28,5 @@ pub use http::Network;
 pub use job::{OnProgress, Progress};
 pub use obtain::{obtain, obtain_offline};
 pub use published::{OFFICIAL_LIST, published};
-pub use source::{OFFICIAL, Source};
+pub use source::{OFFICIAL, Source, key_fixing_version, parse_source};
 pub use ureq::Proxy;

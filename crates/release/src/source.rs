@@ -33,19 +33,6 @@ pub enum Source {
 }
 
 impl Source {
-    /// The inventory key that limits this source to one version, if any: a file, a folder of binaries or a URL without
-    /// `{version}`, or digests.
-    #[must_use]
-    pub fn fixed_by(&self) -> Option<&'static str> {
-        let fixed = |path: &Path| !path.to_string_lossy().contains("{version}");
-        match self {
-            Self::Url { sha256, .. } | Self::Archive { sha256, .. } if !sha256.is_empty() => Some("release.sha256"),
-            Self::Url { template, .. } => (!template.contains("{version}")).then_some("release.url"),
-            Self::Archive { path, .. } => (fixed(path) && !path.is_dir()).then_some("release.archive"),
-            Self::Binaries(folder) => fixed(folder).then_some("release.binaries"),
-        }
-    }
-
     /// Whether the binaries come from etcd's own releases.
     #[must_use]
     pub fn is_official(&self) -> bool {
@@ -60,20 +47,33 @@ impl Source {
         }
         self
     }
+}
 
-    /// Parses the value of `--release URL-or-path`: a URL, a folder with binaries, a folder with archives, or an archive.
-    ///
-    /// This function checks whether a folder contains binaries. A missing file or folder is an error only in
-    /// [`obtain`](crate::obtain).
-    #[must_use]
-    pub fn parse(text: &str) -> Self {
-        let sha256 = BTreeMap::new();
-        if text.contains("://") {
-            return Self::Url { template: text.to_owned(), sha256 };
-        }
-        let path = PathBuf::from(text);
-        if contains_binaries(&path) { Self::Binaries(path) } else { Self::Archive { path, sha256 } }
+/// The inventory key that limits this source to one version, if any: a file, a folder of binaries or a URL without
+/// `{version}`, or digests.
+#[must_use]
+pub fn key_fixing_version(source: &Source) -> Option<&'static str> {
+    let fixed = |path: &Path| !path.to_string_lossy().contains("{version}");
+    match source {
+        Source::Url { sha256, .. } | Source::Archive { sha256, .. } if !sha256.is_empty() => Some("release.sha256"),
+        Source::Url { template, .. } => (!template.contains("{version}")).then_some("release.url"),
+        Source::Archive { path, .. } => (fixed(path) && !path.is_dir()).then_some("release.archive"),
+        Source::Binaries(folder) => fixed(folder).then_some("release.binaries"),
     }
+}
+
+/// Parses the value of `--release URL-or-path`: a URL, a folder with binaries, a folder with archives, or an archive.
+///
+/// This function checks whether a folder contains binaries. A missing file or folder is an error only in
+/// [`obtain`](crate::obtain).
+#[must_use]
+pub fn parse_source(text: &str) -> Source {
+    let sha256 = BTreeMap::new();
+    if text.contains("://") {
+        return Source::Url { template: text.to_owned(), sha256 };
+    }
+    let path = PathBuf::from(text);
+    if contains_binaries(&path) { Source::Binaries(path) } else { Source::Archive { path, sha256 } }
 }
 
 /// The place of an archive.
@@ -130,7 +130,7 @@ mod tests {
             (Source::Binaries(dir.path().to_owned()), Some("release.binaries")),
             (Source::Binaries(dir.path().join("{version}")), None),
         ] {
-            assert_eq!(source.fixed_by(), key, "{source:?}");
+            assert_eq!(key_fixing_version(&source), key, "{source:?}");
         }
     }
 
@@ -156,7 +156,7 @@ mod tests {
             (at("bare"), Source::Binaries(at("bare").into())),
             (at("mixed"), Source::Binaries(at("mixed").into())),
         ] {
-            assert_eq!(Source::parse(&text), source, "{text}");
+            assert_eq!(parse_source(&text), source, "{text}");
         }
     }
 }

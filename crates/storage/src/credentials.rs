@@ -2,7 +2,7 @@
 
 use crate::error::StorageError;
 use crate::profiles::{self, DEFAULT, Profile, Variables, variable};
-use crate::secret::SecretSource;
+use crate::secret::{SecretSource, read_secret};
 use std::collections::BTreeMap;
 use zeroize::Zeroizing;
 
@@ -36,63 +36,63 @@ pub struct Credentials {
     pub token: Option<Zeroizing<String>>,
 }
 
-impl Keys {
-    /// Reads them for this machine.
-    ///
-    /// # Errors
-    /// The source cannot be read, or has no credentials.
-    pub fn load(&self) -> Result<Credentials, StorageError> {
-        self.load_profile(Some(&self.profile_name(&variable)))
-    }
+/// Reads the credentials for this machine.
+///
+/// # Errors
+/// The source cannot be read, or has no credentials.
+pub fn load_credentials(keys: &Keys) -> Result<Credentials, StorageError> {
+    load_profile(keys, Some(&profile_name(keys, &variable)))
+}
 
-    /// Reads them for other machines. They get the written profile or the first one, and not the one that this machine uses.
-    ///
-    /// # Errors
-    /// As [`Keys::load`].
-    pub fn load_for_others(&self) -> Result<Credentials, StorageError> {
-        self.load_profile(self.profile.as_deref())
-    }
+/// Reads the credentials for members. Members get the written profile or the first one, and not the one that this machine uses.
+///
+/// # Errors
+/// As [`load_credentials`].
+pub fn load_credentials_for_members(keys: &Keys) -> Result<Credentials, StorageError> {
+    load_profile(keys, keys.profile.as_deref())
+}
 
-    pub(crate) fn profile_name(&self, variables: Variables<'_>) -> String {
-        self.profile.clone().or_else(|| variables("AWS_PROFILE")).unwrap_or_else(|| DEFAULT.to_owned())
-    }
+pub(crate) fn profile_name(keys: &Keys, variables: Variables<'_>) -> String {
+    keys.profile.clone().or_else(|| variables("AWS_PROFILE")).unwrap_or_else(|| DEFAULT.to_owned())
+}
 
-    fn load_profile(&self, name: Option<&str>) -> Result<Credentials, StorageError> {
-        let Some(source) = &self.source else { return self.of_user(name.unwrap_or(DEFAULT)) };
-        self.in_text(&source.read()?, name).ok_or_else(|| {
-            let profile = self.profile.as_ref().map(|name| format!("the profile `{name}` in "));
-            StorageError::NoCredentials(format!("{}{source}", profile.unwrap_or_default()))
-        })
-    }
+fn load_profile(keys: &Keys, name: Option<&str>) -> Result<Credentials, StorageError> {
+    let Some(source) = &keys.source else { return credentials_of_user(keys, name.unwrap_or(DEFAULT)) };
+    credentials_in_text(keys, &read_secret(source)?, name).ok_or_else(|| {
+        let profile = keys.profile.as_ref().map(|name| format!("the profile `{name}` in "));
+        StorageError::NoCredentials(format!("{}{source}", profile.unwrap_or_default()))
+    })
+}
 
-    fn in_text(&self, text: &str, name: Option<&str>) -> Option<Credentials> {
-        if let Ok(json) = serde_json::from_str::<BTreeMap<String, serde_json::Value>>(text) {
-            return Credentials::find(|_, field| Some(json.get(field)?.as_str()?.to_owned()));
+fn credentials_in_text(keys: &Keys, text: &str, name: Option<&str>) -> Option<Credentials> {
+    if let Ok(json) = serde_json::from_str::<BTreeMap<String, serde_json::Value>>(text) {
+        return Credentials::find(|_, field| Some(json.get(field)?.as_str()?.to_owned()));
+    }
+    let profiles = profiles::parse(text);
+    let named = |name: &str| profiles.iter().find(|(other, _)| other == name);
+    // `AWS_PROFILE` may be meant for another file.
+    let other = || named(DEFAULT).or(profiles.first()).filter(|_| keys.profile.is_none());
+    Credentials::in_profile(&name.map_or(profiles.first(), |name| named(name).or_else(other))?.1)
+}
+
+fn credentials_of_user(keys: &Keys, name: &str) -> Result<Credentials, StorageError> {
+    if let Some(found) = Credentials::find(|name, _| variable(name)).filter(|_| keys.profile.is_none()) {
+        return Ok(found);
+    }
+    let profile = profiles::shared(name);
+    // Any keys beside a role only serve to assume it.
+    if ["role_arn", "sso_session", "sso_start_url"].iter().any(|key| profile.contains_key(*key)) {
+        return Err(StorageError::IndirectProfile(name.to_owned()));
+    }
+    let found = match (Credentials::in_profile(&profile), profile.get("credential_process")) {
+        (None, Some(command)) => {
+            credentials_in_text(keys, &read_secret(&SecretSource::Command(command.to_string()))?, None)
         }
-        let profiles = profiles::parse(text);
-        let named = |name: &str| profiles.iter().find(|(other, _)| other == name);
-        // `AWS_PROFILE` may be meant for another file.
-        let other = || named(DEFAULT).or(profiles.first()).filter(|_| self.profile.is_none());
-        Credentials::in_profile(&name.map_or(profiles.first(), |name| named(name).or_else(other))?.1)
-    }
-
-    fn of_user(&self, name: &str) -> Result<Credentials, StorageError> {
-        if let Some(found) = Credentials::find(|name, _| variable(name)).filter(|_| self.profile.is_none()) {
-            return Ok(found);
-        }
-        let profile = profiles::shared(name);
-        // Any keys beside a role only serve to assume it.
-        if ["role_arn", "sso_session", "sso_start_url"].iter().any(|key| profile.contains_key(*key)) {
-            return Err(StorageError::IndirectProfile(name.to_owned()));
-        }
-        let found = match (Credentials::in_profile(&profile), profile.get("credential_process")) {
-            (None, Some(command)) => self.in_text(&SecretSource::Command(command.to_string()).read()?, None),
-            (found, _) => found,
-        };
-        let is_chosen = self.profile.is_some() || name != DEFAULT;
-        let place = if is_chosen { format!("AWS's profile `{name}`") } else { "the environment".to_owned() };
-        found.ok_or(StorageError::NoCredentials(place))
-    }
+        (found, _) => found,
+    };
+    let is_chosen = keys.profile.is_some() || name != DEFAULT;
+    let place = if is_chosen { format!("AWS's profile `{name}`") } else { "the environment".to_owned() };
+    found.ok_or(StorageError::NoCredentials(place))
 }
 
 impl Credentials {
@@ -132,7 +132,11 @@ mod tests {
             (r#"{"AccessKeyId": "k", "SecretAccessKey": "s\"\nurl = x"}"#, None),
             ("AWS_ACCESS_KEY_ID=k", None),
         ] {
-            assert_eq!(Keys::default().in_text(text, Some(DEFAULT)).map(words).as_deref(), want, "{text}");
+            assert_eq!(
+                credentials_in_text(&Keys::default(), text, Some(DEFAULT)).map(words).as_deref(),
+                want,
+                "{text}"
+            );
         }
     }
 
@@ -154,9 +158,17 @@ mod tests {
             (Some("other"), None, None),
         ] {
             let keys = Keys { source: None, profile: written.map(str::to_owned) };
-            let name = keys.profile_name(&|_| of_environment.map(str::to_owned));
-            assert_eq!(keys.in_text(&text, Some(&name)).map(words).as_deref(), want, "{written:?} {of_environment:?}");
+            let name = profile_name(&keys, &|_| of_environment.map(str::to_owned));
+            assert_eq!(
+                credentials_in_text(&keys, &text, Some(&name)).map(words).as_deref(),
+                want,
+                "{written:?} {of_environment:?}"
+            );
         }
-        assert_eq!(Keys::default().in_text(&text, None).map(words).as_deref(), Some("f s "), "for the members");
+        assert_eq!(
+            credentials_in_text(&Keys::default(), &text, None).map(words).as_deref(),
+            Some("f s "),
+            "for the members"
+        );
     }
 }

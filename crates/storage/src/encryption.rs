@@ -3,7 +3,7 @@
 #![expect(deprecated, reason = "the `age` of most distributions has no post-quantum keys yet")]
 
 use crate::error::StorageError;
-use crate::secret::SecretSource;
+use crate::secret::{SecretSource, read_secret};
 use age::x25519::{Identity, Recipient};
 use age::{DecryptError, Decryptor, Encryptor, IdentityFile};
 use std::fmt::Display;
@@ -20,9 +20,14 @@ pub fn is_recipient(text: &str) -> bool {
 /// Checks that the identity can decrypt what is encrypted for the recipients.
 ///
 /// # Errors
-/// It cannot, or the identity cannot be read.
-pub fn check_identity(identity: &SecretSource, recipients: &[String]) -> Result<(), StorageError> {
-    let text = identity.read()?;
+/// The identity can be read, and fits no recipient.
+pub fn check_identity(identity: Option<&SecretSource>, recipients: &[String]) -> Result<(), StorageError> {
+    let Some(identity) = identity else { return Ok(()) };
+    if recipients.is_empty() {
+        return Ok(());
+    }
+    // A controller can take backups without having the private key.
+    let Ok(text) = read_secret(identity) else { return Ok(()) };
     let mut public = text.lines().flat_map(str::parse::<Identity>).map(|key| key.to_public().to_string());
     let fits = public.any(|key| recipients.iter().any(|recipient| recipient.eq_ignore_ascii_case(&key)));
     if fits { Ok(()) } else { Err(StorageError::NoRecipient(identity.to_string())) }
@@ -51,7 +56,7 @@ pub fn decrypt(identity: &SecretSource, from: &Path, to: &Path) -> Result<(), St
     fn failed(error: impl Display) -> StorageError {
         StorageError::Decrypt(error.to_string())
     }
-    let keys = IdentityFile::from_buffer(identity.read()?.as_bytes()).map_err(failed)?;
+    let keys = IdentityFile::from_buffer(read_secret(identity)?.as_bytes()).map_err(failed)?;
     let keys = keys.into_identities().map_err(failed)?;
     let decryptor = Decryptor::new_buffered(BufReader::new(File::open(from)?)).map_err(cause)?;
     let mut reader = decryptor.decrypt(keys.iter().map(|key| &**key as _)).map_err(cause)?;

@@ -1,5 +1,6 @@
 //! Errors. None of them contains a secret or a signed URL.
 
+use crate::settings::InvalidEndpoint;
 use common::error::{ExitStatus, Explain};
 use std::io;
 
@@ -36,6 +37,12 @@ pub enum StorageError {
     NoRecipient(String),
     #[error(transparent)]
     Io(#[from] io::Error),
+}
+
+impl From<InvalidEndpoint> for StorageError {
+    fn from(error: InvalidEndpoint) -> Self {
+        Self::Settings(error.to_string())
+    }
 }
 
 impl StorageError {

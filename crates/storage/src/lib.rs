@@ -10,8 +10,8 @@ mod secret;
 mod settings;
 mod transport;
 
-pub use credentials::{Credentials, Keys, Login};
+pub use credentials::{Credentials, Keys, Login, load_credentials_for_members};
 pub use error::StorageError;
 pub use s3::Bucket;
-pub use secret::SecretSource;
+pub use secret::{SecretSource, read_secret};
 pub use settings::{BucketSettings, DEFAULT_REGION, PART_SIZES};

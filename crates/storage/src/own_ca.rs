@@ -1,6 +1,7 @@
 //! TLS to a server whose CA the user names. As in the members' curl, that may be the server's own certificate, for which
 //! `ureq` has no setting. Its interface for connectors can change with a minor version.
 
+use crate::secret::read_secret;
 use crate::{SecretSource, StorageError};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
@@ -21,7 +22,7 @@ use ureq::unversioned::transport::{
 
 /// An agent that trusts the certificates in this file, and no others.
 pub(crate) fn agent(config: ureq::config::Config, ca: &Path) -> Result<ureq::Agent, StorageError> {
-    let text = SecretSource::File(ca.to_owned()).read()?;
+    let text = read_secret(&SecretSource::File(ca.to_owned()))?;
     let listed: Vec<_> = CertificateDer::pem_slice_iter(text.as_bytes()).flatten().collect();
     let (mut roots, provider) = (RootCertStore::empty(), Arc::new(rustls::crypto::ring::default_provider()));
     roots.add_parsable_certificates(listed.clone());

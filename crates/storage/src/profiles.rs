@@ -1,6 +1,6 @@
 //! The profiles in AWS's files `credentials` and `config`, and in other files with `NAME=value` lines.
 
-use crate::secret::SecretSource;
+use crate::secret::{SecretSource, read_secret};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use zeroize::Zeroizing;
@@ -39,7 +39,8 @@ pub(crate) fn shared(name: &str) -> Profile {
     let mut merged = Profile::new();
     for (other_place, file) in [("AWS_CONFIG_FILE", "config"), ("AWS_SHARED_CREDENTIALS_FILE", "credentials")] {
         let usual = || Some(PathBuf::from(variable("HOME")?).join(".aws").join(file));
-        let text = variable(other_place).map(PathBuf::from).or_else(usual).map(|path| SecretSource::File(path).read());
+        let text =
+            variable(other_place).map(PathBuf::from).or_else(usual).map(|path| read_secret(&SecretSource::File(path)));
         let profiles = text.and_then(Result::ok).map(|text| parse(&text)).unwrap_or_default();
         merged.extend(profiles.into_iter().filter(|(other, _)| other == name).flat_map(|(_, profile)| profile));
     }

@@ -1,9 +1,9 @@
 //! A folder in an S3 bucket.
 
-use crate::credentials::{Credentials, Login};
+use crate::credentials::{Credentials, Login, load_credentials};
 use crate::error::StorageError;
 use crate::profiles::variable;
-use crate::settings::{BucketSettings, DEFAULT_REGION};
+use crate::settings::{BucketSettings, DEFAULT_REGION, first_region};
 use crate::transport::{AT_ONCE, Transport, cause};
 use futures::{StreamExt as _, TryStreamExt as _};
 use object_store::aws::{AmazonS3, AmazonS3Builder};
@@ -62,7 +62,7 @@ impl Bucket {
             .with_retry(RETRIES);
         match &settings.credentials {
             Login::Keys(keys) => {
-                let Credentials { key, secret, token } = keys.load()?;
+                let Credentials { key, secret, token } = load_credentials(keys)?;
                 builder = builder.with_access_key_id(key.as_str()).with_secret_access_key(secret.as_str());
                 builder = token.into_iter().fold(builder, |builder, token| builder.with_token(token.as_str()));
             }
@@ -73,7 +73,7 @@ impl Bucket {
                 }
             }
         }
-        let transport = Transport::new(settings.ca.as_deref(), settings.first_region(), retries)?;
+        let transport = Transport::new(settings.ca.as_deref(), first_region(settings), retries)?;
         let store = in_region(settings, &builder, transport.clone())?.into();
         Ok(Self { settings: settings.clone(), builder, transport, store, has_region: settings.region.is_some().into() })
     }

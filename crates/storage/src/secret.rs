@@ -24,16 +24,14 @@ impl fmt::Display for SecretSource {
     }
 }
 
-impl SecretSource {
-    /// # Errors
-    /// The file cannot be read, or the command fails.
-    pub fn read(&self) -> Result<Zeroizing<String>, StorageError> {
-        let text = match self {
-            Self::File(path) => common::files::text(path, 1 << 20),
-            Self::Command(command) => output_of(command),
-        };
-        text.map(Zeroizing::new).map_err(|source| StorageError::Unreadable { what: self.to_string(), source })
-    }
+/// # Errors
+/// The file cannot be read, or the command fails.
+pub fn read_secret(secret: &SecretSource) -> Result<Zeroizing<String>, StorageError> {
+    let text = match secret {
+        SecretSource::File(path) => common::files::text(path, 1 << 20),
+        SecretSource::Command(command) => output_of(command),
+    };
+    text.map(Zeroizing::new).map_err(|source| StorageError::Unreadable { what: secret.to_string(), source })
 }
 
 fn output_of(command: &str) -> io::Result<String> {

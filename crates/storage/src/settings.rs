@@ -1,7 +1,6 @@
 //! Where a bucket is, and how to log in.
 
-use crate::credentials::{Keys, Login};
-use crate::error::StorageError;
+use crate::credentials::{Keys, Login, profile_name};
 use crate::profiles::{self, variable};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -32,21 +31,11 @@ pub struct BucketSettings {
     pub part_size: Option<u64>,
 }
 
-impl BucketSettings {
-    /// The region to ask first, by the conventions of AWS's programs.
-    pub(crate) fn first_region(&self) -> String {
-        let of_profile = || {
-            let name = match &self.credentials {
-                Login::Keys(keys) => keys.profile_name(&variable),
-                Login::InstanceRole => Keys::default().profile_name(&variable),
-            };
-            profiles::shared(&name).get("region").map(|region| region.to_string())
-        };
-        let usual = || variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION")).or_else(of_profile);
-        let region = self.region.clone().or_else(|| usual().filter(|region| is_region(region)));
-        region.unwrap_or_else(|| DEFAULT_REGION.to_owned())
-    }
+#[derive(Debug, thiserror::Error)]
+#[error("the endpoint is no URL like `https://s3.example.com`")]
+pub struct InvalidEndpoint;
 
+impl BucketSettings {
     /// The size in bytes up to which a file is uploaded in one request.
     #[must_use]
     pub fn part_size(&self) -> u64 {
@@ -57,30 +46,43 @@ impl BucketSettings {
     ///
     /// # Errors
     /// The endpoint is no valid URL.
-    pub fn url(&self, region: &str) -> Result<String, StorageError> {
+    pub fn url(&self, region: &str) -> Result<String, InvalidEndpoint> {
         // Signatures need all other characters of a prefix as they are, and these encoded.
         let prefix = self.prefix.replace('@', "%40").replace('+', "%2B");
         Ok(format!("{}/{prefix}", self.bucket_url(region)?))
     }
 
     /// The URL of the whole bucket, without a slash at its end.
-    pub(crate) fn bucket_url(&self, region: &str) -> Result<String, StorageError> {
-        let invalid = || StorageError::Settings("the endpoint is no URL like `https://s3.example.com`".to_owned());
+    pub(crate) fn bucket_url(&self, region: &str) -> Result<String, InvalidEndpoint> {
         let country = if region.starts_with("cn-") { ".cn" } else { "" };
         let endpoint = self.endpoint.clone().unwrap_or_else(|| format!("https://s3.{region}.amazonaws.com{country}"));
-        let mut url = Url::parse(&endpoint).map_err(|_| invalid())?;
+        let mut url = Url::parse(&endpoint).map_err(|_| InvalidEndpoint)?;
         if !["http", "https"].contains(&url.scheme()) || !url.username().is_empty() || url.password().is_some() {
-            return Err(invalid());
+            return Err(InvalidEndpoint);
         }
         url.set_query(None);
         url.set_fragment(None);
         if self.path_style.unwrap_or(self.endpoint.is_some() || self.name.contains('.')) {
             return Ok(format!("{}/{}", url.as_str().trim_end_matches('/'), self.name));
         }
-        let host = format!("{}.{}", self.name, url.host_str().ok_or_else(invalid)?);
-        url.set_host(Some(&host)).map_err(|_| invalid())?;
+        let host = format!("{}.{}", self.name, url.host_str().ok_or(InvalidEndpoint)?);
+        url.set_host(Some(&host)).map_err(|_| InvalidEndpoint)?;
         Ok(url.as_str().trim_end_matches('/').to_owned())
     }
+}
+
+/// The region to ask first, by the conventions of AWS's programs.
+pub(crate) fn first_region(bucket: &BucketSettings) -> String {
+    let of_profile = || {
+        let name = match &bucket.credentials {
+            Login::Keys(keys) => profile_name(keys, &variable),
+            Login::InstanceRole => profile_name(&Keys::default(), &variable),
+        };
+        profiles::shared(&name).get("region").map(|region| region.to_string())
+    };
+    let usual = || variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION")).or_else(of_profile);
+    let region = bucket.region.clone().or_else(|| usual().filter(|region| is_region(region)));
+    region.unwrap_or_else(|| DEFAULT_REGION.to_owned())
 }
 
 /// Whether a text is safe as a part of a host name and of a signature.

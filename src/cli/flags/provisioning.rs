@@ -45,7 +45,7 @@ impl ReleaseSource {
 
     pub fn applied_to(&self, mut inventory: Inventory) -> Inventory {
         if let Some(source) = self.release.as_ref().filter(|source| !source.is_empty()) {
-            inventory.release = release::Source::parse(source);
+            inventory.release = release::parse_source(source);
         }
         inventory
     }

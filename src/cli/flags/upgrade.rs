@@ -29,7 +29,7 @@ impl UpgradeArgs {
         if let Err(Finding { message, help }) = check_stopovers(&self.via, &inventory.version) {
             return Err(TaskError::Problems { problems: vec![message], hint: help, exit: ExitStatus::Usage }.into());
         }
-        let fixed = inventory.release.fixed_by().map(OnePass::FixedRelease);
+        let fixed = release::key_fixing_version(&inventory.release).map(OnePass::FixedRelease);
         let one_pass = if self.one_pass { Some(OnePass::Asked) } else { fixed };
         Ok(Choice { via: self.via.clone(), one_pass, downgrade: self.allow_downgrade, is_requested: false })
     }

@@ -27,7 +27,7 @@ pub(super) fn run(
     let inventory = source.applied_to(query.target.load()?);
     let (cluster, path) = (inventory.cluster.clone(), inventory.shell_path());
     let list = list.or_else(|| inventory.release.is_official().then(|| OFFICIAL_LIST.to_owned()));
-    let one_pass = inventory.release.fixed_by().map(OnePass::FixedRelease);
+    let one_pass = release::key_fixing_version(&inventory.release).map(OnePass::FixedRelease);
     let health = query.ask(context, inventory, Patience::default(), async |hosts, _| hosts.members().await)??;
     let hosts = health.members.iter().map(|member| &member.probe.host);
     let members: Vec<Runs> = hosts.filter_map(|host| member_version(host, Some(&health), None)).collect();

@@ -31,7 +31,7 @@ fn found_by_file_folder_mirror_template_and_file_url() {
         (archive_at(&controller.file("etcd-v{version}-linux-{arch}.tar.gz")), NAME),
         (url(format!("file://{root}/{NAME}")), NAME),
         (url(format!("file://localhost{root}/etcd%2Dv{{version}}-linux-{{arch}}.tar.gz")), NAME),
-        (Source::parse(root), NAME),
+        (release::parse_source(root), NAME),
     ] {
         let archive = controller.obtain(&source).unwrap();
         assert_complete(&archive, &content);
@@ -240,7 +240,7 @@ fn packs_binaries_reproducibly_in_the_official_layout() {
         file.set_modified(SystemTime::now() - Duration::from_secs(86_400)).unwrap();
     }
     let a = one.obtain(&Source::Binaries(one.file("bin"))).unwrap();
-    let b = two.obtain(&Source::parse(two.file("elsewhere").to_str().unwrap())).unwrap();
+    let b = two.obtain(&release::parse_source(two.file("elsewhere").to_str().unwrap())).unwrap();
     let content = fs::read(&a.path).unwrap();
     assert_complete(&a, &content);
     assert_eq!(a.sha256, b.sha256);
@@ -282,7 +282,7 @@ fn finds_binaries_by_architecture() {
     let controller = Controller::new();
     bare(&controller, "mixed/amd64", Arch::Amd64);
     bare(&controller, "mixed/arm64", Arch::Arm64);
-    let mixed = Source::parse(controller.file("mixed").to_str().unwrap());
+    let mixed = release::parse_source(controller.file("mixed").to_str().unwrap());
     for arch in Arch::ALL {
         let archive = controller.obtain_for(&mixed, arch).unwrap();
         assert_eq!(archive.arch, arch);

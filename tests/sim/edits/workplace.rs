@@ -68,7 +68,7 @@ impl Workplace {
         inventory.backup.schedule.as_ref()?;
         let user = inventory.auth.as_ref().map(|(user, _)| user).filter(|_| inventory.backup.client.is_none());
         let load = || -> &'static BackupJob {
-            let job = BackupJob::load(&inventory.backup).expect("the folder has the credentials");
+            let job = etcd_ha::desired::load_backup_job(&inventory.backup).expect("the folder has the credentials");
             let login = user.map(|user| Login { user: user.clone(), password: "of-the-simulation".to_owned().into() });
             Box::leak(Box::new(login.iter().fold(job, BackupJob::with_login)))
         };
