@@ -66,6 +66,8 @@ pub struct Local<'a> {
     pub pki: Fact<LocalPki>,
     /// Whether the user forbids changes of the PKI folder.
     pub frozen_pki: bool,
+    /// Whether the PKI folder has the CA's certificate, but not its key.
+    pub lacks_ca_key: bool,
     /// The architectures for which the release has to be fetched.
     pub missing_releases: Fact<Vec<Arch>>,
     /// Where to store snapshots.

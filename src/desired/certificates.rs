@@ -37,7 +37,7 @@ impl CertificateFile {
 
     /// All files of the host's member. `None` if the PKI or the host lacks one.
     #[must_use]
-    pub fn all(host: &Host, facts: &HostFacts, pki: &Pki) -> Option<Vec<Self>> {
+    pub fn all(host: &Host, facts: &HostFacts, pki: &Pki, now: OffsetDateTime) -> Option<Vec<Self>> {
         if !host.tls.has_certificates() {
             return Some(Vec::new());
         }
@@ -59,12 +59,17 @@ impl CertificateFile {
         let mut files = match pki.rotation() {
             None if is_external => from_elsewhere()?,
             Some(rotation) if is_external && rotation.stage == pki::Stage::Abort => from_elsewhere()?,
-            None => [Self::of_ca(pki)].into_iter().chain(Self::renewed(host, facts, pki).or_else(issued)?).collect(),
+            None => {
+                [Self::of_ca(pki)].into_iter().chain(Self::renewed(host, facts, pki, now).or_else(issued)?).collect()
+            }
             Some(rotation) => {
                 let leaves = if is_external && !rotation.stage.is_finishing() {
                     from_elsewhere()?.into_iter().filter(|file| !file.is_ca()).collect()
                 } else {
-                    pki.members_keep_theirs().then(|| Self::present(host, facts, rotation)).flatten().or_else(issued)?
+                    pki.members_keep_theirs()
+                        .then(|| Self::present(host, facts, rotation, now))
+                        .flatten()
+                        .or_else(issued)?
                 };
                 let of_peers = host.tls.has_peer_ca().then(|| Self::new("peer-ca.pem", rotation.trusted_by_peers()));
                 [Self::of_ca(pki)].into_iter().chain(of_peers).chain(leaves).collect()
@@ -76,16 +81,20 @@ impl CertificateFile {
     }
 
     /// Copies of the certificates that the member has, unless they have expired and the new CA can replace them.
-    fn present(host: &Host, facts: &HostFacts, rotation: &Rotation) -> Option<Vec<Self>> {
-        let are_replaced = rotation.stage.has_new_clients() && have_expired(facts, OffsetDateTime::now_utc());
-        Self::active(host, facts).filter(|_| !are_replaced)
+    fn present(host: &Host, facts: &HostFacts, rotation: &Rotation, now: OffsetDateTime) -> Option<Vec<Self>> {
+        let are_replaced = rotation.stage.has_new_clients() && have_expired(facts, now);
+        if are_replaced { None } else { Self::active(host, facts) }
     }
 
     /// Copies of the certificates that the member has, if another copy of the PKI folder has renewed them.
-    fn renewed(host: &Host, facts: &HostFacts, pki: &Pki) -> Option<Vec<Self>> {
+    fn renewed(host: &Host, facts: &HostFacts, pki: &Pki, now: OffsetDateTime) -> Option<Vec<Self>> {
         let own = pki.member(&host.name)?;
         let is_newer = |(name, own): (&str, &pki::Pair)| {
-            facts.tls.certificates.get(name).is_some_and(|new| pki::is_renewal_of(new, &own.certificate, pki.ca_pem()))
+            facts
+                .tls
+                .certificates
+                .get(name)
+                .is_some_and(|new| pki::is_renewal_of(new, &own.certificate, pki.ca_pem(), now))
         };
         ([("server", own.server), ("peer", own.peer)].into_iter().all(is_newer) && is_as_staged(facts))
             .then(|| Self::active(host, facts))?

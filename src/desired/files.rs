@@ -10,6 +10,7 @@ use crate::inventory::{Host, Inventory};
 use etcd::client::Listed;
 use pki::Pki;
 use release::Archive;
+use time::OffsetDateTime;
 
 /// The files that a host should have.
 pub struct Desired {
@@ -38,8 +39,9 @@ impl Desired {
         membership: &Membership,
         pki: &Pki,
         archive: Archive,
+        now: OffsetDateTime,
     ) -> Option<Self> {
-        let certificates = CertificateFile::all(host, facts, pki)?;
+        let certificates = CertificateFile::all(host, facts, pki, now)?;
         // etcd reads a new revocation list at once, but only a restart closes the connections of a revoked client.
         let trust = certificates.iter().filter_map(|file| match &file.source {
             None if file.is_ca() => str::from_utf8(&file.content).ok(),

@@ -5,6 +5,7 @@ use crate::host::{HostFacts, HostLayout, Installation, is_ours};
 use crate::inventory::{Host, Inventory};
 use etcd::identity::ClusterId;
 use pki::Pki;
+use time::OffsetDateTime;
 
 /// A difference between a host and the inventory.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,7 +43,12 @@ pub(super) fn is_comparable(facts: &HostFacts) -> bool {
 
 /// The differences between `host` and the inventory. Certificates are only compared if `pki` is given.
 #[must_use]
-pub fn drift(inventory: &Inventory, host: &Host, pki: Option<&Pki>, facts: &HostFacts) -> Vec<Drift> {
+pub fn drift(
+    inventory: &Inventory,
+    host: &Host,
+    pki_at: Option<(&Pki, OffsetDateTime)>,
+    facts: &HostFacts,
+) -> Vec<Drift> {
     let layout = HostLayout::of(host);
     if facts.installation().is_foreign() {
         let drift = Drift {
@@ -72,7 +78,7 @@ pub fn drift(inventory: &Inventory, host: &Host, pki: Option<&Pki>, facts: &Host
     add_if(is_foreign, "foreign_environment", "an environment file that etcd-ha did not write");
     // The cluster ID in the file is not an option of etcd, so its value does not matter.
     let environment = config::environment(host, facts, desired, &inventory.cluster, ClusterId(0));
-    let is_revoked = !pki.map_or(&facts.tls.revoked, |pki| &pki.revocations().serials).is_empty();
+    let is_revoked = !pki_at.map_or(&facts.tls.revoked, |(pki, _)| &pki.revocations().serials).is_empty();
     let environment = config::with_revocations(environment, host, is_revoked);
     let is_old = facts.installation() == Installation::Layout1;
     add_if(is_old, "layout", "the files of an older etcd-ha (host layout 1)");
@@ -88,9 +94,9 @@ pub fn drift(inventory: &Inventory, host: &Host, pki: Option<&Pki>, facts: &Host
         "the unit file",
     );
     add_if(!unit.drop_ins.is_empty(), "drop_ins", &format!("drop-ins of the unit ({})", unit.drop_ins));
-    if let Some(pki) = pki {
+    if let Some((pki, now)) = pki_at {
         let has = |file: &CertificateFile| facts.generation().is_some_and(|active| file.is_in(active));
-        let files = CertificateFile::all(host, facts, pki);
+        let files = CertificateFile::all(host, facts, pki, now);
         let is_current = files.as_ref().is_some_and(|files| files.iter().filter(|file| !file.is_ca()).all(has));
         let authorities =
             files.unwrap_or_else(|| host.tls.is_issued().then(|| CertificateFile::of_ca(pki)).into_iter().collect());

@@ -33,7 +33,10 @@ fn active(facts: &mut HostFacts) -> &mut Generation {
 /// The drift of `node01`.
 fn drift_of(scene: Scene) -> Vec<String> {
     let host = &scene.inventory.hosts[0];
-    drift(&scene.inventory, host, Some(pki()), &scene.facts["node01"]).into_iter().map(|one| one.message).collect()
+    drift(&scene.inventory, host, Some((pki(), scene::now())), &scene.facts["node01"])
+        .into_iter()
+        .map(|one| one.message)
+        .collect()
 }
 
 #[test]

@@ -9,8 +9,7 @@ use super::error::TaskError;
 use super::options::FleetOptions;
 use crate::cluster::Outdated;
 use crate::cluster::adopted::recognized;
-use crate::cluster::bootstrap::BootstrapError;
-use crate::cluster::bootstrap::wal_head;
+use crate::cluster::bootstrap::{BootstrapError, wal_head};
 use crate::cluster::gate::LATELY;
 use crate::cluster::health::{ClusterHealth, Findings};
 use crate::desired::{Desired, Founding, Membership};
@@ -382,7 +381,8 @@ impl Fleet {
             Err(_) if host.kept_certificates.is_some() => Arc::new(pki::Pki::none(&self.inventory.pki)),
             pki => pki?,
         };
-        let desired = Desired::of(&self.inventory, host, &facts, &membership, &pki, archive);
+        let desired =
+            Desired::of(&self.inventory, host, &facts, &membership, &pki, archive, time::OffsetDateTime::now_utc());
         let desired = desired.ok_or_else(|| without_certificates(host, &facts))?;
         if facts.has_wal() || matches!(membership, Membership::Founding(_)) {
             return Ok(desired);

@@ -144,6 +144,7 @@ impl Fleet {
         Ok(Local {
             pki: Fact::requested(needs.pki || is_other, "pki", pki),
             frozen_pki: self.options.frozen_pki,
+            lacks_ca_key: self.inventory.pki.is_without_ca_key(),
             missing_releases: Fact::requested(needs.releases, "releases", missing_releases),
             snapshots: &self.options.snapshots,
             snapshot: self.controller.snapshot.get().cloned(),

@@ -73,6 +73,7 @@ impl Fleet {
         Local {
             pki: Fact::Unknown(Reason::NotRequested("pki")),
             frozen_pki: self.options.frozen_pki,
+            lacks_ca_key: self.inventory.pki.is_without_ca_key(),
             missing_releases: Fact::Unknown(Reason::NotRequested("releases")),
             snapshots: &self.options.snapshots,
             snapshot: None,

@@ -23,7 +23,7 @@ fn lacks_certificates(cluster: &Cluster<'_>, host: &Host) -> bool {
 }
 
 pub(super) fn can_issue(cluster: &Cluster<'_>, host: &Host) -> bool {
-    !cluster.inventory.pki.is_without_ca_key() && !host.tls.has_peer_ca()
+    !cluster.local.lacks_ca_key && !host.tls.has_peer_ca()
 }
 
 /// The command that puts a CA key from a host into the PKI folder, if there is such a key.

@@ -212,7 +212,15 @@ impl Cache {
         let mut cache = self.desired.borrow_mut();
         let made = cache.entry(key).or_insert_with(|| {
             let archive = archive(&inventory.version.to_string());
-            let desired = Desired::of(inventory, host, &HostFacts::default(), membership, folder.pki(variant), archive);
+            let desired = Desired::of(
+                inventory,
+                host,
+                &HostFacts::default(),
+                membership,
+                folder.pki(variant),
+                archive,
+                time::OffsetDateTime::now_utc(),
+            );
             Arc::new(desired.expect("the PKI has certificates for every host").joining(host, members))
         });
         made.clone()

@@ -162,7 +162,7 @@ impl Inspector {
             let leaf = Leaf::read(der, intermediates, true, &self.authority, self.now)?;
             // Another copy of the folder may have renewed it.
             let is_expected = expected.as_ref() == Some(der)
-                || is_renewal_of(&pem::encode_certificate(der), &own, &self.authority.pem);
+                || is_renewal_of(&pem::encode_certificate(der), &own, &self.authority.pem, self.now);
             Ok((leaf, Details::new(&parse(der)?, self.now)?, is_expected))
         });
         let (leaf, details, is_expected) = match served {

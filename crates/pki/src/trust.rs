@@ -57,7 +57,7 @@ pub fn has_other_cas(bundle: &str, known: &str) -> bool {
 
 /// Whether a CA of the bundle has issued the certificate `new` later than `old`, for the same names and for at least as long.
 #[must_use]
-pub fn is_renewal_of(new: &str, old: &str, bundle: &str) -> bool {
+pub fn is_renewal_of(new: &str, old: &str, bundle: &str, now: OffsetDateTime) -> bool {
     let read = |text: &str| {
         let der = pem::first_certificate(text)?;
         let certificate = parse(&der).ok()?;
@@ -68,11 +68,7 @@ pub fn is_renewal_of(new: &str, old: &str, bundle: &str) -> bool {
         ))
     };
     let is_later = |((start, end), name, names), ((old_start, old_end), old_name, old_names)| {
-        old_start < start
-            && start <= OffsetDateTime::now_utc()
-            && old_end <= end
-            && name == old_name
-            && names == old_names
+        old_start < start && start <= now && old_end <= end && name == old_name && names == old_names
     };
     new != old && read(new).zip(read(old)).is_some_and(|(new, old)| is_later(new, old)) && is_issued_by(new, bundle)
 }

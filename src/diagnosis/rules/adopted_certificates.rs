@@ -24,7 +24,7 @@ pub(crate) fn key_on_host(cluster: &Cluster<'_>) -> Option<String> {
 
 /// Whether the certificates in the members' own files can be signed again.
 pub(crate) fn is_renewable(cluster: &Cluster<'_>) -> bool {
-    let has_key = !cluster.inventory.pki.is_without_ca_key() || key_on_host(cluster).is_some();
+    let has_key = !cluster.local.lacks_ca_key || key_on_host(cluster).is_some();
     let has_files = cluster.observed().any(|(host, facts)| host.adopted.is_some() && !leaves(host, facts).is_empty());
     let is_read = !cluster.observed().any(|(host, facts)| is_guessed(host, facts));
     has_key && has_files && is_read && cluster.expired_ca().is_none() && cluster.local.rotation.is_none()
@@ -49,7 +49,7 @@ pub(super) fn finding(cluster: &Cluster<'_>) -> Option<Finding> {
     } else if ca.is_some() {
         finding.choose(Command::NewCa { supersedes }, NEW_CA)
     } else {
-        let key = if cluster.inventory.pki.is_without_ca_key() { key_on_host(cluster) } else { None };
+        let key = if cluster.local.lacks_ca_key { key_on_host(cluster) } else { None };
         finding
             .because(key.map(|place| format!("the CA key seems to be {place}; a renewal reads it, and keeps no copy")))
             .run(is_renewable(cluster).then_some(Fix::RenewFound))

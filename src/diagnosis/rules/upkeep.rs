@@ -80,7 +80,12 @@ fn expiry(node: &HostNode<'_>) -> Option<Finding> {
 
 fn drifted(node: &HostNode<'_>, upkeep: &Upkeep) -> Option<Finding> {
     let drift = if is_comparable(node.facts) {
-        drift(node.cluster.inventory, node.host, upkeep.pki.as_deref(), node.facts)
+        drift(
+            node.cluster.inventory,
+            node.host,
+            upkeep.pki.as_deref().map(|pki| (pki, node.cluster.local.begun)),
+            node.facts,
+        )
     } else {
         Vec::new()
     };

@@ -154,9 +154,9 @@ pub(super) fn row(observation: &Observation<'_>, host: &Host, findings: &mut Vec
         alarms,
         lag,
         ends: facts.and_then(first_expiry),
-        drift: facts
-            .filter(|facts| is_comparable(facts))
-            .map(|facts| drift(observation.cluster.inventory, host, pki, facts)),
+        drift: facts.filter(|facts| is_comparable(facts)).map(|facts| {
+            drift(observation.cluster.inventory, host, pki.map(|pki| (pki, observation.cluster.local.begun)), facts)
+        }),
         free: facts
             .and_then(|facts| facts.mounts.space.get(&host.paths.data))
             .map(|space| (space.free, space.mount.clone())),

@@ -172,7 +172,7 @@ impl Scene {
     pub fn desiring(mut self, version: &str, pki: &Pki) -> Self {
         let Some(Ok(membership)) = &self.membership else { panic!("no membership") };
         let desired = |host: &Host| {
-            Desired::of(&self.inventory, host, &HostFacts::default(), membership, pki, archive(version)).unwrap()
+            Desired::of(&self.inventory, host, &HostFacts::default(), membership, pki, archive(version), now()).unwrap()
         };
         let hosts = self.inventory.hosts.iter();
         self.desired = hosts.map(|host| (host.name.clone(), Arc::new(desired(host)))).collect();
@@ -273,6 +273,7 @@ impl Scene {
                 kept: Fact::requested(needs.snapshots, "snapshots", self.kept.clone()),
                 wals: Fact::requested(needs.snapshots, "snapshots", self.wals.clone()),
                 frozen_pki: false,
+                lacks_ca_key: self.inventory.pki.is_without_ca_key(),
                 downgrade: self.downgrade,
                 leaving: self.leaving.as_deref(),
                 begun: datetime!(2026-11-24 02:15:00 UTC),
@@ -345,7 +346,7 @@ pub(crate) fn other_pki() -> Pki {
     };
     let members: Vec<Member> =
         (1..=3).map(|n| Member { name: format!("node0{n}"), names: vec![format!("10.19.0.{}", 54 + n)] }).collect();
-    Pki::load_or_issue(&settings, "prod", &members, None, time::OffsetDateTime::now_utc()).unwrap()
+    Pki::load_or_issue(&settings, "prod", &members, None, now()).unwrap()
 }
 
 pub(crate) fn archive(version: &str) -> Archive {
@@ -452,4 +453,9 @@ pub(crate) fn crash(facts: &mut HostFacts) {
     facts.service.journal =
         "{\"level\":\"fatal\",\"msg\":\"discovery failed\",\"error\":\"listen tcp 10.19.0.55:2380: bind: address already in use\"}\n"
             .into();
+}
+
+/// The certificates of a scene are issued by the real clock.
+pub(crate) fn now() -> time::OffsetDateTime {
+    time::OffsetDateTime::now_utc()
 }

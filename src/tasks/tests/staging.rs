@@ -399,7 +399,18 @@ fn the_desired_files() {
     assert_eq!(desired.generation_on(host, &facts), copy);
     let stranger = crate::inventory::Host { name: "node09".into(), ..host.clone() };
     let membership = scene.membership.clone().unwrap().unwrap();
-    assert!(Desired::of(&scene.inventory, &stranger, &facts, &membership, pki(), archive("3.5.16")).is_none());
+    assert!(
+        Desired::of(
+            &scene.inventory,
+            &stranger,
+            &facts,
+            &membership,
+            pki(),
+            archive("3.5.16"),
+            time::OffsetDateTime::now_utc()
+        )
+        .is_none()
+    );
 }
 
 #[test]

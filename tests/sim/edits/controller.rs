@@ -68,8 +68,15 @@ impl Sim<'_> {
         let (_, desired) = known.get_or_insert_with(|| {
             let (inventory, pki) =
                 (&self.scope.inventory, workplace.authority.with_member(&self.certificates_of(host)));
-            let desired =
-                Desired::of(inventory, host, &facts, membership, &pki, archive(&inventory.version.to_string()));
+            let desired = Desired::of(
+                inventory,
+                host,
+                &facts,
+                membership,
+                &pki,
+                archive(&inventory.version.to_string()),
+                time::OffsetDateTime::now_utc(),
+            );
             (facts, Arc::new(desired.expect("the member has certificates")))
         });
         desired.clone()
