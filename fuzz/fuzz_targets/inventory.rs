@@ -2,13 +2,13 @@
 
 #![no_main]
 
+use etcd_ha::inventory::{parse_inventory, Inventory};
 use common::error::Error;
-use etcd_ha::inventory::Inventory;
 use libfuzzer_sys::fuzz_target;
 use std::path::Path;
 
 fuzz_target!(|text: &str| {
-    if let Err(error) = Inventory::parse(Path::new("prod.yaml"), text) {
+    if let Err(error) = parse_inventory(Path::new("prod.yaml"), text) {
         assert!(Error::from(error).render().contains("prod.yaml"));
     }
 });

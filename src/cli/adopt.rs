@@ -14,7 +14,7 @@ use clap::Args;
 use common::error::{Error, ExitStatus, line};
 use etcd_ha::diagnosis::explain::Explanation;
 use etcd_ha::fleet::TaskError;
-use etcd_ha::inventory::Inventory;
+use etcd_ha::inventory::{Inventory, load_inventory};
 use etcd_ha::report::{json, one_line};
 use etcd_ha::tools::Hosts;
 use etcd_ha::tools::adopt::{Completion, Keys, Search, key, text};
@@ -126,7 +126,7 @@ impl Adopt {
             command: None,
         };
         if let Some(earlier) =
-            Inventory::load(&search.path).ok().filter(|it| it.cluster == self.cluster && it.adopted().is_some())
+            load_inventory(&search.path).ok().filter(|it| it.cluster == self.cluster && it.adopted().is_some())
         {
             if search.completes(&earlier) {
                 return complete(query, &context, earlier, &search);

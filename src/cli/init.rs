@@ -5,7 +5,7 @@ use crate::cli::failure::IoFailure;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd::version;
-use etcd_ha::inventory::{Inventory, SCHEMA_FILE, from_ansible, json_schema, starter, starter_for};
+use etcd_ha::inventory::{SCHEMA_FILE, from_ansible, json_schema, parse_inventory, starter, starter_for};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
@@ -51,7 +51,7 @@ impl Init {
         let path = self.file.unwrap_or_else(|| PathBuf::from(format!("{cluster}.yaml")));
         // Do not write an invalid inventory, and say so where the file is named.
         let unwritten = PathBuf::from(format!("{} (not written)", path.display()));
-        let inventory = Inventory::parse(&path, &text).or_else(|_| Inventory::parse(&unwritten, &text))?;
+        let inventory = parse_inventory(&path, &text).or_else(|_| parse_inventory(&unwritten, &text))?;
         if path == Path::new("-") {
             context.output.out(&text)?;
             return Ok(ExitStatus::Done);

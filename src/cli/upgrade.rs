@@ -11,7 +11,7 @@ use crate::cli::operation::run_options::{RunOptions, RunSummary};
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::fleet::TaskError;
-use etcd_ha::inventory::{Inventory, with_digests, with_version};
+use etcd_ha::inventory::{parse_inventory, read_inventory_text, with_digests, with_version};
 use etcd_ha::operations::Intent;
 use semver::Version;
 use std::cell::RefCell;
@@ -71,16 +71,16 @@ impl Upgrade {
             );
         };
         let path = self.deploy.operation.target.path()?;
-        let old = Inventory::text(&path)?;
+        let old = read_inventory_text(&path)?;
         let Some(new) = with_version(&old, &version) else {
             // Report errors in the file first, because they point to a line.
-            Inventory::parse(&path, &old)?;
+            parse_inventory(&path, &old)?;
             let path = path.display();
             let problem =
                 format!("cannot write the version into `{path}`: it has no `etcd.version` that can be replaced");
             return Err(usage(problem, format!("{}, then `etcd-ha deploy`", by_hand(&version))));
         };
-        let inventory = Inventory::parse(&path, &new)?;
+        let inventory = parse_inventory(&path, &new)?;
         let (operation, mut options) = self.deploy.into_run("upgrade", &inventory, &context)?;
         if let Intent::Deploy { upgrade, .. } = &mut options.intent {
             upgrade.is_requested = true;
@@ -98,7 +98,7 @@ impl Rewrite {
     fn write_stopover(&self, version: &Version) -> Option<String> {
         let old = self.text.borrow().clone();
         let new = with_version(&old, version)?;
-        if Inventory::parse(&self.path, &new).is_err() {
+        if parse_inventory(&self.path, &new).is_err() {
             let path = self.path.display();
             return Some(format!("`{path}` keeps its version, since its options are not those of etcd {version}"));
         }
@@ -125,7 +125,7 @@ impl Rewrite {
         }
         let pinned = with_digests(new, version, &summary.finished.digests);
         // An inventory that uses bare binaries, for example, has no digests.
-        let pinned = pinned.filter(|text| text != new && Inventory::parse(path, text).is_ok());
+        let pinned = pinned.filter(|text| text != new && parse_inventory(path, text).is_ok());
         let text = pinned.as_ref().unwrap_or(new);
         if text == old {
             return Ok(Vec::new());

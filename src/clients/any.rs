@@ -2,7 +2,7 @@
 
 use super::files::copies;
 use crate::desired::config::client_url;
-use crate::inventory::Inventory;
+use crate::inventory::{Inventory, ca_without_client_certificate};
 use pki::ClientName;
 
 /// The endpoints and the files, as YAML.
@@ -10,7 +10,7 @@ pub fn configuration(inventory: &Inventory, name: &ClientName) -> String {
     let endpoints: String = inventory.hosts.iter().map(|host| format!("    - \"{}\"\n", client_url(host))).collect();
     let section = format!("etcd:\n  endpoints:\n{endpoints}");
     let [ca, certificate, key] = ["ca", "cert", "key"].map(|file| format!("/etc/{name}/etcd/{file}.pem"));
-    match inventory.only_ca() {
+    match ca_without_client_certificate(inventory) {
         _ if !inventory.serves_https() => section,
         Some(own) => format!("# Copy {} to {ca} on the client's machines.\n{section}  cacert: {ca}\n", own.display()),
         None => {

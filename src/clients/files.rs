@@ -22,6 +22,6 @@ pub(super) fn copies(inventory: &Inventory, name: &ClientName, client: &str, pat
 #[cfg(test)]
 pub(super) fn example() -> (Inventory, ClientName) {
     let text = "cluster: prod\nhosts:\n  - { name: a, address: 192.0.2.1 }\n  - { name: b, address: \"fd00::2\" }\n";
-    let inventory = Inventory::parse(std::path::Path::new("prod.yaml"), text).unwrap();
+    let inventory = Inventory::parse(std::path::Path::new("prod.yaml"), text, None).unwrap();
     (inventory, "c".parse().unwrap())
 }

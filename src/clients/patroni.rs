@@ -1,7 +1,7 @@
 //! The configuration of Patroni.
 
 use super::files::copies;
-use crate::inventory::{Host, Inventory};
+use crate::inventory::{Host, Inventory, ca_without_client_certificate};
 use etcd::client::url_host;
 use pki::ClientName;
 
@@ -23,7 +23,7 @@ pub fn configuration(inventory: &Inventory, name: &ClientName) -> String {
     if !inventory.serves_https() {
         return format!("etcd3:\n  protocol: http\n  hosts:\n{hosts}");
     }
-    if let Some(ca) = inventory.only_ca() {
+    if let Some(ca) = ca_without_client_certificate(inventory) {
         let copy = format!("# Copy {} to {CA} on every Patroni node.", ca.display());
         return format!("{copy}\netcd3:\n  protocol: https\n  hosts:\n{hosts}  cacert: {CA}\n");
     }

@@ -74,7 +74,7 @@ mod tests {
                 "cluster: prod\n{etcd}hosts:\n  - {{ name: a, address: 192.0.2.1 }}\n  \
                  - {{ name: b, address: \"2001:db8::2\" }}\n  - {{ name: c, address: c.example }}\n"
             );
-            let text = scrape_config(&Inventory::parse(Path::new("prod.yaml"), &text).unwrap(), client);
+            let text = scrape_config(&Inventory::parse(Path::new("prod.yaml"), &text, None).unwrap(), client);
             assert_eq!(text.contains("\n    scheme: https\n    tls_config:\n"), client.is_some(), "{text}");
             assert!(text.contains(&format!("- targets: [\"{first}\"]\n")), "{text}");
             assert!(text.contains("- targets: [\"[2001:db8::2]:"), "{text}");

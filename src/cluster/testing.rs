@@ -33,7 +33,7 @@ pub(crate) enum State {
 pub(crate) const FRONT: u64 = 5000;
 
 pub(crate) fn inventory(text: &str) -> Inventory {
-    Inventory::parse(Path::new("prod.yaml"), text)
+    Inventory::parse(Path::new("prod.yaml"), text, None)
         .unwrap_or_else(|error| panic!("{}", common::error::Error::from(error).render()))
 }
 

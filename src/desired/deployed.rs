@@ -56,7 +56,7 @@ mod tests {
         let entry =
             |n: usize| format!("  - {{ name: n{n}, address: 10.0.0.{n}, {} }}\n", if n == 1 { first } else { "" });
         let text = format!("cluster: prod\n{shared}\nhosts:\n{}", (1..=3).map(entry).collect::<String>());
-        Inventory::parse(std::path::Path::new("prod.yaml"), &text).unwrap().hosts
+        Inventory::parse(std::path::Path::new("prod.yaml"), &text, None).unwrap().hosts
     }
 
     fn files(host: &Host) -> HostFacts {

@@ -83,7 +83,7 @@ mod tests {
              - {{ name: node01, address: 10.19.0.55 }}\n  \
              - {{ name: node02, address: 10.19.0.56, etcd: {{ settings: {{ max-learners: 3 }} }} }}\n"
         );
-        Arc::new(Inventory::parse(std::path::Path::new("prod.yaml"), &text).unwrap())
+        Arc::new(Inventory::parse(std::path::Path::new("prod.yaml"), &text, None).unwrap())
     }
 
     fn from(desired: &Arc<Inventory>, limit: &[&str], versions: &[&str]) -> Result<Vec<Stopover>, Finding> {

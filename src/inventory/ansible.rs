@@ -6,7 +6,7 @@ mod ini;
 mod yaml;
 
 use super::starter::NewHost;
-use crate::yaml::{DocumentError, Format, Problem};
+use crate::yaml::{DocumentError, Format, Problem, read_document};
 use common::words::{Finding, quoted};
 use groups::{Groups, Variables};
 use std::path::Path;
@@ -36,7 +36,7 @@ pub fn from_ansible(path: &Path, group: Option<&str>) -> Result<Imported, Docume
             Finding::new("it is a folder").help("name the file in it that has the hosts, such as `inventory.ini`");
         return Err(FORMAT.unusable(path, finding));
     }
-    let text = FORMAT.load(path)?;
+    let text = read_document(FORMAT, path)?;
     let text = text.trim_start_matches('\u{feff}');
     // Its lines may have passwords, so only the number of one is shown.
     let invalid = |problem: Problem| {

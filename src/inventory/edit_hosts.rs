@@ -333,7 +333,7 @@ mod tests {
 
     #[test]
     fn an_adopted_inventory_loads_with_a_host_that_the_certificates_name() {
-        let load = |text: &str| crate::inventory::Inventory::parse(std::path::Path::new("prod.yaml"), text);
+        let load = |text: &str| crate::inventory::Inventory::parse(std::path::Path::new("prod.yaml"), text, None);
         for (names, address, left) in [
             ("[10.0.0.3]", "10.0.0.3", ""),
             ("[10.0.0.3, db]", "10.0.0.3", "db"),

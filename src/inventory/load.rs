@@ -1,6 +1,5 @@
-//! Loads inventories.
+//! Parses inventories.
 
-use super::ansible::mistaken;
 use super::check::check;
 use super::model::{Inventory, Source};
 use super::spellings::respell;
@@ -9,47 +8,27 @@ use etcd::version;
 use semver::Version;
 use std::path::Path;
 
-const FORMAT: Format = Format {
+pub(crate) const FORMAT: Format = Format {
     name: "inventory",
     starter: "`etcd-ha init --cluster NAME --host ADDRESS …` writes a starter inventory",
     respell,
 };
 
 impl Inventory {
-    /// Loads an inventory file.
-    ///
-    /// Relative local paths in it start at its folder; `~` is the user's home.
-    ///
-    /// # Errors
-    /// The file cannot be read, or has problems. The error has all of them.
-    pub fn load(path: &Path) -> Result<Self, DocumentError> {
-        Self::parse(path, &Self::text(path)?)
-    }
-
-    /// The text of an inventory file, unchecked.
-    ///
-    /// # Errors
-    /// The file cannot be read, or is not text.
-    pub fn text(path: &Path) -> Result<String, DocumentError> {
-        FORMAT.load(path)
-    }
-
-    /// Reads an inventory from its text. `path` is its file, which need not exist.
+    /// Reads an inventory from its text. `path` is its file, which need not exist. Relative local paths start at the
+    /// folder of that file, and `~` stands for `home`.
     ///
     /// # Errors
     /// The text has problems. The error has all of them.
-    pub fn parse(path: &Path, text: &str) -> Result<Self, DocumentError> {
+    pub fn parse(path: &Path, text: &str, home: Option<&Path>) -> Result<Self, DocumentError> {
         // Without a version, the settings may be those of a cluster that runs another minor version than the default.
-        Self::parse_for(path, text, &version::recommended()).or_else(|error| {
+        Self::parse_for(path, text, &version::recommended(), home).or_else(|error| {
             // The error shows the lines around each problem.
             let error = hide_passwords(text)
-                .and_then(|text| Self::parse_for(path, &text, &version::recommended()).err())
+                .and_then(|text| Self::parse_for(path, &text, &version::recommended(), home).err())
                 .unwrap_or(error);
             let mut others = version::all_series().iter().rev().map(|series| &series.newest);
-            others.find_map(|version| Self::parse_for(path, text, version).ok()).ok_or_else(|| {
-                mistaken(path, text.trim_start_matches('\u{feff}'))
-                    .map_or(error, |finding| FORMAT.unusable(path, finding))
-            })
+            others.find_map(|version| Self::parse_for(path, text, version, home).ok()).ok_or(error)
         })
     }
 
@@ -58,16 +37,21 @@ impl Inventory {
     /// # Errors
     /// None, as long as the defaults are valid.
     pub fn without_cluster() -> Result<Self, DocumentError> {
-        let one = Self::parse(Path::new("INVENTORY"), "{ cluster: files, hosts: [{ name: a, address: a }] }")?;
+        let one = Self::parse(Path::new("INVENTORY"), "{ cluster: files, hosts: [{ name: a, address: a }] }", None)?;
         Ok(Self { hosts: Vec::new(), warnings: Vec::new(), ..one.at(version::recommended()) })
     }
 
     /// The same with the version for an inventory that names none.
-    pub(super) fn parse_for(path: &Path, text: &str, default: &Version) -> Result<Self, DocumentError> {
+    pub(super) fn parse_for(
+        path: &Path,
+        text: &str,
+        default: &Version,
+        home: Option<&Path>,
+    ) -> Result<Self, DocumentError> {
         FORMAT.parse(path, text, |written: super::schema::Inventory, span, problems| {
             let has_version = written.etcd.at.as_ref().is_some_and(|etcd| etcd.value.version.at.is_some());
-            let source = Source { text: text.into(), lacks_version: !has_version };
-            Self { source, ..check(path, written, default, &span, problems) }
+            let source = Source { text: text.into(), lacks_version: !has_version, home: home.map(Path::to_path_buf) };
+            Self { source, ..check(path, home, written, default, &span, problems) }
         })
     }
 }

@@ -34,14 +34,6 @@ pub struct Inventory {
 }
 
 impl Inventory {
-    /// Whether etcd-ha itself or its backup job uses this client certificate of the PKI folder.
-    #[must_use]
-    pub fn uses_client(&self, name: &pki::ClientName) -> bool {
-        let own = pki::client_files(&self.pki, name).certificate.canonicalize().ok();
-        let of_job = self.backup.client.as_ref().and_then(|(certificate, _)| certificate.canonicalize().ok());
-        name.is_admin() || (own.is_some() && own == of_job)
-    }
-
     /// The path as a word for a shell, for commands that users copy.
     #[must_use]
     pub fn shell_path(&self) -> String {
@@ -58,11 +50,21 @@ impl Inventory {
     }
 }
 
+/// Whether etcd-ha itself or its backup job uses this client certificate of the PKI folder.
+#[must_use]
+pub fn is_client_of_etcd_ha(inventory: &Inventory, name: &pki::ClientName) -> bool {
+    let own = pki::client_files(&inventory.pki, name).certificate.canonicalize().ok();
+    let of_job = inventory.backup.client.as_ref().and_then(|(certificate, _)| certificate.canonicalize().ok());
+    name.is_admin() || (own.is_some() && own == of_job)
+}
+
 /// The text from which an inventory was read. It is no part of the inventory's meaning, so it does not count in comparisons.
 #[derive(Clone, Default)]
 pub struct Source {
     pub(super) text: std::sync::Arc<str>,
     pub(super) lacks_version: bool,
+    /// The folder for which `~` stands.
+    pub(super) home: Option<PathBuf>,
 }
 
 impl PartialEq for Source {
@@ -140,14 +142,6 @@ pub struct Adopted {
 }
 
 impl Inventory {
-    /// The CA certificate, if that is all that a client gets: the members ask for no certificate, and none can be issued.
-    #[must_use]
-    pub fn only_ca(&self) -> Option<PathBuf> {
-        let asks_none = |host: &Host| host.tls.client_certificates == super::ClientCertificates::Ignore;
-        let applies = self.serves_https() && self.hosts.iter().all(asks_none) && self.pki.is_without_ca_key();
-        applies.then(|| self.pki.dir.join("ca.pem"))
-    }
-
     /// Whether clients can use TLS.
     #[must_use]
     pub fn serves_https(&self) -> bool {
@@ -158,6 +152,15 @@ impl Inventory {
     pub fn adopted(&self) -> Option<Adopted> {
         self.hosts.first()?.adopted
     }
+}
+
+/// The CA certificate, if that is all that a client gets: the members ask for no certificate, and none can be issued.
+#[must_use]
+pub fn ca_without_client_certificate(inventory: &Inventory) -> Option<PathBuf> {
+    let asks_none = |host: &Host| host.tls.client_certificates == super::ClientCertificates::Ignore;
+    let applies =
+        inventory.serves_https() && inventory.hosts.iter().all(asks_none) && inventory.pki.is_without_ca_key();
+    applies.then(|| inventory.pki.dir.join("ca.pem"))
 }
 
 impl Host {

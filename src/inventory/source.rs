@@ -30,7 +30,7 @@ impl Inventory {
         if !self.is_unversioned() {
             return Ok(self.clone());
         }
-        let checked = Self::parse_for(&self.path, self.written(), version)?;
+        let checked = Self::parse_for(&self.path, self.written(), version, self.source.home.as_deref())?;
         // A command may have left out hosts since the text was read.
         let mut kept = self.at(checked.version.clone());
         for host in &mut kept.hosts {
@@ -46,7 +46,7 @@ impl Inventory {
     /// # Errors
     /// That text has problems.
     pub fn edited(&self, text: &str) -> Result<Self, DocumentError> {
-        let Self { hosts, source, .. } = Self::parse_for(&self.path, text, &self.version)?;
-        Ok(Self { hosts, source: Source { text: source.text, ..self.source }, ..self.clone() })
+        let Self { hosts, source, .. } = Self::parse_for(&self.path, text, &self.version, self.source.home.as_deref())?;
+        Ok(Self { hosts, source: Source { text: source.text, ..self.source.clone() }, ..self.clone() })
     }
 }

@@ -17,7 +17,7 @@ use crate::diagnosis::cause::Obstacle;
 use crate::diagnosis::rules::{expired_certificates_hide_quorum, is_renewable};
 use crate::fleet::TaskError;
 use crate::host::{HostFacts, Installation};
-use crate::inventory::{ClientCertificates, Host, Inventory, without_certificates};
+use crate::inventory::{ClientCertificates, Host, Inventory, is_client_of_etcd_ha, without_certificates};
 use crate::playbook::Playbook;
 use crate::tasks::{ChangePki, ControllerTaskKind, Issued, no_other_list, require_tls_fit, same_trust};
 use common::error::Explain as _;
@@ -96,7 +96,9 @@ impl Decision<'_> {
         }
         match (action, self.cluster.local.rotation) {
             (Renew { .. }, Some(_)) => Err(PkiError::Rotating.into()),
-            (Revoke(name), Some(_)) if self.request.inventory.uses_client(name) => Err(PkiError::Rotating.into()),
+            (Revoke(name), Some(_)) if is_client_of_etcd_ha(&self.request.inventory, name) => {
+                Err(PkiError::Rotating.into())
+            }
             (Renew { ca }, None) => self.renew(&members, *ca),
             (Revoke(name), _) => {
                 self.require_revocable(&members.inventory)?;

@@ -4,7 +4,7 @@ use super::embedded::embedded;
 use super::model::{Hooks, LEADER, NamedTask, Play, Playbook, Tasks};
 use super::old_plays;
 use crate::tasks::{Entry, HostTaskKind, Mode, TaskKind};
-use crate::yaml::{At, DocumentError, Field, Format, Problem, Texts};
+use crate::yaml::{At, DocumentError, Field, Format, Problem, Texts, read_document};
 use common::words::quoted;
 use serde::Deserialize;
 use std::collections::HashSet;
@@ -57,7 +57,7 @@ impl Playbook {
     /// # Errors
     /// The file cannot be read, or has problems. The error has all of them.
     pub fn load(path: &Path) -> Result<Self, DocumentError> {
-        Self::parse(path, &FORMAT.load(path)?)
+        Self::parse(path, &read_document(FORMAT, path)?)
     }
 
     /// The embedded playbook of this name.

@@ -69,7 +69,7 @@ mod tests {
 
     #[test]
     fn the_minority_is_wrong() {
-        let inventory = Inventory::parse("a.yaml".as_ref(), "cluster: c\nhosts: [a, b, c]").unwrap();
+        let inventory = Inventory::parse("a.yaml".as_ref(), "cluster: c\nhosts: [a, b, c]", None).unwrap();
         let hosts: Vec<&Host> = inventory.hosts.iter().collect();
         // For each host, the last digit of its answers for a, b and c. `0` is its loopback.
         for (answers, want) in [

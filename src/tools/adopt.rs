@@ -22,7 +22,7 @@ use crate::desired::upgrade::Runs;
 use crate::diagnosis::explain::Explanation;
 use crate::fleet::{Fleet, TaskError, blocking, stored_cluster};
 use crate::host::{Connection, HostError};
-use crate::inventory::{DocumentError, Inventory, Tls};
+use crate::inventory::{DocumentError, Inventory, Tls, parse_inventory};
 use crate::report::one_line;
 use access::{Answer, Credentials, ca_key, key_paths, needs_password, untried};
 pub use again::Completion;
@@ -113,7 +113,7 @@ impl Search {
 
     fn parse(&self, text: &str) -> Result<Inventory, DocumentError> {
         let unwritten = PathBuf::from(format!("{} (not written)", self.path.display()));
-        Inventory::parse(&self.path, text).or_else(|_| Inventory::parse(&unwritten, text))
+        parse_inventory(&self.path, text).or_else(|_| parse_inventory(&unwritten, text))
     }
 }
 

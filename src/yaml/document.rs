@@ -63,26 +63,13 @@ fn in_one_line(text: &str, problems: &[Problem]) -> String {
 }
 
 impl Format {
-    fn file(self, path: &Path) -> File {
+    pub(crate) fn file(self, path: &Path) -> File {
         File { format: self, path: path.to_owned() }
     }
 
     /// The error for a file of which no line is shown.
     pub(crate) fn unusable(self, path: &Path, finding: Finding) -> DocumentError {
         DocumentError::Unusable { file: self.file(path), finding }
-    }
-
-    /// Loads the text of a file.
-    pub(crate) fn load(self, path: &Path) -> Result<String, DocumentError> {
-        let text = common::files::read(path, MAX_SIZE).and_then(|bytes| {
-            String::from_utf8(bytes).map_err(|error| {
-                let offset = error.utf8_error().valid_up_to();
-                let line = error.as_bytes().iter().take(offset).filter(|byte| **byte == b'\n').count() + 1;
-                let problem = format!("it is not UTF-8 text (byte {offset}, line {line})");
-                io::Error::new(io::ErrorKind::InvalidData, problem)
-            })
-        });
-        text.map_err(|source| DocumentError::Unreadable { file: self.file(path), source })
     }
 
     /// Reads `W` from a text. `convert` checks it, turns it into `T`, and adds the problems that it finds. It gets the
@@ -122,6 +109,19 @@ impl Format {
         problems.sort_by_key(Problem::start);
         Err(DocumentError::Invalid { file: self.file(path), text: text.to_owned(), problems })
     }
+}
+
+/// Loads the text of a file.
+pub(crate) fn read_document(format: Format, path: &Path) -> Result<String, DocumentError> {
+    let text = common::files::read(path, MAX_SIZE).and_then(|bytes| {
+        String::from_utf8(bytes).map_err(|error| {
+            let offset = error.utf8_error().valid_up_to();
+            let line = error.as_bytes().iter().take(offset).filter(|byte| **byte == b'\n').count() + 1;
+            let problem = format!("it is not UTF-8 text (byte {offset}, line {line})");
+            io::Error::new(io::ErrorKind::InvalidData, problem)
+        })
+    });
+    text.map_err(|source| DocumentError::Unreadable { file: format.file(path), source })
 }
 
 impl Explain for DocumentError {

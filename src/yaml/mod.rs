@@ -11,7 +11,7 @@ mod tree;
 mod values;
 
 pub use document::DocumentError;
-pub(crate) use document::Format;
+pub(crate) use document::{Format, read_document};
 pub use problem::Problem;
 pub(crate) use tree::{At, Entry, Node, folded, parse};
 pub(crate) use values::{Entries, Field, Texts};

@@ -24,7 +24,7 @@ mod upgrade;
 mod usage;
 
 use assert_cmd::Command;
-use etcd_ha::inventory::Inventory;
+use etcd_ha::inventory::load_inventory;
 use pki::{Member, Pki};
 use serde_json::Value;
 use std::net::TcpListener;
@@ -106,7 +106,7 @@ impl Desk {
 
     /// Issues the certificates that a deploy issues.
     fn make_certificates(&self) {
-        let inventory = Inventory::load(&self.path("prod.yaml")).unwrap();
+        let inventory = load_inventory(&self.path("prod.yaml")).unwrap();
         let members: Vec<Member> = inventory
             .hosts
             .iter()

@@ -11,7 +11,7 @@ use etcd_ha::desired::config;
 use etcd_ha::desired::unit::unit;
 use etcd_ha::fleet::Note;
 use etcd_ha::host::{CloseUp, Entry, HostFacts, LockHolder, Resources};
-use etcd_ha::inventory::Inventory;
+use etcd_ha::inventory::parse_inventory;
 use etcd_ha::playbook::Playbook;
 use etcd_ha::report::{one_line, visible, wrap};
 use pki::not_after;
@@ -182,7 +182,7 @@ fn has_a_place(rendered: &str, name: &str) -> bool {
 
 fn inventory(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
-    match in_time(|| Inventory::parse(Path::new("prod.yaml"), &text)) {
+    match in_time(|| parse_inventory(Path::new("prod.yaml"), &text)) {
         Err(error) => {
             let rendered = Error::from(error).render();
             assert!(has_a_place(&rendered, "prod.yaml"), "{rendered}");

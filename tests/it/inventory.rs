@@ -5,14 +5,17 @@
 
 use common::error::{Error, ExitStatus};
 use etcd::version;
-use etcd_ha::inventory::{Become, DocumentError, Hardening, Host, Inventory, SCHEMA_FILE, json_schema, starter};
+use etcd_ha::inventory::{
+    Become, DocumentError, Hardening, Host, Inventory, SCHEMA_FILE, json_schema, load_inventory, parse_inventory,
+    starter,
+};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 fn parse(text: &str) -> Result<Inventory, DocumentError> {
-    Inventory::parse(Path::new("prod.yaml"), text)
+    parse_inventory(Path::new("prod.yaml"), text)
 }
 
 fn parsed(text: &str) -> Inventory {
@@ -77,7 +80,7 @@ pub fn compare_problems(folder: &str, parse: impl Fn(&Path, &str) -> Option<Docu
 
 #[test]
 fn problems_are_shown_as_expected() {
-    compare_problems("tests/it/inventory", |name, text| Inventory::parse(name, text).err());
+    compare_problems("tests/it/inventory", |name, text| parse_inventory(name, text).err());
 }
 
 #[test]
@@ -86,7 +89,7 @@ fn every_example_is_valid() {
     let names: Vec<&str> = examples.iter().map(|path| path.file_name().unwrap().to_str().unwrap()).collect();
     assert_eq!(names, ["five.yaml", "lab.yaml", "prod.yaml", "single.yaml", "sudo.yaml"]);
     for path in examples {
-        let inventory = Inventory::load(&path).unwrap_or_else(|error| panic!("{}", Error::from(error).render()));
+        let inventory = load_inventory(&path).unwrap_or_else(|error| panic!("{}", Error::from(error).render()));
         let single = "1 member tolerates no failure: while its host is down, so is the cluster";
         let want = if path.ends_with("single.yaml") { &[single][..] } else { &[] };
         assert_eq!(inventory.warnings, want, "{}", path.display());
@@ -98,7 +101,7 @@ fn every_example_is_valid() {
 #[test]
 fn the_production_example() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("inventories/prod.yaml");
-    let inventory = Inventory::load(&path).unwrap();
+    let inventory = load_inventory(&path).unwrap();
     assert_eq!(inventory.cluster, "prod");
     assert_eq!(inventory.version.to_string(), "3.6.14");
     assert_eq!(inventory.path, path);
@@ -238,7 +241,7 @@ pki: { dir: certs, ca_cert: ../ca.pem, ca_key: /keys/ca.pem }
 ssh: { identity: ~/.ssh/id }
 hosts: [ { name: node01, address: 10.0.0.1 } ]
 ";
-    let inventory = Inventory::parse(Path::new("/srv/inv/prod.yaml"), text).unwrap();
+    let inventory = parse_inventory(Path::new("/srv/inv/prod.yaml"), text).unwrap();
     assert_eq!(
         inventory.release,
         release::Source::Archive {
@@ -392,7 +395,7 @@ fn addresses_of_every_kind() {
 fn files_that_cannot_be_read_as_text() {
     let folder = tempfile::tempdir().unwrap();
     let said = |name: &str| {
-        let error = Error::from(Inventory::load(&folder.path().join(name)).unwrap_err());
+        let error = Error::from(load_inventory(&folder.path().join(name)).unwrap_err());
         assert_eq!(error.exit(), ExitStatus::Usage);
         error.render().replace(folder.path().to_str().unwrap(), "DIR")
     };

@@ -8,7 +8,7 @@ use etcd_ha::desired::config::client_address;
 use etcd_ha::desired::{CertificateFile, Desired};
 use etcd_ha::fleet::TaskError;
 use etcd_ha::host::Script;
-use etcd_ha::inventory::Inventory;
+use etcd_ha::inventory::parse_inventory;
 use pki::{KeyAlgorithm, Member, Pki, PkiError, SecretPem, Settings, Subject};
 use ssh::Input;
 use std::fmt::Debug;
@@ -200,7 +200,7 @@ async fn errors_of_calls_with_damaged_keys_contain_no_key() {
     let pki = fixture.persisted();
     let key = pki.admin().key.expose();
     let text = "cluster: prod\nhosts:\n  - { name: node01, address: 127.0.0.1, etcd: { client_port: 1 } }\n";
-    let inventory = Inventory::parse(Path::new("prod.yaml"), text).unwrap();
+    let inventory = parse_inventory(Path::new("prod.yaml"), text).unwrap();
     for damaged in [key.to_owned(), key[..key.len() / 2].to_owned(), key.replace("PRIVATE", "PUBLIC"), String::new()] {
         let access = Access {
             ca: pki.ca_pem().to_owned(),

@@ -5,6 +5,7 @@ use crate::site::{Inventory, RELAYED, Ran, Site};
 use crate::waiting::{eventually, nothing_left};
 use common::testing::is_timed;
 use etcd_ha::host::{Connection, Password};
+use etcd_ha::inventory::load_inventory;
 use ssh::Connector;
 use std::fs;
 use std::process::{Command, Stdio};
@@ -317,7 +318,7 @@ fn exec_leaves_no_processes(site: &Site) {
 
 /// A held process keeps running until the hold or the connection ends.
 async fn held_processes_end_with_the_connection(site: &Site) {
-    let inventory = etcd_ha::inventory::Inventory::load(&site.path("lab.yaml")).unwrap();
+    let inventory = load_inventory(&site.path("lab.yaml")).unwrap();
     let password = Arc::new(Password::new(zeroize::Zeroizing::new(PASSWORD.to_owned())));
     for (number, host) in (1..).zip(&inventory.hosts) {
         let marks = || site.lab.read(&node(number), "ls /run/held* 2>/dev/null || true");

@@ -9,7 +9,7 @@ use etcd::identity::{ClusterId, MemberId};
 use etcd_ha::desired::config::{options_in, value_of};
 use etcd_ha::desired::{Desired, Membership};
 use etcd_ha::host::{FOUND, FileKind, GENERATION, Generation, HostFacts, LAYOUT1_MARK, MARK, digest_of};
-use etcd_ha::inventory::{Host, Inventory};
+use etcd_ha::inventory::{Host, Inventory, parse_inventory};
 use release::{Arch, Archive, Binary};
 use semver::Version;
 use sha2::{Digest, Sha256};
@@ -175,7 +175,7 @@ impl Cache {
 
     pub fn parsed(&self, text: &str) -> Arc<Inventory> {
         let parse =
-            || Inventory::parse(Path::new("prod.yaml"), text).unwrap_or_else(|error| panic!("{error:?}\n{text}"));
+            || parse_inventory(Path::new("prod.yaml"), text).unwrap_or_else(|error| panic!("{error:?}\n{text}"));
         self.inventories.borrow_mut().entry(text.to_owned()).or_insert_with(|| Arc::new(parse())).clone()
     }
 

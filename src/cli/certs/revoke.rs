@@ -5,7 +5,7 @@ use crate::cli::context::Context;
 use crate::cli::pki_folder::briefly;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::inventory::Inventory;
+use etcd_ha::inventory::{Inventory, is_client_of_etcd_ha};
 use etcd_ha::operations::CertificateAction;
 use pki::{ClientName, PkiError};
 
@@ -30,7 +30,7 @@ impl Revoke {
         }
         let has_password = pki::client_files(&inventory.pki, &name).certificate.with_extension("yaml").exists();
         let notes = |inventory: &Inventory| {
-            let next = if inventory.uses_client(&name) {
+            let next = if is_client_of_etcd_ha(inventory, &name) {
                 "etcd-ha has a new certificate under that name".to_owned()
             } else {
                 format!("`etcd-ha certs issue -i {} --name {name}` issues a new certificate", inventory.shell_path())

@@ -12,6 +12,7 @@ use common::error::{Error, ExitStatus};
 use etcd::client::Rights;
 use etcd_ha::clients::any::configuration;
 use etcd_ha::clients::users::User;
+use etcd_ha::inventory::ca_without_client_certificate;
 use pki::ClientName;
 
 /// Give any other client a certificate, and a user who may use the keys below a prefix.
@@ -54,7 +55,7 @@ impl AnyClient {
         }
         check_user(&inventory, &name.to_string())?;
         let connecting = Connecting::begin(&context, &inventory, self.query, name, "client")?;
-        let common_name = match inventory.only_ca() {
+        let common_name = match ca_without_client_certificate(&inventory) {
             Some(_) => String::new(),
             None => connecting.certificate(self.gateway.then_some(""), &self.passphrase)?,
         };

@@ -10,6 +10,7 @@ use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::clients::patroni::{configuration, keys};
 use etcd_ha::clients::users::User;
+use etcd_ha::inventory::ca_without_client_certificate;
 use pki::ClientName;
 
 /// Print the section of Patroni's configuration with which it uses the cluster.
@@ -45,7 +46,7 @@ impl Patroni {
             check_user(&inventory, &self.name.to_string())?;
         }
         let connecting = Connecting::begin(&context, &inventory, self.query, &self.name, "patroni")?;
-        let common_name = match inventory.only_ca() {
+        let common_name = match ca_without_client_certificate(&inventory) {
             Some(_) => String::new(),
             None => connecting.certificate(Some(""), &self.passphrase)?,
         };

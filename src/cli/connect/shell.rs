@@ -8,7 +8,7 @@ use clap::{Args, ValueEnum};
 use common::error::{Error, ExitStatus};
 use etcd_ha::desired::config::endpoints;
 use etcd_ha::fleet::TaskError;
-use etcd_ha::inventory::Inventory;
+use etcd_ha::inventory::{Inventory, ca_without_client_certificate};
 use etcd_ha::report::{cluster_folder, state_folder};
 use pki::{self, ClientFiles, ClientName};
 use serde_json::{Map, Value, json};
@@ -70,7 +70,7 @@ impl Shell {
             let problem = "there is no folder to keep the client certificate in";
             TaskError::problem(ExitStatus::Failed, problem, "set `XDG_STATE_HOME` or `HOME` to an absolute path")
         })?;
-        let only_ca = inventory.only_ca().map(|ca| std::path::absolute(&ca).unwrap_or(ca));
+        let only_ca = ca_without_client_certificate(&inventory).map(|ca| std::path::absolute(&ca).unwrap_or(ca));
         let client = inventory.serves_https() && only_ca.is_none();
         let client = client.then(|| client_certificate(context, &inventory, &self.name)).transpose()?;
         let folder = cluster_folder(&state, &inventory.cluster).join("client");

@@ -177,7 +177,7 @@ hosts:
   - { name: a, address: 192.0.2.1 }
   - { name: member02, address: \"fd00::2\", etcd: { client_port: 4001 } }
 ";
-        let inventory = Inventory::parse(std::path::Path::new("x.yaml"), text).unwrap();
+        let inventory = Inventory::parse(std::path::Path::new("x.yaml"), text, None).unwrap();
         let addresses = ["127.0.0.1:12379", "0.0.0.0:12380"].map(|address| address.parse().unwrap());
         assert_eq!(
             as_text(&inventory, &addresses),

@@ -5,7 +5,7 @@ use clap::Args;
 use common::error::{Error, ExitStatus, Explain};
 use common::words::quoted;
 use etcd_ha::backup::LATEST;
-use etcd_ha::inventory::Inventory;
+use etcd_ha::inventory::{Inventory, load_inventory};
 use std::path::{Path, PathBuf};
 
 const USUAL_FOLDER: &str = "inventories";
@@ -69,7 +69,7 @@ impl Target {
 
     /// Reads the inventory.
     pub fn load(&self) -> Result<Inventory, Error> {
-        Ok(ReleaseSource::from_env().applied_to(Inventory::load(&self.path()?)?))
+        Ok(ReleaseSource::from_env().applied_to(load_inventory(&self.path()?)?))
     }
 
     /// The same for a command that only reads these backups. It needs no inventory for files of this machine, or in a bucket.

@@ -150,7 +150,7 @@ mod tests {
     fn inventory() -> Inventory {
         let text = "cluster: prod\nhosts:\n  - { name: node01, address: 10.19.0.55 }\n  \
                     - { name: node02, address: 10.19.0.56 }\n  - { name: node03, address: 10.19.0.57 }\n";
-        Inventory::parse(std::path::Path::new("prod.yaml"), text).unwrap()
+        Inventory::parse(std::path::Path::new("prod.yaml"), text, None).unwrap()
     }
 
     fn change(host: &str, task: &str, change: cluster::Change, text: &str) -> Pending {

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use std::process::Command;
 
 fn inventory(text: &str) -> Inventory {
-    Inventory::parse(std::path::Path::new("prod.yaml"), text).unwrap()
+    Inventory::parse(std::path::Path::new("prod.yaml"), text, None).unwrap()
 }
 
 const FULL: &str = r#"

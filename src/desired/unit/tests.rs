@@ -4,7 +4,7 @@ use crate::inventory::Inventory;
 /// The unit of a member, if the inventory also has these sections.
 fn unit_with(sections: &str) -> String {
     let text = format!("cluster: prod\n{sections}hosts: [{{ name: node01, address: 10.19.0.55 }}]\n");
-    unit(&Inventory::parse(std::path::Path::new("prod.yaml"), &text).unwrap().hosts[0])
+    unit(&Inventory::parse(std::path::Path::new("prod.yaml"), &text, None).unwrap().hosts[0])
 }
 
 #[test]

@@ -115,7 +115,7 @@ mod tests {
     fn inventory() -> Inventory {
         let text = "cluster: prod\nhosts:\n  - { name: a, address: 192.0.2.1 }\n  - { name: b, address: 192.0.2.2 }\n  \
                     - { name: c, address: 192.0.2.3 }\n";
-        Inventory::parse(Path::new("prod.yaml"), text).unwrap()
+        Inventory::parse(Path::new("prod.yaml"), text, None).unwrap()
     }
 
     fn probe(from: usize, to: usize, port: Port, state: PortState) -> PortProbe {

@@ -39,7 +39,8 @@ impl OldHost {
         let top = folder.path().display();
         let ran = run_in("sh", &format!("MARK='{LAYOUT1_MARK}'\ncd {top}\n{FILES}cd ../etc\n{more}"), b"", None);
         assert_eq!((ran.status, ran.stderr.as_str()), (0, ""));
-        let inventory = Inventory::parse(Path::new("a.yaml"), "cluster: a\nhosts: [{ name: a, address: 10.19.0.55 }]");
+        let inventory =
+            Inventory::parse(Path::new("a.yaml"), "cluster: a\nhosts: [{ name: a, address: 10.19.0.55 }]", None);
         let mut host = inventory.unwrap().hosts.remove(0);
         let [install, config, data, bin] = ["opt", "etc", "data", "bin"].map(|name| format!("{top}/{name}"));
         host.paths = Paths { install, config, data, bin, wal: None, wal_name: "wal".to_owned() };

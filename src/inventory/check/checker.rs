@@ -3,7 +3,7 @@
 use crate::yaml::{At, Field, Problem, Texts};
 use common::words::{Finding, quoted};
 use std::ops::{Range, RangeInclusive};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::inventory::values::Time;
@@ -15,6 +15,7 @@ pub(super) const HOUR: Duration = Duration::from_secs(3600);
 pub(super) struct Checker<'a> {
     /// The folder of the inventory, where relative local paths start.
     pub(super) folder: PathBuf,
+    pub(super) home: Option<&'a Path>,
     pub(super) problems: &'a mut Vec<Problem>,
     pub(super) warnings: Vec<String>,
 }
@@ -70,11 +71,11 @@ impl Checker<'_> {
             let message = format!("path {} is in another user's home", quoted(text));
             self.refuse(&path.span, message, "only `~/` is supported; write the full path");
         }
-        let Some(home) = std::env::var_os("HOME").filter(|home| !home.is_empty()) else {
+        let Some(home) = self.home else {
             self.refuse(&path.span, "`~` needs the environment variable HOME, which is not set", "write the full path");
             return PathBuf::new();
         };
-        PathBuf::from(home).join(rest.trim_start_matches('/'))
+        home.join(rest.trim_start_matches('/'))
     }
 
     pub(super) fn local_paths(&mut self, paths: Option<&At<Texts>>) -> Vec<PathBuf> {

@@ -18,13 +18,14 @@ const REWIND_WALS: u32 = 32;
 /// Checks an inventory. `span` is the place of the document. The result is only valid if there are no problems.
 pub(in crate::inventory) fn check(
     path: &Path,
+    home: Option<&Path>,
     written: schema::Inventory,
     default_version: &Version,
     span: &Range<usize>,
     problems: &mut Vec<Problem>,
 ) -> Inventory {
     let folder = path.parent().map(Path::to_path_buf).unwrap_or_default();
-    let mut checker = Checker { folder, problems, warnings: Vec::new() };
+    let mut checker = Checker { folder, home, problems, warnings: Vec::new() };
     let cluster = written.cluster.required("cluster", span, checker.problems);
     checker.check(&cluster, |text| rules::name("cluster", text));
     let adopted = checker.adopted(written.adopted);

@@ -4,7 +4,7 @@ use crate::inventory::Inventory;
 fn inventory(shared: &str, first: &str) -> Inventory {
     let entry = |n: usize| format!("  - {{ name: n{n}, address: 10.0.0.{n}, {} }}\n", if n == 1 { first } else { "" });
     let text = format!("cluster: prod\n{shared}\nhosts:\n{}", (1..=3).map(entry).collect::<String>());
-    Inventory::parse(std::path::Path::new("prod.yaml"), &text).unwrap()
+    Inventory::parse(std::path::Path::new("prod.yaml"), &text, None).unwrap()
 }
 
 fn specs(shared: &str, first: &str) -> Vec<MemberSpec> {

@@ -4,7 +4,7 @@ use super::certificates::require_unfrozen;
 use crate::cluster::{Change, Cluster};
 use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Fleet, NameClaims, TaskError, blocking, members_to_certify};
-use crate::inventory::Inventory;
+use crate::inventory::{Inventory, is_client_of_etcd_ha};
 use crate::tasks::{ControllerTask, Decision};
 use pki::{ClientName, Passphrase, Pki, PkiError, Rotation, Stage, Trusted};
 use time::OffsetDateTime;
@@ -66,7 +66,7 @@ impl ChangePki {
             Self::RenewCa => pki::renew_ca(settings, members, passphrase, now).and_then(|()| renew()),
             Self::Revoke(name) => {
                 members.record.note_serials_of(name, settings)?;
-                pki::revoke(settings, name, inventory.uses_client(name), passphrase, now)
+                pki::revoke(settings, name, is_client_of_etcd_ha(inventory, name), passphrase, now)
             }
             Self::Enter(Stage::Trust) => pki::begin_rotation(settings, cluster, members, passphrase, now),
             Self::Enter(stage) => pki::enter_stage(settings, *stage, passphrase, now),

@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn a_label_without_a_rule_gets_one() {
-        let inventory = Inventory::parse("a.yaml".as_ref(), "cluster: a\nhosts: [192.0.2.1]\n").unwrap();
+        let inventory = Inventory::parse("a.yaml".as_ref(), "cluster: a\nhosts: [192.0.2.1]\n", None).unwrap();
         let of = |kind: &str| [("/opt/etcd/releases".into(), kind.into())].into();
         for (own, default, count) in [("bin_t", "usr_t", 1), ("bin_t", "bin_t", 0), ("etcd_exec_t", "usr_t", 0)] {
             let facts = HostFacts {
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn only_generic_types_are_replaced() {
-        let inventory = Inventory::parse("a.yaml".as_ref(), "cluster: a\nhosts: [192.0.2.1]\n").unwrap();
+        let inventory = Inventory::parse("a.yaml".as_ref(), "cluster: a\nhosts: [192.0.2.1]\n", None).unwrap();
         for (path, kind, with_data, count) in [
             ("/opt/etcd/releases", "default_t", true, 1),
             ("/opt/etcd/releases", "bin_t", true, 0),

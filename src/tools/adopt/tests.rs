@@ -7,7 +7,7 @@ use super::process::{File, Survey};
 use super::version_for;
 use crate::desired::config::{environment, found_environment, option_changes, peer_url};
 use crate::host::HostFacts;
-use crate::inventory::{ClientCertificates, Host, Inventory, PeerScheme};
+use crate::inventory::{ClientCertificates, Host, PeerScheme, parse_inventory};
 use etcd::client::Listed;
 use etcd::identity::{ClusterId, MemberId};
 use semver::Version;
@@ -47,7 +47,7 @@ fn hosts(members: &[Member]) -> Vec<Host> {
         enables_v2: false,
     };
     let text = inventory_text(members, &given);
-    Inventory::parse(Path::new("prod.yaml"), &text).unwrap_or_else(|error| panic!("{error:?}\n{text}")).hosts
+    parse_inventory(Path::new("prod.yaml"), &text).unwrap_or_else(|error| panic!("{error:?}\n{text}")).hosts
 }
 
 /// The value of an option after the takeover.

@@ -1,7 +1,7 @@
 //! `init --from-ansible`
 
 use super::Desk;
-use etcd_ha::inventory::Inventory;
+use etcd_ha::inventory::load_inventory;
 
 const INI: &str = "\u{feff}# The lab\r
 bastion ansible_host=192.0.2.9\r
@@ -47,7 +47,7 @@ fn hosts(desk: &Desk, file: &str) -> Vec<String> {
         let (user, address) = (ssh.user.clone().unwrap_or_default(), ssh.ssh_address.clone().unwrap_or_default());
         format!("{} {} {user}@{address}:{} {jumps}", host.name, host.address, ssh.port.unwrap_or(22))
     };
-    Inventory::load(&desk.path(file)).unwrap().hosts.iter().map(describe).collect()
+    load_inventory(&desk.path(file)).unwrap().hosts.iter().map(describe).collect()
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn folders_of_variables_override_the_file() {
     let said = desk.run("init --from-ansible hosts --cluster prod");
     assert!(said.status == 0 && said.stderr.contains("`group_vars/all/vault.yml` was left out"), "{said:?}");
     assert_eq!(hosts(&desk, "prod.yaml"), ["10.0.0.1 10.0.0.1 folder@:22 ", "b fd00::2 own@:22 "]);
-    assert_eq!(Inventory::load(&desk.path("prod.yaml")).unwrap().hosts[1].ssh.identity, [desk.path("keys/id")]);
+    assert_eq!(load_inventory(&desk.path("prod.yaml")).unwrap().hosts[1].ssh.identity, [desk.path("keys/id")]);
 }
 
 #[test]

@@ -3,8 +3,7 @@
 use super::{Desk, UNREACHABLE};
 use crate::release::server::{Answer, Request, Server};
 use common::testing::{SHELLS, run_in, shells};
-use etcd_ha::desired::BackupJob;
-use etcd_ha::inventory::{Inventory, Place};
+use etcd_ha::inventory::{Place, load_inventory};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeSet;
@@ -216,7 +215,7 @@ fn in_ireland(answer: impl Fn(&Request) -> Answer) -> impl Fn(&Request) -> Answe
 
 /// Uploads the file `file` as a member does. Returns why that fails.
 fn upload_as_member(desk: &Desk, shell: &str, variables: &str) -> Result<(), String> {
-    let inventory = Inventory::load(&desk.path("prod.yaml")).unwrap();
+    let inventory = load_inventory(&desk.path("prod.yaml")).unwrap();
     let files = etcd_ha::desired::load_backup_job(&inventory.backup).unwrap().files(&inventory, &inventory.hosts[0]);
     files.iter().for_each(|(name, text)| desk.write(name, text));
     let functions = files["run.sh"].split_once("\ncase ${1:-} in").unwrap().0;
@@ -237,7 +236,7 @@ fn an_upload_repeats_only_the_request_that_failed() {
         if let Some(shell) = shell {
             assert_eq!(upload_as_member(&desk, shell, ""), Ok(()), "{shell}");
         } else {
-            let target = Inventory::load(&desk.path("prod.yaml")).unwrap().backup.targets.remove(0);
+            let target = load_inventory(&desk.path("prod.yaml")).unwrap().backup.targets.remove(0);
             let Place::S3(settings) = target.place else { panic!("{target:?}") };
             let bucket = storage::Bucket::new(&settings, tokio::sync::mpsc::unbounded_channel().0).unwrap();
             tokio::runtime::Runtime::new().unwrap().block_on(bucket.put("f", &desk.path("file"), &drop)).unwrap();

@@ -1,7 +1,7 @@
 //! `init`, `schema`, `playbook`, `certs show`, `status`, `health` and `explain`.
 
 use super::{Desk, json, said};
-use etcd_ha::inventory::{Inventory, json_schema};
+use etcd_ha::inventory::{json_schema, load_inventory};
 use etcd_ha::playbook::embedded;
 use serde_json::Value;
 use std::path::PathBuf;
@@ -24,7 +24,7 @@ fn init_writes_a_starter_inventory() {
     );
     assert_eq!(desk.names(), ["etcd-ha.schema.json", "prod.yaml"]);
     assert_eq!(desk.read("etcd-ha.schema.json"), json_schema());
-    let inventory = Inventory::load(&desk.path("prod.yaml")).unwrap();
+    let inventory = load_inventory(&desk.path("prod.yaml")).unwrap();
     let hosts: Vec<(&str, &str)> =
         inventory.hosts.iter().map(|host| (host.name.as_str(), host.address.as_str())).collect();
     assert_eq!(hosts, [("node01", "10.19.0.55"), ("second", "10.19.0.56"), ("node03", "fd00::57")]);

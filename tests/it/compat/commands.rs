@@ -8,6 +8,7 @@
 mod fields;
 mod output;
 
+use etcd_ha::inventory::load_inventory;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
@@ -44,7 +45,7 @@ impl Home {
     /// Also has the certificates that a deploy issues.
     fn with_certificates() -> Self {
         let home = Self::new();
-        let inventory = etcd_ha::inventory::Inventory::load(&home.path("prod.yaml")).unwrap();
+        let inventory = load_inventory(&home.path("prod.yaml")).unwrap();
         let members = inventory.hosts.iter();
         let members: Vec<_> =
             members.map(|host| pki::Member { name: host.name.clone(), names: vec![host.address.clone()] }).collect();

@@ -3,6 +3,7 @@
 
 use crate::program::isolated;
 use common::testing::is_timed;
+use etcd_ha::inventory::load_inventory;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
@@ -11,7 +12,6 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
-use etcd_ha::inventory::Inventory;
 use pki::{Member, Pki};
 use russh::keys::ssh_key::LineEnding;
 use tempfile::TempDir;
@@ -62,7 +62,7 @@ impl Controller {
         controller.write("id", &new_key().to_openssh(LineEnding::LF).unwrap());
         controller.write("pass", "#!/bin/sh\necho 'correct horse'\n");
         fs::set_permissions(controller.path("pass"), fs::Permissions::from_mode(0o700)).unwrap();
-        let inventory = Inventory::load(&controller.path("prod.yaml")).unwrap();
+        let inventory = load_inventory(&controller.path("prod.yaml")).unwrap();
         let member = |host: &etcd_ha::inventory::Host| Member {
             name: host.name.clone(),
             names: vec![host.address.clone(), host.name.clone()],

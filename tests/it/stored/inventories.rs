@@ -1,22 +1,22 @@
 //! The inventories of the releases.
 
 use super::{RELEASES, files, fixture};
-use etcd_ha::inventory::Inventory;
+use etcd_ha::inventory::{Inventory, load_inventory, parse_inventory};
 use semver::Version;
 use std::path::Path;
 
 fn parsed(text: &str) -> Inventory {
-    Inventory::parse(Path::new("prod.yaml"), &format!("cluster: prod\n{text}\n")).unwrap()
+    parse_inventory(Path::new("prod.yaml"), &format!("cluster: prod\n{text}\n")).unwrap()
 }
 
 #[test]
 fn all_load_with_their_meaning() {
     for release in RELEASES {
         let folder = fixture(release).join("inventories");
-        let hosts: Vec<usize> = files(&folder).iter().map(|file| Inventory::load(file).unwrap().hosts.len()).collect();
+        let hosts: Vec<usize> = files(&folder).iter().map(|file| load_inventory(file).unwrap().hosts.len()).collect();
         assert_eq!(hosts, [5, 3, 3, 1, 3], "{release}");
     }
-    let prod = Inventory::load(&fixture("first/inventories/prod.yaml")).unwrap();
+    let prod = load_inventory(&fixture("first/inventories/prod.yaml")).unwrap();
     assert_eq!(prod.pki.dir, fixture("first/inventories/prod.pki"));
     assert_eq!(prod.hosts[2].paths.config, "/app/allblue/etcd/config");
     assert_eq!(prod.hosts[2].settings["quota-backend-bytes"], "8589934592");

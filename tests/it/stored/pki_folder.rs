@@ -1,7 +1,7 @@
 //! The PKI folders of the releases. Their certificates are signed again for new keys, with all their names and extensions.
 
 use super::{Home, NEWER, RELEASES};
-use etcd_ha::inventory::Inventory;
+use etcd_ha::inventory::load_inventory;
 use pki::{Passphrase, Pki};
 use std::fs;
 use std::process::Command;
@@ -39,7 +39,7 @@ fn nothing_is_issued_again() {
     for (release, n) in RELEASES.into_iter().zip(1..) {
         let home = home_of(release);
         let now = time::OffsetDateTime::now_utc();
-        let mut inventory = Inventory::load(&home.path("lab.yaml")).unwrap();
+        let mut inventory = load_inventory(&home.path("lab.yaml")).unwrap();
         let host = &mut inventory.hosts[0];
         (host.name, host.address) = (format!("node0{n}"), format!("10.19.9.{}", 54 + n));
         let members = [etcd_ha::fleet::certificate_names(host)];

@@ -6,7 +6,7 @@ use crate::host_files::{address, name};
 use crate::network::{dns_name, second_address};
 use etcd::client::Login;
 use etcd_ha::desired::BackupJob;
-use etcd_ha::inventory::Inventory;
+use etcd_ha::inventory::{Inventory, parse_inventory};
 use serde_json::{Value, json};
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -59,9 +59,7 @@ impl Workplace {
             plain["auth"] = json!({ "password": { "file": "password" } });
         }
         let text = inventory_with(&plain, parts, |text, place| self.fill(text, place));
-        Inventory::parse(&self.folder.path().join("lab.yaml"), &text)
-            .map(Arc::new)
-            .map_err(|error| format!("{error:?}"))
+        parse_inventory(&self.folder.path().join("lab.yaml"), &text).map(Arc::new).map_err(|error| format!("{error:?}"))
     }
 
     pub fn backup_job(&self, inventory: &Inventory) -> Option<&'static BackupJob> {

@@ -7,7 +7,7 @@ use std::path::Path;
 fn host(settings: &str) -> Host {
     let text =
         format!("cluster: prod\netcd: {{ settings: {{ {settings} }} }}\nhosts: [{{ name: a, address: 192.0.2.1 }}]\n");
-    Inventory::parse(Path::new("prod.yaml"), &text).unwrap().hosts.remove(0)
+    Inventory::parse(Path::new("prod.yaml"), &text, None).unwrap().hosts.remove(0)
 }
 
 fn facts(host: &Host) -> HostFacts {
