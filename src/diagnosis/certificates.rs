@@ -214,7 +214,7 @@ async fn connect(fleet: &Fleet, host: &Host, port: u16, limit: Duration) -> Resu
     match tokio::time::timeout(limit, connection.session().reach(address, port)).await {
         Ok(Ok(tunnel)) => Ok(Box::new(tunnel)),
         Ok(Err(error)) if error.is_tunnel_prohibited() => direct().await,
-        Ok(Err(error)) => Err((&error).into()),
+        Ok(Err(error)) => Err(etcd::client::tunnel_error(&error)),
         Err(_) => Err(CallError::Timeout { call: "connect", limit }),
     }
 }

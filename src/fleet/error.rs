@@ -4,7 +4,7 @@ use crate::cluster::Reason;
 use crate::cluster::bootstrap::BootstrapError;
 use crate::diagnosis::cause::{Cause, Obstacle};
 use crate::diagnosis::refusal::Refusal;
-use crate::host::{HostAccess, HostError, HostFailure};
+use crate::host::{HostAccess, HostError, HostFailure, access_after};
 use crate::inventory::Host;
 use common::error::{ExitStatus, Explain};
 use common::words::Finding;
@@ -183,7 +183,7 @@ impl TaskError {
     /// This error as the reason why a host was not observed.
     #[must_use]
     pub fn host_failure(&self) -> HostFailure {
-        let access = if let Self::Host(error) = self { HostAccess::after(error) } else { HostAccess::Silent };
+        let access = if let Self::Host(error) = self { access_after(error) } else { HostAccess::Silent };
         HostFailure { access, message: common::error::line(self), hint: self.hint() }
     }
 

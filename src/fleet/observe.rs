@@ -4,7 +4,7 @@ use super::TaskError;
 use super::hosts::{Fleet, HostState};
 use crate::cluster::{Cluster, Fact, Local, LocalPki, Needs, SnapshotPlace};
 use crate::desired::sha256;
-use crate::host::{HostFacts, HostLayout, InstalledFiles};
+use crate::host::{HostFacts, HostLayout, find_installed_files};
 use crate::inventory::{Host, Inventory};
 use common::boxed;
 use etcd::snapshot::SnapshotStore;
@@ -58,7 +58,7 @@ impl Fleet {
             }
             if needs.installed {
                 let connection = self.connection(host).await?;
-                let files = InstalledFiles::find(&connection, &HostLayout::of(host)).await?;
+                let files = find_installed_files(&connection, &HostLayout::of(host)).await?;
                 cluster.installed.insert(&host.name, Arc::new(files));
             }
         }

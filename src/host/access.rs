@@ -3,6 +3,9 @@
 use super::error::HostError;
 use ssh::ErrorKind;
 
+/// The step for a login that does not get root.
+pub const BECOME_ROOT: &str = "log in as root, or set `become: sudo` or `become: doas`";
+
 /// How far the controller gets on a host that gives no facts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HostAccess {
@@ -24,35 +27,33 @@ pub struct HostFailure {
     pub hint: Option<String>,
 }
 
-impl HostAccess {
-    #[must_use]
-    pub fn after(error: &HostError) -> Self {
-        let source = match error {
-            HostError::Ssh { source, .. } => source,
-            HostError::NoAnswer { .. } => return Self::Slow,
-            HostError::NoShell { .. } => return Self::NoSsh,
-            HostError::Privilege { .. } | HostError::NotRoot { .. } => return Self::NoRoot,
-            _ => return Self::Unreadable,
-        };
-        match source.kind {
-            // A proxy accepts the connection for a host that is down.
-            ErrorKind::BannerTimeout(_) | ErrorKind::ClosedEarly(_) if source.peer.via.is_some() => Self::Silent,
-            ErrorKind::BannerTimeout(_)
-            | ErrorKind::KexTimeout(_)
-            | ErrorKind::AuthTimeout { .. }
-            | ErrorKind::IdleTimeout(_) => Self::Slow,
-            ErrorKind::Refused
-            | ErrorKind::ClosedEarly(_)
-            | ErrorKind::NotSsh(_)
-            | ErrorKind::NoCommonAlgorithm { .. }
-            | ErrorKind::HostKeyUnknown { .. }
-            | ErrorKind::HostKeyChanged(_)
-            | ErrorKind::HostKeyRevoked(_)
-            | ErrorKind::HostKeyNotPinned { .. }
-            | ErrorKind::AuthFailed(_)
-            | ErrorKind::ChannelRefused(_)
-            | ErrorKind::ExecRefused => Self::NoSsh,
-            _ => Self::Silent,
-        }
+#[must_use]
+pub fn access_after(error: &HostError) -> HostAccess {
+    let source = match error {
+        HostError::Ssh { source, .. } => source,
+        HostError::NoAnswer { .. } => return HostAccess::Slow,
+        HostError::NoShell { .. } => return HostAccess::NoSsh,
+        HostError::Privilege { .. } | HostError::NotRoot { .. } => return HostAccess::NoRoot,
+        _ => return HostAccess::Unreadable,
+    };
+    match source.kind {
+        // A proxy accepts the connection for a host that is down.
+        ErrorKind::BannerTimeout(_) | ErrorKind::ClosedEarly(_) if source.peer.via.is_some() => HostAccess::Silent,
+        ErrorKind::BannerTimeout(_)
+        | ErrorKind::KexTimeout(_)
+        | ErrorKind::AuthTimeout { .. }
+        | ErrorKind::IdleTimeout(_) => HostAccess::Slow,
+        ErrorKind::Refused
+        | ErrorKind::ClosedEarly(_)
+        | ErrorKind::NotSsh(_)
+        | ErrorKind::NoCommonAlgorithm { .. }
+        | ErrorKind::HostKeyUnknown { .. }
+        | ErrorKind::HostKeyChanged(_)
+        | ErrorKind::HostKeyRevoked(_)
+        | ErrorKind::HostKeyNotPinned { .. }
+        | ErrorKind::AuthFailed(_)
+        | ErrorKind::ChannelRefused(_)
+        | ErrorKind::ExecRefused => HostAccess::NoSsh,
+        _ => HostAccess::Silent,
     }
 }

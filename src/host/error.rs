@@ -1,5 +1,6 @@
 //! What can go wrong on a host.
 
+use super::access::BECOME_ROOT;
 use super::lock_holder::LockHolder;
 use super::lock_script::SILENCE;
 use super::privilege::Refusal;
@@ -154,7 +155,7 @@ impl Explain for HostError {
                 SILENCE.as_secs()
             )),
             Self::NoAnswer { .. } => Some("the host is overloaded or its disk hangs: check its console, or raise `--timeout`".to_owned()),
-            Self::NotRoot { .. } => Some("log in as root, or set `become: sudo` or `become: doas`".to_owned()),
+            Self::NotRoot { .. } => Some(BECOME_ROOT.to_owned()),
             Self::NoLock { .. } => {
                 Some("a run needs the lock, to exclude others; fix the host (a reboot ends a process that cannot be killed) and run the command again".to_owned())
             }

@@ -61,37 +61,6 @@ impl InstalledKind {
 }
 
 impl InstalledFiles {
-    /// Finds the member's files on a host.
-    ///
-    /// # Errors
-    /// The host cannot be reached.
-    pub async fn find(connection: &Connection, layout: &HostLayout) -> Result<Self, HostError> {
-        let answer = connection.run(Script::read_only("list the member's files", &Self::script(layout))).await?;
-        Ok(Self::read(layout, &answer))
-    }
-
-    /// The script that prints one line per file.
-    pub(crate) fn script(layout: &HostLayout) -> String {
-        let Paths { install, config, data, bin, wal, .. } = &layout.paths;
-        with_parameters(
-            &[
-                ("INSTALL", &install),
-                ("CONFIG", &config),
-                ("DATA", &data),
-                ("WAL", &wal.as_ref().map_or("", |_| &layout.wal)),
-                ("BIN", &bin),
-                ("UNIT_FILE", &layout.unit_file()),
-                ("SPEC_FILE", &layout.spec_record()),
-                ("MARK", &MARK),
-                ("LAYOUT1_MARK", &LAYOUT1_MARK),
-                ("TRASH", &TRASH_DIR),
-                ("OLD_DATA", &OLD_DATA),
-                ("RESTORE_DATA", &RESTORE_DATA),
-            ],
-            &[OF_DISK, LAYOUT1, RETIRE, include_str!("installed.sh")].concat(),
-        )
-    }
-
     /// Reads the script's output. The host is not trusted: a path that cannot be ours is left out.
     pub(crate) fn read(layout: &HostLayout, answer: &[u8]) -> Self {
         let mut files = Self::default();
@@ -106,6 +75,37 @@ impl InstalledFiles {
         }
         files
     }
+}
+
+/// The script that prints one line per file.
+pub fn installed_files_script(layout: &HostLayout) -> String {
+    let Paths { install, config, data, bin, wal, .. } = &layout.paths;
+    with_parameters(
+        &[
+            ("INSTALL", &install),
+            ("CONFIG", &config),
+            ("DATA", &data),
+            ("WAL", &wal.as_ref().map_or("", |_| &layout.wal)),
+            ("BIN", &bin),
+            ("UNIT_FILE", &layout.unit_file()),
+            ("SPEC_FILE", &layout.spec_record()),
+            ("MARK", &MARK),
+            ("LAYOUT1_MARK", &LAYOUT1_MARK),
+            ("TRASH", &TRASH_DIR),
+            ("OLD_DATA", &OLD_DATA),
+            ("RESTORE_DATA", &RESTORE_DATA),
+        ],
+        &[OF_DISK, LAYOUT1, RETIRE, include_str!("installed.sh")].concat(),
+    )
+}
+
+/// Finds the member's files on a host.
+///
+/// # Errors
+/// The host cannot be reached.
+pub async fn find_installed_files(connection: &Connection, layout: &HostLayout) -> Result<InstalledFiles, HostError> {
+    let answer = connection.run(Script::read_only("list the member's files", &installed_files_script(layout))).await?;
+    Ok(InstalledFiles::read(layout, &answer))
 }
 
 /// Whether an installed file of this kind can have this path.

@@ -40,7 +40,7 @@ mod sudo_log;
 mod unit;
 
 pub use abilities::Inabilities;
-pub use access::{HostAccess, HostFailure};
+pub use access::{BECOME_ROOT, HostAccess, HostFailure, access_after};
 pub use backup_timer::BackupTimer;
 pub use close_up::{CloseUp, Holder, JournalLine, close_up};
 pub use connection::Connection;
@@ -53,7 +53,7 @@ pub use facts::{
 pub use firewall::{HostFirewall, OpenPort};
 pub use held::Held;
 pub use installation::{Installation, RetiredBy};
-pub use installed::{InstalledFile, InstalledFiles, InstalledKind};
+pub use installed::{InstalledFile, InstalledFiles, InstalledKind, find_installed_files, installed_files_script};
 pub use installer::install_hint;
 pub use job_failure::JobFailure;
 pub(crate) use journal::Lines;
@@ -67,7 +67,7 @@ pub use lock_script::apart;
 pub use observe::{FORMER_ROUTES, IN_MEMORY, OLD_DATA, Observer, TRASH_DIR};
 pub use other_host::OtherHost;
 pub use privilege::{Password, Refusal};
-pub use resources::{Mount, Resources};
+pub use resources::{Mount, Resources, read_resources};
 pub use restore::{Former, HostRestore, RESTORE_DATA, RestoreRecord, Stage};
 pub use run::Script;
 pub use script::{

@@ -74,7 +74,11 @@ impl Observer<'_> {
             })
             .map_err(|newer| HostError::Newer { host: connection.host().to_owned(), newer: newer.into() })?;
         if let Some(unread) = &facts.restores.unread {
-            return Err(unread.error(connection.host(), config));
+            let host = connection.host().to_owned();
+            return Err(match unread.check_format(config) {
+                Err(newer) => HostError::Newer { host, newer: newer.into() },
+                Ok(()) => HostError::DamagedRestore { host, folder: format!("{config}/{}", unread.folder) },
+            });
         }
         facts.system.clock = facts.system.clock.or_else(|| Some(received + self.earlier?.system.clock_skew?));
         facts.system.clock_skew = facts.system.clock.map(|clock| clock - received);

@@ -4,8 +4,7 @@ use super::abilities::Inabilities;
 use super::connection::Connection;
 use super::error::HostError;
 use super::run::Script;
-use super::script::UNTRUSTED;
-use super::script::with_parameters;
+use super::script::{UNTRUSTED, with_parameters};
 use crate::inventory::Paths;
 use std::collections::BTreeMap;
 
@@ -78,15 +77,15 @@ impl Resources {
         }
         resources
     }
+}
 
-    /// Reads the resources, in one round trip. `open_files` is the limit that the service will ask for.
-    ///
-    /// # Errors
-    /// The host cannot be reached.
-    pub async fn read(connection: &Connection, paths: &Paths, open_files: u64) -> Result<Self, HostError> {
-        let text = script(paths, open_files);
-        Ok(Self::of(&connection.run(Script::read_only("read its resources", &text)).await?))
-    }
+/// Reads the resources, in one round trip. `open_files` is the limit that the service will ask for.
+///
+/// # Errors
+/// The host cannot be reached.
+pub async fn read_resources(connection: &Connection, paths: &Paths, open_files: u64) -> Result<Resources, HostError> {
+    let text = script(paths, open_files);
+    Ok(Resources::of(&connection.run(Script::read_only("read its resources", &text)).await?))
 }
 
 fn script(paths: &Paths, open_files: u64) -> String {

@@ -8,9 +8,8 @@
 //! /var/lib/etcd/restore-ID/{new,old}    the restored data before the swap, and the old data after it
 //! ```
 
-use super::error::HostError;
 use super::other_host::OtherHost;
-use common::error::StoredFormat;
+use common::error::{NewerFormat, StoredFormat};
 use semver::Version;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -143,7 +142,7 @@ pub struct HostRestore {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnreadRestore {
     /// Its folder, below that of the configuration.
-    folder: String,
+    pub folder: String,
     format: Option<u64>,
 }
 
@@ -158,12 +157,9 @@ impl HostRestore {
 }
 
 impl UnreadRestore {
-    /// The error for a host with this folder for the configuration.
-    pub(super) fn error(&self, host: &str, config: &str) -> HostError {
-        let (host, folder) = (host.to_owned(), format!("{config}/{}", self.folder));
-        match FORMAT.check(format_args!("{folder}/record"), self.format) {
-            Err(newer) => HostError::Newer { host, newer: Box::new(newer) },
-            Ok(()) => HostError::DamagedRestore { host, folder },
-        }
+    /// # Errors
+    /// A newer etcd-ha has written the record in this config folder. Otherwise the record is damaged.
+    pub(crate) fn check_format(&self, config: &str) -> Result<(), NewerFormat> {
+        FORMAT.check(format_args!("{config}/{}/record", self.folder), self.format)
     }
 }

@@ -6,7 +6,7 @@ use super::{disk, network, paths};
 use crate::cluster::{HostNode, Needs};
 use crate::desired::unit::OPEN_FILES;
 use crate::fleet::{Fleet, TaskError};
-use crate::host::{HostFacts, Resources, sync_times};
+use crate::host::{HostFacts, Resources, read_resources, sync_times};
 use crate::inventory::{Firewall, Host, Inventory};
 use crate::probe::{Port, misresolved, probe_and_measure};
 use crate::report::count;
@@ -96,7 +96,7 @@ fn slowest_disk(hosts: &[&Host], answers: &[Result<Answer, TaskError>]) -> Optio
 async fn ask(fleet: &Fleet, host: &Host, disk: Option<Duration>) -> Result<Answer, TaskError> {
     let facts = fleet.facts(host).await?;
     let connection = fleet.connection(host).await?;
-    let resources = Resources::read(&connection, &host.paths, OPEN_FILES).await.map_err(|error| line(&error));
+    let resources = read_resources(&connection, &host.paths, OPEN_FILES).await.map_err(|error| line(&error));
     let log = host.paths.wal.as_ref().unwrap_or(&host.paths.data);
     let disk = match disk {
         Some(limit) => Some(sync_times(&connection, log, limit).await.map_err(|error| line(&error))),

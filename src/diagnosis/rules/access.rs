@@ -7,7 +7,7 @@ use crate::diagnosis::command::command_line;
 use crate::diagnosis::finding::{Finding, Severity};
 use crate::diagnosis::observation::{Observation, has_no_unit};
 use crate::diagnosis::remedy::Remedy;
-use crate::host::{HostAccess, HostError};
+use crate::host::{BECOME_ROOT, HostAccess};
 use crate::inventory::Host;
 use crate::report::without_host;
 use common::error::Explain as _;
@@ -59,7 +59,7 @@ pub(super) fn without_root(node: &HostNode<'_>) -> Option<Finding> {
     }
     let is_healthy = node.member().is_some_and(|member| member.issue.is_none());
     let finding = if is_healthy { Finding::notice(Cause::NoRoot) } else { Finding::fault(Cause::NoRoot) };
-    Some(finding.on(node.host).next(HostError::NotRoot { host: node.host.name.clone() }.hint().map(Remedy::text)))
+    Some(finding.on(node.host).outside(BECOME_ROOT))
 }
 
 /// The finding if none of several hosts can be reached. The cause is probably something that they share.

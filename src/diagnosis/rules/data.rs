@@ -17,7 +17,7 @@ use crate::diagnosis::remedy::{Fix, SEE_ATTEMPT};
 use crate::fleet::crash_cause;
 use crate::host::DataFile;
 use crate::inventory::Host;
-use crate::tasks::unusable;
+use crate::tasks::member_with_unusable_data;
 use common::error::Explain as _;
 
 const OTHERS_FIRST: &str = "leave every data dir as it is: the member can get its data from the others only once they serve, and their hosts have SSH";
@@ -27,7 +27,7 @@ pub(crate) fn needs_new_member(node: &HostNode<'_>) -> bool {
     // etcd's alarm may blame a member whose hash is that of the majority.
     let is_cleared =
         node.member().is_some_and(MemberHealth::serves) && !Found::runs_without_files(node.host, node.facts);
-    if !is_cleared && unusable(node).is_some() {
+    if !is_cleared && member_with_unusable_data(node).is_some() {
         return true;
     }
     match node.member_state() {
@@ -117,7 +117,7 @@ fn not_joined(node: &HostNode<'_>) -> Option<Finding> {
         MemberState::New | MemberState::Unknown if facts.is_retired() => Cause::Removed { has_data: false },
         MemberState::New => Cause::NotListed,
         MemberState::Added(_) => Cause::Awaited,
-        MemberState::Learner(_) if unusable(node).is_none() => Cause::Learner,
+        MemberState::Learner(_) if member_with_unusable_data(node).is_none() => Cause::Learner,
         _ => return None,
     };
     Some(Finding::of(host, cause))
@@ -189,7 +189,7 @@ fn with_new_member(
         .any(|member| member.learner && cluster.node(host).listed() != Fact::Known(Some(member.id)));
     let can_join = others_serve && !has_other_learner;
     let is_known = |other: &Host| cluster.node(other).is_observed() || cluster.is_pending(other);
-    let leaves_first = unusable(node).is_some()
+    let leaves_first = member_with_unusable_data(node).is_some()
         && (members.has_wrong_data(&host.name) || (!can_join && cluster.inventory.hosts.iter().all(is_known)));
     let finding = finding.run(leaves_first.then_some(Fix::Remove));
     if can_join { finding.run([Fix::Rebuild]).if_fix_fails(SEE_ATTEMPT) } else { finding }

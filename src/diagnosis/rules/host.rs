@@ -10,7 +10,7 @@ use crate::diagnosis::remedy::{APPLIES_CHANGES, Fix, Remedy, SEE_ATTEMPT};
 use crate::fleet::crash_cause;
 use crate::host::{Generation, HostFacts, Installation, OtherEtcd, Space};
 use crate::report::human_bytes;
-use crate::tasks::Firewall;
+use crate::tasks::{has_rules, keeps_member_out};
 use etcd::signature::Message;
 
 /// The state of the unit, as evidence.
@@ -169,8 +169,8 @@ pub(super) fn before_next_start(observation: &Observation<'_>, node: &HostNode<'
 /// A change of the firewall or of the DNS is only suspected if the member has a fault.
 pub(super) fn closed_ports(node: &HostNode<'_>, has_fault: bool) -> Option<Finding> {
     let HostNode { host, facts, cluster, .. } = *node;
-    let is_in_doubt = Firewall::has_rules(cluster, facts) && !facts.firewall.is_current && facts.unit.runs();
-    let cause = if Firewall::keeps_member_out(cluster, host, facts) {
+    let is_in_doubt = has_rules(cluster, facts) && !facts.firewall.is_current && facts.unit.runs();
+    let cause = if keeps_member_out(cluster, host, facts) {
         Cause::FirewallRuleMissing
     } else if is_in_doubt && has_fault {
         Cause::FirewallChanged

@@ -14,7 +14,7 @@ use crate::diagnosis::remedy::{Fix, Remedy};
 use crate::host::Installation;
 use crate::inventory::Host;
 use crate::operations::evidence::{Evidence, Halt};
-use crate::tasks::unusable;
+use crate::tasks::member_with_unusable_data;
 use etcd::wal::LogRelation;
 
 /// Whether a restore has replaced the host's cluster without the host.
@@ -50,7 +50,7 @@ pub(in crate::operations) fn suspicion(cluster: &Cluster<'_>, host: &Host) -> Op
     if wal_head(facts).zip(live_cluster(&found)).is_some_and(|(own, live)| own.cluster != live) {
         return None;
     }
-    if is_undecided || unusable(&node).is_some() || node.has_rest() {
+    if is_undecided || member_with_unusable_data(&node).is_some() || node.has_rest() {
         return Some(Suspicion::Differs);
     }
     match node.member_state() {

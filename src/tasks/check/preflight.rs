@@ -12,7 +12,7 @@ use crate::diagnosis::cause::Obstacle;
 use crate::fleet::TaskError;
 use crate::host::Inabilities;
 use crate::tasks::check::setting_files::unusable_files;
-use crate::tasks::membership::remove_member::unusable;
+use crate::tasks::membership::remove_member::member_with_unusable_data;
 use crate::tasks::service::start::require_not_retired;
 use crate::tasks::{Decision, HostTask, ObservedIn, Waiting, check::marked_removed};
 use common::error::ExitStatus;
@@ -99,7 +99,11 @@ fn tried(node: &HostNode<'_>, weight: Weight) -> impl Iterator<Item = Objection>
 fn intact(node: &HostNode<'_>) -> Result<(), TaskError> {
     let has_data = matches!(node.member_state(), MemberState::Voter(_) | MemberState::Learner(_));
     let unit = &node.facts.unit;
-    if !has_data || unusable(node).is_some() || unit.ready() || (unit.comes_up() && !unit.keeps_crashing()) {
+    if !has_data
+        || member_with_unusable_data(node).is_some()
+        || unit.ready()
+        || (unit.comes_up() && !unit.keeps_crashing())
+    {
         return Ok(());
     }
     // Unlike ours, other units start etcd without data.
@@ -110,7 +114,7 @@ fn intact(node: &HostNode<'_>) -> Result<(), TaskError> {
 
 /// Fails if a new member's data does not fit on the host. The old member's data stays there, too.
 fn has_space(node: &HostNode<'_>) -> Result<(), TaskError> {
-    if unusable(node).is_none() && !node.is_to_be_added() {
+    if member_with_unusable_data(node).is_none() && !node.is_to_be_added() {
         return Ok(());
     }
     let database = node.cluster.members.as_deref().map_or(0, ClusterHealth::largest_database);

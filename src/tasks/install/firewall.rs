@@ -115,7 +115,7 @@ impl Firewall {
 
     /// Sets the recorded rules for members and networks again. Returns whether any host has such a record.
     pub(crate) async fn set_again(cluster: &Cluster<'_>, fleet: &Fleet) -> Result<bool, TaskError> {
-        let hosts = cluster.observed().filter(|(_, facts)| Self::has_rules(cluster, facts));
+        let hosts = cluster.observed().filter(|(_, facts)| has_rules(cluster, facts));
         let results = join_all(hosts.map(|(host, facts)| {
             let for_all = facts.firewall.open.iter().filter(|rule| rule.source.is_none());
             set(fleet, host, facts, &facts.firewall.open, for_all.cloned().collect())
@@ -138,18 +138,6 @@ impl Firewall {
     fn lost(&self, cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> Rules {
         let missing: Rules = self.inspections.0.get(&host.name).into_iter().flat_map(Inspection::missing).collect();
         &missing - &self.frozen(cluster, host, facts, &missing)
-    }
-
-    /// Whether the host has missed the join of a member. Rules that only the inventory asks for are left to `deploy`.
-    pub(crate) fn keeps_member_out(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> bool {
-        let others = other_addresses(cluster.members.iter().flat_map(|members| members.list()), host);
-        let mut rules = others.iter().filter_map(|address| OpenPort::for_peer(host.peer_port, address));
-        Self::has_rules(cluster, facts)
-            && rules.any(|rule| facts.firewall.open.iter().all(|open| open.source != rule.source))
-    }
-
-    pub(crate) fn has_rules(cluster: &Cluster<'_>, facts: &HostFacts) -> bool {
-        is_managed(cluster) && facts.firewall.program.is_some() && !facts.firewall.open.is_empty()
     }
 
     /// The rules that the host has afterwards. Closing follows the host's record, also if the inventory no longer manages the firewall.
@@ -212,6 +200,17 @@ impl Firewall {
             })
             .collect()
     }
+}
+
+pub(crate) fn has_rules(cluster: &Cluster<'_>, facts: &HostFacts) -> bool {
+    is_managed(cluster) && facts.firewall.program.is_some() && !facts.firewall.open.is_empty()
+}
+
+/// Whether the host has missed the join of a member. Rules that only the inventory asks for are left to `deploy`.
+pub(crate) fn keeps_member_out(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> bool {
+    let others = other_addresses(cluster.members.iter().flat_map(|members| members.list()), host);
+    let mut rules = others.iter().filter_map(|address| OpenPort::for_peer(host.peer_port, address));
+    has_rules(cluster, facts) && rules.any(|rule| facts.firewall.open.iter().all(|open| open.source != rule.source))
 }
 
 impl ControllerTask for Firewall {

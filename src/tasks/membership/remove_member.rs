@@ -19,7 +19,7 @@ use serde::Deserialize;
 pub struct RemoveMember {}
 
 /// The member that only a new one can replace, and why.
-pub(crate) fn unusable(node: &HostNode<'_>) -> Option<(MemberId, String)> {
+pub(crate) fn member_with_unusable_data(node: &HostNode<'_>) -> Option<(MemberId, String)> {
     let id = match node.member_state() {
         MemberState::Lost { id, .. } => return Some((id, "has lost its data".to_owned())),
         MemberState::Voter(id) | MemberState::Learner(id) => id,
@@ -47,14 +47,14 @@ impl HostTask for RemoveMember {
     }
 
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
-        let unusable = unusable(node).filter(|_| node.turn.is_some());
+        let unusable = member_with_unusable_data(node).filter(|_| node.turn.is_some());
         Ok(unusable.map_or(Decision::Nothing, |(_, why)| {
             Decision::one(Change::RemoveMember, format!("remove its member from the cluster, which {why}"))
         }))
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        let Some((id, _)) = unusable(node) else { return Ok(()) };
+        let Some((id, _)) = member_with_unusable_data(node) else { return Ok(()) };
         // Only a member that runs shows that its data differs, so the next run needs it if this one is interrupted.
         let answers =
             node.member().is_some_and(|member| !matches!(member.probe.issue(), Some(HealthIssue::Unreachable(_))));

@@ -4,7 +4,9 @@ use super::scene::{Scene, WAL, stop};
 use super::{Case, case, changes, fails, nothing, refusal, task};
 use crate::cluster::SnapshotPlace;
 use crate::cluster::testing::State::*;
-use crate::host::{DataDir, HostLayout, InstalledFile, InstalledFiles, InstalledKind as Kind, MARK};
+use crate::host::{
+    DataDir, HostLayout, InstalledFile, InstalledFiles, InstalledKind as Kind, MARK, installed_files_script,
+};
 use crate::tasks::{TaskKind, install::remove_member_files};
 use common::error::ExitStatus;
 use common::testing::sh;
@@ -347,7 +349,7 @@ fn a_host_s_files_are_found_and_deleted() {
         let layout = HostLayout::of(&scene.inventory.hosts[0]);
         let find = || {
             let answer = at("answer");
-            run(&format!("{{\n{}\n}} >{answer}", InstalledFiles::script(&layout)));
+            run(&format!("{{\n{}\n}} >{answer}", installed_files_script(&layout)));
             let said = fs::read_to_string(answer).unwrap().replace(&units, "/etc/systemd/system");
             InstalledFiles::read(&layout, said.as_bytes())
         };

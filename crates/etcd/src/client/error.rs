@@ -98,16 +98,15 @@ impl CallError {
     }
 }
 
-impl From<&SshError> for CallError {
-    fn from(error: &SshError) -> Self {
-        let text = error.to_string();
-        if error.is_tunnel_refused() {
-            Self::Tcp(text)
-        } else if error.is_tunnel_prohibited() {
-            Self::Forbidden(text)
-        } else {
-            Self::Ssh(text)
-        }
+/// The error of a call whose tunnel through SSH failed.
+pub fn tunnel_error(error: &SshError) -> CallError {
+    let text = error.to_string();
+    if error.is_tunnel_refused() {
+        CallError::Tcp(text)
+    } else if error.is_tunnel_prohibited() {
+        CallError::Forbidden(text)
+    } else {
+        CallError::Ssh(text)
     }
 }
 
@@ -119,7 +118,7 @@ pub(super) fn printable(text: &str) -> String {
 pub(super) fn transport_error(error: &tonic::transport::Error) -> CallError {
     for cause in chain(error) {
         if let Some(ssh) = cause.downcast_ref::<SshError>() {
-            return ssh.into();
+            return tunnel_error(ssh);
         }
         if let Some(tls) = tls_error(cause) {
             return CallError::Tls(tls.to_string());

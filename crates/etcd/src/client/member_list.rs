@@ -4,9 +4,9 @@ use super::connection::{MemberAddress, MemberClient};
 use super::error::CallError;
 use crate::identity::MemberId;
 use etcd_client::{AlarmType, MemberAddOptions};
+use http::Uri;
 use std::fmt;
 use std::str::FromStr;
-use tonic::transport::Uri;
 
 /// A URL of a member, without a path: `https://10.19.0.55:2380`.
 ///

@@ -18,7 +18,7 @@ pub use auth::Rights;
 pub use calls::{KeyHash, LeaseId};
 pub use connection::{Access, FENCE_ADDRESS, Login, MemberAddress, MemberClient, url_host};
 pub use download::Download;
-pub use error::CallError;
+pub use error::{CallError, tunnel_error};
 pub use guarded::GuardedPut;
 pub use member_list::{MemberUrl, NoMemberUrl};
 pub use public::UNNAMED;
