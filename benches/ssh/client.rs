@@ -6,8 +6,9 @@ use std::process::{Command, ExitCode};
 use std::time::Duration;
 
 use bytes::Bytes;
+use common::shell;
 use futures::future::join_all;
-use ssh::{ConfigFile, Connector, Credentials, Input, Limits, Session, Target, quote};
+use ssh::{ConfigFile, Connector, Credentials, Input, Limits, Session, Target};
 
 use crate::sshd::Setup;
 

@@ -1,8 +1,8 @@
 //! `-vv`, and `-v` with `-o json`: reports every round trip.
 
 use crate::cli::context::Context;
-use common::timing::{Trip, listen};
 use etcd_ha::report::{Detail, Event, Reporter, TripPart};
+use ssh::timing::{Trip, listen};
 
 /// Reports every round trip from now on, if the user asked for it.
 pub(super) fn report_round_trips(context: &Context, reporter: &Reporter) {

@@ -4,11 +4,10 @@ use super::config::own_address;
 use super::sha256;
 use crate::host::{BackupTimer, ENTER, HostLayout, MARK, OPEN_ETCDCTL, RECEIVE, run_own, with_parameters};
 use crate::inventory::{BackupSettings, Host, Inventory, Place};
-use ssh::quote;
+use common::shell::quote;
+use common::storage::{DEFAULT_REGION, Keys, Login, SecretSource};
 use std::collections::BTreeMap;
-use storage::{
-    Credentials, DEFAULT_REGION, Keys, Login, SecretSource, StorageError, load_credentials_for_members, read_secret,
-};
+use storage::{Credentials, StorageError, load_credentials_for_members, read_secret};
 use zeroize::Zeroizing;
 
 /// The job's script, without its parameters.

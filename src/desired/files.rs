@@ -7,9 +7,9 @@ use super::sha256::sha256;
 use super::unit::unit_on;
 use crate::host::{FileKind, FileState, Generation, HostFacts};
 use crate::inventory::{Host, Inventory};
+use common::release::Archive;
 use etcd::client::Listed;
 use pki::Pki;
-use release::Archive;
 use time::OffsetDateTime;
 
 /// The files that a host should have.

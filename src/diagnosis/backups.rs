@@ -2,7 +2,8 @@
 
 use crate::cluster::Cluster;
 use crate::host::BackupTimer;
-use crate::report::{some_of, whole_seconds};
+use crate::report::some_of;
+use common::text::whole_seconds;
 
 /// How long a backup may take after it is due, in seconds.
 const GRACE: i64 = 30;

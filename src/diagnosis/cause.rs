@@ -12,7 +12,7 @@ use crate::cluster::replacement::Refused;
 use crate::cluster::restore::Unfinished;
 use crate::cluster::{ExpiredCa, Restriction};
 use crate::host::USER;
-use crate::report::human_bytes;
+use common::text::human_bytes;
 use etcd::client::CallError;
 use etcd::identity::ClusterId;
 use etcd::signature::Signature;

@@ -139,7 +139,7 @@ impl Command {
             Self::Restore(source, without) => {
                 let (name, arguments) = match source {
                     Source::Latest => ("restore", "latest --again".to_owned()),
-                    Source::Backup(name) => ("restore", ssh::quote(name)),
+                    Source::Backup(name) => ("restore", common::shell::quote(name)),
                     Source::Interrupted => ("restore", "--continue".to_owned()),
                     Source::Before => ("restore", "--undo".to_owned()),
                     Source::Survivor(from) => ("recover", list("--from", from.as_slice())),

@@ -6,7 +6,7 @@ use super::observation::{Observation, Quorum};
 use super::remedy::Remedy;
 use crate::cluster::health::Verdict;
 use crate::diagnosis::slow::{self, Evidence, Timeline};
-use crate::report::{self, Style, one_line, wrap};
+use common::text::{Style, one_line, wrap};
 use serde_json::json;
 
 /// Below a time line, only so many notices have more than their headlines, so that all fits on a screen.
@@ -165,7 +165,7 @@ impl Explanation {
         if let Some(past) = &self.past {
             cluster["timeline"] = Timeline::of(past).json();
         }
-        self.values().chain([cluster]).map(|line| report::json(&line)).collect()
+        self.values().chain([cluster]).map(|line| common::text::json(&line)).collect()
     }
 
     fn steps(&self, finding: &Finding) -> Vec<Step> {
@@ -195,7 +195,7 @@ impl Explanation {
         for step in self.steps(finding) {
             match step {
                 Step::Command(line) | Step::Template(line) => {
-                    lines.push(format!("{lead}{}", style.bold(report::visible(&line))))
+                    lines.push(format!("{lead}{}", style.bold(common::text::visible(&line))))
                 }
                 Step::Text(text) => lines.extend(indented(lead, &one_line(&text), columns)),
             }

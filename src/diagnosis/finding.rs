@@ -147,7 +147,7 @@ impl Finding {
         }
         // The user needs both sides of a dispute to choose.
         let shown = if self.cause == Cause::OwnWrites { usize::MAX } else { 1 };
-        lines.extend(self.evidence.iter().take(shown).map(|text| crate::report::one_line(text)));
+        lines.extend(self.evidence.iter().take(shown).map(|text| common::text::one_line(text)));
         lines.extend(self.remedies.iter().map(|remedy| remedy.line(file)));
         lines
     }

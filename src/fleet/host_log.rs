@@ -6,8 +6,8 @@
 use crate::host::{ENTER, ORIGIN, RunName, VISIBLE, with_parameters};
 use crate::report::{cluster_folder, cut, one_line};
 use common::error::{ExitStatus, NewerFormat, StoredFormat};
+use common::shell;
 use serde::{Deserialize, Serialize};
-use ssh::quote;
 use std::path::Path;
 use time::{OffsetDateTime, UtcOffset};
 

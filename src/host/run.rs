@@ -9,7 +9,7 @@ use super::sudo_log::{REFUSED_LINE, REFUSED_STATUS};
 use crate::inventory::Become;
 use bytes::Bytes;
 use common::boxed;
-use common::timing::round_trip;
+use ssh::timing::round_trip;
 use ssh::{ErrorKind, Input, Limits, Manner, Output, Status};
 use std::path::Path;
 use std::sync::Arc;

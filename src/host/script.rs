@@ -2,7 +2,7 @@
 
 use super::layout::{GENERATION, HostLayout, LAYOUT1_MARK};
 use crate::inventory::Host;
-use ssh::quote;
+use common::shell::quote;
 use std::fmt::Display;
 use std::sync::LazyLock;
 
@@ -244,7 +244,7 @@ mod tests {
         let run = "if [ $(id -u) = 0 ]; then setpriv --reuid 65534 sh; else sh; fi";
         for (path, status) in [("", 0), ("absent", 0), ("absent/a/b", 0), ("closed/a", 1), ("closed/a/b", 1)] {
             let path = folder.path().join(path).display().to_string();
-            let script = format!("{VISIBLE}require_visible {}\n", ssh::quote(&path));
+            let script = format!("{VISIBLE}require_visible {}\n", common::shell::quote(&path));
             let ran = common::testing::sh(run, script.as_bytes(), None);
             assert_eq!((ran.status, ran.stderr.contains("may not enter")), (status, status == 1), "{path}");
         }

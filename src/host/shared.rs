@@ -1,7 +1,7 @@
 //! The parts that many scripts share. A shell gets each of them once, and keeps it in a variable.
 
 use super::script::{ENTER, MEMBER_FUNCTIONS, OBSERVATION};
-use ssh::quote;
+use common::shell::quote;
 
 /// A part that contains another comes before it.
 fn parts() -> [&'static str; 3] {

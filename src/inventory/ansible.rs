@@ -95,7 +95,7 @@ pub(super) fn mistaken(path: &Path, text: &str) -> Option<Finding> {
         _ if has_sign => ini::parse(text).ok()?,
         _ => return None,
     };
-    let file = ssh::quote(&path.display().to_string());
+    let file = common::shell::quote(&path.display().to_string());
     let help = format!("`etcd-ha init --from-ansible {file}` writes one for etcd-ha with its hosts");
     (!groups.hosts_of(groups::ALL).is_empty()).then(|| Finding::new("it is an inventory of Ansible").help(help))
 }

@@ -1,10 +1,10 @@
 //! What the inventory says about backups.
 
 use super::rules;
+use common::storage::{BucketSettings, Login, SecretSource};
 use common::words::{Finding, quoted};
 use std::fmt;
 use std::path::PathBuf;
-use storage::{BucketSettings, Login, SecretSource};
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct BackupSettings {
@@ -63,7 +63,7 @@ pub enum Place {
         folder: String,
     },
     Ssh {
-        target: Box<ssh::Target>,
+        target: Box<common::ssh_target::Target>,
         folder: String,
     },
     S3(BucketSettings),
@@ -82,18 +82,22 @@ impl Place {
         let (scheme, rest) = text.split_once("://").unwrap_or_default();
         let rest = rest.trim_end_matches('/');
         let (first, folder) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-        match (scheme, ssh::JumpHost::parse(first)) {
+        match (scheme, common::ssh_target::JumpHost::parse(first)) {
             ("s3", _) if !first.is_empty() => {
                 rules::name("bucket", first)?;
                 rules::remote_path(&format!("/{rest}"))?;
                 let prefix = folder.strip_prefix('/').map(|folder| format!("{folder}/")).unwrap_or_default();
                 Ok(Self::S3(BucketSettings { name: first.to_owned(), prefix, ..BucketSettings::default() }))
             }
-            ("ssh", Some(ssh::JumpHost { user, host, port })) if !folder.is_empty() => {
+            ("ssh", Some(common::ssh_target::JumpHost { user, host, port })) if !folder.is_empty() => {
                 rules::address(&host)?;
                 user.as_deref().map_or(Ok(()), rules::user)?;
                 rules::remote_path(folder)?;
-                let target = Box::new(ssh::Target { user, port, ..ssh::Target::new(&host, &host) });
+                let target = Box::new(common::ssh_target::Target {
+                    user,
+                    port,
+                    ..common::ssh_target::Target::new(&host, &host)
+                });
                 Ok(Self::Ssh { target, folder: folder.to_owned() })
             }
             _ => Err(Finding::new(format!("{} is no place for backups", quoted(text)))
@@ -115,6 +119,13 @@ impl fmt::Display for Place {
             Self::S3(bucket) => f.write_str(format!("s3://{}/{}", bucket.name, bucket.prefix).trim_end_matches('/')),
         }
     }
+}
+
+/// Whether the text is a public key, `age1…`.
+#[must_use]
+#[expect(deprecated, reason = "the `age` of most distributions has no post-quantum keys yet")]
+pub fn is_recipient(text: &str) -> bool {
+    text.parse::<age::x25519::Recipient>().is_ok()
 }
 
 #[cfg(test)]

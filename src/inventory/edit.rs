@@ -1,7 +1,7 @@
 //! Edits single values in an inventory's text. Comments and layout stay the same.
 
 use crate::yaml::{At, Entry, Node, parse};
-use release::Arch;
+use common::release::Arch;
 use semver::Version;
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -18,15 +18,15 @@ pub struct Inventory {
     pub version: semver::Version,
     pub source: Source,
     /// The source of the binaries.
-    pub release: release::Source,
+    pub release: common::release::Source,
     /// SHA-256 digests of release archives by version, in lower-case hex.
-    pub digests: BTreeMap<semver::Version, BTreeMap<release::Arch, String>>,
+    pub digests: BTreeMap<semver::Version, BTreeMap<common::release::Arch, String>>,
     pub pki: pki::Settings,
     pub firewall: Firewall,
     pub client_networks: Option<ClientNetworks>,
     pub backup: BackupSettings,
     /// The user as which etcd-ha calls the members, and the source of its password.
-    pub auth: Option<(String, storage::SecretSource)>,
+    pub auth: Option<(String, common::storage::SecretSource)>,
     /// The members' hosts, in the order of the file.
     pub hosts: Vec<Host>,
     /// Warnings, one sentence each.
@@ -37,12 +37,12 @@ impl Inventory {
     /// The path as a word for a shell, for commands that users copy.
     #[must_use]
     pub fn shell_path(&self) -> String {
-        ssh::quote(&self.path.display().to_string())
+        common::shell::quote(&self.path.display().to_string())
     }
 
     /// The source of the binaries, with the digests of the desired version.
     #[must_use]
-    pub fn source(&self) -> release::Source {
+    pub fn source(&self) -> common::release::Source {
         match self.digests.get(&self.version) {
             Some(digests) => self.release.clone().pinned(digests),
             None => self.release.clone(),
@@ -108,7 +108,7 @@ pub struct Host {
     pub metrics: Option<Metrics>,
     /// etcd's options by flag name, with values as etcd reads them.
     pub settings: BTreeMap<String, String>,
-    pub ssh: ssh::Target,
+    pub ssh: common::ssh_target::Target,
     /// How commands run as root. Default: sudo for users other than root.
     pub r#become: Option<Become>,
     pub paths: Paths,

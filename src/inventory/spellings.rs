@@ -141,7 +141,9 @@ fn setting((name, value): &mut Entry) {
 
 fn release(key: &str, digests: &mut At<Node>) {
     fn digest((key, value): &mut Entry) {
-        change(key, |key| release::Arch::from_uname(key).map_or_else(|| version(key), |arch| arch.as_str().to_owned()));
+        change(key, |key| {
+            common::release::Arch::from_uname(key).map_or_else(|| version(key), |arch| arch.as_str().to_owned())
+        });
         change(value, |digest| digest.trim_start_matches("sha256:").to_owned());
         if let Node::Map(archs) = &mut value.value {
             archs.iter_mut().for_each(digest);

@@ -28,7 +28,7 @@ impl<'de> Deserialize<'de> for Time {
 /// How to treat unknown host keys.
 #[derive(Debug, Clone, Copy, serde::Deserialize, JsonSchema)]
 #[schemars(inline)]
-pub(super) struct HostKeyChecking(#[serde(with = "HostKeyCheckings")] pub(super) ssh::HostKeyChecking);
+pub(super) struct HostKeyChecking(#[serde(with = "HostKeyCheckings")] pub(super) common::ssh_target::HostKeyChecking);
 
 #[derive(serde::Deserialize, JsonSchema)]
 #[serde(remote = "ssh::HostKeyChecking", rename_all = "kebab-case")]

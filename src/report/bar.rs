@@ -1,7 +1,7 @@
 //! A progress bar for work that belongs to no play, such as reading a backup.
 
 use super::terminal::{REFRESH, TRANSFERRING, WAITING};
-use super::text::one_line;
+use common::text::one_line;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::sync::{Mutex, PoisonError};
 

@@ -2,7 +2,7 @@
 
 use super::Symbols;
 use super::event::Waits;
-use super::human::human_span;
+use common::text::human_span;
 use std::fmt::Write as _;
 
 /// One line of bars. Their height grows with the logarithm of the wait, from 10 ms to the longest one, or to a second if all are shorter.

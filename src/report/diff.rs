@@ -1,7 +1,7 @@
 //! Shows how a text file on a host differs from the desired one.
 
 use super::Style;
-use super::text::{one_line, visible};
+use common::text::{one_line, visible};
 use similar::{ChangeTag, TextDiff};
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 
 use super::encoder::Encoder;
 use super::{Event, ReportError, Sink, output};
-use common::error::paints;
+use common::text::json;
 use serde::Serialize;
 use std::fmt::Write as _;
 use std::io::Write;
@@ -47,25 +47,6 @@ fn stamped(at: OffsetDateTime, event: &impl Serialize) -> String {
     json(&line)
 }
 
-/// `value` as one line of JSON with its line end. Escapes characters that a terminal would obey, although JSON allows them
-/// unescaped.
-#[must_use]
-pub fn json(value: &impl Serialize) -> String {
-    // Only maps with unsuitable keys can fail, and there are none.
-    let text = serde_json::to_string(value).unwrap_or_default();
-    let mut line = String::with_capacity(text.len() + 1);
-    for c in text.chars() {
-        if paints(c) {
-            // They occur only within strings, and fit into the 16 bits of an escape.
-            let _ = write!(line, "\\u{:04x}", u32::from(c));
-        } else {
-            line.push(c);
-        }
-    }
-    line.push('\n');
-    line
-}
-
 /// Writes every event as a JSON line. The last one is `run_finished`.
 #[derive(Debug)]
 pub struct JsonLines<W> {
@@ -95,7 +76,7 @@ impl<W: Write + Send> Sink for JsonLines<W> {
 
 #[cfg(test)]
 mod tests {
-    use super::json;
+    use common::text::json;
 
     #[test]
     fn what_would_paint_a_terminal_is_written_otherwise_and_means_the_same() {

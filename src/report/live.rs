@@ -1,8 +1,7 @@
 //! What a run is doing at the moment, for the progress line.
 
-use super::human::{human_bytes, whole_seconds};
-use super::text::one_line;
 use super::{Event, Outcome};
+use common::text::{human_bytes, one_line, whole_seconds};
 use time::OffsetDateTime;
 
 /// The tasks that are running in the current play.

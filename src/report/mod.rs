@@ -8,7 +8,6 @@ mod diff;
 mod encoder;
 mod error;
 mod event;
-mod human;
 mod json;
 mod live;
 mod output;
@@ -17,26 +16,25 @@ mod reporter;
 mod run_log;
 mod screen;
 mod story;
-mod style;
 mod terminal;
-mod text;
 mod throttle;
 mod yaml;
 
 pub use activity::Activity;
 pub use bar::Bar;
+pub use common::text::{
+    Style, Symbols, Taming, count, cut, host_names, human_bytes, human_seconds, human_span, json, one_line, pad, table,
+    visible, whole_seconds, width, without_host, wrap,
+};
 pub use diff::diff;
 pub use error::ReportError;
 pub use event::{Event, Outcome, TripPart, Waits};
-pub use human::{count, host_names, human_bytes, human_seconds, human_span, whole_seconds};
-pub use json::{JsonLines, json, json_line};
+pub use json::{JsonLines, json_line};
 pub use output::Output;
 pub use plain::Plain;
 pub use reporter::{Hold, Reporter, Sink};
 pub use run_log::{RunLog, cluster_folder, run_log_path, state_folder};
 pub use screen::Surroundings;
-pub use story::{Detail, Story, some_of, without_host};
-pub use style::{Style, Symbols};
+pub use story::{Detail, Story, some_of};
 pub use terminal::Terminal;
-pub use text::{Taming, cut, one_line, pad, table, visible, width, wrap};
 pub use yaml::yaml;

@@ -1,10 +1,9 @@
 //! Tells a run in lines: what changed, what failed, and the result. A terminal, a log and a pipe get the same lines.
 
 use super::chart::bars;
-use super::human::{count, human_seconds, human_span};
-use super::text::{one_line, pad, visible, wrap};
 use super::{Event, Outcome, Style, Symbols, TripPart};
 use common::error::ExitStatus;
+use common::text::{count, human_seconds, human_span, one_line, pad, visible, without_host, wrap};
 use indicatif::ProgressStyle;
 use std::path::PathBuf;
 use time::OffsetDateTime;
@@ -278,15 +277,6 @@ fn add(failures: &mut Vec<Failure>, new: Failure) {
         Some(same) => same.hosts.extend(new.hosts),
         None => failures.push(new),
     }
-}
-
-/// Removes the host's name from the beginning of an error, which is printed after the names of its hosts.
-#[must_use]
-pub fn without_host(host: &str, error: &str) -> String {
-    let error = visible(error);
-    let names = [format!("host `{host}`: "), format!("`{host}`: "), format!("{host}: ")];
-    let rest = names.iter().find_map(|name| error.strip_prefix(name.as_str()));
-    rest.unwrap_or(&error).to_owned()
 }
 
 /// The names, or the number of hosts if there are many.

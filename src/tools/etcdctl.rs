@@ -8,11 +8,12 @@ use crate::host::{Generation, HostFacts, OPEN_ETCDCTL, Stream, UNTRUSTED, Undo, 
 use crate::inventory::{ClientSchemes, Host};
 use crate::report::one_line;
 use common::error::{Error, ExitStatus, Explain};
+use common::shell;
 use etcd::client::Access;
 use etcd::etcdctl::{Setup, has_user, may_print_secrets, variables};
 use futures::future::join_all;
 use futures::stream::{FuturesOrdered, StreamExt as _};
-use ssh::{Said, quote};
+use ssh::Said;
 use std::fmt::Write as _;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};

@@ -4,7 +4,8 @@ use super::hosts::Hosts;
 use crate::fleet::TaskError;
 use crate::inventory::Host;
 use common::error::{self, Error};
-use ssh::{Said, quote};
+use common::shell;
+use ssh::Said;
 
 /// A shell script that replaces itself with the command.
 fn script(command: &[String]) -> String {

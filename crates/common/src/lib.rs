@@ -3,8 +3,12 @@
 pub mod error;
 pub mod files;
 pub mod no_proxy;
+pub mod release;
+pub mod shell;
+pub mod ssh_target;
+pub mod storage;
 pub mod testing;
-pub mod timing;
+pub mod text;
 pub mod units;
 pub mod words;
 

@@ -1,6 +1,7 @@
 //! The release to obtain, and reports of the progress.
 
-use crate::{Arch, archive};
+use crate::Arch;
+use common::release::archive;
 use semver::Version;
 use std::path::{Path, PathBuf};
 

@@ -4,8 +4,6 @@
 //! an official release. Hosts receive it unchanged. The cache also stores the result of the check, so a later run
 //! neither uses the network nor reads the archive again.
 
-mod arch;
-mod archive;
 mod cache;
 mod check;
 mod digest;
@@ -20,13 +18,12 @@ mod published;
 mod remote;
 mod source;
 
-pub use arch::Arch;
-pub use archive::{Archive, Binary};
 pub use cache::default_cache_dir;
+pub use common::release::{Arch, Archive, Binary, OFFICIAL, Source};
 pub use error::{DigestOrigin, Fault, ReleaseError};
 pub use http::Network;
 pub use job::{OnProgress, Progress};
 pub use obtain::{obtain, obtain_offline};
 pub use published::{OFFICIAL_LIST, published};
-pub use source::{OFFICIAL, Source, key_fixing_version, parse_source};
+pub use source::{key_fixing_version, parse_source};
 pub use ureq::Proxy;

@@ -3,8 +3,9 @@
 use crate::cache::Cache;
 use crate::http::Network;
 use crate::job::{Job, OnProgress};
-use crate::source::{Location, Source};
+use crate::source::Location;
 use crate::{Arch, Archive, ReleaseError, digest, local, pack, remote};
+use common::release::Source;
 use semver::Version;
 use std::path::Path;
 

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use common::timing::part;
+use crate::timing::part;
 use russh::{AlgorithmKind, Preferred, SshId, client};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;

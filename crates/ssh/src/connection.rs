@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use common::timing::part;
+use crate::timing::part;
 use russh::client::{Handle, Msg};
 use russh::{Channel, ChannelOpenFailure, Pty};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};

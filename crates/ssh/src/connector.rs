@@ -5,7 +5,7 @@ use std::fmt;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use common::timing::round_trip;
+use crate::timing::round_trip;
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::Instant;
 

@@ -4,7 +4,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use super::text::host_port;
+use common::ssh_target::host_port;
 
 /// The host at the other end of a connection, as errors name it.
 #[derive(Debug, Clone, PartialEq, Eq)]

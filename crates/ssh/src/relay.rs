@@ -4,9 +4,9 @@ use common::boxed;
 use tokio::io::AsyncReadExt as _;
 use tokio::time::timeout;
 
-use super::quote::quote;
-use super::text::host_port;
 use crate::{ErrorKind, Session, SshError, Tunnel};
+use common::shell::quote;
+use common::ssh_target::host_port;
 
 /// Printed once the connection stands. A login profile may print something before it.
 const CONNECTED: &str = "etcd-ha: connected";

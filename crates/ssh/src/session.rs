@@ -1,21 +1,20 @@
 //! An authenticated connection to a host.
 
 use common::boxed;
-use std::fmt;
-use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
+use std::{fmt, io};
 
-use common::timing::part;
+use crate::timing::part;
 use russh::{Channel, ChannelOpenFailure, Disconnect, client::Msg};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::timeout;
 
 use super::connection::{Connection, NO_ANSWER, RAW, TERM, reason};
-use super::text::host_port;
 use crate::{Bandwidth, ErrorKind, Peer, SshError};
+use common::ssh_target::host_port;
 
 /// The time limit for closing a connection.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);

@@ -2,32 +2,10 @@
 
 use crate::error::StorageError;
 use crate::profiles::{self, DEFAULT, Profile, Variables, variable};
-use crate::secret::{SecretSource, read_secret};
+use crate::secret::read_secret;
+use common::storage::{Keys, SecretSource};
 use std::collections::BTreeMap;
 use zeroize::Zeroizing;
-
-/// How a machine logs in.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Login {
-    Keys(Keys),
-    /// With the role of the EC2 instance, from its metadata service.
-    InstanceRole,
-}
-
-impl Default for Login {
-    fn default() -> Self {
-        Self::Keys(Keys::default())
-    }
-}
-
-/// Where keys come from.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Keys {
-    /// `NAME=value` lines with the names of AWS's variables, or the JSON of AWS's `credential_process`. `None` is the environment,
-    /// and then AWS's files.
-    pub source: Option<SecretSource>,
-    pub profile: Option<String>,
-}
 
 /// Credentials for S3: printable ASCII without quotes and backslashes.
 pub struct Credentials {

@@ -3,19 +3,14 @@
 #![expect(deprecated, reason = "the `age` of most distributions has no post-quantum keys yet")]
 
 use crate::error::StorageError;
-use crate::secret::{SecretSource, read_secret};
+use crate::secret::read_secret;
 use age::x25519::{Identity, Recipient};
 use age::{DecryptError, Decryptor, Encryptor, IdentityFile};
+use common::storage::SecretSource;
 use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, BufReader};
 use std::path::Path;
-
-/// Whether the text is a public key, `age1…`.
-#[must_use]
-pub fn is_recipient(text: &str) -> bool {
-    text.parse::<Recipient>().is_ok()
-}
 
 /// Checks that the identity can decrypt what is encrypted for the recipients.
 ///

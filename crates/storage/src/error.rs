@@ -1,7 +1,7 @@
 //! Errors. None of them contains a secret or a signed URL.
 
-use crate::settings::InvalidEndpoint;
 use common::error::{ExitStatus, Explain};
+use common::storage::InvalidEndpoint;
 use std::io;
 
 #[derive(Debug, thiserror::Error)]

@@ -10,8 +10,8 @@ mod secret;
 mod settings;
 mod transport;
 
-pub use credentials::{Credentials, Keys, Login, load_credentials_for_members};
+pub use common::storage::{BucketSettings, DEFAULT_REGION, Keys, Login, PART_SIZES, SecretSource};
+pub use credentials::{Credentials, load_credentials_for_members};
 pub use error::StorageError;
 pub use s3::Bucket;
-pub use secret::{SecretSource, read_secret};
-pub use settings::{BucketSettings, DEFAULT_REGION, PART_SIZES};
+pub use secret::read_secret;

@@ -1,6 +1,7 @@
 //! The profiles in AWS's files `credentials` and `config`, and in other files with `NAME=value` lines.
 
-use crate::secret::{SecretSource, read_secret};
+use crate::secret::read_secret;
+use common::storage::SecretSource;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use zeroize::Zeroizing;

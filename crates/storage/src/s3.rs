@@ -1,10 +1,11 @@
 //! A folder in an S3 bucket.
 
-use crate::credentials::{Credentials, Login, load_credentials};
+use crate::credentials::{Credentials, load_credentials};
 use crate::error::StorageError;
 use crate::profiles::variable;
-use crate::settings::{BucketSettings, DEFAULT_REGION, first_region};
+use crate::settings::first_region;
 use crate::transport::{AT_ONCE, Transport, cause};
+use common::storage::{BucketSettings, DEFAULT_REGION, Login};
 use futures::{StreamExt as _, TryStreamExt as _};
 use object_store::aws::{AmazonS3, AmazonS3Builder};
 use object_store::list::{PaginatedListOptions, PaginatedListStore as _};

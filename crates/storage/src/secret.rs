@@ -1,28 +1,10 @@
 //! Secrets from a file or a command.
 
 use crate::error::StorageError;
-use std::path::PathBuf;
+use common::storage::SecretSource;
+use std::io;
 use std::process::{Command, Stdio};
-use std::{fmt, io};
 use zeroize::Zeroizing;
-
-/// Where a secret comes from.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum SecretSource {
-    File(PathBuf),
-    /// A shell command that prints it.
-    Command(String),
-}
-
-impl fmt::Display for SecretSource {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::File(path) => write!(f, "`{}`", path.display()),
-            // The command itself may contain a secret.
-            Self::Command(_) => f.write_str("the output of a `command` of the inventory"),
-        }
-    }
-}
 
 /// # Errors
 /// The file cannot be read, or the command fails.

@@ -3,9 +3,10 @@
 use crate::fleet::TaskError;
 use crate::host::{Connection, RECEIVE, Script, Stream, VISIBLE, with_parameters};
 use common::error::ExitStatus;
+use common::shell;
 use common::units::disk_time;
 use etcd::snapshot::ENCRYPTED;
-use ssh::{Progress, Said, quote};
+use ssh::{Progress, Said};
 use std::collections::BTreeMap;
 use std::path::Path;
 use storage::StorageError;

@@ -6,13 +6,13 @@ use crate::cli::flags::common::OutputFormat;
 use crate::cli::flags::target::Target;
 use clap::{Args, ValueEnum};
 use common::error::{Error, ExitStatus};
+use common::shell;
 use etcd_ha::desired::config::endpoints;
 use etcd_ha::fleet::TaskError;
 use etcd_ha::inventory::{Inventory, ca_without_client_certificate};
 use etcd_ha::report::{cluster_folder, state_folder};
 use pki::{self, ClientFiles, ClientName};
 use serde_json::{Map, Value, json};
-use ssh::quote;
 use std::path::PathBuf;
 
 /// The variables that etcdctl reads (`etcdctl --help`).

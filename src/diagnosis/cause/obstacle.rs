@@ -2,7 +2,7 @@
 
 use crate::cluster::gate::FirstStep;
 use crate::cluster::problem::Problem;
-use crate::report::human_bytes;
+use common::text::human_bytes;
 use semver::Version;
 use std::path::PathBuf;
 

@@ -1,7 +1,7 @@
 //! Judges how fast a disk syncs small writes.
 
 use super::finding::{Finding, Source, Verdict};
-use crate::report::count;
+use common::text::count;
 
 /// The p99 of WAL syncs from which a disk is too slow, in seconds (etcd's FAQ).
 const SLOW: f64 = 0.010;

@@ -1,19 +1,18 @@
 //! Judges one host by its facts and measurements.
 
 use super::finding::{Finding, Source, Verdict};
-use super::log_space;
-use super::{disk, file_systems};
+use super::{disk, file_systems, log_space};
 use crate::cluster::space::quota_in_settings;
 use crate::desired::unit::OPEN_FILES;
 use crate::host::facts::System;
 use crate::host::{HostFacts, Resources, Space};
 use crate::inventory::Host;
-use crate::report::human_bytes;
 use crate::tasks::fitness::{
     DATA_SPACE, MAX_SKEW, NOTED_SKEW, OLDEST_SYSTEMD, Objection, RELEASE_SPACE, Subject, Weight,
 };
+use common::release::Arch;
+use common::text::human_bytes;
 use etcd::options::{ADVISED_QUOTA_BYTES, DEFAULT_HEARTBEAT_MS};
-use release::Arch;
 
 /// The minimum memory, in bytes: 2 GB, less what the kernel and the firmware reserve.
 const SMALL_MEMORY: u64 = 1_800_000_000;

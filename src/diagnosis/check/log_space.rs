@@ -3,7 +3,7 @@
 use super::finding::{Finding, Source, Verdict};
 use crate::host::{HostFacts, HostLayout};
 use crate::inventory::Host;
-use crate::report::human_bytes;
+use common::text::human_bytes;
 
 /// The size of a WAL file in bytes, and the default of `max-wals`.
 const FILE: u64 = 64_000_000;

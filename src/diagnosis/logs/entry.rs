@@ -1,7 +1,7 @@
 //! Parsed journal entries.
 
 use crate::host::{BINARIES, Entry};
-use crate::report::visible;
+use common::text::visible;
 use etcd::log::{Level, Line};
 use serde_json::Value;
 use std::fmt::Write as _;

@@ -1,7 +1,7 @@
 //! Renders log entries as text and as JSON.
 
 use super::entry::LogEntry;
-use crate::report::{self, Style, pad, width, wrap};
+use common::text::{Style, pad, width, wrap};
 use etcd::log::Level;
 use serde_json::json;
 use time::format_description::BorrowedFormatItem;
@@ -56,14 +56,14 @@ impl LogFormatter {
         if self.json {
             let mut line = json_head(entry, host);
             line["message"] = json!(message);
-            return report::json(&line).into_bytes();
+            return common::text::json(&line).into_bytes();
         }
         let mut line = Vec::new();
         if self.hosts.len() > 1 {
             line.extend(format!("{} ", self.style.tint(entry.host, pad(host, self.names))).into_bytes());
         }
         match self.terminal {
-            Some(_) => line.extend(report::visible(&message).into_bytes()),
+            Some(_) => line.extend(common::text::visible(&message).into_bytes()),
             None => line.extend(&entry.entry.message),
         }
         line.push(b'\n');
@@ -122,7 +122,7 @@ fn json(entry: &LogEntry, host: &str) -> String {
     let mut line = json_head(entry, host);
     line["message"] = json!(entry.line.message);
     line["fields"] = json!(entry.line.fields);
-    report::json(&line)
+    common::text::json(&line)
 }
 
 fn json_head(entry: &LogEntry, host: &str) -> serde_json::Value {

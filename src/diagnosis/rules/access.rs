@@ -9,8 +9,8 @@ use crate::diagnosis::observation::{Observation, has_no_unit};
 use crate::diagnosis::remedy::Remedy;
 use crate::host::{BECOME_ROOT, HostAccess};
 use crate::inventory::Host;
-use crate::report::without_host;
 use common::error::Explain as _;
+use common::text::without_host;
 use std::collections::BTreeSet;
 
 /// The finding for a host without facts.

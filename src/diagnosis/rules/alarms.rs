@@ -8,7 +8,8 @@ use crate::diagnosis::command::Command;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::observation::Observation;
 use crate::diagnosis::remedy::{Fix, Remedy};
-use crate::report::{human_bytes, some_of};
+use crate::report::some_of;
+use common::text::human_bytes;
 use etcd::client::{CORRUPT, NOSPACE};
 use std::collections::BTreeSet;
 

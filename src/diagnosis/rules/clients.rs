@@ -4,7 +4,6 @@
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::observation::Observation;
-use crate::report;
 use etcd::journal::expired_client;
 use std::collections::BTreeMap;
 

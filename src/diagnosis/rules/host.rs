@@ -9,8 +9,8 @@ use crate::diagnosis::observation::Observation;
 use crate::diagnosis::remedy::{APPLIES_CHANGES, Fix, Remedy, SEE_ATTEMPT};
 use crate::fleet::crash_cause;
 use crate::host::{Generation, HostFacts, Installation, OtherEtcd, Space};
-use crate::report::human_bytes;
 use crate::tasks::{has_rules, keeps_member_out};
+use common::text::human_bytes;
 use etcd::signature::Message;
 
 /// The state of the unit, as evidence.
@@ -46,7 +46,7 @@ pub(super) fn obstacles(observation: &Observation<'_>, node: &HostNode<'_>) -> V
 
 fn data_in_use(observation: &Observation<'_>, node: &HostNode<'_>, other: &OtherEtcd) -> Finding {
     let (holder, stop) = match other.service() {
-        Some(unit) => (format!("`{unit}`"), format!("systemctl stop {}", ssh::quote(unit))),
+        Some(unit) => (format!("`{unit}`"), format!("systemctl stop {}", common::shell::quote(unit))),
         None => (format!("process {}", other.process), format!("kill {}", other.process)),
     };
     Finding::of(node.host, Cause::DataInUse { holder })
@@ -78,7 +78,7 @@ pub(super) fn make_room(observation: &Observation<'_>, node: &HostNode<'_>) -> [
         Remedy::text(format!(
             "free some space there, but keep {data}/member; etcd then starts again by itself. This shows what uses the space:"
         )),
-        observation.exec(node.host, &format!("du -xh --max-depth={depth} {}", ssh::quote(mount))),
+        observation.exec(node.host, &format!("du -xh --max-depth={depth} {}", common::shell::quote(mount))),
     ]
 }
 

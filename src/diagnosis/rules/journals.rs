@@ -11,7 +11,7 @@ use crate::diagnosis::finding::{Finding, Severity};
 use crate::diagnosis::observation::Observation;
 use crate::diagnosis::remedy::{Fix, Remedy};
 use crate::fleet::{last_said, why};
-use crate::report::whole_seconds;
+use common::text::whole_seconds;
 use etcd::journal::exit_reason;
 use etcd::signature::{Message, Specificity};
 

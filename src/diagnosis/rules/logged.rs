@@ -10,7 +10,7 @@ use crate::diagnosis::observation::Observation;
 use crate::diagnosis::remedy::Remedy;
 use crate::fleet::{Why, crash_cause};
 use crate::host::Holder;
-use crate::report::whole_seconds;
+use common::text::whole_seconds;
 use etcd::journal::{KnownLine, exit_reason};
 use etcd::signature::{Message, Signature};
 

@@ -8,7 +8,7 @@ use crate::diagnosis::command::{Command, adopt_again};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::observation::Observation;
 use crate::diagnosis::remedy::Remedy;
-use crate::report::whole_seconds;
+use common::text::whole_seconds;
 use pki::Stage;
 use semver::Version;
 use std::collections::BTreeMap;

@@ -12,7 +12,7 @@ use crate::diagnosis::observation::{Observation, has_no_unit};
 use crate::diagnosis::remedy::{APPLIES_CHANGES, Fix};
 use crate::fleet::crash_cause;
 use crate::host::{HostFacts, Installation, RetiredBy};
-use crate::report::whole_seconds;
+use common::text::whole_seconds;
 use etcd::client::CallError;
 use etcd::signature::known;
 

@@ -5,7 +5,7 @@ use super::evidence::{Evidence, Logged};
 use super::outages::PROBE_INTERVAL;
 use super::span::{Span, chains};
 use super::suspects::Suspect;
-use crate::report::human_seconds;
+use common::text::human_seconds;
 use etcd::symptom::Symptom;
 use std::collections::BTreeSet;
 

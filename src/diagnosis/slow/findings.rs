@@ -8,7 +8,7 @@ use super::incidents::{GAP, Incident, incidents};
 use super::span::chains;
 use super::timeline::rfc3339;
 use crate::diagnosis::finding::{Finding, Subject};
-use crate::report::{count, human_bytes, human_seconds, human_span};
+use common::text::{count, human_bytes, human_seconds, human_span};
 use etcd::symptom::Symptom;
 use std::collections::{BTreeMap, BTreeSet};
 

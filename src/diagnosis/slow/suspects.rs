@@ -7,7 +7,7 @@ use super::evidence::{Evidence, Logged};
 use super::outages::{Outage, PEER_TIMEOUT, PROBE_INTERVAL, complaints};
 use super::span::{Span, chains};
 use super::strains::past;
-use crate::report::human_seconds;
+use common::text::human_seconds;
 use etcd::symptom::{Symptom, Work};
 use std::collections::BTreeSet;
 

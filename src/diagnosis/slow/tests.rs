@@ -6,7 +6,7 @@ use super::evidence::{HostEvidence, Run};
 use super::span::Span;
 use super::*;
 use crate::diagnosis::finding::{Finding, Severity};
-use crate::report::{Style, width};
+use common::text::{Style, width};
 use etcd::symptom::Symptom::*;
 use etcd::symptom::{Event, Symptom, Work};
 use std::fs;

@@ -7,7 +7,7 @@ use super::membership::absences;
 use super::outages::outages;
 use super::span::{Span, chains};
 use super::suspects::suspects;
-use crate::report::{Style, count, one_line, pad, width, wrap};
+use common::text::{Style, count, one_line, pad, width, wrap};
 use etcd::symptom::Symptom;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;

@@ -10,7 +10,7 @@ use crate::diagnosis::finding::{Finding, Severity};
 use crate::diagnosis::observation::Observation;
 use crate::host::HostFacts;
 use crate::inventory::Host;
-use crate::report::one_line;
+use common::text::one_line;
 use etcd::client::Report;
 use etcd::identity::MemberId;
 use etcd::options::DEFAULT_QUOTA_BYTES;

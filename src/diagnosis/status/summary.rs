@@ -8,7 +8,7 @@ use crate::diagnosis::cause::Cause;
 use crate::diagnosis::finding::{Finding, Severity, Subject};
 use crate::diagnosis::observation::{Observation, Quorum};
 use crate::diagnosis::remedy::Remedy;
-use crate::report::{one_line, whole_seconds};
+use common::text::{one_line, whole_seconds};
 use time::OffsetDateTime;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -182,7 +182,7 @@ impl ClusterStatus {
         }
         let hosts = self.members.iter().filter(|member| member.state != MemberState::NotInInventory).count();
         if hosts != *voters {
-            head += &format!("; the inventory has {}", crate::report::count(hosts, "host"));
+            head += &format!("; the inventory has {}", common::text::count(hosts, "host"));
         }
         head.extend(self.alarm.iter().map(|alarm| format!("; WRITES ARE REFUSED ({alarm})")));
         head

@@ -3,7 +3,7 @@
 use crate::cluster::health::{HealthIssue, Verdict};
 use crate::diagnosis::certificates::EXPIRES_SOON;
 use crate::diagnosis::{BackupStatus, ClusterStatus, MemberState, MemberStatus};
-use crate::report::{Style, human_seconds, table, visible, without_host, wrap};
+use common::text::{Style, human_seconds, table, visible, without_host, wrap};
 use etcd::client::Status;
 use time::OffsetDateTime;
 
@@ -229,7 +229,7 @@ mod tests {
     use super::*;
     use crate::diagnosis::Drift;
     use crate::diagnosis::observation::Quorum;
-    use crate::report::width;
+    use common::text::width;
     use etcd::client::Report;
     use etcd::identity::{ClusterId, MemberId};
     use time::macros::datetime;

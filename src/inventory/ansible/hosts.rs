@@ -100,7 +100,8 @@ fn local_path(path: &str) -> String {
 /// A host as a jump host.
 pub(super) fn as_jump(host: &NewHost) -> String {
     let (user, port) = (host.ssh.get("user").cloned(), host.ssh.get("port").and_then(|port| port.parse().ok()));
-    ssh::JumpHost { user, host: host.ssh.get("address").unwrap_or(&host.address).clone(), port }.to_string()
+    common::ssh_target::JumpHost { user, host: host.ssh.get("address").unwrap_or(&host.address).clone(), port }
+        .to_string()
 }
 
 const HOST_KEYS: &str = "host keys are checked, although Ansible does not: `etcd-ha ssh trust` adds them";

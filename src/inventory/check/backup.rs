@@ -2,14 +2,13 @@
 
 use super::checker::Checker;
 use super::host::Defaults;
-use crate::inventory::backup::{BackupSettings, BackupTarget, Place, Retention};
+use crate::inventory::backup::{BackupSettings, BackupTarget, Place, Retention, is_recipient};
 use crate::inventory::model::Host;
 use crate::inventory::{rules, schema};
 use crate::yaml::{At, Field, Problem};
+use common::storage::{DEFAULT_REGION, Keys, Login, PART_SIZES, SecretSource};
 use std::ops::Range;
 use std::path::Path;
-use storage::encryption::is_recipient;
-use storage::{DEFAULT_REGION, Keys, Login, PART_SIZES, SecretSource};
 
 impl Checker<'_> {
     pub(super) fn backup(&mut self, written: schema::Backup, defaults: &Defaults, hosts: &[Host]) -> BackupSettings {
@@ -96,7 +95,11 @@ impl Checker<'_> {
             Place::Ssh { target, .. } => {
                 let ssh =
                     self.ssh(&written.ssh.value().unwrap_or_default(), &defaults.ssh, &target.name, &target.address);
-                **target = ssh::Target { user: target.user.take().or(ssh.user), port: target.port.or(ssh.port), ..ssh };
+                **target = common::ssh_target::Target {
+                    user: target.user.take().or(ssh.user),
+                    port: target.port.or(ssh.port),
+                    ..ssh
+                };
                 let text = written.public_key.value().unwrap_or_default();
                 if let [kind, key, ..] = text.split_whitespace().collect::<Vec<_>>()[..]
                     && key.starts_with("AAAA")

@@ -5,8 +5,8 @@ use crate::inventory::model::Adopted;
 use crate::inventory::tls::{CertificateFiles, Tls};
 use crate::inventory::{rules, schema};
 use crate::yaml::{At, Field, Texts};
+use common::storage::SecretSource;
 use common::words::quoted;
-use storage::SecretSource;
 
 impl Checker<'_> {
     pub(super) fn adopted(&mut self, written: Field<schema::Adopted>) -> Option<Adopted> {

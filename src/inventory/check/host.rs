@@ -199,7 +199,13 @@ impl Checker<'_> {
         resolved.settings
     }
 
-    pub(super) fn ssh(&mut self, own: &schema::Ssh, defaults: &schema::Ssh, name: &str, address: &str) -> ssh::Target {
+    pub(super) fn ssh(
+        &mut self,
+        own: &schema::Ssh,
+        defaults: &schema::Ssh,
+        name: &str,
+        address: &str,
+    ) -> common::ssh_target::Target {
         let user = own.user.or(&defaults.user);
         if let Some(user) = user {
             self.check(user, rules::user);
@@ -216,7 +222,7 @@ impl Checker<'_> {
         for fingerprint in &host_key {
             self.check(fingerprint, rules::fingerprint);
         }
-        ssh::Target {
+        common::ssh_target::Target {
             name: name.to_owned(),
             address: address.to_owned(),
             ssh_address: own.address.clone().value(),
@@ -228,9 +234,9 @@ impl Checker<'_> {
             host_key_checking: own.host_key_checking.or(&defaults.host_key_checking).map(|at| at.value.0),
             jump: own.jump.or(&defaults.jump).map(|at| self.jump_hosts(&at.value)),
             config: match own.config.or(&defaults.config) {
-                None => ssh::ConfigFile::Usual,
-                Some(at) if at.value == "none" => ssh::ConfigFile::None,
-                Some(at) => ssh::ConfigFile::File(self.local_path(at)),
+                None => common::ssh_target::ConfigFile::Usual,
+                Some(at) if at.value == "none" => common::ssh_target::ConfigFile::None,
+                Some(at) => common::ssh_target::ConfigFile::File(self.local_path(at)),
             },
             connect_timeout: connect_timeout.map(|at| at.value.0),
             tcp_timeout: None,
@@ -238,10 +244,10 @@ impl Checker<'_> {
         }
     }
 
-    fn jump_hosts(&mut self, Texts(texts): &Texts) -> Vec<ssh::JumpHost> {
+    fn jump_hosts(&mut self, Texts(texts): &Texts) -> Vec<common::ssh_target::JumpHost> {
         let mut jumps = Vec::new();
         for text in texts {
-            match ssh::JumpHost::parse_list(&text.value) {
+            match common::ssh_target::JumpHost::parse_list(&text.value) {
                 // `none` is an empty list.
                 Some(list) if !list.is_empty() || texts.len() == 1 => jumps.extend(list),
                 _ => self.refuse(

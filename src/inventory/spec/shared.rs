@@ -159,7 +159,7 @@ impl SharedSpec {
             rules::is_schedule(&job.schedule)
                 && job.keep > 0
                 && folders.all(|folder| rules::remote_path(folder).is_ok())
-                && job.recipients.iter().all(|key| storage::encryption::is_recipient(key))
+                && job.recipients.iter().all(|key| crate::inventory::backup::is_recipient(key))
         };
         self.client_networks.iter().all(is_network) && self.backup.job.as_ref().is_none_or(is_valid_job)
     }

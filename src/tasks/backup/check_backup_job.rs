@@ -6,8 +6,8 @@ use crate::host::install_hint;
 use crate::inventory::{BackupSettings, Place};
 use crate::tasks::{Decision, HostTask};
 use common::error::ExitStatus;
+use common::shell;
 use serde::Deserialize;
-use ssh::quote;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]

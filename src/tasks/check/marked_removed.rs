@@ -6,7 +6,7 @@
 use super::fitness::{Objection, Subject, behind};
 use crate::cluster::HostNode;
 use crate::host::OLD_DATA;
-use ssh::quote;
+use common::shell::quote;
 use std::fmt::Write as _;
 
 /// Members with this minor version turn away those that are marked.

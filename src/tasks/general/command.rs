@@ -6,8 +6,8 @@ use crate::cluster::HostNode;
 use crate::fleet::TaskError;
 use crate::host::{Script, apart};
 use crate::tasks::{Decision, HostTask, Mode, TaskContext};
+use common::shell;
 use serde::Deserialize;
-use ssh::quote;
 use std::process::Stdio;
 
 /// Run a command.

@@ -7,7 +7,7 @@ use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use crate::host::UNIT;
 use crate::tasks::Mode;
-use ssh::quote;
+use common::shell;
 
 /// The exit status of a probe that found etcd's unit.
 const FOUND: i64 = 97;

@@ -6,8 +6,8 @@ use crate::cluster::HostNode;
 use crate::fleet::TaskError;
 use crate::host::Script;
 use crate::tasks::{Decision, HostTask, Mode, TaskContext};
+use common::shell;
 use serde::Deserialize;
-use ssh::quote;
 
 /// Bring a systemd unit into a state.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

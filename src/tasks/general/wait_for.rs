@@ -6,8 +6,8 @@ use crate::fleet::TaskError;
 use crate::host::LISTENS;
 use crate::tasks::{Decision, HostTask, ObservedIn, Waiting};
 use common::error::ExitStatus;
+use common::shell;
 use serde::Deserialize;
-use ssh::quote;
 
 /// Wait for a port or a path.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

@@ -8,9 +8,9 @@ use crate::fleet::TaskError;
 use crate::host::{Script, Stage};
 use crate::report::{count, human_bytes};
 use crate::tasks::{Decision, HostTask, TaskContext};
+use common::shell;
 use common::units::disk_time;
 use serde::Deserialize;
-use ssh::quote;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]

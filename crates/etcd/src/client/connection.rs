@@ -2,12 +2,12 @@
 
 use super::error::{CallError, call_error, transport_error};
 use common::boxed;
-use common::timing::round_trip;
 use etcd_client::{Client, ConnectOptions};
 use futures::TryFutureExt as _;
 use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
 use ssh::Session;
+use ssh::timing::round_trip;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;

@@ -3,8 +3,8 @@
 use super::connection::{MemberClient, within};
 use super::error::{CallError, call_error};
 use common::boxed;
-use common::timing::round_trip;
 use etcd_client::SnapshotStreaming;
+use ssh::timing::round_trip;
 use std::time::Duration;
 
 const CALL: &str = "snapshot";

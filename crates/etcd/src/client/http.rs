@@ -2,8 +2,8 @@
 
 use super::connection::{MemberClient, Opener, within};
 use super::error::{CallError, printable, transport_error};
-use common::timing::round_trip;
 use http_body_util::{BodyExt as _, Limited};
+use ssh::timing::round_trip;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Uri};

@@ -5,8 +5,8 @@ use crate::cluster::testing::{State, cluster};
 use crate::diagnosis::explain::Explanation;
 use crate::diagnosis::{Details, Observation, diagnose};
 use crate::host::{CloseUp, HostAccess, HostFacts, HostFailure, JournalLine};
-use crate::report::Style;
 use crate::tasks::tests::scene::Scene;
+use common::text::Style;
 use std::rc::Rc;
 use std::sync::Arc;
 

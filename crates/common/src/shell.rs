@@ -23,8 +23,8 @@ mod tests {
 
     use proptest::prelude::*;
 
-    use super::quote;
-    use common::testing::shells;
+    use crate::shell::quote::quote;
+    use crate::testing::shells;
 
     fn parsed_by_shells(words: &[String]) -> Vec<(&'static str, Vec<u8>)> {
         let quoted: Vec<String> = words.iter().map(|word| quote(word)).collect();

@@ -1,5 +1,6 @@
 //! Quantities as people read them.
 
+use crate::text::visible;
 use indicatif::HumanBytes;
 
 /// Bytes in binary units: `512 B`, `19.80 MiB`.
@@ -61,6 +62,15 @@ pub fn host_names(hosts: &[&str], all: usize) -> String {
         _ if hosts.len() > 1 && hosts.len() == all => "all hosts".to_owned(),
         _ => hosts.join(", "),
     }
+}
+
+/// Removes the host's name from the beginning of an error, which is printed after the names of its hosts.
+#[must_use]
+pub fn without_host(host: &str, error: &str) -> String {
+    let error = visible(error);
+    let names = [format!("host `{host}`: "), format!("`{host}`: "), format!("{host}: ")];
+    let rest = names.iter().find_map(|name| error.strip_prefix(name.as_str()));
+    rest.unwrap_or(&error).to_owned()
 }
 
 #[cfg(test)]

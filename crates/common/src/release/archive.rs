@@ -1,6 +1,6 @@
 //! Checked release archives.
 
-use crate::Arch;
+use crate::release::Arch;
 use semver::Version;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
@@ -50,10 +50,10 @@ pub struct Binary {
     pub size: u64,
 }
 
-pub(crate) fn top_folder(version: &Version, arch: Arch) -> String {
+pub fn top_folder(version: &Version, arch: Arch) -> String {
     format!("etcd-v{version}-linux-{arch}")
 }
 
-pub(crate) fn file_name(version: &Version, arch: Arch) -> String {
+pub fn file_name(version: &Version, arch: Arch) -> String {
     format!("{}.tar.gz", top_folder(version, arch))
 }

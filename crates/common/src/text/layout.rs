@@ -1,6 +1,6 @@
 //! Measures, wraps and cleans text for a terminal.
 
-use common::error::paints;
+use crate::error::paints;
 use console::{measure_text_width, strip_ansi_codes};
 use std::borrow::Cow;
 

@@ -4,8 +4,6 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::text::host_port;
-
 /// How the inventory says to reach a host. ssh_config and defaults provide the missing settings.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Target {
@@ -136,6 +134,11 @@ impl fmt::Display for JumpHost {
             None => f.write_str(&self.host),
         }
     }
+}
+
+/// `host:port`, with brackets around an IPv6 address.
+pub fn host_port(host: &str, port: u16) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 #[cfg(test)]
