@@ -4,10 +4,11 @@
 //! Each run writes the same keys and owners with other values. With `bare`, the objects have only their metadata.
 
 use data_encoding::{BASE64, HEXLOWER};
-use etcd::client::{Access, GuardedPut, MemberAddress, MemberClient};
+use etcd::api::MemberAddress;
 use futures::{StreamExt as _, TryStreamExt as _};
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _, random_range};
+use rpc::{Access, GuardedPut, MemberClient};
 use std::time::Duration;
 
 const PER_TRANSACTION: usize = 100;

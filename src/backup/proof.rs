@@ -5,7 +5,7 @@ use super::session::{Backups, Opened};
 use super::verify_error::VerifyError;
 use crate::fleet::TaskError;
 use crate::inventory::Host;
-use etcd::client::KeyHash;
+use etcd::api::KeyHash;
 use futures::future::join_all;
 use std::collections::BTreeMap;
 

@@ -11,9 +11,9 @@ use crate::cli::user_name::check_user;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use common::words::quoted;
-use etcd::client::Access;
 use etcd::etcdctl::{granted_user, replaced_device};
 use pki::{ClientCertificate, ClientName};
+use rpc::Access;
 use std::time::Duration;
 use zeroize::Zeroizing;
 

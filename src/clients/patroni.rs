@@ -2,7 +2,7 @@
 
 use super::files::copies;
 use crate::inventory::{Host, Inventory, ca_without_client_certificate};
-use etcd::client::url_host;
+use etcd::api::url_host;
 use pki::ClientName;
 
 const CA: &str = "/etc/patroni/etcd/ca.pem";

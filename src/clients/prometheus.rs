@@ -3,7 +3,7 @@
 use super::files::copies;
 use crate::desired::config::client_url;
 use crate::inventory::{Host, Inventory};
-use etcd::client::url_host;
+use etcd::api::url_host;
 use pki::ClientName;
 
 /// The alert rules.

@@ -5,7 +5,7 @@
 
 use super::health::{ClusterHealth, MemberHealth, quorum};
 use super::problem::Problem;
-use etcd::client::{CORRUPT, CallError, KeyHash};
+use etcd::api::{CORRUPT, CallError, KeyHash};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 

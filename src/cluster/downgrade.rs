@@ -76,7 +76,7 @@ mod tests {
         let mut probes = probes(&[Leads, Follows, Follows]);
         for (probe, word) in probes.iter_mut().zip(text.split_whitespace()) {
             if word == "-" {
-                probe.report = Err(etcd::client::CallError::Tcp("refused".to_owned()));
+                probe.report = Err(etcd::api::CallError::Tcp("refused".to_owned()));
                 continue;
             }
             let (word, downgrade) = word.split_once('>').map_or((word, None), |(word, to)| (word, Some(to)));

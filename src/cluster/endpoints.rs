@@ -2,7 +2,7 @@
 
 use crate::desired::config::endpoints;
 use crate::inventory::{Host, Inventory};
-use etcd::client::MemberUrl;
+use etcd::api::MemberUrl;
 use pki::Connected;
 
 /// Whether a client reaches the host's member at this URL.

@@ -3,8 +3,7 @@
 //! The model is optimistic. Each change succeeds, a member that is starting comes up, and members that run reach each other.
 
 use super::after::after;
-use super::bootstrap::wal_head;
-use super::bootstrap::{Found, membership, membership_of_some};
+use super::bootstrap::{Found, membership, membership_of_some, wal_head};
 use super::health::{ClusterHealth, MemberProbe, quorum};
 use super::problem::Problem;
 use super::{Change, Cluster, HostNode, MemberState};
@@ -13,7 +12,7 @@ use crate::desired::{Founding, Membership};
 use crate::host::facts::ConfigFolder;
 use crate::host::{DataDir, HostFacts, OtherHost, SpecRecord, UnitState};
 use crate::inventory::Host;
-use etcd::client::{CORRUPT, CallError, Listed, NOSPACE, Report, Status};
+use etcd::api::{CORRUPT, CallError, Listed, NOSPACE, Report, Status};
 use etcd::identity::{ClusterId, MemberId, WalHead, member_id};
 use semver::Version;
 use std::collections::{BTreeMap, BTreeSet};

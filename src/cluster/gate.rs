@@ -13,7 +13,7 @@ use super::change::{Change, Risk};
 use super::health::{ClusterHealth, HealthIssue, MemberHealth, quorum};
 use super::problem::Problem;
 use crate::host::UnitState;
-use etcd::client::{CallError, NOSPACE};
+use etcd::api::{CallError, NOSPACE};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

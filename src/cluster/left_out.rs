@@ -2,7 +2,7 @@
 
 use crate::host::{HostFacts, OtherHost};
 use crate::inventory::{Host, Inventory, with_host};
-use etcd::client::{Listed, MemberUrl};
+use etcd::api::{Listed, MemberUrl};
 use std::collections::BTreeMap;
 
 /// More hosts than a cluster ever has. A host could name any number.

@@ -8,7 +8,7 @@ use crate::desired::Membership;
 use crate::desired::config::{has_place_of, peer_url};
 use crate::host::HostFacts;
 use crate::inventory::Host;
-use etcd::client::Listed;
+use etcd::api::Listed;
 use etcd::identity::MemberId;
 
 /// What a cluster and a host know of each other.

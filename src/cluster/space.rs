@@ -7,7 +7,7 @@ use super::health::ClusterHealth;
 use super::state::Cluster;
 use crate::host::HostFacts;
 use crate::inventory::Host;
-use etcd::client::{NOSPACE, Report};
+use etcd::api::{NOSPACE, Report};
 use etcd::options::DEFAULT_QUOTA_BYTES;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,7 +2,7 @@
 
 use super::health::{ClusterHealth, MemberProbe};
 use crate::inventory::Inventory;
-use etcd::client::{Alarm, CallError, Listed, Report, Status};
+use etcd::api::{Alarm, CallError, Listed, Report, Status};
 use etcd::identity::{ClusterId, MemberId};
 use std::path::Path;
 use std::time::Duration;

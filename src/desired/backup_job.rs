@@ -40,7 +40,7 @@ pub struct BackupJob {
 impl BackupJob {
     /// The same job for members that log in with a password.
     #[must_use]
-    pub fn with_login(mut self, login: &etcd::client::Login) -> Self {
+    pub fn with_login(mut self, login: &etcd::api::Login) -> Self {
         self.files.insert("login".to_owned(), format!("{}:{}\n", login.user, *login.password).into());
         self
     }

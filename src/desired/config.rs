@@ -3,7 +3,7 @@
 use super::former::former_names;
 use crate::host::{GENERATION, HostFacts, HostLayout, MARK};
 use crate::inventory::{ClientCertificates, ClientSchemes, Host, PeerScheme};
-use etcd::client::{FENCE_ADDRESS, MemberAddress, url_host};
+use etcd::api::{FENCE_ADDRESS, MemberAddress, url_host};
 use etcd::identity::ClusterId;
 use etcd::options::{environment_name, option_name};
 use semver::Version;
@@ -110,7 +110,7 @@ pub fn peer_url(host: &Host) -> String {
 /// The peer address in the host's active files, unless that is a name.
 #[must_use]
 pub fn former_address(facts: &HostFacts) -> Option<IpAddr> {
-    peer_url_in(facts.config.environment.as_deref()?)?.parse::<etcd::client::MemberUrl>().ok()?.host().parse().ok()
+    peer_url_in(facts.config.environment.as_deref()?)?.parse::<etcd::api::MemberUrl>().ok()?.host().parse().ok()
 }
 
 /// Whether one of the URLs has the address and the port of `url`. A move to TLS changes only the scheme.

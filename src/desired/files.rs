@@ -8,7 +8,7 @@ use super::unit::unit_on;
 use crate::host::{FileKind, FileState, Generation, HostFacts};
 use crate::inventory::{Host, Inventory};
 use common::release::Archive;
-use etcd::client::Listed;
+use etcd::api::Listed;
 use pki::Pki;
 use time::OffsetDateTime;
 

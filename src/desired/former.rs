@@ -2,7 +2,7 @@
 
 use crate::host::{FormerNames, HostFacts, Installation};
 use crate::inventory::{ClientCertificates, Host, is_extra_name};
-use etcd::client::MemberUrl;
+use etcd::api::MemberUrl;
 use std::net::IpAddr;
 
 /// The name, the address and the peer address in the host's active files.

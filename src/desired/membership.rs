@@ -3,7 +3,7 @@
 use super::config::{TOKEN, peer_url, value_of};
 use crate::host::MARK;
 use crate::inventory::{Host, Inventory};
-use etcd::client::Listed;
+use etcd::api::Listed;
 use etcd::identity::{ClusterId, MemberId, cluster_id, member_id};
 
 /// The cluster that the members form or belong to.

@@ -3,7 +3,7 @@
 use super::config::values;
 use crate::host::HostFacts;
 use crate::inventory::{ClientCertificates, ClientSchemes, Host, PeerScheme, Tls};
-use etcd::client::MemberUrl;
+use etcd::api::MemberUrl;
 use etcd::options::{Options, option_name};
 use std::net::IpAddr;
 

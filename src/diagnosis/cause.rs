@@ -13,7 +13,7 @@ use crate::cluster::restore::Unfinished;
 use crate::cluster::{ExpiredCa, Restriction};
 use crate::host::USER;
 use common::text::human_bytes;
-use etcd::client::CallError;
+use etcd::api::CallError;
 use etcd::identity::ClusterId;
 use etcd::signature::Signature;
 use pki::{ExpiringClient, Stage};

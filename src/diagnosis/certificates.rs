@@ -5,10 +5,11 @@ use crate::desired::have_expired;
 use crate::fleet::{Fleet, TaskError, certificate_names, leaves};
 use crate::host::HostFacts;
 use crate::inventory::{ClientCertificates, Host, PeerScheme};
-use etcd::client::{Access, CallError};
-use etcd::handshake::{Admission, Handshake, probe};
+use etcd::api::{Admission, CallError};
 use futures::future::join_all;
 use pki::{Inspection, Inspector, Role, ServedFlaw};
+use rpc::Access;
+use rpc::handshake::{Handshake, probe};
 use std::time::Duration;
 use time::OffsetDateTime;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -214,7 +215,7 @@ async fn connect(fleet: &Fleet, host: &Host, port: u16, limit: Duration) -> Resu
     match tokio::time::timeout(limit, connection.session().reach(address, port)).await {
         Ok(Ok(tunnel)) => Ok(Box::new(tunnel)),
         Ok(Err(error)) if error.is_tunnel_prohibited() => direct().await,
-        Ok(Err(error)) => Err(etcd::client::tunnel_error(&error)),
+        Ok(Err(error)) => Err(rpc::tunnel_error(&error)),
         Err(_) => Err(CallError::Timeout { call: "connect", limit }),
     }
 }

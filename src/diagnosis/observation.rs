@@ -8,7 +8,7 @@ use crate::cluster::{Cluster, HostNode, Reach};
 use crate::fleet::Journal;
 use crate::host::{CloseUp, HostAccess, HostFacts, LockHolder, OtherHost};
 use crate::inventory::Host;
-use etcd::client::{CallError, Report};
+use etcd::api::{CallError, Report};
 use pki::{Connected, ExpiringClient, Pki};
 use std::collections::BTreeMap;
 use std::sync::Arc;

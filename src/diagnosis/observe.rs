@@ -8,7 +8,7 @@ use crate::host::{HostAccess, OtherHost};
 use crate::inventory::Host;
 use crate::probe::narrow_paths;
 use common::error::line;
-use etcd::client::Report;
+use etcd::api::Report;
 use futures::future::join_all;
 use std::time::Duration;
 use time::OffsetDateTime;

@@ -5,7 +5,7 @@ use crate::cluster::testing::State::{Down, Follows, Leads, NoLeader, Stuck};
 use crate::cluster::testing::{self, cluster};
 use crate::host::{Generation, HostAccess, HostFacts, HostFailure};
 use crate::tasks::tests::scene::{self, Scene, crash, pki, starting, stop};
-use etcd::client::Alarm;
+use etcd::api::Alarm;
 use std::sync::Arc;
 
 /// The status of the hosts of a scene.

@@ -11,9 +11,9 @@ use crate::host::{ENTER, HostLayout, LAYOUT1_MARK, SUDO_LOG, Script, with_parame
 use crate::inventory::Host;
 use common::boxed;
 use common::error::{Explain as _, line};
-use etcd::client::Access;
 use futures::future::select_ok;
 use pki::{Pair, Pki, PkiError};
+use rpc::Access;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use time::OffsetDateTime;

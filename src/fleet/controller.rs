@@ -8,7 +8,7 @@ use crate::host::HostFacts;
 use crate::inventory::{Host, Inventory};
 use crate::report::{Event, Reporter};
 use common::boxed;
-use etcd::client::Login;
+use etcd::api::Login;
 use pki::{self, ExpiringClient, Passphrase, Pki, PkiError, Revocations};
 use release::{self, Arch, Archive};
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! Gives an etcdctl on a host the controller's credentials, through the input of its script.
 
 use crate::host::with_parameters;
-use etcd::client::Access;
+use rpc::Access;
 use zeroize::Zeroizing;
 
 /// The beginning of the script.

@@ -4,7 +4,8 @@ use super::Fleet;
 use crate::cluster::offer::Endpoint;
 use crate::inventory::Host;
 use common::boxed;
-use etcd::handshake::{Admission, probe};
+use etcd::api::Admission;
+use rpc::handshake::probe;
 use std::time::Duration;
 
 impl Fleet {

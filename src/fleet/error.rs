@@ -8,7 +8,7 @@ use crate::host::{HostAccess, HostError, HostFailure, access_after};
 use crate::inventory::Host;
 use common::error::{ExitStatus, Explain};
 use common::words::Finding;
-use etcd::client::CallError;
+use etcd::api::CallError;
 use etcd::journal::KnownLine;
 use etcd::signature::known;
 use etcd::snapshot::SnapshotError;

@@ -7,9 +7,10 @@ use crate::desired::served::present_options;
 use crate::host::{ENTER, Script, with_parameters};
 use crate::inventory::Host;
 use common::boxed;
-use etcd::client::{Access, CallError, MemberUrl};
-use etcd::handshake::{Admission, probe};
+use etcd::api::{Admission, CallError, MemberUrl};
 use futures::future::join_all;
+use rpc::Access;
+use rpc::handshake::probe;
 use zeroize::Zeroizing;
 
 /// `None` if a call cannot be tested, or fails for another reason than TLS.

@@ -17,10 +17,10 @@ use crate::host::{Connection, DataFile, HostError, HostFacts, HostLayout, Observ
 use crate::inventory::{Host, Inventory};
 use crate::report::{Event, Reporter};
 use common::boxed;
-use etcd::client::MemberClient;
 use etcd::identity::MemberId;
 use rand::Rng as _;
 use release::Arch;
+use rpc::MemberClient;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -66,7 +66,7 @@ pub struct Fleet {
     pub(super) fresh: Founding,
     pub(super) cluster: Mutex<Option<(Instant, Arc<ClusterHealth>)>>,
     /// What the hosts have given in place of the admin certificate, once they were asked.
-    pub(super) borrowed: Mutex<Option<Arc<Option<etcd::client::Access>>>>,
+    pub(super) borrowed: Mutex<Option<Arc<Option<rpc::Access>>>>,
     /// The error of a host that has not given its member's key, because sudo would log it.
     pub(super) withheld_key: OnceLock<TaskError>,
     pub(super) findings: Mutex<Findings>,

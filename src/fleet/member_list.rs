@@ -4,7 +4,8 @@ use super::{Fleet, TaskError};
 use crate::cluster::gate::RECENT;
 use crate::cluster::health::ClusterHealth;
 use common::error::ExitStatus;
-use etcd::client::{CallError, MemberClient};
+use etcd::api::CallError;
+use rpc::MemberClient;
 use tokio::time::Instant;
 
 impl Fleet {

@@ -114,7 +114,7 @@ impl fmt::Display for Place {
             Self::Ssh { target, folder } => {
                 let user = target.user.as_ref().map(|user| format!("{user}@")).unwrap_or_default();
                 let port = target.port.map(|port| format!(":{port}")).unwrap_or_default();
-                write!(f, "ssh://{user}{}{port}{folder}", etcd::client::url_host(&target.address))
+                write!(f, "ssh://{user}{}{port}{folder}", etcd::api::url_host(&target.address))
             }
             Self::S3(bucket) => f.write_str(format!("s3://{}/{}", bucket.name, bucket.prefix).trim_end_matches('/')),
         }

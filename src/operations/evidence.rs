@@ -14,7 +14,7 @@ use crate::host::{HostFacts, OtherHost, RestoreRecord};
 use crate::inventory::{Host, NoSuchHost};
 use crate::yaml::DocumentError;
 use common::error::Explain;
-use etcd::client::Report;
+use etcd::api::Report;
 use etcd::snapshot::Auth;
 use etcd::wal::Wal;
 use pki::Connected;

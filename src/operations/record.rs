@@ -13,7 +13,7 @@ use crate::desired::Founding;
 use crate::host::{Former, OtherHost, RestoreRecord};
 use crate::inventory::{Host, Inventory};
 use crate::report::human_bytes;
-use etcd::client::{MemberUrl, Report};
+use etcd::api::{MemberUrl, Report};
 use etcd::version::can_bump_revision;
 use time::OffsetDateTime;
 

@@ -7,8 +7,9 @@
 mod tally;
 
 use crate::fleet::Fleet;
-use etcd::client::{CallError, LeaseId, MemberClient};
+use etcd::api::CallError;
 use rand::Rng as _;
+use rpc::{LeaseId, MemberClient};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tally::Ended;

@@ -8,7 +8,7 @@ use crate::diagnosis::usage::{Space, has_auto_compaction};
 use crate::fleet::{TaskError, main_cluster};
 use crate::kubernetes::Registry;
 use common::error::{Error, ExitStatus};
-use etcd::client::Report;
+use etcd::api::Report;
 use etcd::options::DEFAULT_QUOTA_BYTES;
 use std::cmp::Reverse;
 use tokio::sync::watch;

@@ -3,13 +3,13 @@
 #![allow(clippy::panic, clippy::unwrap_used)]
 
 use common::error::{Error, Explain};
-use etcd::client::{Access, MemberClient};
 use etcd_ha::desired::config::client_address;
 use etcd_ha::desired::{CertificateFile, Desired};
 use etcd_ha::fleet::TaskError;
 use etcd_ha::host::Script;
 use etcd_ha::inventory::parse_inventory;
 use pki::{KeyAlgorithm, Member, Pki, PkiError, SecretPem, Settings, Subject};
+use rpc::{Access, MemberClient};
 use ssh::Input;
 use std::fmt::Debug;
 use std::marker::PhantomData;

@@ -3,9 +3,10 @@
 // clippy.toml allows these in `#[test]` functions only, not in the functions that tests share.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
-use etcd::client::{Access, CallError};
-use etcd::handshake::{Admission, Handshake, probe};
+use etcd::api::{Admission, CallError};
 use pki::{Inspector, KeyAlgorithm, Member, Pki, Role, Settings, Subject};
+use rpc::Access;
+use rpc::handshake::{Handshake, probe};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;

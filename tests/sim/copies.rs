@@ -4,7 +4,7 @@ use crate::command::Command;
 use crate::folder::Folder;
 use crate::host_files::{Variant, name};
 use crate::site::Site;
-use etcd::client::{CallError, Report, UNNAMED};
+use etcd::api::{CallError, Report, UNNAMED};
 use etcd_ha::cluster::LocalPki;
 use etcd_ha::cluster::health::Refusal;
 use etcd_ha::desired::sha256;

@@ -6,7 +6,6 @@ use crate::host_files::place;
 use crate::machine::Data;
 use crate::member_list::Member;
 use crate::site::Site;
-use etcd::client::Writes;
 use etcd::snapshot::Auth;
 use etcd::wal::Wal;
 use etcd_ha::backup::{Plan, PutBack};
@@ -14,6 +13,7 @@ use etcd_ha::fleet::TaskError;
 use etcd_ha::host::OtherHost;
 use etcd_ha::inventory::Inventory;
 use etcd_ha::operations::{self, Evidence, Need, Origin, Pass, Scope, Snapshot, Step};
+use rpc::Writes;
 use std::fs::File;
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@ use crate::edits::Certificates;
 use crate::folder::Folder;
 use crate::network::{Url, place_of_dns_name};
 use crate::trust::Trust;
-use etcd::client::Listed;
+use etcd::api::Listed;
 use etcd::identity::{ClusterId, MemberId};
 use etcd_ha::desired::config::{options_in, value_of};
 use etcd_ha::desired::{Desired, Membership};

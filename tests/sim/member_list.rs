@@ -5,7 +5,7 @@ use crate::host_files::address;
 use crate::machine::{Data, Stage};
 use crate::network::Url;
 use crate::site::Site;
-use etcd::client::Listed;
+use etcd::api::Listed;
 use etcd::identity::{ClusterId, MemberId};
 use etcd_ha::cluster::health::quorum;
 use etcd_ha::desired::Founding;

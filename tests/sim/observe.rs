@@ -7,7 +7,7 @@ use crate::fault::LoginFault;
 use crate::host_files::place;
 use crate::machine::{Phase, Stage};
 use crate::shared::Decided;
-use etcd::client::{CallError, Listed, MemberUrl, Report};
+use etcd::api::{CallError, Listed, MemberUrl, Report};
 use etcd::identity::ClusterId;
 use etcd_ha::cluster::bootstrap::strays::{set_apart, strays};
 use etcd_ha::cluster::bootstrap::{Found, membership_of_some};

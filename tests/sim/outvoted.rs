@@ -7,7 +7,7 @@ use crate::random::Random;
 use crate::runner::Runner;
 use crate::sequence::Sequence;
 use crate::site::Site;
-use etcd::client::KeyHash;
+use etcd::api::KeyHash;
 use etcd_ha::cluster::compare::{Answer, Comparison};
 use etcd_ha::cluster::health::{ClusterHealth, Findings};
 use etcd_ha::cluster::own_writes::{Effort, OwnWrites, Sides, Suspect};

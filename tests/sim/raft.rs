@@ -4,7 +4,7 @@ use crate::host_files::address;
 use crate::machine::{Data, Stage, Time};
 use crate::member_list::{Cluster, Member, founders, listed};
 use crate::site::{Event, Site};
-use etcd::client::{Alarm, CallError, Report, Status};
+use etcd::api::{Alarm, CallError, Report, Status};
 use etcd::identity::{ClusterId, MemberId};
 use etcd_ha::cluster::gate::MAX_LAG;
 use etcd_ha::desired::Founding;

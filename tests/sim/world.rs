@@ -9,7 +9,7 @@ use crate::machine::{Stage, Time};
 use crate::member_list::ListChange;
 use crate::network::Url;
 use crate::raft::SNAPSHOT_COUNT;
-use etcd::client::CallError;
+use etcd::api::CallError;
 use etcd_ha::cluster::gate::LATELY;
 use etcd_ha::cluster::left_out::{left_out, outside};
 use etcd_ha::cluster::offer::Endpoint;

@@ -1,9 +1,7 @@
 //! Everything that etcd-ha knows about etcd: its client, options, versions, data files and log messages.
 
-pub mod client;
+pub mod api;
 pub mod etcdctl;
-pub mod follower;
-pub mod handshake;
 pub mod identity;
 pub mod journal;
 pub mod log;

@@ -176,8 +176,8 @@ fn as_json(ports: &[Port<'_>]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use etcd::client::CallError;
-    use etcd::handshake::Admission;
+    use etcd::api::Admission;
+    use etcd::api::CallError;
     use etcd_ha::diagnosis::certificates::Served;
     use etcd_ha::report::width;
     use pki::{Details, Inspection, Role, ServedFlaw};

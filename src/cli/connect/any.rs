@@ -9,11 +9,11 @@ use crate::cli::query::Query;
 use crate::cli::user_name::check_user;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd::client::Rights;
 use etcd_ha::clients::any::configuration;
 use etcd_ha::clients::users::User;
 use etcd_ha::inventory::ca_without_client_certificate;
 use pki::ClientName;
+use rpc::Rights;
 
 /// Give any other client a certificate, and a user who may use the keys below a prefix.
 #[derive(Debug, Args)]

@@ -8,10 +8,11 @@ use crate::cli::query::Query;
 use crate::cli::user_name::check_user;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd::client::{MemberUrl, Rights};
+use etcd::api::MemberUrl;
 use etcd_ha::clients::kubeadm::{configuration, warnings};
 use etcd_ha::clients::users::User;
 use pki::ClientName;
+use rpc::Rights;
 
 /// Print the configuration with which kubeadm uses the cluster for Kubernetes.
 #[derive(Debug, Args)]

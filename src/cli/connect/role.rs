@@ -5,8 +5,8 @@ use crate::cli::pki_folder::require_unfrozen;
 use crate::cli::query::{Patience, Query};
 use common::error::Error;
 use common::words::quoted;
-use etcd::client::Rights;
 use etcd_ha::clients::users::{self, User, without_user};
+use rpc::Rights;
 
 /// Creates the user, and `root`. Prints what is left to do until authentication can be enabled.
 pub(super) fn create(connecting: &Connecting<'_>, user: User) -> Result<(), Error> {

@@ -4,7 +4,7 @@
 
 use super::found::Found;
 use crate::cluster::health::{ClusterHealth, MemberProbe, quorum};
-use etcd::client::{CallError, Report};
+use etcd::api::{CallError, Report};
 use etcd::identity::ClusterId;
 use std::collections::BTreeMap;
 

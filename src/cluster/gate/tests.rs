@@ -273,7 +273,7 @@ fn a_member_that_is_not_in_the_inventory_counts() {
         let mut probes = probes(&[Leads, Follows, Follows]);
         for probe in &mut probes {
             let members = probe.report.as_mut().unwrap().members.as_mut().unwrap();
-            let added = etcd::client::Listed { id: id(4), name: stranger.into(), ..members[0].clone() };
+            let added = etcd::api::Listed { id: id(4), name: stranger.into(), ..members[0].clone() };
             members.push(added);
         }
         let health = ClusterHealth::assess(probes);
@@ -305,7 +305,7 @@ fn data_is_put_aside_only_if_the_cluster_serves_without_it() {
         words(&gate(&GateInput { change: Change::Retire, health, processes: &BTreeMap::new(), quota: QUOTA }, "node03"))
     };
     let mut strays = probes(&[Leads, Follows, Down]);
-    strays[2].report = Err(etcd::client::CallError::Stray(etcd::identity::ClusterId(7)));
+    strays[2].report = Err(etcd::api::CallError::Stray(etcd::identity::ClusterId(7)));
     for (health, want) in [
         (ClusterHealth::assess(strays), "go: "),
         (cluster(&[Leads, Follows, Follows]), "refuse: member `node03` is still a voter"),

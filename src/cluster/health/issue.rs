@@ -1,6 +1,6 @@
 //! What is wrong with one member.
 
-use etcd::client::{CallError, NOSPACE, Report};
+use etcd::api::{CallError, NOSPACE, Report};
 use etcd::identity::ClusterId;
 
 /// Why a member is not healthy.

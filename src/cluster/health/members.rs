@@ -5,7 +5,7 @@ use super::refusal::{Refusal, complete_public};
 use crate::cluster::problem::Problem;
 use crate::desired::config::{client_url, has_place_of, peer_url};
 use crate::inventory::Host;
-use etcd::client::{Alarm, CallError, Listed, Report};
+use etcd::api::{Alarm, CallError, Listed, Report};
 use etcd::identity::MemberId;
 use semver::Version;
 use std::collections::{BTreeMap, BTreeSet};

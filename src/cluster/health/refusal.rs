@@ -2,7 +2,7 @@
 
 use super::{ClusterHealth, MemberProbe};
 use common::error::{ExitStatus, Explain};
-use etcd::client::UNNAMED;
+use etcd::api::UNNAMED;
 use etcd::identity::ClusterId;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -102,7 +102,7 @@ mod tests {
             status.leader = status.leader.map(|leader| if leader == status.member { leader } else { UNNAMED });
             (status.cluster, report.wrong_password, report.denied) = (ClusterId(0), wrong_password, true);
             report.members =
-                Err(etcd::client::CallError::Refused { call: "member list", message: "user name is empty".into() });
+                Err(etcd::api::CallError::Refused { call: "member list", message: "user name is empty".into() });
         }
         ClusterHealth::assess(probes)
     }

@@ -3,7 +3,7 @@
 use super::{ClusterHealth, MemberProbe};
 use crate::cluster::problem::Problem;
 use crate::host::OtherHost;
-use etcd::client::Report;
+use etcd::api::Report;
 
 impl ClusterHealth {
     /// The health with the answers that members have given through other hosts. One of another cluster does not count.

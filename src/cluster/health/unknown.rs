@@ -2,7 +2,7 @@
 
 use super::ClusterHealth;
 use crate::cluster::problem::Problem;
-use etcd::client::{Listed, MemberUrl};
+use etcd::api::{Listed, MemberUrl};
 use etcd::identity::MemberId;
 use std::collections::BTreeMap;
 use std::fmt;

@@ -4,7 +4,7 @@ use super::{ClusterHealth, HealthIssue, MemberHealth, MemberProbe, Verdict};
 use crate::cluster::compare::Comparison;
 use crate::cluster::problem::Problem;
 use crate::host::OtherHost;
-use etcd::client::{CORRUPT, NOSPACE};
+use etcd::api::{CORRUPT, NOSPACE};
 use etcd::identity::{ClusterId, MemberId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -176,7 +176,7 @@ mod tests {
     use crate::cluster::compare::Answer::{self, Apart, SameRevision};
     use crate::cluster::testing::State::{self, *};
     use crate::cluster::testing::{cluster, id, name, probes};
-    use etcd::client::KeyHash;
+    use etcd::api::KeyHash;
 
     fn hash(hash: u32) -> Answer {
         Answer::Hash(KeyHash { hash, compacted: 5 })
@@ -228,7 +228,7 @@ mod tests {
             for kind in [CORRUPT, NOSPACE] {
                 let mut probes = probes(&[Leads, Follows, Follows]);
                 for probe in &mut probes {
-                    probe.report.as_mut().unwrap().alarms = Ok(vec![etcd::client::Alarm { member, kind: kind.into() }]);
+                    probe.report.as_mut().unwrap().alarms = Ok(vec![etcd::api::Alarm { member, kind: kind.into() }]);
                 }
                 let health = ClusterHealth::assess(probes);
                 assert_eq!((health.verdict, health.refuses_writes()), (Verdict::Degraded, Some(kind)), "{member}");

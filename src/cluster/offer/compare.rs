@@ -2,7 +2,7 @@
 
 use super::feature::{Feature, Listener};
 use super::member::Offer;
-use etcd::client::MemberUrl;
+use etcd::api::MemberUrl;
 use etcd::snapshot::Auth;
 use pki::Connected;
 use std::collections::{BTreeMap, BTreeSet};

@@ -17,7 +17,7 @@ pub struct Listener {
 /// The listeners in one of etcd's `listen-*-urls`.
 #[must_use]
 pub fn listeners(options: &Options, name: &str) -> Vec<Listener> {
-    let listener = |url: etcd::client::MemberUrl| {
+    let listener = |url: etcd::api::MemberUrl| {
         let address: IpAddr =
             if url.host() == "localhost" { Ipv4Addr::LOCALHOST.into() } else { url.host().parse().ok()? };
         let socket = SocketAddr::new(address, url.port());

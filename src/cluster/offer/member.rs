@@ -6,7 +6,7 @@ use crate::desired::former::{former_names, is_gone};
 use crate::desired::served::{is_on, present_options, urls};
 use crate::host::HostFacts;
 use crate::inventory::{ClientNetworks, Firewall, Host, Inventory};
-use etcd::client::{MemberUrl, url_host};
+use etcd::api::{MemberUrl, url_host};
 use etcd::identity::ClusterId;
 use etcd::options::{Options, is_removed};
 use pki::Profile;

@@ -1,7 +1,7 @@
 //! The endpoints that a member's turn must not take away from clients.
 
 use super::member::Offer;
-use etcd::client::url_host;
+use etcd::api::url_host;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
 

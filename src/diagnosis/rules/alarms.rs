@@ -10,7 +10,7 @@ use crate::diagnosis::observation::Observation;
 use crate::diagnosis::remedy::{Fix, Remedy};
 use crate::report::some_of;
 use common::text::human_bytes;
-use etcd::client::{CORRUPT, NOSPACE};
+use etcd::api::{CORRUPT, NOSPACE};
 use std::collections::BTreeSet;
 
 pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {

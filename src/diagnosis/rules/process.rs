@@ -13,7 +13,7 @@ use crate::diagnosis::remedy::{APPLIES_CHANGES, Fix};
 use crate::fleet::crash_cause;
 use crate::host::{HostFacts, Installation, RetiredBy};
 use common::text::whole_seconds;
-use etcd::client::CallError;
+use etcd::api::CallError;
 use etcd::signature::known;
 
 pub(super) const CHECK_NETWORK: &str = "check the network between this host and the other hosts: `etcd-ha check`";

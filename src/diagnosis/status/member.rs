@@ -11,7 +11,7 @@ use crate::diagnosis::observation::Observation;
 use crate::host::HostFacts;
 use crate::inventory::Host;
 use common::text::one_line;
-use etcd::client::Report;
+use etcd::api::Report;
 use etcd::identity::MemberId;
 use etcd::options::DEFAULT_QUOTA_BYTES;
 use time::OffsetDateTime;

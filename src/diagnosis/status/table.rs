@@ -4,7 +4,7 @@ use crate::cluster::health::{HealthIssue, Verdict};
 use crate::diagnosis::certificates::EXPIRES_SOON;
 use crate::diagnosis::{BackupStatus, ClusterStatus, MemberState, MemberStatus};
 use common::text::{Style, human_seconds, table, visible, without_host, wrap};
-use etcd::client::Status;
+use etcd::api::Status;
 use time::OffsetDateTime;
 
 /// Less free space is reported, because a member preallocates files of 64 MB.
@@ -230,7 +230,7 @@ mod tests {
     use crate::diagnosis::Drift;
     use crate::diagnosis::observation::Quorum;
     use common::text::width;
-    use etcd::client::Report;
+    use etcd::api::Report;
     use etcd::identity::{ClusterId, MemberId};
     use time::macros::datetime;
 

@@ -8,12 +8,11 @@ use crate::diagnosis::explain::Explanation;
 use crate::diagnosis::finding::{Finding, after_refusal};
 use crate::diagnosis::remedy::Fix;
 use crate::diagnosis::{Details, Observation};
-use crate::host::facts::System;
-use crate::host::facts::UnitOwner;
+use crate::host::facts::{System, UnitOwner};
 use crate::inventory::Host;
 use crate::report::Style;
 use common::error::Explain as _;
-use etcd::client::Listed;
+use etcd::api::Listed;
 
 fn lose_data(facts: &mut HostFacts) {
     stop(facts);

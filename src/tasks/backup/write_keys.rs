@@ -7,7 +7,7 @@ use crate::inventory::Host;
 use crate::report::{count, human_bytes};
 use crate::tasks::{ControllerTask, Decision};
 use common::error::ExitStatus;
-use etcd::client::Writes;
+use rpc::Writes;
 use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -110,7 +110,8 @@ mod tests {
     use crate::cluster::health::Findings;
     use crate::cluster::testing::{State::*, cluster};
     use common::error::line;
-    use etcd::client::{CallError, KeyHash};
+    use etcd::api::CallError;
+    use etcd::api::KeyHash;
 
     #[test]
     fn different_data_is_found() {

@@ -8,7 +8,7 @@ use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Depth, Fleet, TaskError};
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
 use common::error::ExitStatus;
-use etcd::client::CallError;
+use etcd::api::CallError;
 use serde::Deserialize;
 
 /// Check that all members are healthy.

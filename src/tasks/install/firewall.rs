@@ -13,7 +13,7 @@ use crate::host::{HostFacts, HostLayout, OpenPort, Script, with_parameters};
 use crate::inventory::{self, Host, is_loopback};
 use crate::tasks::{ControllerTask, Decision, Summary};
 use common::error::line;
-use etcd::client::Listed;
+use etcd::api::Listed;
 use futures::future::join_all;
 use serde::Deserialize;
 use std::collections::BTreeSet;

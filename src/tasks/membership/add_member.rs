@@ -8,7 +8,7 @@ use crate::fleet::TaskError;
 use crate::inventory::Host;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
-use etcd::client::{MemberUrl, NoMemberUrl};
+use etcd::api::{MemberUrl, NoMemberUrl};
 use etcd::identity::MemberId;
 use serde::Deserialize;
 use std::collections::BTreeSet;

@@ -5,7 +5,7 @@ use crate::desired::config::{former_address, has_place_of, peer_url, peer_url_in
 use crate::desired::former::former_names;
 use crate::fleet::{TaskError, certificate_names};
 use crate::tasks::{Decision, HostTask, TaskContext};
-use etcd::client::Listed;
+use etcd::api::Listed;
 use serde::Deserialize;
 
 /// Tell the other members the new address of a member.

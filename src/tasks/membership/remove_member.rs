@@ -9,7 +9,7 @@ use crate::cluster::{Change, HostNode, MemberState, Needs};
 use crate::fleet::{TaskError, crash_cause};
 use crate::tasks::service::stop::stop;
 use crate::tasks::{Decision, HostTask, TaskContext};
-use etcd::client::CORRUPT;
+use etcd::api::CORRUPT;
 use etcd::identity::MemberId;
 use serde::Deserialize;
 

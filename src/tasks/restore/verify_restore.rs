@@ -11,7 +11,7 @@ use crate::host::{HostFacts, RestoreRecord, Stage};
 use crate::inventory::Host;
 use crate::tasks::check::compare_members::compared;
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
-use etcd::client::KeyHash;
+use etcd::api::KeyHash;
 use futures::future::try_join_all;
 use serde::Deserialize;
 

@@ -7,8 +7,9 @@ use crate::fleet::{Fleet, TaskError};
 use crate::host::HostFacts;
 use crate::inventory::Host;
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
-use etcd::client::{CallError, MemberClient};
+use etcd::api::CallError;
 use etcd::options::environment_name;
+use rpc::MemberClient;
 use serde::Deserialize;
 use tokio::time::Instant;
 

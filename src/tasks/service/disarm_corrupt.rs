@@ -7,7 +7,7 @@ use crate::cluster::{Change, Cluster};
 use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Depth, Fleet, TaskError};
 use crate::tasks::{ControllerTask, Decision};
-use etcd::client::CORRUPT;
+use etcd::api::CORRUPT;
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

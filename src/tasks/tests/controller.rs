@@ -12,7 +12,7 @@ use crate::tasks::backup::snapshot::{Occasion, Snapshot};
 use crate::tasks::check::compare_members::CompareMembers;
 use crate::tasks::install::certificates::Certificates;
 use common::error::ExitStatus;
-use etcd::client::Status;
+use etcd::api::Status;
 use etcd::identity::read_wal_head;
 use release::Arch;
 use semver::Version;

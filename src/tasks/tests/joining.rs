@@ -7,7 +7,7 @@ use crate::cluster::testing::{listing, probes};
 use crate::desired::{Founding, Membership};
 use crate::host::facts::FileHealth;
 use crate::host::{DataDir, HostFacts};
-use etcd::client::Listed;
+use etcd::api::Listed;
 use etcd::identity::{ClusterId, MemberId};
 use std::net::Ipv4Addr;
 use std::sync::Arc;

@@ -6,7 +6,7 @@ use crate::cluster::{Change, Cluster};
 use crate::desired::upgrade::unreachable;
 use crate::fleet::{Fleet, TaskError};
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
-use etcd::client::MemberClient;
+use rpc::MemberClient;
 use serde::Deserialize;
 
 /// If members are to run an earlier minor version, have the cluster agree on that first.

@@ -13,7 +13,7 @@ use crate::inventory::{Host, Inventory, with_entry};
 use crate::tools::hosts::Hosts;
 use common::boxed;
 use common::error::{Error, line};
-use etcd::client::Listed;
+use etcd::api::Listed;
 use etcd::identity::MemberId;
 use futures::future::join_all;
 

@@ -2,7 +2,7 @@
 
 use super::member::{Member, Source, public_url};
 use crate::desired::served::urls;
-use etcd::client::{Listed, MemberUrl, url_host};
+use etcd::api::{Listed, MemberUrl, url_host};
 
 /// What is known of such a member.
 pub struct Absent {

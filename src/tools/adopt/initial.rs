@@ -1,7 +1,7 @@
 //! What the options for a member's first start say about its cluster. They count only where no data tells more.
 
 use super::member::Member;
-use etcd::client::Listed;
+use etcd::api::Listed;
 use etcd::identity::{ClusterId, MemberId, cluster_id, member_id};
 
 fn entry(name: &str, peer_urls: Vec<String>) -> Listed {

@@ -6,7 +6,7 @@ use crate::desired::config::LOOPBACK;
 use crate::desired::served::{is_local, is_on, served, urls};
 use crate::inventory::{CertificateFiles, PeerScheme, Tls, is_extra_name, is_unit_line};
 use crate::report::one_line;
-use etcd::client::{Listed, MemberAddress, MemberUrl};
+use etcd::api::{Listed, MemberAddress, MemberUrl};
 use etcd::options::{Options, Started, managed, resolve};
 use semver::Version;
 use std::collections::BTreeMap;

@@ -8,7 +8,7 @@ use super::version_for;
 use crate::desired::config::{environment, found_environment, option_changes, peer_url};
 use crate::host::HostFacts;
 use crate::inventory::{ClientCertificates, Host, PeerScheme, parse_inventory};
-use etcd::client::Listed;
+use etcd::api::Listed;
 use etcd::identity::{ClusterId, MemberId};
 use semver::Version;
 use std::path::Path;

@@ -4,7 +4,7 @@ use super::certificates::Authority;
 use super::table::inventory_with;
 use crate::host_files::{address, name};
 use crate::network::{dns_name, second_address};
-use etcd::client::Login;
+use etcd::api::Login;
 use etcd_ha::desired::BackupJob;
 use etcd_ha::inventory::{Inventory, parse_inventory};
 use serde_json::{Value, json};

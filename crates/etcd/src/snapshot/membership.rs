@@ -1,7 +1,7 @@
 //! What a member's database says about its cluster. That takes only a few of its pages.
 
 use super::bolt::{Item, walk_some};
-use crate::client::Listed;
+use crate::api::Listed;
 use crate::identity::MemberId;
 use semver::Version;
 use serde::Deserialize;

@@ -5,8 +5,7 @@ use crate::cluster::testing::State::*;
 use crate::diagnosis::Details;
 use crate::diagnosis::certificates::{PortReport, Served};
 use crate::diagnosis::observation::Upkeep;
-use etcd::client::CallError;
-use etcd::handshake::Admission;
+use etcd::api::{Admission, CallError};
 use pki::{ExpiringClient, Inspection, Role, ServedFlaw};
 use time::macros::datetime;
 

@@ -4,7 +4,7 @@ use super::scenes::*;
 use crate::cluster::testing::State::*;
 use crate::cluster::testing::{listing, probes};
 use crate::host::Space;
-use etcd::client::Listed;
+use etcd::api::Listed;
 use std::sync::Arc;
 
 #[test]

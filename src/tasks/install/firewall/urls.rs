@@ -3,7 +3,7 @@
 use crate::desired::config::options_in;
 use crate::host::HostFacts;
 use crate::inventory::is_loopback;
-use etcd::client::MemberUrl;
+use etcd::api::MemberUrl;
 
 pub(super) fn urls(texts: &[String]) -> impl Iterator<Item = MemberUrl> {
     texts.iter().filter_map(|text| text.parse().ok())

@@ -1,7 +1,8 @@
 //! Plain HTTP requests, which etcd answers on the port of its RPCs, and without a login.
 
 use super::connection::{MemberClient, Opener, within};
-use super::error::{CallError, printable, transport_error};
+use super::error::{printable, transport_error};
+use etcd::api::CallError;
 use http_body_util::{BodyExt as _, Limited};
 use ssh::timing::round_trip;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

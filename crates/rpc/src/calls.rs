@@ -1,11 +1,10 @@
 //! Calls that a member answers with a single value, or that change it or its cluster.
 
 use super::connection::MemberClient;
-use super::error::CallError;
-use super::report::{CORRUPT, NOSPACE};
-use crate::identity::MemberId;
 use common::boxed;
 use common::units::disk_time;
+use etcd::api::{CORRUPT, CallError, KeyHash, NOSPACE};
+use etcd::identity::MemberId;
 use etcd_client::{
     AlarmAction, AlarmOptions, AlarmType, DowngradeOptions, GetOptions, GetResponse, PutOptions, ResponseHeader,
 };
@@ -18,14 +17,6 @@ const HASH_LIMIT: Duration = Duration::from_secs(30);
 
 /// The duration in seconds of the lease that [`MemberClient::disarm_nospace`] requests.
 const TEST_LEASE: i64 = 10;
-
-/// A hash of all keys of a member.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct KeyHash {
-    pub hash: u32,
-    /// The revision of the last compaction. Hashes are comparable only if it is the same.
-    pub compacted: i64,
-}
 
 /// The ID of a lease. etcd deletes the keys of a lease when its client stops renewing it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

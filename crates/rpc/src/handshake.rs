@@ -1,7 +1,8 @@
 //! A TLS handshake that accepts any server certificate, in order to examine it and to find out whether the member
 //! accepts the client.
 
-use crate::client::{Access, CallError};
+use crate::Access;
+use etcd::api::{Admission, CallError};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::pem::{self, PemObject as _};
@@ -24,16 +25,6 @@ pub struct Handshake {
     /// The TLS version, such as `1.3`, if the handshake succeeded.
     pub version: Option<&'static str>,
     pub admission: Admission,
-}
-
-/// Whether a server accepted the client, with or without a certificate.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Admission {
-    Granted,
-    /// The server closed the connection, for this reason.
-    Refused(String),
-    /// The client closed the connection, for this reason.
-    Unknown(String),
 }
 
 /// Does a handshake over `stream` with the server at `address`, with the certificate of `access` or without one.

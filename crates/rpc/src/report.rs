@@ -1,85 +1,14 @@
 //! What a member reports about itself and its cluster.
 
 use super::connection::MemberClient;
-use super::error::{CallError, printable};
-use crate::identity::{ClusterId, MemberId};
+use super::error::printable;
 use common::boxed;
+use etcd::api::{Alarm, CORRUPT, CallError, Listed, NOSPACE, Report, Status};
+use etcd::identity::{ClusterId, MemberId};
 use etcd_client::{AlarmAction, AlarmMember, AlarmType, GetOptions, Member, ResponseHeader, StatusResponse};
-use semver::Version;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use tokio::sync::watch;
-
-/// etcd's name for the alarm of a full database.
-pub const NOSPACE: &str = "NOSPACE";
-/// etcd's name for the alarm of members with different data.
-pub const CORRUPT: &str = "CORRUPT";
-
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Status {
-    pub member: MemberId,
-    pub cluster: ClusterId,
-    /// The version of the binary.
-    pub version: String,
-    /// The version of the data's format. etcd reports it since 3.6.
-    pub storage: Option<Version>,
-    /// The target version of a downgrade that is enabled.
-    pub downgrade: Option<Version>,
-    /// The leader that the member follows.
-    pub leader: Option<MemberId>,
-    pub term: u64,
-    /// The index of the last committed raft entry.
-    pub raft_index: u64,
-    /// The index of the last applied raft entry.
-    pub applied_index: u64,
-    /// Whether the member is a learner, which has no vote.
-    pub learner: bool,
-    /// The size of the database file in bytes.
-    pub db_size: u64,
-    /// The used part of the database file in bytes. Defragmentation frees the rest.
-    pub db_in_use: u64,
-    /// The database size in bytes at which the member refuses writes. etcd reports it since 3.6.
-    pub db_quota: Option<u64>,
-    pub errors: Vec<String>,
-}
-
-/// An entry of the member list.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Listed {
-    pub id: MemberId,
-    /// The member's name; empty before its first start.
-    pub name: String,
-    pub peer_urls: Vec<String>,
-    /// The member's client URLs; empty before its first start.
-    pub client_urls: Vec<String>,
-    pub learner: bool,
-}
-
-/// An alarm that a member has raised.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Alarm {
-    pub member: MemberId,
-    /// `NOSPACE` or `CORRUPT`.
-    pub kind: String,
-}
-
-/// The answers of one member to all calls of [`MemberClient::report`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Report {
-    pub status: Status,
-    /// The member list, sorted by ID.
-    pub members: Result<Vec<Listed>, CallError>,
-    /// The alarms of all members.
-    pub alarms: Result<Vec<Alarm>, CallError>,
-    /// The result of a linearizable read, which needs a leader and a quorum.
-    pub read: Result<(), CallError>,
-    /// The duration of the slowest call.
-    pub round_trip: Duration,
-    /// Whether the member refuses the client's password. The certificate may still be that of a user.
-    pub wrong_password: bool,
-    /// Whether the client is no user with the right to read keys. The other fields are true nevertheless.
-    pub denied: bool,
-}
 
 /// The answers to the RPCs of a report.
 struct Answers {
@@ -206,7 +135,7 @@ fn to_status(status: &StatusResponse) -> Status {
     let size = |bytes: i64| u64::try_from(bytes).unwrap_or_default();
     let downgrade = status.downgrade_info().filter(|info| info.enabled());
     // etcd reports the applied index and the used size since 3.4.
-    let is_old = status.version().parse().is_ok_and(|version| crate::version::is_old(&version));
+    let is_old = status.version().parse().is_ok_and(|version| etcd::version::is_old(&version));
     Status {
         member: MemberId(status.header().map_or(0, ResponseHeader::member_id)),
         cluster: ClusterId(status.header().map_or(0, ResponseHeader::cluster_id)),

@@ -1,16 +1,13 @@
 //! What a member tells a client that its authentication keeps out: `/metrics` and `/health`.
 
 use super::connection::MemberClient;
-use super::error::{CallError, printable};
-use super::report::{Alarm, Status};
-use crate::identity::MemberId;
+use super::error::printable;
+use etcd::api::{Alarm, CallError, Status, UNNAMED};
+use etcd::identity::MemberId;
 
 const METRICS: &str = "GET /metrics";
 const HEALTH: &str = "GET /health";
 const HEALTH_WITHOUT_ALARMS: &str = "GET /health?exclude=NOSPACE&exclude=CORRUPT";
-
-/// Stands for a member whose ID these pages do not show.
-pub const UNNAMED: MemberId = MemberId(0);
 
 impl MemberClient {
     /// The text of `/metrics`.

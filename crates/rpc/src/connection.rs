@@ -1,7 +1,8 @@
 //! The connection to a member.
 
-use super::error::{CallError, call_error, transport_error};
+use super::error::{call_error, transport_error};
 use common::boxed;
+use etcd::api::{CallError, Login, MemberAddress};
 use etcd_client::{Client, ConnectOptions};
 use futures::TryFutureExt as _;
 use futures::future::BoxFuture;
@@ -19,47 +20,6 @@ use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity
 use tower::BoxError;
 use zeroize::Zeroizing;
 
-/// A loopback address at which no client looks for a member.
-pub const FENCE_ADDRESS: &str = "127.0.0.238";
-
-/// The client port of a member.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MemberAddress {
-    /// The member's name, for messages.
-    pub name: String,
-    /// An IP address or a DNS name.
-    pub address: String,
-    pub port: u16,
-    /// The name or address that the member's certificate has to contain. `None`: the port has no TLS.
-    pub server_name: Option<String>,
-}
-
-impl MemberAddress {
-    /// A port with TLS, whose certificate contains this address.
-    #[must_use]
-    pub fn new(name: &str, address: &str, port: u16) -> Self {
-        Self { name: name.to_owned(), address: address.to_owned(), port, server_name: Some(address.to_owned()) }
-    }
-
-    /// The same port without TLS.
-    #[must_use]
-    pub fn plain(self) -> Self {
-        Self { server_name: None, ..self }
-    }
-
-    #[must_use]
-    pub fn url(&self) -> String {
-        let scheme = if self.server_name.is_some() { "https" } else { "http" };
-        format!("{scheme}://{}:{}", url_host(&self.address), self.port)
-    }
-}
-
-/// `address` as the host of a URL: IPv6 addresses in brackets.
-#[must_use]
-pub fn url_host(address: &str) -> String {
-    if address.contains(':') { format!("[{address}]") } else { address.to_owned() }
-}
-
 /// The certificates of a client, in PEM format, and its password. Each text is empty if the members do not ask for it.
 #[derive(Default)]
 pub struct Access {
@@ -68,13 +28,6 @@ pub struct Access {
     pub certificate: String,
     pub key: Zeroizing<String>,
     pub login: Option<Login>,
-}
-
-/// A user of etcd's authentication.
-#[derive(Clone)]
-pub struct Login {
-    pub user: String,
-    pub password: Zeroizing<String>,
 }
 
 pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}

@@ -3,8 +3,8 @@
 //! That cluster has two members, and only the follower is a process. A follower never ends a lease and never compacts by itself, so its
 //! data depends on the entries alone. It cannot answer its leader; its metrics show how far it is.
 
-use crate::identity::{MemberId, cluster_id, member_id};
-use crate::snapshot::StoredCluster;
+use etcd::identity::{MemberId, cluster_id, member_id};
+use etcd::snapshot::StoredCluster;
 use prost::Message;
 use prost::bytes::Bytes;
 use std::fs::File;

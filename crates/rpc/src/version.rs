@@ -1,7 +1,7 @@
 //! The cluster version, which no RPC returns.
 
 use super::connection::MemberClient;
-use super::error::CallError;
+use etcd::api::CallError;
 use semver::Version;
 
 const CALL: &str = "GET /version";

@@ -1,8 +1,8 @@
 //! etcd's users and roles. They count once authentication is enabled (<https://etcd.io/docs/v3.5/op-guide/authentication/rbac/>).
 
 use super::connection::MemberClient;
-use super::error::CallError;
 use common::boxed;
+use etcd::api::CallError;
 use etcd_client::{Permission, RoleRevokePermissionOptions, UserAddOptions};
 
 /// The role that may do everything, and the user that has to have it before authentication is enabled.

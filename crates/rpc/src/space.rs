@@ -1,8 +1,8 @@
 //! Calls that free space in the database.
 
 use super::connection::MemberClient;
-use super::error::CallError;
 use common::units::disk_time;
+use etcd::api::CallError;
 use etcd_client::{CompactionOptions, GetOptions};
 use std::time::Duration;
 

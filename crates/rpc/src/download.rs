@@ -1,8 +1,9 @@
 //! The download of a snapshot.
 
 use super::connection::{MemberClient, within};
-use super::error::{CallError, call_error};
+use super::error::call_error;
 use common::boxed;
+use etcd::api::CallError;
 use etcd_client::SnapshotStreaming;
 use ssh::timing::round_trip;
 use std::time::Duration;

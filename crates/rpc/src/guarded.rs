@@ -1,7 +1,7 @@
 //! Writes that leave a key alone if another client has written it first.
 
 use super::connection::MemberClient;
-use super::error::CallError;
+use etcd::api::CallError;
 use etcd_client::{Compare, CompareOp, Txn, TxnOp, TxnOpResponse};
 
 #[derive(PartialEq, Eq)]
