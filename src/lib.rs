@@ -5,6 +5,7 @@
 
 #![recursion_limit = "256"]
 
+pub mod adopt;
 pub mod backup;
 pub mod clients;
 pub mod cluster;
@@ -18,7 +19,13 @@ pub mod kubernetes;
 pub mod operations;
 pub mod playbook;
 pub mod probe;
+pub mod query;
 pub mod report;
 pub mod tasks;
-pub mod tools;
 mod yaml;
+
+/// Another name of [`query`] and [`adopt`].
+pub mod tools {
+    pub use crate::adopt;
+    pub use crate::query::*;
+}

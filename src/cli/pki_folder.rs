@@ -7,7 +7,7 @@ use crate::cli::flags::target::Target;
 use crate::cli::query::{Patience, Query};
 use common::error::Error;
 use etcd_ha::inventory::Inventory;
-use etcd_ha::tools::Hosts;
+use etcd_ha::query::Hosts;
 use pki::PkiError;
 use std::time::Duration;
 

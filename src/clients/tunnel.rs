@@ -2,7 +2,7 @@
 
 use crate::desired::config::LOOPBACK;
 use crate::inventory::Host;
-use crate::tools::Hosts;
+use crate::query::Hosts;
 use common::error;
 use ssh::{Connector, ErrorKind, Session, SshError};
 use std::sync::{Arc, OnceLock};

@@ -2,7 +2,7 @@
 
 use crate::fleet::{Fleet, TaskError};
 use crate::inventory::{ClientCertificates, Host, Inventory};
-use crate::tools::Hosts;
+use crate::query::Hosts;
 use common::error::{Error, ExitStatus};
 use pki::{ClientName, PkiError};
 use rand::distr::{Alphanumeric, SampleString as _};

@@ -1,11 +1,11 @@
 //! What `adopt` has found, for people and for programs.
 
 use etcd::version;
+use etcd_ha::adopt::{Adoption, Described, ListSource, Source};
 use etcd_ha::desired::config::{advertised_url, peer_url};
 use etcd_ha::diagnosis::explain::Explanation;
 use etcd_ha::inventory::Host;
 use etcd_ha::report::{Style, count, json, one_line, table};
-use etcd_ha::tools::adopt::{Adoption, Described, ListSource, Source};
 use serde_json::json;
 
 fn cluster_id(adoption: &Adoption) -> String {

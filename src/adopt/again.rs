@@ -10,7 +10,7 @@ use crate::desired::config::peer_url;
 use crate::fleet::{TaskError, blocking};
 use crate::host::Connection;
 use crate::inventory::{Host, Inventory, with_entry};
-use crate::tools::hosts::Hosts;
+use crate::query::hosts::Hosts;
 use common::boxed;
 use common::error::{Error, line};
 use etcd::api::Listed;

@@ -15,7 +15,6 @@ mod survey_tests;
 #[cfg(test)]
 mod tests;
 
-use super::hosts::Hosts;
 use crate::cluster::found_version::prevailing_version;
 use crate::cluster::health::ClusterHealth;
 use crate::desired::upgrade::Runs;
@@ -23,6 +22,7 @@ use crate::diagnosis::explain::Explanation;
 use crate::fleet::{Fleet, TaskError, blocking, stored_cluster};
 use crate::host::{Connection, HostError};
 use crate::inventory::{DocumentError, Inventory, Tls, parse_inventory};
+use crate::query::hosts::Hosts;
 use crate::report::one_line;
 use access::{Answer, Credentials, ca_key, key_paths, needs_password, untried};
 pub use again::Completion;

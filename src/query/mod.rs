@@ -1,6 +1,5 @@
 //! What the command line does with hosts: [`Hosts`] is its only handle on them, and hands out no connection.
 
-pub mod adopt;
 mod backups;
 mod diagnosis;
 mod etcdctl;

@@ -5,7 +5,7 @@ use crate::diagnosis::logs::{LogEntry, Window};
 use crate::fleet::{Fleet, TaskError};
 use crate::host::{Begin, Connection, Entry, HostError, PATIENCE, Part};
 use crate::inventory::Host;
-use crate::tools::hosts::Hosts;
+use crate::query::hosts::Hosts;
 use common::error::{self, Error};
 use futures::future::join_all;
 use std::time::Duration;

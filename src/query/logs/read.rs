@@ -4,7 +4,7 @@ use crate::diagnosis::logs::LogEntry;
 use crate::fleet::{Fleet, TaskError};
 use crate::host::{Entry, PATIENCE, Part};
 use crate::inventory::Host;
-use crate::tools::hosts::Hosts;
+use crate::query::hosts::Hosts;
 use common::error::Error;
 use futures::future::{join, join_all};
 use tokio::sync::mpsc;
