@@ -12,6 +12,7 @@ pub mod cluster;
 pub mod desired;
 pub mod diagnosis;
 pub mod engine;
+pub mod files;
 pub mod fleet;
 pub mod host;
 pub mod inventory;

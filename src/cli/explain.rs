@@ -8,7 +8,7 @@ use crate::cli::terminal::times;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::diagnosis::explain::Explanation;
-use etcd_ha::diagnosis::slow::Period;
+use etcd_ha::query::timeline::Period;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -5,7 +5,8 @@ use crate::cli::failure::IoFailure;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd::version;
-use etcd_ha::inventory::{SCHEMA_FILE, from_ansible, json_schema, parse_inventory, starter, starter_for};
+use etcd_ha::files::{from_ansible, parse_inventory};
+use etcd_ha::inventory::{SCHEMA_FILE, json_schema, starter, starter_for};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 

@@ -2,7 +2,8 @@
 
 use super::files::copies;
 use crate::desired::config::client_url;
-use crate::inventory::{Inventory, ca_without_client_certificate};
+use crate::files::ca_without_client_certificate;
+use crate::inventory::Inventory;
 use pki::ClientName;
 
 /// The endpoints and the files, as YAML.

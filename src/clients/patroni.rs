@@ -1,7 +1,8 @@
 //! The configuration of Patroni.
 
 use super::files::copies;
-use crate::inventory::{Host, Inventory, ca_without_client_certificate};
+use crate::files::ca_without_client_certificate;
+use crate::inventory::{Host, Inventory};
 use etcd::api::url_host;
 use pki::ClientName;
 

@@ -17,7 +17,7 @@ pub mod unit;
 pub mod upgrade;
 mod without_spec;
 
-pub use backup_job::{BackupJob, JobFiles, load_backup_job};
+pub use backup_job::{BackupJob, JobFiles};
 pub use certificates::{CertificateFile, have_expired};
 pub use files::Desired;
 pub use membership::{Founding, Membership};

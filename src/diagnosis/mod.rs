@@ -12,7 +12,6 @@ pub mod finding;
 pub mod kubeadm;
 pub mod logs;
 pub mod observation;
-pub mod observe;
 pub mod refusal;
 pub mod remedy;
 pub(crate) mod rules;

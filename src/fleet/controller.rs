@@ -45,7 +45,7 @@ impl Controller {
     pub(super) async fn backup_job(&self) -> Result<&BackupJob, TaskError> {
         let inventory = self.inventory.clone();
         let load = async || {
-            let job = blocking(move || crate::desired::load_backup_job(&inventory.backup)).await??;
+            let job = blocking(move || crate::fleet::load_backup_job(&inventory.backup)).await??;
             let login = self.login().await?.filter(|_| self.inventory.backup.client.is_none());
             Ok(login.into_iter().fold(job, BackupJob::with_login))
         };

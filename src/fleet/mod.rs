@@ -2,6 +2,7 @@
 
 mod access;
 mod as_served;
+mod backup_job;
 mod boot;
 mod certified_names;
 mod client_addresses;
@@ -40,6 +41,7 @@ mod wals;
 mod why;
 
 pub(crate) use access::admin_access;
+pub use backup_job::load_backup_job;
 pub use certified_names::certificate_names;
 pub(crate) use certified_names::{NameClaims, members_to_certify};
 pub use connections::Connections;

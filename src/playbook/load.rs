@@ -3,8 +3,9 @@
 use super::embedded::embedded;
 use super::model::{Hooks, LEADER, NamedTask, Play, Playbook, Tasks};
 use super::old_plays;
+use crate::files::read_document;
 use crate::tasks::{Entry, HostTaskKind, Mode, TaskKind};
-use crate::yaml::{At, DocumentError, Field, Format, Problem, Texts, read_document};
+use crate::yaml::{At, DocumentError, Field, Format, Problem, Texts};
 use common::words::quoted;
 use serde::Deserialize;
 use std::collections::HashSet;

@@ -1,13 +1,17 @@
 //! What the command line does with hosts: [`Hosts`] is its only handle on them, and hands out no connection.
 
 mod backups;
+pub mod check;
 mod diagnosis;
 mod etcdctl;
 mod exec;
 mod host_keys;
 mod hosts;
 mod logs;
+pub mod observe;
 mod queries;
+pub mod served;
+pub mod timeline;
 mod usage;
 
 pub use crate::fleet::FleetOptions;

@@ -3,11 +3,13 @@
 use super::hosts::Hosts;
 use crate::cluster::Needs;
 use crate::cluster::health::ClusterHealth;
-use crate::diagnosis::certificates::{PortReport, served};
-use crate::diagnosis::check::{Report, check};
+use crate::diagnosis::certificates::PortReport;
+use crate::diagnosis::check::Report;
 use crate::fleet::{Note, TaskError};
 use crate::host::{LockHolder, RunName};
 use crate::inventory::Host;
+use crate::query::check::check;
+use crate::query::served::served;
 use common::error::NewerFormat;
 use futures::future::join_all;
 use std::sync::Arc;

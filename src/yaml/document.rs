@@ -14,7 +14,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 /// The maximum size of a file: 1 MiB.
-const MAX_SIZE: u64 = 1 << 20;
+pub const MAX_SIZE: u64 = 1 << 20;
 
 /// A kind of file.
 #[derive(Debug, Clone, Copy)]
@@ -109,19 +109,6 @@ impl Format {
         problems.sort_by_key(Problem::start);
         Err(DocumentError::Invalid { file: self.file(path), text: text.to_owned(), problems })
     }
-}
-
-/// Loads the text of a file.
-pub(crate) fn read_document(format: Format, path: &Path) -> Result<String, DocumentError> {
-    let text = common::files::read(path, MAX_SIZE).and_then(|bytes| {
-        String::from_utf8(bytes).map_err(|error| {
-            let offset = error.utf8_error().valid_up_to();
-            let line = error.as_bytes().iter().take(offset).filter(|byte| **byte == b'\n').count() + 1;
-            let problem = format!("it is not UTF-8 text (byte {offset}, line {line})");
-            io::Error::new(io::ErrorKind::InvalidData, problem)
-        })
-    });
-    text.map_err(|source| DocumentError::Unreadable { file: format.file(path), source })
 }
 
 impl Explain for DocumentError {

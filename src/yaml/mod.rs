@@ -10,8 +10,8 @@ mod reader;
 mod tree;
 mod values;
 
-pub use document::DocumentError;
-pub(crate) use document::{Format, read_document};
+pub(crate) use document::Format;
+pub use document::{DocumentError, MAX_SIZE};
 pub use problem::Problem;
 pub(crate) use tree::{At, Entry, Node, folded, parse};
 pub(crate) use values::{Entries, Field, Texts};

@@ -24,7 +24,7 @@ mod upgrade;
 mod usage;
 
 use assert_cmd::Command;
-use etcd_ha::inventory::load_inventory;
+use etcd_ha::files::load_inventory;
 use pki::{Member, Pki};
 use serde_json::Value;
 use std::net::TcpListener;

@@ -5,10 +5,8 @@
 
 use common::error::{Error, ExitStatus};
 use etcd::version;
-use etcd_ha::inventory::{
-    Become, DocumentError, Hardening, Host, Inventory, SCHEMA_FILE, json_schema, load_inventory, parse_inventory,
-    starter,
-};
+use etcd_ha::files::{load_inventory, parse_inventory};
+use etcd_ha::inventory::{Become, DocumentError, Hardening, Host, Inventory, SCHEMA_FILE, json_schema, starter};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -5,9 +5,9 @@
 use common::error::{Error, Explain};
 use etcd_ha::desired::config::client_address;
 use etcd_ha::desired::{CertificateFile, Desired};
+use etcd_ha::files::parse_inventory;
 use etcd_ha::fleet::TaskError;
 use etcd_ha::host::Script;
-use etcd_ha::inventory::parse_inventory;
 use pki::{KeyAlgorithm, Member, Pki, PkiError, SecretPem, Settings, Subject};
 use rpc::{Access, MemberClient};
 use ssh::Input;

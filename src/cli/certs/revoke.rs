@@ -5,7 +5,8 @@ use crate::cli::context::Context;
 use crate::cli::pki_folder::briefly;
 use clap::Args;
 use common::error::{Error, ExitStatus};
-use etcd_ha::inventory::{Inventory, is_client_of_etcd_ha};
+use etcd_ha::files::is_client_of_etcd_ha;
+use etcd_ha::inventory::Inventory;
 use etcd_ha::operations::CertificateAction;
 use pki::{ClientName, PkiError};
 

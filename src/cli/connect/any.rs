@@ -11,7 +11,7 @@ use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::clients::any::configuration;
 use etcd_ha::clients::users::User;
-use etcd_ha::inventory::ca_without_client_certificate;
+use etcd_ha::files::ca_without_client_certificate;
 use pki::ClientName;
 use rpc::Rights;
 

@@ -5,7 +5,8 @@ use clap::Args;
 use common::error::{Error, ExitStatus, Explain};
 use common::words::quoted;
 use etcd_ha::backup::LATEST;
-use etcd_ha::inventory::{Inventory, load_inventory};
+use etcd_ha::files::load_inventory;
+use etcd_ha::inventory::Inventory;
 use std::path::{Path, PathBuf};
 
 const USUAL_FOLDER: &str = "inventories";

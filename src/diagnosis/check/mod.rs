@@ -3,12 +3,10 @@
 mod disk;
 mod file_systems;
 mod finding;
-mod gather;
 mod host;
 mod log_space;
 mod network;
 mod paths;
 
 pub use finding::{Finding, Report, Source, Verdict};
-pub use gather::check;
 pub use paths::{PeerPath, Timing};

@@ -11,7 +11,6 @@ mod clocks;
 mod counters;
 mod evidence;
 mod findings;
-mod gather;
 mod incidents;
 mod membership;
 mod outages;
@@ -26,5 +25,4 @@ mod tests;
 
 pub use evidence::Evidence;
 pub use findings::{findings, ongoing};
-pub use gather::{Period, gather};
 pub use timeline::Timeline;

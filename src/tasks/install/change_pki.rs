@@ -3,8 +3,9 @@
 use super::certificates::require_unfrozen;
 use crate::cluster::{Change, Cluster};
 use crate::diagnosis::cause::Obstacle;
+use crate::files::is_client_of_etcd_ha;
 use crate::fleet::{Fleet, NameClaims, TaskError, blocking, members_to_certify};
-use crate::inventory::{Inventory, is_client_of_etcd_ha};
+use crate::inventory::Inventory;
 use crate::tasks::{ControllerTask, Decision};
 use pki::{ClientName, Passphrase, Pki, PkiError, Rotation, Stage, Trusted};
 use time::OffsetDateTime;

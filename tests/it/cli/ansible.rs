@@ -1,7 +1,7 @@
 //! `init --from-ansible`
 
 use super::Desk;
-use etcd_ha::inventory::load_inventory;
+use etcd_ha::files::load_inventory;
 
 const INI: &str = "\u{feff}# The lab\r
 bastion ansible_host=192.0.2.9\r

@@ -3,7 +3,8 @@
 use super::{Desk, UNREACHABLE};
 use crate::release::server::{Answer, Request, Server};
 use common::testing::{SHELLS, run_in, shells};
-use etcd_ha::inventory::{Place, load_inventory};
+use etcd_ha::files::load_inventory;
+use etcd_ha::inventory::Place;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeSet;
@@ -216,7 +217,7 @@ fn in_ireland(answer: impl Fn(&Request) -> Answer) -> impl Fn(&Request) -> Answe
 /// Uploads the file `file` as a member does. Returns why that fails.
 fn upload_as_member(desk: &Desk, shell: &str, variables: &str) -> Result<(), String> {
     let inventory = load_inventory(&desk.path("prod.yaml")).unwrap();
-    let files = etcd_ha::desired::load_backup_job(&inventory.backup).unwrap().files(&inventory, &inventory.hosts[0]);
+    let files = etcd_ha::fleet::load_backup_job(&inventory.backup).unwrap().files(&inventory, &inventory.hosts[0]);
     files.iter().for_each(|(name, text)| desk.write(name, text));
     let functions = files["run.sh"].split_once("\ncase ${1:-} in").unwrap().0;
     let on_host = functions.lines().find(|line| line.starts_with("JOB=")).unwrap();

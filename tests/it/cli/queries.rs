@@ -1,7 +1,8 @@
 //! `init`, `schema`, `playbook`, `certs show`, `status`, `health` and `explain`.
 
 use super::{Desk, json, said};
-use etcd_ha::inventory::{json_schema, load_inventory};
+use etcd_ha::files::load_inventory;
+use etcd_ha::inventory::json_schema;
 use etcd_ha::playbook::embedded;
 use serde_json::Value;
 use std::path::PathBuf;

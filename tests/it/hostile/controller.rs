@@ -3,7 +3,7 @@
 
 use crate::program::isolated;
 use common::testing::is_timed;
-use etcd_ha::inventory::load_inventory;
+use etcd_ha::files::load_inventory;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;

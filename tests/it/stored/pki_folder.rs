@@ -1,7 +1,7 @@
 //! The PKI folders of the releases. Their certificates are signed again for new keys, with all their names and extensions.
 
 use super::{Home, NEWER, RELEASES};
-use etcd_ha::inventory::load_inventory;
+use etcd_ha::files::load_inventory;
 use pki::{Passphrase, Pki};
 use std::fs;
 use std::process::Command;

@@ -6,20 +6,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 /// The group of all hosts.
-pub(super) const ALL: &str = "all";
+pub const ALL: &str = "all";
 /// The most hosts that a file may have, after ranges are expanded.
 const MAX_HOSTS: usize = 20_000;
 
-pub(super) type Variables = BTreeMap<String, String>;
+pub type Variables = BTreeMap<String, String>;
 
 #[derive(Default)]
-pub(super) struct Groups {
+pub struct Groups {
     groups: BTreeMap<String, Group>,
     hosts: BTreeMap<String, Host>,
 }
 
 #[derive(Default)]
-pub(super) struct Group {
+pub struct Group {
     hosts: Vec<String>,
     pub children: Vec<String>,
     pub variables: Variables,

@@ -5,8 +5,9 @@ mod hosts;
 mod ini;
 mod yaml;
 
-use super::starter::NewHost;
-use crate::yaml::{DocumentError, Format, Problem, read_document};
+use crate::files::read_document;
+use crate::inventory::starter::NewHost;
+use crate::yaml::{DocumentError, Format, Problem};
 use common::words::{Finding, quoted};
 use groups::{Groups, Variables};
 use std::path::Path;
@@ -85,7 +86,7 @@ fn defaults(folder: &Path) -> Variables {
 }
 
 /// What to say instead of all problems if a text that is no inventory of etcd-ha is one of Ansible.
-pub(super) fn mistaken(path: &Path, text: &str) -> Option<Finding> {
+pub fn mistaken(path: &Path, text: &str) -> Option<Finding> {
     let has_sign = text.lines().map(str::trim).any(|line| ini::header(line).is_some() || line.contains("ansible_"));
     let is_ours = text.lines().any(|line| line.starts_with("cluster:") || line.starts_with("hosts:"));
     let groups = match yaml::parse(text) {

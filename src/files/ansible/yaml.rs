@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 const MAX_SIZE: u64 = 1 << 20;
 
 /// `None` if the document has no groups.
-pub(super) fn parse(text: &str) -> Result<Option<Groups>, Problem> {
+pub fn parse(text: &str) -> Result<Option<Groups>, Problem> {
     let root = yaml::parse(text)?;
     let is_group =
         |(_, group): &Entry| entries(group).iter().any(|(key, _)| ["hosts", "children"].contains(&key.value.text()));
@@ -58,7 +58,7 @@ fn variables(node: &At<Node>) -> Variables {
 }
 
 /// The variables of a group or a host in a folder: in the file with its name, or in the files of a folder with its name.
-pub(super) fn variables_in(folder: &Path, name: &str, notes: &mut Vec<String>) -> Variables {
+pub fn variables_in(folder: &Path, name: &str, notes: &mut Vec<String>) -> Variables {
     let is_plain = |path: &PathBuf| {
         let is_hidden = path.file_name().is_some_and(|name| name.to_string_lossy().starts_with('.'));
         !is_hidden && path.extension().is_none_or(|end| ["yml", "yaml", "json"].iter().any(|name| end == *name))

@@ -4,7 +4,7 @@ use super::groups::{Groups, Variables};
 use crate::yaml::Problem;
 
 /// The group and the kind of a section: `[etcd]`, `[etcd:vars]` or `[etcd:children]`.
-pub(super) fn header(line: &str) -> Option<(&str, &str)> {
+pub fn header(line: &str) -> Option<(&str, &str)> {
     let (inner, after) = line.strip_prefix('[')?.split_once(']')?;
     let (group, kind) = inner.split_once(':').unwrap_or((inner, "hosts"));
     let is_header = ["hosts", "vars", "children"].contains(&kind)
@@ -14,7 +14,7 @@ pub(super) fn header(line: &str) -> Option<(&str, &str)> {
     is_header.then_some((group, kind))
 }
 
-pub(super) fn parse(text: &str) -> Result<Groups, Problem> {
+pub fn parse(text: &str) -> Result<Groups, Problem> {
     let (mut groups, mut section, mut start) = (Groups::default(), ("ungrouped", "hosts"), 0);
     for whole in text.split_inclusive('\n') {
         let (line, place) = (whole.trim(), start..start + whole.trim_end().len());

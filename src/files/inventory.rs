@@ -1,9 +1,10 @@
 //! Reads inventories on this machine.
 
+use crate::files::ansible::mistaken;
+use crate::files::read_document;
 use crate::inventory::Inventory;
-use crate::inventory::ansible::mistaken;
 use crate::inventory::load::FORMAT;
-use crate::yaml::{DocumentError, read_document};
+use crate::yaml::DocumentError;
 use std::path::Path;
 
 /// # Errors

@@ -37,7 +37,7 @@ fn value<'a>(host: &str, variables: &Variables, names: &[&'a str]) -> Result<Opt
     if needs_ansible { Err(name) } else { Ok(Some(text).filter(|text| !text.is_empty())) }
 }
 
-pub(super) fn convert(host: &str, variables: &Variables, notes: &mut Vec<String>) -> Result<NewHost, Finding> {
+pub fn convert(host: &str, variables: &Variables, notes: &mut Vec<String>) -> Result<NewHost, Finding> {
     let required = |names: &[&str]| {
         value(host, variables, names).map_err(|name| {
             let finding = Finding::new(format!("only Ansible can compute `{name}` of this host"));
@@ -98,7 +98,7 @@ fn local_path(path: &str) -> String {
 }
 
 /// A host as a jump host.
-pub(super) fn as_jump(host: &NewHost) -> String {
+pub fn as_jump(host: &NewHost) -> String {
     let (user, port) = (host.ssh.get("user").cloned(), host.ssh.get("port").and_then(|port| port.parse().ok()));
     common::ssh_target::JumpHost { user, host: host.ssh.get("address").unwrap_or(&host.address).clone(), port }
         .to_string()

@@ -1,11 +1,11 @@
 //! Collects the evidence from all hosts at once. It changes nothing.
 
-use super::bursts::Bursts;
-use super::counters::{Counter, Sample};
-use super::evidence::{Evidence, HostEvidence, Run};
-use super::span::Span;
 use crate::cluster::Cluster;
 use crate::cluster::bootstrap::wal_head;
+use crate::diagnosis::slow::bursts::Bursts;
+use crate::diagnosis::slow::counters::{Counter, Sample};
+use crate::diagnosis::slow::evidence::{Evidence, HostEvidence, Run};
+use crate::diagnosis::slow::span::Span;
 use crate::fleet::{Excerpt, Fleet, Note};
 use crate::host::{HostAccess, HostFacts, HostLayout, Script, with_parameters};
 use crate::inventory::Host;

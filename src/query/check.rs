@@ -1,10 +1,10 @@
 //! Observes and measures the hosts, and collects the findings.
 
-use super::finding::{Finding, Report, Verdict};
-use super::host::HostCheck;
-use super::{disk, network, paths};
 use crate::cluster::{HostNode, Needs};
 use crate::desired::unit::OPEN_FILES;
+use crate::diagnosis::check::finding::{Finding, Report, Verdict};
+use crate::diagnosis::check::host::HostCheck;
+use crate::diagnosis::check::{disk, network, paths};
 use crate::fleet::{Fleet, TaskError};
 use crate::host::{HostFacts, Resources, read_resources, sync_times};
 use crate::inventory::{Firewall, Host, Inventory};

@@ -1,12 +1,12 @@
 //! Gathers the input of a diagnosis from the hosts, the members and the controller.
 
-use super::certificates::served;
-use super::observation::{Details, Upkeep, hosts_to_relay, may_hide_quorum};
 use crate::cluster::Cluster;
+use crate::diagnosis::observation::{Details, Upkeep, hosts_to_relay, may_hide_quorum};
 use crate::fleet::{Depth, Fleet};
 use crate::host::{HostAccess, OtherHost};
 use crate::inventory::Host;
 use crate::probe::narrow_paths;
+use crate::query::served::served;
 use common::error::line;
 use etcd::api::Report;
 use futures::future::join_all;
