@@ -6,7 +6,7 @@ use crate::host::facts::UnitOwner;
 use crate::host::{FOUND, HostFacts, HostLayout, Process, Started, UnitState, digest_of, is_ours};
 use crate::inventory::{Adopted, Host};
 use etcd::options::{environment_name, started};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Whether the inventory only guesses the options and the files of the host's member.
 pub(crate) fn is_guessed(host: &Host, facts: &HostFacts) -> bool {
@@ -115,4 +115,11 @@ pub fn recognized(host: &Host, cluster: &str, mut facts: HostFacts) -> HostFacts
         facts.process = Some(Process { generation: Some(digest_of(FOUND).to_owned()), variables });
     }
     facts
+}
+
+/// The certificates in the host's own files, by their paths.
+pub(crate) fn leaves<'a>(host: &'a Host, facts: &'a HostFacts) -> BTreeMap<&'a str, &'a str> {
+    let files = host.tls.files.iter().flat_map(|files| [("server.pem", &files.cert), ("peer.pem", &files.peer_cert)]);
+    let text = |name: &str| Some(facts.tls.sources.get(name)?.certificates.as_str());
+    files.filter_map(|(name, path)| Some((path.as_str(), text(name)?))).collect()
 }

@@ -8,6 +8,7 @@ pub mod compare;
 pub mod downgrade;
 pub mod endpoints;
 mod fact;
+pub mod firewall;
 mod foreseen;
 pub mod found_version;
 pub mod gate;
@@ -46,5 +47,7 @@ pub use survivor::Survivor;
 pub use trust::ExpiredCa;
 pub use versions::member_version;
 
+#[cfg(test)]
+pub(crate) mod scene;
 #[cfg(test)]
 pub(crate) mod testing;

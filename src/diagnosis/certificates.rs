@@ -1,8 +1,8 @@
 //! The certificates that the members' ports serve, and the clients that the ports accept.
 
 use crate::cluster::Cluster;
+use crate::cluster::adopted::leaves;
 use crate::desired::have_expired;
-use crate::fleet::leaves;
 use crate::host::HostFacts;
 use crate::inventory::Host;
 use crate::query::served::served;

@@ -9,9 +9,11 @@ pub mod command;
 mod drift;
 pub mod explain;
 pub mod finding;
+pub mod fitness;
 pub mod kubeadm;
 pub mod logs;
 pub mod observation;
+pub mod probes;
 pub mod refusal;
 pub mod remedy;
 pub(crate) mod rules;
@@ -19,7 +21,9 @@ pub mod slow;
 pub mod status;
 pub mod survivors;
 pub mod undo;
+pub mod unusable_data;
 pub mod usage;
+pub mod why;
 
 #[cfg(test)]
 mod tests;

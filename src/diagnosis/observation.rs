@@ -5,7 +5,7 @@ use super::command::{Command, command_line};
 use super::remedy::Remedy;
 use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth, quorum};
 use crate::cluster::{Cluster, HostNode, Reach};
-use crate::fleet::Journal;
+use crate::diagnosis::why::Journal;
 use crate::host::{CloseUp, HostAccess, HostFacts, LockHolder, OtherHost};
 use crate::inventory::Host;
 use etcd::api::{CallError, Report};

@@ -49,8 +49,8 @@ pub fn best<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::scene::Scene;
     use crate::cluster::testing::State::*;
-    use crate::tasks::tests::scene::Scene;
     use common::error::Error;
     use etcd::identity::ClusterId;
     use etcd::wal::LogPosition;

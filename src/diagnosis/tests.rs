@@ -1,10 +1,11 @@
 //! Tests of the drift and status of hosts and members.
 
 use super::*;
+use crate::cluster::scene;
+use crate::cluster::scene::{Scene, crash, pki, starting, stop};
 use crate::cluster::testing::State::{Down, Follows, Leads, NoLeader, Stuck};
 use crate::cluster::testing::{self, cluster};
 use crate::host::{Generation, HostAccess, HostFacts, HostFailure};
-use crate::tasks::tests::scene::{self, Scene, crash, pki, starting, stop};
 use etcd::api::Alarm;
 use std::sync::Arc;
 

@@ -138,7 +138,7 @@ pub fn undo(cluster: &Cluster<'_>, allow_outage: bool) -> Result<Undo, Refusal> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tasks::tests::scene::{CLUSTER, Scene};
+    use crate::cluster::scene::{CLUSTER, Scene};
     use Stage::{Done, Staged, Swapped, Undoing, Verified};
     use std::sync::Arc;
 

@@ -1,6 +1,6 @@
 //! Detects whether a member that is starting makes progress. With a large database a start takes minutes.
 
-use crate::fleet::Why;
+use crate::diagnosis::why::Why;
 use crate::host::HostFacts;
 use crate::tasks::BUSY;
 use std::time::Duration;

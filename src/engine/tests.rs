@@ -3,16 +3,16 @@
 use super::{Engine, Preview, Run, World};
 use crate::cluster::gate::gate;
 use crate::cluster::health::ClusterHealth;
+use crate::cluster::scene::{Scene, crash, starting, stop};
 use crate::cluster::testing::State::{self, *};
 use crate::cluster::testing::cluster;
 use crate::cluster::{Change, Cluster, HostNode, Needs, after};
+use crate::diagnosis::why::Why;
 use crate::fleet::TaskError;
-use crate::fleet::Why;
 use crate::host::facts::ConfigFolder;
 use crate::host::{HostFacts, digest_of};
 use crate::inventory::Host;
 use crate::playbook::Playbook;
-use crate::tasks::tests::scene::{Scene, crash, starting, stop};
 use crate::tasks::{Applied, ControllerTaskKind, HostTaskKind};
 use common::error::{ExitStatus, Explain as _};
 use std::cell::{Cell, RefCell};

@@ -6,7 +6,8 @@
 use crate::cluster::handshakes::Handshakes;
 use crate::cluster::offer::Endpoint;
 use crate::cluster::{Cluster, HostNode, Needs, Outdated};
-use crate::fleet::{Fleet, TaskError, Why};
+use crate::diagnosis::why::Why;
+use crate::fleet::{Fleet, TaskError};
 use crate::host::{HostFacts, Observer, Script};
 use crate::inventory::Host;
 use crate::tasks::{Applied, Compact, ControllerTaskKind, Decision, HostTaskKind, TaskContext, roll_back};

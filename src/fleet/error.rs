@@ -4,12 +4,12 @@ use crate::cluster::Reason;
 use crate::cluster::bootstrap::BootstrapError;
 use crate::diagnosis::cause::{Cause, Obstacle};
 use crate::diagnosis::refusal::Refusal;
+use crate::diagnosis::why::Why;
 use crate::host::{HostAccess, HostError, HostFailure, access_after};
 use crate::inventory::Host;
 use common::error::{ExitStatus, Explain};
 use common::words::Finding;
 use etcd::api::CallError;
-use etcd::journal::KnownLine;
 use etcd::signature::known;
 use etcd::snapshot::SnapshotError;
 use pki::PkiError;
@@ -21,19 +21,6 @@ use storage::StorageError;
 
 /// The maximum duration of a start that makes progress, as a multiple of `--health-timeout`.
 pub const LONGEST: u32 = 10;
-
-/// A journal message that explains why a member is not healthy.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Why {
-    /// The host whose journal has the message.
-    pub said_by: String,
-    /// The age of the message, in seconds.
-    pub age: f64,
-    /// The message and its meaning.
-    pub told: KnownLine,
-    /// The address from which the member connected, if the message has it.
-    pub from: Option<String>,
-}
 
 /// Why a task failed. The engine adds the host and the task.
 #[derive(Debug, thiserror::Error)]

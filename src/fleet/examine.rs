@@ -3,10 +3,10 @@
 use super::database::stored_cluster;
 use super::hosts::member_in;
 use super::{Fleet, TaskError};
+use crate::diagnosis::why::crash_cause;
 use crate::host::{AS_USER, DataFile, HostFacts, HostLayout, Script, with_parameters};
 use crate::inventory::Host;
-use etcd::journal::exit_reason;
-use etcd::signature::{Signature, Specificity, known};
+use etcd::signature::Specificity;
 use etcd::snapshot::reports_damage;
 use etcd::wal::Wal;
 use futures::future::join_all;
@@ -14,11 +14,6 @@ use std::time::Duration;
 
 /// The time limit for reading a database.
 const LIMIT: Duration = Duration::from_secs(60);
-
-/// Why the member keeps crashing, if it does and the cause is known.
-pub(crate) fn crash_cause(facts: &HostFacts) -> Option<&'static Signature> {
-    known(&facts.unit.keeps_crashing().then(|| exit_reason(facts.service.journal.lines())).flatten()?)
-}
 
 impl Fleet {
     /// Reads the files of each observed member that crashes for an unknown reason, once per run. Its facts then name the damaged one.

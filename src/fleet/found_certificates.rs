@@ -1,19 +1,12 @@
 //! Renews the certificates of adopted members in their files. etcd reads those at each handshake, so no member has to restart.
 
 use super::{Fleet, TaskError};
-use crate::host::{ENTER, HostFacts, Script, with_parameters};
+use crate::cluster::adopted::leaves;
+use crate::host::{ENTER, Script, with_parameters};
 use crate::inventory::Host;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use time::OffsetDateTime;
 use zeroize::Zeroizing;
-
-/// The certificates in the host's own files, by their paths.
-pub(crate) fn leaves<'a>(host: &'a Host, facts: &'a HostFacts) -> BTreeMap<&'a str, &'a str> {
-    let files = host.tls.files.iter().flat_map(|files| [("server.pem", &files.cert), ("peer.pem", &files.peer_cert)]);
-    let text = |name: &str| Some(facts.tls.sources.get(name)?.certificates.as_str());
-    files.filter_map(|(name, path)| Some((path.as_str(), text(name)?))).collect()
-}
 
 impl Fleet {
     /// The CA files on the hosts that have a key beside them, each with that key. The keys are only kept in memory.

@@ -1,9 +1,9 @@
 //! Ranks the hosts that still have a member's data.
 
-use super::crash_cause;
 use crate::cluster::bootstrap::{Damage, Found};
 use crate::cluster::{Cluster, Survivor};
 use crate::desired::config::{peer_url, peer_url_in};
+use crate::diagnosis::why::crash_cause;
 use crate::host::HostFacts;
 use crate::inventory::Host;
 use etcd::signature::Message;

@@ -67,7 +67,7 @@ pub(super) fn of_inventory(cluster: &Cluster<'_>, inventory: &Inventory) -> BTre
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tasks::tests::scene::Scene;
+    use crate::cluster::scene::Scene;
 
     fn auth(is_enabled: bool, users: &[(&str, u8)]) -> Auth {
         let passwords: BTreeMap<_, _> = users.iter().map(|(name, hash)| ((*name).to_owned(), [*hash; 32])).collect();

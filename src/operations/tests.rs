@@ -9,12 +9,12 @@ mod restores;
 
 use super::*;
 use crate::cluster::own_writes::OwnWrites;
+use crate::cluster::scene::{Scene, stop};
 use crate::cluster::testing::State::{self, Down, Follows, Leads};
 use crate::cluster::testing::{cluster, inventory};
 use crate::desired::upgrade::Choice;
 use crate::host::{HostFacts, OtherHost};
 use crate::playbook::{Playbook, embedded};
-use crate::tasks::tests::scene::{Scene, stop};
 use common::error::line;
 use std::sync::Arc;
 

@@ -1,5 +1,6 @@
 //! Measures the round trip times between hosts.
 
+use crate::diagnosis::probes::Latency;
 use crate::fleet::Fleet;
 use crate::inventory::Host;
 use futures::future::join_all;
@@ -9,14 +10,6 @@ use std::time::{Duration, Instant};
 const SAMPLES: usize = 5;
 /// The time limit of one connection.
 const LIMIT: Duration = Duration::from_secs(3);
-
-/// The round trip time from one host to the peer port of another. Hosts are indexes into the list of probed hosts.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Latency {
-    pub from: usize,
-    pub to: usize,
-    pub seconds: f64,
-}
 
 /// Measures `paths`, each from a host to a peer port on which something listens.
 pub(super) async fn measure(fleet: &Fleet, hosts: &[&Host], paths: &[(usize, usize)]) -> Vec<Latency> {

@@ -6,9 +6,8 @@ mod ports;
 mod reach;
 mod writer;
 
-pub use latency::Latency;
-pub use names::{MISRESOLVED_HINT, misresolved};
-pub use ports::{Port, PortProbe, PortState, narrow_paths, probe_and_measure, probe_ports};
+pub use names::misresolved;
 pub(crate) use ports::{listen_address, socket};
-pub use reach::{LIMITED_HINT, NARROW_HINT, Reach, firewall_commands, probe_peers};
+pub use ports::{narrow_paths, probe_and_measure, probe_ports};
+pub use reach::{Reach, probe_peers};
 pub use writer::{Tally, Writer};

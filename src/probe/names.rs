@@ -7,9 +7,6 @@ use futures::future::join_all;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-pub const MISRESOLVED_HINT: &str =
-    "correct /etc/hosts or the DNS of that host; `getent ahosts NAME` there shows the result";
-
 /// The host that was asked, the member whose address it was asked for, and one answer. Hosts are indexes.
 type Answer = (usize, usize, IpAddr);
 

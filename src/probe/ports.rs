@@ -3,9 +3,10 @@
 //! If no etcd listens yet, systemd's `systemd-socket-activate` listens for a few seconds. The hosts' SSH servers open the
 //! connections (`direct-tcpip`), so nothing is installed.
 
-use super::latency::{self, Latency};
+use super::latency;
 use crate::desired::config::listening_for_peers;
 use crate::desired::served::{present_options, urls};
+use crate::diagnosis::probes::{Latency, Port, PortProbe, PortState};
 use crate::fleet::Fleet;
 use crate::host::{Connection, Held, HostError, HostFacts, LISTENS, Script, with_parameters};
 use crate::inventory::Host;
@@ -37,66 +38,6 @@ const SIGN_OF_LIFE: Duration = Duration::from_secs(10);
 
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(200);
-
-/// One of a member's ports.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Port {
-    /// The peer port.
-    Peer,
-    /// The client port.
-    Client,
-}
-
-impl Port {
-    /// The port number on a host.
-    #[must_use]
-    pub fn of(self, host: &Host) -> u16 {
-        match self {
-            Self::Peer => host.peer_port,
-            Self::Client => host.client_port,
-        }
-    }
-}
-
-/// The state of a port, as a host observes it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum PortState {
-    /// It accepts connections.
-    Open,
-    /// It refuses connections, for this reason.
-    Closed(String),
-    /// It accepts connections, but large packets do not arrive.
-    Narrow,
-    /// Its member restarts again and again.
-    Restarting,
-    /// It could not be probed, for this reason.
-    Unknown(String),
-}
-
-impl PortState {
-    /// Why the port cannot be used, as far as that is known.
-    #[must_use]
-    pub fn problem(&self) -> Option<&str> {
-        match self {
-            Self::Closed(why) => Some(why),
-            Self::Narrow => Some("connections open, but large packets do not arrive"),
-            Self::Open | Self::Restarting | Self::Unknown(_) => None,
-        }
-    }
-}
-
-/// The result of probing one port. Hosts are indexes into the list of probed hosts.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PortProbe {
-    /// The host that connects. If it is the same as `to`, the result is whether the member can listen on the port.
-    pub from: usize,
-    /// The host with the port.
-    pub to: usize,
-    /// The port.
-    pub port: Port,
-    /// The result.
-    pub state: PortState,
-}
 
 /// The hosts whose large packets do not reach the running member of another, each with that other host.
 pub async fn narrow_paths(fleet: &Fleet) -> Vec<(String, String)> {

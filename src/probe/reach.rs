@@ -1,8 +1,11 @@
 //! Turns the probes of all ports into the failures, warnings and hint of a deploy.
 
-use super::names::{MISRESOLVED_HINT, misresolved};
-use super::ports::{Port, PortProbe, PortState, probe_ports};
+use super::names::misresolved;
+use super::ports::probe_ports;
 use crate::desired::config::peer_url;
+use crate::diagnosis::probes::{
+    LIMITED_HINT, MISRESOLVED_HINT, NARROW_HINT, Port, PortProbe, PortState, firewall_commands,
+};
 use crate::fleet::{Fleet, TaskError};
 use crate::host::{Script, with_parameters};
 use crate::inventory::{Firewall, Host};
@@ -20,23 +23,9 @@ pub struct Reach {
     pub hint: Option<String>,
 }
 
-/// What to do about [`PortState::Narrow`].
-pub const NARROW_HINT: &str = "a network between the hosts, such as a VPN or VXLAN, has a smaller MTU than their interfaces: set \
-                               that MTU on the hosts (`ip link set dev eth0 mtu 1400`, and in their network settings)";
-
-/// What to do about a client port that a managed firewall keeps closed.
-pub const LIMITED_HINT: &str =
-    "set `client_networks`, which admits the members, too, or change your own firewall rules";
-
 /// What to do about a name that a host cannot resolve.
 const UNRESOLVED_HINT: &str =
     "add the name to the hosts' DNS or to their /etc/hosts, or set `address` to an IP address";
-
-/// The commands that open a port in the usual firewalls.
-#[must_use]
-pub fn firewall_commands(port: u16) -> String {
-    format!("`firewall-cmd --permanent --add-port={port}/tcp && firewall-cmd --reload`, or `ufw allow {port}/tcp`")
-}
 
 impl Reach {
     /// Fails if a host does not reach another one.

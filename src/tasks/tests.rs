@@ -12,16 +12,15 @@ mod preflight;
 mod removing;
 mod restoring;
 mod running;
-pub(crate) mod scene;
 pub(crate) mod scripts;
 mod space;
 mod staging;
 
 use super::{Decision, Entry, HostTaskKind, TaskKind};
+use crate::cluster::scene::Scene;
 use crate::cluster::{Cluster, Needs};
 use crate::fleet::TaskError;
 use common::error::{Explain as _, line};
-use scene::Scene;
 
 /// A task in a scene, and its expected decision.
 #[derive(Clone)]

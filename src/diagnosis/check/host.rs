@@ -4,12 +4,12 @@ use super::finding::{Finding, Source, Verdict};
 use super::{disk, file_systems, log_space};
 use crate::cluster::space::quota_in_settings;
 use crate::desired::unit::OPEN_FILES;
+use crate::diagnosis::fitness::{
+    DATA_SPACE, MAX_SKEW, NOTED_SKEW, OLDEST_SYSTEMD, Objection, RELEASE_SPACE, Subject, Weight,
+};
 use crate::host::facts::System;
 use crate::host::{HostFacts, Resources, Space};
 use crate::inventory::Host;
-use crate::tasks::fitness::{
-    DATA_SPACE, MAX_SKEW, NOTED_SKEW, OLDEST_SYSTEMD, Objection, RELEASE_SPACE, Subject, Weight,
-};
 use common::release::Arch;
 use common::text::human_bytes;
 use etcd::options::{ADVISED_QUOTA_BYTES, DEFAULT_HEARTBEAT_MS};

@@ -1,8 +1,10 @@
 //! Judges which ports a host can listen on, and which ports of the others it reaches.
 
 use super::finding::{Finding, Source, Verdict};
+use crate::diagnosis::probes::{
+    LIMITED_HINT, MISRESOLVED_HINT, NARROW_HINT, Port, PortProbe, PortState, firewall_commands,
+};
 use crate::inventory::Host;
-use crate::probe::{LIMITED_HINT, MISRESOLVED_HINT, NARROW_HINT, Port, PortProbe, PortState, firewall_commands};
 
 /// What etcd-ha does with the hosts' firewalls.
 #[derive(Debug, Clone, Copy, Default)]

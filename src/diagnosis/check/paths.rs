@@ -1,7 +1,7 @@
 //! The paths between the hosts' peer ports, and the raft timing that suits them.
 
+use crate::diagnosis::probes::{Latency, Port, PortProbe, PortState};
 use crate::inventory::Host;
-use crate::probe::{Latency, Port, PortProbe, PortState};
 use etcd::options::{DEFAULT_ELECTION_MS, DEFAULT_HEARTBEAT_MS};
 
 /// The longest election timeout that etcd accepts, in milliseconds (etcd's tuning guide).

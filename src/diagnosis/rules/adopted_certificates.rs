@@ -1,13 +1,12 @@
 //! Expired certificates of adopted members. Their open connections work until a restart.
 
-use crate::cluster::adopted::is_guessed;
+use crate::cluster::adopted::{is_guessed, leaves};
 use crate::cluster::{Cluster, Fact};
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::certificates::expired_adopted;
 use crate::diagnosis::command::{Command, adopt_again};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::remedy::{Fix, NEW_CA, Remedy};
-use crate::fleet::leaves;
 use crate::inventory::Host;
 
 /// Whether expired certificates of adopted members keep this machine from seeing a quorum.

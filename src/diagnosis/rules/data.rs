@@ -14,10 +14,10 @@ use crate::diagnosis::finding::Finding;
 use crate::diagnosis::observation::{Observation, has_no_unit};
 use crate::diagnosis::refusal::Refusal;
 use crate::diagnosis::remedy::{Fix, SEE_ATTEMPT};
-use crate::fleet::crash_cause;
+use crate::diagnosis::unusable_data::member_with_unusable_data;
+use crate::diagnosis::why::crash_cause;
 use crate::host::DataFile;
 use crate::inventory::Host;
-use crate::tasks::member_with_unusable_data;
 use common::error::Explain as _;
 
 const OTHERS_FIRST: &str = "leave every data dir as it is: the member can get its data from the others only once they serve, and their hosts have SSH";

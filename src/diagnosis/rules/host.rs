@@ -1,15 +1,15 @@
 //! Faults of a host's disk, unit and firewall.
 
 use crate::cluster::HostNode;
+use crate::cluster::firewall::{has_rules, keeps_member_out};
 use crate::cluster::health::MemberHealth;
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::Command;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::observation::Observation;
 use crate::diagnosis::remedy::{APPLIES_CHANGES, Fix, Remedy, SEE_ATTEMPT};
-use crate::fleet::crash_cause;
+use crate::diagnosis::why::crash_cause;
 use crate::host::{Generation, HostFacts, Installation, OtherEtcd, Space};
-use crate::tasks::{has_rules, keeps_member_out};
 use common::text::human_bytes;
 use etcd::signature::Message;
 

@@ -10,7 +10,7 @@ use crate::diagnosis::drift::drift;
 use crate::diagnosis::finding::{Finding, Severity};
 use crate::diagnosis::observation::Observation;
 use crate::diagnosis::remedy::{Fix, Remedy};
-use crate::fleet::{last_said, why};
+use crate::diagnosis::why::{last_said, why};
 use common::text::whole_seconds;
 use etcd::journal::exit_reason;
 use etcd::signature::{Message, Specificity};

@@ -8,7 +8,7 @@ use crate::diagnosis::drift::starts_as_desired;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::observation::Observation;
 use crate::diagnosis::remedy::Remedy;
-use crate::fleet::{Why, crash_cause};
+use crate::diagnosis::why::{Why, crash_cause};
 use crate::host::Holder;
 use common::text::whole_seconds;
 use etcd::journal::{KnownLine, exit_reason};

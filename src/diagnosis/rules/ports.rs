@@ -5,8 +5,8 @@ use crate::diagnosis::cause::Cause;
 use crate::diagnosis::certificates::{PortProblem, PortReport, next_steps};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::observation::Observation;
+use crate::diagnosis::probes::NARROW_HINT;
 use crate::inventory::Host;
-use crate::probe::NARROW_HINT;
 use pki::ServedFlaw;
 
 /// Whether both ports of a running member serve valid certificates. etcd reads its certificates at every handshake, so

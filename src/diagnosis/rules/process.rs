@@ -10,7 +10,7 @@ use crate::diagnosis::drift::starts_as_desired;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::observation::{Observation, has_no_unit};
 use crate::diagnosis::remedy::{APPLIES_CHANGES, Fix};
-use crate::fleet::crash_cause;
+use crate::diagnosis::why::crash_cause;
 use crate::host::{HostFacts, Installation, RetiredBy};
 use common::text::whole_seconds;
 use etcd::api::CallError;

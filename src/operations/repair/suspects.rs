@@ -11,10 +11,10 @@ use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::{Command, Source};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::remedy::{Fix, Remedy};
+use crate::diagnosis::unusable_data::member_with_unusable_data;
 use crate::host::Installation;
 use crate::inventory::Host;
 use crate::operations::evidence::{Evidence, Halt};
-use crate::tasks::member_with_unusable_data;
 use etcd::wal::LogRelation;
 
 /// Whether a restore has replaced the host's cluster without the host.

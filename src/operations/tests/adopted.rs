@@ -1,12 +1,12 @@
 //! The passes for adopted clusters, and from HTTP to TLS.
 
 use super::{decide, deploy, replace, said, said_with};
+use crate::cluster::scene::{Scene, stop};
 use crate::host::facts::UnitOwner;
 use crate::inventory::{ClientSchemes, PeerScheme};
 use crate::operations::{Intent, TakeOver};
 use crate::playbook::Playbook;
 use crate::tasks::tests::adopted::found;
-use crate::tasks::tests::scene::{Scene, stop};
 
 pub(super) const TLS: &str =
     "--listen-client-urls=https://10.19.0.55:2379 --listen-peer-urls=https://10.19.0.55:2380 --peer-cert-file=/c";
@@ -245,7 +245,7 @@ fn no_advice_is_a_command_that_adopted_members_refuse() {
 /// Members of 3.5.16. The first one fails with a program of this version.
 fn with_stray_program(version: &str) -> Scene {
     use crate::cluster::testing::State::{Down, Follows, Leads};
-    let scene = found(TLS).members(&[Down, Leads, Follows]).facts(crate::tasks::tests::scene::crash);
+    let scene = found(TLS).members(&[Down, Leads, Follows]).facts(crate::cluster::scene::crash);
     scene.facts(|facts| facts.service.started.as_mut().unwrap().version = version.parse().ok())
 }
 

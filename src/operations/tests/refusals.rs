@@ -1,6 +1,7 @@
 //! The commands that a refusal may advise.
 
 use super::adopted::TLS;
+use crate::cluster::scene::{Scene, stop};
 use crate::cluster::testing::State::{Down, Follows, Leads, NoLeader};
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::{Command, Source};
@@ -8,7 +9,6 @@ use crate::diagnosis::refusal::{Joint, Refusal};
 use crate::operations::advice::checked;
 use crate::operations::{Evidence, Halt, Need};
 use crate::tasks::tests::adopted::found;
-use crate::tasks::tests::scene::{Scene, stop};
 use common::error::Explain as _;
 
 /// The hint of a refusal that offers these commands, after the check.

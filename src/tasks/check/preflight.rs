@@ -1,18 +1,18 @@
 //! `preflight`: checks that the host can run a member, and has no foreign data.
 
-use super::fitness::{
-    Objection, WAL_SPACE, Weight, behind, data_problems, inabilities, notes, quota_below_database, unfit,
-    version_objection,
-};
-use super::foreign::{foreign, occupant};
 use crate::cluster::bootstrap::DataProblem;
 use crate::cluster::health::ClusterHealth;
 use crate::cluster::{HostNode, MemberState, Needs};
 use crate::diagnosis::cause::Obstacle;
+use crate::diagnosis::fitness::foreign::{foreign, occupant};
+use crate::diagnosis::fitness::setting_files::unusable_files;
+use crate::diagnosis::fitness::{
+    Objection, WAL_SPACE, Weight, behind, data_problems, inabilities, notes, quota_below_database, unfit,
+    version_objection,
+};
+use crate::diagnosis::unusable_data::member_with_unusable_data;
 use crate::fleet::TaskError;
 use crate::host::Inabilities;
-use crate::tasks::check::setting_files::unusable_files;
-use crate::tasks::membership::remove_member::member_with_unusable_data;
 use crate::tasks::service::start::require_not_retired;
 use crate::tasks::{Decision, HostTask, ObservedIn, Waiting, check::marked_removed};
 use common::error::ExitStatus;

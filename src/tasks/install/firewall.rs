@@ -7,6 +7,7 @@ mod urls;
 pub use clients::Inspections;
 pub use inspection::Inspection;
 
+use crate::cluster::firewall::{has_rules, is_managed, other_addresses};
 use crate::cluster::{Change, Cluster};
 use crate::fleet::{Fleet, TaskError};
 use crate::host::{HostFacts, HostLayout, OpenPort, Script, with_parameters};
@@ -39,10 +40,6 @@ pub enum Close {
     All,
 }
 
-fn is_managed(cluster: &Cluster<'_>) -> bool {
-    cluster.inventory.firewall == inventory::Firewall::Manage
-}
-
 fn staying<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = &'a Host> {
     cluster.inventory.hosts.iter().filter(|host| Some(host.name.as_str()) != cluster.local.leaving)
 }
@@ -59,12 +56,6 @@ fn addresses(host: &Host, facts: &HostFacts) -> BTreeSet<String> {
         .chain(active)
         .filter(|address| !is_loopback(address))
         .collect()
-}
-
-/// The addresses of other hosts in these entries of the member list.
-fn other_addresses<'a>(listed: impl Iterator<Item = &'a Listed>, host: &Host) -> Vec<String> {
-    let others = listed.filter(|member| member.name != host.name).flat_map(|member| urls(&member.peer_urls));
-    others.map(|url| url.host().to_owned()).filter(|address| address != host.peer_address()).collect()
 }
 
 /// The rules for the inventory and for the member list, since the inventory may be old or not applied yet.
@@ -200,17 +191,6 @@ impl Firewall {
             })
             .collect()
     }
-}
-
-pub(crate) fn has_rules(cluster: &Cluster<'_>, facts: &HostFacts) -> bool {
-    is_managed(cluster) && facts.firewall.program.is_some() && !facts.firewall.open.is_empty()
-}
-
-/// Whether the host has missed the join of a member. Rules that only the inventory asks for are left to `deploy`.
-pub(crate) fn keeps_member_out(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> bool {
-    let others = other_addresses(cluster.members.iter().flat_map(|members| members.list()), host);
-    let mut rules = others.iter().filter_map(|address| OpenPort::for_peer(host.peer_port, address));
-    has_rules(cluster, facts) && rules.any(|rule| facts.firewall.open.iter().all(|open| open.source != rule.source))
 }
 
 impl ControllerTask for Firewall {

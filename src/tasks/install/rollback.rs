@@ -13,8 +13,6 @@ use crate::inventory::Host;
 use crate::tasks::TaskContext;
 use std::fmt::Display;
 use std::time::Duration;
-use time::OffsetDateTime;
-use time::macros::format_description;
 
 /// The time between the controller's timeout and that of the rollback timer.
 pub const GRACE: Duration = Duration::from_secs(30);
@@ -49,18 +47,4 @@ pub(crate) fn renewed(node: &HostNode<'_>) -> String {
 pub async fn roll_back(context: &TaskContext<'_>, host: &Host) -> Result<(), TaskError> {
     let text = parameters(host, &[], include_str!("rollback.sh"));
     context.run(Script::new("roll back the last change", &text).extend_limit(LIMIT)).await
-}
-
-/// Parses the file that the host writes after an automatic rollback: `1763953537 0123abcd failed`.
-#[must_use]
-pub fn rolled_back(line: &str) -> Option<String> {
-    let mut words = line.split(' ');
-    let at = OffsetDateTime::from_unix_timestamp(words.next()?.parse().ok()?).ok()?;
-    let format = format_description!("[year]-[month]-[day] [hour]:[minute]:[second] UTC");
-    let at = at.format(format).ok()?;
-    let why = match words.nth(1)? {
-        "untried" => "the run that made it ended before the member was restarted",
-        _ => "its member did not become healthy with it",
-    };
-    Some(format!("it rolled back its last change at {at}: {why}"))
 }

@@ -3,43 +3,18 @@
 //! A member with usable data is never removed: starting it is faster, and brings back the writes that only it has.
 
 use super::leave_cluster::remove;
-use crate::cluster::bootstrap::Found;
 use crate::cluster::health::HealthIssue;
-use crate::cluster::{Change, HostNode, MemberState, Needs};
-use crate::fleet::{TaskError, crash_cause};
+use crate::cluster::{Change, HostNode, Needs};
+use crate::diagnosis::unusable_data::member_with_unusable_data;
+use crate::fleet::TaskError;
 use crate::tasks::service::stop::stop;
 use crate::tasks::{Decision, HostTask, TaskContext};
-use etcd::api::CORRUPT;
-use etcd::identity::MemberId;
 use serde::Deserialize;
 
 /// Remove a member from the cluster whose data is gone or damaged.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RemoveMember {}
-
-/// The member that only a new one can replace, and why.
-pub(crate) fn member_with_unusable_data(node: &HostNode<'_>) -> Option<(MemberId, String)> {
-    let id = match node.member_state() {
-        MemberState::Lost { id, .. } => return Some((id, "has lost its data".to_owned())),
-        MemberState::Voter(id) | MemberState::Learner(id) => id,
-        _ => return None,
-    };
-    let members = node.cluster.members.as_deref()?;
-    // etcd's alarm may name a member whose data is right, so it counts only if our comparison names none.
-    let mut wrong: Vec<MemberId> = members.with_wrong_data().filter_map(|member| member.id).collect();
-    if wrong.is_empty() {
-        wrong.extend(members.alarms().filter(|alarm| alarm.kind == CORRUPT).map(|alarm| alarm.member));
-    }
-    if wrong.contains(&id) {
-        return Some((id, "has other data than the others".to_owned()));
-    }
-    if Found::runs_without_files(node.host, node.facts) {
-        return Some((id, "has lost its data files".to_owned()));
-    }
-    let cause = crash_cause(node.facts).filter(|cause| cause.needs_new_member)?;
-    Some((id, format!("cannot start: {}", cause.cause)))
-}
 
 impl HostTask for RemoveMember {
     fn needs(&self) -> Needs {

@@ -3,9 +3,9 @@
 use crate::cluster::{Change, HostNode};
 use crate::desired::served::as_served;
 use crate::diagnosis::cause::Obstacle;
+use crate::diagnosis::fitness::surroundings::unlisted_mounts;
 use crate::fleet::TaskError;
 use crate::host::{OPEN_ETCDCTL, Script, with_parameters};
-use crate::tasks::check::surroundings::unlisted_mounts;
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;

@@ -11,16 +11,6 @@ use common::error::ExitStatus;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StartDependents;
 
-/// What the user should know about the units that depend on the member's, if there are any.
-pub(crate) fn dependents_warning(facts: &HostFacts) -> Option<String> {
-    let units =
-        facts.unit.dependents.iter().map(|unit| format!("`{unit}`")).reduce(|all, next| format!("{all}, {next}"))?;
-    Some(format!(
-        "each stop or restart of etcd also stops {units}, which etcd-ha then starts again; `Wants=` in the place of `Requires=`, \
-         `BindsTo=` or `PartOf=` avoids that"
-    ))
-}
-
 /// The warnings for a member that stops for good.
 pub(crate) fn left_stopped(facts: &HostFacts) -> Vec<String> {
     let units = facts.unit.dependents.union(&facts.service.stopped_dependents);

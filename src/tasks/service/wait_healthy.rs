@@ -3,7 +3,8 @@
 use crate::cluster::HostNode;
 use crate::cluster::gate::MAX_LAG;
 use crate::cluster::health::{HealthIssue, MemberHealth};
-use crate::fleet::{TaskError, crash_cause};
+use crate::diagnosis::why::crash_cause;
+use crate::fleet::TaskError;
 use crate::host::HostFacts;
 use crate::tasks::check::compare_members::require_sound;
 use crate::tasks::{Decision, HostTask, ObservedIn};

@@ -1,10 +1,9 @@
 //! The decisions of tasks about members that others have set up.
 
-use super::scene::{CLUSTER, Scene, stop};
 use super::{Case, case, changes, fails, nothing};
 use crate::cluster::adopted::recognized;
-use crate::host::facts::{ConfigFolder, PathProblems};
-use crate::host::facts::{Service, UnitOwner};
+use crate::cluster::scene::{CLUSTER, Scene, stop};
+use crate::host::facts::{ConfigFolder, PathProblems, Service, UnitOwner};
 use crate::host::{FOUND, HostFacts, Installation, Started};
 use crate::inventory::Adopted;
 use std::sync::Arc;

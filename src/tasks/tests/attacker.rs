@@ -1,7 +1,7 @@
 //! A user who owns a folder in which root works, and replaces the files that root creates there.
 
-use super::scene::Scene;
 use super::task;
+use crate::cluster::scene::Scene;
 use crate::tasks::TaskKind;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};

@@ -1,9 +1,9 @@
 //! The decisions of tasks on the controller.
 
-use super::scene::{Scene, WAL, crash, starting, stop};
 use super::{Case, Want, case, changes, fails, not_yet, nothing, probe, refusal};
 use crate::cluster::SnapshotPlace;
 use crate::cluster::health::ClusterHealth;
+use crate::cluster::scene::{Scene, WAL, crash, starting, stop};
 use crate::cluster::testing::State::*;
 use crate::cluster::testing::{FRONT, probes};
 use crate::host::{DataDir, HostFacts};

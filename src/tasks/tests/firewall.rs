@@ -1,7 +1,7 @@
 //! The rules that `firewall` changes, and the zones that its script chooses.
 
-use super::scene::Scene;
 use super::{Case, case, changes, nothing};
+use crate::cluster::scene::Scene;
 use crate::host::{OpenPort, with_parameters};
 use crate::inventory::{ClientNetworks, ClientSchemes};
 use crate::tasks::install::firewall::{Inspection, Inspections};

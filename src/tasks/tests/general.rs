@@ -1,7 +1,7 @@
 //! The general tasks: their decisions, and their probes in a real shell.
 
-use super::scene::{Scene, stop};
 use super::{Case, Want, case, changes, fails, not_yet, nothing, said, task};
+use crate::cluster::scene::{Scene, stop};
 use crate::tasks::general::template::Template;
 use crate::tasks::{Entry, TaskKind};
 use common::error::{ExitStatus, Explain as _};

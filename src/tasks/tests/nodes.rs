@@ -1,6 +1,6 @@
 //! The nodes that tasks get.
 
-use super::scene::Scene;
+use crate::cluster::scene::Scene;
 use crate::cluster::testing::State::*;
 use crate::cluster::testing::{id, listing, probes};
 use crate::cluster::{Fact, Node, Reason};

@@ -1,9 +1,9 @@
 //! `preflight` on hosts where something is already there: data, another etcd, files, links and listeners.
 
 use super::preflight::data_error;
-use super::scene::{Scene, file, link, starting};
 use super::{Case, case, fails};
 use crate::cluster::bootstrap::DataProblem;
+use crate::cluster::scene::{Scene, file, link, starting};
 use crate::host::{OtherEtcd, Package};
 use etcd::identity::{ClusterId, MemberId};
 

@@ -1,9 +1,9 @@
 //! Hosts that cannot run a member, how a refusal ends, and warnings.
 
-use super::scene::{Scene, crash, stop};
 use super::{Case, all, case, fails, not_yet, nothing, refusal};
 use crate::cluster::bootstrap::{BootstrapError, DataProblem};
 use crate::cluster::health::ClusterHealth;
+use crate::cluster::scene::{Scene, crash, stop};
 use crate::cluster::testing::State::*;
 use crate::cluster::testing::probes;
 use crate::host::facts::System;

@@ -1,8 +1,8 @@
 //! Deleting a cluster: the files that are deleted, and those that are kept.
 
-use super::scene::{Scene, WAL, stop};
 use super::{Case, case, changes, fails, nothing, refusal, task};
 use crate::cluster::SnapshotPlace;
+use crate::cluster::scene::{Scene, WAL, stop};
 use crate::cluster::testing::State::*;
 use crate::host::{
     DataDir, HostLayout, InstalledFile, InstalledFiles, InstalledKind as Kind, MARK, installed_files_script,

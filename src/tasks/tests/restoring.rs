@@ -1,8 +1,8 @@
 //! The tasks of backups and restores.
 
-use super::scene::{Scene, stop};
 use super::{Case, case, changes, fails, not_yet, nothing, probe};
 use crate::cluster::restore::{Action, Restore};
+use crate::cluster::scene::{Scene, stop};
 use crate::cluster::testing::State::*;
 use crate::desired::BackupJob;
 use crate::host::Stage::{self, Done, Staged, Staging, Stopped, Swapped, Undoing, Undone, Verified};

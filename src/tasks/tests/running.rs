@@ -1,8 +1,8 @@
 //! Starting, restarting and waiting.
 
-use super::scene::{Scene, crash, run, starting, stop};
 use super::{Case, case, changes, fails, not_yet, nothing, refusal, said, task};
 use crate::cluster::gate::MAX_LAG;
+use crate::cluster::scene::{Scene, crash, run, starting, stop};
 use crate::cluster::testing::FRONT;
 use crate::cluster::testing::State::*;
 use crate::host::{Generation, HostFacts, Release};

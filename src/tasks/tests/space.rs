@@ -1,8 +1,8 @@
 //! The decisions of the tasks that free space.
 
-use super::scene::{Scene, stop};
 use super::{Case, case, changes, fails, not_yet, nothing, probe};
 use crate::cluster::health::ClusterHealth;
+use crate::cluster::scene::{Scene, stop};
 use crate::cluster::testing::State::{self, *};
 use crate::cluster::testing::probes;
 use crate::tasks::service::compact::{Compact, History};

@@ -1,7 +1,7 @@
 //! Uploading files to a host and activating them.
 
-use super::scene::{Scene, archive, crash, file, folder, link, other_pki, pki, starting, stop};
 use super::{Case, Want, case, changes, fails, nothing, refusal};
+use crate::cluster::scene::{Scene, archive, crash, file, folder, link, other_pki, pki, starting, stop};
 use crate::cluster::testing::State::*;
 use crate::cluster::{Change, after};
 use crate::desired::config::{self, value_of};

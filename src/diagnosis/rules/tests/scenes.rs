@@ -1,11 +1,11 @@
 //! Hosts and clusters for the tests.
 
 use crate::cluster::health::ClusterHealth;
+use crate::cluster::scene::Scene;
 use crate::cluster::testing::{State, cluster};
 use crate::diagnosis::explain::Explanation;
 use crate::diagnosis::{Details, Observation, diagnose};
 use crate::host::{CloseUp, HostAccess, HostFacts, HostFailure, JournalLine};
-use crate::tasks::tests::scene::Scene;
 use common::text::Style;
 use std::rc::Rc;
 use std::sync::Arc;

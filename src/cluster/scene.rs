@@ -23,7 +23,7 @@ use std::time::Duration;
 use time::macros::datetime;
 
 /// The WAL file of a real member, without writes of clients.
-pub(crate) const WAL: &[u8] = include_bytes!("../../../crates/etcd/src/identity/3.5.16.wal");
+pub(crate) const WAL: &[u8] = include_bytes!("../../crates/etcd/src/identity/3.5.16.wal");
 /// The cluster of that member.
 pub const CLUSTER: ClusterId = ClusterId(0x0303_1b7d_57c3_3bbb);
 

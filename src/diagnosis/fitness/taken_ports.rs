@@ -40,7 +40,7 @@ fn foreign_sockets(facts: &HostFacts) -> Vec<SocketAddr> {
 }
 
 /// `hint` is the advice for a host without a running member.
-pub(super) fn objections(host: &Host, facts: &HostFacts, hint: &str) -> Vec<Objection> {
+pub(crate) fn objections(host: &Host, facts: &HostFacts, hint: &str) -> Vec<Objection> {
     let others = foreign_sockets(facts);
     if others.is_empty() {
         return Vec::new();

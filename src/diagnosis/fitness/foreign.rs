@@ -38,7 +38,7 @@ fn has_our_unit(facts: &HostFacts) -> bool {
 }
 
 /// A package that was installed beside the member. That is no reason to refuse a deploy, which changes nothing about it.
-pub(super) fn later_package(facts: &HostFacts) -> Option<String> {
+pub(crate) fn later_package(facts: &HostFacts) -> Option<String> {
     let package = facts.programs.packages.first().filter(|_| has_our_unit(facts))?;
     if facts.config.generations.contains_key(FOUND) {
         return Some(format!(

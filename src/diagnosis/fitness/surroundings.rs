@@ -25,7 +25,7 @@ pub fn inabilities(cannot: Inabilities) -> Vec<Objection> {
 }
 
 /// Warnings about missing programs that a member runs without, and about SELinux.
-pub(super) fn notes(host: &Host, facts: &HostFacts) -> Vec<Objection> {
+pub(crate) fn notes(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     let lacks = |program: &&str| {
         let effect = if *program == "ss" { UNGUARDED } else { "so not all hosts can change their addresses at once" };
         let hint = install_hint(facts.programs.installer.as_deref(), [*program]);
@@ -63,7 +63,7 @@ pub(crate) fn unlisted_mounts(host: &Host, facts: &HostFacts) -> Vec<Objection> 
 }
 
 /// What to do about a path of the inventory that cannot be written.
-pub(super) fn read_only_hint(host: &Host, path: &str) -> String {
+pub(crate) fn read_only_hint(host: &Host, path: &str) -> String {
     let paths = &host.paths;
     let keys = [("bin", &paths.bin), ("install", &paths.install), ("config", &paths.config), ("data", &paths.data)];
     let key = keys.into_iter().find(|(_, own)| *own == path).map_or("wal", |(key, _)| key);

@@ -55,7 +55,7 @@ fn problem(file: &SettingFile, host: &Host, facts: &HostFacts) -> Option<String>
 }
 
 /// A file that a member runs with already is only a warning, since a refusal would prevent every other change.
-pub(super) fn objections(host: &Host, facts: &HostFacts) -> Vec<Objection> {
+pub(crate) fn objections(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     let mut objections = Vec::new();
     // A takeover has its own checks of the old installation's files.
     if facts.installation().is_foreign() {

@@ -1,9 +1,12 @@
 //! Why a host cannot run a member, or may cause problems. The task `preflight` refuses such hosts, and `check` reports them.
 
-use super::foreign::{foreign, later_package, occupant};
-pub use super::objection::{Objection, Subject, Weight};
-pub use super::surroundings::inabilities;
-use super::surroundings::{self, read_only_hint, unlisted_mounts};
+pub mod foreign;
+pub mod objection;
+pub mod setting_files;
+pub mod surroundings;
+pub mod taken_ports;
+pub mod warnings;
+
 use crate::cluster::bootstrap::strays::forced_by;
 use crate::cluster::bootstrap::{BootstrapError, DataProblem, Found};
 use crate::cluster::health::{ClusterHealth, MemberHealth};
@@ -14,15 +17,18 @@ use crate::desired::{Membership, upgrade};
 use crate::diagnosis::refusal::Refusal;
 use crate::host::{HostFacts, Space, install_hint};
 use crate::inventory::{Hardening, Host};
-use crate::tasks::install::rollback::rolled_back;
-use crate::tasks::service::start_dependents::dependents_warning;
 use common::error::Explain as _;
 use common::release::Arch;
 use common::text::human_bytes;
 use etcd::identity::ClusterId;
+use foreign::{foreign, later_package, occupant};
+pub use objection::{Objection, Subject, Weight};
 use semver::Version;
 use std::iter;
 use std::net::IpAddr;
+pub use surroundings::inabilities;
+use surroundings::{read_only_hint, unlisted_mounts};
+use warnings::{dependents_warning, rolled_back};
 
 /// The oldest supported systemd. Older ones lack the system calls `@system-service`, and kill etcd.
 pub const OLDEST_SYSTEMD: u32 = 239;
@@ -31,14 +37,14 @@ pub const RELEASE_SPACE: u64 = 150 << 20;
 /// The minimum space for a new member's data, in bytes. Its two WAL files take 123 MB.
 pub const DATA_SPACE: u64 = 512 << 20;
 /// The space for a new write-ahead log, in bytes: two files of 64 MB at its start, and the next two.
-pub(super) const WAL_SPACE: u64 = 256 << 20;
+pub(crate) const WAL_SPACE: u64 = 256 << 20;
 /// The maximum difference between the clocks, in seconds. Certificates are valid from an hour before they are issued.
 pub const MAX_SKEW: f64 = 1800.0;
 /// The difference between the clocks, in seconds, from which journals of several members are hard to compare.
 pub const NOTED_SKEW: f64 = 2.0;
 
 /// The problems with the data on the host.
-pub(super) fn data_problems(node: &HostNode<'_>) -> Vec<BootstrapError> {
+pub(crate) fn data_problems(node: &HostNode<'_>) -> Vec<BootstrapError> {
     let cluster = node.cluster;
     let problems = match &cluster.membership {
         None => Vec::new(),
@@ -83,7 +89,7 @@ pub fn objections(node: &HostNode<'_>) -> Vec<Objection> {
         .chain(quota_below_database(node))
         .chain(unfit(node))
         .chain(foreign(node.host, node.facts))
-        .chain(super::setting_files::unusable_files(node.host, node.facts))
+        .chain(setting_files::unusable_files(node.host, node.facts))
         .chain(behind(node.cluster).map(|reason| Objection::warning(Subject::Version, reason)))
         .chain(notes(node.host, node.facts))
         .chain(unlisted_mounts(node.host, node.facts))
@@ -91,7 +97,7 @@ pub fn objections(node: &HostNode<'_>) -> Vec<Objection> {
 }
 
 /// Why the member must not change to the desired version.
-pub(super) fn version_objection(node: &HostNode<'_>) -> Option<Objection> {
+pub(crate) fn version_objection(node: &HostNode<'_>) -> Option<Objection> {
     let version = |member: &MemberHealth| member.probe.report.as_ref().ok()?.status.version.parse().ok();
     let answering: Vec<Version> = node.cluster.answering().collect();
     let desired = &node.cluster.inventory.version;
@@ -101,7 +107,7 @@ pub(super) fn version_objection(node: &HostNode<'_>) -> Option<Objection> {
 
 /// Why the upgrade has to wait: the cluster version is more than one minor version below the desired one. It rises some
 /// seconds after the last member was upgraded.
-pub(super) fn behind(cluster: &Cluster<'_>) -> Option<String> {
+pub(crate) fn behind(cluster: &Cluster<'_>) -> Option<String> {
     let agreed = cluster.agreed_version.as_ref()?;
     let desired = &cluster.inventory.version;
     let needed = desired.minor.saturating_sub(1);
@@ -111,7 +117,7 @@ pub(super) fn behind(cluster: &Cluster<'_>) -> Option<String> {
 
 /// Why the host must not get its desired quota: it is lower than the current one, and a member's database has already
 /// reached it, so etcd would refuse writes.
-pub(super) fn quota_below_database(node: &HostNode<'_>) -> Option<Objection> {
+pub(crate) fn quota_below_database(node: &HostNode<'_>) -> Option<Objection> {
     let process = node.facts.process.as_ref()?;
     let report = node.member()?.probe.report.as_ref().ok();
     let (size, quota) = (node.cluster.members.as_deref()?.largest_database(), quota_in_settings(&node.host.settings));
@@ -131,9 +137,9 @@ pub(super) fn quota_below_database(node: &HostNode<'_>) -> Option<Objection> {
 }
 
 /// Problems that do not stop a deploy.
-pub(super) fn notes(host: &Host, facts: &HostFacts) -> Vec<Objection> {
+pub(crate) fn notes(host: &Host, facts: &HostFacts) -> Vec<Objection> {
     let mut notes = surroundings::notes(host, facts);
-    notes.extend(super::setting_files::objections(host, facts).into_iter().filter(|one| one.weight == Weight::Warning));
+    notes.extend(setting_files::objections(host, facts).into_iter().filter(|one| one.weight == Weight::Warning));
     let mut note = |subject, message: String| notes.push(Objection::warning(subject, message));
     if let Some(skew) = facts.system.clock_skew.filter(|skew| skew.abs() > NOTED_SKEW) {
         note(Subject::Clock, format!("its clock is {:.1} s {} the controller's", skew.abs(), direction(skew)));

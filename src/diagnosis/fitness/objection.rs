@@ -59,7 +59,7 @@ pub struct Objection {
 }
 
 impl Objection {
-    pub(super) fn failed(subject: Subject, message: impl Into<String>) -> Self {
+    pub(crate) fn failed(subject: Subject, message: impl Into<String>) -> Self {
         Self { subject, weight: Weight::Failed, message: message.into(), hint: None }
     }
 

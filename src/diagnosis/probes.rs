@@ -1,0 +1,88 @@
+//! The results of probes between the hosts, and the steps against closed ports.
+
+use crate::inventory::Host;
+
+/// The round trip time from one host to the peer port of another. Hosts are indexes into the list of probed hosts.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Latency {
+    pub from: usize,
+    pub to: usize,
+    pub seconds: f64,
+}
+
+pub const MISRESOLVED_HINT: &str =
+    "correct /etc/hosts or the DNS of that host; `getent ahosts NAME` there shows the result";
+
+/// One of a member's ports.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Port {
+    /// The peer port.
+    Peer,
+    /// The client port.
+    Client,
+}
+
+impl Port {
+    /// The port number on a host.
+    #[must_use]
+    pub fn of(self, host: &Host) -> u16 {
+        match self {
+            Self::Peer => host.peer_port,
+            Self::Client => host.client_port,
+        }
+    }
+}
+
+/// The state of a port, as a host observes it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum PortState {
+    /// It accepts connections.
+    Open,
+    /// It refuses connections, for this reason.
+    Closed(String),
+    /// It accepts connections, but large packets do not arrive.
+    Narrow,
+    /// Its member restarts again and again.
+    Restarting,
+    /// It could not be probed, for this reason.
+    Unknown(String),
+}
+
+impl PortState {
+    /// Why the port cannot be used, as far as that is known.
+    #[must_use]
+    pub fn problem(&self) -> Option<&str> {
+        match self {
+            Self::Closed(why) => Some(why),
+            Self::Narrow => Some("connections open, but large packets do not arrive"),
+            Self::Open | Self::Restarting | Self::Unknown(_) => None,
+        }
+    }
+}
+
+/// The result of probing one port. Hosts are indexes into the list of probed hosts.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PortProbe {
+    /// The host that connects. If it is the same as `to`, the result is whether the member can listen on the port.
+    pub from: usize,
+    /// The host with the port.
+    pub to: usize,
+    /// The port.
+    pub port: Port,
+    /// The result.
+    pub state: PortState,
+}
+
+/// What to do about [`PortState::Narrow`].
+pub const NARROW_HINT: &str = "a network between the hosts, such as a VPN or VXLAN, has a smaller MTU than their interfaces: set \
+                               that MTU on the hosts (`ip link set dev eth0 mtu 1400`, and in their network settings)";
+
+/// What to do about a client port that a managed firewall keeps closed.
+pub const LIMITED_HINT: &str =
+    "set `client_networks`, which admits the members, too, or change your own firewall rules";
+
+/// The commands that open a port in the usual firewalls.
+#[must_use]
+pub fn firewall_commands(port: u16) -> String {
+    format!("`firewall-cmd --permanent --add-port={port}/tcp && firewall-cmd --reload`, or `ufw allow {port}/tcp`")
+}
