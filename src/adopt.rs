@@ -15,14 +15,10 @@ mod survey_tests;
 #[cfg(test)]
 mod tests;
 
-use crate::cluster::found_version::prevailing_version;
-use crate::cluster::health::ClusterHealth;
-use crate::desired::upgrade::Runs;
 use crate::diagnosis::explain::Explanation;
 use crate::files::parse_inventory;
 use crate::fleet::{Fleet, TaskError, blocking, stored_cluster};
 use crate::host::{Connection, HostError};
-use crate::inventory::{DocumentError, Inventory, Tls};
 use crate::query::hosts::Hosts;
 use crate::report::one_line;
 use access::{Answer, Credentials, ca_key, key_paths, needs_password, untried};
@@ -38,6 +34,10 @@ use inventory_text::{Given, for_ssh, inventory_text};
 pub use inventory_text::{Keys, key, text};
 use member::Member;
 pub use member::Source;
+use model::cluster::found_version::prevailing_version;
+use model::cluster::health::ClusterHealth;
+use model::desired::upgrade::Runs;
+use model::inventory::{DocumentError, Inventory, Tls};
 use search::Visit;
 use semver::Version;
 use std::collections::BTreeMap;

@@ -8,14 +8,11 @@
 pub mod adopt;
 pub mod backup;
 pub mod clients;
-pub mod cluster;
-pub mod desired;
 pub mod diagnosis;
 pub mod engine;
 pub mod files;
 pub mod fleet;
 pub mod host;
-pub mod inventory;
 pub mod kubernetes;
 pub mod operations;
 pub mod playbook;
@@ -23,10 +20,11 @@ pub mod probe;
 pub mod query;
 pub mod report;
 pub mod tasks;
-mod yaml;
 
 /// Another name of [`query`] and [`adopt`].
 pub mod tools {
     pub use crate::adopt;
     pub use crate::query::*;
 }
+
+pub use model::{cluster, desired, inventory};

@@ -2,10 +2,11 @@
 
 use super::member::Member;
 use crate::fleet::{TaskError, first_that_answers};
-use crate::host::{Connection, Script, with_parameters};
-use crate::inventory::ClientCertificates;
+use crate::host::{Connection, Script};
 use common::error::ExitStatus;
 use etcd::api::{CallError, Login, Report};
+use model::host::with_parameters;
+use model::inventory::ClientCertificates;
 use rpc::{Access, MemberClient};
 use std::time::Duration;
 use time::OffsetDateTime;

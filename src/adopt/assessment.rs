@@ -1,15 +1,15 @@
 //! What is unsafe about a cluster that was found, and what a takeover would change.
 
 use super::member::{FILE_OPTIONS, Member};
-use crate::desired::config::{environment, found_environment, option_changes};
-use crate::desired::served::is_on;
 use crate::fleet::V2Keys;
-use crate::host::HostFacts;
-use crate::inventory::{ClientCertificates, Host, Inventory, PeerScheme};
 use common::words::quoted;
 use etcd::identity::ClusterId;
 use etcd::options::environment_name;
 use etcd::version;
+use model::desired::config::{environment, found_environment, option_changes};
+use model::desired::served::is_on;
+use model::host::HostFacts;
+use model::inventory::{ClientCertificates, Host, Inventory, PeerScheme};
 use semver::Version;
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! Describes a member whose host cannot be read, by the example of another one.
 
 use super::member::{Member, Source, public_url};
-use crate::desired::served::urls;
 use etcd::api::{Listed, MemberUrl, url_host};
+use model::desired::served::urls;
 
 /// What is known of such a member.
 pub struct Absent {

@@ -1,8 +1,8 @@
 //! The inventory of a cluster that was found. What all hosts share is written once.
 
 use super::member::{Member, Source};
-use crate::inventory::{ClientCertificates, ClientSchemes, PeerScheme, Tls, scalar};
 use etcd::identity::ClusterId;
+use model::inventory::{ClientCertificates, ClientSchemes, PeerScheme, Tls, scalar};
 use semver::Version;
 use std::collections::BTreeMap;
 use std::net::IpAddr;

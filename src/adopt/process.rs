@@ -1,7 +1,7 @@
 //! The processes of etcd on a host, and the units without one, as `survey.sh` describes them, and who manages each.
 
-use crate::host::{Started, decode};
 use etcd::identity::{WalHead, read_wal_head};
+use model::host::{Started, decode};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The products that manage an etcd of their own: a part of their paths or programs, their name, and what to use instead.

@@ -3,8 +3,9 @@
 use super::member::{FILE_OPTIONS, Member};
 use super::process::{File, Survey};
 use crate::fleet::TaskError;
-use crate::host::{AS_USER, Connection, STARTED, Script, UNTRUSTED, WAL_HEAD, log_files, with_parameters};
+use crate::host::{AS_USER, Connection, STARTED, Script, UNTRUSTED, WAL_HEAD};
 use common::error::ExitStatus;
+use model::host::{log_files, with_parameters};
 
 /// A host that answers.
 #[derive(Clone)]

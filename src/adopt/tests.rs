@@ -5,12 +5,12 @@ use super::inventory_text::{Given, inventory_text, key};
 use super::member::{FILE_OPTIONS, Member};
 use super::process::{File, Survey};
 use super::version_for;
-use crate::desired::config::{environment, found_environment, option_changes, peer_url};
 use crate::files::parse_inventory;
-use crate::host::HostFacts;
-use crate::inventory::{ClientCertificates, Host, PeerScheme};
 use etcd::api::Listed;
 use etcd::identity::{ClusterId, MemberId};
+use model::desired::config::{environment, found_environment, option_changes, peer_url};
+use model::host::HostFacts;
+use model::inventory::{ClientCertificates, Host, PeerScheme};
 use semver::Version;
 use std::path::Path;
 
@@ -96,7 +96,7 @@ fn a_log_folder_is_only_taken_over_if_nothing_else_is_beside_it() {
     assert_eq!((side_by_side.paths.wal.as_deref(), side_by_side.adopted.unwrap().read_only), (Some("/k8s"), false));
     for (lines, wal) in [("wal /k8s/wal\nbeside-wal /k8s/postgres", "/k8s/wal"), ("wal /ssd/log", "/ssd/log")] {
         let shared = host(&member("", lines));
-        assert_eq!((crate::host::HostLayout::of(&shared).wal.as_str(), shared.adopted.unwrap().read_only), (wal, true));
+        assert_eq!((model::host::HostLayout::of(&shared).wal.as_str(), shared.adopted.unwrap().read_only), (wal, true));
     }
 }
 

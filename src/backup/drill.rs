@@ -2,10 +2,10 @@
 
 use super::session::{Backups, Opened};
 use crate::fleet::{TaskError, admin_access};
-use crate::host::with_parameters;
 use common::error::ExitStatus;
 use common::units::disk_time;
 use etcd::api::MemberAddress;
+use model::host::with_parameters;
 use pki::{Member, Pki, Settings};
 use release::Arch;
 use rpc::MemberClient;

@@ -2,14 +2,14 @@
 
 use super::manifest::Manifest;
 use super::session::{Backups, Opened};
-use crate::cluster::bootstrap::wal_head;
-use crate::cluster::own_writes::{Effort, OwnWrites, Side, Sides, Suspect, Suspicion, keys_at_risk};
 use crate::fleet::TaskError;
-use crate::inventory::{Host, Place};
 use common::boxed;
 use common::error::{Explain as _, line};
 use etcd::snapshot::Unshared;
 use etcd::wal::LogRelation;
+use model::cluster::bootstrap::wal_head;
+use model::cluster::own_writes::{Effort, OwnWrites, Side, Sides, Suspect, Suspicion, keys_at_risk};
+use model::inventory::{Host, Place};
 use std::time::Duration;
 
 /// The limits of [`Effort::Quick`]: the size of a database in bytes, and the time.

@@ -4,9 +4,9 @@ use super::manifest::{DIFFERS, DamageKind, Proof};
 use super::session::{Backups, Opened};
 use super::verify_error::VerifyError;
 use crate::fleet::TaskError;
-use crate::inventory::Host;
 use etcd::api::KeyHash;
 use futures::future::join_all;
+use model::inventory::Host;
 use std::collections::BTreeMap;
 
 /// The number of members that have to confirm a backup, if there are so many.

@@ -2,9 +2,9 @@
 
 use super::session::Backups;
 use super::store::Store;
-use crate::inventory::Place;
 use common::error::line;
 use futures::future::join_all;
+use model::inventory::Place;
 use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_secs(20);

@@ -1,12 +1,12 @@
 //! Saves the data of a cluster in which no member can give a backup.
 
 use super::session::{Backups, Opened};
-use crate::cluster::Needs;
-use crate::cluster::bootstrap::Found;
-use crate::cluster::bootstrap::strays::strays;
 use crate::fleet::{TaskError, survivors};
 use common::boxed;
 use common::error::{ExitStatus, Explain as _, line};
+use model::cluster::Needs;
+use model::cluster::bootstrap::Found;
+use model::cluster::bootstrap::strays::strays;
 
 impl Backups<'_> {
     /// A backup or, if no member can give one, a copy of the best data folder, and whether it is such a copy. Members that others have

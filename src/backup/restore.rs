@@ -2,10 +2,10 @@
 
 use super::manifest::{Manifest, Proof};
 use super::session::{Backups, Opened};
-use crate::desired::config::{has_place_of, peer_url};
 use crate::fleet::TaskError;
-use crate::inventory::Inventory;
 use etcd::snapshot::Auth;
+use model::desired::config::{has_place_of, peer_url};
+use model::inventory::Inventory;
 use semver::Version;
 use std::collections::BTreeSet;
 
@@ -90,7 +90,7 @@ impl Backups<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::inventory;
+    use model::cluster::testing::inventory;
 
     #[test]
     fn a_backup_belongs_to_the_cluster_with_its_name_and_its_ca_or_a_member() {

@@ -2,8 +2,8 @@
 
 use super::catalog::Stored;
 use super::manifest::Proof;
-use crate::inventory::Retention;
 use etcd::snapshot::history::{Condition, Entry, Step, next_step};
+use model::inventory::Retention;
 use std::collections::BTreeSet;
 use time::OffsetDateTime;
 

@@ -3,18 +3,17 @@
 use super::manifest::Proof;
 use super::session::{Backups, Opened};
 use super::store::{download, on_thread};
-use crate::cluster::bootstrap::Found;
-use crate::cluster::space::quota_in_settings;
 use crate::fleet::{TaskError, stored_cluster};
-use crate::host::{
-    AS_USER, Generation, HostFacts, HostLayout, RESTORE_DATA, RestoreRecord, Script, USER, with_parameters,
-};
-use crate::inventory::{Host, Place};
+use crate::host::{AS_USER, Script};
 use common::error::{ExitStatus, line};
 use common::units::disk_time;
 use data_encoding::BASE64;
 use etcd::snapshot::add_checksum;
 use etcd::wal::Wal;
+use model::cluster::bootstrap::Found;
+use model::cluster::space::quota_in_settings;
+use model::host::{Generation, HostFacts, HostLayout, RESTORE_DATA, RestoreRecord, USER, with_parameters};
+use model::inventory::{Host, Place};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -5,8 +5,8 @@ use super::manifest::{ENCRYPTED, manifest_name};
 use super::session::Backups;
 use super::store::Store;
 use crate::fleet::TaskError;
-use crate::inventory::Place;
 use etcd::snapshot::history::{Break, Point};
+use model::inventory::Place;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -4,16 +4,16 @@ use super::catalog::Stored;
 use super::manifest::{ENCRYPTED, Manifest, Proof, manifest_name};
 use super::session::{Backups, Opened};
 use super::store::Store;
-use crate::cluster::Needs;
-use crate::cluster::health::{ClusterHealth, MemberHealth};
-use crate::desired::sha256;
 use crate::fleet::{Taken, TaskError, main_cluster};
-use crate::host::HostFacts;
-use crate::inventory::{Host, Place};
 use common::boxed;
 use common::error::{ExitStatus, line};
 use etcd::snapshot::timestamp;
 use futures::future::{Either, join_all, select};
+use model::cluster::Needs;
+use model::cluster::health::{ClusterHealth, MemberHealth};
+use model::desired::sha256;
+use model::host::HostFacts;
+use model::inventory::{Host, Place};
 use std::cell::Cell;
 use std::sync::Arc;
 use storage::StorageError;
@@ -274,8 +274,8 @@ impl Backups<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::State::*;
-    use crate::cluster::testing::cluster;
+    use model::cluster::testing::State::*;
+    use model::cluster::testing::cluster;
 
     #[test]
     fn a_backup_comes_from_a_follower_that_has_a_leader() {

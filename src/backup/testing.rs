@@ -1,7 +1,7 @@
 //! Backups for tests.
 
 use super::catalog::Stored;
-use crate::inventory::Place;
+use model::inventory::Place;
 use serde_json::json;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;

@@ -1,9 +1,9 @@
 //! The state of the backups that the members take.
 
-use crate::cluster::Cluster;
-use crate::host::BackupTimer;
 use crate::report::some_of;
 use common::text::whole_seconds;
+use model::cluster::Cluster;
+use model::host::BackupTimer;
 
 /// How long a backup may take after it is due, in seconds.
 const GRACE: i64 = 30;

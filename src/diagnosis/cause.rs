@@ -4,18 +4,18 @@ mod obstacle;
 
 pub use obstacle::{Obstacle, RightFolder};
 
-use crate::cluster::bootstrap::{BootstrapError, DataProblem};
-use crate::cluster::gate::Closed;
-use crate::cluster::health::{HealthIssue, Refusal};
-use crate::cluster::problem::Problem;
-use crate::cluster::replacement::Refused;
-use crate::cluster::restore::Unfinished;
-use crate::cluster::{ExpiredCa, Restriction};
-use crate::host::USER;
 use common::text::human_bytes;
 use etcd::api::CallError;
 use etcd::identity::ClusterId;
 use etcd::signature::Signature;
+use model::cluster::bootstrap::{BootstrapError, DataProblem};
+use model::cluster::gate::Closed;
+use model::cluster::health::{HealthIssue, Refusal};
+use model::cluster::problem::Problem;
+use model::cluster::replacement::Refused;
+use model::cluster::restore::Unfinished;
+use model::cluster::{ExpiredCa, Restriction};
+use model::host::USER;
 use pki::{ExpiringClient, Stage};
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -276,7 +276,7 @@ pub enum Cause {
 }
 
 fn needed(voters: usize) -> String {
-    match crate::cluster::health::quorum(voters) {
+    match model::cluster::health::quorum(voters) {
         1 => "1 is".to_owned(),
         several => format!("{several} are"),
     }

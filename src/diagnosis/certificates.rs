@@ -1,12 +1,12 @@
 //! The certificates that the members' ports serve, and the clients that the ports accept.
 
-use crate::cluster::Cluster;
-use crate::cluster::adopted::leaves;
-use crate::desired::have_expired;
-use crate::host::HostFacts;
-use crate::inventory::Host;
 use crate::query::served::served;
 use etcd::api::{Admission, CallError};
+use model::cluster::Cluster;
+use model::cluster::adopted::leaves;
+use model::desired::have_expired;
+use model::host::HostFacts;
+use model::inventory::Host;
 use pki::{Inspection, Role, ServedFlaw};
 use time::OffsetDateTime;
 

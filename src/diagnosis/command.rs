@@ -1,7 +1,7 @@
 //! The commands that advice can name, if they change the cluster.
 
-use crate::host::OtherHost;
-use crate::inventory::Inventory;
+use model::host::OtherHost;
+use model::inventory::Inventory;
 use semver::Version;
 
 /// A request without its inventory. Hosts are given by their names.

@@ -1,9 +1,9 @@
 //! The differences between a host and the inventory, as far as they can be told without the release.
 
-use crate::desired::{CertificateFile, config, unit};
-use crate::host::{HostFacts, HostLayout, Installation, is_ours};
-use crate::inventory::{Host, Inventory};
 use etcd::identity::ClusterId;
+use model::desired::{CertificateFile, config, unit};
+use model::host::{HostFacts, HostLayout, Installation, is_ours};
+use model::inventory::{Host, Inventory};
 use pki::Pki;
 use time::OffsetDateTime;
 

@@ -4,9 +4,9 @@ use super::cause::Cause;
 use super::finding::{Finding, Severity};
 use super::observation::{Observation, Quorum};
 use super::remedy::Remedy;
-use crate::cluster::health::Verdict;
 use crate::diagnosis::slow::{self, Evidence, Timeline};
 use common::text::{Style, one_line, wrap};
+use model::cluster::health::Verdict;
 use serde_json::json;
 
 /// Below a time line, only so many notices have more than their headlines, so that all fits on a screen.

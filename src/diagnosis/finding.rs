@@ -3,7 +3,7 @@
 use super::cause::Cause;
 use super::command::Command;
 use super::remedy::{Fix, Remedy};
-use crate::inventory::Host;
+use model::inventory::Host;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {

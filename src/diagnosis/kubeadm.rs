@@ -4,7 +4,7 @@ use super::cause::Cause;
 use super::command::{Command, command_line};
 use super::finding::Finding;
 use super::remedy::Remedy;
-use crate::inventory::Inventory;
+use model::inventory::Inventory;
 
 const MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
 

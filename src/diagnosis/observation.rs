@@ -3,12 +3,12 @@
 use super::certificates::PortReport;
 use super::command::{Command, command_line};
 use super::remedy::Remedy;
-use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth, quorum};
-use crate::cluster::{Cluster, HostNode, Reach};
 use crate::diagnosis::why::Journal;
-use crate::host::{CloseUp, HostAccess, HostFacts, LockHolder, OtherHost};
-use crate::inventory::Host;
 use etcd::api::{CallError, Report};
+use model::cluster::health::{ClusterHealth, HealthIssue, MemberHealth, quorum};
+use model::cluster::{Cluster, HostNode, Reach};
+use model::host::{CloseUp, HostAccess, HostFacts, LockHolder, OtherHost};
+use model::inventory::Host;
 use pki::{Connected, ExpiringClient, Pki};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! The results of probes between the hosts, and the steps against closed ports.
 
-use crate::inventory::Host;
+use model::inventory::Host;
 
 /// The round trip time from one host to the peer port of another. Hosts are indexes into the list of probed hosts.
 #[derive(Debug, Clone, Copy, PartialEq)]

@@ -2,9 +2,9 @@
 
 use super::cause::Obstacle;
 use super::refusal::Refusal;
-use crate::cluster::health::{ClusterHealth, quorum};
-use crate::cluster::{Cluster, Survivor};
-use crate::inventory::Host;
+use model::cluster::health::{ClusterHealth, quorum};
+use model::cluster::{Cluster, Survivor};
+use model::inventory::Host;
 
 /// The survivor to recover from. `gone` is the number of hosts that the user left out, and `from` the survivor that the user names.
 ///
@@ -49,11 +49,11 @@ pub fn best<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::scene::Scene;
-    use crate::cluster::testing::State::*;
     use common::error::Error;
     use etcd::identity::ClusterId;
     use etcd::wal::LogPosition;
+    use model::cluster::scene::Scene;
+    use model::cluster::testing::State::*;
 
     #[test]
     fn ways_that_lose_nothing_come_first() {

@@ -1,12 +1,12 @@
 //! Tests of the drift and status of hosts and members.
 
 use super::*;
-use crate::cluster::scene;
-use crate::cluster::scene::{Scene, crash, pki, starting, stop};
-use crate::cluster::testing::State::{Down, Follows, Leads, NoLeader, Stuck};
-use crate::cluster::testing::{self, cluster};
-use crate::host::{Generation, HostAccess, HostFacts, HostFailure};
 use etcd::api::Alarm;
+use model::cluster::scene::{Scene, crash, pki, starting, stop};
+use model::cluster::testing::State::{Down, Follows, Leads, NoLeader, Stuck};
+use model::cluster::testing::cluster;
+use model::cluster::{scene, testing};
+use model::host::{Generation, HostAccess, HostFacts, HostFailure};
 use std::sync::Arc;
 
 /// The status of the hosts of a scene.
@@ -62,7 +62,7 @@ fn drift_of_hosts() {
         ),
         (
             "the environment file is foreign",
-            Scene::deployed().facts(|facts| conf(facts, crate::host::MARK, "# mine")),
+            Scene::deployed().facts(|facts| conf(facts, model::host::MARK, "# mine")),
             &["an environment file that etcd-ha did not write"],
         ),
         (

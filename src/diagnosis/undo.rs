@@ -2,17 +2,17 @@
 
 use super::cause::Obstacle;
 use super::refusal::Refusal;
-use crate::cluster::Cluster;
-use crate::cluster::bootstrap::Found;
-use crate::cluster::health::quorum;
-use crate::cluster::restore::LastRestore;
-use crate::cluster::space::{OPTION as QUOTA_OPTION, quota_in_settings};
-use crate::desired::config::settings_in;
-use crate::desired::deployed::{as_deployed, keep_endpoints};
-use crate::host::{HostFacts, HostRestore, RestoreRecord, Stage};
-use crate::inventory::{Host, Inventory};
 use data_encoding::BASE64;
 use etcd::version::can_bump_revision;
+use model::cluster::Cluster;
+use model::cluster::bootstrap::Found;
+use model::cluster::health::quorum;
+use model::cluster::restore::LastRestore;
+use model::cluster::space::{OPTION as QUOTA_OPTION, quota_in_settings};
+use model::desired::config::settings_in;
+use model::desired::deployed::{as_deployed, keep_endpoints};
+use model::host::{HostFacts, HostRestore, RestoreRecord, Stage};
+use model::inventory::{Host, Inventory};
 use semver::{BuildMetadata, Version};
 use std::collections::BTreeMap;
 
@@ -138,8 +138,8 @@ pub fn undo(cluster: &Cluster<'_>, allow_outage: bool) -> Result<Undo, Refusal> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::scene::{CLUSTER, Scene};
     use Stage::{Done, Staged, Swapped, Undoing, Verified};
+    use model::cluster::scene::{CLUSTER, Scene};
     use std::sync::Arc;
 
     /// A record in its first format, without the former cluster.

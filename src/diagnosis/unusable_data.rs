@@ -1,10 +1,10 @@
 //! Finds the members that have to be rebuilt.
 
-use crate::cluster::bootstrap::Found;
-use crate::cluster::{HostNode, MemberState};
 use crate::diagnosis::why::crash_cause;
 use etcd::api::CORRUPT;
 use etcd::identity::MemberId;
+use model::cluster::bootstrap::Found;
+use model::cluster::{HostNode, MemberState};
 
 /// The member that only a new one can replace, and why.
 pub(crate) fn member_with_unusable_data(node: &HostNode<'_>) -> Option<(MemberId, String)> {

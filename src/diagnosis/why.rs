@@ -1,10 +1,10 @@
 //! Finds the journal message that explains why a member is not healthy.
 
-use crate::host::{CloseUp, HostFacts};
-use crate::inventory::Host;
 use etcd::identity::MemberId;
 use etcd::journal::{KnownLine, Subject, exit_reason, last_run, most_specific, subject, summary};
 use etcd::signature::{Signature, known};
+use model::host::{CloseUp, HostFacts};
+use model::inventory::Host;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 

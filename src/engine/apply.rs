@@ -2,12 +2,12 @@
 
 use super::step::Steps;
 use super::world::World;
-use crate::cluster::gate::RECENT;
-use crate::cluster::{Change, HostNode, Outdated};
 use crate::fleet::TaskError;
-use crate::inventory::Host;
 use crate::tasks::{Applied, Decision, HostTaskKind, STEADY, Summary};
 use common::boxed;
+use model::cluster::gate::RECENT;
+use model::cluster::{Change, HostNode, Outdated};
+use model::inventory::Host;
 use tokio::time::Instant;
 
 impl<W: World> Steps<'_, W> {

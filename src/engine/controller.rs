@@ -4,9 +4,9 @@ use super::apply::did_not_take;
 use super::failure::Failure;
 use super::step::Steps;
 use super::world::World;
-use crate::cluster::Risk;
 use crate::fleet::TaskError;
 use crate::tasks::{ControllerTaskKind, Decision, Summary};
+use model::cluster::Risk;
 use tokio::time::Instant;
 
 impl<W: World> Steps<'_, W> {

@@ -3,11 +3,11 @@
 use super::World;
 use super::failure::Failure;
 use super::step::Steps;
-use crate::cluster::{Change, Cluster, HostNode};
 use crate::fleet::TaskError;
-use crate::inventory::Host;
 use crate::tasks::{Decision, HostTaskKind};
 use futures::future::join_all;
+use model::cluster::{Change, Cluster, HostNode};
+use model::inventory::Host;
 
 impl<W: World> Steps<'_, W> {
     /// Notes the hosts that have dependent units, and that the run may change. The others need no further observation.

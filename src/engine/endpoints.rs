@@ -3,12 +3,12 @@
 use super::World;
 use super::failure::Failure;
 use super::step::{ClientCall, Steps};
-use crate::cluster::offer::{Endpoint, Offer, staying};
-use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
-use crate::host::HostFacts;
-use crate::inventory::Host;
 use futures::future::join_all;
+use model::cluster::offer::{Endpoint, Offer, staying};
+use model::cluster::{Change, HostNode};
+use model::host::HostFacts;
+use model::inventory::Host;
 use pki::Profile;
 use std::time::Duration;
 

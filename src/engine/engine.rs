@@ -1,15 +1,15 @@
 //! What a run needs.
 
-use crate::cluster::Restriction;
-use crate::cluster::gate::{GateFn, Margin};
 use crate::diagnosis::refusal::Refusal;
 use crate::fleet::TaskError;
-use crate::host::HostFacts;
-use crate::inventory::Inventory;
 use crate::playbook::Playbook;
 use crate::report::Event;
 use crate::tasks::Decision;
 use futures::future::LocalBoxFuture;
+use model::cluster::Restriction;
+use model::cluster::gate::{GateFn, Margin};
+use model::host::HostFacts;
+use model::inventory::Inventory;
 use std::time::Duration;
 use tokio::sync::watch;
 

@@ -2,12 +2,12 @@
 
 use super::step::Steps;
 use super::world::World;
-use crate::cluster::gate::why_not_pause;
-use crate::cluster::{Change, Needs};
 use crate::fleet::TaskError;
-use crate::inventory::Host;
 use crate::tasks::{ObservedIn, Waiting};
 use common::error::ExitStatus;
+use model::cluster::gate::why_not_pause;
+use model::cluster::{Change, Needs};
+use model::inventory::Host;
 use std::time::Duration;
 
 /// The pause before leadership is moved again.

@@ -3,11 +3,11 @@
 use super::World;
 use super::failure::Failure;
 use super::step::Steps;
-use crate::cluster::handshakes::{Handshakes, Refusals};
-use crate::cluster::{Change, HostNode};
-use crate::desired::config::{option_changes, peer_url, peer_url_in};
 use crate::fleet::TaskError;
-use crate::inventory::Host;
+use model::cluster::handshakes::{Handshakes, Refusals};
+use model::cluster::{Change, HostNode};
+use model::desired::config::{option_changes, peer_url, peer_url_in};
+use model::inventory::Host;
 
 /// Whether the desired files have other certificates, listeners, TLS options, another unit or another release than the running
 /// member. For other changes, the controller's own new connection is the test.

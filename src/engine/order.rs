@@ -1,7 +1,7 @@
 //! The order in which a rolling play takes members.
 
-use crate::cluster::Change;
-use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
+use model::cluster::Change;
+use model::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 
 /// Sorts the hosts in `due`: members that are down come first, since a change cannot hurt them. Members that run but are not
 /// healthy come next: they may only wait for the ones that are down. Then come new members, which etcd adds only while the
@@ -42,8 +42,9 @@ pub(super) fn order(due: &[(String, Change)], cluster: &ClusterHealth, down: imp
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::State::{self, *};
-    use crate::cluster::testing::{cluster, name};
+    use model::cluster::testing::State;
+    use model::cluster::testing::State::*;
+    use model::cluster::testing::{cluster, name};
     use proptest::prelude::*;
 
     fn order(hosts: &[String], cluster: &ClusterHealth, down: impl Fn(&str) -> bool) -> Vec<String> {

@@ -2,13 +2,13 @@
 
 use super::step::Steps;
 use super::world::World;
-use crate::cluster::Needs;
-use crate::cluster::health::ClusterHealth;
 use crate::fleet::TaskError;
-use crate::inventory::Host;
 use crate::tasks::{ObservedIn, Waiting, was_turned_away};
 use common::error::ExitStatus;
 use futures::future::join_all;
+use model::cluster::Needs;
+use model::cluster::health::ClusterHealth;
+use model::inventory::Host;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;

@@ -6,7 +6,7 @@ use super::rolling_play::RollingPlay;
 use super::run::Run;
 use super::step::{Disrupted, Steps};
 use super::world::World;
-use crate::inventory::Host;
+use model::inventory::Host;
 
 impl<W: World> Steps<'_, W> {
     /// Changes a member that is down, and does not wait for it.

@@ -1,7 +1,7 @@
 //! The changes of a run. Those of a preview are the plan.
 
-use crate::cluster::Change;
 use crate::tasks::Summary;
+use model::cluster::Change;
 
 /// All pending changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -1,11 +1,11 @@
 //! The world of a preview: it observes another world, and makes each change only in a model.
 
 use super::world::World;
-use crate::cluster::{Change, Cluster, Foreseen, HostNode, Needs};
 use crate::fleet::TaskError;
-use crate::inventory::Host;
 use crate::report::{Event, Outcome};
 use crate::tasks::{Applied, ControllerTaskKind, Decision, HostTaskKind};
+use model::cluster::{Change, Cluster, Foreseen, HostNode, Needs};
+use model::inventory::Host;
 use std::cell::RefCell;
 use tokio::time::Instant;
 

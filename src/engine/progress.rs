@@ -1,8 +1,8 @@
 //! Detects whether a member that is starting makes progress. With a large database a start takes minutes.
 
 use crate::diagnosis::why::Why;
-use crate::host::HostFacts;
 use crate::tasks::BUSY;
+use model::host::HostFacts;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -50,8 +50,8 @@ impl Progress {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::UnitState;
-    use crate::host::facts::Service;
+    use model::host::UnitState;
+    use model::host::facts::Service;
 
     #[test]
     fn a_start_makes_progress_as_long_as_its_process_works() {

@@ -2,12 +2,12 @@
 
 use super::failure::Failure;
 use super::plan::{Pending, Plan};
-use crate::cluster::{Change, Cluster};
 use crate::diagnosis::refusal::Refusal;
 use crate::fleet::TaskError;
-use crate::inventory::Host;
 use crate::report::{Event, Outcome};
 use crate::tasks::Summary;
+use model::cluster::{Change, Cluster};
+use model::inventory::Host;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use tokio::time::Instant;

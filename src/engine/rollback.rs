@@ -4,12 +4,12 @@
 use super::failure::Failure;
 use super::step::Steps;
 use super::world::World;
-use crate::cluster::gate::{Gate, GateInput};
-use crate::cluster::{Change, Needs, Outdated};
 use crate::fleet::TaskError;
-use crate::host::{HostFacts, digest_of};
-use crate::inventory::Host;
 use crate::tasks::{Decision, GRACE, HostTaskKind, Summary};
+use model::cluster::gate::{Gate, GateInput};
+use model::cluster::{Change, Needs, Outdated};
+use model::host::{HostFacts, digest_of};
+use model::inventory::Host;
 use semver::Version;
 use std::collections::BTreeMap;
 use std::sync::Arc;

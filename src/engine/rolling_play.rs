@@ -1,8 +1,8 @@
 //! What the turns of a rolling play share.
 
-use crate::inventory::Host;
 use crate::playbook::{Hooks, NamedTask};
 use crate::tasks::HostTaskKind;
+use model::inventory::Host;
 
 /// The hosts, tasks and hooks of a rolling play.
 #[derive(Clone, Copy)]

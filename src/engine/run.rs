@@ -6,12 +6,8 @@ use super::plan::Plan;
 use super::rolling_play::RollingPlay;
 use super::step::Steps;
 use super::world::World;
-use crate::cluster::health::quorum;
-use crate::cluster::{Cluster, Needs};
-use crate::desired::Membership;
 use crate::diagnosis::refusal::Refusal;
 use crate::fleet::TaskError;
-use crate::inventory::Host;
 use crate::playbook::{LEADER, NamedTask, Play, Tasks};
 use crate::report::Event;
 use crate::tasks::{HostTaskKind, Mode};
@@ -19,6 +15,10 @@ use common::boxed;
 use common::error::{ExitStatus, Explain};
 use futures::StreamExt as _;
 use futures::future::join_all;
+use model::cluster::health::quorum;
+use model::cluster::{Cluster, Needs};
+use model::desired::Membership;
+use model::inventory::Host;
 use semver::Version;
 
 /// The result of a run.

@@ -4,16 +4,16 @@ use super::engine::Engine;
 use super::failure::Failure;
 use super::record::Record;
 use super::world::World;
-use crate::cluster::handshakes::Handshakes;
-use crate::cluster::offer::Endpoint;
-use crate::cluster::{Change, Cluster, Disruption, HostNode, Risk, Turn};
 use crate::diagnosis::fitness::warnings::dependents_warning;
 use crate::fleet::TaskError;
-use crate::host::HostFacts;
-use crate::inventory::Host;
 use crate::tasks::{Decision, HostTaskKind, Summary};
 use common::boxed;
 use futures::future::join_all;
+use model::cluster::handshakes::Handshakes;
+use model::cluster::offer::Endpoint;
+use model::cluster::{Change, Cluster, Disruption, HostNode, Risk, Turn};
+use model::host::HostFacts;
+use model::inventory::Host;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -175,7 +175,7 @@ impl<'a, W: World> Steps<'a, W> {
     fn disruption(&self, cluster: &Cluster<'_>, facts: &HostFacts) -> Option<Disruption> {
         let mut member = self.disrupted.get()?;
         if member.front.is_none() {
-            member.front = cluster.members.as_deref().map(crate::cluster::health::ClusterHealth::front);
+            member.front = cluster.members.as_deref().map(model::cluster::health::ClusterHealth::front);
         }
         let (pid, restarts, since) =
             *member.process.get_or_insert((facts.unit.main_pid, facts.unit.restarts, Instant::now()));

@@ -1,20 +1,20 @@
 //! The engine with one member whose behaviour is written beforehand.
 
 use super::{Engine, Preview, Run, World};
-use crate::cluster::gate::gate;
-use crate::cluster::health::ClusterHealth;
-use crate::cluster::scene::{Scene, crash, starting, stop};
-use crate::cluster::testing::State::{self, *};
-use crate::cluster::testing::cluster;
-use crate::cluster::{Change, Cluster, HostNode, Needs, after};
 use crate::diagnosis::why::Why;
 use crate::fleet::TaskError;
-use crate::host::facts::ConfigFolder;
-use crate::host::{HostFacts, digest_of};
-use crate::inventory::Host;
 use crate::playbook::Playbook;
 use crate::tasks::{Applied, ControllerTaskKind, HostTaskKind};
 use common::error::{ExitStatus, Explain as _};
+use model::cluster::gate::gate;
+use model::cluster::health::ClusterHealth;
+use model::cluster::scene::{Scene, crash, starting, stop};
+use model::cluster::testing::State::*;
+use model::cluster::testing::{State, cluster};
+use model::cluster::{Change, Cluster, HostNode, Needs, after};
+use model::host::facts::ConfigFolder;
+use model::host::{HostFacts, digest_of};
+use model::inventory::Host;
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,11 +4,11 @@ use super::progress::{Progress, fails_handshakes};
 use super::step::{Disrupted, Steps};
 use super::transfer::{Transfer, Transfers};
 use super::world::World;
-use crate::cluster::{Cluster, HostNode};
 use crate::fleet::{LONGEST, TaskError};
-use crate::inventory::Host;
 use crate::tasks::{ControllerTaskKind, Decision, HostTaskKind, ObservedIn, Waiting};
 use common::error::ExitStatus;
+use model::cluster::{Cluster, HostNode};
+use model::inventory::Host;
 use std::time::Duration;
 use tokio::time::Instant;
 

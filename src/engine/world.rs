@@ -3,15 +3,16 @@
 //! The engine uses nothing else. The same engine, with the same checks, therefore runs against real hosts ([`Fleet`]),
 //! against the model of a preview, and against a simulated cluster with injected faults.
 
-use crate::cluster::handshakes::Handshakes;
-use crate::cluster::offer::Endpoint;
-use crate::cluster::{Cluster, HostNode, Needs, Outdated};
 use crate::diagnosis::why::Why;
 use crate::fleet::{Fleet, TaskError};
-use crate::host::{HostFacts, Observer, Script};
-use crate::inventory::Host;
+use crate::host::{Observer, Script};
 use crate::tasks::{Applied, Compact, ControllerTaskKind, Decision, HostTaskKind, TaskContext, roll_back};
 use futures::future::OptionFuture;
+use model::cluster::handshakes::Handshakes;
+use model::cluster::offer::Endpoint;
+use model::cluster::{Cluster, HostNode, Needs, Outdated};
+use model::host::HostFacts;
+use model::inventory::Host;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;

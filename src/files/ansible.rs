@@ -6,10 +6,10 @@ mod ini;
 mod yaml;
 
 use crate::files::read_document;
-use crate::inventory::starter::NewHost;
-use crate::yaml::{DocumentError, Format, Problem};
 use common::words::{Finding, quoted};
 use groups::{Groups, Variables};
+use model::inventory::starter::NewHost;
+use model::yaml::{DocumentError, Format, Problem};
 use std::path::Path;
 
 const FORMAT: Format = Format { name: "Ansible inventory", starter: "name an INI or YAML file", respell: |_| {} };

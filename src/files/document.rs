@@ -1,6 +1,6 @@
 //! Reads the text of an inventory or a playbook.
 
-use crate::yaml::{DocumentError, Format, MAX_SIZE};
+use model::yaml::{DocumentError, Format, MAX_SIZE};
 use std::fmt::Write as _;
 use std::io;
 use std::path::Path;

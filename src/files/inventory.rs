@@ -2,9 +2,9 @@
 
 use crate::files::ansible::mistaken;
 use crate::files::read_document;
-use crate::inventory::Inventory;
-use crate::inventory::load::FORMAT;
-use crate::yaml::DocumentError;
+use model::inventory::Inventory;
+use model::inventory::load::FORMAT;
+use model::yaml::DocumentError;
 use std::path::Path;
 
 /// # Errors

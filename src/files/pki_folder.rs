@@ -1,6 +1,6 @@
 //! Looks at the PKI folder on behalf of clients.
 
-use crate::inventory::{Host, Inventory};
+use model::inventory::{Host, Inventory};
 use std::path::PathBuf;
 
 /// Whether etcd-ha itself or its backup job uses this client certificate of the PKI folder.
@@ -14,7 +14,7 @@ pub fn is_client_of_etcd_ha(inventory: &Inventory, name: &pki::ClientName) -> bo
 /// The CA certificate, if that is all that a client gets: the members ask for no certificate, and none can be issued.
 #[must_use]
 pub fn ca_without_client_certificate(inventory: &Inventory) -> Option<PathBuf> {
-    let asks_none = |host: &Host| host.tls.client_certificates == crate::inventory::ClientCertificates::Ignore;
+    let asks_none = |host: &Host| host.tls.client_certificates == model::inventory::ClientCertificates::Ignore;
     let applies =
         inventory.serves_https() && inventory.hosts.iter().all(asks_none) && inventory.pki.is_without_ca_key();
     applies.then(|| inventory.pki.dir.join("ca.pem"))

@@ -4,14 +4,15 @@
 //! a member's own from its host. The inventory's password goes with any of them.
 
 use super::{Fleet, TaskError};
-use crate::cluster::bootstrap::Found;
-use crate::cluster::health::Refusal;
-use crate::desired::sha256;
-use crate::host::{ENTER, HostLayout, LAYOUT1_MARK, SUDO_LOG, Script, with_parameters};
-use crate::inventory::Host;
+use crate::host::{SUDO_LOG, Script};
 use common::boxed;
 use common::error::{Explain as _, line};
 use futures::future::select_ok;
+use model::cluster::bootstrap::Found;
+use model::cluster::health::Refusal;
+use model::desired::sha256;
+use model::host::{ENTER, HostLayout, LAYOUT1_MARK, with_parameters};
+use model::inventory::Host;
 use pki::{Pair, Pki, PkiError};
 use rpc::Access;
 use std::collections::BTreeSet;

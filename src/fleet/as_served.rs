@@ -1,10 +1,10 @@
 //! Where the members serve. The inventory may have changes that are not deployed, or are rolled back.
 
 use super::Fleet;
-use crate::cluster::problem::Problem;
-use crate::desired::config::{has_place_of, peer_url, ways_to};
-use crate::desired::served::as_served;
-use crate::inventory::Host;
+use model::cluster::problem::Problem;
+use model::desired::config::{has_place_of, peer_url, ways_to};
+use model::desired::served::as_served;
+use model::inventory::Host;
 
 impl Fleet {
     /// The entry by which the host's member is reached, as far as the host was observed.

@@ -1,10 +1,10 @@
 //! Reads the credentials of the members' backup job.
 
-use crate::desired::BackupJob;
-use crate::host::{RECEIVE, with_parameters};
-use crate::inventory::{BackupSettings, Place};
 use common::shell::quote;
 use common::storage::{DEFAULT_REGION, Keys, Login, SecretSource};
+use model::desired::BackupJob;
+use model::host::{RECEIVE, with_parameters};
+use model::inventory::{BackupSettings, Place};
 use storage::{Credentials, StorageError, load_credentials_for_members, read_secret};
 use zeroize::Zeroizing;
 

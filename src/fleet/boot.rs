@@ -1,7 +1,7 @@
 //! Waits for a host that boots.
 
 use super::{Fleet, TaskError};
-use crate::inventory::Host;
+use model::inventory::Host;
 use std::time::Duration;
 use tokio::time::Instant;
 

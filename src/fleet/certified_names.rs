@@ -1,8 +1,8 @@
 //! The names in the members' certificates. A host may keep names that it had, but must not choose new ones.
 
-use crate::desired::former::{addresses_to_inherit, former_names};
-use crate::host::{HostFacts, Undo};
-use crate::inventory::{Host, Inventory};
+use model::desired::former::{addresses_to_inherit, former_names};
+use model::host::{HostFacts, Undo};
+use model::inventory::{Host, Inventory};
 use pki::{PkiError, Profile};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -80,7 +80,7 @@ pub(crate) fn members_to_certify(inventory: &Inventory, claims: &NameClaims) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::inventory;
+    use model::cluster::testing::inventory;
 
     #[test]
     fn a_host_gets_no_certificate_for_a_name_that_it_never_had() {

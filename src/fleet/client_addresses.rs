@@ -1,11 +1,12 @@
 //! The clients that are connected to the members.
 
 use super::Fleet;
-use crate::cluster::offer::{ClientConnection, listeners};
-use crate::desired::served::present_options;
-use crate::host::{ORIGIN, Script, with_parameters};
-use crate::inventory::Host;
+use crate::host::{ORIGIN, Script};
 use futures::future::join_all;
+use model::cluster::offer::{ClientConnection, listeners};
+use model::desired::served::present_options;
+use model::host::with_parameters;
+use model::inventory::Host;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 

@@ -1,10 +1,11 @@
 //! Has a host compress its member's snapshot. etcd cannot do that, and neither can SSH, which sees only TLS.
 
 use super::{TaskError, credentials_input};
-use crate::desired::config::{own_address, ways_to};
-use crate::host::{Connection, HostLayout, Stream, UNTRUSTED, with_parameters};
-use crate::inventory::Host;
+use crate::host::{Connection, Stream, UNTRUSTED};
 use flate2::write::GzDecoder;
+use model::desired::config::{own_address, ways_to};
+use model::host::{HostLayout, with_parameters};
+use model::inventory::Host;
 use rpc::Access;
 use ssh::Said;
 use std::io::{self, Write as _};

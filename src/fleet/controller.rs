@@ -3,12 +3,12 @@
 use super::certified_names::{NameClaim, NameClaims, members_to_certify};
 use super::error::{TaskError, blocking};
 use super::options::FleetOptions;
-use crate::desired::BackupJob;
-use crate::host::HostFacts;
-use crate::inventory::{Host, Inventory};
 use crate::report::{Event, Reporter};
 use common::boxed;
 use etcd::api::Login;
+use model::desired::BackupJob;
+use model::host::HostFacts;
+use model::inventory::{Host, Inventory};
 use pki::{self, ExpiringClient, Passphrase, Pki, PkiError, Revocations};
 use release::{self, Arch, Archive};
 use std::collections::BTreeMap;

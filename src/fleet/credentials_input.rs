@@ -1,6 +1,6 @@
 //! Gives an etcdctl on a host the controller's credentials, through the input of its script.
 
-use crate::host::with_parameters;
+use model::host::with_parameters;
 use rpc::Access;
 use zeroize::Zeroizing;
 

@@ -1,7 +1,8 @@
 //! Reads the member list from a database on a host, without fetching more of the file than the pages that lead to it.
 
-use crate::host::{Connection, HostError, Script, with_parameters};
+use crate::host::{Connection, HostError, Script};
 use etcd::snapshot::StoredCluster;
+use model::host::with_parameters;
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
 

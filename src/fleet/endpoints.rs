@@ -1,10 +1,10 @@
 //! Calls a member as a client does that connects anew.
 
 use super::Fleet;
-use crate::cluster::offer::Endpoint;
-use crate::inventory::Host;
 use common::boxed;
 use etcd::api::Admission;
+use model::cluster::offer::Endpoint;
+use model::inventory::Host;
 use rpc::handshake::probe;
 use std::time::Duration;
 

@@ -1,17 +1,18 @@
 //! Why a task failed.
 
-use crate::cluster::Reason;
-use crate::cluster::bootstrap::BootstrapError;
 use crate::diagnosis::cause::{Cause, Obstacle};
 use crate::diagnosis::refusal::Refusal;
 use crate::diagnosis::why::Why;
-use crate::host::{HostAccess, HostError, HostFailure, access_after};
-use crate::inventory::Host;
+use crate::host::{HostError, access_after};
 use common::error::{ExitStatus, Explain};
 use common::words::Finding;
 use etcd::api::CallError;
 use etcd::signature::known;
 use etcd::snapshot::SnapshotError;
+use model::cluster::Reason;
+use model::cluster::bootstrap::BootstrapError;
+use model::host::{HostAccess, HostFailure};
+use model::inventory::Host;
 use pki::PkiError;
 use release::ReleaseError;
 use semver::Version;

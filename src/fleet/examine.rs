@@ -4,12 +4,13 @@ use super::database::stored_cluster;
 use super::hosts::member_in;
 use super::{Fleet, TaskError};
 use crate::diagnosis::why::crash_cause;
-use crate::host::{AS_USER, DataFile, HostFacts, HostLayout, Script, with_parameters};
-use crate::inventory::Host;
+use crate::host::{AS_USER, Script};
 use etcd::signature::Specificity;
 use etcd::snapshot::reports_damage;
 use etcd::wal::Wal;
 use futures::future::join_all;
+use model::host::{DataFile, HostFacts, HostLayout, with_parameters};
+use model::inventory::Host;
 use std::time::Duration;
 
 /// The time limit for reading a database.

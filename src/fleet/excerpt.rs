@@ -1,11 +1,12 @@
 //! Reads the symptoms in a member's log, of any size: from the journal, from a file, or from the log of a static pod.
 
 use super::{Fleet, TaskError};
-use crate::host::{AS_USER, HostFacts, HostLayout, Lines, with_parameters};
-use crate::inventory::Host;
+use crate::host::{AS_USER, Lines};
 use common::error::ExitStatus;
 use etcd::symptom::{Event, WORDS};
 use flate2::write::GzDecoder;
+use model::host::{HostFacts, HostLayout, with_parameters};
+use model::inventory::Host;
 use ssh::Said;
 use std::io::Write as _;
 use std::ops::Range;

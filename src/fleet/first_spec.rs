@@ -1,10 +1,11 @@
 //! Gives hosts of earlier releases their record of specs. That is no change of a member, so no plan lists it.
 
 use super::{Fleet, TaskError};
-use crate::desired::next_record::present_state;
-use crate::host::{Script, SpecRecord};
-use crate::inventory::{Host, MemberSpec};
+use crate::host::Script;
 use futures::future::join_all;
+use model::desired::next_record::present_state;
+use model::host::SpecRecord;
+use model::inventory::{Host, MemberSpec};
 
 impl Fleet {
     /// Stores the inventory's spec on each host that has its files, but no record of them. If the deploy `has_changed` nothing, a

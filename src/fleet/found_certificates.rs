@@ -1,9 +1,10 @@
 //! Renews the certificates of adopted members in their files. etcd reads those at each handshake, so no member has to restart.
 
 use super::{Fleet, TaskError};
-use crate::cluster::adopted::leaves;
-use crate::host::{ENTER, Script, with_parameters};
-use crate::inventory::Host;
+use crate::host::Script;
+use model::cluster::adopted::leaves;
+use model::host::{ENTER, with_parameters};
+use model::inventory::Host;
 use std::sync::Arc;
 use time::OffsetDateTime;
 use zeroize::Zeroizing;

@@ -1,14 +1,15 @@
 //! Opens new connections as the members and their clients do: from a member's host, and with its certificate.
 
 use super::Fleet;
-use crate::cluster::handshakes::{Call, Handshakes};
-use crate::cluster::health::{ClusterHealth, MemberHealth};
-use crate::desired::served::present_options;
-use crate::host::{ENTER, Script, with_parameters};
-use crate::inventory::Host;
+use crate::host::Script;
 use common::boxed;
 use etcd::api::{Admission, CallError, MemberUrl};
 use futures::future::join_all;
+use model::cluster::handshakes::{Call, Handshakes};
+use model::cluster::health::{ClusterHealth, MemberHealth};
+use model::desired::served::present_options;
+use model::host::{ENTER, with_parameters};
+use model::inventory::Host;
 use rpc::Access;
 use rpc::handshake::probe;
 use zeroize::Zeroizing;
@@ -103,7 +104,7 @@ impl Fleet {
         let generation = staged.or(facts.config.active.as_deref()).and_then(|name| facts.config.generations.get(name));
         if let Some(own) = pki.member(&host.name).map(|own| own.peer)
             && generation.and_then(|files| files.sha256("ssl/peer.pem"))
-                == Some(&crate::desired::sha256(&own.certificate))
+                == Some(&model::desired::sha256(&own.certificate))
         {
             return Some(access(&own.certificate, own.key.expose()));
         }

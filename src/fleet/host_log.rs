@@ -3,10 +3,11 @@
 //! A run appends a line when it first changes a host and another one when it ends. If it is killed, the second line is
 //! missing. The file is the same for all controllers.
 
-use crate::host::{ENTER, ORIGIN, RunName, VISIBLE, with_parameters};
+use crate::host::{ORIGIN, VISIBLE};
 use crate::report::{cluster_folder, cut, one_line};
 use common::error::{ExitStatus, NewerFormat, StoredFormat};
 use common::shell;
+use model::host::{ENTER, RunName, with_parameters};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use time::{OffsetDateTime, UtcOffset};

@@ -6,10 +6,10 @@
 //! changes are told from the members.
 
 use super::host_log::Note;
-use crate::desired::config;
-use crate::host::HostFacts;
-use crate::inventory::{Host, Inventory};
 use etcd::identity::ClusterId;
+use model::desired::config;
+use model::host::HostFacts;
+use model::inventory::{Host, Inventory};
 use sha2::{Digest as _, Sha256};
 use time::OffsetDateTime;
 use time::macros::format_description;
@@ -84,8 +84,8 @@ fn day(time: OffsetDateTime) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::inventory;
-    use crate::host::RunName;
+    use model::cluster::testing::inventory;
+    use model::host::RunName;
     use time::macros::datetime;
 
     /// `ada:one bob:two`: who deployed which inventory, the oldest first; `ada:` is a run that deployed none.

@@ -1,15 +1,16 @@
 //! Finds members that serve apart from the cluster: on the inventory's hosts, and on those that a restore left out.
 
 use super::{Fleet, TaskError};
-use crate::cluster::bootstrap::Found;
-use crate::cluster::bootstrap::strays::{live_cluster, strays};
-use crate::cluster::left_out::left_out;
-use crate::host::{ENTER, HostFacts, OtherHost, Script, with_parameters};
-use crate::inventory::Host;
+use crate::host::Script;
 use etcd::api::{CallError, MemberAddress, Report};
 use etcd::identity::ClusterId;
 use futures::future::{FutureExt as _, join_all};
 use futures::stream::{FuturesUnordered, StreamExt as _};
+use model::cluster::bootstrap::Found;
+use model::cluster::bootstrap::strays::{live_cluster, strays};
+use model::cluster::left_out::left_out;
+use model::host::{ENTER, HostFacts, OtherHost, with_parameters};
+use model::inventory::Host;
 use rpc::{Access, MemberClient};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -2,10 +2,11 @@
 
 use super::TaskError;
 use super::connections::{Connections, Link, Lock};
-use crate::host::{Connection, HostError, LockHolder, RunName};
-use crate::inventory::{Host, Inventory};
+use crate::host::{Connection, HostError};
 use common::boxed;
 use futures::future::{OptionFuture, join_all};
+use model::host::{LockHolder, RunName};
+use model::inventory::{Host, Inventory};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::watch;
@@ -205,7 +206,7 @@ impl Connections {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::inventory;
+    use model::cluster::testing::inventory;
 
     #[test]
     fn all_inventories_of_a_cluster_have_one_order() {

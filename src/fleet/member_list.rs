@@ -1,10 +1,10 @@
 //! Changes the cluster's member list.
 
 use super::{Fleet, TaskError};
-use crate::cluster::gate::RECENT;
-use crate::cluster::health::ClusterHealth;
 use common::error::ExitStatus;
 use etcd::api::CallError;
+use model::cluster::gate::RECENT;
+use model::cluster::health::ClusterHealth;
 use rpc::MemberClient;
 use tokio::time::Instant;
 
@@ -48,8 +48,8 @@ fn recipient<'a>(members: &'a ClusterHealth, leaving: Option<&str>) -> Option<&'
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::State::*;
-    use crate::cluster::testing::cluster;
+    use model::cluster::testing::State::*;
+    use model::cluster::testing::cluster;
 
     #[test]
     fn no_member_is_asked_to_remove_itself() {

@@ -2,16 +2,17 @@
 
 use super::verdict::PAUSE;
 use super::{Depth, Fleet, TaskError};
-use crate::cluster::bootstrap::strays::set_apart;
-use crate::cluster::bootstrap::wal_head;
-use crate::cluster::health::{ClusterHealth, HealthIssue, MemberProbe};
-use crate::cluster::restore::Restore;
-use crate::desired::config::{client_url, fence_address, ways_to};
-use crate::host::{Connection, HostFailure};
-use crate::inventory::Host;
+use crate::host::Connection;
 use common::boxed;
 use etcd::api::{CallError, Listed, MemberAddress, MemberUrl, Report};
 use futures::future::{join_all, select_ok};
+use model::cluster::bootstrap::strays::set_apart;
+use model::cluster::bootstrap::wal_head;
+use model::cluster::health::{ClusterHealth, HealthIssue, MemberProbe};
+use model::cluster::restore::Restore;
+use model::desired::config::{client_url, fence_address, ways_to};
+use model::host::HostFailure;
+use model::inventory::Host;
 use rpc::{Access, MemberClient};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,12 +2,12 @@
 
 use super::error::TaskError;
 use super::hosts::{Bootstrap, Fleet};
-use crate::cluster::bootstrap::{Found, membership, membership_of_some};
-use crate::desired::Membership;
-use crate::host::HostFacts;
-use crate::inventory::Host;
 use etcd::identity::ClusterId;
 use futures::future::join_all;
+use model::cluster::bootstrap::{Found, membership, membership_of_some};
+use model::desired::Membership;
+use model::host::HostFacts;
+use model::inventory::Host;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 

@@ -2,12 +2,13 @@
 
 use super::TaskError;
 use super::hosts::{Fleet, HostState};
-use crate::cluster::{Cluster, Fact, Local, LocalPki, Needs, SnapshotPlace};
-use crate::desired::sha256;
-use crate::host::{HostFacts, HostLayout, find_installed_files};
-use crate::inventory::{Host, Inventory};
+use crate::host::find_installed_files;
 use common::boxed;
 use etcd::snapshot::SnapshotStore;
+use model::cluster::{Cluster, Fact, Local, LocalPki, Needs, SnapshotPlace};
+use model::desired::sha256;
+use model::host::{HostFacts, HostLayout};
+use model::inventory::{Host, Inventory};
 use release::Arch;
 use semver::Version;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,8 +1,9 @@
 //! How a run reaches its hosts, and what it works on.
 
-use crate::cluster::SnapshotPlace;
-use crate::cluster::restore::Restore;
-use crate::host::{Password, RunName};
+use crate::host::Password;
+use model::cluster::SnapshotPlace;
+use model::cluster::restore::Restore;
+use model::host::RunName;
 use pki::PassphraseProvider;
 use ssh::{Bandwidth, Connector};
 use std::path::PathBuf;

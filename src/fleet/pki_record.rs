@@ -1,13 +1,14 @@
 //! Compares the PKI folder with what the hosts have, and keeps their record of it.
 
 use super::{Fleet, TaskError};
-use crate::cluster::LocalPki;
-use crate::cluster::bootstrap::Found;
-use crate::desired::sha256;
-use crate::host::{ENTER, HostFacts, Installation, Script, with_parameters};
-use crate::inventory::Host;
+use crate::host::Script;
 use etcd::snapshot::Manifest;
 use futures::future::join_all;
+use model::cluster::LocalPki;
+use model::cluster::bootstrap::Found;
+use model::desired::sha256;
+use model::host::{ENTER, HostFacts, Installation, with_parameters};
+use model::inventory::Host;
 use pki::{Record, Rotation, format_time};
 use std::sync::Arc;
 

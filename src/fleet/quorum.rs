@@ -1,11 +1,12 @@
 //! Finds out on the hosts whether their members have a quorum. That they refuse the controller says nothing about it.
 
 use super::hosts::Fleet;
-use crate::desired::config::own_address;
-use crate::desired::deployed::as_deployed;
-use crate::host::{AS_USER, Script, UNTRUSTED, USER, with_parameters};
-use crate::inventory::Host;
+use crate::host::{AS_USER, Script, UNTRUSTED};
 use futures::future::join_all;
+use model::desired::config::own_address;
+use model::desired::deployed::as_deployed;
+use model::host::{USER, with_parameters};
+use model::inventory::Host;
 
 const CONFIRMED: &str = "a quorum has confirmed the read";
 

@@ -2,11 +2,11 @@
 
 use super::compressed_snapshot::CompressedSnapshot;
 use super::{Fleet, TaskError, blocking};
-use crate::cluster::health::ClusterHealth;
-use crate::inventory::Host;
 use common::error::line;
 use etcd::identity::ClusterId;
 use etcd::snapshot::{Contents, NewSnapshot, Reader, SnapshotError, SnapshotStore, measure};
+use model::cluster::health::ClusterHealth;
+use model::inventory::Host;
 use std::path::Path;
 use std::time::Duration;
 use storage::encryption::encrypt;

@@ -1,11 +1,11 @@
 //! The state of the cluster for a query, which has to answer whatever fails or hangs.
 
 use super::{Depth, Fleet, TaskError};
-use crate::cluster::{Cluster, Fact, Local, Needs, Reason};
 use crate::host::HostError;
-use crate::inventory::Host;
 use common::boxed;
 use futures::future::join_all;
+use model::cluster::{Cluster, Fact, Local, Needs, Reason};
+use model::inventory::Host;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,13 +1,13 @@
 //! Ranks the hosts that still have a member's data.
 
-use crate::cluster::bootstrap::{Damage, Found};
-use crate::cluster::{Cluster, Survivor};
-use crate::desired::config::{peer_url, peer_url_in};
 use crate::diagnosis::why::crash_cause;
-use crate::host::HostFacts;
-use crate::inventory::Host;
 use etcd::signature::Message;
 use etcd::wal::Wal;
+use model::cluster::bootstrap::{Damage, Found};
+use model::cluster::{Cluster, Survivor};
+use model::desired::config::{peer_url, peer_url_in};
+use model::host::HostFacts;
+use model::inventory::Host;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 

@@ -1,9 +1,10 @@
 //! Finds the keys of etcd's v2 store. No snapshot of the database has them, and etcd 3.6 does not start with them.
 
 use super::{Fleet, TaskError};
-use crate::host::{HostLayout, SUDO_LOG, Script, UNTRUSTED, with_parameters};
-use crate::inventory::Host;
+use crate::host::{SUDO_LOG, Script, UNTRUSTED};
 use crate::report::{count, one_line};
+use model::host::{HostLayout, with_parameters};
+use model::inventory::Host;
 use std::collections::BTreeSet;
 use std::fmt;
 

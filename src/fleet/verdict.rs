@@ -1,16 +1,16 @@
 //! Collects all evidence for the verdict on a cluster: also that which the members' usual answers lack.
 
 use super::{Fleet, TaskError};
-use crate::cluster::bootstrap::Found;
-use crate::cluster::compare::{Answer, Comparison, shared_revision};
-use crate::cluster::health::ClusterHealth;
-use crate::cluster::space::known_quota;
-use crate::host::OtherHost;
-use crate::inventory::Host;
 use common::boxed;
 use etcd::api::{CallError, Report};
 use futures::future::join_all;
 use futures::{StreamExt as _, stream};
+use model::cluster::bootstrap::Found;
+use model::cluster::compare::{Answer, Comparison, shared_revision};
+use model::cluster::health::ClusterHealth;
+use model::cluster::space::known_quota;
+use model::host::OtherHost;
+use model::inventory::Host;
 use rpc::MemberClient;
 use std::ops::RangeInclusive;
 use std::sync::Arc;

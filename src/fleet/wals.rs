@@ -1,10 +1,11 @@
 //! Reads the newest WAL files of the members.
 
 use super::{Fleet, TaskError};
-use crate::host::{HostLayout, Script, UNTRUSTED, with_parameters};
-use crate::inventory::Host;
+use crate::host::{Script, UNTRUSTED};
 use etcd::wal::Wal;
 use futures::future::join_all;
+use model::host::{HostLayout, with_parameters};
+use model::inventory::Host;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 

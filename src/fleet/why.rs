@@ -3,10 +3,11 @@
 use super::error::TaskError;
 use super::hosts::{Fleet, ports};
 use crate::diagnosis::why::{Journal, Why, connects_from, why};
-use crate::host::{CloseUp, HostFacts, HostLayout, close_up};
-use crate::inventory::Host;
+use crate::host::close_up;
 use common::boxed;
 use futures::future::join_all;
+use model::host::{CloseUp, HostFacts, HostLayout};
+use model::inventory::Host;
 use std::time::Duration;
 
 /// How long to wait for journals.
@@ -42,7 +43,7 @@ impl Fleet {
 #[cfg(test)]
 mod tests {
     use crate::diagnosis::why::why::*;
-    use crate::host::facts::Network;
+    use model::host::facts::Network;
 
     #[test]
     fn a_host_without_known_routes_connects_from_its_interfaces() {

@@ -3,8 +3,8 @@
 use super::error::HostError;
 use super::lock_script::{self, FOLDER};
 use super::privilege::{Access, Password, Refusal};
-use crate::inventory::{Become, Host};
 use common::boxed;
+use model::inventory::{Become, Host};
 use ssh::{Connector, ErrorKind, Peer, Session, SshError};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};

@@ -3,7 +3,8 @@
 use super::connection::Connection;
 use super::error::HostError;
 use super::run::Script;
-use super::script::{AS_USER, ENTER, with_parameters};
+use super::script::AS_USER;
+use model::host::{ENTER, with_parameters};
 use std::time::Duration;
 
 /// The maximum number of writes. A fast disk completes them before the time limit.

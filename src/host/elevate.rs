@@ -254,8 +254,8 @@ mod tests {
     use super::*;
     use crate::host::framing::{Feed, Reply};
     use crate::host::privilege::Access;
-    use crate::inventory::Become;
     use common::testing::shells;
+    use model::inventory::Become;
     use std::io::{Read as _, Write as _};
     use std::process::{Command, Stdio};
 

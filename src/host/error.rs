@@ -1,10 +1,9 @@
 //! What can go wrong on a host.
 
-use super::access::BECOME_ROOT;
-use super::lock_holder::LockHolder;
 use super::lock_script::SILENCE;
 use super::privilege::Refusal;
 use common::error::{ExitStatus, Explain, NewerFormat};
+use model::host::{BECOME_ROOT, HostAccess, LockHolder};
 use ssh::{ErrorKind, SshError};
 
 /// An error on a host.
@@ -175,5 +174,36 @@ impl Explain for HostError {
             }
             _ => ExitStatus::Failed,
         }
+    }
+}
+
+#[must_use]
+pub fn access_after(error: &HostError) -> HostAccess {
+    let source = match error {
+        HostError::Ssh { source, .. } => source,
+        HostError::NoAnswer { .. } => return HostAccess::Slow,
+        HostError::NoShell { .. } => return HostAccess::NoSsh,
+        HostError::Privilege { .. } | HostError::NotRoot { .. } => return HostAccess::NoRoot,
+        _ => return HostAccess::Unreadable,
+    };
+    match source.kind {
+        // A proxy accepts the connection for a host that is down.
+        ErrorKind::BannerTimeout(_) | ErrorKind::ClosedEarly(_) if source.peer.via.is_some() => HostAccess::Silent,
+        ErrorKind::BannerTimeout(_)
+        | ErrorKind::KexTimeout(_)
+        | ErrorKind::AuthTimeout { .. }
+        | ErrorKind::IdleTimeout(_) => HostAccess::Slow,
+        ErrorKind::Refused
+        | ErrorKind::ClosedEarly(_)
+        | ErrorKind::NotSsh(_)
+        | ErrorKind::NoCommonAlgorithm { .. }
+        | ErrorKind::HostKeyUnknown { .. }
+        | ErrorKind::HostKeyChanged(_)
+        | ErrorKind::HostKeyRevoked(_)
+        | ErrorKind::HostKeyNotPinned { .. }
+        | ErrorKind::AuthFailed(_)
+        | ErrorKind::ChannelRefused(_)
+        | ErrorKind::ExecRefused => HostAccess::NoSsh,
+        _ => HostAccess::Silent,
     }
 }

@@ -11,10 +11,10 @@
 //! with the script's stderr behind another marker.
 
 use super::privilege::{Access, doas_prompts};
-use super::script::with_parameters;
 use super::shared::Shared;
-use crate::inventory::Become;
 use bytes::Bytes;
+use model::host::with_parameters;
+use model::inventory::Become;
 use rand::Rng as _;
 
 /// A script, framed for one execution.

@@ -2,80 +2,10 @@
 
 use super::connection::Connection;
 use super::error::HostError;
-use super::layout::{HostLayout, LAYOUT1_MARK, MARK};
-use super::observe::{OLD_DATA, TRASH_DIR};
-use super::restore::RESTORE_DATA;
 use super::run::Script;
-use super::script::{LAYOUT1, OF_DISK, RETIRE, with_parameters};
-use crate::inventory::Paths;
-use serde::Deserialize;
-use serde::de::value::StrDeserializer;
-
-/// The maximum number of paths that are read from a host.
-const MOST: usize = 1000;
-
-/// A member's files on a host.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct InstalledFiles {
-    /// The files that we installed.
-    pub ours: Vec<InstalledFile>,
-    /// Foreign files in our folders.
-    pub others: Vec<String>,
-}
-
-/// A file, folder or link that we installed.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct InstalledFile {
-    /// Its kind.
-    pub kind: InstalledKind,
-    /// Its path.
-    pub path: String,
-    /// Its size in bytes.
-    pub bytes: u64,
-}
-
-/// The kind of an installed file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum InstalledKind {
-    /// The unit file.
-    Unit,
-    /// A link to one of our binaries.
-    Link,
-    /// An unpacked release, complete or not.
-    Release,
-    /// Certificates, and inactive generations.
-    Config,
-    /// The active etcd.conf, which names the cluster to which the data belongs.
-    Record,
-    /// etcd's data.
-    Data,
-    /// A folder without foreign files.
-    Folder,
-}
-
-impl InstalledKind {
-    fn named(name: &str) -> Option<Self> {
-        Self::deserialize(StrDeserializer::<serde::de::value::Error>::new(name)).ok()
-    }
-}
-
-impl InstalledFiles {
-    /// Reads the script's output. The host is not trusted: a path that cannot be ours is left out.
-    pub(crate) fn read(layout: &HostLayout, answer: &[u8]) -> Self {
-        let mut files = Self::default();
-        for line in String::from_utf8_lossy(answer).lines().take(MOST) {
-            let [kind, kilobytes, path] = line.splitn(3, ' ').collect::<Vec<_>>()[..] else { continue };
-            if kind == "other" {
-                files.others.push(path.to_owned());
-            } else if let Some(kind) = InstalledKind::named(kind).filter(|kind| may_be(layout, *kind, path)) {
-                let bytes = kilobytes.parse::<u64>().unwrap_or_default().saturating_mul(1024);
-                files.ours.push(InstalledFile { kind, path: path.to_owned(), bytes });
-            }
-        }
-        files
-    }
-}
+use super::script::{LAYOUT1, OF_DISK, RETIRE};
+use model::host::{HostLayout, InstalledFiles, LAYOUT1_MARK, MARK, OLD_DATA, RESTORE_DATA, TRASH_DIR, with_parameters};
+use model::inventory::Paths;
 
 /// The script that prints one line per file.
 pub fn installed_files_script(layout: &HostLayout) -> String {
@@ -106,42 +36,4 @@ pub fn installed_files_script(layout: &HostLayout) -> String {
 pub async fn find_installed_files(connection: &Connection, layout: &HostLayout) -> Result<InstalledFiles, HostError> {
     let answer = connection.run(Script::read_only("list the member's files", &installed_files_script(layout))).await?;
     Ok(InstalledFiles::read(layout, &answer))
-}
-
-/// Whether an installed file of this kind can have this path.
-fn may_be(layout: &HostLayout, kind: InstalledKind, path: &str) -> bool {
-    let Paths { install, config, data, bin, wal, .. } = &layout.paths;
-    // The names below a folder.
-    let below = |folder: &str| -> Vec<String> {
-        let names = path.strip_prefix(folder).and_then(|rest| rest.strip_prefix('/')).unwrap_or_default();
-        let names: Vec<String> = names.split('/').map(str::to_owned).collect();
-        if names.iter().any(|name| matches!(name.as_str(), "" | "." | "..")) { Vec::new() } else { names }
-    };
-    match kind {
-        InstalledKind::Unit => path.starts_with(&layout.unit_file()) && !path.contains(".."),
-        InstalledKind::Link => matches!(&below(bin)[..], [name] if name.contains("etcd")),
-        InstalledKind::Release => below(&format!("{install}/releases")).len() == 1,
-        InstalledKind::Record if path == layout.unit_file() + ".d/etcd-ha-retired.conf" => true,
-        InstalledKind::Config if path.strip_suffix(".new").unwrap_or(path) == layout.spec_record() => true,
-        InstalledKind::Config | InstalledKind::Record => match &below(config)[..] {
-            [_] => true,
-            [folder, _] | [folder, _, _] => folder == "generations",
-            _ => false,
-        },
-        InstalledKind::Data => {
-            // `explain` advises the name `wal.old`.
-            let aside = |name: &str| {
-                [TRASH_DIR, "wal.old"].contains(&name) || name.starts_with(RESTORE_DATA) || name.starts_with(OLD_DATA)
-            };
-            let is = |folder: &str, own: &str| matches!(&below(folder)[..], [name] if name == own || aside(name));
-            is(data, "member") || wal.as_ref().is_some_and(|wal| is(wal, "wal"))
-        }
-        InstalledKind::Folder => {
-            let generations = format!("{config}/generations");
-            [install, config, data, &generations, &format!("{install}/releases")].contains(&&path.to_owned())
-                || below(&generations).len() == 1
-                || wal.as_deref() == Some(path)
-                || (path == bin && bin.starts_with(&format!("{install}/")))
-        }
-    }
 }

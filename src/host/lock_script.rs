@@ -1,7 +1,7 @@
 //! The scripts that take, check and release the lock of a host.
 
-use super::lock_holder::RunName;
-use super::script::{ORIGIN, VISIBLE, with_parameters};
+use super::script::{ORIGIN, VISIBLE};
+use model::host::{RunName, with_parameters};
 use serde_json::json;
 use std::time::Duration;
 
@@ -67,8 +67,8 @@ pub(super) fn release(folder: &str, run: &RunName) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::lock_holder::LockHolder;
     use common::testing::shells;
+    use model::host::LockHolder;
     use std::io::{BufRead as _, BufReader, Write as _};
     use std::process::{Child, ChildStdout, Command, Stdio};
 

@@ -1,30 +1,18 @@
 //! The script that observes a host.
 
-mod parse;
-mod sections;
-
-pub use parse::IN_MEMORY;
-
 use super::connection::Connection;
 use super::error::HostError;
-use super::facts::HostFacts;
 use super::framing::random_text;
-use super::installer;
-use super::layout::{HostLayout, LAYOUT, LAYOUT1_MARK, MARK, USER};
-use super::restore::RESTORE_DATA;
 use super::run::Script;
-use super::script::{OBSERVATION, with_parameters};
-use super::spec_record::SPEC_RECORD;
-use super::unit::UnitState;
-use crate::inventory::Paths;
+use super::script::OBSERVATION;
 use common::error::Explain as _;
+use model::host::{
+    HostFacts, HostLayout, LAYOUT, LAYOUT1_MARK, MARK, OLD_DATA, RESTORE_DATA, SPEC_RECORD, TRASH_DIR, USER, UnitState,
+    installer, with_parameters,
+};
+use model::inventory::Paths;
 use std::net::IpAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
-
-/// The name to which a member's data is renamed before it is deleted.
-pub const TRASH_DIR: &str = ".etcd-ha-removed";
-/// The beginning of the names of removed members' data. The time of the removal follows.
-pub const OLD_DATA: &str = "member.old-";
 
 /// The number by which `ip` knows the routes and rules of the task `former_addresses`: as their protocol, table and priority.
 pub const FORMER_ROUTES: u8 = 238;

@@ -1,7 +1,7 @@
 //! Privilege escalation: the program, the password, and the reasons of a failure.
 
-use crate::inventory::Become;
 use bytes::Bytes;
+use model::inventory::Become;
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,27 +1,17 @@
 //! Shell scripts with parameters, and the functions that they share.
 
-use super::layout::{GENERATION, HostLayout, LAYOUT1_MARK};
-use crate::inventory::Host;
-use common::shell::quote;
+use model::host::{ENTER, HostLayout, LAYOUT1_MARK, LISTENS, OPEN_ETCDCTL, run_own, with_parameters};
+use model::inventory::Host;
 use std::fmt::Display;
 use std::sync::LazyLock;
-
-/// `enter PATH [MODE]`, `only_ours PATH` and `require_own`: safe work in folders that other users control.
-pub const ENTER: &str = include_str!("enter.sh");
 /// `require_visible PATH`: for a script that takes a missing file for an answer, and may run without root.
 pub const VISIBLE: &str = include_str!("visible.sh");
 /// `v KEY VALUE`, `is_numbered FILE` and `exposed_part PATH`: for names and paths that another user may have chosen.
 pub const UNTRUSTED: &str = include_str!("untrusted.sh");
-/// `open_etcdctl FOLDER`: before root runs an etcdctl that etcd-ha has installed.
-pub const OPEN_ETCDCTL: &str = include_str!("open_etcdctl.sh");
 /// `as_user USER COMMAND...`: a command with the user's rights.
 pub const AS_USER: &str = include_str!("as_user.sh");
 /// Sets `from` to the address from which the user connected.
 pub const ORIGIN: &str = include_str!("origin.sh");
-/// `listens PORT`: whether a process listens on a TCP port.
-pub const LISTENS: &str = include_str!("listens.sh");
-/// Stores its input as a file in a folder of backups.
-pub const RECEIVE: &str = include_str!("receive.sh");
 /// `started PID`: prints how a process of etcd was started.
 pub const STARTED: &str = include_str!("started.sh");
 /// `retire KIND CAUSE`, `is_retired_by KIND` and `unretire`: write, read and remove the mark at `$RETIRED`.
@@ -67,30 +57,6 @@ pub(super) static OBSERVATION: LazyLock<String> = LazyLock::new(|| {
     ];
     parts.concat().split_inclusive('\n').filter(|line| !line.trim_start().starts_with("# ")).collect()
 });
-
-/// A script after assignments of its parameters, whose names are in capitals.
-#[must_use]
-pub fn with_parameters(parameters: &[(&str, &dyn Display)], text: &str) -> String {
-    let assign = |(name, value): &(&str, &dyn Display)| format!("{name}={}\n", quote(&value.to_string()));
-    parameters.iter().map(assign).collect::<String>() + text
-}
-
-/// A command for units and timers: changes into `folder`, and fails unless only root can change it and etcd-ha wrote `file` there.
-/// It has no character that systemd would replace, and a path of the inventory needs no quotes.
-#[must_use]
-pub fn enter_own(folder: &str, file: &str) -> String {
-    let is_own = format!("[ -O . ] && [ -O {file} ] && find . -maxdepth 0 ! -perm /022 | grep -q .");
-    format!("cd -P {folder} && {is_own} && grep -q -e Written.by.etcd-ha -e {GENERATION} {file}")
-}
-
-/// A command that runs one of our scripts under that condition.
-#[must_use]
-pub fn run_own(folder: &str, script: &str, arguments: &str) -> String {
-    let refusal = format!("echo {folder}/{script} is missing, or another user than root can change it >&2; exit 1");
-    format!("{} || {{ {refusal}; }}; exec /bin/sh ./{script} {arguments}", enter_own(folder, script))
-        .trim_end()
-        .to_owned()
-}
 
 /// A script that works on a member: in the folder with its generations, and with the functions of `member.sh`. `endpoint`
 /// is the member's client URL. A host with layout 1 gets its generations first.
@@ -147,9 +113,9 @@ mod tests {
         create_dir_all(top.join("app")).unwrap();
         set_permissions(top.join("app"), Permissions::from_mode(0o777)).unwrap();
         for (name, text, mode, is_entered) in [
-            ("ours", crate::host::MARK, 0o755, true),
+            ("ours", model::host::MARK, 0o755, true),
             ("other", "", 0o755, false),
-            ("open", crate::host::MARK, 0o777, false),
+            ("open", model::host::MARK, 0o777, false),
         ] {
             create_dir_all(top.join(name)).unwrap();
             std::fs::write(top.join(name).join("etcd.conf"), text).unwrap();

@@ -1,7 +1,8 @@
 //! The parts that many scripts share. A shell gets each of them once, and keeps it in a variable.
 
-use super::script::{ENTER, MEMBER_FUNCTIONS, OBSERVATION};
+use super::script::{MEMBER_FUNCTIONS, OBSERVATION};
 use common::shell::quote;
+use model::host::ENTER;
 
 /// A part that contains another comes before it.
 fn parts() -> [&'static str; 3] {

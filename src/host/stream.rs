@@ -8,9 +8,9 @@ use super::elevate::{DIALOGUE_LIMIT, Shell, write};
 use super::error::HostError;
 use super::framing::{Feed, Request};
 use super::held::Held;
-use super::script::with_parameters;
 use super::sudo_log::REFUSED_LINE;
 use bytes::Bytes;
+use model::host::with_parameters;
 use ssh::{Running, Said, Status};
 use tokio::io::AsyncWrite;
 

@@ -5,7 +5,7 @@
 use super::connection::Connection;
 use super::error::HostError;
 use super::script::SUDO_LOG;
-use crate::inventory::Become;
+use model::inventory::Become;
 
 /// The only line of a script that `refuse_logged_output` has ended.
 pub(super) const REFUSED_LINE: &str = "etcd-ha-output-logged";

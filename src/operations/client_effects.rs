@@ -4,10 +4,10 @@ use super::evidence::Halt;
 use super::next_pass::{Decision, Remark};
 use super::pass::Pass;
 use super::restore::refused;
-use crate::cluster::offer::{ClientEffect, Clients, Effect, Feature, MemberChange, Offer, compare};
-use crate::desired::deployed::deployed_entry;
-use crate::host::HostFacts;
-use crate::inventory::{Host, Inventory};
+use model::cluster::offer::{ClientEffect, Clients, Effect, Feature, MemberChange, Offer, compare};
+use model::desired::deployed::deployed_entry;
+use model::host::HostFacts;
+use model::inventory::{Host, Inventory};
 
 impl Decision<'_> {
     /// The effects of the passes up to this one.

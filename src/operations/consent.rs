@@ -3,7 +3,7 @@
 use super::evidence::{Evidence, Origin};
 use super::outcome::Outcome;
 use super::pass::{Pass, Step};
-use crate::cluster::Change;
+use model::cluster::Change;
 use semver::Version;
 
 pub(super) enum Consent {

@@ -6,12 +6,12 @@ use super::next_pass::{Decision, Remark};
 use super::pass::{Pass, Step};
 use super::request::Intent;
 use super::restore::refused;
-use crate::cluster::{Cluster, Fact};
-use crate::desired::{CertificateFile, have_expired};
 use crate::fleet::TaskError;
-use crate::host::{HostFacts, Installation};
-use crate::inventory::{Host, Inventory};
 use crate::tasks::require_unfrozen;
+use model::cluster::{Cluster, Fact};
+use model::desired::{CertificateFile, have_expired};
+use model::host::{HostFacts, Installation};
+use model::inventory::{Host, Inventory};
 use std::sync::Arc;
 
 /// Whether the host's member needs certificates that the PKI folder cannot issue.

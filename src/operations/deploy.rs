@@ -5,12 +5,12 @@ use super::membership::leave;
 use super::next_pass::Decision;
 use super::pass::{Pass, Step};
 use super::request::NamedHost;
-use crate::cluster::health::UnknownHost;
-use crate::desired::stopovers::{Stopover, stopovers};
-use crate::desired::upgrade::Choice;
 use crate::fleet::TaskError;
 use crate::playbook::Playbook;
 use common::words::Finding;
+use model::cluster::health::UnknownHost;
+use model::desired::stopovers::{Stopover, stopovers};
+use model::desired::upgrade::Choice;
 
 impl Decision<'_> {
     /// Lost members leave first, since etcd adds none while a voter is down. Those that serve leave last, so that the cluster can

@@ -4,11 +4,11 @@ use super::evidence::Halt;
 use super::next_pass::Decision;
 use super::pass::Pass;
 use super::restore::refused;
-use crate::cluster::bootstrap::{Found, has_member};
-use crate::desired::next_record::{Occasion, next_spec, present_state};
-use crate::host::{HostFacts, HostLayout};
-use crate::inventory::{Host, KeyChange, MemberSpec, Treatment};
 use crate::tasks::HostTaskKind;
+use model::cluster::bootstrap::{Found, has_member};
+use model::desired::next_record::{Occasion, next_spec, present_state};
+use model::host::{HostFacts, HostLayout};
+use model::inventory::{Host, KeyChange, MemberSpec, Treatment};
 
 /// Whether the task gives a member the files of the pass's inventory.
 fn applies_spec(task: &HostTaskKind) -> bool {

@@ -5,12 +5,12 @@ use super::next_pass::Decision;
 use super::pass::{Edit, Pass};
 use super::request::Intent;
 use super::restore::refused;
-use crate::cluster::Cluster;
 use crate::diagnosis::command::{Command, adopt_again};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::remedy::{Fix, Remedy};
 use crate::diagnosis::rules::key_on_host;
-use crate::inventory::{Host, without_certificates};
+use model::cluster::Cluster;
+use model::inventory::{Host, without_certificates};
 use std::sync::Arc;
 
 /// Whether the host answers, and lacks the certificates for a member: the files that the inventory names, or any for a new host.

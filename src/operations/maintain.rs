@@ -3,15 +3,15 @@
 use super::evidence::Halt;
 use super::pass::{Pass, Step};
 use super::request::Request;
-use crate::cluster::gate::{Gate, GateInput, Process, gate};
-use crate::cluster::problem::Problem;
-use crate::cluster::space::{Database, has_room};
-use crate::cluster::{Change, Cluster};
 use crate::diagnosis::refusal::Refusal;
 use crate::fleet::TaskError;
-use crate::inventory::Inventory;
 use crate::playbook::Playbook;
 use crate::report::human_bytes;
+use model::cluster::gate::{Gate, GateInput, Process, gate};
+use model::cluster::problem::Problem;
+use model::cluster::space::{Database, has_room};
+use model::cluster::{Change, Cluster};
+use model::inventory::Inventory;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -6,14 +6,14 @@ use super::pass::{Pass, Step};
 use super::request::TakeOver;
 use super::restore::{pass_for, refused};
 use super::take_over::found;
-use crate::cluster::member_version;
-use crate::cluster::restore::{Action, Restore};
 use crate::diagnosis::cause::Obstacle;
 use crate::fleet::survivors;
-use crate::host::HostFacts;
-use crate::inventory::Host;
 use crate::playbook::Playbook;
 use etcd::version;
+use model::cluster::member_version;
+use model::cluster::restore::{Action, Restore};
+use model::host::HostFacts;
+use model::inventory::Host;
 use semver::Version;
 
 const OUTAGE: &str = "This stops all members until their data is moved.";

@@ -5,10 +5,10 @@ use super::maintain::maintain;
 use super::pass::{Pass, Step};
 use super::request::{Intent, Request};
 use crate::backup::PutBack;
-use crate::cluster::Cluster;
-use crate::cluster::offer::ClientEffect;
 use crate::playbook::Playbook;
 use crate::tasks::HostTaskKind;
+use model::cluster::Cluster;
+use model::cluster::offer::ClientEffect;
 use std::sync::Arc;
 
 #[derive(Debug)]

@@ -6,14 +6,14 @@ use super::pass::{Pass, Step};
 use super::repair::{dispute, is_left_out, own_writes, suspicion};
 use super::request::{Data, Intent};
 use super::restore::refused;
-use crate::cluster::SnapshotPlace;
-use crate::cluster::own_writes::{OwnWrites, Sides, Suspicion};
 use crate::diagnosis::command::{Command, command_line};
 use crate::diagnosis::finding::Finding;
-use crate::host::HostFacts;
-use crate::inventory::Host;
 use crate::tasks::HostTaskKind;
 use common::error::line;
+use model::cluster::SnapshotPlace;
+use model::cluster::own_writes::{OwnWrites, Sides, Suspicion};
+use model::host::HostFacts;
+use model::inventory::Host;
 
 fn drops_data(task: &HostTaskKind) -> bool {
     matches!(task, HostTaskKind::RemoveMember(_) | HostTaskKind::RetireData(_))

@@ -1,12 +1,12 @@
 //! One run of a playbook, on the way to a request.
 
-use crate::cluster::Restriction;
-use crate::cluster::offer::ClientEffect;
-use crate::cluster::restore::{Action, Restore};
 use crate::diagnosis::remedy::Fix;
-use crate::inventory::{Host, Inventory, KeyChange};
 use crate::playbook::Playbook;
 use crate::tasks::ChangePki;
+use model::cluster::Restriction;
+use model::cluster::offer::ClientEffect;
+use model::cluster::restore::{Action, Restore};
+use model::inventory::{Host, Inventory, KeyChange};
 use semver::Version;
 use std::sync::Arc;
 

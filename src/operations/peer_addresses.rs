@@ -6,11 +6,11 @@
 use super::evidence::Halt;
 use super::next_pass::Decision;
 use super::pass::{Pass, Step};
-use crate::desired::config::{peer_url, peer_url_in};
-use crate::desired::deployed::deployed_entry;
-use crate::host::HostFacts;
-use crate::inventory::{Host, PeerScheme};
 use crate::playbook::Playbook;
+use model::desired::config::{peer_url, peer_url_in};
+use model::desired::deployed::deployed_entry;
+use model::host::HostFacts;
+use model::inventory::{Host, PeerScheme};
 use pki::Profile;
 use std::sync::Arc;
 

@@ -5,16 +5,16 @@ use super::next_pass::{Decision, Remark};
 use super::restore::refused;
 use super::side_effects;
 use crate::backup::check_version;
-use crate::cluster::bootstrap::strays::live_cluster;
-use crate::cluster::left_out::{host_of, outside};
-use crate::cluster::restore::{Action, Restore};
-use crate::cluster::space::{quota_in_settings, setting_for};
-use crate::desired::Founding;
-use crate::host::{Former, OtherHost, RestoreRecord};
-use crate::inventory::{Host, Inventory};
 use crate::report::human_bytes;
 use etcd::api::{MemberUrl, Report};
 use etcd::version::can_bump_revision;
+use model::cluster::bootstrap::strays::live_cluster;
+use model::cluster::left_out::{host_of, outside};
+use model::cluster::restore::{Action, Restore};
+use model::cluster::space::{quota_in_settings, setting_for};
+use model::desired::Founding;
+use model::host::{Former, OtherHost, RestoreRecord};
+use model::inventory::{Host, Inventory};
 use time::OffsetDateTime;
 
 /// The revision of a restore at this time: above all that clients may have seen, given the highest one that is still `known`.

@@ -5,19 +5,18 @@ use super::next_pass::{Decision, Remark};
 use super::repair::own_writes;
 use super::restore::refused;
 use super::side_effects;
-use crate::cluster::Cluster;
-use crate::cluster::Survivor;
-use crate::cluster::health::quorum;
-use crate::cluster::left_out::retirement;
-use crate::cluster::own_writes::{OwnWrites, Suspect, Suspicion};
-use crate::cluster::restore::{Action, Restore, Unfinished};
 use crate::diagnosis::cause::Obstacle;
 use crate::diagnosis::remedy::CHECK_CREDENTIALS;
 use crate::diagnosis::survivors::best;
 use crate::fleet::survivors;
-use crate::host::RestoreRecord;
-use crate::inventory::{Host, Inventory};
 use crate::report::table;
+use model::cluster::health::quorum;
+use model::cluster::left_out::retirement;
+use model::cluster::own_writes::{OwnWrites, Suspect, Suspicion};
+use model::cluster::restore::{Action, Restore, Unfinished};
+use model::cluster::{Cluster, Survivor};
+use model::host::RestoreRecord;
+use model::inventory::{Host, Inventory};
 use std::sync::Arc;
 
 impl Decision<'_> {

@@ -1,9 +1,9 @@
 //! What the user wants.
 
 use crate::backup::Wanted;
-use crate::desired::upgrade::Choice;
-use crate::inventory::{Host, Inventory};
 use crate::playbook::Playbook;
+use model::desired::upgrade::Choice;
+use model::inventory::{Host, Inventory};
 use std::str::FromStr;
 use std::sync::Arc;
 

@@ -5,18 +5,18 @@ use super::next_pass::{Decision, Remark};
 use super::pass::{Edit, Pass, Step};
 use super::request::Data;
 use crate::backup::LATEST;
-use crate::cluster::bootstrap::Found;
-use crate::cluster::gate::why_keep_old_data;
-use crate::cluster::left_out::{entry_for, left_out, retirement};
-use crate::cluster::restore::{Action, LastRestore, Restore};
 use crate::diagnosis::cause::Obstacle;
 use crate::diagnosis::undo::{Undo, former_inventory, require_hosts, undo};
 use crate::fleet::TaskError;
-use crate::host::{HostFacts, OtherHost, Stage};
-use crate::inventory::{Host, Inventory, without_host};
 use crate::playbook::Playbook;
 use crate::tasks::DiscardOldData;
 use common::error::ExitStatus;
+use model::cluster::bootstrap::Found;
+use model::cluster::gate::why_keep_old_data;
+use model::cluster::left_out::{entry_for, left_out, retirement};
+use model::cluster::restore::{Action, LastRestore, Restore};
+use model::host::{HostFacts, OtherHost, Stage};
+use model::inventory::{Host, Inventory, without_host};
 use std::sync::Arc;
 
 /// For how long the same command counts as the rerun of a restore. Later, it may come from an old copy of the inventory.

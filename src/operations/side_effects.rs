@@ -1,10 +1,10 @@
 //! What a restore changes besides the keys, one sentence each.
 
-use crate::cluster::Cluster;
-use crate::desired::deployed::as_deployed;
-use crate::inventory::{Inventory, MemberSpec};
 use common::words::quoted;
 use etcd::snapshot::Auth;
+use model::cluster::Cluster;
+use model::desired::deployed::as_deployed;
+use model::inventory::{Inventory, MemberSpec};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The names whose values in `now` and in `then` pass the test, after a text. `None` if there are none.
@@ -67,7 +67,7 @@ pub(super) fn of_inventory(cluster: &Cluster<'_>, inventory: &Inventory) -> BTre
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::scene::Scene;
+    use model::cluster::scene::Scene;
 
     fn auth(is_enabled: bool, users: &[(&str, u8)]) -> Auth {
         let passwords: BTreeMap<_, _> = users.iter().map(|(name, hash)| ((*name).to_owned(), [*hash; 32])).collect();

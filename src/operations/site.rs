@@ -7,8 +7,8 @@ use super::pass::{Pass, Scope};
 use super::request::Request;
 use crate::engine::{Plan, World};
 use crate::fleet::TaskError;
-use crate::inventory::Inventory;
 use common::error::Error;
+use model::inventory::Inventory;
 use std::sync::Arc;
 
 /// The hosts of all passes. Their connections and locks last until the run ends.

@@ -8,14 +8,14 @@ mod repairs;
 mod restores;
 
 use super::*;
-use crate::cluster::own_writes::OwnWrites;
-use crate::cluster::scene::{Scene, stop};
-use crate::cluster::testing::State::{self, Down, Follows, Leads};
-use crate::cluster::testing::{cluster, inventory};
-use crate::desired::upgrade::Choice;
-use crate::host::{HostFacts, OtherHost};
 use crate::playbook::{Playbook, embedded};
 use common::error::line;
+use model::cluster::own_writes::OwnWrites;
+use model::cluster::scene::{Scene, stop};
+use model::cluster::testing::State::{Down, Follows, Leads};
+use model::cluster::testing::{State, cluster, inventory};
+use model::desired::upgrade::Choice;
+use model::host::{HostFacts, OtherHost};
 use std::sync::Arc;
 
 fn request(scene: &Scene, intent: Intent) -> Request {
@@ -135,9 +135,9 @@ fn scene(states: &[State], hosts: usize) -> Scene {
     scene.inventory =
         inventory(&format!("cluster: prod\netcd:\n  version: 3.5.16\nhosts:\n{}", listed.collect::<String>()));
     scene.facts.retain(|name, _| scene.inventory.host(name).is_some());
-    let mut probes = crate::cluster::testing::probes(states);
+    let mut probes = model::cluster::testing::probes(states);
     probes.truncate(hosts);
-    scene.members = Some(Arc::new(crate::cluster::health::ClusterHealth::assess(probes)));
+    scene.members = Some(Arc::new(model::cluster::health::ClusterHealth::assess(probes)));
     scene
 }
 
@@ -243,8 +243,8 @@ fn a_restore_refuses_a_host_that_was_not_observed() {
     let mut cluster = scene.cluster();
     cluster.facts.errors.insert(
         "node03",
-        crate::host::HostFailure {
-            access: crate::host::HostAccess::Silent,
+        model::host::HostFailure {
+            access: model::host::HostAccess::Silent,
             message: "no route".to_owned(),
             hint: None,
         },

@@ -6,12 +6,12 @@ use super::evidence::Halt;
 use super::next_pass::Decision;
 use super::pass::{Pass, Step};
 use super::restore::refused;
-use crate::desired::served::{present_options, served};
-use crate::desired::stopovers::at_version;
 use crate::fleet::TaskError;
-use crate::inventory::{ClientSchemes, Host, Inventory, PeerScheme, Tls};
 use crate::playbook::Playbook;
 use etcd::version;
+use model::desired::served::{present_options, served};
+use model::desired::stopovers::at_version;
+use model::inventory::{ClientSchemes, Host, Inventory, PeerScheme, Tls};
 use semver::Version;
 use std::sync::Arc;
 

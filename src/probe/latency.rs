@@ -2,8 +2,8 @@
 
 use crate::diagnosis::probes::Latency;
 use crate::fleet::Fleet;
-use crate::inventory::Host;
 use futures::future::join_all;
+use model::inventory::Host;
 use std::time::{Duration, Instant};
 
 /// The number of connections for each measurement.

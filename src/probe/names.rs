@@ -1,9 +1,10 @@
 //! Finds hosts that resolve a member's name to another machine. Its port is open there, too, so no connection test shows that.
 
 use crate::fleet::Fleet;
-use crate::host::{Script, with_parameters};
-use crate::inventory::Host;
+use crate::host::Script;
 use futures::future::join_all;
+use model::host::with_parameters;
+use model::inventory::Host;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
@@ -62,7 +63,7 @@ fn judge(hosts: &[&Host], answers: &BTreeSet<Answer>) -> Vec<(usize, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::inventory::Inventory;
+    use model::inventory::Inventory;
 
     #[test]
     fn the_minority_is_wrong() {

@@ -4,14 +4,15 @@
 //! connections (`direct-tcpip`), so nothing is installed.
 
 use super::latency;
-use crate::desired::config::listening_for_peers;
-use crate::desired::served::{present_options, urls};
 use crate::diagnosis::probes::{Latency, Port, PortProbe, PortState};
 use crate::fleet::Fleet;
-use crate::host::{Connection, Held, HostError, HostFacts, LISTENS, Script, with_parameters};
-use crate::inventory::Host;
+use crate::host::{Connection, Held, HostError, Script};
 use etcd::api::{CallError, MemberUrl};
 use futures::future::join_all;
+use model::desired::config::listening_for_peers;
+use model::desired::served::{present_options, urls};
+use model::host::{HostFacts, LISTENS, with_parameters};
+use model::inventory::Host;
 use rpc::Access;
 use rpc::handshake::probe;
 use std::net::{IpAddr, SocketAddr};

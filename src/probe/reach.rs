@@ -2,14 +2,15 @@
 
 use super::names::misresolved;
 use super::ports::probe_ports;
-use crate::desired::config::peer_url;
 use crate::diagnosis::probes::{
     LIMITED_HINT, MISRESOLVED_HINT, NARROW_HINT, Port, PortProbe, PortState, firewall_commands,
 };
 use crate::fleet::{Fleet, TaskError};
-use crate::host::{Script, with_parameters};
-use crate::inventory::{Firewall, Host};
+use crate::host::Script;
 use common::error::ExitStatus;
+use model::desired::config::peer_url;
+use model::host::with_parameters;
+use model::inventory::{Firewall, Host};
 use std::net::IpAddr;
 
 /// Whether all hosts reach each other's peer ports.

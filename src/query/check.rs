@@ -1,20 +1,21 @@
 //! Observes and measures the hosts, and collects the findings.
 
-use crate::cluster::{HostNode, Needs};
-use crate::desired::unit::OPEN_FILES;
 use crate::diagnosis::check::finding::{Finding, Report, Verdict};
 use crate::diagnosis::check::host::HostCheck;
 use crate::diagnosis::check::{disk, network, paths};
 use crate::diagnosis::fitness::{inabilities, objections};
 use crate::diagnosis::probes::Port;
 use crate::fleet::{Fleet, TaskError};
-use crate::host::{HostFacts, Resources, read_resources, sync_times};
-use crate::inventory::{Firewall, Host, Inventory};
+use crate::host::{read_resources, sync_times};
 use crate::probe::{misresolved, probe_and_measure};
 use common::error::{Explain, line};
 use common::release::Arch;
 use common::text::count;
 use futures::future::join_all;
+use model::cluster::{HostNode, Needs};
+use model::desired::unit::OPEN_FILES;
+use model::host::{HostFacts, Resources};
+use model::inventory::{Firewall, Host, Inventory};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,8 +1,6 @@
 //! `health`, `status` and `explain`: three views of one diagnosis. `limit` is the time limit for a host's answer after the login.
 
 use super::hosts::Hosts;
-use crate::cluster::Reach;
-use crate::cluster::health::ClusterHealth;
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::Command;
 use crate::diagnosis::explain::Explanation;
@@ -17,6 +15,8 @@ use crate::query::observe::{examine, survey, upkeep};
 use crate::query::timeline::Period;
 use crate::report::without_host;
 use common::boxed;
+use model::cluster::Reach;
+use model::cluster::health::ClusterHealth;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;

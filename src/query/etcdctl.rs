@@ -1,17 +1,18 @@
 //! Runs the cluster's own etcdctl on a host.
 
 use super::hosts::Hosts;
-use crate::desired::config::{advertised_url, own_address};
-use crate::desired::deployed::as_deployed;
 use crate::fleet::{Fleet, TaskError, credentials_input};
-use crate::host::{Generation, HostFacts, OPEN_ETCDCTL, Stream, UNTRUSTED, Undo, with_parameters};
-use crate::inventory::{ClientSchemes, Host};
+use crate::host::{Stream, UNTRUSTED};
 use crate::report::one_line;
 use common::error::{Error, ExitStatus, Explain};
 use common::shell;
 use etcd::etcdctl::{Setup, has_user, may_print_secrets, variables};
 use futures::future::join_all;
 use futures::stream::{FuturesOrdered, StreamExt as _};
+use model::desired::config::{advertised_url, own_address};
+use model::desired::deployed::as_deployed;
+use model::host::{Generation, HostFacts, OPEN_ETCDCTL, Undo, with_parameters};
+use model::inventory::{ClientSchemes, Host};
 use rpc::Access;
 use ssh::Said;
 use std::fmt::Write as _;
@@ -236,8 +237,9 @@ fn failed(problem: String, hint: Option<String>) -> TaskError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::facts::ConfigFolder;
-    use crate::host::{FileKind, FileState, UnitState};
+    use model::host::UnitState;
+    use model::host::facts::ConfigFolder;
+    use model::host::{FileKind, FileState};
     use std::collections::BTreeMap;
 
     #[test]

@@ -2,9 +2,9 @@
 
 use super::hosts::Hosts;
 use crate::fleet::TaskError;
-use crate::inventory::Host;
 use common::error::{self, Error};
 use common::shell;
+use model::inventory::Host;
 use ssh::Said;
 
 /// A shell script that replaces itself with the command.

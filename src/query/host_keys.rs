@@ -1,7 +1,7 @@
 //! Fetches the SSH keys of hosts and jump hosts, and adds them to the known hosts.
 
-use crate::inventory::Host;
 use futures::StreamExt as _;
+use model::inventory::Host;
 use ssh::{Connector, Credentials, Hop, HostKeyStatus, PresentedKey, Proxy, Route, SshError};
 
 /// The maximum number of simultaneous connections.

@@ -1,12 +1,12 @@
 //! The handle on the hosts of an inventory.
 
 use crate::backup::Notice;
-use crate::cluster::SnapshotPlace;
 use crate::fleet::{Fleet, FleetOptions, TaskError};
 use crate::host::Password;
-use crate::inventory::Inventory;
 use crate::operations::{self, Finished, NotStarted, Outcome, Remote, Request, Settings, User};
 use crate::report::{Activity, Reporter};
+use model::cluster::SnapshotPlace;
+use model::inventory::Inventory;
 use ssh::{Connector, Credentials};
 use std::sync::Arc;
 use std::time::Duration;

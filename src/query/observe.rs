@@ -1,15 +1,15 @@
 //! Gathers the input of a diagnosis from the hosts, the members and the controller.
 
-use crate::cluster::Cluster;
 use crate::diagnosis::observation::{Details, Upkeep, hosts_to_relay, may_hide_quorum};
 use crate::fleet::{Depth, Fleet};
-use crate::host::{HostAccess, OtherHost};
-use crate::inventory::Host;
 use crate::probe::narrow_paths;
 use crate::query::served::served;
 use common::error::line;
 use etcd::api::Report;
 use futures::future::join_all;
+use model::cluster::Cluster;
+use model::host::{HostAccess, OtherHost};
+use model::inventory::Host;
 use std::time::Duration;
 use time::OffsetDateTime;
 use tokio::time::timeout;

@@ -1,17 +1,17 @@
 //! Asks hosts and members for their state, their locks and their records of runs.
 
 use super::hosts::Hosts;
-use crate::cluster::Needs;
-use crate::cluster::health::ClusterHealth;
 use crate::diagnosis::certificates::PortReport;
 use crate::diagnosis::check::Report;
 use crate::fleet::{Note, TaskError};
-use crate::host::{LockHolder, RunName};
-use crate::inventory::Host;
 use crate::query::check::check;
 use crate::query::served::served;
 use common::error::NewerFormat;
 use futures::future::join_all;
+use model::cluster::Needs;
+use model::cluster::health::ClusterHealth;
+use model::host::{LockHolder, RunName};
+use model::inventory::Host;
 use std::sync::Arc;
 use std::time::Duration;
 use time::OffsetDateTime;

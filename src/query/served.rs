@@ -2,9 +2,9 @@
 
 use crate::diagnosis::certificates::{PortReport, Served};
 use crate::fleet::{Fleet, TaskError, certificate_names};
-use crate::inventory::{ClientCertificates, Host, PeerScheme};
 use etcd::api::{Admission, CallError};
 use futures::future::join_all;
+use model::inventory::{ClientCertificates, Host, PeerScheme};
 use pki::{Inspector, Role};
 use rpc::Access;
 use rpc::handshake::{Handshake, probe};

@@ -1,18 +1,19 @@
 //! Collects the evidence from all hosts at once. It changes nothing.
 
-use crate::cluster::Cluster;
-use crate::cluster::bootstrap::wal_head;
 use crate::diagnosis::slow::bursts::Bursts;
 use crate::diagnosis::slow::counters::{Counter, Sample};
 use crate::diagnosis::slow::evidence::{Evidence, HostEvidence, Run};
 use crate::diagnosis::slow::span::Span;
 use crate::fleet::{Excerpt, Fleet, Note};
-use crate::host::{HostAccess, HostFacts, HostLayout, Script, with_parameters};
-use crate::inventory::Host;
+use crate::host::Script;
 use common::error::line;
 use common::text::without_host;
 use etcd::metrics::Metrics;
 use futures::future::join_all;
+use model::cluster::Cluster;
+use model::cluster::bootstrap::wal_head;
+use model::host::{HostAccess, HostFacts, HostLayout, with_parameters};
+use model::inventory::Host;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;

@@ -2,14 +2,14 @@
 
 use super::hosts::Hosts;
 use crate::backup::{Backups, Notice, Opened};
-use crate::cluster::health::{ClusterHealth, MemberHealth};
-use crate::cluster::space::{KEPT, has_room, known_quota, quota_in_settings};
 use crate::diagnosis::usage::{Space, has_auto_compaction};
 use crate::fleet::{TaskError, main_cluster};
 use crate::kubernetes::Registry;
 use common::error::{Error, ExitStatus};
 use etcd::api::Report;
 use etcd::options::DEFAULT_QUOTA_BYTES;
+use model::cluster::health::{ClusterHealth, MemberHealth};
+use model::cluster::space::{KEPT, has_room, known_quota, quota_in_settings};
 use std::cmp::Reverse;
 use tokio::sync::watch;
 
@@ -87,8 +87,8 @@ fn source(members: &ClusterHealth) -> Result<(&str, &Report), TaskError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::State::*;
-    use crate::cluster::testing::cluster;
+    use model::cluster::testing::State::*;
+    use model::cluster::testing::cluster;
 
     #[test]
     fn a_follower_is_read_if_one_serves() {

@@ -1,9 +1,10 @@
 //! The means by which a task changes a host, and what it learns meanwhile.
 
 use crate::fleet::{Fleet, TaskError};
-use crate::host::{Connection, HostFacts, Observer, Script};
+use crate::host::{Connection, Observer, Script};
 use crate::report::Event;
 use common::boxed;
+use model::host::HostFacts;
 use std::cell::Cell;
 use std::sync::Arc;
 

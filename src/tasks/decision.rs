@@ -1,7 +1,7 @@
 //! What the check of a task decides.
 
-use crate::cluster::Change;
 use common::error::ExitStatus;
+use model::cluster::Change;
 
 /// What a check decides.
 #[derive(Debug)]

@@ -2,7 +2,7 @@
 
 use super::service::revive::Revive;
 use super::{HostTaskKind, install::confirm, service::move_leadership, service::start, service::wait_healthy};
-use crate::desired::next_record::Occasion;
+use model::desired::next_record::Occasion;
 
 impl HostTaskKind {
     /// Tells a task that stores the member's spec why it runs.

@@ -41,8 +41,8 @@ pub(crate) use service::wait_healthy::was_turned_away;
 pub use task::Mode;
 pub use task_kind::TaskKind;
 
-use crate::cluster::{Cluster, HostNode};
 use crate::fleet::{Fleet, TaskError};
+use model::cluster::{Cluster, HostNode};
 use task::{ControllerTask, HostTask, none};
 
 tasks! {

@@ -2,8 +2,8 @@
 
 use super::context::TaskContext;
 use super::decision::Decision;
-use crate::cluster::{Cluster, HostNode, Needs};
 use crate::fleet::{Fleet, TaskError};
+use model::cluster::{Cluster, HostNode, Needs};
 
 /// The order in which a play works on its hosts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Deserialize)]

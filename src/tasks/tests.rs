@@ -17,10 +17,10 @@ mod space;
 mod staging;
 
 use super::{Decision, Entry, HostTaskKind, TaskKind};
-use crate::cluster::scene::Scene;
-use crate::cluster::{Cluster, Needs};
 use crate::fleet::TaskError;
 use common::error::{Explain as _, line};
+use model::cluster::scene::Scene;
+use model::cluster::{Cluster, Needs};
 
 /// A task in a scene, and its expected decision.
 #[derive(Clone)]

@@ -9,8 +9,7 @@ use crate::{Play, search};
 use common::error::ExitStatus;
 use etcd_ha::cluster::bootstrap::{Found, membership};
 use etcd_ha::cluster::gate::{Closed, Gate, GateInput, MAX_LAG, Margin, gate};
-use etcd_ha::cluster::health::Refusal;
-use etcd_ha::cluster::health::quorum;
+use etcd_ha::cluster::health::{Refusal, quorum};
 use etcd_ha::cluster::own_writes::OwnWrites;
 use etcd_ha::cluster::{Change, Cluster};
 use etcd_ha::desired::Founding;
@@ -20,12 +19,12 @@ use etcd_ha::diagnosis::command::Command;
 use etcd_ha::diagnosis::finding::Finding;
 use etcd_ha::diagnosis::remedy::{Fix, Remedy};
 use etcd_ha::fleet::TaskError;
-use etcd_ha::host::HostFacts;
-use etcd_ha::host::facts::{PathProblems, Service, TlsFiles};
 use etcd_ha::operations::{
     CertificateAction, Data, Evidence, Halt, Intent, Next, Pass, Request, Step, TakeOver, next_pass,
 };
 use etcd_ha::playbook::{Playbook, Tasks};
+use model::host::HostFacts;
+use model::host::facts::{PathProblems, Service, TlsFiles};
 use std::sync::{Arc, OnceLock};
 
 /// The maximum number of histories until a mutant is detected.

@@ -5,10 +5,10 @@ use crate::backup::catalog::Stored;
 use crate::backup::session::{Backups, Opened};
 use crate::backup::store::Store;
 use crate::fleet::TaskError;
-use crate::inventory::Place;
 use common::error::line;
 use etcd::snapshot::Manifest;
 use etcd::wal::Log;
+use model::inventory::Place;
 use std::collections::BTreeMap;
 
 /// After so many backups whose replays the members contradict, no other one is tried.

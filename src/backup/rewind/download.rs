@@ -3,11 +3,12 @@
 use super::marks::Mark;
 use crate::backup::session::Backups;
 use crate::fleet::TaskError;
-use crate::host::{AS_USER, HostLayout, Script, UNTRUSTED, with_parameters};
-use crate::inventory::Host;
+use crate::host::{AS_USER, Script, UNTRUSTED};
 use common::shell;
 use etcd::snapshot::NewSnapshot;
 use etcd::wal::{FileEnd, Log, Scanner};
+use model::host::{HostLayout, with_parameters};
+use model::inventory::Host;
 use ssh::Said;
 use std::cell::Cell;
 use std::fs::File;

@@ -8,10 +8,10 @@ use crate::backup::prune::remove;
 use crate::backup::session::Backups;
 use crate::backup::store::Store;
 use crate::fleet::TaskError;
-use crate::inventory::Place;
 use common::boxed;
 use common::error::line;
 use etcd::snapshot::Manifest;
+use model::inventory::Place;
 use std::ops::RangeInclusive;
 
 /// The position of the cluster's oldest backup that has applied one of these entries last.

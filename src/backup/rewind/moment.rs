@@ -7,7 +7,6 @@ use super::marks::shown;
 use super::replay::Replay;
 use crate::backup::catalog::REWOUND;
 use crate::backup::session::{Backups, Opened};
-use crate::desired::config::peer_url;
 use crate::fleet::TaskError;
 use crate::report::count;
 use common::boxed;
@@ -15,6 +14,7 @@ use common::error::ExitStatus;
 use etcd::snapshot::manifest::{Manifest, Proof, Rewound};
 use etcd::snapshot::timestamp;
 use etcd::wal::{Effect, LogEntry};
+use model::desired::config::peer_url;
 use std::ops::RangeInclusive;
 use time::OffsetDateTime;
 

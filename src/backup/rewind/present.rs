@@ -1,13 +1,13 @@
 //! What the members have when their log is saved. A replay that continues to this point has to arrive at the same hash.
 
 use crate::backup::session::Backups;
-use crate::cluster::bootstrap::Found;
 use crate::fleet::TaskError;
-use crate::inventory::Host;
 use common::error::line;
 use etcd::api::{CallError, KeyHash};
 use etcd::identity::ClusterId;
 use futures::future::join_all;
+use model::cluster::bootstrap::Found;
+use model::inventory::Host;
 use rpc::MemberClient;
 use semver::Version;
 use serde::{Deserialize, Serialize};

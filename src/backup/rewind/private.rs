@@ -2,10 +2,10 @@
 
 use super::room::memory_limit;
 use crate::fleet::TaskError;
-use crate::host::with_parameters;
 use bytes::Bytes;
 use common::error::ExitStatus;
 use etcd::snapshot::Reader;
+use model::host::with_parameters;
 use rpc::follower::{CLUSTER_OPTIONS, Follower, SERVER_OPTIONS};
 use rustix::process::{Pid, Signal, kill_process};
 use std::io;

@@ -4,11 +4,11 @@ use super::bases::of_cluster;
 use super::logs::OLDEST;
 use crate::backup::session::Backups;
 use crate::backup::store::Store;
-use crate::cluster::Reach;
-use crate::inventory::Host;
 use common::boxed;
 use etcd::snapshot::Manifest;
 use futures::future::join_all;
+use model::cluster::Reach;
+use model::inventory::Host;
 use semver::Version;
 use std::time::Duration;
 

@@ -9,12 +9,12 @@ use super::replay::Replay;
 use crate::backup::keys::Selection;
 use crate::backup::session::{Backups, unreadable};
 use crate::fleet::{TaskError, blocking};
-use crate::inventory::Place;
 use common::boxed;
 use common::error::{ExitStatus, line};
 use etcd::snapshot::manifest::Proof;
 use etcd::snapshot::{Keyspace, SnapshotError};
 use etcd::wal::{Effect, LogEntry};
+use model::inventory::Place;
 use std::sync::Arc;
 
 const COLUMNS: i64 = 60;

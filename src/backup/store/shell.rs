@@ -1,11 +1,12 @@
 //! Backups in a folder of another host.
 
 use crate::fleet::TaskError;
-use crate::host::{Connection, RECEIVE, Script, Stream, VISIBLE, with_parameters};
+use crate::host::{Connection, Script, Stream, VISIBLE};
 use common::error::ExitStatus;
 use common::shell;
 use common::units::disk_time;
 use etcd::snapshot::ENCRYPTED;
+use model::host::{RECEIVE, with_parameters};
 use ssh::{Progress, Said};
 use std::collections::BTreeMap;
 use std::path::Path;

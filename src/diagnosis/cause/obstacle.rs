@@ -1,8 +1,8 @@
 //! The causes that only stand in the way of a request. No diagnosis reports them.
 
-use crate::cluster::gate::FirstStep;
-use crate::cluster::problem::Problem;
 use common::text::human_bytes;
+use model::cluster::gate::FirstStep;
+use model::cluster::problem::Problem;
 use semver::Version;
 use std::path::PathBuf;
 

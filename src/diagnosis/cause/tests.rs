@@ -1,6 +1,6 @@
 use super::*;
-use crate::host::OtherHost;
 use etcd::signature::known;
+use model::host::OtherHost;
 
 const END: time::OffsetDateTime = time::macros::datetime!(2026-12-17 19:00 UTC);
 

@@ -1,8 +1,9 @@
 //! Judges the file systems of the inventory's paths.
 
 use super::finding::{Finding, Source, Verdict};
-use crate::host::{IN_MEMORY, Mount, Resources};
-use crate::inventory::Host;
+use model::host::facts::IN_MEMORY;
+use model::host::{Mount, Resources};
+use model::inventory::Host;
 
 /// Network file systems, whose locks and syncs are not those of a disk.
 const REMOTE: [&str; 11] =

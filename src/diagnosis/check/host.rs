@@ -2,17 +2,17 @@
 
 use super::finding::{Finding, Source, Verdict};
 use super::{disk, file_systems, log_space};
-use crate::cluster::space::quota_in_settings;
-use crate::desired::unit::OPEN_FILES;
 use crate::diagnosis::fitness::{
     DATA_SPACE, MAX_SKEW, NOTED_SKEW, OLDEST_SYSTEMD, Objection, RELEASE_SPACE, Subject, Weight,
 };
-use crate::host::facts::System;
-use crate::host::{HostFacts, Resources, Space};
-use crate::inventory::Host;
 use common::release::Arch;
 use common::text::human_bytes;
 use etcd::options::{ADVISED_QUOTA_BYTES, DEFAULT_HEARTBEAT_MS};
+use model::cluster::space::quota_in_settings;
+use model::desired::unit::OPEN_FILES;
+use model::host::facts::System;
+use model::host::{HostFacts, Resources, Space};
+use model::inventory::Host;
 
 /// The minimum memory, in bytes: 2 GB, less what the kernel and the firmware reserve.
 const SMALL_MEMORY: u64 = 1_800_000_000;

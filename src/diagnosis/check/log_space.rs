@@ -1,9 +1,9 @@
 //! Judges the room for a longer write-ahead log than etcd's default, as with `backup.rewind`.
 
 use super::finding::{Finding, Source, Verdict};
-use crate::host::{HostFacts, HostLayout};
-use crate::inventory::Host;
 use common::text::human_bytes;
+use model::host::{HostFacts, HostLayout};
+use model::inventory::Host;
 
 /// The size of a WAL file in bytes, and the default of `max-wals`.
 const FILE: u64 = 64_000_000;
@@ -31,9 +31,9 @@ pub(super) fn judge(host: &Host, facts: &HostFacts, for_data: u64) -> Option<Fin
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::inventory;
-    use crate::host::Space;
-    use crate::host::facts::{DataFiles, Mounts};
+    use model::cluster::testing::inventory;
+    use model::host::Space;
+    use model::host::facts::{DataFiles, Mounts};
 
     #[test]
     fn the_missing_files_need_room_beside_the_database() {

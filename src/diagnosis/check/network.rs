@@ -4,7 +4,7 @@ use super::finding::{Finding, Source, Verdict};
 use crate::diagnosis::probes::{
     LIMITED_HINT, MISRESOLVED_HINT, NARROW_HINT, Port, PortProbe, PortState, firewall_commands,
 };
-use crate::inventory::Host;
+use model::inventory::Host;
 
 /// What etcd-ha does with the hosts' firewalls.
 #[derive(Debug, Clone, Copy, Default)]
@@ -111,7 +111,7 @@ fn reaches_others(port: Port, hosts: &[&Host], probes: &[&PortProbe], firewall: 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::inventory::Inventory;
+    use model::inventory::Inventory;
     use std::path::Path;
 
     fn inventory() -> Inventory {

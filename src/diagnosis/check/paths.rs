@@ -1,8 +1,8 @@
 //! The paths between the hosts' peer ports, and the raft timing that suits them.
 
 use crate::diagnosis::probes::{Latency, Port, PortProbe, PortState};
-use crate::inventory::Host;
 use etcd::options::{DEFAULT_ELECTION_MS, DEFAULT_HEARTBEAT_MS};
+use model::inventory::Host;
 
 /// The longest election timeout that etcd accepts, in milliseconds (etcd's tuning guide).
 const MAX_ELECTION_MS: u64 = 50_000;

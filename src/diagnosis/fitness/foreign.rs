@@ -2,8 +2,8 @@
 
 use super::objection::{Objection, Subject};
 use super::taken_ports;
-use crate::host::{BINARIES, FOUND, FileKind, HostFacts, HostLayout, USER, is_ours};
-use crate::inventory::Host;
+use model::host::{BINARIES, FOUND, FileKind, HostFacts, HostLayout, USER, is_ours};
+use model::inventory::Host;
 
 /// What uses the host already: another etcd, or a package that manages one. Everything else that is foreign there belongs to it.
 pub(crate) fn occupant(host: &Host, facts: &HostFacts) -> Option<Objection> {

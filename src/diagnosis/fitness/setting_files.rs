@@ -1,9 +1,9 @@
 //! Whether a member could use the files that its settings name. etcd would only crash, with a message that names no file.
 
 use super::objection::{Objection, Subject, Weight};
-use crate::desired::config::values;
-use crate::host::{HostFacts, HostLayout, SettingFile, USER};
-use crate::inventory::{Hardening, Host};
+use model::desired::config::values;
+use model::host::{HostFacts, HostLayout, SettingFile, USER};
+use model::inventory::{Hardening, Host};
 use std::path::Path;
 
 /// The files that etcd-ha puts into `ssl`.
@@ -100,8 +100,8 @@ pub(crate) fn unusable_files(host: &Host, facts: &HostFacts) -> Vec<Objection> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::inventory;
-    use crate::host::facts::PathProblems;
+    use model::cluster::testing::inventory;
+    use model::host::facts::PathProblems;
 
     #[test]
     fn a_file_that_etcd_could_not_use_is_found() {

@@ -1,9 +1,9 @@
 //! What a host's programs, security modules and mounts mean for its member.
 
 use super::objection::{Objection, Subject};
-use crate::desired::unit::mount_unit;
-use crate::host::{HostFacts, Inabilities, install_hint};
-use crate::inventory::Host;
+use model::desired::unit::mount_unit;
+use model::host::{HostFacts, Inabilities, install_hint};
+use model::inventory::Host;
 use std::iter;
 
 /// What is lost if a member cannot close its clients' connections before it stops.

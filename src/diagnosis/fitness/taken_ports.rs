@@ -1,13 +1,13 @@
 //! Whether another program listens where a member is to listen. A port can have one program for each address.
 
 use super::objection::{Objection, Subject};
-use crate::cluster::offer::listeners;
-use crate::desired::config::{environment, values};
-use crate::desired::served::present_options;
-use crate::host::HostFacts;
-use crate::inventory::Host;
 use etcd::identity::ClusterId;
 use etcd::options::Options;
+use model::cluster::offer::listeners;
+use model::desired::config::{environment, values};
+use model::desired::served::present_options;
+use model::host::HostFacts;
+use model::inventory::Host;
 use std::net::{Ipv4Addr, SocketAddr};
 
 const PORTS: [(&str, &str, Subject); 3] = [
@@ -68,8 +68,8 @@ pub(crate) fn objections(host: &Host, facts: &HostFacts, hint: &str) -> Vec<Obje
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::inventory;
-    use crate::host::facts::Network;
+    use model::cluster::testing::inventory;
+    use model::host::facts::Network;
 
     #[test]
     fn a_port_is_taken_only_at_the_same_address() {

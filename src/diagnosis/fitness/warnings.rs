@@ -1,6 +1,6 @@
 //! Warnings about a host's last change, and about the units that depend on its member.
 
-use crate::host::HostFacts;
+use model::host::HostFacts;
 use time::OffsetDateTime;
 use time::macros::format_description;
 

@@ -1,8 +1,8 @@
 //! Parsed journal entries.
 
-use crate::host::{BINARIES, Entry};
 use common::text::visible;
 use etcd::log::{Level, Line};
+use model::host::{BINARIES, Entry};
 use serde_json::Value;
 use std::fmt::Write as _;
 

@@ -138,7 +138,7 @@ fn json_head(entry: &LogEntry, host: &str) -> serde_json::Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::Entry;
+    use model::host::Entry;
 
     fn entry(host: usize, micros: i64, from: &str, priority: Option<u8>, message: &[u8]) -> LogEntry {
         let micros = 1_795_661_605_997_157 + micros;

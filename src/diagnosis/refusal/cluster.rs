@@ -4,15 +4,15 @@ use super::steps::{
     Joint::{Also, And, Or, OrElse, Sentence},
     Refusal,
 };
-use crate::cluster::gate::{Closed, FirstStep};
-use crate::cluster::left_out::KEEP_RIVAL;
-use crate::cluster::replacement::Refused;
-use crate::cluster::restore::Unfinished;
-use crate::cluster::space::setting_for;
-use crate::cluster::{ExpiredCa, Restriction};
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::{Command, Source};
 use common::error::ExitStatus;
+use model::cluster::gate::{Closed, FirstStep};
+use model::cluster::left_out::KEEP_RIVAL;
+use model::cluster::replacement::Refused;
+use model::cluster::restore::Unfinished;
+use model::cluster::space::setting_for;
+use model::cluster::{ExpiredCa, Restriction};
 
 impl Refusal {
     #[must_use]

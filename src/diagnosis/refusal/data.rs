@@ -4,9 +4,9 @@ use super::steps::{
     Joint::{Also, Or, Sentence},
     Refusal,
 };
-use crate::cluster::bootstrap::{BootstrapError, DataProblem, STALE_INVENTORY};
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::Command;
+use model::cluster::bootstrap::{BootstrapError, DataProblem, STALE_INVENTORY};
 
 /// The step before data is moved. Most units start etcd again and again, and one that finds no data serves an empty cluster.
 const STOP_FIRST: &str = "stop and disable any unit of etcd there";

@@ -4,12 +4,12 @@ use super::steps::{
     Joint::{Also, And, Or, OrElse, Sentence},
     Refusal,
 };
-use crate::cluster::bootstrap::STALE_INVENTORY;
-use crate::cluster::space::setting_for;
 use crate::diagnosis::cause::{Cause, Obstacle, RightFolder};
 use crate::diagnosis::command::Command;
-use crate::host::OLD_DATA;
 use common::error::ExitStatus::{Failed, Unhealthy};
+use model::cluster::bootstrap::STALE_INVENTORY;
+use model::cluster::space::setting_for;
+use model::host::OLD_DATA;
 use pki::Stage;
 
 impl From<Obstacle> for Refusal {

@@ -1,9 +1,9 @@
 //! A refusal, and how its steps become a hint.
 
-use crate::cluster::Change;
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::Command;
 use common::error::{ExitStatus, Explain};
+use model::cluster::Change;
 use std::fmt;
 
 #[derive(Debug, Clone, PartialEq, Eq)]

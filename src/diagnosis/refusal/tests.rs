@@ -1,16 +1,16 @@
 use super::*;
-use crate::cluster::bootstrap::{BootstrapError, DataProblem};
-use crate::cluster::gate::{Closed, Consequence, FirstStep, Margin};
-use crate::cluster::health::{self, HealthIssue};
-use crate::cluster::problem::Problem;
-use crate::cluster::replacement::Refused;
-use crate::cluster::restore::Unfinished;
-use crate::cluster::space::NoRoom;
-use crate::cluster::{ExpiredCa, Restriction};
 use crate::diagnosis::cause::{Obstacle, RightFolder};
-use crate::host::OtherHost;
 use common::error::Explain as _;
 use etcd::identity::{ClusterId, MemberId};
+use model::cluster::bootstrap::{BootstrapError, DataProblem};
+use model::cluster::gate::{Closed, Consequence, FirstStep, Margin};
+use model::cluster::health::HealthIssue;
+use model::cluster::problem::Problem;
+use model::cluster::replacement::Refused;
+use model::cluster::restore::Unfinished;
+use model::cluster::space::NoRoom;
+use model::cluster::{ExpiredCa, Restriction, health};
+use model::host::OtherHost;
 use semver::Version;
 use std::fmt::Debug;
 
@@ -149,7 +149,10 @@ fn closed_gates() {
             None,
         ),
     ];
-    assert_complete(include_str!("../../cluster/gate/closed.rs"), examples.iter().map(|(reason, _)| reason));
+    assert_complete(
+        include_str!("../../../crates/model/src/cluster/gate/closed.rs"),
+        examples.iter().map(|(reason, _)| reason),
+    );
     insta::assert_snapshot!(examples.map(|(reason, first)| shown(Refusal::of_gate(reason, first))).concat());
 }
 

@@ -1,16 +1,16 @@
 //! Hosts that could not be observed. That says nothing about their members.
 
-use crate::cluster::HostNode;
-use crate::cluster::health::Verdict;
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::command_line;
 use crate::diagnosis::finding::{Finding, Severity};
 use crate::diagnosis::observation::{Observation, has_no_unit};
 use crate::diagnosis::remedy::Remedy;
-use crate::host::{BECOME_ROOT, HostAccess};
-use crate::inventory::Host;
 use common::error::Explain as _;
 use common::text::without_host;
+use model::cluster::HostNode;
+use model::cluster::health::Verdict;
+use model::host::{BECOME_ROOT, HostAccess};
+use model::inventory::Host;
 use std::collections::BTreeSet;
 
 /// The finding for a host without facts.

@@ -1,13 +1,13 @@
 //! Expired certificates of adopted members. Their open connections work until a restart.
 
-use crate::cluster::adopted::{is_guessed, leaves};
-use crate::cluster::{Cluster, Fact};
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::certificates::expired_adopted;
 use crate::diagnosis::command::{Command, adopt_again};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::remedy::{Fix, NEW_CA, Remedy};
-use crate::inventory::Host;
+use model::cluster::adopted::{is_guessed, leaves};
+use model::cluster::{Cluster, Fact};
+use model::inventory::Host;
 
 /// Whether expired certificates of adopted members keep this machine from seeing a quorum.
 pub(crate) fn expired_certificates_hide_quorum(cluster: &Cluster<'_>) -> bool {

@@ -1,8 +1,5 @@
 //! Alarms, with which etcd refuses writes.
 
-use crate::cluster::health::{ClusterHealth, MemberHealth};
-use crate::cluster::problem::Problem;
-use crate::cluster::space::{has_room, quota_in_use, setting_for};
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::Command;
 use crate::diagnosis::finding::Finding;
@@ -11,6 +8,9 @@ use crate::diagnosis::remedy::{Fix, Remedy};
 use crate::report::some_of;
 use common::text::human_bytes;
 use etcd::api::{CORRUPT, NOSPACE};
+use model::cluster::health::{ClusterHealth, MemberHealth};
+use model::cluster::problem::Problem;
+use model::cluster::space::{has_room, quota_in_use, setting_for};
 use std::collections::BTreeSet;
 
 pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {

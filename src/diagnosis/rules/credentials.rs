@@ -1,6 +1,5 @@
 //! This machine's credentials. That the members refuse them says nothing about the cluster.
 
-use crate::cluster::health::Refusal;
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::Command;
 use crate::diagnosis::finding::{Finding, Subject};
@@ -8,6 +7,7 @@ use crate::diagnosis::observation::{Observation, Quorum};
 use crate::diagnosis::refusal;
 use crate::diagnosis::remedy::{Fix, NEW_CA, Remedy};
 use common::error::Explain as _;
+use model::cluster::health::Refusal;
 
 pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
     let refusals = observation.cluster.members.iter().flat_map(|members| members.refusals());

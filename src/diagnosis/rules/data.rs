@@ -2,12 +2,6 @@
 
 use super::host::unit_state;
 use super::logged;
-use crate::cluster::bootstrap::strays::{forced_out, strays};
-use crate::cluster::bootstrap::{Damage, DataProblem, Found};
-use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
-use crate::cluster::problem::Problem;
-use crate::cluster::{Fact, HostNode, MemberState};
-use crate::desired::config::{has_place_of, peer_url};
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::Command;
 use crate::diagnosis::finding::Finding;
@@ -16,9 +10,15 @@ use crate::diagnosis::refusal::Refusal;
 use crate::diagnosis::remedy::{Fix, SEE_ATTEMPT};
 use crate::diagnosis::unusable_data::member_with_unusable_data;
 use crate::diagnosis::why::crash_cause;
-use crate::host::DataFile;
-use crate::inventory::Host;
 use common::error::Explain as _;
+use model::cluster::bootstrap::strays::{forced_out, strays};
+use model::cluster::bootstrap::{Damage, DataProblem, Found};
+use model::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
+use model::cluster::problem::Problem;
+use model::cluster::{Fact, HostNode, MemberState};
+use model::desired::config::{has_place_of, peer_url};
+use model::host::DataFile;
+use model::inventory::Host;
 
 const OTHERS_FIRST: &str = "leave every data dir as it is: the member can get its data from the others only once they serve, and their hosts have SSH";
 

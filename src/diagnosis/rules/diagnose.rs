@@ -1,13 +1,15 @@
 //! Applies all rules, and decides which findings come first.
 
-use super::{access, adopted_certificates, alarms, clients, credentials, data, host, journals, member_list, notices};
-use super::{ports, process, quorum, root_causes, upkeep};
-use crate::cluster::HostNode;
-use crate::cluster::health::Verdict;
+use super::{
+    access, adopted_certificates, alarms, clients, credentials, data, host, journals, member_list, notices, ports,
+    process, quorum, root_causes, upkeep,
+};
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::finding::{Finding, Severity};
 use crate::diagnosis::observation::Observation;
-use crate::inventory::Host;
+use model::cluster::HostNode;
+use model::cluster::health::Verdict;
+use model::inventory::Host;
 
 /// All that is wrong with a cluster, the most important first.
 #[must_use]

@@ -1,17 +1,17 @@
 //! Faults of a host's disk, unit and firewall.
 
-use crate::cluster::HostNode;
-use crate::cluster::firewall::{has_rules, keeps_member_out};
-use crate::cluster::health::MemberHealth;
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::Command;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::observation::Observation;
 use crate::diagnosis::remedy::{APPLIES_CHANGES, Fix, Remedy, SEE_ATTEMPT};
 use crate::diagnosis::why::crash_cause;
-use crate::host::{Generation, HostFacts, Installation, OtherEtcd, Space};
 use common::text::human_bytes;
 use etcd::signature::Message;
+use model::cluster::HostNode;
+use model::cluster::firewall::{has_rules, keeps_member_out};
+use model::cluster::health::MemberHealth;
+use model::host::{Generation, HostFacts, Installation, OtherEtcd, Space};
 
 /// The state of the unit, as evidence.
 pub(super) fn unit_state(facts: &HostFacts) -> String {

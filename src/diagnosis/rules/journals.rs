@@ -3,8 +3,6 @@
 use super::host::{not_startable, unit_state};
 use super::logged::{self, Logged};
 use super::ports;
-use crate::cluster::HostNode;
-use crate::cluster::health::MemberHealth;
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::drift::drift;
 use crate::diagnosis::finding::{Finding, Severity};
@@ -14,6 +12,8 @@ use crate::diagnosis::why::{last_said, why};
 use common::text::whole_seconds;
 use etcd::journal::exit_reason;
 use etcd::signature::{Message, Specificity};
+use model::cluster::HostNode;
+use model::cluster::health::MemberHealth;
 
 /// The beginnings of the messages that etcd 3.4 to 3.7 log while they read their data, before they join the cluster.
 const READS_DATA: [&str; 7] = [

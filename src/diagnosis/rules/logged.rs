@@ -1,7 +1,6 @@
 //! The causes that known log messages name, with the steps for the given host.
 
 use super::host::{disk_usage, make_room};
-use crate::cluster::HostNode;
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::Command;
 use crate::diagnosis::drift::starts_as_desired;
@@ -9,10 +8,11 @@ use crate::diagnosis::finding::Finding;
 use crate::diagnosis::observation::Observation;
 use crate::diagnosis::remedy::Remedy;
 use crate::diagnosis::why::{Why, crash_cause};
-use crate::host::Holder;
 use common::text::whole_seconds;
 use etcd::journal::{KnownLine, exit_reason};
 use etcd::signature::{Message, Signature};
+use model::cluster::HostNode;
+use model::host::Holder;
 
 /// A known message about a member.
 pub(super) struct Logged {

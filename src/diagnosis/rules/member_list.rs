@@ -1,18 +1,18 @@
 //! Differences between the inventory and the member list, and between the members.
 
-use crate::cluster::HostNode;
-use crate::cluster::bootstrap::{self, DataProblem, Found};
-use crate::cluster::health::{ClusterHealth, UnknownHost};
-use crate::cluster::left_out::{KEEP_RIVAL, retirement};
-use crate::cluster::problem::Problem;
-use crate::desired::config::{former_address, has_place_of, peer_url, peer_url_in};
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::Command;
 use crate::diagnosis::finding::{Finding, Severity, Subject};
 use crate::diagnosis::observation::Observation;
 use crate::diagnosis::remedy::{APPLIES_CHANGES, Fix, Remedy};
-use crate::inventory::Host;
 use etcd::identity::MemberId;
+use model::cluster::bootstrap::{DataProblem, Found};
+use model::cluster::health::{ClusterHealth, UnknownHost};
+use model::cluster::left_out::{KEEP_RIVAL, retirement};
+use model::cluster::problem::Problem;
+use model::cluster::{HostNode, bootstrap};
+use model::desired::config::{former_address, has_place_of, peer_url, peer_url_in};
+use model::inventory::Host;
 use std::slice;
 
 const GET_CURRENT: &str = "if this inventory is an old copy, get the current one";

@@ -1,14 +1,14 @@
 //! Unfinished work, and conditions of the hosts that do no harm yet.
 
 use super::host::disk_usage;
-use crate::cluster::HostNode;
-use crate::cluster::left_out::left_out;
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::{Command, adopt_again};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::observation::Observation;
 use crate::diagnosis::remedy::Remedy;
 use common::text::whole_seconds;
+use model::cluster::HostNode;
+use model::cluster::left_out::left_out;
 use pki::Stage;
 use semver::Version;
 use std::collections::BTreeMap;

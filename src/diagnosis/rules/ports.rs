@@ -1,12 +1,12 @@
 //! What the probes of the members' ports have found.
 
-use crate::cluster::HostNode;
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::certificates::{PortProblem, PortReport, next_steps};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::observation::Observation;
 use crate::diagnosis::probes::NARROW_HINT;
-use crate::inventory::Host;
+use model::cluster::HostNode;
+use model::inventory::Host;
 use pki::ServedFlaw;
 
 /// Whether both ports of a running member serve valid certificates. etcd reads its certificates at every handshake, so

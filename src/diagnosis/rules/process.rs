@@ -1,9 +1,6 @@
 //! Members that have their data, but do not run or do not serve.
 
 use super::host::{has_files, unit_state};
-use crate::cluster::HostNode;
-use crate::cluster::health::{HealthIssue, MemberHealth};
-use crate::desired::have_expired;
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::Command;
 use crate::diagnosis::drift::starts_as_desired;
@@ -11,10 +8,13 @@ use crate::diagnosis::finding::Finding;
 use crate::diagnosis::observation::{Observation, has_no_unit};
 use crate::diagnosis::remedy::{APPLIES_CHANGES, Fix};
 use crate::diagnosis::why::crash_cause;
-use crate::host::{HostFacts, Installation, RetiredBy};
 use common::text::whole_seconds;
 use etcd::api::CallError;
 use etcd::signature::known;
+use model::cluster::HostNode;
+use model::cluster::health::{HealthIssue, MemberHealth};
+use model::desired::have_expired;
+use model::host::{HostFacts, Installation, RetiredBy};
 
 pub(super) const CHECK_NETWORK: &str = "check the network between this host and the other hosts: `etcd-ha check`";
 

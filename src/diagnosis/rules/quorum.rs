@@ -1,11 +1,11 @@
 //! A quorum that is lost or unknown.
 
-use crate::cluster::health::{ClusterHealth, quorum};
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::finding::{Finding, Severity};
 use crate::diagnosis::observation::{Observation, Quorum};
 use crate::diagnosis::remedy::{CHECK_CREDENTIALS, Fix};
 use etcd::signature::Specificity;
+use model::cluster::health::{ClusterHealth, quorum};
 
 /// Whether the member may only lack the others.
 fn may_only_wait(finding: &Finding) -> bool {

@@ -4,14 +4,14 @@ use super::adopted_certificates::{self, expired_certificates_hide_quorum};
 use super::host::{obstacles, unit_state};
 use super::process::CHECK_NETWORK;
 use super::{access, credentials, member_list};
-use crate::cluster::bootstrap::STALE_INVENTORY;
-use crate::cluster::left_out::outside;
-use crate::desired::Membership;
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::Command;
 use crate::diagnosis::finding::{Finding, Severity};
 use crate::diagnosis::observation::{Observation, has_no_unit};
-use crate::host::HostFacts;
+use model::cluster::bootstrap::STALE_INVENTORY;
+use model::cluster::left_out::outside;
+use model::desired::Membership;
+use model::host::HostFacts;
 
 /// Hosts that have lost everything look like new ones, so a deploy is a choice.
 const STARTS_EMPTY: &str = "creates a new, empty cluster";

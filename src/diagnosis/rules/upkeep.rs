@@ -1,9 +1,5 @@
 //! What will need the user's attention: backups, expiry, space and drift. `repair` changes none of it.
 
-use crate::cluster::space::{has_room, quota_in_use};
-use crate::cluster::{ExpiredCa, HostNode, Reach, endpoints};
-use crate::desired::former::with_former_names;
-use crate::desired::have_expired;
 use crate::diagnosis::backups::BackupStatus;
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::certificates::{EXPIRES_SOON, expired_source, first_expiry};
@@ -12,8 +8,12 @@ use crate::diagnosis::finding::Finding;
 use crate::diagnosis::observation::{Observation, Upkeep};
 use crate::diagnosis::refusal::Refusal;
 use crate::diagnosis::remedy::Remedy;
-use crate::inventory::Host;
 use common::error::Explain as _;
+use model::cluster::space::{has_room, quota_in_use};
+use model::cluster::{ExpiredCa, HostNode, Reach, endpoints};
+use model::desired::former::with_former_names;
+use model::desired::have_expired;
+use model::inventory::Host;
 
 pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
     let mut findings = Vec::from_iter(failing_backups(observation));

@@ -1,10 +1,10 @@
 //! The status as JSON.
 
-use crate::cluster::Reach;
-use crate::cluster::health::Verdict;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::observation::Quorum;
 use crate::diagnosis::{ClusterStatus, MemberStatus};
+use model::cluster::Reach;
+use model::cluster::health::Verdict;
 use serde_json::{Value, json};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;

@@ -1,19 +1,19 @@
 //! The row of one member.
 
-use crate::cluster::health::{ClusterHealth, HealthIssue};
-use crate::cluster::problem::Problem;
-use crate::cluster::space::quota_in_use;
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::certificates::first_expiry;
 use crate::diagnosis::drift::{Drift, drift, is_comparable};
 use crate::diagnosis::finding::{Finding, Severity};
 use crate::diagnosis::observation::Observation;
-use crate::host::HostFacts;
-use crate::inventory::Host;
 use common::text::one_line;
 use etcd::api::Report;
 use etcd::identity::MemberId;
 use etcd::options::DEFAULT_QUOTA_BYTES;
+use model::cluster::health::{ClusterHealth, HealthIssue};
+use model::cluster::problem::Problem;
+use model::cluster::space::quota_in_use;
+use model::host::HostFacts;
+use model::inventory::Host;
 use time::OffsetDateTime;
 
 /// The state of a member, as the member and its host report it.

@@ -1,14 +1,14 @@
 //! The summary of a diagnosis. Hosts and members that do not answer are part of it.
 
 use super::member::{MemberState, MemberStatus, row, unknown_members};
-use crate::cluster::Reach;
-use crate::cluster::health::{ClusterHealth, Verdict, quorum};
 use crate::diagnosis::backups::BackupStatus;
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::finding::{Finding, Severity, Subject};
 use crate::diagnosis::observation::{Observation, Quorum};
 use crate::diagnosis::remedy::Remedy;
 use common::text::{one_line, whole_seconds};
+use model::cluster::Reach;
+use model::cluster::health::{ClusterHealth, Verdict, quorum};
 use time::OffsetDateTime;
 
 #[derive(Debug, Clone, PartialEq, Eq)]

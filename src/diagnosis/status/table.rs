@@ -1,10 +1,10 @@
 //! The status as a table, followed by a line for each problem.
 
-use crate::cluster::health::{HealthIssue, Verdict};
 use crate::diagnosis::certificates::EXPIRES_SOON;
 use crate::diagnosis::{BackupStatus, ClusterStatus, MemberState, MemberStatus};
 use common::text::{Style, human_seconds, table, visible, without_host, wrap};
 use etcd::api::Status;
+use model::cluster::health::{HealthIssue, Verdict};
 use time::OffsetDateTime;
 
 /// Less free space is reported, because a member preallocates files of 64 MB.

@@ -1,7 +1,7 @@
 //! Ansible's groups, and the order in which their variables override each other.
 
-use crate::yaml::Problem;
 use common::words::quoted;
+use model::yaml::Problem;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 

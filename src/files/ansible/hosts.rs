@@ -1,10 +1,10 @@
 //! Turns the variables of one of Ansible's hosts into a host of ours.
 
 use super::groups::Variables;
-use crate::inventory::spellings::name_for;
-use crate::inventory::starter::NewHost;
 use common::units::boolean;
 use common::words::{Finding, quoted};
+use model::inventory::spellings::name_for;
+use model::inventory::starter::NewHost;
 use std::net::IpAddr;
 
 /// Keys of `ssh`, and Ansible's names for them, the strongest first.

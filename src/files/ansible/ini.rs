@@ -1,7 +1,7 @@
 //! Ansible's INI format.
 
 use super::groups::{Groups, Variables};
-use crate::yaml::Problem;
+use model::yaml::Problem;
 
 /// The group and the kind of a section: `[etcd]`, `[etcd:vars]` or `[etcd:children]`.
 pub fn header(line: &str) -> Option<(&str, &str)> {

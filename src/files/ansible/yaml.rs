@@ -1,8 +1,9 @@
 //! Ansible's YAML format, and its files of variables.
 
 use super::groups::{Groups, Variables};
-use crate::yaml::{self, At, Entry, Node, Problem};
 use common::words::quoted;
+use model::yaml;
+use model::yaml::{At, Entry, Node, Problem};
 use std::path::{Path, PathBuf};
 
 /// The maximum size of a file of variables, in bytes.

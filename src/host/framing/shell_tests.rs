@@ -1,8 +1,9 @@
 //! One real shell runs several scripts.
 
 use super::*;
-use crate::host::script::{ENTER, MEMBER_FUNCTIONS};
+use crate::host::script::MEMBER_FUNCTIONS;
 use common::testing::{SHELLS, command, shells};
+use model::host::ENTER;
 use std::io::{Read as _, Write as _};
 use std::process::{Child, Stdio};
 

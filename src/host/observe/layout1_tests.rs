@@ -1,9 +1,10 @@
 //! The scripts for layout 1, in a real shell and a temporary folder.
 
 use super::*;
-use crate::host::{Installation, member_script};
-use crate::inventory::{Host, Inventory};
+use crate::host::member_script;
 use common::testing::{SHELLS, command, run_in, shells};
+use model::host::Installation;
+use model::inventory::{Host, Inventory};
 use std::path::Path;
 
 /// The files of a member in layout 1, with a last change and the rest of an interrupted run.
@@ -121,9 +122,9 @@ fn unfinished_runs_of_the_first_release_are_understood() {
     ] {
         let old = OldHost::with(more);
         let found = old.facts("sh");
-        assert_eq!(found.config.active.as_deref().map(crate::host::digest_of), Some("bb"), "{what}");
+        assert_eq!(found.config.active.as_deref().map(model::host::digest_of), Some("bb"), "{what}");
         assert_eq!(
-            (found.config.previous.as_deref().map(crate::host::digest_of), found.is_new()),
+            (found.config.previous.as_deref().map(model::host::digest_of), found.is_new()),
             (previous, is_new),
             "{what}"
         );

@@ -1,9 +1,10 @@
 //! The scripts that root runs, on names and links that etcd's user has chosen.
 
-use super::sections::expand;
 use super::tests::script_below;
-use crate::host::script::{ENTER, LAYOUT1, OF_DISK, RETIRE, UNTRUSTED, WORK};
+use crate::host::script::{LAYOUT1, OF_DISK, RETIRE, UNTRUSTED, WORK};
 use common::testing::{SHELLS, command, shells};
+use model::host::ENTER;
+use model::host::facts::sections::expand;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;

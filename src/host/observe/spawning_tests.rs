@@ -1,9 +1,9 @@
 //! A unit's main process before it becomes etcd.
 
 use super::tests::script_below;
-use crate::host::HostFacts;
 use crate::host::script::MEMBER;
 use common::testing::{SHELLS, command, shells};
+use model::host::HostFacts;
 use std::process::{Command, Stdio};
 
 /// Gives the shell the name `$NAME`. `systemctl` reports the shell as the main process once, and `$ETCD` from then on.

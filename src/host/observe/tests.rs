@@ -1,7 +1,7 @@
-use super::parse::{former_route, route, routed};
 use super::*;
-use crate::host::facts::{FileKind, Release, Space};
-use crate::host::facts::{Login, Mounts, Network, System};
+use model::host::facts::parse::{former_route, route, routed};
+use model::host::facts::{Login, Mounts, Network, System};
+use model::host::{FileKind, Release, Space};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::process::Command;

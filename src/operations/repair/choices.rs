@@ -1,8 +1,5 @@
 //! The commands that replace the cluster's data. Which of them work depends on the members' logs and on the backups.
 
-use crate::cluster::health::quorum;
-use crate::cluster::restore::Unfinished;
-use crate::cluster::{Cluster, HostNode};
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::{Command, Source};
 use crate::diagnosis::finding::Finding;
@@ -11,12 +8,15 @@ use crate::diagnosis::remedy::{Fix, Remedy};
 use crate::diagnosis::rules::needs_new_member;
 use crate::diagnosis::survivors::best;
 use crate::fleet::survivors;
-use crate::host::OtherHost;
-use crate::inventory::Host;
 use crate::operations::credentials::is_uncertified;
 use crate::operations::evidence::{Evidence, Halt};
 use crate::operations::found_certificates::stays_without;
 use crate::operations::take_over::found;
+use model::cluster::health::quorum;
+use model::cluster::restore::Unfinished;
+use model::cluster::{Cluster, HostNode};
+use model::host::OtherHost;
+use model::inventory::Host;
 
 /// Adds the choices to the findings that no fix ends.
 pub(super) fn add(cluster: &Cluster<'_>, evidence: &Evidence, findings: &mut [Finding]) -> Result<(), Halt> {

@@ -1,10 +1,10 @@
 //! The remedies that are left without this machine's credentials.
 
-use crate::cluster::Cluster;
 use crate::diagnosis::command::Command;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::remedy::{Fix, Remedy};
 use crate::operations::credentials::is_uncertified;
+use model::cluster::Cluster;
 
 /// The finding without the remedies that need a login or a CA which this machine lacks.
 pub(super) fn drop_fixes_needing_credentials(cluster: &Cluster<'_>, mut finding: Finding) -> Finding {

@@ -1,9 +1,9 @@
 //! The cluster as it was deployed. A repair leaves the inventory's other changes to `deploy`.
 
-use crate::cluster::Cluster;
-use crate::desired::deployed::as_deployed;
-use crate::host::HostFacts;
-use crate::inventory::{Host, Inventory, MemberSpec};
+use model::cluster::Cluster;
+use model::desired::deployed::as_deployed;
+use model::host::HostFacts;
+use model::inventory::{Host, Inventory, MemberSpec};
 
 /// The inventory without pending hosts, with the hosts as they were deployed, and with the version of the host `of` or else
 /// the cluster's.

@@ -2,8 +2,6 @@
 
 use super::credentials::drop_fixes_needing_credentials;
 use super::{choices, suspects};
-use crate::cluster::Cluster;
-use crate::desired::Membership;
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::finding::{Finding, Severity};
 use crate::diagnosis::observation::{hosts_to_relay, may_hide_quorum};
@@ -12,6 +10,8 @@ use crate::diagnosis::{Details, Observation, diagnose};
 use crate::operations::evidence::{Evidence, Halt};
 use crate::operations::found_certificates::drop_fixes_needing_certificates;
 use crate::operations::pass::Step;
+use model::cluster::Cluster;
+use model::desired::Membership;
 
 /// A wait counts only until something else is tried.
 fn has_tried(evidence: &Evidence, fix: Fix, subject: &str) -> bool {

@@ -8,7 +8,6 @@ use crate::diagnosis::cause::Cause;
 use crate::diagnosis::finding::{Finding, Severity};
 use crate::diagnosis::remedy::{Fix, Remedy};
 use crate::fleet::TaskError;
-use crate::inventory::Host;
 use crate::operations::advice::drop_refused;
 use crate::operations::certificates::change_folder;
 use crate::operations::evidence::Halt;
@@ -20,6 +19,7 @@ use crate::operations::take_over::found;
 use crate::playbook::Playbook;
 use crate::tasks::ChangePki;
 use common::error::ExitStatus;
+use model::inventory::Host;
 use std::sync::Arc;
 
 impl Decision<'_> {

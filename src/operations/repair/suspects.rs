@@ -2,20 +2,20 @@
 
 use super::choices::silent;
 use super::takeover::needs_takeover;
-use crate::cluster::bootstrap::strays::{live_cluster, strays};
-use crate::cluster::bootstrap::wal_head;
-use crate::cluster::health::{MemberHealth, quorum};
-use crate::cluster::own_writes::{OwnWrites, Suspect, Suspicion};
-use crate::cluster::{Cluster, HostNode, MemberState};
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::{Command, Source};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::remedy::{Fix, Remedy};
 use crate::diagnosis::unusable_data::member_with_unusable_data;
-use crate::host::Installation;
-use crate::inventory::Host;
 use crate::operations::evidence::{Evidence, Halt};
 use etcd::wal::LogRelation;
+use model::cluster::bootstrap::strays::{live_cluster, strays};
+use model::cluster::bootstrap::wal_head;
+use model::cluster::health::{MemberHealth, quorum};
+use model::cluster::own_writes::{OwnWrites, Suspect, Suspicion};
+use model::cluster::{Cluster, HostNode, MemberState};
+use model::host::Installation;
+use model::inventory::Host;
 
 /// Whether a restore has replaced the host's cluster without the host.
 pub(in crate::operations) fn is_left_out(cluster: &Cluster<'_>, host: &Host) -> bool {

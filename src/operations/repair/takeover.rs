@@ -1,9 +1,9 @@
 //! The fixes that need a takeover.
 
-use crate::cluster::Cluster;
 use crate::diagnosis::command::Command;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::remedy::{Fix, Remedy};
+use model::cluster::Cluster;
 
 /// Whether the remedy of the finding changes files of an installation that is not taken over.
 pub(super) fn needs_takeover(cluster: &Cluster<'_>, finding: &Finding) -> bool {

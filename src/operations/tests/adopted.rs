@@ -1,12 +1,12 @@
 //! The passes for adopted clusters, and from HTTP to TLS.
 
 use super::{decide, deploy, replace, said, said_with};
-use crate::cluster::scene::{Scene, stop};
-use crate::host::facts::UnitOwner;
-use crate::inventory::{ClientSchemes, PeerScheme};
 use crate::operations::{Intent, TakeOver};
 use crate::playbook::Playbook;
 use crate::tasks::tests::adopted::found;
+use model::cluster::scene::{Scene, stop};
+use model::host::facts::UnitOwner;
+use model::inventory::{ClientSchemes, PeerScheme};
 
 pub(super) const TLS: &str =
     "--listen-client-urls=https://10.19.0.55:2379 --listen-peer-urls=https://10.19.0.55:2380 --peer-cert-file=/c";
@@ -103,9 +103,10 @@ fn adopted_members_change_only_by_a_takeover() {
 
 #[test]
 fn a_rescue_needs_a_takeover_only_to_change_the_old_installation() {
-    use crate::cluster::testing::State::{Down, Follows, Leads};
-    use crate::host::{HostFacts, Started};
     use crate::operations::Data;
+    use model::cluster::testing::State::{Down, Follows, Leads};
+    use model::host::HostFacts;
+    use model::host::Started;
     let not_ours = "etcd-ha has not taken over";
     let down = |change: fn(&mut HostFacts)| found(TLS).members(&[Down, Leads, Follows]).facts(stop).facts(change);
     let stopped = || {
@@ -151,7 +152,7 @@ fn a_rescue_needs_a_takeover_only_to_change_the_old_installation() {
 
 #[test]
 fn two_members_are_taken_over_only_with_an_outage() {
-    use crate::cluster::testing::State::{Follows, Leads};
+    use model::cluster::testing::State::{Follows, Leads};
     let mut two = found(TLS);
     two.inventory.hosts.truncate(2);
     two.facts.remove("node03");
@@ -188,7 +189,7 @@ fn no_change_of_tls_cuts_off_clients_or_peers() {
 
 #[test]
 fn the_title_of_a_playbook_allows_nothing() {
-    use crate::cluster::Change::{Defragment, DeleteData, Harmless, Reboot, Restart, RollBack, Stage, Start, Stop};
+    use model::cluster::Change::{Defragment, DeleteData, Harmless, Reboot, Restart, RollBack, Stage, Start, Stop};
     for (read_only, allowed) in [(true, &[Defragment][..]), (false, &[Defragment, Start, RollBack])] {
         let mut scene = found(TLS);
         scene.inventory.hosts.iter_mut().for_each(|host| host.adopted.as_mut().unwrap().read_only = read_only);
@@ -229,7 +230,7 @@ fn no_advice_is_a_command_that_adopted_members_refuse() {
     let said = super::repairs::explained(&Scene::deployed().facts(|facts| facts.unit.enabled = "disabled".to_owned()));
     assert!(said.contains("etcd-ha repair -i prod.yaml") && said.matches("etcd-ha ").count() == 1, "{said}");
     let lost = |read_only: bool| {
-        use crate::cluster::testing::State::{Down, Follows, Leads};
+        use model::cluster::testing::State::{Down, Follows, Leads};
         let mut scene = disabled().members(&[Down, Leads, Follows]).facts(stop).facts(|facts| facts.data = None);
         scene.inventory.hosts.iter_mut().flat_map(|host| &mut host.adopted).for_each(|it| it.read_only = read_only);
         super::repairs::explained(&scene)
@@ -244,8 +245,8 @@ fn no_advice_is_a_command_that_adopted_members_refuse() {
 
 /// Members of 3.5.16. The first one fails with a program of this version.
 fn with_stray_program(version: &str) -> Scene {
-    use crate::cluster::testing::State::{Down, Follows, Leads};
-    let scene = found(TLS).members(&[Down, Leads, Follows]).facts(crate::cluster::scene::crash);
+    use model::cluster::testing::State::{Down, Follows, Leads};
+    let scene = found(TLS).members(&[Down, Leads, Follows]).facts(model::cluster::scene::crash);
     scene.facts(|facts| facts.service.started.as_mut().unwrap().version = version.parse().ok())
 }
 
@@ -275,7 +276,7 @@ fn a_rescue_keeps_the_version_that_the_cluster_runs() {
 
 #[test]
 fn a_repair_starts_no_programs_that_would_upgrade_the_data() {
-    use crate::cluster::testing::State::Down;
+    use model::cluster::testing::State::Down;
     let stopped = |data: &str| {
         let scene = found(TLS).members(&[Down, Down, Down]).facts_of_all(stop).agreed(data);
         scene.facts_of_all(|facts| facts.service.started.as_mut().unwrap().version = "3.6.14".parse().ok())
@@ -298,8 +299,8 @@ fn only_upgrade_takes_a_cluster_to_the_version_of_a_stray_program() {
 
 #[test]
 fn a_member_that_was_added_again_by_hand_belongs_to_the_host_with_the_old_data() {
-    use crate::cluster::testing::State::{Down, Follows, Leads};
-    use crate::cluster::testing::{id, listing, probes};
+    use model::cluster::testing::State::{Down, Follows, Leads};
+    use model::cluster::testing::{id, listing, probes};
     for learner in [false, true] {
         for scene in [found(TLS), Scene::deployed()] {
             let health = listing(probes(&[Down, Leads, Follows]), |list| {
@@ -310,7 +311,7 @@ fn a_member_that_was_added_again_by_hand_belongs_to_the_host_with_the_old_data()
             });
             let scene = Scene { members: Some(health.into()), ..scene.facts(stop) };
             let listed = scene.cluster().node(&scene.inventory.hosts[0]).listed();
-            assert_eq!(listed, crate::cluster::Fact::Known(Some(id(9))));
+            assert_eq!(listed, model::cluster::Fact::Known(Some(id(9))));
             assert_eq!(said_with(&scene, Intent::Repair, TakeOver::Rolling), "Rebuild node01");
         }
     }

@@ -1,8 +1,8 @@
 //! Requests with an inventory or a password that is not the current one.
 
 use super::*;
-use crate::cluster::health::ClusterHealth;
-use crate::cluster::testing::probes;
+use model::cluster::health::ClusterHealth;
+use model::cluster::testing::probes;
 
 #[test]
 fn restored_members_get_the_version_that_runs_unless_the_data_asks_for_another() {

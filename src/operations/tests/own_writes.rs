@@ -1,8 +1,8 @@
 //! What each request does with a member that may have writes which the others lack.
 
 use super::*;
-use crate::cluster::health::HealthIssue;
-use crate::cluster::own_writes::{Sides, Suspect, Suspicion};
+use model::cluster::health::HealthIssue;
+use model::cluster::own_writes::{Sides, Suspect, Suspicion};
 
 /// Evidence in which every comparison of two members has this result.
 pub fn everywhere(scene: &Scene, found: &OwnWrites) -> Vec<(Suspect, OwnWrites)> {

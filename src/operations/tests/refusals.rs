@@ -1,8 +1,6 @@
 //! The commands that a refusal may advise.
 
 use super::adopted::TLS;
-use crate::cluster::scene::{Scene, stop};
-use crate::cluster::testing::State::{Down, Follows, Leads, NoLeader};
 use crate::diagnosis::cause::Cause;
 use crate::diagnosis::command::{Command, Source};
 use crate::diagnosis::refusal::{Joint, Refusal};
@@ -10,6 +8,8 @@ use crate::operations::advice::checked;
 use crate::operations::{Evidence, Halt, Need};
 use crate::tasks::tests::adopted::found;
 use common::error::Explain as _;
+use model::cluster::scene::{Scene, stop};
+use model::cluster::testing::State::{Down, Follows, Leads, NoLeader};
 
 /// The hint of a refusal that offers these commands, after the check.
 fn hint(scene: &Scene, commands: &[Command]) -> String {

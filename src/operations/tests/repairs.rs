@@ -1,18 +1,18 @@
 //! The first pass of a repair, or its advice.
 
 use super::*;
-use crate::cluster::health::{ClusterHealth, HealthIssue};
-use crate::cluster::testing::State::{Alarm, Learner, NoLeader};
-use crate::cluster::testing::probes;
 use crate::diagnosis::explain::Explanation;
 use crate::diagnosis::finding::{Finding, after_refusal};
 use crate::diagnosis::remedy::Fix;
 use crate::diagnosis::{Details, Observation};
-use crate::host::facts::{System, UnitOwner};
-use crate::inventory::Host;
 use crate::report::Style;
 use common::error::Explain as _;
 use etcd::api::Listed;
+use model::cluster::health::{ClusterHealth, HealthIssue};
+use model::cluster::testing::State::{Alarm, Learner, NoLeader};
+use model::cluster::testing::probes;
+use model::host::facts::{System, UnitOwner};
+use model::inventory::Host;
 
 fn lose_data(facts: &mut HostFacts) {
     stop(facts);
@@ -268,7 +268,7 @@ fn a_preview_brings_no_member_up_that_is_about_to_crash_again() {
         let facts = Arc::make_mut(scene.facts.get_mut("node01").unwrap());
         (facts.unit.active, facts.unit.sub, facts.unit.restarts) = ("activating".into(), "start".into(), restarts);
         facts.data.iter_mut().filter(|_| is_log_zeroed).for_each(|data| data.wal.fill(0));
-        let mut foreseen = crate::cluster::Foreseen::default();
+        let mut foreseen = model::cluster::Foreseen::default();
         foreseen.wait(&scene.cluster());
         let is_ready = scene.cluster().after(&foreseen).facts.of("node01").is_known_and(|facts| facts.unit.ready());
         assert_eq!(is_ready, comes_up, "{restarts} restarts, zeroed: {is_log_zeroed}");

@@ -1,7 +1,7 @@
 //! The passes on hosts that know of an earlier restore.
 
 use super::*;
-use crate::host::{HostRestore, Stage};
+use model::host::{HostRestore, Stage};
 
 /// The same hosts at this stage of a restore of `a.db`.
 fn at(stage: Stage, scene: Scene) -> Scene {

@@ -3,11 +3,12 @@
 use super::read::{LogPrinter, Position};
 use crate::diagnosis::logs::{LogEntry, Window};
 use crate::fleet::{Fleet, TaskError};
-use crate::host::{Begin, Connection, Entry, HostError, PATIENCE, Part};
-use crate::inventory::Host;
+use crate::host::{Begin, Connection, HostError, PATIENCE, Part};
 use crate::query::hosts::Hosts;
 use common::error::{self, Error};
 use futures::future::join_all;
+use model::host::Entry;
+use model::inventory::Host;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};

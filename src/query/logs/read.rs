@@ -2,11 +2,12 @@
 
 use crate::diagnosis::logs::LogEntry;
 use crate::fleet::{Fleet, TaskError};
-use crate::host::{Entry, PATIENCE, Part};
-use crate::inventory::Host;
+use crate::host::{PATIENCE, Part};
 use crate::query::hosts::Hosts;
 use common::error::Error;
 use futures::future::{join, join_all};
+use model::host::Entry;
+use model::inventory::Host;
 use tokio::sync::mpsc;
 
 /// How many entries of one host are read before those of the others are available.

@@ -1,12 +1,12 @@
 //! `check_backup_job`: checks beforehand that the host can take the backups that the inventory schedules.
 
-use crate::cluster::{HostNode, Needs};
 use crate::fleet::TaskError;
-use crate::host::install_hint;
-use crate::inventory::{BackupSettings, Place};
 use crate::tasks::{Decision, HostTask};
 use common::error::ExitStatus;
 use common::shell;
+use model::cluster::{HostNode, Needs};
+use model::host::install_hint;
+use model::inventory::{BackupSettings, Place};
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

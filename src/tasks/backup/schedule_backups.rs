@@ -2,15 +2,16 @@
 //! It does the same with the unit that notes time marks.
 
 use super::time_marks::MarksChange;
-use crate::cluster::{Change, HostNode, Needs, Reason};
-use crate::desired::next_record::{Occasion, next_record};
-use crate::desired::{BackupJob, JobFiles};
 use crate::fleet::TaskError;
-use crate::host::{BackupTimer, ENTER, JobFailure, Script, SpecRecord, Undo, run_own, with_parameters};
-use crate::inventory::MemberSpec;
+use crate::host::Script;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use bytes::Bytes;
 use common::error::{ExitStatus, line};
+use model::cluster::{Change, HostNode, Needs, Reason};
+use model::desired::next_record::{Occasion, next_record};
+use model::desired::{BackupJob, JobFiles};
+use model::host::{BackupTimer, ENTER, JobFailure, SpecRecord, Undo, run_own, with_parameters};
+use model::inventory::MemberSpec;
 use serde::Deserialize;
 use std::time::Duration;
 use zeroize::Zeroizing;

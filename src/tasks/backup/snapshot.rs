@@ -1,12 +1,7 @@
 //! `snapshot`: saves the cluster's data on the controller.
 
-use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
-use crate::cluster::restore::Action;
-use crate::cluster::{Change, Cluster, Needs, Reason, SnapshotPlace};
 use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Fleet, Taken, TaskError, main_cluster, on_disk};
-use crate::host::{DataDir, HostFacts, Stage};
-use crate::inventory::Host;
 use crate::report::Event;
 use crate::tasks::upgrade::version_change::{VersionChange, pending, standing, unanswered};
 use crate::tasks::{ControllerTask, Decision};
@@ -14,6 +9,11 @@ use common::error::{ExitStatus, line};
 use etcd::identity::{ClusterId, read_wal_head};
 use etcd::snapshot::manifest::Proof;
 use etcd::snapshot::{ENCRYPTED, Keyspace, Manifest, SnapshotStore, file_name};
+use model::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
+use model::cluster::restore::Action;
+use model::cluster::{Change, Cluster, Needs, Reason, SnapshotPlace};
+use model::host::{DataDir, HostFacts, Stage};
+use model::inventory::Host;
 use serde::Deserialize;
 use std::cmp::Reverse;
 use std::path::Path;

@@ -1,10 +1,11 @@
 //! The part of `schedule_backups` that installs or removes the unit with which a member notes time marks.
 
-use crate::cluster::HostNode;
-use crate::desired::marks_unit;
 use crate::fleet::TaskError;
-use crate::host::{Script, with_parameters};
+use crate::host::Script;
 use crate::tasks::{Summary, TaskContext};
+use model::cluster::HostNode;
+use model::desired::marks_unit;
+use model::host::with_parameters;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum MarksChange {

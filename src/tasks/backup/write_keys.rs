@@ -1,12 +1,12 @@
 //! `write_keys`: writes the keys that `backup put-back` has planned.
 
-use crate::cluster::space::{Database, OPTION, quota_in_settings};
-use crate::cluster::{Change, Cluster, Needs};
 use crate::fleet::{Fleet, TaskError};
-use crate::inventory::Host;
 use crate::report::{count, human_bytes};
 use crate::tasks::{ControllerTask, Decision};
 use common::error::ExitStatus;
+use model::cluster::space::{Database, OPTION, quota_in_settings};
+use model::cluster::{Change, Cluster, Needs};
+use model::inventory::Host;
 use rpc::Writes;
 use std::sync::Arc;
 

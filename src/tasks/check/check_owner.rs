@@ -1,13 +1,13 @@
 //! `check_owner`: before anything is deleted, all of it has to belong to this cluster.
 
-use crate::cluster::Cluster;
-use crate::cluster::bootstrap::{Found, of_others};
-use crate::cluster::left_out::left_out;
 use crate::fleet::TaskError;
-use crate::host::{HostFacts, HostLayout, OtherHost, is_ours};
-use crate::inventory::{Host, Inventory};
 use crate::tasks::{ControllerTask, Decision};
 use common::error::ExitStatus;
+use model::cluster::Cluster;
+use model::cluster::bootstrap::{Found, of_others};
+use model::cluster::left_out::left_out;
+use model::host::{HostFacts, HostLayout, OtherHost, is_ours};
+use model::inventory::{Host, Inventory};
 use serde::Deserialize;
 
 /// Check that everything to be deleted belongs to this cluster.

@@ -1,9 +1,9 @@
 //! `check_peers`: before a member is started, checks that every host reaches every other's peer port.
 
-use crate::cluster::Cluster;
 use crate::fleet::{Fleet, TaskError};
 use crate::probe::probe_peers;
 use crate::tasks::{ControllerTask, Decision, Firewall};
+use model::cluster::Cluster;
 use serde::Deserialize;
 
 /// Check that every host reaches every other's peer port.

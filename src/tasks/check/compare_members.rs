@@ -1,14 +1,14 @@
 //! `compare_members`: checks that all members have the same data before another version uses it.
 
-use crate::cluster::compare::unsound;
-use crate::cluster::gate::FirstStep;
-use crate::cluster::health::{ClusterHealth, MemberHealth};
-use crate::cluster::problem::Problem;
-use crate::cluster::{Cluster, SnapshotPlace};
 use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Depth, Fleet, TaskError};
 use crate::tasks::upgrade::version_change::{pending, unanswered};
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
+use model::cluster::compare::unsound;
+use model::cluster::gate::FirstStep;
+use model::cluster::health::{ClusterHealth, MemberHealth};
+use model::cluster::problem::Problem;
+use model::cluster::{Cluster, SnapshotPlace};
 use serde::Deserialize;
 use std::sync::Arc;
 
@@ -106,12 +106,13 @@ pub(crate) fn require_sound(members: &ClusterHealth) -> Result<(), TaskError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::compare::{Answer, Comparison};
-    use crate::cluster::health::Findings;
-    use crate::cluster::testing::{State::*, cluster};
     use common::error::line;
     use etcd::api::CallError;
     use etcd::api::KeyHash;
+    use model::cluster::compare::{Answer, Comparison};
+    use model::cluster::health::Findings;
+    use model::cluster::testing::State::*;
+    use model::cluster::testing::cluster;
 
     #[test]
     fn different_data_is_found() {

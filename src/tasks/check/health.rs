@@ -1,14 +1,14 @@
 //! `health`: checks that all members are healthy and have the same data.
 
 use super::compare_members::{compared, require_sound};
-use crate::cluster::health::{ClusterHealth, HealthIssue, MemberHealth, Verdict};
-use crate::cluster::problem::Problem;
-use crate::cluster::{Cluster, Needs};
 use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Depth, Fleet, TaskError};
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
 use common::error::ExitStatus;
 use etcd::api::CallError;
+use model::cluster::health::{ClusterHealth, HealthIssue, MemberHealth, Verdict};
+use model::cluster::problem::Problem;
+use model::cluster::{Cluster, Needs};
 use serde::Deserialize;
 
 /// Check that all members are healthy.

@@ -1,8 +1,5 @@
 //! `preflight`: checks that the host can run a member, and has no foreign data.
 
-use crate::cluster::bootstrap::DataProblem;
-use crate::cluster::health::ClusterHealth;
-use crate::cluster::{HostNode, MemberState, Needs};
 use crate::diagnosis::cause::Obstacle;
 use crate::diagnosis::fitness::foreign::{foreign, occupant};
 use crate::diagnosis::fitness::setting_files::unusable_files;
@@ -12,10 +9,13 @@ use crate::diagnosis::fitness::{
 };
 use crate::diagnosis::unusable_data::member_with_unusable_data;
 use crate::fleet::TaskError;
-use crate::host::Inabilities;
 use crate::tasks::service::start::require_not_retired;
 use crate::tasks::{Decision, HostTask, ObservedIn, Waiting, check::marked_removed};
 use common::error::ExitStatus;
+use model::cluster::bootstrap::DataProblem;
+use model::cluster::health::ClusterHealth;
+use model::cluster::{HostNode, MemberState, Needs};
+use model::host::Inabilities;
 use serde::Deserialize;
 
 /// Check that the host can run a member, and has no foreign data.

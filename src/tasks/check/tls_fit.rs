@@ -1,11 +1,11 @@
 //! Whether certificates and TLS options fit each other. etcd compares them only in handshakes, so a running cluster hides a
 //! conflict until its connections end.
 
-use crate::cluster::{Cluster, LocalPki};
-use crate::desired::served::present_options;
 use crate::fleet::{TaskError, certificate_names};
-use crate::host::HostFacts;
-use crate::inventory::{ClientCertificates, Host, Inventory, PeerScheme, is_extra_name};
+use model::cluster::{Cluster, LocalPki};
+use model::desired::served::present_options;
+use model::host::HostFacts;
+use model::inventory::{ClientCertificates, Host, Inventory, PeerScheme, is_extra_name};
 use pki::Profile;
 use std::collections::BTreeMap;
 

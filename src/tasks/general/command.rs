@@ -2,11 +2,11 @@
 
 use super::member_unit::{Changed, change, changed_by, guard, judge, misplaced};
 use super::template::Template;
-use crate::cluster::HostNode;
 use crate::fleet::TaskError;
 use crate::host::{Script, apart};
 use crate::tasks::{Decision, HostTask, Mode, TaskContext};
 use common::shell;
+use model::cluster::HostNode;
 use serde::Deserialize;
 use std::process::Stdio;
 

@@ -1,10 +1,11 @@
 //! `copy`: copies a file from the controller to the host.
 
 use super::template::Template;
-use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
-use crate::host::{ENTER, Script, with_parameters};
+use crate::host::Script;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use model::cluster::{Change, HostNode};
+use model::host::{ENTER, with_parameters};
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
 use std::fmt::Display;

@@ -3,11 +3,11 @@
 //! In a rolling play, the quorum gate protects the cluster. In other plays, these tasks could stop several members at once. Unit
 //! names are checked when the playbook is read ([`misplaced`]). Aliases are checked on the host, which resolves them ([`guard`]).
 
-use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
-use crate::host::UNIT;
 use crate::tasks::Mode;
 use common::shell;
+use model::cluster::{Change, HostNode};
+use model::host::UNIT;
 
 /// The exit status of a probe that found etcd's unit.
 const FOUND: i64 = 97;

@@ -2,11 +2,11 @@
 
 use super::member_unit::{Changed, change, guard, judge, misplaced};
 use super::template::Template;
-use crate::cluster::HostNode;
 use crate::fleet::TaskError;
 use crate::host::Script;
 use crate::tasks::{Decision, HostTask, Mode, TaskContext};
 use common::shell;
+use model::cluster::HostNode;
 use serde::Deserialize;
 
 /// Bring a systemd unit into a state.

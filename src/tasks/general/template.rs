@@ -1,6 +1,6 @@
 //! The variables of playbooks, such as `{{ host.name }}`.
 
-use crate::cluster::HostNode;
+use model::cluster::HostNode;
 
 /// The variables that a playbook may use.
 pub const VARIABLES: [&str; 8] =

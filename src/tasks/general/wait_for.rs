@@ -1,12 +1,12 @@
 //! `wait_for`: waits until a port on the host is open, or a path exists.
 
 use super::template::Template;
-use crate::cluster::HostNode;
 use crate::fleet::TaskError;
-use crate::host::LISTENS;
 use crate::tasks::{Decision, HostTask, ObservedIn, Waiting};
 use common::error::ExitStatus;
 use common::shell;
+use model::cluster::HostNode;
+use model::host::LISTENS;
 use serde::Deserialize;
 
 /// Wait for a port or a path.

@@ -5,14 +5,15 @@
 
 use super::keep_found;
 use super::rollback::{GRACE, parameters, script};
-use crate::cluster::bootstrap::has_member;
-use crate::cluster::health::HealthIssue;
-use crate::cluster::{Change, HostNode, MemberState, Needs};
-use crate::desired::next_record::{Occasion, next_spec, present_state};
-use crate::desired::{Desired, Founding, Membership, sha256};
 use crate::fleet::TaskError;
-use crate::host::{BINARIES, Generation, Installation, LAYOUT, Script, SpecRecord};
+use crate::host::Script;
 use crate::tasks::{Decision, HostTask, Summary, TaskContext, TextDiff};
+use model::cluster::bootstrap::has_member;
+use model::cluster::health::HealthIssue;
+use model::cluster::{Change, HostNode, MemberState, Needs};
+use model::desired::next_record::{Occasion, next_spec, present_state};
+use model::desired::{Desired, Founding, Membership, sha256};
+use model::host::{BINARIES, Generation, Installation, LAYOUT, SpecRecord};
 use serde::Deserialize;
 use std::fmt::Display;
 

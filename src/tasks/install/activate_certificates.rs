@@ -3,10 +3,10 @@
 //! etcd reads those at each handshake. The member keeps running, so this needs no turn, and no quorum.
 
 use super::activate::{Activate, differs_only_in_leaves};
-use crate::cluster::handshakes::{Handshakes, Refusals};
-use crate::cluster::{Change, HostNode, Needs};
 use crate::fleet::TaskError;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use model::cluster::handshakes::{Handshakes, Refusals};
+use model::cluster::{Change, HostNode, Needs};
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

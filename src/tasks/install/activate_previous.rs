@@ -4,17 +4,18 @@
 
 use super::activate::activation;
 use super::rollback::{LIMIT, roll_back};
-use crate::cluster::health::MemberHealth;
-use crate::cluster::last_deploy::HostRollback;
-use crate::cluster::{Change, HostNode};
-use crate::desired::config::value_of;
-use crate::desired::next_record::Occasion;
-use crate::desired::upgrade::DOWNGRADES_FROM;
 use crate::diagnosis::cause::Obstacle;
 use crate::fleet::TaskError;
-use crate::host::{FOUND, Script, SpecRecord, Undo};
+use crate::host::Script;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
+use model::cluster::health::MemberHealth;
+use model::cluster::last_deploy::HostRollback;
+use model::cluster::{Change, HostNode};
+use model::desired::config::value_of;
+use model::desired::next_record::Occasion;
+use model::desired::upgrade::DOWNGRADES_FROM;
+use model::host::{FOUND, SpecRecord, Undo};
 use serde::Deserialize;
 
 /// Activate the files from before the last change.

@@ -1,14 +1,14 @@
 //! `certificates`: issues the CA and the certificates on the controller.
 
-use crate::cluster::{Change, Cluster, Fact, LocalPki, Needs};
-use crate::desired::config::REVOCATION_OPTIONS;
-use crate::desired::sha256;
 use crate::diagnosis::cause::{Obstacle, RightFolder};
 use crate::fleet::{Fleet, TaskError, blocking};
-use crate::host::{HostFacts, HostLayout};
-use crate::inventory::Host;
 use crate::tasks::check::tls_fit::{Issued, require_tls_fit};
 use crate::tasks::{ControllerTask, Decision, Summary};
+use model::cluster::{Change, Cluster, Fact, LocalPki, Needs};
+use model::desired::config::REVOCATION_OPTIONS;
+use model::desired::sha256;
+use model::host::{HostFacts, HostLayout};
+use model::inventory::Host;
 use serde::Deserialize;
 
 /// Issue the certificates.

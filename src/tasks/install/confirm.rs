@@ -1,10 +1,10 @@
 //! `confirm`: the member is healthy with its last change, so its rollback timer is stopped.
 
 use super::rollback::parameters;
-use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use crate::host::Script;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use model::cluster::{Change, HostNode};
 
 /// Stop the rollback timer of a healthy member.
 #[derive(Debug, Clone, PartialEq, Eq)]

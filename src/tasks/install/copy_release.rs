@@ -4,13 +4,14 @@
 //! the receiver compares them with digests from the controller.
 
 use super::release_script::{binaries, with_source};
-use crate::cluster::HostNode;
 use crate::fleet::TaskError;
-use crate::host::{Script, with_parameters};
-use crate::inventory::Host;
+use crate::host::Script;
 use crate::probe::{listen_address, socket};
 use crate::tasks::TaskContext;
 use common::error::line;
+use model::cluster::HostNode;
+use model::host::with_parameters;
+use model::inventory::Host;
 use release::Archive;
 
 /// The time limit for the first byte, in seconds.

@@ -1,8 +1,8 @@
 //! `fetch_release`: fetches and checks the release archives for the hosts' architectures, before any host is changed.
 
-use crate::cluster::{Change, Cluster, Needs};
 use crate::fleet::{Fleet, TaskError};
 use crate::tasks::{ControllerTask, Decision, Summary};
+use model::cluster::{Change, Cluster, Needs};
 use serde::Deserialize;
 
 /// Fetch and check the release.

@@ -3,12 +3,13 @@
 //! `activate` does the same in the member's turn.
 
 use super::rollback::parameters;
-use crate::cluster::{Change, HostNode, Needs, member_version};
-use crate::desired::config::found_environment;
-use crate::desired::unit::{give_data, give_logs};
 use crate::fleet::TaskError;
-use crate::host::{FOUND, Installation, MARK, Script, USER, with_parameters};
+use crate::host::Script;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use model::cluster::{Change, HostNode, Needs, member_version};
+use model::desired::config::found_environment;
+use model::desired::unit::{give_data, give_logs};
+use model::host::{FOUND, Installation, MARK, USER, with_parameters};
 use serde::Deserialize;
 
 /// Keep the unit and the program of an adopted member.

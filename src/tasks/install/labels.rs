@@ -1,8 +1,9 @@
 //! The part of `prepare_host` that labels the folders for SELinux. New files inherit the label of their folder.
 
-use crate::host::{HostFacts, SELINUX, with_parameters};
-use crate::inventory::Host;
+use crate::host::SELINUX;
 use crate::tasks::Summary;
+use model::host::{HostFacts, with_parameters};
+use model::inventory::Host;
 
 /// The types that a folder has only because of its place. Any other type is the choice of a policy or of an administrator.
 const GENERIC: &str = "default_t root_t unlabeled_t file_t mnt_t var_t var_lib_t usr_t etc_t etc_runtime_t";
@@ -41,9 +42,9 @@ pub(super) fn script(host: &Host, with_data: bool) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::facts::Selinux;
-    use crate::inventory::Inventory;
     use common::testing::{SHELLS, run_in, shells};
+    use model::host::facts::Selinux;
+    use model::inventory::Inventory;
 
     /// What the script asks of semanage for the folder `@/app/data`, if the policy has these lists. `@` is a temporary folder.
     fn rules(shell: &str, lists: &[(&str, &str)]) -> String {

@@ -1,12 +1,13 @@
 //! `prepare_host`: creates the system user and the folders.
 
 use super::labels;
-use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
-use crate::host::{ENTER, FileKind, Script, USER, with_parameters};
-use crate::inventory::{Host, ROOT, WHY_NOT_ROOT};
+use crate::host::Script;
 use crate::tasks::{Decision, HostTask, Summary, TaskContext};
 use common::error::ExitStatus;
+use model::cluster::{Change, HostNode};
+use model::host::{ENTER, FileKind, USER, with_parameters};
+use model::inventory::{Host, ROOT, WHY_NOT_ROOT};
 use serde::Deserialize;
 
 /// Create the system user and the folders.

@@ -1,8 +1,8 @@
 //! `record_cluster`: has nothing to do, since the unit deletes the file for the first start by itself.
 
-use crate::cluster::HostNode;
 use crate::fleet::TaskError;
 use crate::tasks::{Decision, HostTask};
+use model::cluster::HostNode;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordCluster;

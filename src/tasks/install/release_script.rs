@@ -1,7 +1,8 @@
 //! The script that stages a release, wherever its binaries come from.
 
-use crate::host::{AS_USER, ENTER, with_parameters};
-use crate::inventory::Host;
+use crate::host::AS_USER;
+use model::host::{ENTER, with_parameters};
+use model::inventory::Host;
 use release::Archive;
 
 /// The number of unpacked releases to keep on a host.

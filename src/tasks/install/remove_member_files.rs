@@ -3,15 +3,16 @@
 //! It disables the unit before it stops the member, so that a reboot never starts an incomplete member. It deletes the unit file
 //! first, and the file that names the cluster last, after the data.
 
-use crate::cluster::bootstrap::Found;
-use crate::cluster::{Change, HostNode, Needs};
 use crate::fleet::TaskError;
-use crate::host::{ENTER, InstalledFile, InstalledFiles, InstalledKind, RETIRE, Script, TRASH_DIR, with_parameters};
-use crate::inventory::Paths;
+use crate::host::{RETIRE, Script};
 use crate::report::human_bytes;
 use crate::tasks::check::check_owner::{objections, refused};
 use crate::tasks::service::start_dependents::left_stopped;
 use crate::tasks::{Decision, HostTask, Summary, TaskContext};
+use model::cluster::bootstrap::Found;
+use model::cluster::{Change, HostNode, Needs};
+use model::host::{ENTER, InstalledFile, InstalledFiles, InstalledKind, TRASH_DIR, with_parameters};
+use model::inventory::Paths;
 use serde::Deserialize;
 use std::time::Duration;
 

@@ -5,12 +5,12 @@
 //! the member is healthy, and has the host roll back at once if it is not. If the controller dies or its connection breaks,
 //! the timer runs the same script.
 
-use crate::cluster::HostNode;
-use crate::desired::config::own_address;
 use crate::fleet::{LONGEST, TaskError};
 use crate::host::{Script, member_script, rollback_script};
-use crate::inventory::Host;
 use crate::tasks::TaskContext;
+use model::cluster::HostNode;
+use model::desired::config::own_address;
+use model::inventory::Host;
 use std::fmt::Display;
 use std::time::Duration;
 

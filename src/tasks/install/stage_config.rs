@@ -1,13 +1,14 @@
 //! `stage_config`: uploads configuration, certificates and unit as a new generation, beside the active one.
 
 use super::certificates::same_trust;
-use crate::cluster::{Change, HostNode, Needs};
-use crate::desired::Desired;
-use crate::desired::config::REVOCATION_OPTIONS;
 use crate::fleet::TaskError;
-use crate::host::{AS_USER, ENTER, Script, USER, with_parameters};
+use crate::host::{AS_USER, Script};
 use crate::tasks::{Decision, HostTask, TaskContext};
 use bytes::Bytes;
+use model::cluster::{Change, HostNode, Needs};
+use model::desired::Desired;
+use model::desired::config::REVOCATION_OPTIONS;
+use model::host::{ENTER, USER, with_parameters};
 use pki::PkiError;
 use serde::Deserialize;
 use zeroize::Zeroizing;

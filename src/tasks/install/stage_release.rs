@@ -6,12 +6,13 @@
 
 use super::copy_release::{copy, holder};
 use super::release_script::with_source;
-use crate::cluster::{Change, HostNode, Needs};
 use crate::fleet::TaskError;
-use crate::host::{Script, with_parameters};
-use crate::inventory::Host;
+use crate::host::Script;
 use crate::report::human_bytes;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use model::cluster::{Change, HostNode, Needs};
+use model::host::with_parameters;
+use model::inventory::Host;
 use release::Archive;
 use serde::Deserialize;
 

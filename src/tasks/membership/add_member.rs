@@ -2,14 +2,14 @@
 //!
 //! The member joins as a learner: without a vote, it cannot cost the cluster its quorum. `promote_member` gives it one.
 
-use crate::cluster::{Change, HostNode, MemberState};
-use crate::desired::config::peer_url;
 use crate::fleet::TaskError;
-use crate::inventory::Host;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
 use etcd::api::{MemberUrl, NoMemberUrl};
 use etcd::identity::MemberId;
+use model::cluster::{Change, HostNode, MemberState};
+use model::desired::config::peer_url;
+use model::inventory::Host;
 use serde::Deserialize;
 use std::collections::BTreeSet;
 

@@ -4,16 +4,17 @@
 //! that takes a quorum. So the hosts use the former addresses, too, until each member has moved. Only routes change, which a reboot
 //! removes.
 
-use crate::cluster::bootstrap::has_member;
-use crate::cluster::health::ClusterHealth;
-use crate::cluster::{Change, HostNode};
-use crate::desired::config::former_address;
 use crate::fleet::TaskError;
-use crate::host::{FORMER_ROUTES, HostFacts, Script};
-use crate::inventory::Host;
+use crate::host::{FORMER_ROUTES, Script};
 use crate::tasks::service::start::start;
 use crate::tasks::service::wait_healthy::readiness;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use model::cluster::bootstrap::has_member;
+use model::cluster::health::ClusterHealth;
+use model::cluster::{Change, HostNode};
+use model::desired::config::former_address;
+use model::host::HostFacts;
+use model::inventory::Host;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -1,9 +1,9 @@
 //! Keeps clients away from a new member until it votes. Clients on its own host still reach it, and so does the controller.
 
-use crate::cluster::{HostNode, MemberState};
-use crate::desired::config::listening;
-use crate::host::with_parameters;
 use crate::tasks::install::rollback::parameters;
+use model::cluster::{HostNode, MemberState};
+use model::desired::config::listening;
+use model::host::with_parameters;
 
 /// The script that goes before the start of a member. Empty unless it is a learner.
 pub(crate) fn before_start(node: &HostNode<'_>) -> String {

@@ -1,11 +1,11 @@
 //! `leave_cluster`: removes a member from the cluster, whether its host can be reached or not.
 
-use crate::cluster::{Change, Cluster, Fact, Needs};
 use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Fleet, TaskError};
-use crate::inventory::Host;
 use crate::tasks::{ControllerTask, Decision};
 use etcd::identity::MemberId;
+use model::cluster::{Change, Cluster, Fact, Needs};
+use model::inventory::Host;
 use serde::Deserialize;
 
 /// Have the member leave the cluster that `etcd-ha remove` names.

@@ -1,11 +1,11 @@
 //! `move_member`: tells the other members the new address of one. The member listens there after its next restart.
 
-use crate::cluster::{Change, HostNode, MemberState};
-use crate::desired::config::{former_address, has_place_of, peer_url, peer_url_in};
-use crate::desired::former::former_names;
 use crate::fleet::{TaskError, certificate_names};
 use crate::tasks::{Decision, HostTask, TaskContext};
 use etcd::api::Listed;
+use model::cluster::{Change, HostNode, MemberState};
+use model::desired::config::{former_address, has_place_of, peer_url, peer_url_in};
+use model::desired::former::former_names;
 use serde::Deserialize;
 
 /// Tell the other members the new address of a member.

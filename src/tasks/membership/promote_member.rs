@@ -3,11 +3,11 @@
 //! etcd would also promote a learner that has just died.
 
 use super::hold_clients;
-use crate::cluster::{Change, HostNode, MemberState};
 use crate::fleet::TaskError;
 use crate::host::Script;
 use crate::tasks::service::wait_healthy::readiness;
 use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
+use model::cluster::{Change, HostNode, MemberState};
 use serde::Deserialize;
 
 /// The number of raft entries that a learner may lack when it gets its vote.

@@ -1,16 +1,17 @@
 //! `retire_data`: moves the data of a member aside that was removed from the cluster. etcd never uses it again.
 
-use crate::cluster::bootstrap::Found;
-use crate::cluster::bootstrap::strays::strays;
-use crate::cluster::health::ClusterHealth;
-use crate::cluster::left_out::host_of;
-use crate::cluster::{Change, HostNode, MemberState};
 use crate::fleet::TaskError;
-use crate::host::{HostLayout, OLD_DATA, OtherHost, Script};
+use crate::host::Script;
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::service::start_dependents::left_stopped;
 use crate::tasks::service::stop::LIMIT;
 use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
+use model::cluster::bootstrap::Found;
+use model::cluster::bootstrap::strays::strays;
+use model::cluster::health::ClusterHealth;
+use model::cluster::left_out::host_of;
+use model::cluster::{Change, HostNode, MemberState};
+use model::host::{HostLayout, OLD_DATA, OtherHost};
 use serde::Deserialize;
 use std::fmt::Display;
 

@@ -2,14 +2,15 @@
 
 use super::readmit_left_out::ReadmitLeftOut;
 use super::restoring::{LIMIT, request, script};
-use crate::cluster::{Cluster, HostNode};
 use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Fleet, TaskError};
-use crate::host::{Script, Stage};
+use crate::host::Script;
 use crate::tasks::decision::Decision;
 use crate::tasks::task::ControllerTask;
 use etcd::wal::LogPosition;
 use futures::future::join_all;
+use model::cluster::{Cluster, HostNode};
+use model::host::Stage;
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

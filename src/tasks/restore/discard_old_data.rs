@@ -1,12 +1,12 @@
 //! `discard_old_data`: deletes the data that restores and their undos have put aside.
 
 use super::restoring::run;
-use crate::cluster::gate::why_keep_old_data;
-use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
-use crate::host::RESTORE_DATA;
-use crate::inventory::Host;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use model::cluster::gate::why_keep_old_data;
+use model::cluster::{Change, HostNode};
+use model::host::RESTORE_DATA;
+use model::inventory::Host;
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

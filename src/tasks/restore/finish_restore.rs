@@ -1,10 +1,10 @@
 //! `finish_restore`: notes that the restore is complete, so that other commands work again.
 
 use super::restoring::{request, run};
-use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
-use crate::host::Stage;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use model::cluster::{Change, HostNode};
+use model::host::Stage;
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

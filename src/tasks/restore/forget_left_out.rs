@@ -1,10 +1,10 @@
 //! `forget_left_out`: takes the host that `etcd-ha remove` has retired off the list of those that a restore left out.
 
-use crate::cluster::{Change, Cluster};
 use crate::fleet::{Fleet, TaskError};
-use crate::host::{HostFacts, OtherHost};
-use crate::inventory::Host;
 use crate::tasks::{ControllerTask, Decision};
+use model::cluster::{Change, Cluster};
+use model::host::{HostFacts, OtherHost};
+use model::inventory::Host;
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

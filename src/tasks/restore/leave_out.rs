@@ -2,17 +2,18 @@
 //! and notes all of them on the other hosts, so that `status` looks for them.
 
 use super::restoring::request;
-use crate::cluster::left_out::{left_out, outside};
-use crate::cluster::restore::{Action, Restore};
-use crate::cluster::{Change, Cluster};
 use crate::fleet::{Fleet, TaskError};
-use crate::host::{HostFacts, HostLayout, OtherHost, Script, with_parameters};
-use crate::inventory::{Host, Inventory};
+use crate::host::Script;
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::service::start_dependents::stays_stopped;
 use crate::tasks::service::stop::LIMIT;
 use crate::tasks::{ControllerTask, Decision, Summary};
 use common::error::{ExitStatus, Explain};
+use model::cluster::left_out::{left_out, outside};
+use model::cluster::restore::{Action, Restore};
+use model::cluster::{Change, Cluster};
+use model::host::{HostFacts, HostLayout, OtherHost, with_parameters};
+use model::inventory::{Host, Inventory};
 use serde::Deserialize;
 use std::sync::Arc;
 

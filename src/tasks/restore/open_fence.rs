@@ -1,11 +1,11 @@
 //! `open_fence`: stops a verified member, so that its next start listens for clients.
 
 use super::restoring::{request, run};
-use crate::cluster::{Change, HostNode};
-use crate::desired::config::fence_address;
 use crate::fleet::TaskError;
-use crate::host::Stage;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use model::cluster::{Change, HostNode};
+use model::desired::config::fence_address;
+use model::host::Stage;
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

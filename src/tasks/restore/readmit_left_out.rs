@@ -2,15 +2,16 @@
 
 use super::leave_out::{mark_kind, on_left_out};
 use super::restoring::request;
-use crate::cluster::left_out::entry_for;
-use crate::cluster::restore::Restore;
-use crate::cluster::{Change, Cluster};
 use crate::fleet::{Fleet, TaskError};
-use crate::host::{OtherHost, Script, with_parameters};
+use crate::host::Script;
 use crate::tasks::decision::{Decision, Summary};
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::task::ControllerTask;
 use common::error::line;
+use model::cluster::left_out::entry_for;
+use model::cluster::restore::Restore;
+use model::cluster::{Change, Cluster};
+use model::host::{OtherHost, with_parameters};
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

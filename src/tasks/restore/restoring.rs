@@ -1,13 +1,14 @@
 //! What the tasks of a restore share.
 
-use crate::cluster::restore::Restore;
-use crate::cluster::{Cluster, HostNode};
-use crate::desired::unit::give_command;
 use crate::fleet::TaskError;
-use crate::host::{AS_USER, RESTORE_DATA, Script, USER};
+use crate::host::{AS_USER, Script};
 use crate::tasks::TaskContext;
 use crate::tasks::install::rollback::parameters;
 use common::error::ExitStatus;
+use model::cluster::restore::Restore;
+use model::cluster::{Cluster, HostNode};
+use model::desired::unit::give_command;
+use model::host::{RESTORE_DATA, USER};
 use std::time::Duration;
 
 /// The time limit for work on a large database.

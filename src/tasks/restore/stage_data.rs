@@ -1,15 +1,16 @@
 //! `stage_data`: uploads the snapshot, and restores it beside the member's data. The member keeps serving.
 
 use super::restoring::{LIMIT, request, script};
-use crate::cluster::{Change, HostNode, Needs};
-use crate::desired::Founding;
-use crate::desired::config::peer_url;
 use crate::fleet::TaskError;
-use crate::host::{Script, Stage};
+use crate::host::Script;
 use crate::report::{count, human_bytes};
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::shell;
 use common::units::disk_time;
+use model::cluster::{Change, HostNode, Needs};
+use model::desired::Founding;
+use model::desired::config::peer_url;
+use model::host::Stage;
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

@@ -1,11 +1,11 @@
 //! `start_restored`: starts a member with restored data. Unlike `start`, it does not judge the data by the old member list.
 
 use super::restoring::request;
-use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use crate::tasks::service::start::start;
 use crate::tasks::service::wait_healthy::readiness;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use model::cluster::{Change, HostNode};
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

@@ -1,11 +1,11 @@
 //! `stop_for_swap`: stops and disables the member before its data is swapped, in either direction.
 
 use super::restoring::{request, run};
-use crate::cluster::restore::Action;
-use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
-use crate::host::Stage;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use model::cluster::restore::Action;
+use model::cluster::{Change, HostNode};
+use model::host::Stage;
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

@@ -2,11 +2,11 @@
 
 use super::restoring::{request, run};
 use super::swap_data::SwapData;
-use crate::cluster::restore::Action;
-use crate::cluster::{Change, HostNode, Needs};
 use crate::fleet::TaskError;
-use crate::host::Stage;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use model::cluster::restore::Action;
+use model::cluster::{Change, HostNode, Needs};
+use model::host::Stage;
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

@@ -4,13 +4,13 @@
 //! and those that verify no certificates.
 
 use super::restoring::{request, run};
-use crate::cluster::{Change, HostNode, Needs};
-use crate::desired::config::fence_address;
-use crate::desired::next_record::Occasion;
 use crate::fleet::TaskError;
-use crate::host::Stage;
 use crate::tasks::install::activate::activation;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use model::cluster::{Change, HostNode, Needs};
+use model::desired::config::fence_address;
+use model::desired::next_record::Occasion;
+use model::host::Stage;
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

@@ -2,17 +2,17 @@
 //! waits for the members that served before.
 
 use super::restoring::request;
-use crate::cluster::problem::Problem;
-use crate::cluster::restore::Action;
-use crate::cluster::{Cluster, Needs};
 use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Depth, Fleet, TaskError};
-use crate::host::{HostFacts, RestoreRecord, Stage};
-use crate::inventory::Host;
 use crate::tasks::check::compare_members::compared;
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
 use etcd::api::KeyHash;
 use futures::future::try_join_all;
+use model::cluster::problem::Problem;
+use model::cluster::restore::Action;
+use model::cluster::{Cluster, Needs};
+use model::host::{HostFacts, RestoreRecord, Stage};
+use model::inventory::Host;
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

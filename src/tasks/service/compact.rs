@@ -1,14 +1,14 @@
 //! `compact`: drops old revisions if nothing else does, or if the database is full.
 
-use crate::cluster::health::MemberHealth;
-use crate::cluster::space::{Database, KEPT, RETENTION, enables_auto_compaction, has_room};
-use crate::cluster::{Change, Cluster, Needs};
 use crate::fleet::{Fleet, TaskError};
-use crate::host::HostFacts;
-use crate::inventory::Host;
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
 use etcd::api::CallError;
 use etcd::options::environment_name;
+use model::cluster::health::MemberHealth;
+use model::cluster::space::{Database, KEPT, RETENTION, enables_auto_compaction, has_room};
+use model::cluster::{Change, Cluster, Needs};
+use model::host::HostFacts;
+use model::inventory::Host;
 use rpc::MemberClient;
 use serde::Deserialize;
 use tokio::time::Instant;

@@ -1,10 +1,10 @@
 //! `crash`: kills the member, and starts it again some seconds later, to see what clients notice.
 
-use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use crate::host::Script;
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use model::cluster::{Change, HostNode};
 use serde::Deserialize;
 use std::time::Duration;
 

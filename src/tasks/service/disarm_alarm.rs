@@ -1,11 +1,11 @@
 //! `disarm_alarm`: makes a cluster accept writes again after its database was full.
 
-use crate::cluster::gate::FirstStep;
-use crate::cluster::space::{Database, has_room, quota_in_settings, quota_in_use};
-use crate::cluster::{Change, Cluster, Needs};
 use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Fleet, TaskError};
 use crate::tasks::{ControllerTask, Decision};
+use model::cluster::gate::FirstStep;
+use model::cluster::space::{Database, has_room, quota_in_settings, quota_in_use};
+use model::cluster::{Change, Cluster, Needs};
 use serde::Deserialize;
 
 /// If the database was full and every member has room again, have the cluster accept writes.

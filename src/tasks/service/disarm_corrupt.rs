@@ -1,13 +1,13 @@
 //! `disarm_corrupt`: makes a cluster accept writes again after the member with wrong data has left it.
 
-use crate::cluster::gate::FirstStep;
-use crate::cluster::health::{ClusterHealth, MemberHealth};
-use crate::cluster::problem::Problem;
-use crate::cluster::{Change, Cluster};
 use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Depth, Fleet, TaskError};
 use crate::tasks::{ControllerTask, Decision};
 use etcd::api::CORRUPT;
+use model::cluster::gate::FirstStep;
+use model::cluster::health::{ClusterHealth, MemberHealth};
+use model::cluster::problem::Problem;
+use model::cluster::{Change, Cluster};
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

@@ -2,10 +2,10 @@
 
 use super::move_leadership::MoveLeadership;
 use super::restart::outdated;
-use crate::cluster::{HostNode, Needs};
 use crate::fleet::TaskError;
-use crate::host::digest_of;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use model::cluster::{HostNode, Needs};
+use model::host::digest_of;
 use serde::Deserialize;
 
 /// Move leadership to another member if this one is about to be restarted.

@@ -1,9 +1,9 @@
 //! `move_leadership`: moves leadership to another member before the leader is stopped, so clients do not wait for an election.
 
-use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use etcd::identity::MemberId;
+use model::cluster::{Change, HostNode};
 
 /// Move leadership to another member.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,14 +1,15 @@
 //! `reboot`: reboots the host, and waits until it is back.
 
-use crate::cluster::{Change, HostNode};
-use crate::desired::served::as_served;
 use crate::diagnosis::cause::Obstacle;
 use crate::diagnosis::fitness::surroundings::unlisted_mounts;
 use crate::fleet::TaskError;
-use crate::host::{OPEN_ETCDCTL, Script, with_parameters};
+use crate::host::Script;
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
+use model::cluster::{Change, HostNode};
+use model::desired::served::as_served;
+use model::host::{OPEN_ETCDCTL, with_parameters};
 use serde::Deserialize;
 use std::time::Duration;
 

@@ -2,14 +2,15 @@
 
 use super::start::{fit, start};
 use super::wait_healthy::{STEADY, crashed, readiness};
-use crate::cluster::{Change, HostNode};
-use crate::desired::config::{additional, options_in, runs_with_others};
-use crate::desired::served::as_served;
 use crate::fleet::TaskError;
-use crate::host::{Installation, Script};
+use crate::host::Script;
 use crate::tasks::install::rollback::{parameters, renewed};
 use crate::tasks::membership::hold_clients;
 use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
+use model::cluster::{Change, HostNode};
+use model::desired::config::{additional, options_in, runs_with_others};
+use model::desired::served::as_served;
+use model::host::Installation;
 use serde::Deserialize;
 use std::time::Duration;
 

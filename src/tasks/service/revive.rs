@@ -1,11 +1,11 @@
 //! `revive`: `activate` and `restart` for members that are down. All others are left to a later play.
 
 use super::restart::Restart;
-use crate::cluster::bootstrap::has_member;
-use crate::cluster::{HostNode, Needs};
 use crate::fleet::TaskError;
 use crate::tasks::install::activate::Activate;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use model::cluster::bootstrap::has_member;
+use model::cluster::{HostNode, Needs};
 
 const RESTART: Restart = Restart { always: false };
 

@@ -4,17 +4,18 @@
 //! once the process listens on its peer port. The play ends once the member is healthy.
 
 use super::wait_healthy::readiness;
-use crate::cluster::bootstrap::has_member;
-use crate::cluster::left_out::retirement;
-use crate::cluster::{Change, HostNode};
-use crate::desired::Membership;
 use crate::diagnosis::cause::{Cause, Obstacle};
 use crate::diagnosis::fitness::unusable_data;
 use crate::diagnosis::refusal::{Joint, Refusal};
 use crate::fleet::TaskError;
-use crate::host::{Script, with_parameters};
+use crate::host::Script;
 use crate::tasks::install::rollback::{parameters, renewed};
 use crate::tasks::{Decision, HostTask, Summary, TaskContext};
+use model::cluster::bootstrap::has_member;
+use model::cluster::left_out::retirement;
+use model::cluster::{Change, HostNode};
+use model::desired::Membership;
+use model::host::with_parameters;
 use serde::Deserialize;
 use std::time::Duration;
 

@@ -1,12 +1,13 @@
 //! `start_dependents`: starts the units that systemd has stopped with the member, and waits until they are active.
 
-use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
-use crate::host::{HostFacts, Script};
+use crate::host::Script;
 use crate::report::one_line;
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
+use model::cluster::{Change, HostNode};
+use model::host::HostFacts;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StartDependents;

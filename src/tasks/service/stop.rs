@@ -2,11 +2,11 @@
 //!
 //! The engine checks the quorum gate first, unless the user confirmed an outage.
 
-use crate::cluster::{Change, HostNode};
 use crate::fleet::TaskError;
 use crate::host::Script;
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use model::cluster::{Change, HostNode};
 use serde::Deserialize;
 use std::time::Duration;
 

@@ -1,12 +1,13 @@
 //! `stop_found`: stops and disables an adopted member whose data is about to be moved, and gives that data to our user.
 
 use super::stop::LIMIT;
-use crate::cluster::{Change, HostNode};
-use crate::desired::unit::give_data_command;
 use crate::fleet::TaskError;
-use crate::host::{Script, USER};
+use crate::host::Script;
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use model::cluster::{Change, HostNode};
+use model::desired::unit::give_data_command;
+use model::host::USER;
 use serde::Deserialize;
 
 /// Stop an adopted member, also for reboots.

@@ -1,15 +1,15 @@
 //! `wait_healthy`: waits until the member is healthy and has caught up.
 
-use crate::cluster::HostNode;
-use crate::cluster::gate::MAX_LAG;
-use crate::cluster::health::{HealthIssue, MemberHealth};
 use crate::diagnosis::why::crash_cause;
 use crate::fleet::TaskError;
-use crate::host::HostFacts;
 use crate::tasks::check::compare_members::require_sound;
 use crate::tasks::{Decision, HostTask, ObservedIn};
 use etcd::journal::exit_reason;
 use etcd::signature::Message;
+use model::cluster::HostNode;
+use model::cluster::gate::MAX_LAG;
+use model::cluster::health::{HealthIssue, MemberHealth};
+use model::host::HostFacts;
 use std::time::Duration;
 
 /// How long the process must stay the same after a restart, so that a member that crashes right after its start does

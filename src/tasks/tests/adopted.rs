@@ -1,11 +1,11 @@
 //! The decisions of tasks about members that others have set up.
 
 use super::{Case, case, changes, fails, nothing};
-use crate::cluster::adopted::recognized;
-use crate::cluster::scene::{CLUSTER, Scene, stop};
-use crate::host::facts::{ConfigFolder, PathProblems, Service, UnitOwner};
-use crate::host::{FOUND, HostFacts, Installation, Started};
-use crate::inventory::Adopted;
+use model::cluster::adopted::recognized;
+use model::cluster::scene::{CLUSTER, Scene, stop};
+use model::host::facts::{ConfigFolder, PathProblems, Service, UnitOwner};
+use model::host::{FOUND, HostFacts, Installation, Started};
+use model::inventory::Adopted;
 use std::sync::Arc;
 
 /// Three members of an adopted cluster, whose own units have started them with these flags.

@@ -1,8 +1,8 @@
 //! A user who owns a folder in which root works, and replaces the files that root creates there.
 
 use super::task;
-use crate::cluster::scene::Scene;
 use crate::tasks::TaskKind;
+use model::cluster::scene::Scene;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;

@@ -1,12 +1,6 @@
 //! The decisions of tasks on the controller.
 
 use super::{Case, Want, case, changes, fails, not_yet, nothing, probe, refusal};
-use crate::cluster::SnapshotPlace;
-use crate::cluster::health::ClusterHealth;
-use crate::cluster::scene::{Scene, WAL, crash, starting, stop};
-use crate::cluster::testing::State::*;
-use crate::cluster::testing::{FRONT, probes};
-use crate::host::{DataDir, HostFacts};
 use crate::tasks::ControllerTask as _;
 use crate::tasks::backup::snapshot::{Occasion, Snapshot};
 use crate::tasks::check::compare_members::CompareMembers;
@@ -14,6 +8,12 @@ use crate::tasks::install::certificates::Certificates;
 use common::error::ExitStatus;
 use etcd::api::Status;
 use etcd::identity::read_wal_head;
+use model::cluster::SnapshotPlace;
+use model::cluster::health::ClusterHealth;
+use model::cluster::scene::{Scene, WAL, crash, starting, stop};
+use model::cluster::testing::State::*;
+use model::cluster::testing::{FRONT, probes};
+use model::host::{DataDir, HostFacts};
 use release::Arch;
 use semver::Version;
 use std::sync::Arc;

@@ -1,12 +1,12 @@
 //! The rules that `firewall` changes, and the zones that its script chooses.
 
 use super::{Case, case, changes, nothing};
-use crate::cluster::scene::Scene;
-use crate::host::{OpenPort, with_parameters};
-use crate::inventory::{ClientNetworks, ClientSchemes};
 use crate::tasks::install::firewall::{Inspection, Inspections};
 use crate::tasks::{ControllerTask as _, Firewall};
 use common::testing::{SHELLS, run_in, shells};
+use model::cluster::scene::Scene;
+use model::host::{OpenPort, with_parameters};
+use model::inventory::{ClientNetworks, ClientSchemes};
 
 const SCRIPT: &str = include_str!("../install/firewall.sh");
 const SETTINGS: &str = "external interfaces: eth0\ninternal interfaces: eth1\n";
@@ -191,7 +191,7 @@ pub(super) fn cases() -> Vec<Case> {
             CLOSE,
             "a restore can be undone",
             with_ufw(&[56, 57, 99]).facts(|facts| {
-                facts.restores.left_out.push(crate::host::OtherHost {
+                facts.restores.left_out.push(model::host::OtherHost {
                     name: "old".to_owned(),
                     address: "10.19.0.99".to_owned(),
                     port: 2379,
@@ -241,14 +241,14 @@ const CLOSE: &str = r#"{"firewall": {"close": "unused"}}"#;
 
 /// The first host has its client port open, and its peer port for the addresses with these last numbers.
 fn with_ufw(peers: &[u8]) -> Scene {
-    use crate::host::HostFirewall;
+    use model::host::HostFirewall;
     let open = peers.iter().filter_map(|last| OpenPort::for_peer(2380, &format!("10.19.0.{last}")));
     let open = open.chain([OpenPort { port: 2379, source: None }]).collect();
     let mut scene = Scene::deployed().facts(|facts| {
         facts.firewall =
             HostFirewall { program: Some("ufw"), open, addresses: ["10.19.0.55".to_owned()].into(), is_current: true }
     });
-    scene.inventory.firewall = crate::inventory::Firewall::Manage;
+    scene.inventory.firewall = model::inventory::Firewall::Manage;
     scene
 }
 

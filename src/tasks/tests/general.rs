@@ -1,10 +1,10 @@
 //! The general tasks: their decisions, and their probes in a real shell.
 
 use super::{Case, Want, case, changes, fails, not_yet, nothing, said, task};
-use crate::cluster::scene::{Scene, stop};
 use crate::tasks::general::template::Template;
 use crate::tasks::{Entry, TaskKind};
 use common::error::{ExitStatus, Explain as _};
+use model::cluster::scene::{Scene, stop};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;

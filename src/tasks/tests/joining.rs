@@ -1,14 +1,14 @@
 //! Hosts that join an existing cluster, and members that are replaced.
 
 use super::{Case, case, changes, fails, not_yet, nothing};
-use crate::cluster::scene::{CLUSTER, Scene, crash, wal_of};
-use crate::cluster::testing::State::{self, *};
-use crate::cluster::testing::{listing, probes};
-use crate::desired::{Founding, Membership};
-use crate::host::facts::FileHealth;
-use crate::host::{DataDir, HostFacts};
 use etcd::api::Listed;
 use etcd::identity::{ClusterId, MemberId};
+use model::cluster::scene::{CLUSTER, Scene, crash, wal_of};
+use model::cluster::testing::State::*;
+use model::cluster::testing::{State, listing, probes};
+use model::desired::{Founding, Membership};
+use model::host::facts::FileHealth;
+use model::host::{DataDir, HostFacts};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
@@ -397,7 +397,7 @@ pub(super) fn cases() -> Vec<Case> {
             REPLACES,
             "it is down, but has its data",
             Scene::deployed().members(&[Down, Leads, Follows]).facts(|facts| {
-                crate::cluster::scene::stop(facts);
+                model::cluster::scene::stop(facts);
                 facts.data = Some(DataDir { wal: wal_of(1), ..DataDir::default() });
             }),
             fails("its member is down, but nothing says that its data is damaged"),
@@ -407,7 +407,7 @@ pub(super) fn cases() -> Vec<Case> {
 
 /// A removed member without data, whose unit is stopped and disabled.
 fn disabled(mark: Option<&str>) -> Scene {
-    let scene = lost().facts(crate::cluster::scene::stop).facts(|facts| {
+    let scene = lost().facts(model::cluster::scene::stop).facts(|facts| {
         (facts.unit.enabled, facts.retirement.mark) = ("disabled".into(), mark.map(str::to_owned));
     });
     Scene { leaving: Some("node01".into()), ..listed(scene, &[Down, Leads, Follows], |list| drop(list.remove(0))) }

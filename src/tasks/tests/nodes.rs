@@ -1,9 +1,9 @@
 //! The nodes that tasks get.
 
-use crate::cluster::scene::Scene;
-use crate::cluster::testing::State::*;
-use crate::cluster::testing::{id, listing, probes};
-use crate::cluster::{Fact, Node, Reason};
+use model::cluster::scene::Scene;
+use model::cluster::testing::State::*;
+use model::cluster::testing::{id, listing, probes};
+use model::cluster::{Fact, Node, Reason};
 use std::sync::Arc;
 
 #[test]

@@ -2,10 +2,10 @@
 
 use super::preflight::data_error;
 use super::{Case, case, fails};
-use crate::cluster::bootstrap::DataProblem;
-use crate::cluster::scene::{Scene, file, link, starting};
-use crate::host::{OtherEtcd, Package};
 use etcd::identity::{ClusterId, MemberId};
+use model::cluster::bootstrap::DataProblem;
+use model::cluster::scene::{Scene, file, link, starting};
+use model::host::{OtherEtcd, Package};
 
 fn bootstrap(what: &'static str, problem: DataProblem, words: &str) -> Case {
     let scene = Scene { membership: Some(Err(vec![data_error("node01", problem)])), ..Scene::fresh() };

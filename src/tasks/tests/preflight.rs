@@ -1,15 +1,15 @@
 //! Hosts that cannot run a member, how a refusal ends, and warnings.
 
 use super::{Case, all, case, fails, not_yet, nothing, refusal};
-use crate::cluster::bootstrap::{BootstrapError, DataProblem};
-use crate::cluster::health::ClusterHealth;
-use crate::cluster::scene::{Scene, crash, stop};
-use crate::cluster::testing::State::*;
-use crate::cluster::testing::probes;
-use crate::host::facts::System;
-use crate::host::{HostFacts, Space};
 use crate::tasks::HostTask as _;
 use common::error::ExitStatus;
+use model::cluster::bootstrap::{BootstrapError, DataProblem};
+use model::cluster::health::ClusterHealth;
+use model::cluster::scene::{Scene, crash, stop};
+use model::cluster::testing::State::*;
+use model::cluster::testing::probes;
+use model::host::facts::System;
+use model::host::{HostFacts, Space};
 use std::sync::Arc;
 
 fn unfit(what: &'static str, change: impl FnOnce(&mut HostFacts), words: &str) -> Case {

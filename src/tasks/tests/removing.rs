@@ -1,17 +1,16 @@
 //! Deleting a cluster: the files that are deleted, and those that are kept.
 
 use super::{Case, case, changes, fails, nothing, refusal, task};
-use crate::cluster::SnapshotPlace;
-use crate::cluster::scene::{Scene, WAL, stop};
-use crate::cluster::testing::State::*;
-use crate::host::{
-    DataDir, HostLayout, InstalledFile, InstalledFiles, InstalledKind as Kind, MARK, installed_files_script,
-};
+use crate::host::installed_files_script;
 use crate::tasks::{TaskKind, install::remove_member_files};
 use common::error::ExitStatus;
 use common::testing::sh;
 use etcd::snapshot::manifest::{Manifest, Proof};
 use etcd::wal::Wal;
+use model::cluster::SnapshotPlace;
+use model::cluster::scene::{Scene, WAL, stop};
+use model::cluster::testing::State::*;
+use model::host::{DataDir, HostLayout, InstalledFile, InstalledFiles, InstalledKind as Kind, MARK};
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
@@ -88,7 +87,7 @@ pub(super) fn cases() -> Vec<Case> {
     let not_the_last =
         fails("cannot take a snapshot: no member runs, and no earlier snapshot is known to have all data");
     let foreign =
-        |facts: &mut crate::host::HostFacts| facts.service.unit_text = Some("[Service]\nExecStart=/bin/etcd\n".into());
+        |facts: &mut model::host::HostFacts| facts.service.unit_text = Some("[Service]\nExecStart=/bin/etcd\n".into());
     vec![
         case(
             "remove_member_files",

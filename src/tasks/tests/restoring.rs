@@ -1,12 +1,12 @@
 //! The tasks of backups and restores.
 
 use super::{Case, case, changes, fails, not_yet, nothing, probe};
-use crate::cluster::restore::{Action, Restore};
-use crate::cluster::scene::{Scene, stop};
-use crate::cluster::testing::State::*;
-use crate::desired::BackupJob;
-use crate::host::Stage::{self, Done, Staged, Staging, Stopped, Swapped, Undoing, Undone, Verified};
-use crate::host::{BackupTimer, Former, HostFacts, HostRestore, OtherHost, RestoreRecord};
+use model::cluster::restore::{Action, Restore};
+use model::cluster::scene::{Scene, stop};
+use model::cluster::testing::State::*;
+use model::desired::BackupJob;
+use model::host::Stage::{Done, Staged, Staging, Stopped, Swapped, Undoing, Undone, Verified};
+use model::host::{BackupTimer, Former, HostFacts, HostRestore, OtherHost, RestoreRecord, Stage};
 use std::sync::Arc;
 
 fn record() -> RestoreRecord {
@@ -97,7 +97,7 @@ pub(super) fn cases() -> Vec<Case> {
     let remove = r#"{"schedule_backups": {"remove": true}}"#;
     let mut rewinds = Scene::deployed();
     rewinds.inventory.backup.rewind = true;
-    let unit = crate::desired::marks_unit(&crate::host::HostLayout::of(&rewinds.inventory.hosts[0]));
+    let unit = model::desired::marks_unit(&model::host::HostLayout::of(&rewinds.inventory.hosts[0]));
     let marking = |scene: Scene, runs| scene.facts(|facts| (facts.backups.marks_unit, facts.backups.notes_marks) = (Some(unit.clone()), runs));
     vec![
         case("schedule_backups", "no time marks", rewinds.clone(), changes(["note time marks for rewinds"])),

@@ -1,13 +1,13 @@
 //! Starting, restarting and waiting.
 
 use super::{Case, case, changes, fails, not_yet, nothing, refusal, said, task};
-use crate::cluster::gate::MAX_LAG;
-use crate::cluster::scene::{Scene, crash, run, starting, stop};
-use crate::cluster::testing::FRONT;
-use crate::cluster::testing::State::*;
-use crate::host::{Generation, HostFacts, Release};
 use crate::tasks::{Decision, ObservedIn, TaskKind, Waiting, was_turned_away};
 use common::error::ExitStatus;
+use model::cluster::gate::MAX_LAG;
+use model::cluster::scene::{Scene, crash, run, starting, stop};
+use model::cluster::testing::FRONT;
+use model::cluster::testing::State::*;
+use model::host::{Generation, HostFacts, Release};
 
 /// A host whose process was started with other files than the active ones.
 fn outdated() -> Scene {
@@ -162,7 +162,7 @@ fn restart() -> Vec<Case> {
 
 fn move_leadership() -> Vec<Case> {
     let led_by_itself =
-        |others: &[crate::cluster::testing::State]| Scene::deployed().members(&[&[Leads], others].concat());
+        |others: &[model::cluster::testing::State]| Scene::deployed().members(&[&[Leads], others].concat());
     let to = |host: &str| changes([&format!("move leadership to `{host}`")]);
     vec![
         case("move_leadership", "it follows", Scene::deployed(), nothing()),

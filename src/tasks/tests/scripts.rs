@@ -1,12 +1,12 @@
 //! The scripts of tasks, in a real shell and a temporary folder. Stand-ins record the calls that would change the machine itself
 //! (`systemctl`, `chown`).
 
-use crate::cluster::scene::{Scene, other_pki};
-use crate::host::BINARIES;
 use crate::tasks::{
     install::activate, install::prepare_host, install::rollback, install::stage_config, install::stage_release,
 };
 use common::testing::{Ran, SHELLS, run_in, shells};
+use model::cluster::scene::{Scene, other_pki};
+use model::host::BINARIES;
 use sha2::{Digest, Sha256};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
@@ -236,7 +236,7 @@ fn release(root: &Root, says: &str) -> (Vec<u8>, String) {
 }
 
 fn unpack(root: &Root, sha256: &str, bytes: &[u8]) -> Ran {
-    let archive = release::Archive { sha256: sha256.to_owned(), ..crate::cluster::scene::archive("3.5.16") };
+    let archive = release::Archive { sha256: sha256.to_owned(), ..model::cluster::scene::archive("3.5.16") };
     let scene = root.host_of(Scene::fresh());
     run_in(
         root.shell,
@@ -297,7 +297,7 @@ fn an_unpacked_etcd_is_given_little_time_and_its_output_a_bound() {
             ("$(yes | head -c 1000000)", 10, "the unpacked etcd is another version: etcd Version: y"),
         ] {
             let (bytes, sha256) = release(&root, &says.replace('$', "'$").replace(')', ")'"));
-            let archive = release::Archive { sha256, ..crate::cluster::scene::archive("3.5.16") };
+            let archive = release::Archive { sha256, ..model::cluster::scene::archive("3.5.16") };
             let scene = root.host_of(Scene::fresh());
             let script = stage_release::script(&scene.inventory.hosts[0], &archive, "3.5.16", true);
             let begun = std::time::Instant::now();

@@ -1,12 +1,12 @@
 //! The decisions of the tasks that free space.
 
 use super::{Case, case, changes, fails, not_yet, nothing, probe};
-use crate::cluster::health::ClusterHealth;
-use crate::cluster::scene::{Scene, stop};
-use crate::cluster::testing::State::{self, *};
-use crate::cluster::testing::probes;
 use crate::tasks::service::compact::{Compact, History};
 use crate::tasks::{ControllerTaskKind, TaskKind};
+use model::cluster::health::ClusterHealth;
+use model::cluster::scene::{Scene, stop};
+use model::cluster::testing::State::*;
+use model::cluster::testing::{State, probes};
 use std::sync::Arc;
 
 const HEALTHY: &[State] = &[Follows, Leads, Follows];

@@ -1,16 +1,16 @@
 //! Uploading files to a host and activating them.
 
 use super::{Case, Want, case, changes, fails, nothing, refusal};
-use crate::cluster::scene::{Scene, archive, crash, file, folder, link, other_pki, pki, starting, stop};
-use crate::cluster::testing::State::*;
-use crate::cluster::{Change, after};
-use crate::desired::config::{self, value_of};
-use crate::desired::{Desired, Membership};
-use crate::host::facts::ConfigFolder;
-use crate::host::{GENERATION, Generation, HostFacts, Release};
 use crate::tasks::install::activate::Activate;
 use crate::tasks::{Decision, HostTask as _};
 use common::error::ExitStatus;
+use model::cluster::scene::{Scene, archive, crash, file, folder, link, other_pki, pki, starting, stop};
+use model::cluster::testing::State::*;
+use model::cluster::{Change, after};
+use model::desired::config::value_of;
+use model::desired::{Desired, Membership, config};
+use model::host::facts::ConfigFolder;
+use model::host::{GENERATION, Generation, HostFacts, Release};
 
 /// The desired files, staged.
 fn staged(scene: Scene) -> Scene {
@@ -397,7 +397,7 @@ fn the_desired_files() {
         ..HostFacts::default()
     };
     assert_eq!(desired.generation_on(host, &facts), copy);
-    let stranger = crate::inventory::Host { name: "node09".into(), ..host.clone() };
+    let stranger = model::inventory::Host { name: "node09".into(), ..host.clone() };
     let membership = scene.membership.clone().unwrap().unwrap();
     assert!(
         Desired::of(
@@ -417,8 +417,8 @@ fn the_desired_files() {
 fn only_an_existing_member_may_be_named_root() {
     for (scene, allowed) in [(Scene::fresh(), false), (Scene::deployed(), true)] {
         let cluster = scene.cluster();
-        let root = crate::inventory::Host { name: "root".to_owned(), ..scene.node(&cluster).host.clone() };
-        let node = crate::cluster::HostNode { host: &root, ..scene.node(&cluster) };
+        let root = model::inventory::Host { name: "root".to_owned(), ..scene.node(&cluster).host.clone() };
+        let node = model::cluster::HostNode { host: &root, ..scene.node(&cluster) };
         assert_eq!(crate::tasks::install::prepare_host::PrepareHost {}.check(&node).is_ok(), allowed);
     }
 }

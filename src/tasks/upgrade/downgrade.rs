@@ -1,11 +1,11 @@
 //! `downgrade`: starts etcd's downgrade procedure before members run an earlier minor version.
 
-use crate::cluster::downgrade::{Due, due, settled};
-use crate::cluster::gate::why_delay_downgrade;
-use crate::cluster::{Change, Cluster};
-use crate::desired::upgrade::unreachable;
 use crate::fleet::{Fleet, TaskError};
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
+use model::cluster::downgrade::{Due, due, settled};
+use model::cluster::gate::why_delay_downgrade;
+use model::cluster::{Change, Cluster};
+use model::desired::upgrade::unreachable;
 use rpc::MemberClient;
 use serde::Deserialize;
 

@@ -5,14 +5,14 @@
 //! members for removed that 3.4 has added. So each member takes a raft snapshot first. etcd has no request for that, but
 //! takes one by itself after a number of entries (`snapshot-count`).
 
-use crate::cluster::health::{ClusterHealth, MemberHealth};
-use crate::cluster::{Change, Cluster};
 use crate::fleet::{Fleet, TaskError};
-use crate::host::HostFacts;
-use crate::inventory::Host;
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
 use common::error::ExitStatus;
 use etcd::options::environment_name;
+use model::cluster::health::{ClusterHealth, MemberHealth};
+use model::cluster::{Change, Cluster};
+use model::host::HostFacts;
+use model::inventory::Host;
 use semver::Version;
 use serde::Deserialize;
 use std::time::Duration;

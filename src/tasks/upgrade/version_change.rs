@@ -1,10 +1,10 @@
 //! Detects a pending change of version. The version of a member that does not answer is that of its active release.
 
-use crate::cluster::bootstrap::wal_head;
-use crate::cluster::{Cluster, SnapshotPlace};
 use crate::diagnosis::cause::Obstacle;
 use crate::fleet::TaskError;
 use crate::tasks::{Decision, ObservedIn};
+use model::cluster::bootstrap::wal_head;
+use model::cluster::{Cluster, SnapshotPlace};
 use semver::Version;
 use std::fmt;
 

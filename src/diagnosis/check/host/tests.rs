@@ -1,7 +1,7 @@
 use super::*;
-use crate::host::facts::{Login, Mounts, System};
-use crate::host::{DataDir, Mount};
-use crate::inventory::Inventory;
+use model::host::facts::{Login, Mounts, System};
+use model::host::{DataDir, Mount};
+use model::inventory::Inventory;
 use std::path::Path;
 
 fn host(settings: &str) -> Host {

@@ -1,11 +1,11 @@
 //! Certificates of members and clients.
 
 use super::scenes::*;
-use crate::cluster::testing::State::*;
 use crate::diagnosis::Details;
 use crate::diagnosis::certificates::{PortReport, Served};
 use crate::diagnosis::observation::Upkeep;
 use etcd::api::{Admission, CallError};
+use model::cluster::testing::State::*;
 use pki::{ExpiringClient, Inspection, Role, ServedFlaw};
 use time::macros::datetime;
 

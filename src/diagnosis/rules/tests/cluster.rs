@@ -1,13 +1,13 @@
 //! The cluster as a whole.
 
 use super::scenes::*;
-use crate::cluster::health::ClusterHealth;
-use crate::cluster::testing::State::*;
-use crate::cluster::testing::{cluster, listing, probes};
 use crate::diagnosis::Details;
 use crate::diagnosis::command::Command;
 use crate::diagnosis::observation::Upkeep;
-use crate::host::{HostAccess, HostFailure, LockHolder, OtherHost, RunName, Space};
+use model::cluster::health::ClusterHealth;
+use model::cluster::testing::State::*;
+use model::cluster::testing::{cluster, listing, probes};
+use model::host::{HostAccess, HostFailure, LockHolder, OtherHost, RunName, Space};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -183,7 +183,7 @@ fn an_old_inventory_costs_the_new_member_nothing() {
     for third in [unreachable(3), Ok(bare())] {
         let mut view = view(&[], vec![Ok(runs()), Ok(runs()), third]);
         let health = listing(probes(&[Leads, Follows, Down, Follows])[..3].to_vec(), |list| drop(list.remove(2)));
-        view.health = Arc::new(health.with_unknown(&[(crate::cluster::testing::id(4), None)].into()));
+        view.health = Arc::new(health.with_unknown(&[(model::cluster::testing::id(4), None)].into()));
         let explanation = explain(&view);
         assert_eq!(kinds(&explanation)[0], ("", "old-inventory"));
         assert!(

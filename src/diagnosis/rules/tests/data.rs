@@ -1,10 +1,10 @@
 //! Lost, damaged and foreign data, and full disks.
 
 use super::scenes::*;
-use crate::cluster::testing::State::*;
-use crate::cluster::testing::{listing, probes};
-use crate::host::Space;
 use etcd::api::Listed;
+use model::cluster::testing::State::*;
+use model::cluster::testing::{listing, probes};
+use model::host::Space;
 use std::sync::Arc;
 
 #[test]
@@ -65,7 +65,7 @@ fn damaged_data_without_a_quorum() {
 fn an_added_member_that_never_started() {
     let health = listing(probes(&[Leads, Follows, Down]), |list| {
         list[2] = Listed {
-            id: crate::cluster::testing::id(9),
+            id: model::cluster::testing::id(9),
             name: String::new(),
             client_urls: Vec::new(),
             learner: true,

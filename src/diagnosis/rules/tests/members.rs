@@ -1,9 +1,9 @@
 //! Single members.
 
 use super::scenes::*;
-use crate::cluster::testing::State::*;
-use crate::host::Holder;
-use crate::host::facts::UnitOwner;
+use model::cluster::testing::State::*;
+use model::host::Holder;
+use model::host::facts::UnitOwner;
 
 /// Another deploy would change nothing.
 #[test]

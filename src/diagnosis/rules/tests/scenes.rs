@@ -1,12 +1,12 @@
 //! Hosts and clusters for the tests.
 
-use crate::cluster::health::ClusterHealth;
-use crate::cluster::scene::Scene;
-use crate::cluster::testing::{State, cluster};
 use crate::diagnosis::explain::Explanation;
 use crate::diagnosis::{Details, Observation, diagnose};
-use crate::host::{CloseUp, HostAccess, HostFacts, HostFailure, JournalLine};
 use common::text::Style;
+use model::cluster::health::ClusterHealth;
+use model::cluster::scene::Scene;
+use model::cluster::testing::{State, cluster};
+use model::host::{CloseUp, HostAccess, HostFacts, HostFailure, JournalLine};
 use std::rc::Rc;
 use std::sync::Arc;
 

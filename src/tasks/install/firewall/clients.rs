@@ -2,9 +2,9 @@
 
 use super::inspection::{Inspection, PortAccess};
 use super::urls::{active_urls, urls};
-use crate::cluster::Cluster;
-use crate::host::{HostFacts, OpenPort};
-use crate::inventory::{ClientCertificates, ClientNetworks, Host, is_loopback};
+use model::cluster::Cluster;
+use model::host::{HostFacts, OpenPort};
+use model::inventory::{ClientCertificates, ClientNetworks, Host, is_loopback};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The client ports in the inventory, the member list and the active files.

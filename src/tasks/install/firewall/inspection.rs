@@ -1,7 +1,7 @@
 //! What a host's firewall does with a port, from the output of `inspect.sh`. That script is too slow for every observation.
 
-use crate::host::OpenPort;
 use data_encoding::HEXLOWER;
+use model::host::OpenPort;
 use std::collections::BTreeSet;
 
 /// The longest chain of services that include each other. The limit ends cycles.

@@ -1,9 +1,9 @@
 //! The URLs that tell a member's ports and addresses.
 
-use crate::desired::config::options_in;
-use crate::host::HostFacts;
-use crate::inventory::is_loopback;
 use etcd::api::MemberUrl;
+use model::desired::config::options_in;
+use model::host::HostFacts;
+use model::inventory::is_loopback;
 
 pub(super) fn urls(texts: &[String]) -> impl Iterator<Item = MemberUrl> {
     texts.iter().filter_map(|text| text.parse().ok())

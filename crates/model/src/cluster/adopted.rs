@@ -1,0 +1,125 @@
+//! Members that others have set up, and that an inventory has adopted.
+
+use super::bootstrap::wal_head;
+use crate::desired::config::{CLUSTER, found_environment, has_place_of, peer_url, value_of};
+use crate::host::facts::UnitOwner;
+use crate::host::{FOUND, HostFacts, HostLayout, Process, Started, UnitState, digest_of, is_ours};
+use crate::inventory::{Adopted, Host};
+use etcd::options::{environment_name, started};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Whether the inventory only guesses the options and the files of the host's member.
+pub fn is_guessed(host: &Host, facts: &HostFacts) -> bool {
+    host.adopted.is_some_and(|adopted| adopted.unread) && facts.has_wal() && facts.installation().is_foreign()
+}
+
+/// The options of a process, with etcd's defaults for its name and its URLs.
+///
+/// # Errors
+/// Its configuration file cannot be read.
+pub fn options_of(process: &Started) -> Result<etcd::options::Started, String> {
+    let mut read = started(&process.arguments, &process.variables, process.file.as_deref())?;
+    // Before 3.4, one option did the work of two.
+    for side in ["", "peer-"] {
+        if let Some(ca) = read.options.remove(&format!("{side}ca-file")) {
+            read.options.entry(format!("{side}trusted-ca-file")).or_insert(ca);
+            read.options.insert(format!("{side}client-cert-auth"), "true".to_owned());
+        }
+    }
+    let defaults = [
+        ("name", "default"),
+        ("listen-client-urls", "http://localhost:2379"),
+        ("listen-peer-urls", "http://localhost:2380"),
+    ];
+    for (name, value) in defaults {
+        read.options.entry(name.to_owned()).or_insert_with(|| value.to_owned());
+    }
+    read.options.retain(|name, value| !name.contains("password") && !(name.clone() + value).contains(char::is_control));
+    Ok(read)
+}
+
+/// Whether the host has the inventory's member. Its data shows that or, if that is lost or wrong, its files or its options.
+fn is_member(host: &Host, adopted: Adopted, cluster: &str, facts: &HostFacts) -> bool {
+    let has_place = || {
+        let options = options_of(facts.service.started.as_ref()?).ok()?.options;
+        let urls = match options.get("initial-advertise-peer-urls") {
+            Some(urls) => urls,
+            None if wal_head(facts).is_none() => options.get("listen-peer-urls")?,
+            None => return None,
+        };
+        let urls: Vec<String> = urls.split(',').map(str::to_owned).collect();
+        Some(has_place_of(&urls, &peer_url(host)) && options.get("name") == Some(&host.name))
+    };
+    let is_recorded = facts.config.environment.as_deref().is_some_and(|text| value_of(text, CLUSTER) == Some(cluster));
+    wal_head(facts).map_or(adopted.read_only, |wal| wal.cluster == adopted.cluster_id)
+        || is_recorded
+        || has_place() == Some(true)
+}
+
+/// The options of the member, as variables.
+fn variables(host: &Host, started: &Started) -> BTreeSet<String> {
+    let mut options = options_of(started).unwrap_or_default().options;
+    // The process may have other paths for the same folders.
+    options.insert("data-dir".to_owned(), host.paths.data.clone());
+    options.entry("wal-dir".to_owned()).and_modify(|path| *path = HostLayout::of(host).wal);
+    // The member list may have got another one since the first start.
+    options.remove("initial-advertise-peer-urls");
+    options.iter().map(|(name, value)| format!("{}={value}", environment_name(name))).collect()
+}
+
+fn unit_owner(adopted: Adopted, facts: &HostFacts) -> UnitOwner {
+    if adopted.read_only {
+        return UnitOwner::ReadOnly;
+    }
+    let is_our_unit = facts.service.unit_text.as_deref().is_some_and(is_ours);
+    let has_other_unit = facts.unit.is_loaded() && !is_our_unit;
+    let is_foreign = match facts.config.active.as_deref() {
+        None => !is_our_unit,
+        Some(FOUND) => has_other_unit,
+        // After `destroy`, a package's unit is there again, and nothing is left to return to.
+        Some(_) if facts.generation().is_none_or(|active| active.sha256("etcd.service").is_none()) => {
+            has_other_unit && facts.unit.runs()
+        }
+        Some(_) if has_other_unit || facts.service.replaces.is_some() => return UnitOwner::Rewritten,
+        Some(_) => false,
+    };
+    if is_foreign { UnitOwner::Foreign } else { UnitOwner::Ours }
+}
+
+/// Describes an adopted member of the cluster with this name like one of ours. Any other etcd stays foreign.
+#[must_use]
+pub fn recognized(host: &Host, cluster: &str, mut facts: HostFacts) -> HostFacts {
+    let Some(adopted) = host.adopted.filter(|adopted| is_member(host, *adopted, cluster, &facts)) else {
+        facts.service.started = None;
+        return facts;
+    };
+    facts.service.unit_owner = unit_owner(adopted, &facts);
+    let variables = facts.service.started.as_ref().map(|started| variables(host, started));
+    if facts.installation().is_foreign() {
+        for name in ["ca", "peer-ca", "server", "peer"] {
+            let source = facts.tls.sources.get(&format!("{name}.pem"));
+            facts.tls.certificates.extend(source.map(|source| (name.to_owned(), source.certificates.clone())));
+        }
+        facts
+            .config
+            .environment
+            .get_or_insert_with(|| found_environment(host, &variables.clone().unwrap_or_default(), cluster));
+    }
+    let pid = facts.service.started.as_ref().map_or(0, |started| started.pid);
+    if adopted.read_only && pid != 0 && !facts.unit.runs() {
+        let (load, active, sub) = ("loaded".into(), "active".into(), "running".into());
+        facts.unit = UnitState { load, active, sub, main_pid: pid, ..UnitState::default() };
+        facts.neighbours.process = None;
+    }
+    if let Some(variables) = variables.filter(|_| facts.unit.runs()) {
+        facts.process = Some(Process { generation: Some(digest_of(FOUND).to_owned()), variables });
+    }
+    facts
+}
+
+/// The certificates in the host's own files, by their paths.
+pub fn leaves<'a>(host: &'a Host, facts: &'a HostFacts) -> BTreeMap<&'a str, &'a str> {
+    let files = host.tls.files.iter().flat_map(|files| [("server.pem", &files.cert), ("peer.pem", &files.peer_cert)]);
+    let text = |name: &str| Some(facts.tls.sources.get(name)?.certificates.as_str());
+    files.filter_map(|(name, path)| Some((path.as_str(), text(name)?))).collect()
+}

@@ -1,0 +1,109 @@
+//! Finds out to which cluster the data directories belong, and what that means for members without data.
+//!
+//! A wrong answer loses data silently. An old data directory with the same token joins as a healthy member with other
+//! data, and members that lost their disks could form an empty cluster. Anything unclear is therefore refused.
+
+use self::strays::{live_cluster, strays};
+use crate::desired::{Founding, Membership};
+use crate::host::HostFacts;
+use etcd::identity::WalHead;
+
+mod error;
+mod found;
+mod owner;
+pub mod strays;
+
+pub use error::{BootstrapError, Damage, DataProblem, STALE_INVENTORY};
+pub use found::{Found, moved, wal_head};
+pub use owner::of_others;
+
+/// Whether the host has data of a cluster that had a quorum. The member need not run.
+#[must_use]
+pub fn has_member(facts: &HostFacts) -> bool {
+    wal_head(facts).is_some_and(|wal| wal.had_leader || facts.config.join.is_none())
+}
+
+/// Decides which cluster the members form or belong to.
+///
+/// `fresh` is a new cluster of the inventory's hosts. It is used only if no host has data. If a first deploy was
+/// interrupted, the members keep its token: etcd may be starting with it right now.
+///
+/// # Errors
+/// All hosts whose data does not fit.
+pub fn membership(found: &[Found], fresh: Founding) -> Result<Membership, Vec<BootstrapError>> {
+    // The tasks on a stray's host refuse to start it.
+    let (live, strays) = (live_cluster(found), strays(found));
+    let found: Vec<&Found> = found.iter().filter(|host| !strays.contains_key(&host.host)).collect();
+    // If our member was there, the disk with its write-ahead log is gone.
+    let not_etcd =
+        found.iter().filter(|host| host.has_data() && host.wal.is_none() && !host.is_lost() && !host.joins());
+    let mut problems: Vec<_> = not_etcd.map(|host| host.error(DataProblem::NotEtcd)).collect();
+    let members: Vec<(&Found, WalHead)> = found.iter().filter_map(|host| Some((*host, host.wal?))).collect();
+    let begun = || found.iter().filter_map(|host| host.founding.as_ref());
+    let Some(&(first, head)) = members.iter().find(|(_, wal)| Some(wal.cluster) == live).or(members.first()) else {
+        // A data directory can be empty because the inventory names another one than before.
+        problems.extend(
+            found.iter().filter(|host| !host.first_start || host.data || host.may_write()).copied().flat_map(moved),
+        );
+        if problems.is_empty() {
+            let gone = found.iter().filter(|host| host.is_lost()).filter_map(|host| Some((host, host.recorded()?)));
+            problems.extend(gone.map(|(host, cluster)| {
+                host.error(if host.retired { DataProblem::Retired } else { DataProblem::Gone(cluster) })
+            }));
+        }
+        let founding = begun().find(|begun| begun.peers == fresh.peers).cloned().unwrap_or(fresh);
+        return if problems.is_empty() { Ok(Membership::Founding(founding)) } else { Err(problems) };
+    };
+    // A cluster that was restored from a snapshot has another ID than the recorded one. It is right if every host has its data.
+    let restored = members.len() == found.len();
+    let ours =
+        |(host, wal): &&(&Found, WalHead)| host.recorded().is_some_and(|recorded| recorded == wal.cluster || restored);
+    for (index, member @ (host, wal)) in members.iter().enumerate() {
+        // Every etcd that was started without options has the same IDs.
+        let is_copy = |other: &&(&Found, WalHead)| other.1.member == wal.member && (ours(&member) || ours(other));
+        if wal.cluster != head.cluster {
+            let (cluster, other_host, other) = (wal.cluster, first.host.clone(), head.cluster);
+            problems.push(host.error(DataProblem::Different { cluster, other_host, other }));
+        } else if let Some((twin, _)) = members[..index].iter().find(is_copy) {
+            let (member, other_host) = (wal.member, twin.host.clone());
+            problems.push(host.error(DataProblem::SameMember { member, other_host }));
+        }
+    }
+    let of_ours = members.iter().find(ours);
+    for (host, wal) in members.iter().filter(|member| !ours(member) && member.1.cluster == head.cluster) {
+        let cluster = wal.cluster;
+        problems.push(host.error(match (host.recorded(), of_ours.filter(|(_, own)| own.cluster == cluster)) {
+            (Some(_), _) => DataProblem::Mismatch(cluster),
+            (None, Some((other, _))) => DataProblem::Unrecorded { cluster, other_host: other.host.clone() },
+            (None, None) => DataProblem::Foreign(cluster),
+        }));
+    }
+    // Until a member has found a quorum, the file for its first start exists, and its WAL has no entry of a leader.
+    if members.iter().all(|(host, wal)| !wal.had_leader && host.first_start) {
+        for (host, join) in members.iter().filter_map(|(host, _)| Some((host, host.founding.as_ref()?))) {
+            if join.peers != fresh.peers {
+                problems.push(host.error(DataProblem::Abandoned(join.initial_cluster())));
+            }
+        }
+        let founding = begun().find(|begun| begun.cluster_id() == head.cluster).cloned().unwrap_or(fresh);
+        return if problems.is_empty() { Ok(Membership::Founding(founding)) } else { Err(problems) };
+    }
+    // A member may get another name and other addresses, but its data stays where it is. A removed one has none.
+    for host in found.iter().filter(|host| !host.first_start && !host.retired) {
+        problems.extend(moved(host).into_iter().find(|error| error.problem.moves_data()));
+    }
+    if problems.is_empty() { Ok(Membership::Standing(head.cluster)) } else { Err(problems) }
+}
+
+/// The same if not every host could be observed. `None` if all of them are needed.
+///
+/// The observed hosts suffice if each has data and one of them completed its first start: the cluster exists then, and
+/// the data of the others makes no difference.
+#[must_use]
+pub fn membership_of_some(found: &[Found], fresh: Founding) -> Option<Result<Membership, Vec<BootstrapError>>> {
+    let stands = found.iter().any(|host| (host.environment.is_some() && !host.first_start) || host.adopted.is_some());
+    (stands && found.iter().all(Found::has_data)).then(|| membership(found, fresh))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,106 @@
+//! The facts about a member's data.
+
+use crate::host::{BackupTimer, HostRestore, OtherHost, UnreadRestore};
+
+/// What restores have left on a host.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Restores {
+    /// The last restore.
+    pub last: Option<HostRestore>,
+    /// The restore before that one.
+    pub previous: Option<HostRestore>,
+    /// One of the two that cannot be read. The observation fails then.
+    pub unread: Option<UnreadRestore>,
+    /// The hosts that restores have left out.
+    pub left_out: Vec<OtherHost>,
+    /// Whether a restore has put data beside the member's.
+    pub has_data: bool,
+    /// Whether the next start keeps clients out.
+    pub fenced: bool,
+}
+
+/// What a member has left behind that must not start again.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Retirement {
+    /// The path of the mark that keeps a retired member from starting.
+    pub mark: Option<String>,
+    /// Whether `destroy` has left that mark, which `deploy` may remove.
+    pub destroyed: bool,
+    /// Whether the data of a removed member lies beside the member's.
+    pub old_data: bool,
+    /// The members that stayed when this host's member was removed.
+    pub successors: Vec<OtherHost>,
+}
+
+/// The units that take backups and note time marks.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct BackupUnits {
+    pub timer: Option<BackupTimer>,
+    /// The text of the unit that notes time marks, and whether that unit is enabled and runs.
+    pub marks_unit: Option<String>,
+    pub notes_marks: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DataFile {
+    Database,
+    Log,
+}
+
+/// A data directory with content.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct DataDir {
+    /// The first bytes of the newest WAL file.
+    pub wal: Vec<u8>,
+    /// The last raft entry in the newest raft snapshot. 0 if there is none.
+    pub raft_snapshot: u64,
+}
+
+/// The state of the files that a member needs for its start.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct DataFiles {
+    pub wal: FileHealth,
+    pub database: FileHealth,
+    /// The number of WAL files.
+    pub wal_count: u64,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum FileHealth {
+    /// The content of a file is only examined if its member crashes.
+    #[default]
+    NoFaultKnown,
+    /// The file is missing or empty, although the member has other data.
+    Missing,
+    Damaged,
+}
+
+impl DataFiles {
+    pub fn lacks_wal(&self) -> bool {
+        self.wal == FileHealth::Missing
+    }
+
+    pub fn lacks_database(&self) -> bool {
+        self.database == FileHealth::Missing
+    }
+
+    /// The file in which an examination has found damage.
+    pub fn damaged(&self) -> Option<DataFile> {
+        match (self.database, self.wal) {
+            (FileHealth::Damaged, _) => Some(DataFile::Database),
+            (_, FileHealth::Damaged) => Some(DataFile::Log),
+            _ => None,
+        }
+    }
+
+    pub fn mark_damaged(&mut self, file: DataFile) {
+        let health = match file {
+            DataFile::Database => &mut self.database,
+            DataFile::Log => &mut self.wal,
+        };
+        // The file may have been deleted since the examination.
+        if *health != FileHealth::Missing {
+            *health = FileHealth::Damaged;
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! How etcd got onto a host. That decides what can be done there.
+
+use super::layout::{FOUND, LAYOUT1_MARK, USER};
+use crate::host::facts::UnitOwner;
+use crate::host::{HostFacts, digest_of};
+use crate::inventory::Host;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Installation {
+    /// The host has no member of the inventory's cluster, or only its data.
+    None,
+    Ours,
+    /// The next start uses files that the first release wrote.
+    Layout1,
+    /// Something else starts the adopted member.
+    Foreign {
+        runs: bool,
+    },
+    /// The next start is by our unit, but the process is still the one that something else has started.
+    TakingOver,
+    /// The member was taken over, but something has written another unit since then.
+    Rewritten,
+    /// Something else keeps managing the adopted member, such as the kubelet.
+    ReadOnly {
+        runs: bool,
+    },
+    /// The member must not start again, and no other unit has taken the place of ours.
+    Retired(RetiredBy),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RetiredBy {
+    /// The cluster went on without the member, after a removal or a restore.
+    Cluster,
+    /// `deploy` can set the cluster up again with its data.
+    Destroy,
+}
+
+impl Installation {
+    pub fn is_read_only(self) -> bool {
+        matches!(self, Self::ReadOnly { .. })
+    }
+
+    /// Whether something else has started the member's process, and would start the next one.
+    pub fn runs_foreign(self) -> bool {
+        matches!(self, Self::Foreign { runs: true } | Self::ReadOnly { runs: true })
+    }
+
+    #[must_use]
+    pub fn is_foreign(self) -> bool {
+        matches!(self, Self::Foreign { .. } | Self::ReadOnly { .. })
+    }
+
+    /// Whether the next start is by a unit that is not ours.
+    #[must_use]
+    pub fn has_other_unit(self) -> bool {
+        matches!(self, Self::Foreign { .. } | Self::ReadOnly { .. } | Self::Rewritten)
+    }
+
+    /// Whether the member lacks its takeover, or the restart that completes it.
+    #[must_use]
+    pub fn awaits_takeover(self) -> bool {
+        matches!(self, Self::Foreign { .. } | Self::ReadOnly { .. } | Self::TakingOver)
+    }
+}
+
+impl HostFacts {
+    /// The user who can work with the member's data now, by name or number. Before a takeover, that is the old unit's.
+    #[must_use]
+    pub fn data_user(&self, host: &Host) -> String {
+        let owns_folder =
+            self.files.get(&host.paths.data).is_some_and(|data| data.owner.starts_with(&format!("{USER}:")));
+        if !self.installation().has_other_unit()
+            || !(self.has_wal() || self.data_files.lacks_wal())
+            || (owns_folder && self.path_problems.not_owned.is_none())
+        {
+            return USER.to_owned();
+        }
+        self.service.started.as_ref().map_or(0, |started| started.owner.0).to_string()
+    }
+
+    #[must_use]
+    pub fn installation(&self) -> Installation {
+        let runs = self.running_generation() == Some(digest_of(FOUND));
+        match self.service.unit_owner {
+            UnitOwner::Foreign => return Installation::Foreign { runs },
+            UnitOwner::ReadOnly => return Installation::ReadOnly { runs },
+            UnitOwner::Rewritten => return Installation::Rewritten,
+            UnitOwner::Ours => {}
+        }
+        if runs {
+            Installation::TakingOver
+        } else if self.config.environment.as_deref().is_some_and(|text| text.starts_with(LAYOUT1_MARK)) {
+            Installation::Layout1
+        } else if self.retirement.destroyed {
+            Installation::Retired(RetiredBy::Destroy)
+        } else if self.is_retired() || self.retirement.mark.is_some() {
+            Installation::Retired(RetiredBy::Cluster)
+        } else if self.config.environment.is_some() {
+            Installation::Ours
+        } else {
+            Installation::None
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_foreign_unit_counts_more_than_a_retirement() {
+        let table = [
+            ("", UnitOwner::Ours, Installation::None),
+            ("environment eA==", UnitOwner::Ours, Installation::Ours),
+            ("environment eA==\nretired /mark", UnitOwner::Ours, Installation::Retired(RetiredBy::Cluster)),
+            ("old-data\nunit UnitFileState=disabled", UnitOwner::Ours, Installation::Retired(RetiredBy::Cluster)),
+            ("retired /mark\ndestroyed yes", UnitOwner::Ours, Installation::Retired(RetiredBy::Destroy)),
+            ("retired /mark", UnitOwner::Foreign, Installation::Foreign { runs: false }),
+            ("", UnitOwner::ReadOnly, Installation::ReadOnly { runs: false }),
+            ("environment eA==", UnitOwner::Rewritten, Installation::Rewritten),
+        ];
+        for (answer, owner, expected) in table {
+            let mut facts = HostFacts::of(answer.as_bytes());
+            facts.service.unit_owner = owner;
+            assert_eq!(facts.installation(), expected, "{answer}");
+        }
+    }
+}

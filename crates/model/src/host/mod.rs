@@ -1,0 +1,50 @@
+//! What is known about one host, and where its files are. The crate `hosts` observes and changes a host.
+
+mod abilities;
+mod access;
+mod backup_timer;
+mod close_up;
+mod configured;
+pub mod facts;
+mod firewall;
+mod installation;
+mod installed;
+mod installer;
+mod job_failure;
+mod journal;
+mod layout;
+mod lock_holder;
+mod other_host;
+mod resources;
+mod restore;
+mod script;
+mod spec_record;
+mod started;
+mod unit;
+
+pub use abilities::Inabilities;
+pub use access::{BECOME_ROOT, HostAccess, HostFailure};
+pub use backup_timer::BackupTimer;
+pub use close_up::{CloseUp, Holder, JournalLine, holder};
+pub use facts::{
+    DataDir, DataFile, FileKind, FileState, Generation, HostFacts, OtherEtcd, Package, Process, Release, Space,
+    digest_of,
+};
+pub use firewall::{HostFirewall, OpenPort};
+pub use installation::{Installation, RetiredBy};
+pub use installed::{InstalledFile, InstalledFiles, InstalledKind};
+pub use installer::{install_hint, programs};
+pub use job_failure::{FailureKind, JobFailure};
+pub use journal::{Entry, LONGEST_MESSAGE, bytes};
+pub use layout::{
+    BINARIES, FOUND, GENERATION, HostLayout, LAYOUT, LAYOUT1_MARK, MARK, OLD_DATA, SettingFile, TRASH_DIR, UNIT, USER,
+    is_ours, log_files,
+};
+pub use lock_holder::{LockHolder, RunName};
+pub use other_host::OtherHost;
+pub use resources::{Mount, Resources};
+pub use restore::{Former, HostRestore, RESTORE_DATA, RestoreRecord, Stage, UnreadRestore};
+pub use script::{ENTER, LISTENS, OPEN_ETCDCTL, RECEIVE, enter_own, run_own, with_parameters};
+pub use spec_record::{Deploy, Deployed, FormerNames, SPEC_RECORD, SpecRecord, SpecState, Undo};
+pub use started::{CertificateSource, Started, decode};
+pub use unit::{UnitState, units_in};

@@ -1,0 +1,38 @@
+//! The shell code that becomes a part of units and jobs on a host.
+
+use crate::host::GENERATION;
+use common::shell::quote;
+use std::fmt::Display;
+
+/// `enter PATH [MODE]`, `only_ours PATH` and `require_own`: safe work in folders that other users control.
+pub const ENTER: &str = include_str!("enter.sh");
+/// `open_etcdctl FOLDER`: before root runs an etcdctl that etcd-ha has installed.
+pub const OPEN_ETCDCTL: &str = include_str!("open_etcdctl.sh");
+/// `listens PORT`: whether a process listens on a TCP port.
+pub const LISTENS: &str = include_str!("listens.sh");
+/// Stores its input as a file in a folder of backups.
+pub const RECEIVE: &str = include_str!("receive.sh");
+
+/// A script after assignments of its parameters, whose names are in capitals.
+#[must_use]
+pub fn with_parameters(parameters: &[(&str, &dyn Display)], text: &str) -> String {
+    let assign = |(name, value): &(&str, &dyn Display)| format!("{name}={}\n", quote(&value.to_string()));
+    parameters.iter().map(assign).collect::<String>() + text
+}
+
+/// A command for units and timers: changes into `folder`, and fails unless only root can change it and etcd-ha wrote `file` there.
+/// It has no character that systemd would replace, and a path of the inventory needs no quotes.
+#[must_use]
+pub fn enter_own(folder: &str, file: &str) -> String {
+    let is_own = format!("[ -O . ] && [ -O {file} ] && find . -maxdepth 0 ! -perm /022 | grep -q .");
+    format!("cd -P {folder} && {is_own} && grep -q -e Written.by.etcd-ha -e {GENERATION} {file}")
+}
+
+/// A command that runs one of our scripts under that condition.
+#[must_use]
+pub fn run_own(folder: &str, script: &str, arguments: &str) -> String {
+    let refusal = format!("echo {folder}/{script} is missing, or another user than root can change it >&2; exit 1");
+    format!("{} || {{ {refusal}; }}; exec /bin/sh ./{script} {arguments}", enter_own(folder, script))
+        .trim_end()
+        .to_owned()
+}

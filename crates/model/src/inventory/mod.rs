@@ -1,0 +1,33 @@
+//! The inventory: the desired state of a cluster, as the user writes it.
+//!
+//! `schema` has the keys and their types, `check` fills in the defaults and checks the rules, and `model` has the result.
+
+mod backup;
+mod check;
+mod edit;
+mod edit_hosts;
+mod load;
+mod model;
+mod rules;
+mod schema;
+mod select;
+mod source;
+mod spec;
+mod spellings;
+mod starter;
+mod tls;
+mod values;
+
+pub use crate::yaml::{DocumentError, Problem};
+pub use backup::{BackupSettings, BackupTarget, Place, Retention};
+pub use edit::{with_digests, with_version};
+pub use edit_hosts::{with_address, with_entry, with_host, without_certificates, without_host};
+pub use model::{
+    Adopted, Become, ClientNetworks, Firewall, Hardening, Host, Inventory, Metrics, Paths, ROOT, Source, WHY_NOT_ROOT,
+};
+pub use rules::{is_extra_name, is_loopback, is_unit_line};
+pub use schema::json_schema;
+pub use select::NoSuchHost;
+pub use spec::{KeyChange, MemberSpec, SharedSpec, Treatment};
+pub use starter::{NewHost, SCHEMA_FILE, scalar, starter, starter_for};
+pub use tls::{CertificateFiles, ClientCertificates, ClientSchemes, PeerScheme, Tls};

@@ -1,0 +1,9 @@
+//! The inventory, the observed cluster, the desired files and the gate.
+//!
+//! The crate is pure: it has no library for connections, and `clippy.toml` bans the clock, files and the environment.
+
+pub mod cluster;
+pub mod desired;
+pub mod host;
+pub mod inventory;
+pub mod yaml;
