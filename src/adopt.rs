@@ -15,7 +15,6 @@ mod survey_tests;
 #[cfg(test)]
 mod tests;
 
-use crate::diagnosis::explain::Explanation;
 use crate::files::parse_inventory;
 use crate::fleet::{Fleet, TaskError, blocking, stored_cluster};
 use crate::host::{Connection, HostError};
@@ -27,6 +26,7 @@ pub use census::ListSource;
 use census::{Census, List};
 use common::boxed;
 use common::error::Error;
+use diagnosis::explain::Explanation;
 use etcd::version;
 use futures::future::join_all;
 use initial::initial_cluster_id;

@@ -8,7 +8,6 @@
 pub mod adopt;
 pub mod backup;
 pub mod clients;
-pub mod diagnosis;
 pub mod engine;
 pub mod files;
 pub mod fleet;
@@ -27,4 +26,5 @@ pub mod tools {
     pub use crate::query::*;
 }
 
+pub use diagnosis;
 pub use model::{cluster, desired, inventory};

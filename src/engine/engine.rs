@@ -1,10 +1,10 @@
 //! What a run needs.
 
-use crate::diagnosis::refusal::Refusal;
 use crate::fleet::TaskError;
 use crate::playbook::Playbook;
 use crate::report::Event;
 use crate::tasks::Decision;
+use diagnosis::refusal::Refusal;
 use futures::future::LocalBoxFuture;
 use model::cluster::Restriction;
 use model::cluster::gate::{GateFn, Margin};

@@ -1,7 +1,7 @@
 //! Detects whether a member that is starting makes progress. With a large database a start takes minutes.
 
-use crate::diagnosis::why::Why;
 use crate::tasks::BUSY;
+use diagnosis::why::Why;
 use model::host::HostFacts;
 use std::time::Duration;
 use tokio::time::Instant;

@@ -2,10 +2,10 @@
 
 use super::failure::Failure;
 use super::plan::{Pending, Plan};
-use crate::diagnosis::refusal::Refusal;
 use crate::fleet::TaskError;
 use crate::report::{Event, Outcome};
 use crate::tasks::Summary;
+use diagnosis::refusal::Refusal;
 use model::cluster::{Change, Cluster};
 use model::inventory::Host;
 use std::cell::{Cell, RefCell};

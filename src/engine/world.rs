@@ -3,10 +3,10 @@
 //! The engine uses nothing else. The same engine, with the same checks, therefore runs against real hosts ([`Fleet`]),
 //! against the model of a preview, and against a simulated cluster with injected faults.
 
-use crate::diagnosis::why::Why;
 use crate::fleet::{Fleet, TaskError};
 use crate::host::{Observer, Script};
 use crate::tasks::{Applied, Compact, ControllerTaskKind, Decision, HostTaskKind, TaskContext, roll_back};
+use diagnosis::why::Why;
 use futures::future::OptionFuture;
 use model::cluster::handshakes::Handshakes;
 use model::cluster::offer::Endpoint;

@@ -1,11 +1,11 @@
 //! Why a task failed.
 
-use crate::diagnosis::cause::{Cause, Obstacle};
-use crate::diagnosis::refusal::Refusal;
-use crate::diagnosis::why::Why;
 use crate::host::{HostError, access_after};
 use common::error::{ExitStatus, Explain};
 use common::words::Finding;
+use diagnosis::cause::{Cause, Obstacle};
+use diagnosis::refusal::Refusal;
+use diagnosis::why::Why;
 use etcd::api::CallError;
 use etcd::signature::known;
 use etcd::snapshot::SnapshotError;

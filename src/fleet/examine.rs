@@ -3,8 +3,8 @@
 use super::database::stored_cluster;
 use super::hosts::member_in;
 use super::{Fleet, TaskError};
-use crate::diagnosis::why::crash_cause;
 use crate::host::{AS_USER, Script};
+use diagnosis::why::crash_cause;
 use etcd::signature::Specificity;
 use etcd::snapshot::reports_damage;
 use etcd::wal::Wal;

@@ -1,6 +1,6 @@
 //! Ranks the hosts that still have a member's data.
 
-use crate::diagnosis::why::crash_cause;
+use diagnosis::why::crash_cause;
 use etcd::signature::Message;
 use etcd::wal::Wal;
 use model::cluster::bootstrap::{Damage, Found};

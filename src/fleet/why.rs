@@ -2,9 +2,9 @@
 
 use super::error::TaskError;
 use super::hosts::{Fleet, ports};
-use crate::diagnosis::why::{Journal, Why, connects_from, why};
 use crate::host::close_up;
 use common::boxed;
+use diagnosis::why::{Journal, Why, connects_from, why};
 use futures::future::join_all;
 use model::host::{CloseUp, HostFacts, HostLayout};
 use model::inventory::Host;
@@ -42,7 +42,7 @@ impl Fleet {
 
 #[cfg(test)]
 mod tests {
-    use crate::diagnosis::why::why::*;
+    use diagnosis::why::why::*;
     use model::host::facts::Network;
 
     #[test]

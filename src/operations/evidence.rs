@@ -2,10 +2,10 @@
 
 use super::pass::Step;
 use crate::backup::{PutBack, Wanted};
-use crate::diagnosis::cause::Obstacle;
-use crate::diagnosis::refusal::Refusal;
 use crate::fleet::{TaskError, V2Keys};
 use common::error::Explain;
+use diagnosis::cause::Obstacle;
+use diagnosis::refusal::Refusal;
 use etcd::api::Report;
 use etcd::snapshot::Auth;
 use etcd::wal::Wal;

@@ -1,13 +1,13 @@
 //! Points to the backups of a cluster that has no data, or may have lost it.
 
 use crate::backup::{Backups, Stored};
-use crate::diagnosis::Observation;
-use crate::diagnosis::cause::Cause;
-use crate::diagnosis::command::{Command, Source};
-use crate::diagnosis::finding::Finding;
-use crate::diagnosis::remedy::Remedy;
 use crate::fleet::Fleet;
 use crate::report::{cluster_folder, one_line, state_folder};
+use diagnosis::Observation;
+use diagnosis::cause::Cause;
+use diagnosis::command::{Command, Source};
+use diagnosis::finding::Finding;
+use diagnosis::remedy::Remedy;
 use time::OffsetDateTime;
 
 async fn search(fleet: &Fleet, before: OffsetDateTime) -> Option<Result<Stored, String>> {

@@ -3,10 +3,10 @@
 use super::evidence::Halt;
 use super::pass::{Pass, Step};
 use super::request::Request;
-use crate::diagnosis::refusal::Refusal;
 use crate::fleet::TaskError;
 use crate::playbook::Playbook;
 use crate::report::human_bytes;
+use diagnosis::refusal::Refusal;
 use model::cluster::gate::{Gate, GateInput, Process, gate};
 use model::cluster::problem::Problem;
 use model::cluster::space::{Database, has_room};

@@ -1,8 +1,8 @@
 //! One run of a playbook, on the way to a request.
 
-use crate::diagnosis::remedy::Fix;
 use crate::playbook::Playbook;
 use crate::tasks::ChangePki;
+use diagnosis::remedy::Fix;
 use model::cluster::Restriction;
 use model::cluster::offer::ClientEffect;
 use model::cluster::restore::{Action, Restore};

@@ -1,7 +1,7 @@
 //! Measures the round trip times between hosts.
 
-use crate::diagnosis::probes::Latency;
 use crate::fleet::Fleet;
+use diagnosis::probes::Latency;
 use futures::future::join_all;
 use model::inventory::Host;
 use std::time::{Duration, Instant};

@@ -4,9 +4,9 @@
 //! connections (`direct-tcpip`), so nothing is installed.
 
 use super::latency;
-use crate::diagnosis::probes::{Latency, Port, PortProbe, PortState};
 use crate::fleet::Fleet;
 use crate::host::{Connection, Held, HostError, Script};
+use diagnosis::probes::{Latency, Port, PortProbe, PortState};
 use etcd::api::{CallError, MemberUrl};
 use futures::future::join_all;
 use model::desired::config::listening_for_peers;

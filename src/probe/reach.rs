@@ -2,12 +2,10 @@
 
 use super::names::misresolved;
 use super::ports::probe_ports;
-use crate::diagnosis::probes::{
-    LIMITED_HINT, MISRESOLVED_HINT, NARROW_HINT, Port, PortProbe, PortState, firewall_commands,
-};
 use crate::fleet::{Fleet, TaskError};
 use crate::host::Script;
 use common::error::ExitStatus;
+use diagnosis::probes::{LIMITED_HINT, MISRESOLVED_HINT, NARROW_HINT, Port, PortProbe, PortState, firewall_commands};
 use model::desired::config::peer_url;
 use model::host::with_parameters;
 use model::inventory::{Firewall, Host};

@@ -1,16 +1,16 @@
 //! Observes and measures the hosts, and collects the findings.
 
-use crate::diagnosis::check::finding::{Finding, Report, Verdict};
-use crate::diagnosis::check::host::HostCheck;
-use crate::diagnosis::check::{disk, network, paths};
-use crate::diagnosis::fitness::{inabilities, objections};
-use crate::diagnosis::probes::Port;
 use crate::fleet::{Fleet, TaskError};
 use crate::host::{read_resources, sync_times};
 use crate::probe::{misresolved, probe_and_measure};
 use common::error::{Explain, line};
 use common::release::Arch;
 use common::text::count;
+use diagnosis::check::finding::{Finding, Report, Verdict};
+use diagnosis::check::host::HostCheck;
+use diagnosis::check::{disk, network, paths};
+use diagnosis::fitness::{inabilities, objections};
+use diagnosis::probes::Port;
 use futures::future::join_all;
 use model::cluster::{HostNode, Needs};
 use model::desired::unit::OPEN_FILES;

@@ -1,20 +1,20 @@
 //! `health`, `status` and `explain`: three views of one diagnosis. `limit` is the time limit for a host's answer after the login.
 
 use super::hosts::Hosts;
-use crate::diagnosis::cause::Cause;
-use crate::diagnosis::command::Command;
-use crate::diagnosis::explain::Explanation;
-use crate::diagnosis::finding::Finding;
-use crate::diagnosis::observation::{Quorum, Upkeep};
-use crate::diagnosis::remedy::Remedy;
-use crate::diagnosis::status::shows_commands;
-use crate::diagnosis::{ClusterStatus, Observation, diagnose, slow};
 use crate::fleet::{Depth, TaskError};
 use crate::operations::{Remote, advise, evidence_of, existing, verify};
 use crate::query::observe::{examine, survey, upkeep};
 use crate::query::timeline::Period;
 use crate::report::without_host;
 use common::boxed;
+use diagnosis::cause::Cause;
+use diagnosis::command::Command;
+use diagnosis::explain::Explanation;
+use diagnosis::finding::Finding;
+use diagnosis::observation::{Quorum, Upkeep};
+use diagnosis::remedy::Remedy;
+use diagnosis::status::shows_commands;
+use diagnosis::{ClusterStatus, Observation, diagnose, slow};
 use model::cluster::Reach;
 use model::cluster::health::ClusterHealth;
 use std::sync::Arc;

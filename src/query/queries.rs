@@ -1,12 +1,12 @@
 //! Asks hosts and members for their state, their locks and their records of runs.
 
 use super::hosts::Hosts;
-use crate::diagnosis::certificates::PortReport;
-use crate::diagnosis::check::Report;
 use crate::fleet::{Note, TaskError};
 use crate::query::check::check;
 use crate::query::served::served;
 use common::error::NewerFormat;
+use diagnosis::certificates::PortReport;
+use diagnosis::check::Report;
 use futures::future::join_all;
 use model::cluster::Needs;
 use model::cluster::health::ClusterHealth;

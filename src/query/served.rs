@@ -1,7 +1,7 @@
 //! Fetches the certificates that the members serve.
 
-use crate::diagnosis::certificates::{PortReport, Served};
 use crate::fleet::{Fleet, TaskError, certificate_names};
+use diagnosis::certificates::{PortReport, Served};
 use etcd::api::{Admission, CallError};
 use futures::future::join_all;
 use model::inventory::{ClientCertificates, Host, PeerScheme};

@@ -1,13 +1,13 @@
 //! Collects the evidence from all hosts at once. It changes nothing.
 
-use crate::diagnosis::slow::bursts::Bursts;
-use crate::diagnosis::slow::counters::{Counter, Sample};
-use crate::diagnosis::slow::evidence::{Evidence, HostEvidence, Run};
-use crate::diagnosis::slow::span::Span;
 use crate::fleet::{Excerpt, Fleet, Note};
 use crate::host::Script;
 use common::error::line;
 use common::text::without_host;
+use diagnosis::slow::bursts::Bursts;
+use diagnosis::slow::counters::{Counter, Sample};
+use diagnosis::slow::evidence::{Evidence, HostEvidence, Run};
+use diagnosis::slow::span::Span;
 use etcd::metrics::Metrics;
 use futures::future::join_all;
 use model::cluster::Cluster;

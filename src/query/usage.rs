@@ -2,10 +2,10 @@
 
 use super::hosts::Hosts;
 use crate::backup::{Backups, Notice, Opened};
-use crate::diagnosis::usage::{Space, has_auto_compaction};
 use crate::fleet::{TaskError, main_cluster};
 use crate::kubernetes::Registry;
 use common::error::{Error, ExitStatus};
+use diagnosis::usage::{Space, has_auto_compaction};
 use etcd::api::Report;
 use etcd::options::DEFAULT_QUOTA_BYTES;
 use model::cluster::health::{ClusterHealth, MemberHealth};

@@ -1,17 +1,17 @@
 //! The commands that replace the cluster's data. Which of them work depends on the members' logs and on the backups.
 
-use crate::diagnosis::cause::Cause;
-use crate::diagnosis::command::{Command, Source};
-use crate::diagnosis::finding::Finding;
-use crate::diagnosis::kubeadm::is_of_kubeadm;
-use crate::diagnosis::remedy::{Fix, Remedy};
-use crate::diagnosis::rules::needs_new_member;
-use crate::diagnosis::survivors::best;
 use crate::fleet::survivors;
 use crate::operations::credentials::is_uncertified;
 use crate::operations::evidence::{Evidence, Halt};
 use crate::operations::found_certificates::stays_without;
 use crate::operations::take_over::found;
+use diagnosis::cause::Cause;
+use diagnosis::command::{Command, Source};
+use diagnosis::finding::Finding;
+use diagnosis::kubeadm::is_of_kubeadm;
+use diagnosis::remedy::{Fix, Remedy};
+use diagnosis::rules::needs_new_member;
+use diagnosis::survivors::best;
 use model::cluster::health::quorum;
 use model::cluster::restore::Unfinished;
 use model::cluster::{Cluster, HostNode};

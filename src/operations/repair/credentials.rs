@@ -1,9 +1,9 @@
 //! The remedies that are left without this machine's credentials.
 
-use crate::diagnosis::command::Command;
-use crate::diagnosis::finding::Finding;
-use crate::diagnosis::remedy::{Fix, Remedy};
 use crate::operations::credentials::is_uncertified;
+use diagnosis::command::Command;
+use diagnosis::finding::Finding;
+use diagnosis::remedy::{Fix, Remedy};
 use model::cluster::Cluster;
 
 /// The finding without the remedies that need a login or a CA which this machine lacks.

@@ -2,14 +2,14 @@
 
 use super::credentials::drop_fixes_needing_credentials;
 use super::{choices, suspects};
-use crate::diagnosis::cause::Cause;
-use crate::diagnosis::finding::{Finding, Severity};
-use crate::diagnosis::observation::{hosts_to_relay, may_hide_quorum};
-use crate::diagnosis::remedy::{Fix, Remedy};
-use crate::diagnosis::{Details, Observation, diagnose};
 use crate::operations::evidence::{Evidence, Halt};
 use crate::operations::found_certificates::drop_fixes_needing_certificates;
 use crate::operations::pass::Step;
+use diagnosis::cause::Cause;
+use diagnosis::finding::{Finding, Severity};
+use diagnosis::observation::{hosts_to_relay, may_hide_quorum};
+use diagnosis::remedy::{Fix, Remedy};
+use diagnosis::{Details, Observation, diagnose};
 use model::cluster::Cluster;
 use model::desired::Membership;
 

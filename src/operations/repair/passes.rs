@@ -3,10 +3,6 @@
 use super::deployed::deployed;
 use super::findings::{blocks_success, findings};
 use super::takeover::{needs_takeover, without_takeover};
-use crate::diagnosis::Details;
-use crate::diagnosis::cause::Cause;
-use crate::diagnosis::finding::{Finding, Severity};
-use crate::diagnosis::remedy::{Fix, Remedy};
 use crate::fleet::TaskError;
 use crate::operations::advice::drop_refused;
 use crate::operations::certificates::change_folder;
@@ -19,6 +15,10 @@ use crate::operations::take_over::found;
 use crate::playbook::Playbook;
 use crate::tasks::ChangePki;
 use common::error::ExitStatus;
+use diagnosis::Details;
+use diagnosis::cause::Cause;
+use diagnosis::finding::{Finding, Severity};
+use diagnosis::remedy::{Fix, Remedy};
 use model::inventory::Host;
 use std::sync::Arc;
 

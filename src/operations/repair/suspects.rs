@@ -2,12 +2,12 @@
 
 use super::choices::silent;
 use super::takeover::needs_takeover;
-use crate::diagnosis::cause::Cause;
-use crate::diagnosis::command::{Command, Source};
-use crate::diagnosis::finding::Finding;
-use crate::diagnosis::remedy::{Fix, Remedy};
-use crate::diagnosis::unusable_data::member_with_unusable_data;
 use crate::operations::evidence::{Evidence, Halt};
+use diagnosis::cause::Cause;
+use diagnosis::command::{Command, Source};
+use diagnosis::finding::Finding;
+use diagnosis::remedy::{Fix, Remedy};
+use diagnosis::unusable_data::member_with_unusable_data;
 use etcd::wal::LogRelation;
 use model::cluster::bootstrap::strays::{live_cluster, strays};
 use model::cluster::bootstrap::wal_head;

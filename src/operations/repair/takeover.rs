@@ -1,8 +1,8 @@
 //! The fixes that need a takeover.
 
-use crate::diagnosis::command::Command;
-use crate::diagnosis::finding::Finding;
-use crate::diagnosis::remedy::{Fix, Remedy};
+use diagnosis::command::Command;
+use diagnosis::finding::Finding;
+use diagnosis::remedy::{Fix, Remedy};
 use model::cluster::Cluster;
 
 /// Whether the remedy of the finding changes files of an installation that is not taken over.

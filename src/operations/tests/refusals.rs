@@ -1,13 +1,13 @@
 //! The commands that a refusal may advise.
 
 use super::adopted::TLS;
-use crate::diagnosis::cause::Cause;
-use crate::diagnosis::command::{Command, Source};
-use crate::diagnosis::refusal::{Joint, Refusal};
 use crate::operations::advice::checked;
 use crate::operations::{Evidence, Halt, Need};
 use crate::tasks::tests::adopted::found;
 use common::error::Explain as _;
+use diagnosis::cause::Cause;
+use diagnosis::command::{Command, Source};
+use diagnosis::refusal::{Joint, Refusal};
 use model::cluster::scene::{Scene, stop};
 use model::cluster::testing::State::{Down, Follows, Leads, NoLeader};
 

@@ -1,12 +1,12 @@
 //! The first pass of a repair, or its advice.
 
 use super::*;
-use crate::diagnosis::explain::Explanation;
-use crate::diagnosis::finding::{Finding, after_refusal};
-use crate::diagnosis::remedy::Fix;
-use crate::diagnosis::{Details, Observation};
 use crate::report::Style;
 use common::error::Explain as _;
+use diagnosis::explain::Explanation;
+use diagnosis::finding::{Finding, after_refusal};
+use diagnosis::remedy::Fix;
+use diagnosis::{Details, Observation};
 use etcd::api::Listed;
 use model::cluster::health::{ClusterHealth, HealthIssue};
 use model::cluster::testing::State::{Alarm, Learner, NoLeader};

@@ -1,10 +1,10 @@
 //! Reads the journals of several hosts to their ends.
 
-use crate::diagnosis::logs::LogEntry;
 use crate::fleet::{Fleet, TaskError};
 use crate::host::{PATIENCE, Part};
 use crate::query::hosts::Hosts;
 use common::error::Error;
+use diagnosis::logs::LogEntry;
 use futures::future::{join, join_all};
 use model::host::Entry;
 use model::inventory::Host;

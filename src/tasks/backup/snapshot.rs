@@ -1,11 +1,11 @@
 //! `snapshot`: saves the cluster's data on the controller.
 
-use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Fleet, Taken, TaskError, main_cluster, on_disk};
 use crate::report::Event;
 use crate::tasks::upgrade::version_change::{VersionChange, pending, standing, unanswered};
 use crate::tasks::{ControllerTask, Decision};
 use common::error::{ExitStatus, line};
+use diagnosis::cause::Obstacle;
 use etcd::identity::{ClusterId, read_wal_head};
 use etcd::snapshot::manifest::Proof;
 use etcd::snapshot::{ENCRYPTED, Keyspace, Manifest, SnapshotStore, file_name};

@@ -1,10 +1,10 @@
 //! `health`: checks that all members are healthy and have the same data.
 
 use super::compare_members::{compared, require_sound};
-use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Depth, Fleet, TaskError};
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
 use common::error::ExitStatus;
+use diagnosis::cause::Obstacle;
 use etcd::api::CallError;
 use model::cluster::health::{ClusterHealth, HealthIssue, MemberHealth, Verdict};
 use model::cluster::problem::Problem;

@@ -3,8 +3,8 @@
 //! etcd 3.5.26 and later can take members for removed that 3.4 had added shortly before the upgrade. It notes that in its
 //! database, and serves on. The first member with 3.6 turns them away, and they stop.
 
-use crate::diagnosis::fitness::{Objection, Subject, behind};
 use common::shell::quote;
+use diagnosis::fitness::{Objection, Subject, behind};
 use model::cluster::HostNode;
 use model::host::OLD_DATA;
 use std::fmt::Write as _;

@@ -1,17 +1,17 @@
 //! `preflight`: checks that the host can run a member, and has no foreign data.
 
-use crate::diagnosis::cause::Obstacle;
-use crate::diagnosis::fitness::foreign::{foreign, occupant};
-use crate::diagnosis::fitness::setting_files::unusable_files;
-use crate::diagnosis::fitness::{
-    Objection, WAL_SPACE, Weight, behind, data_problems, inabilities, notes, quota_below_database, unfit,
-    version_objection,
-};
-use crate::diagnosis::unusable_data::member_with_unusable_data;
 use crate::fleet::TaskError;
 use crate::tasks::service::start::require_not_retired;
 use crate::tasks::{Decision, HostTask, ObservedIn, Waiting, check::marked_removed};
 use common::error::ExitStatus;
+use diagnosis::cause::Obstacle;
+use diagnosis::fitness::foreign::{foreign, occupant};
+use diagnosis::fitness::setting_files::unusable_files;
+use diagnosis::fitness::{
+    Objection, WAL_SPACE, Weight, behind, data_problems, inabilities, notes, quota_below_database, unfit,
+    version_objection,
+};
+use diagnosis::unusable_data::member_with_unusable_data;
 use model::cluster::bootstrap::DataProblem;
 use model::cluster::health::ClusterHealth;
 use model::cluster::{HostNode, MemberState, Needs};

@@ -1,10 +1,10 @@
 //! `change_pki`: makes the change of the PKI folder that a command of `certs` asks for. Later tasks bring it to the hosts.
 
 use super::certificates::require_unfrozen;
-use crate::diagnosis::cause::Obstacle;
 use crate::files::is_client_of_etcd_ha;
 use crate::fleet::{Fleet, NameClaims, TaskError, blocking, members_to_certify};
 use crate::tasks::{ControllerTask, Decision};
+use diagnosis::cause::Obstacle;
 use model::cluster::{Change, Cluster};
 use model::inventory::Inventory;
 use pki::{ClientName, Passphrase, Pki, PkiError, Rotation, Stage, Trusted};

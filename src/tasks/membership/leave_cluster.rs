@@ -1,8 +1,8 @@
 //! `leave_cluster`: removes a member from the cluster, whether its host can be reached or not.
 
-use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Fleet, TaskError};
 use crate::tasks::{ControllerTask, Decision};
+use diagnosis::cause::Obstacle;
 use etcd::identity::MemberId;
 use model::cluster::{Change, Cluster, Fact, Needs};
 use model::inventory::Host;

@@ -2,11 +2,11 @@
 
 use super::readmit_left_out::ReadmitLeftOut;
 use super::restoring::{LIMIT, request, script};
-use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Fleet, TaskError};
 use crate::host::Script;
 use crate::tasks::decision::Decision;
 use crate::tasks::task::ControllerTask;
+use diagnosis::cause::Obstacle;
 use etcd::wal::LogPosition;
 use futures::future::join_all;
 use model::cluster::{Cluster, HostNode};

@@ -2,10 +2,10 @@
 //! waits for the members that served before.
 
 use super::restoring::request;
-use crate::diagnosis::cause::Obstacle;
 use crate::fleet::{Depth, Fleet, TaskError};
 use crate::tasks::check::compare_members::compared;
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
+use diagnosis::cause::Obstacle;
 use etcd::api::KeyHash;
 use futures::future::try_join_all;
 use model::cluster::problem::Problem;

@@ -1,9 +1,9 @@
 //! `wait_healthy`: waits until the member is healthy and has caught up.
 
-use crate::diagnosis::why::crash_cause;
 use crate::fleet::TaskError;
 use crate::tasks::check::compare_members::require_sound;
 use crate::tasks::{Decision, HostTask, ObservedIn};
+use diagnosis::why::crash_cause;
 use etcd::journal::exit_reason;
 use etcd::signature::Message;
 use model::cluster::HostNode;

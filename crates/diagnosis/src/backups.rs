@@ -1,0 +1,149 @@
+//! The state of the backups that the members take.
+
+use common::text::whole_seconds;
+use etcd_ha::report::some_of;
+use model::cluster::Cluster;
+use model::host::BackupTimer;
+
+/// How long a backup may take after it is due, in seconds.
+const GRACE: i64 = 30;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct BackupStatus {
+    /// The age of the last backup that reached all targets, in seconds.
+    pub age: Option<i64>,
+    /// Whether two backups are overdue. `None` if that depends on a host in `unread`.
+    pub overdue: Option<bool>,
+    /// The hosts whose timers could not be read. Each timer knows only the backups of its own member.
+    pub unread: Vec<String>,
+    /// Timers that are missing, and jobs that fail, even if another member steps in. Each names its remedy.
+    pub problems: Vec<String>,
+}
+
+impl BackupStatus {
+    /// `None` if the inventory has no schedule, or no host of a member was observed.
+    #[must_use]
+    pub fn of_cluster(cluster: &Cluster<'_>) -> Option<Self> {
+        cluster.inventory.backup.schedule.as_ref()?;
+        let deployed = cluster.observed().filter(|(_, facts)| facts.service.unit_text.is_some() || facts.has_wal());
+        let unread = cluster.inventory.hosts.iter().filter(|host| !cluster.node(host).is_observed());
+        let unread = unread.map(|host| host.name.clone()).collect();
+        let timers: Vec<_> = deployed.map(|(host, facts)| (host.name.as_str(), facts.backups.timer.as_ref())).collect();
+        (!timers.is_empty()).then(|| Self::of(&timers, cluster.local.begun.unix_timestamp()).with_unread(unread))
+    }
+
+    fn with_unread(mut self, unread: Vec<String>) -> Self {
+        if !unread.is_empty() && self.is_overdue() {
+            self.overdue = None;
+        }
+        Self { unread, ..self }
+    }
+
+    /// Whether two backups are known to be overdue.
+    #[must_use]
+    pub fn is_overdue(&self) -> bool {
+        self.overdue == Some(true)
+    }
+
+    /// Combines the timers of the hosts that answer. `now` is in seconds since the epoch.
+    #[must_use]
+    pub fn of(hosts: &[(&str, Option<&BackupTimer>)], now: i64) -> Self {
+        let timers = || hosts.iter().filter_map(|(_, timer)| *timer);
+        let newest = timers().filter(|timer| timer.good.is_some()).max_by_key(|timer| timer.good);
+        let due = newest.map_or_else(|| timers().filter_map(|timer| timer.due).min(), |timer| timer.due);
+        let good = newest.and_then(|timer| timer.good);
+        let problem =
+            |(host, timer): &(&str, Option<&BackupTimer>)| match timer.filter(|timer| !timer.digest.is_empty()) {
+                None => Some(format!("{host}: its backup timer does not run; `etcd-ha deploy` installs it")),
+                Some(timer) => {
+                    let (what, why) = match (&timer.untried, &timer.failed) {
+                        (_, Some((_, why))) => ("its last backup failed", why),
+                        (Some(why), None) => ("its backup job has not worked yet", why),
+                        (None, None) => return None,
+                    };
+                    Some(format!(
+                        "{host}: {what}: {why}; {}; then `etcd-ha deploy` tries it again",
+                        BackupTimer::remedy(why)
+                    ))
+                }
+            };
+        Self {
+            age: good.map(|good| now.saturating_sub(good).max(0)),
+            overdue: Some(due.is_some_and(|due| now - GRACE > due)),
+            unread: Vec::new(),
+            problems: hosts.iter().filter_map(problem).collect(),
+        }
+    }
+
+    /// `last good backup: 12 min 05 s ago`
+    #[must_use]
+    pub fn line(&self) -> String {
+        if !self.unread.is_empty() && (self.age.is_none() || self.overdue.is_none()) {
+            let others = self.age.map_or("none".to_owned(), |age| format!("one {} ago", whole_seconds(age as f64)));
+            return format!("last good backup: unknown without {}; the others took {others}", some_of(&self.unread));
+        }
+        let age = self.age.map_or("none yet".to_owned(), |age| format!("{} ago", whole_seconds(age as f64)));
+        let overdue = if self.is_overdue() { "; WARNING: two backups are overdue" } else { "" };
+        format!("last good backup: {age}{overdue}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_problem_names_its_remedy() {
+        let works = BackupTimer { digest: "a".into(), good: Some(900), ..BackupTimer::default() };
+        for (why, remedy) in [
+            ("Error: etcdserver: user name is empty", "set `backup.client`"),
+            ("Error: etcdserver: permission denied", "set `backup.client`"),
+            ("cannot copy to ssh://a/b: Permission denied (publickey).", "`member_credentials`"),
+            ("cannot copy to s3://a: run.sh: 9: curl: not found", "install"),
+            ("/b needs 256 MiB of space", "make room"),
+            ("cannot write to /b: Permission denied", "`backup.member_folder` writable"),
+            ("this member's data differs from that of the other members", "`etcd-ha replace"),
+        ] {
+            let failed = BackupTimer { failed: Some((500, why.into())), ..works.clone() };
+            for timer in [failed, BackupTimer { untried: Some(why.into()), ..works.clone() }] {
+                let problems = BackupStatus::of(&[("a", Some(&timer)), ("b", Some(&works))], 1000).problems;
+                assert!(matches!(&problems[..], [one] if one.contains(why) && one.contains(remedy)), "{problems:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_newest_backup_of_any_member_counts() {
+        let timer = |good, due| BackupTimer {
+            digest: "a".into(),
+            good,
+            due: Some(due),
+            failed: Some((500, "full".into())),
+            ..BackupTimer::default()
+        };
+        for (what, one, other, want) in [
+            ("just installed", timer(None, 2000), timer(None, 2000), (None, false, 2)),
+            ("never worked", timer(None, 900), timer(None, 2000), (None, true, 2)),
+            ("another member took over", timer(Some(100), 300), timer(Some(900), 1100), (Some(100), false, 2)),
+            ("a new member hides nothing", timer(Some(100), 300), timer(None, 2000), (Some(900), true, 2)),
+            ("a stopped timer", timer(Some(900), 1100), BackupTimer::default(), (Some(100), false, 2)),
+        ] {
+            let status = BackupStatus::of(&[("a", Some(&one)), ("b", Some(&other))], 1000);
+            assert_eq!((status.age, status.is_overdue(), status.problems.len()), want, "{what}");
+        }
+    }
+
+    #[test]
+    fn a_host_that_was_not_read_may_take_the_backups() {
+        for (good, due, overdue, line) in [
+            (None, 300, None, "unknown without b; the others took none"),
+            (None, 2000, Some(false), "unknown without b; the others took none"),
+            (Some(950), 960, None, "unknown without b; the others took one 50 s ago"),
+            (Some(950), 2000, Some(false), "50 s ago"),
+        ] {
+            let timer = BackupTimer { digest: "a".into(), good, due: Some(due), ..BackupTimer::default() };
+            let status = BackupStatus::of(&[("a", Some(&timer))], 1000).with_unread(vec!["b".into()]);
+            assert_eq!((status.overdue, status.line()), (overdue, format!("last good backup: {line}")));
+        }
+    }
+}

@@ -1,0 +1,328 @@
+//! Why a host cannot run a member, or may cause problems. The task `preflight` refuses such hosts, and `check` reports them.
+
+pub mod foreign;
+pub mod objection;
+pub mod setting_files;
+pub mod surroundings;
+pub mod taken_ports;
+pub mod warnings;
+
+use crate::refusal::Refusal;
+use common::error::Explain as _;
+use common::release::Arch;
+use common::text::human_bytes;
+use etcd::identity::ClusterId;
+use foreign::{foreign, later_package, occupant};
+use model::cluster::bootstrap::strays::forced_by;
+use model::cluster::bootstrap::{BootstrapError, DataProblem, Found};
+use model::cluster::health::{ClusterHealth, MemberHealth};
+use model::cluster::space::{quota_in_settings, quota_in_use, setting_for};
+use model::cluster::{Cluster, HostNode, MemberState};
+use model::desired::config::listening;
+use model::desired::{Membership, upgrade};
+use model::host::{HostFacts, Space, install_hint};
+use model::inventory::{Hardening, Host};
+pub use objection::{Objection, Subject, Weight};
+use semver::Version;
+use std::iter;
+use std::net::IpAddr;
+pub use surroundings::inabilities;
+use surroundings::{read_only_hint, unlisted_mounts};
+use warnings::{dependents_warning, rolled_back};
+
+/// The oldest supported systemd. Older ones lack the system calls `@system-service`, and kill etcd.
+pub const OLDEST_SYSTEMD: u32 = 239;
+/// The space for an unpacked release, in bytes.
+pub const RELEASE_SPACE: u64 = 150 << 20;
+/// The minimum space for a new member's data, in bytes. Its two WAL files take 123 MB.
+pub const DATA_SPACE: u64 = 512 << 20;
+/// The space for a new write-ahead log, in bytes: two files of 64 MB at its start, and the next two.
+pub const WAL_SPACE: u64 = 256 << 20;
+/// The maximum difference between the clocks, in seconds. Certificates are valid from an hour before they are issued.
+pub const MAX_SKEW: f64 = 1800.0;
+/// The difference between the clocks, in seconds, from which journals of several members are hard to compare.
+pub const NOTED_SKEW: f64 = 2.0;
+
+/// The problems with the data on the host.
+pub fn data_problems(node: &HostNode<'_>) -> Vec<BootstrapError> {
+    let cluster = node.cluster;
+    let problems = match &cluster.membership {
+        None => Vec::new(),
+        Some(Err(errors)) => errors.clone(),
+        Some(Ok(Membership::Founding(_))) => Vec::new(),
+        Some(Ok(Membership::Standing(id))) => unusable_data(node, *id).into_iter().collect(),
+    };
+    problems.into_iter().filter(|error| error.concerns(&node.host.name)).collect()
+}
+
+/// Why the member on the host must not start with what is there: its data is gone, or was given up when the member was
+/// removed from the cluster.
+pub fn unusable_data(node: &HostNode<'_>, cluster: ClusterId) -> Option<BootstrapError> {
+    let found = Found::on(node.host, node.facts);
+    let quorum = node.cluster.members.as_deref().is_some_and(ClusterHealth::can_elect);
+    if let Some(wal) = found.wal.filter(|wal| wal.cluster != cluster) {
+        return Some(found.error(DataProblem::Stray { cluster: wal.cluster, live: cluster }));
+    }
+    let problem = match node.member_state() {
+        MemberState::Lost { learner: false, .. } => DataProblem::Lost { cluster, quorum, damage: found.damage },
+        MemberState::Unknown if found.is_lost() => DataProblem::Lost { cluster, quorum: false, damage: found.damage },
+        MemberState::Removed(member) => {
+            let forced_by =
+                node.cluster.members.as_deref().and_then(|members| forced_by(&node.cluster.found(), members));
+            DataProblem::Removed { member, cluster, forced_by }
+        }
+        _ if node.has_rest() => DataProblem::NotEtcd,
+        _ => return None,
+    };
+    Some(found.error(problem))
+}
+
+/// All problems of a host that the task `preflight` can find.
+#[must_use]
+pub fn objections(node: &HostNode<'_>) -> Vec<Objection> {
+    if let Some(other) = occupant(node.host, node.facts) {
+        return iter::once(other).chain(unfit(node)).chain(notes(node.host, node.facts)).collect();
+    }
+    let data = data_problems(node).into_iter();
+    let data = data.map(|error| Objection::failed(Subject::Data, error.to_string()).hint(Refusal::from(error).hint()));
+    data.chain(version_objection(node))
+        .chain(quota_below_database(node))
+        .chain(unfit(node))
+        .chain(foreign(node.host, node.facts))
+        .chain(setting_files::unusable_files(node.host, node.facts))
+        .chain(behind(node.cluster).map(|reason| Objection::warning(Subject::Version, reason)))
+        .chain(notes(node.host, node.facts))
+        .chain(unlisted_mounts(node.host, node.facts))
+        .collect()
+}
+
+/// Why the member must not change to the desired version.
+pub fn version_objection(node: &HostNode<'_>) -> Option<Objection> {
+    let version = |member: &MemberHealth| member.probe.report.as_ref().ok()?.status.version.parse().ok();
+    let answering: Vec<Version> = node.cluster.answering().collect();
+    let desired = &node.cluster.inventory.version;
+    let why = upgrade::unreachable(&version(node.member()?)?, desired, &answering, node.cluster.local.downgrade)?;
+    Some(Objection::failed(Subject::Version, why.message).hint(why.help))
+}
+
+/// Why the upgrade has to wait: the cluster version is more than one minor version below the desired one. It rises some
+/// seconds after the last member was upgraded.
+pub fn behind(cluster: &Cluster<'_>) -> Option<String> {
+    let agreed = cluster.agreed_version.as_ref()?;
+    let desired = &cluster.inventory.version;
+    let needed = desired.minor.saturating_sub(1);
+    let behind = (agreed.major, agreed.minor) < (desired.major, needed);
+    behind.then(|| format!("the members have agreed on etcd {}.{}, not on 3.{needed} yet", agreed.major, agreed.minor))
+}
+
+/// Why the host must not get its desired quota: it is lower than the current one, and a member's database has already
+/// reached it, so etcd would refuse writes.
+pub fn quota_below_database(node: &HostNode<'_>) -> Option<Objection> {
+    let process = node.facts.process.as_ref()?;
+    let report = node.member()?.probe.report.as_ref().ok();
+    let (size, quota) = (node.cluster.members.as_deref()?.largest_database(), quota_in_settings(&node.host.settings));
+    if size < quota || quota >= quota_in_use(report, Some(&process.variables)) {
+        return None;
+    }
+    let message = format!(
+        "the inventory lowers its quota to {}, and the database has {} already: no more writes would be accepted",
+        human_bytes(quota),
+        human_bytes(size)
+    );
+    let hint = format!(
+        "if this is an older copy of the inventory, get the current one; else write `{}` into its `etcd.settings`",
+        setting_for(size)
+    );
+    Some(Objection::failed(Subject::Quota, message).hint(hint))
+}
+
+/// Problems that do not stop a deploy.
+pub fn notes(host: &Host, facts: &HostFacts) -> Vec<Objection> {
+    let mut notes = surroundings::notes(host, facts);
+    notes.extend(setting_files::objections(host, facts).into_iter().filter(|one| one.weight == Weight::Warning));
+    let mut note = |subject, message: String| notes.push(Objection::warning(subject, message));
+    if let Some(skew) = facts.system.clock_skew.filter(|skew| skew.abs() > NOTED_SKEW) {
+        note(Subject::Clock, format!("its clock is {:.1} s {} the controller's", skew.abs(), direction(skew)));
+    }
+    if facts.login.own_name_unknown {
+        let message = "sudo does not find the host's own name, and may wait for DNS every time: put it into /etc/hosts";
+        note(Subject::Privilege, message.to_owned());
+    }
+    if let Some(message) = facts.config.rolled_back.as_deref().and_then(rolled_back) {
+        note(Subject::LastChange, message);
+    }
+    if let Some(message) = dependents_warning(facts) {
+        note(Subject::Dependents, message);
+    }
+    if let Some(message) = later_package(facts) {
+        note(Subject::Foreign, message);
+    }
+    for path in iter::once(&host.paths.data).chain(&host.paths.wal) {
+        if let Some(Space { mount, .. }) = facts.mounts.space.get(path).filter(|space| space.in_memory) {
+            let message = format!("`{path}` is in memory ({mount}): the member loses its data when the host reboots");
+            note(Subject::DataSpace, message);
+        }
+    }
+    if let Some(folder) = &facts.path_problems.exposed {
+        let message = format!(
+            "another user can change `{folder}`, and so replace etcd or its configuration: give that folder to root alone, or choose other `paths`"
+        );
+        note(Subject::Foreign, message);
+    }
+    if let Some(folder) = &facts.neighbours.never_started {
+        let message = format!(
+            "a former deploy with other `paths` never started its member: delete `{folder}`, which has keys of that member"
+        );
+        note(Subject::Foreign, message);
+    }
+    if facts.data.is_none()
+        && let Some(space) = facts.mounts.space.get(&host.paths.data)
+        && space.free < 4 * DATA_SPACE
+    {
+        let (mib, mount) = (space.free >> 20, &space.mount);
+        note(
+            Subject::DataSpace,
+            format!(
+                "only {mib} MiB are free on {mount} for etcd's data, whose quota is {}",
+                human_bytes(quota_in_settings(&host.settings))
+            ),
+        );
+    }
+    notes
+}
+
+fn direction(skew: f64) -> &'static str {
+    if skew > 0.0 { "ahead of" } else { "behind" }
+}
+
+/// Why the host cannot run a member at all.
+pub fn unfit(node: &HostNode<'_>) -> Vec<Objection> {
+    let (host, facts) = (node.host, node.facts);
+    if facts.system.kernel != "Linux" {
+        let message = format!("it runs `{}`; etcd-ha deploys to Linux", facts.system.kernel);
+        return vec![Objection::failed(Subject::System, message)];
+    }
+    let mut unfit = Vec::new();
+    let mut failed = |subject, message: String, hint: Option<&str>| {
+        unfit.push(Objection::failed(subject, message).hint(hint.map(str::to_owned)));
+    };
+    if let Some((message, hint)) = &facts.login.distrust {
+        failed(Subject::Privilege, message.clone(), hint.as_deref());
+    }
+    if Arch::from_uname(&facts.system.machine).is_none() {
+        let message = format!("there is no etcd release for its architecture `{}`", facts.system.machine);
+        failed(Subject::Architecture, message, Some("use a host with amd64 or arm64"));
+    }
+    if Arch::from_uname(&facts.system.machine) == Some(Arch::Arm64) && node.cluster.inventory.version.minor < 5 {
+        let hint = "set `etcd.version` to 3.5 or later";
+        failed(Subject::Architecture, "etcd 3.4 refuses to start on arm64".to_owned(), Some(hint));
+    }
+    if !facts.system.booted_by_systemd {
+        let message = "the host was not booted by systemd (/run/systemd/system is not there)";
+        failed(
+            Subject::Systemd,
+            message.to_owned(),
+            Some("use a host, or a container, with systemd as its init system"),
+        );
+    } else if let Some(version) = facts.system.systemd.filter(|version| *version < OLDEST_SYSTEMD) {
+        failed(
+            Subject::Systemd,
+            format!("its systemd {version} is older than {OLDEST_SYSTEMD}"),
+            Some("upgrade the host's distribution"),
+        );
+    }
+    if facts.login.uid != Some(0) {
+        let hint = "log in as root, or set `become: sudo` or `become: doas`";
+        failed(Subject::Privilege, "the user who logs in is not root".to_owned(), Some(hint));
+    }
+    if !facts.programs.missing_required.is_empty() {
+        let hint = install_hint(
+            facts.programs.installer.as_deref(),
+            facts.programs.missing_required.iter().map(String::as_str),
+        );
+        failed(
+            Subject::Commands,
+            format!("commands are missing: {}", facts.programs.missing_required.join(", ")),
+            Some(&hint),
+        );
+    }
+    for path in &facts.mounts.read_only {
+        failed(Subject::Writing, format!("`{path}` cannot be written"), Some(&read_only_hint(host, path)));
+    }
+    if let Some(drop_in) = facts.service.replaces.as_ref().filter(|_| !facts.installation().has_other_unit()) {
+        let message = format!("`{drop_in}` has systemd start another program instead of the member's");
+        let hint = "delete its `ExecStart=` lines, or the whole file, and run `systemctl daemon-reload` on the host; options of etcd \
+                    belong into the inventory's `etcd.settings`";
+        failed(Subject::Foreign, message, Some(hint));
+    }
+    if facts.system.hides_nothing && host.hardening == Hardening::Full {
+        let message =
+            "systemd cannot hide files from a service there, as in unprivileged containers, and would not start etcd";
+        let hint = "set `hardening: minimal` in the inventory. etcd can then read whatever its user `etcd` may; it still has \
+                    no privileges, and changes only its own files";
+        failed(Subject::Systemd, message.to_owned(), Some(hint));
+    }
+    if let Some(Space { mount, .. }) =
+        facts.mounts.space.get(&host.paths.install).filter(|space| facts.mounts.noexec.contains(&space.mount))
+    {
+        let message =
+            format!("no program can be run from `{}`, since {mount} is mounted with `noexec`", host.paths.install);
+        failed(Subject::Writing, message, Some("choose another `paths.install`, or mount it without `noexec`"));
+    }
+    for address in host.listen.iter().filter(|address| !address.is_unspecified() && !facts.has_address(**address)) {
+        let message = format!("the host does not have the address {address} of its `listen`");
+        failed(
+            Subject::ClientPort,
+            message,
+            Some(
+                "`ip address` on the host lists its addresses, and `listen: 0.0.0.0` includes those that it gets later",
+            ),
+        );
+    }
+    if host.local_plaintext && listening(host, facts).iter().any(IpAddr::is_unspecified) {
+        let message = "it would listen on all addresses, so `local_plaintext` needs `listen`".to_owned();
+        failed(Subject::ClientPort, message, Some("list the host's own addresses in `listen`"));
+    }
+    let version = node.cluster.inventory.version.to_string();
+    let release = (!facts.releases.contains_key(&version)).then_some((
+        Subject::ReleaseSpace,
+        &host.paths.install,
+        RELEASE_SPACE,
+        "the release",
+    ));
+    let data = [&host.paths.data].into_iter().chain(&host.paths.wal).filter(|_| facts.data.is_none());
+    let data = data.map(|path| (Subject::DataSpace, path, DATA_SPACE, "etcd's data"));
+    for (subject, path, needed, what) in release.into_iter().chain(data) {
+        let Some(space) = facts.mounts.space.get(path) else { continue };
+        let hint = "delete files there, or choose another disk with `paths` in the inventory";
+        if space.free < needed {
+            let (free, needed) = (space.free >> 20, needed >> 20);
+            let message = format!("{free} MiB are free on {} for {what}, {needed} MiB are needed", space.mount);
+            failed(subject, message, Some(hint));
+        } else if space.free_inodes.is_some_and(|inodes| inodes < 1000) {
+            failed(subject, format!("inodes are nearly used up on {}", space.mount), Some(hint));
+        }
+    }
+    if let Some(skew) = facts.system.clock_skew.filter(|skew| skew.abs() > MAX_SKEW) {
+        let (seconds, direction) = (skew.abs(), direction(skew));
+        let message =
+            format!("its clock is {seconds:.0} s {direction} the controller's; certificates would not be valid there");
+        failed(Subject::Clock, message, Some("set the clocks by NTP"));
+    }
+    let mut others = node.cluster.observed().filter(|(other, _)| other.name != host.name);
+    if let Some((other, _)) = others.find(|(_, other)| same_machine(facts, other)) {
+        failed(
+            Subject::Machine,
+            format!("the host is the same machine as `{}`", other.name),
+            Some("correct `address` or `ssh.address`, so that each member has a machine of its own"),
+        );
+    }
+    unfit
+}
+
+/// Cloned machines may share the machine ID, and containers the boot ID.
+fn same_machine(one: &HostFacts, other: &HostFacts) -> bool {
+    !one.system.machine_id.is_empty()
+        && one.system.machine_id == other.system.machine_id
+        && one.system.boot_id == other.system.boot_id
+}

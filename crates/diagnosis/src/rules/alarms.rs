@@ -1,0 +1,96 @@
+//! Alarms, with which etcd refuses writes.
+
+use crate::cause::Cause;
+use crate::command::Command;
+use crate::finding::Finding;
+use crate::observation::Observation;
+use crate::remedy::{Fix, Remedy};
+use common::text::human_bytes;
+use etcd::api::{CORRUPT, NOSPACE};
+use etcd_ha::report::some_of;
+use model::cluster::health::{ClusterHealth, MemberHealth};
+use model::cluster::problem::Problem;
+use model::cluster::space::{has_room, quota_in_use, setting_for};
+use std::collections::BTreeSet;
+
+pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
+    let Some(members) = observation.cluster.members.as_deref() else { return Vec::new() };
+    let mut findings: Vec<Finding> = corrupt(members).into_iter().chain(no_space(observation, members)).collect();
+    findings.iter_mut().skip(1).for_each(Finding::postpone);
+    findings
+}
+
+/// The hosts or members that have raised this alarm.
+fn raised_by(members: &ClusterHealth, kind: &str) -> BTreeSet<String> {
+    let alarms = members.alarms().filter(|alarm| alarm.kind == kind);
+    alarms
+        .map(|alarm| members.hosts_by_id().remove(&alarm.member).unwrap_or_else(|| format!("member {}", alarm.member)))
+        .collect()
+}
+
+fn evidence(members: &ClusterHealth, kind: &str) -> Option<String> {
+    let names = Vec::from_iter(raised_by(members, kind));
+    (!names.is_empty()).then(|| format!("alarm {kind}, raised by {}", some_of(&names)))
+}
+
+fn voters(members: &ClusterHealth) -> impl Iterator<Item = &MemberHealth> {
+    members.members.iter().filter(|member| members.votes(member))
+}
+
+fn corrupt(members: &ClusterHealth) -> Option<Finding> {
+    let finding = Finding::fault(Cause::Corrupt).because([evidence(members, CORRUPT)?]);
+    Some(if members.with_wrong_data().next().is_some() || members.undecided().is_some() {
+        finding.outside("replacing the wrong data also disarms the alarm")
+    } else if members.has_quorum() && voters(members).all(|member| member.probe.report.is_ok()) {
+        finding.run([Fix::Disarm])
+    } else {
+        finding.outside("keep every data dir, and repair the other members, so that all can be compared")
+    })
+}
+
+fn no_space(observation: &Observation<'_>, members: &ClusterHealth) -> Option<Finding> {
+    let mut hosts = raised_by(members, NOSPACE);
+    // etcd raises its alarm only with the next write.
+    hosts.extend(
+        members
+            .problems
+            .iter()
+            .filter_map(|problem| if let Problem::AtQuota(host) = problem { Some(host.clone()) } else { None }),
+    );
+    if hosts.is_empty() {
+        return None;
+    }
+    let mut sizes = Vec::new();
+    let mut is_full = false;
+    for node in observation.nodes().filter(|node| hosts.contains(&node.host.name)) {
+        let Some(report) = node.member().and_then(|member| member.probe.report.as_ref().ok()) else { continue };
+        let quota = quota_in_use(Some(report), node.facts.process_variables());
+        let size = report.status.db_size;
+        is_full |= !has_room(size, quota);
+        sizes.push(format!(
+            "the database of {} uses {} of its quota of {}",
+            node.host.name,
+            human_bytes(size),
+            human_bytes(quota)
+        ));
+    }
+    let may_be_full = is_full || sizes.is_empty();
+    let mut finding = Finding::fault(Cause::NoSpace { is_full }).because(evidence(members, NOSPACE)).because(sizes);
+    if observation.has_foreign_members() {
+        // Unlike a repair, it also works on members that are adopted for reading.
+        finding = finding.next([Remedy::run(
+            "compact the history, defragment the members, and then disarm the alarm:",
+            Command::Maintain,
+        )]);
+    }
+    finding = finding.run(voters(members).all(MemberHealth::serves).then_some(Fix::FreeSpace));
+    finding = finding.if_fix_fails("delete keys; `etcd-ha usage` shows what fills the database");
+    if may_be_full {
+        let setting = setting_for(members.reports().map(|(_, report)| report.status.db_size).max()?);
+        let raise = format!(
+            "or write `{setting}` into the inventory's `etcd.settings`; deploy then raises the quota and disarms the alarm:"
+        );
+        finding = finding.next([Remedy::run(raise, Command::DEPLOY)]);
+    }
+    Some(finding)
+}

@@ -1,0 +1,125 @@
+//! Applies all rules, and decides which findings come first.
+
+use super::{
+    access, adopted_certificates, alarms, clients, credentials, data, host, journals, member_list, notices, ports,
+    process, quorum, root_causes, upkeep,
+};
+use crate::cause::Cause;
+use crate::finding::{Finding, Severity};
+use crate::observation::Observation;
+use model::cluster::HostNode;
+use model::cluster::health::Verdict;
+use model::inventory::Host;
+
+/// All that is wrong with a cluster, the most important first.
+#[must_use]
+pub fn diagnose(observation: &Observation<'_>) -> Vec<Finding> {
+    let hosts = observation.cluster.inventory.hosts.iter();
+    let mut of_hosts: Vec<Finding> = hosts.flat_map(|host| of_host(observation, host)).collect();
+    let mut findings = root_causes::findings(observation);
+    if findings.is_empty() {
+        findings = with_faults_of_cluster(observation, of_hosts);
+    } else {
+        // A restore gives the members the inventory's addresses.
+        let is_restoring = observation.cluster.unfinished_restore().is_some();
+        of_hosts.iter_mut().filter(|finding| is_restoring || !is_move(finding)).for_each(Finding::demote);
+        findings.extend(of_hosts);
+        findings.extend(member_list::rivals(observation));
+    }
+    settle_moves_first(&mut findings);
+    findings.extend(clients::findings(observation));
+    findings.extend(notices::findings(observation));
+    findings.extend(upkeep::findings(observation));
+    findings.sort_by_key(|finding| finding.severity);
+    if !findings.is_empty() {
+        findings.splice(..0, notices::other_run(observation));
+    }
+    findings
+}
+
+fn is_move(finding: &Finding) -> bool {
+    matches!(finding.cause, Cause::Moved(_)) && finding.severity != Severity::Effect
+}
+
+/// A fix would use the inventory's addresses and folders, so none runs while they differ from a member's.
+fn settle_moves_first(findings: &mut [Finding]) {
+    if !findings.iter().any(is_move) {
+        return;
+    }
+    for finding in findings.iter_mut().filter(|finding| !is_move(finding)) {
+        if finding.cause.is_of_quorum() { finding.remedies.clear() } else { finding.postpone() }
+    }
+}
+
+fn with_faults_of_cluster(observation: &Observation<'_>, mut of_hosts: Vec<Finding>) -> Vec<Finding> {
+    let mut findings = Vec::from_iter(adopted_certificates::finding(observation.cluster));
+    findings.extend(credentials::findings(observation));
+    findings.extend(member_list::old_inventory(observation));
+    if let Some(finding) = root_causes::not_founded(observation) {
+        of_hosts.iter_mut().for_each(Finding::postpone);
+        findings.push(finding);
+    } else {
+        findings.extend(quorum::finding(observation, &mut of_hosts));
+    }
+    findings.extend(of_hosts);
+    findings.extend(member_list::findings(observation));
+    findings.extend(alarms::findings(observation));
+    findings.extend(ports::small_mtu(observation));
+    if let Some(health) = &observation.health
+        && health.verdict != Verdict::Healthy
+        && !findings.iter().any(Finding::is_fault)
+    {
+        findings.push(
+            Finding::fault(Cause::Unexplained { summary: health.summary() }).next([observation.line("status", "")]),
+        );
+    }
+    findings
+}
+
+fn of_host(observation: &Observation<'_>, host: &Host) -> Vec<Finding> {
+    let cluster = observation.cluster;
+    let Ok(facts) = cluster.facts.of(&host.name).required() else { return vec![access::finding(observation, host)] };
+    let node = &HostNode { cluster, host, facts, turn: None, probe: None };
+    if let Some(finding) = access::without_root(node).or_else(|| member_list::pending(observation, node)) {
+        return vec![finding];
+    }
+    let mut findings = of_member(observation, node);
+    // Such a member looks lost, since the inventory looks for it in the wrong place.
+    let moved = member_list::moved(node);
+    if moved.is_some() || member_list::is_registered_elsewhere(node) {
+        findings.iter_mut().for_each(Finding::demote);
+    }
+    findings.extend(moved);
+    if !findings.iter().any(Finding::is_fault) {
+        findings.extend(journals::of_healthy_member(observation, node));
+    }
+    // Another fault may be the cause of a wrong certificate.
+    if findings.iter().all(|finding| !finding.is_fault() || matches!(finding.cause, Cause::NotServing(_))) {
+        findings.extend(ports::wrong_certificate(observation, host));
+    }
+    let has_fault = findings.iter().any(Finding::is_fault);
+    findings.extend(host::closed_ports(node, has_fault));
+    findings
+}
+
+/// The faults of a member, in the order in which they have to be dealt with. Only the first one has fixes.
+fn of_member(observation: &Observation<'_>, node: &HostNode<'_>) -> Vec<Finding> {
+    let mut findings = host::obstacles(observation, node);
+    findings.extend(data::unclear(node));
+    let is_data_unknown =
+        findings.iter().any(|finding| matches!(finding.cause, Cause::NotMounted | Cause::UnclearData(_)));
+    let mut of_data = data::finding(observation, node);
+    if is_data_unknown {
+        of_data.iter_mut().for_each(Finding::demote);
+    }
+    findings.extend(of_data);
+    findings.extend(member_list::retired(node));
+    findings.extend(host::rewritten_unit(node));
+    if findings.is_empty() {
+        findings
+            .extend(process::finding(observation, node).map(|finding| journals::refine(observation, node, finding)));
+    }
+    findings.extend(host::before_next_start(observation, node));
+    findings.iter_mut().skip(1).for_each(Finding::postpone);
+    findings
+}

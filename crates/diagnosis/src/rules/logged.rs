@@ -1,0 +1,171 @@
+//! The causes that known log messages name, with the steps for the given host.
+
+use super::host::{disk_usage, make_room};
+use crate::cause::Cause;
+use crate::command::Command;
+use crate::drift::starts_as_desired;
+use crate::finding::Finding;
+use crate::observation::Observation;
+use crate::remedy::Remedy;
+use crate::why::{Why, crash_cause};
+use common::text::whole_seconds;
+use etcd::journal::{KnownLine, exit_reason};
+use etcd::signature::{Message, Signature};
+use model::cluster::HostNode;
+use model::host::Holder;
+
+/// A known message about a member.
+pub(super) struct Logged {
+    pub line: KnownLine,
+    /// The host whose journal has it.
+    pub by: String,
+    /// In seconds.
+    age: Option<f64>,
+    /// The address from which the member connected, if the message has it.
+    from: Option<String>,
+}
+
+impl From<Why> for Logged {
+    fn from(why: Why) -> Self {
+        Self { line: why.told, by: why.said_by, age: Some(why.age), from: why.from }
+    }
+}
+
+/// The message with which the member keeps crashing. Every observation of a host has it.
+pub(super) fn at_exit(node: &HostNode<'_>) -> Option<Logged> {
+    let line = KnownLine {
+        signature: crash_cause(node.facts)?,
+        summary: exit_reason(node.facts.service.journal.lines())?,
+        is_of_prober: false,
+    };
+    Some(Logged { line, by: node.host.name.clone(), age: None, from: None })
+}
+
+/// The finding for a message. `has_fix` says whether `repair` already writes the member's files again.
+pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>, logged: &Logged, has_fix: bool) -> Finding {
+    let HostNode { host, facts, cluster, .. } = *node;
+    let signature = logged.line.signature;
+    let when = logged.age.map_or_else(String::new, |age| format!(" {} ago", whole_seconds(age)));
+    let quote = format!("{} logged{when}: {}", logged.by, logged.line.summary.trim_end_matches('.'));
+    let of = |cause| Finding::of(host, cause).because([quote.clone()]);
+    let plain = of(Cause::Logged(signature));
+    let new_files = |lead: &str| (!has_fix).then(|| observation.deploy(lead));
+    match signature.message {
+        Message::PortTaken => port_taken(observation, node, plain),
+        Message::OtherCount if facts.data.is_some() => plain,
+        Message::Bootstrapped | Message::DataLost | Message::OtherCount => {
+            of(Cause::DataTooOld { path: host.paths.data.clone(), signature })
+        }
+        Message::Removed if cluster.node(host).listed().is_known_and(|id| id.is_some()) => of(Cause::TakenForRemoved),
+        Message::Removed => of(Cause::Removed { has_data: true }),
+        Message::OtherCluster => plain
+            .outside(
+                "leave every data dir as it is, and check the addresses in the inventory. This compares the hosts:",
+            )
+            .next([observation.line("plan", "")]),
+        Message::BrokenDb | Message::BrokenWal | Message::DbMissing => plain,
+        Message::WrongName | Message::WrongDnsName => {
+            let address = logged.from.clone().unwrap_or_else(|| host.address.clone());
+            let step = certify(observation, node, &address);
+            of(Cause::NameNotCertified { address, signature }).next([step])
+        }
+        Message::Expired | Message::ToldExpired => {
+            let skew = facts
+                .system
+                .clock_skew
+                .map(|skew| format!("its clock differs from this machine's by {:.0} s", skew.abs()));
+            let finding = if signature.message == Message::Expired { of(Cause::CertificateExpired) } else { plain };
+            finding
+                .because(skew)
+                .outside("correct the clock if it is wrong")
+                .next(new_files("deploy a new certificate:"))
+        }
+        message if message.is_of_certificate() => plain.next(new_files(signature.next)),
+        Message::DiskFull => plain.because(disk_usage(observation, node)).next(make_room(observation, node)),
+        Message::NoPermission => {
+            let before_error = logged.line.summary.split(": permission denied").next().unwrap_or_default();
+            let path = before_error.rsplit(' ').next().filter(|word| word.starts_with('/'));
+            let finding = path.map_or(plain, |path| of(Cause::NoPermission { path: path.to_owned() }));
+            if facts.installation().is_foreign() {
+                return finding.outside("give the file back to the user of the member's unit, or:");
+            }
+            finding.next(new_files(signature.next))
+        }
+        Message::PeerRefuses
+        | Message::PeerSilent
+        | Message::NoAnswerOfOthers
+        | Message::NoQuorum
+        | Message::StartTimeout => plain.outside(signature.next).next([observation.line("check", "")]),
+        Message::Downgrade | Message::Downgraded | Message::OlderVersion => {
+            let version = &cluster.inventory.version;
+            let advice =
+                format!("set `etcd.version` (now {version}) to at least the version that the others run, then:");
+            plain.outside(advice).next([observation.deploy("")])
+        }
+        Message::BadUnit | Message::NoUser | Message::UnknownFlag
+            if !facts.unit.drop_ins.is_empty() && !facts.installation().is_foreign() =>
+        {
+            let advice = format!("remove the drop-ins that change the unit ({}), then:", facts.unit.drop_ins);
+            plain.outside(advice).next([observation.exec(host, "systemctl daemon-reload"), observation.deploy("")])
+        }
+        _ => plain.next(general_steps(observation, node, signature, has_fix)),
+    }
+}
+
+fn port_taken(observation: &Observation<'_>, node: &HostNode<'_>, finding: Finding) -> Finding {
+    let finding = finding.outside("stop that program or its unit, or choose other ports; etcd then starts by itself");
+    let mut holders = observation.close_up(node.host).into_iter().flat_map(|close_up| &close_up.holders);
+    let Some(Holder { port, pid, name }) = holders.find(|holder| holder.pid != node.facts.unit.main_pid) else {
+        return finding;
+    };
+    Finding { cause: Cause::PortTaken { port: *port }, ..finding }
+        .because([format!("`{name}`, process {pid}, listens on port {port} of {}", node.host.name)])
+        .next([observation.exec(node.host, &format!("cat /proc/{pid}/cgroup"))])
+}
+
+/// The step after which the peers accept connections from this address.
+fn certify(observation: &Observation<'_>, node: &HostNode<'_>, address: &str) -> Remedy {
+    let host = node.host;
+    if !host.tls.is_issued() {
+        return Remedy::text(format!(
+            "have its peer certificate issued for {address}, or for a full name that resolves to it; a wildcard needs a PTR record"
+        ));
+    }
+    if address == host.address {
+        return observation.deploy("deploy a certificate with that address:");
+    }
+    observation
+        .deploy(&format!("if {} connects from {address} on purpose, add that to its `extra_names`, then:", host.name))
+}
+
+/// The signature's own next step, and a deploy or rollback if that can help.
+fn general_steps(
+    observation: &Observation<'_>,
+    node: &HostNode<'_>,
+    signature: &Signature,
+    has_fix: bool,
+) -> Vec<Remedy> {
+    let next = signature.next;
+    if node.facts.installation().is_foreign() {
+        // The inventory does not describe the files of such a member.
+        return vec![Remedy::text(if signature.next_needs_inventory {
+            "correct that in the member's own files, or:"
+        } else {
+            next
+        })];
+    }
+    if !starts_as_desired(node.cluster.inventory, node.host, node.facts) {
+        let mut steps = vec![Remedy::text(next)];
+        if !has_fix {
+            steps.push(observation.deploy("deploy also reverts changes that were made on the host:"));
+        }
+        return steps;
+    }
+    let mut steps = vec![Remedy::text(format!(
+        "{next}; the member was started as the inventory says, so deploy changes nothing until the inventory or the host changes"
+    ))];
+    if node.facts.config.previous.is_some() {
+        steps.push(Remedy::run("this restores the files from before the last change:", Command::Rollback));
+    }
+    steps
+}

@@ -1,0 +1,25 @@
+//! The rules of the diagnosis, one file for each subject. All are pure functions of an observation.
+
+mod access;
+mod adopted_certificates;
+mod alarms;
+mod clients;
+mod credentials;
+mod data;
+mod diagnose;
+mod host;
+mod journals;
+mod logged;
+mod member_list;
+mod notices;
+mod ports;
+mod process;
+mod quorum;
+mod root_causes;
+#[cfg(test)]
+mod tests;
+mod upkeep;
+
+pub use adopted_certificates::{expired_certificates_hide_quorum, is_renewable, key_on_host};
+pub use data::needs_new_member;
+pub use diagnose::diagnose;

@@ -1,0 +1,134 @@
+//! Members that have their data, but do not run or do not serve.
+
+use super::host::{has_files, unit_state};
+use crate::cause::Cause;
+use crate::command::Command;
+use crate::drift::starts_as_desired;
+use crate::finding::Finding;
+use crate::observation::{Observation, has_no_unit};
+use crate::remedy::{APPLIES_CHANGES, Fix};
+use crate::why::crash_cause;
+use common::text::whole_seconds;
+use etcd::api::CallError;
+use etcd::signature::known;
+use model::cluster::HostNode;
+use model::cluster::health::{HealthIssue, MemberHealth};
+use model::desired::have_expired;
+use model::host::{HostFacts, Installation, RetiredBy};
+
+pub(super) const CHECK_NETWORK: &str = "check the network between this host and the other hosts: `etcd-ha check`";
+
+pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Option<Finding> {
+    let HostNode { host, facts, cluster, .. } = *node;
+    if host.is_read_only() && facts.unit.is_down() {
+        return Some(not_managed(observation, node));
+    }
+    let has_only_data =
+        |facts: &HostFacts| facts.service.unit_text.is_none() && facts.releases.is_empty() && !facts.unit.runs();
+    if facts.installation() == Installation::Retired(RetiredBy::Destroy)
+        || (!facts.installation().is_foreign() && cluster.observed().all(|(_, facts)| has_only_data(facts)))
+    {
+        return Some(
+            Finding::of(host, Cause::OnlyDataLeft).choose(Command::DEPLOY, "sets the cluster up again with that data"),
+        );
+    }
+    let restore_files = |cause| Finding::of(host, cause).run([Fix::RestoreFiles]).if_fix_fails(see_logs(node));
+    if !has_files(node) {
+        if node.member().is_some_and(MemberHealth::serves) {
+            return None;
+        }
+        return Some(restore_files(if has_no_unit(facts) { Cause::UnitMissing } else { Cause::FilesMissing }));
+    }
+    // A member that was restarted with expired certificates does not get as far as a handshake.
+    if have_expired(facts, cluster.local.begun) {
+        return Some(restore_files(Cause::CertificateExpired));
+    }
+    if facts.unit.fails_to_start() {
+        return Some(crashing(node));
+    }
+    if facts.unit.stopped() {
+        return Some(stopped(observation, node));
+    }
+    Some(match node.member()?.issue.as_ref()? {
+        HealthIssue::Alarm(_) => return None,
+        HealthIssue::Unreachable(CallError::Tls(error)) => {
+            restore_files(known(error).map_or(Cause::NoTls, Cause::Logged))
+                .because([format!("client port {}: {error}", host.client_port)])
+        }
+        issue @ HealthIssue::Unreachable(CallError::Timeout { .. }) if facts.unit.ready() => {
+            frozen(observation, node, issue)
+        }
+        HealthIssue::Unreachable(error @ (CallError::Ssh(_) | CallError::Forbidden(_))) => {
+            Finding::of(host, Cause::NotAsked(error.clone()))
+                .run([Fix::Wait])
+                .if_fix_fails(error.hint().unwrap_or(CHECK_NETWORK))
+        }
+        issue => {
+            let cause = facts
+                .service
+                .incoming_snapshot
+                .map_or(Cause::NotServing(issue.clone()), |bytes| Cause::ReceivingSnapshot { bytes });
+            Finding::of(host, cause).because([unit_state(facts)]).run([Fix::Wait]).if_fix_fails(CHECK_NETWORK)
+        }
+    })
+}
+
+fn see_logs(node: &HostNode<'_>) -> String {
+    format!("`etcd-ha explain` and `etcd-ha logs {}` may show the cause", node.host.name)
+}
+
+/// The finding for an adopted member that is down, and that something else starts.
+fn not_managed(observation: &Observation<'_>, node: &HostNode<'_>) -> Finding {
+    let finding = Finding::of(node.host, Cause::NotManaged);
+    if !node.facts.unit.is_loaded() {
+        let next =
+            "start it with what set it up; for a pod, `crictl ps -a` and the journal of the kubelet say why it is down";
+        return finding.because([format!("no process uses {}", node.host.paths.data)]).outside(next);
+    }
+    let start = observation.exec(node.host, &format!("systemctl restart {}", node.layout().unit));
+    finding.because([unit_state(node.facts)]).outside("remove the cause, then start it:").next([start])
+}
+
+fn crashing(node: &HostNode<'_>) -> Finding {
+    let HostNode { host, facts, cluster, .. } = *node;
+    let fixes = if facts.unconfirmed().is_some() {
+        vec![Fix::RollBack, Fix::RestoreFiles]
+    } else if crash_cause(facts).is_some() {
+        vec![Fix::RestoreFiles]
+    } else {
+        vec![Fix::RestoreFiles, Fix::Wait]
+    };
+    let finding = Finding::of(host, Cause::Crashing)
+        .because([format!("etcd does not stay up: {}", facts.unit.describe())])
+        .run(fixes);
+    if starts_as_desired(cluster.inventory, host, facts) {
+        return finding;
+    }
+    finding.choose(Command::Deploy(vec![host.name.clone()]), APPLIES_CHANGES)
+}
+
+fn stopped(observation: &Observation<'_>, node: &HostNode<'_>) -> Finding {
+    let HostNode { host, facts, cluster, .. } = *node;
+    let since = observation.close_up(host).and_then(|close_up| close_up.inactive_for);
+    let since = since.map_or_else(String::new, |since| format!(" for {}", whole_seconds(since)));
+    let enabled = if facts.unit.is_enabled() { "" } else { "; a reboot would not start it either" };
+    let finding = Finding::of(host, Cause::Stopped).because([format!("{}{since}{enabled}", unit_state(facts))]);
+    let finding = if facts.installation().is_foreign() && cluster.start_would_upgrade() {
+        finding.because(["its program would upgrade the cluster".to_owned()]).run([Fix::RestoreFiles])
+    } else {
+        finding.run([Fix::Start])
+    };
+    finding.if_fix_fails(see_logs(node))
+}
+
+/// The finding for a member that accepts connections, but does not answer.
+fn frozen(observation: &Observation<'_>, node: &HostNode<'_>, issue: &HealthIssue) -> Finding {
+    let HostNode { host, facts, .. } = *node;
+    let pid = facts.unit.main_pid;
+    Finding::of(host, Cause::Frozen)
+        .because([issue.to_string(), format!("{}, process {pid}", unit_state(facts))])
+        .outside("check the state of the process (T: stopped, D: waits for the disk):")
+        .next([observation.exec(host, &format!("cat /proc/{pid}/status"))])
+        .run([Fix::Restart])
+        .if_fix_fails(format!("`etcd-ha exec {} -- systemctl restart {}` needs no quorum", host.name, host.service))
+}

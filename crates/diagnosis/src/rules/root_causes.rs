@@ -1,0 +1,144 @@
+//! States of the whole cluster that explain the faults of all its members.
+
+use super::adopted_certificates::{self, expired_certificates_hide_quorum};
+use super::host::{obstacles, unit_state};
+use super::process::CHECK_NETWORK;
+use super::{access, credentials, member_list};
+use crate::cause::Cause;
+use crate::command::Command;
+use crate::finding::{Finding, Severity};
+use crate::observation::{Observation, has_no_unit};
+use model::cluster::bootstrap::STALE_INVENTORY;
+use model::cluster::left_out::outside;
+use model::desired::Membership;
+use model::host::HostFacts;
+
+/// Hosts that have lost everything look like new ones, so a deploy is a choice.
+const STARTS_EMPTY: &str = "creates a new, empty cluster";
+
+/// Empty if the members have to be examined one by one.
+pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
+    let cluster = observation.cluster;
+    if let Some(unfinished) = cluster.unfinished_restore() {
+        let mut findings = obstacles_to_restore(observation);
+        findings.push(Finding::fault(Cause::Restoring(unfinished)));
+        return findings;
+    }
+    if let Some(finding) =
+        not_adopted(observation).or_else(|| not_deployed(observation)).or_else(|| hosts_removed(observation))
+    {
+        return vec![finding];
+    }
+    let retired = retired_without_successor(observation);
+    if !retired.is_empty() {
+        return retired;
+    }
+    if expired_certificates_hide_quorum(cluster) {
+        return Vec::from_iter(adopted_certificates::finding(cluster));
+    }
+    let mut findings = Vec::from_iter(access::none_reached(observation));
+    if cluster.members.is_none() {
+        match not_founded(observation) {
+            Some(finding) => findings.push(finding),
+            None => findings.extend(credentials::missing(observation)),
+        }
+    }
+    findings
+}
+
+/// What keeps a restore from finishing. The members cannot be asked meanwhile.
+fn obstacles_to_restore(observation: &Observation<'_>) -> Vec<Finding> {
+    let cluster = observation.cluster;
+    let silent = cluster.inventory.hosts.iter().filter(|host| !cluster.node(host).is_observed());
+    let mut findings: Vec<Finding> =
+        silent.map(|host| Finding { severity: Severity::Fault, ..access::finding(observation, host) }).collect();
+    let others_are_ready = observation.nodes().any(|node| node.facts.unit.ready());
+    for node in observation.nodes() {
+        let unit = &node.facts.unit;
+        let known = obstacles(observation, &node);
+        if !known.is_empty() {
+            findings.extend(known);
+        } else if unit.keeps_crashing() {
+            let finding = Finding::of(node.host, Cause::Crashing).because([unit_state(node.facts)]);
+            findings.push(finding.next([observation.line("logs", &node.host.name)]));
+        } else if unit.runs() && !unit.ready() && others_are_ready {
+            findings.push(Finding::of(node.host, Cause::NotReady).outside(CHECK_NETWORK));
+        }
+    }
+    findings.iter_mut().for_each(Finding::postpone);
+    findings
+}
+
+/// Whether an etcd runs in the member's place that is neither ours nor adopted.
+fn has_unadopted_etcd(facts: &HostFacts) -> bool {
+    let has_unit = facts.unit.ready() && facts.running_generation().is_none();
+    let has_ports = facts.neighbours.process.is_some() && !facts.network.listening.is_empty();
+    !facts.installation().is_foreign() && facts.config.environment.is_none() && (has_unit || has_ports)
+}
+
+/// The finding if the inventory was written by hand for a cluster that runs already.
+fn not_adopted(observation: &Observation<'_>) -> Option<Finding> {
+    if observation.nodes().any(|node| node.facts.config.environment.is_some() || !node.facts.releases.is_empty()) {
+        return None;
+    }
+    let node = observation.nodes().find(|node| has_unadopted_etcd(node.facts))?;
+    Some(Finding::fault(Cause::NotAdopted { host: node.host.name.clone() }))
+}
+
+fn not_deployed(observation: &Observation<'_>) -> Option<Finding> {
+    let cluster = observation.cluster;
+    let is_empty = |facts: &HostFacts| has_no_unit(facts) && facts.data.is_none();
+    if !cluster.inventory.hosts.iter().all(|host| cluster.node(host).facts().is_known_and(is_empty)) {
+        return None;
+    }
+    Some(Finding::fault(Cause::NotDeployed).choose(Command::DEPLOY, STARTS_EMPTY))
+}
+
+/// The finding if the first deploy has not ended.
+pub(super) fn not_founded(observation: &Observation<'_>) -> Option<Finding> {
+    if !matches!(observation.cluster.membership, Some(Ok(Membership::Founding(_)))) {
+        return None;
+    }
+    // Only root sees the members' data.
+    if observation.nodes().any(|node| access::without_root(&node).is_some()) {
+        return None;
+    }
+    let has_data = observation.nodes().any(|node| node.facts.has_wal());
+    Some(
+        Finding::fault(Cause::NotFounded)
+            .choose(Command::DEPLOY, if has_data { "goes on with the first deploy" } else { STARTS_EMPTY }),
+    )
+}
+
+/// The finding if hosts were removed from the cluster, and no other has a member.
+fn hosts_removed(observation: &Observation<'_>) -> Option<Finding> {
+    let inventory = observation.cluster.inventory;
+    let all_facts = || observation.nodes().map(|node| node.facts);
+    if !all_facts().any(HostFacts::is_retired) || all_facts().any(HostFacts::has_wal) {
+        return None;
+    }
+    let successors = outside(inventory, all_facts().flat_map(|facts| facts.retirement.successors.clone()));
+    if successors.is_empty()
+        && !(all_facts().count() == inventory.hosts.len() && all_facts().all(HostFacts::is_retired))
+    {
+        return None;
+    }
+    let evidence = successors.into_iter().map(|host| format!("the cluster went on with {host}"));
+    Some(Finding::fault(Cause::HostsRemoved).because(evidence).outside(STALE_INVENTORY))
+}
+
+/// The members that a restore onto other hosts has retired. A host that the restore could not reach has no mark, but the same data.
+fn retired_without_successor(observation: &Observation<'_>) -> Vec<Finding> {
+    let cluster = observation.cluster;
+    if cluster.members.as_ref().is_some_and(|members| members.has_quorum()) {
+        return Vec::new();
+    }
+    let has_successor = |facts: &HostFacts| {
+        outside(cluster.inventory, facts.retirement.successors.clone()).len() < facts.retirement.successors.len()
+    };
+    observation
+        .nodes()
+        .filter(|node| !has_successor(node.facts))
+        .filter_map(|node| member_list::retired(&node))
+        .collect()
+}

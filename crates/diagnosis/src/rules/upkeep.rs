@@ -1,0 +1,120 @@
+//! What will need the user's attention: backups, expiry, space and drift. `repair` changes none of it.
+
+use crate::backups::BackupStatus;
+use crate::cause::Cause;
+use crate::certificates::{EXPIRES_SOON, expired_source, first_expiry};
+use crate::drift::{drift, is_comparable};
+use crate::finding::Finding;
+use crate::observation::{Observation, Upkeep};
+use crate::refusal::Refusal;
+use crate::remedy::Remedy;
+use common::error::Explain as _;
+use model::cluster::space::{has_room, quota_in_use};
+use model::cluster::{ExpiredCa, HostNode, Reach, endpoints};
+use model::desired::former::with_former_names;
+use model::desired::have_expired;
+use model::inventory::Host;
+
+pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {
+    let mut findings = Vec::from_iter(failing_backups(observation));
+    let Some(upkeep) = &observation.details.upkeep else { return findings };
+    let now = observation.cluster.local.begun;
+    findings.extend(
+        upkeep.pki_warnings.iter().map(|warning| Finding::notice(Cause::PkiFolder { warning: warning.clone() })),
+    );
+    if let Some(expired) = observation.nodes().find_map(|node| ExpiredCa::on(node.host, node.facts, now)) {
+        let hint = Refusal::from(expired.clone()).hint().map(Remedy::text);
+        findings.push(Finding::notice(Cause::CaExpired(expired)).next(hint));
+    }
+    if upkeep.reach == Some(Reach::Nothing) {
+        findings.push(
+            Finding::notice(Cause::NoRewind)
+                .outside("run `etcd-ha backup`, and take backups more often or raise `max-wals`"),
+        );
+    }
+    findings.extend(stale_endpoints(observation, upkeep));
+    for node in observation.nodes() {
+        let notices = [expiry(&node), drifted(&node, upkeep), no_time_marks(&node)];
+        findings.extend(notices.into_iter().flatten().map(|notice| notice.on(node.host)));
+    }
+    findings.extend(near_quota(observation));
+    findings
+}
+
+fn failing_backups(observation: &Observation<'_>) -> Option<Finding> {
+    let backups = BackupStatus::of_cluster(observation.cluster)?;
+    if !backups.is_overdue() && backups.problems.is_empty() {
+        return None;
+    }
+    let finding = Finding::fault(Cause::BackupsFail).because(backups.problems.clone()).because([backups.line()]);
+    Some(finding.outside("remove the cause; until then, `etcd-ha backup` takes a backup from this machine"))
+}
+
+fn stale_endpoints(observation: &Observation<'_>, upkeep: &Upkeep) -> Vec<Finding> {
+    let cluster = observation.cluster;
+    let served = |host: &Host| {
+        cluster.node(host).facts().required().map_or_else(|_| host.clone(), |facts| with_former_names(host, facts))
+    };
+    let hosts: Vec<Host> = cluster.inventory.hosts.iter().map(served).collect();
+    let mut findings = Vec::new();
+    for client in &upkeep.connected {
+        let stale: Vec<String> = endpoints::stale(client, &hosts).into_iter().map(str::to_owned).collect();
+        if !stale.is_empty() {
+            let cause = Cause::StaleEndpoints { client: client.name.to_string(), stale, all: client.endpoints.len() };
+            findings.push(Finding::notice(cause).outside(endpoints::remedy(client, cluster.inventory)));
+        }
+    }
+    findings
+}
+
+fn expiry(node: &HostNode<'_>) -> Option<Finding> {
+    let now = node.cluster.local.begun;
+    if have_expired(node.facts, now)
+        && let Some(path) = expired_source(node.host, node.facts, now)
+    {
+        return Some(Finding::notice(Cause::ExternalCertificateExpired { path: path.to_owned() }));
+    }
+    let (name, end) = first_expiry(node.facts).filter(|(_, end)| (*end - now).whole_days() < EXPIRES_SOON)?;
+    Some(Finding::notice(Cause::CertificateEnds { name, date: end.date(), has_expired: end < now }))
+}
+
+fn drifted(node: &HostNode<'_>, upkeep: &Upkeep) -> Option<Finding> {
+    let drift = if is_comparable(node.facts) {
+        drift(
+            node.cluster.inventory,
+            node.host,
+            upkeep.pki.as_deref().map(|pki| (pki, node.cluster.local.begun)),
+            node.facts,
+        )
+    } else {
+        Vec::new()
+    };
+    let differences: Vec<String> =
+        drift.into_iter().filter(|one| !one.is_not_deployed()).map(|one| one.message).collect();
+    (!differences.is_empty()).then(|| Finding::notice(Cause::Drift(differences)))
+}
+
+fn no_time_marks(node: &HostNode<'_>) -> Option<Finding> {
+    let facts = node.facts;
+    if !node.cluster.inventory.backup.rewind
+        || !facts.unit.ready()
+        || facts.backups.notes_marks
+        || facts.installation().is_foreign()
+    {
+        return None;
+    }
+    Some(Finding::notice(Cause::NoTimeMarks).outside("`etcd-ha deploy` sets that up"))
+}
+
+/// One notice for all databases that have reached 80 % of their quota.
+fn near_quota(observation: &Observation<'_>) -> Option<Finding> {
+    let share = |node: HostNode<'_>| {
+        let report = node.member()?.probe.report.as_ref().ok()?;
+        let quota = quota_in_use(Some(report), node.facts.process_variables());
+        let percent = report.status.db_size.saturating_mul(100).checked_div(quota)?;
+        (!has_room(report.status.db_size, quota)).then(|| (node.host.name.clone(), percent.max(80)))
+    };
+    let members: Vec<(String, u64)> = observation.nodes().filter_map(share).collect();
+    (!members.is_empty())
+        .then(|| Finding::notice(Cause::NearQuota(members)).outside("`etcd-ha usage` shows what fills it"))
+}

@@ -1,0 +1,131 @@
+//! Gives each slow request and each election its cause.
+
+use super::cause::Cause;
+use super::counters::Counter;
+use super::evidence::{Evidence, Logged};
+use super::membership::absences;
+use super::outages::outages;
+use super::span::{Span, chains};
+use super::strains::{Strain, past, present};
+use super::suspects::{FREEZE, Suspect, suspects};
+use super::{clocks, quorum};
+use etcd::symptom::Symptom;
+
+/// Symptoms that are at most so many seconds apart belong together.
+pub(super) const GAP: f64 = 15.0;
+/// An election weighs as much as so many slow seconds.
+const ELECTION: f64 = 3.0;
+
+/// A cause at one time, and what it did.
+#[derive(Debug)]
+pub(super) struct Incident<'a> {
+    pub suspect: Suspect,
+    pub symptoms: Vec<Logged<'a>>,
+}
+
+impl Incident<'_> {
+    /// In seconds.
+    pub fn harm(&self) -> f64 {
+        let elections = self.symptoms.iter().filter(|(_, burst)| burst.symptom == Symptom::Elected).count();
+        slow_seconds(&self.symptoms).max(self.suspect.weight) + ELECTION * elections as f64
+    }
+}
+
+/// For how long at least one request waited.
+fn slow_seconds(symptoms: &[Logged<'_>]) -> f64 {
+    let overlapping = chains(symptoms, 0.0, |(_, burst)| burst.span());
+    overlapping.iter().map(|(span, all)| span.seconds().min(all.iter().map(|(_, burst)| burst.total).sum())).sum()
+}
+
+pub(super) fn incidents(evidence: &Evidence) -> Vec<Incident<'_>> {
+    let outages = outages(evidence);
+    let suspects = quorum::suspects(evidence, &outages)
+        .into_iter()
+        .chain(suspects(evidence, &outages))
+        .chain(clocks::suspects(evidence));
+    let mut incidents: Vec<Incident<'_>> = suspects.map(|suspect| Incident { suspect, symptoms: Vec::new() }).collect();
+    let mut rest = Vec::new();
+    let absent: Vec<Vec<Span>> = (0..evidence.hosts.len()).map(|host| absences(evidence, host)).collect();
+    for symptom in evidence.bursts().filter(|(host, burst)| burst.is_slow() || evidence.hosts[*host].is_election(burst))
+    {
+        let (host, burst) = symptom;
+        if absent[host].iter().any(|absence| absence.has(burst.first) && absence.has(burst.last)) {
+            continue;
+        }
+        let incident = incidents.iter_mut().find(|incident| incident.suspect.covers(symptom));
+        incident.map_or(&mut rest, |incident| &mut incident.symptoms).push(symptom);
+    }
+    for (span, symptoms) in chains(rest, GAP, |(_, burst)| burst.span()) {
+        let suspects = by_counters(evidence, span, &symptoms);
+        incidents.extend(suspects.into_iter().map(|suspect| Incident { suspect, symptoms: symptoms.clone() }));
+    }
+    // etcd logs only what takes very long.
+    let now = Span(evidence.period.1, evidence.period.1);
+    for Strain { cause, reason, .. } in present(evidence, false) {
+        let suspect = Suspect { reason: Some(reason), weight: ELECTION, ..Suspect::new(cause, now) };
+        incidents.push(Incident { suspect, symptoms: Vec::new() });
+    }
+    incidents.retain(|incident| incident.harm() > 0.0);
+    incidents
+}
+
+/// The host that has nearly all of the time of these symptoms.
+fn main_host(evidence: &Evidence, symptoms: &[Logged<'_>]) -> Option<usize> {
+    let time = |host: usize| symptoms.iter().filter(|(own, _)| *own == host).map(|(_, burst)| burst.total).sum::<f64>();
+    let all: f64 = (0..evidence.hosts.len()).map(time).sum();
+    (0..evidence.hosts.len()).find(|host| time(*host) > 0.8 * all)
+}
+
+/// Whether the cause is a busy host on which etcd's own work went on while requests waited for seconds. They waited for another member,
+/// whose pause of a few seconds is in no log.
+fn is_merely_busy(evidence: &Evidence, cause: &Cause, symptoms: &[Logged<'_>]) -> bool {
+    let Cause::Cpu(host) = *cause else { return false };
+    let longest = symptoms.iter().map(|(_, burst)| burst.longest).fold(0.0, f64::max);
+    let has_stalled =
+        symptoms.iter().any(|(own, burst)| *own == host && burst.is_local() && burst.longest >= longest / 8.0);
+    longest >= FREEZE && !has_stalled && evidence.hosts[host].samples[1].get(Counter::Throttled) < longest
+}
+
+/// The cause of symptoms that the logs do not explain. There are several if several hosts lack the same.
+fn by_counters(evidence: &Evidence, span: Span, symptoms: &[Logged<'_>]) -> Vec<Suspect> {
+    let (slow, mut local) = (slow_seconds(symptoms), symptoms.to_vec());
+    local.retain(|(_, burst)| burst.is_local());
+    let is_local = slow_seconds(&local) > slow / 4.0;
+    let host = main_host(evidence, if is_local { &local } else { symptoms });
+    let is_in_place = |strain: &Strain| match host {
+        Some(host) if is_local => strain.cause.is_on(host),
+        Some(host) => strain.cause.concerns(host),
+        None => !is_local || local.iter().any(|(host, _)| strain.cause.is_on(*host)),
+    };
+    let fits = |strain: &Strain| is_in_place(strain) && !is_merely_busy(evidence, &strain.cause, symptoms);
+    let mut strains: Vec<Strain> =
+        present(evidence, true).into_iter().filter(|strain| evidence.period.1 - span.1 < GAP && fits(strain)).collect();
+    let is_certain = !strains.is_empty();
+    if !is_certain {
+        strains = past(evidence, span, slow).into_iter().filter(fits).collect();
+    }
+    let kind = |strain: &Strain| std::mem::discriminant(&strain.cause);
+    if is_certain || strains.first().is_some_and(|first| strains.iter().all(|other| kind(other) == kind(first))) {
+        return strains
+            .into_iter()
+            .map(|Strain { cause, reason, .. }| Suspect {
+                is_certain,
+                reason: Some(reason),
+                ..Suspect::new(cause, span)
+            })
+            .collect();
+    }
+    let is_during = |run: Span| run.has(span.0) && run.has(span.1);
+    if let Some(run) = evidence.runs.iter().rfind(|run| is_during(run.span.wider(5.0, 5.0))) {
+        return vec![Suspect::new(Cause::Run(run.command.clone()), span)];
+    }
+    let named = |Strain { cause, .. }: &Strain| {
+        format!("{} ({})", cause.names(evidence).1, cause.host().map_or("", |host| evidence.name(host)))
+    };
+    let reason = match strains.iter().map(named).collect::<Vec<String>>().join(" or ") {
+        all if !all.is_empty() => format!("the counters fit {all}"),
+        _ if is_local => "the disk, the CPU or the memory was short, but no counter stands out".to_owned(),
+        _ => "no counter of disks, CPUs, memory or links explains it; a member may have paused".to_owned(),
+    };
+    vec![Suspect { reason: Some(reason), ..Suspect::new(Cause::Undecided(host), span) }]
+}
