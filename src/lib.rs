@@ -17,7 +17,6 @@ pub mod operations;
 pub mod playbook;
 pub mod probe;
 pub mod query;
-pub mod report;
 pub mod tasks;
 
 /// Another name of [`query`] and [`adopt`].
@@ -28,3 +27,4 @@ pub mod tools {
 
 pub use diagnosis;
 pub use model::{cluster, desired, inventory};
+pub use report;

@@ -1,13 +1,13 @@
 //! A member that was found, in the terms of an inventory.
 
 use super::process::Process;
-use crate::report::one_line;
 use etcd::api::{Listed, MemberAddress, MemberUrl};
 use etcd::options::{Options, Started, managed, resolve};
 use model::cluster::adopted::options_of;
 use model::desired::config::LOOPBACK;
 use model::desired::served::{is_local, is_on, served, urls};
 use model::inventory::{CertificateFiles, PeerScheme, Tls, is_extra_name, is_unit_line};
+use report::one_line;
 use semver::Version;
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -4,12 +4,12 @@ use super::manifest::{DamageKind, ENCRYPTED, ITS_MANIFEST, Manifest, Proof, mani
 use super::session::Backups;
 use super::store::Store;
 use crate::fleet::TaskError;
-use crate::report::{count, one_line};
 use common::boxed;
 use common::error::NewerFormat;
 use etcd::snapshot::history::{Break, Condition, Entry, Point, breaks};
 use futures::future::join_all;
 use model::inventory::Place;
+use report::{count, one_line};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fmt;

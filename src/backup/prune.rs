@@ -7,11 +7,11 @@ use super::retention::next;
 use super::session::{Backups, during};
 use super::store::Store;
 use crate::fleet::TaskError;
-use crate::report::count;
 use common::boxed;
 use common::error::{ExitStatus, line};
 use etcd::snapshot::history::{Condition, Entry, Step, breaks};
 use model::inventory::Place;
+use report::count;
 
 impl Backups<'_> {
     /// Verifies the backups that stay at a place, and returns the others. Without rules, and in the folders that the

@@ -8,7 +8,7 @@ use common::error::{Error, ExitStatus};
 use etcd::signature::known;
 use etcd_ha::cluster::health::{ClusterHealth, MemberHealth, Verdict};
 use etcd_ha::diagnosis::observation::Quorum;
-use etcd_ha::report::{self, Detail, Event, Output, ReportError, Reporter, Sink, without_host};
+use etcd_ha::report::{Detail, Event, Output, ReportError, Reporter, Sink, without_host};
 use serde_json::json;
 use std::time::Duration;
 use time::OffsetDateTime;
@@ -126,5 +126,5 @@ fn as_json(health: &ClusterHealth) -> String {
         "refused_credentials": health.refusal_lines(),
         "problems": health.problems.iter().map(ToString::to_string).collect::<Vec<_>>(),
     });
-    members.chain([cluster]).map(|line| report::json(&line)).collect()
+    members.chain([cluster]).map(|line| etcd_ha::report::json(&line)).collect()
 }

@@ -8,7 +8,7 @@ use common::error::{Error, ExitStatus};
 use etcd_ha::cluster::health::Verdict;
 use etcd_ha::diagnosis::ClusterStatus;
 use etcd_ha::diagnosis::status::{data, table};
-use etcd_ha::report::{self, yaml};
+use etcd_ha::report::yaml;
 use std::time::Duration;
 
 /// Show members, versions and problems.
@@ -86,7 +86,7 @@ impl Status {
 fn shown(status: &ClusterStatus, format: OutputFormat, context: &Context) -> String {
     let style = context.stdout_style();
     match format {
-        OutputFormat::Json => report::json(&data::of(status)),
+        OutputFormat::Json => etcd_ha::report::json(&data::of(status)),
         OutputFormat::Yaml => yaml(&data::of(status)),
         OutputFormat::Text | OutputFormat::Wide => {
             let columns = context.around.columns.map_or(usize::MAX, usize::from);

@@ -2,7 +2,6 @@
 
 use crate::fleet::TaskError;
 use crate::playbook::Playbook;
-use crate::report::Event;
 use crate::tasks::Decision;
 use diagnosis::refusal::Refusal;
 use futures::future::LocalBoxFuture;
@@ -10,6 +9,7 @@ use model::cluster::Restriction;
 use model::cluster::gate::{GateFn, Margin};
 use model::host::HostFacts;
 use model::inventory::Inventory;
+use report::Event;
 use std::time::Duration;
 use tokio::sync::watch;
 

@@ -2,10 +2,10 @@
 
 use super::world::World;
 use crate::fleet::TaskError;
-use crate::report::{Event, Outcome};
 use crate::tasks::{Applied, ControllerTaskKind, Decision, HostTaskKind};
 use model::cluster::{Change, Cluster, Foreseen, HostNode, Needs};
 use model::inventory::Host;
+use report::{Event, Outcome};
 use std::cell::RefCell;
 use tokio::time::Instant;
 

@@ -3,11 +3,11 @@
 use super::failure::Failure;
 use super::plan::{Pending, Plan};
 use crate::fleet::TaskError;
-use crate::report::{Event, Outcome};
 use crate::tasks::Summary;
 use diagnosis::refusal::Refusal;
 use model::cluster::{Change, Cluster};
 use model::inventory::Host;
+use report::{Event, Outcome};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use tokio::time::Instant;

@@ -8,7 +8,6 @@ use super::step::Steps;
 use super::world::World;
 use crate::fleet::TaskError;
 use crate::playbook::{LEADER, NamedTask, Play, Tasks};
-use crate::report::Event;
 use crate::tasks::{HostTaskKind, Mode};
 use common::boxed;
 use common::error::{ExitStatus, Explain};
@@ -19,6 +18,7 @@ use model::cluster::health::quorum;
 use model::cluster::{Cluster, Needs};
 use model::desired::Membership;
 use model::inventory::Host;
+use report::Event;
 use semver::Version;
 
 /// The result of a run.

@@ -2,8 +2,8 @@
 
 use super::step::Steps;
 use super::world::World;
-use crate::report::Event;
 use model::cluster::Cluster;
+use report::Event;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;

@@ -3,11 +3,11 @@
 use super::error::TaskError;
 use super::options::FleetOptions;
 use crate::host::{Connection, HostError, HostLock};
-use crate::report::{Event, Reporter};
 use common::boxed;
 use common::error::Explain as _;
 use futures::future::join_all;
 use model::inventory::{Host, Inventory};
+use report::{Event, Reporter};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

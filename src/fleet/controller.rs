@@ -3,7 +3,6 @@
 use super::certified_names::{NameClaim, NameClaims, members_to_certify};
 use super::error::{TaskError, blocking};
 use super::options::FleetOptions;
-use crate::report::{Event, Reporter};
 use common::boxed;
 use etcd::api::Login;
 use model::desired::BackupJob;
@@ -11,6 +10,7 @@ use model::host::HostFacts;
 use model::inventory::{Host, Inventory};
 use pki::{self, ExpiringClient, Passphrase, Pki, PkiError, Revocations};
 use release::{self, Arch, Archive};
+use report::{Event, Reporter};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};

@@ -4,10 +4,10 @@
 //! missing. The file is the same for all controllers.
 
 use crate::host::{ORIGIN, VISIBLE};
-use crate::report::{cluster_folder, cut, one_line};
 use common::error::{ExitStatus, NewerFormat, StoredFormat};
 use common::shell;
 use model::host::{ENTER, RunName, with_parameters};
+use report::{cluster_folder, cut, one_line};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use time::{OffsetDateTime, UtcOffset};

@@ -1,13 +1,13 @@
 //! Gives an inventory without `etcd.version` the version that its cluster runs.
 
 use super::{Fleet, TaskError};
-use crate::report::Event;
 use common::error::ExitStatus;
 use etcd::version;
 use model::cluster::restore::Action;
 use model::cluster::{Cluster, Needs};
 use model::desired::kept_version::{Evidence, kept_version};
 use model::inventory::DocumentError;
+use report::Event;
 use semver::Version;
 use std::sync::Arc;
 

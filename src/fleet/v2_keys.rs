@@ -2,9 +2,9 @@
 
 use super::{Fleet, TaskError};
 use crate::host::{SUDO_LOG, Script, UNTRUSTED};
-use crate::report::{count, one_line};
 use model::host::{HostLayout, with_parameters};
 use model::inventory::Host;
+use report::{count, one_line};
 use std::collections::BTreeSet;
 use std::fmt;
 

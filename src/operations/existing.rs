@@ -2,12 +2,12 @@
 
 use crate::backup::{Backups, Stored};
 use crate::fleet::Fleet;
-use crate::report::{cluster_folder, one_line, state_folder};
 use diagnosis::Observation;
 use diagnosis::cause::Cause;
 use diagnosis::command::{Command, Source};
 use diagnosis::finding::Finding;
 use diagnosis::remedy::Remedy;
+use report::{cluster_folder, one_line, state_folder};
 use time::OffsetDateTime;
 
 async fn search(fleet: &Fleet, before: OffsetDateTime) -> Option<Result<Stored, String>> {

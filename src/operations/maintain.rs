@@ -5,13 +5,13 @@ use super::pass::{Pass, Step};
 use super::request::Request;
 use crate::fleet::TaskError;
 use crate::playbook::Playbook;
-use crate::report::human_bytes;
 use diagnosis::refusal::Refusal;
 use model::cluster::gate::{Gate, GateInput, Process, gate};
 use model::cluster::problem::Problem;
 use model::cluster::space::{Database, has_room};
 use model::cluster::{Change, Cluster};
 use model::inventory::Inventory;
+use report::human_bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

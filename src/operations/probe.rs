@@ -2,7 +2,7 @@
 
 use crate::fleet::Fleet;
 use crate::probe::{Tally, Writer};
-use crate::report::{Activity, Event, Reporter, Waits};
+use report::{Activity, Event, Reporter, Waits};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use time::OffsetDateTime;

@@ -5,7 +5,6 @@ use super::next_pass::{Decision, Remark};
 use super::restore::refused;
 use super::side_effects;
 use crate::backup::check_version;
-use crate::report::human_bytes;
 use etcd::api::{MemberUrl, Report};
 use etcd::version::can_bump_revision;
 use model::cluster::bootstrap::strays::live_cluster;
@@ -15,6 +14,7 @@ use model::cluster::space::{quota_in_settings, setting_for};
 use model::desired::Founding;
 use model::host::{Former, OtherHost, RestoreRecord};
 use model::inventory::{Host, Inventory};
+use report::human_bytes;
 use time::OffsetDateTime;
 
 /// The revision of a restore at this time: above all that clients may have seen, given the highest one that is still `known`.

@@ -6,7 +6,6 @@ use super::repair::own_writes;
 use super::restore::refused;
 use super::side_effects;
 use crate::fleet::survivors;
-use crate::report::table;
 use diagnosis::cause::Obstacle;
 use diagnosis::remedy::CHECK_CREDENTIALS;
 use diagnosis::survivors::best;
@@ -17,6 +16,7 @@ use model::cluster::restore::{Action, Restore, Unfinished};
 use model::cluster::{Cluster, Survivor};
 use model::host::RestoreRecord;
 use model::inventory::{Host, Inventory};
+use report::table;
 use std::sync::Arc;
 
 impl Decision<'_> {

@@ -7,7 +7,6 @@ use super::next_pass::{Decision, Remark};
 use super::pass::{Pass, Step};
 use super::restore::refused;
 use crate::playbook::Playbook;
-use crate::report::visible;
 use crate::tasks::HostTaskKind;
 use model::cluster::last_deploy::HostRollback;
 use model::cluster::offer::{Offer, listeners};
@@ -16,6 +15,7 @@ use model::desired::deployed::deployed_entry;
 use model::desired::next_record::{Occasion, present_state, reaches_beyond_files};
 use model::host::{Deploy, Deployed, HostFacts, Undo};
 use model::inventory::{ClientNetworks, Host, Inventory, MemberSpec};
+use report::visible;
 use std::sync::Arc;
 use time::OffsetDateTime;
 

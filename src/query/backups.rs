@@ -3,8 +3,8 @@
 use super::hosts::Hosts;
 use crate::backup::{Backups, Notice};
 use crate::fleet::TaskError;
-use crate::report::{ReportError, cluster_folder, state_folder};
 use common::error::{Error, ExitStatus};
+use report::{ReportError, cluster_folder, state_folder};
 use tokio::sync::watch;
 
 impl Hosts {

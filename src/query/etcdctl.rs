@@ -3,7 +3,6 @@
 use super::hosts::Hosts;
 use crate::fleet::{Fleet, TaskError, credentials_input};
 use crate::host::{Stream, UNTRUSTED};
-use crate::report::one_line;
 use common::error::{Error, ExitStatus, Explain};
 use common::shell;
 use etcd::etcdctl::{Setup, has_user, may_print_secrets, variables};
@@ -13,6 +12,7 @@ use model::desired::config::{advertised_url, own_address};
 use model::desired::deployed::as_deployed;
 use model::host::{Generation, HostFacts, OPEN_ETCDCTL, Undo, with_parameters};
 use model::inventory::{ClientSchemes, Host};
+use report::one_line;
 use rpc::Access;
 use ssh::Said;
 use std::fmt::Write as _;

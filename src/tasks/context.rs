@@ -2,9 +2,9 @@
 
 use crate::fleet::{Fleet, TaskError};
 use crate::host::{Connection, Observer, Script};
-use crate::report::Event;
 use common::boxed;
 use model::host::HostFacts;
+use report::Event;
 use std::cell::Cell;
 use std::sync::Arc;
 

@@ -8,13 +8,13 @@ use super::replay::Replay;
 use crate::backup::catalog::REWOUND;
 use crate::backup::session::{Backups, Opened};
 use crate::fleet::TaskError;
-use crate::report::count;
 use common::boxed;
 use common::error::ExitStatus;
 use etcd::snapshot::manifest::{Manifest, Proof, Rewound};
 use etcd::snapshot::timestamp;
 use etcd::wal::{Effect, LogEntry};
 use model::desired::config::peer_url;
+use report::count;
 use std::ops::RangeInclusive;
 use time::OffsetDateTime;
 

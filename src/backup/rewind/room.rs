@@ -2,8 +2,8 @@
 
 use crate::backup::session::Backups;
 use crate::fleet::TaskError;
-use crate::report::human_bytes;
 use common::error::ExitStatus;
+use report::human_bytes;
 use storage::StorageError;
 
 /// So many bytes of the disk stay free. A member needs room for its next WAL files.

@@ -6,7 +6,7 @@ use crate::cli::query::{Patience, Query};
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::diagnosis::certificates::{PortProblem, PortReport, next_steps};
-use etcd_ha::report::{self, Style, count, cut, one_line, table, wrap};
+use etcd_ha::report::{Style, count, cut, one_line, table, wrap};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -170,7 +170,7 @@ fn as_json(ports: &[Port<'_>]) -> String {
     });
     let good = ports.iter().filter(|port| port.verdict.is_good()).count();
     let all = json!({ "v": 1, "ports": ports.len(), "good": good });
-    lines.chain([all]).map(|line| report::json(&line)).collect()
+    lines.chain([all]).map(|line| etcd_ha::report::json(&line)).collect()
 }
 
 #[cfg(test)]

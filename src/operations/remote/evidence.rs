@@ -6,12 +6,12 @@ use crate::engine::unless_stopped;
 use crate::fleet::{Fleet, TaskError};
 use crate::operations::evidence::{Evidence, Need, Origin, Snapshot};
 use crate::operations::existing;
-use crate::report::{ReportError, cluster_folder, state_folder};
 use common::error::{Explain as _, line};
 use futures::future::join_all;
 use model::cluster::own_writes::{Effort, OwnWrites, Suspect};
 use model::host::OtherHost;
 use model::inventory::{Host, Inventory};
+use report::{ReportError, cluster_folder, state_folder};
 use std::sync::Arc;
 
 impl Remote<'_> {

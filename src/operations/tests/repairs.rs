@@ -1,7 +1,6 @@
 //! The first pass of a repair, or its advice.
 
 use super::*;
-use crate::report::Style;
 use common::error::Explain as _;
 use diagnosis::explain::Explanation;
 use diagnosis::finding::{Finding, after_refusal};
@@ -13,6 +12,7 @@ use model::cluster::testing::State::{Alarm, Learner, NoLeader};
 use model::cluster::testing::probes;
 use model::host::facts::{System, UnitOwner};
 use model::inventory::Host;
+use report::Style;
 
 fn lose_data(facts: &mut HostFacts) {
     stop(facts);

@@ -1,7 +1,6 @@
 //! `snapshot`: saves the cluster's data on the controller.
 
 use crate::fleet::{Fleet, Taken, TaskError, main_cluster, on_disk};
-use crate::report::Event;
 use crate::tasks::upgrade::version_change::{VersionChange, pending, standing, unanswered};
 use crate::tasks::{ControllerTask, Decision};
 use common::error::{ExitStatus, line};
@@ -14,6 +13,7 @@ use model::cluster::restore::Action;
 use model::cluster::{Change, Cluster, Needs, Reason, SnapshotPlace};
 use model::host::{DataDir, HostFacts, Stage};
 use model::inventory::Host;
+use report::Event;
 use serde::Deserialize;
 use std::cmp::Reverse;
 use std::path::Path;

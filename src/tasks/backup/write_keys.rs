@@ -1,12 +1,12 @@
 //! `write_keys`: writes the keys that `backup put-back` has planned.
 
 use crate::fleet::{Fleet, TaskError};
-use crate::report::{count, human_bytes};
 use crate::tasks::{ControllerTask, Decision};
 use common::error::ExitStatus;
 use model::cluster::space::{Database, OPTION, quota_in_settings};
 use model::cluster::{Change, Cluster, Needs};
 use model::inventory::Host;
+use report::{count, human_bytes};
 use rpc::Writes;
 use std::sync::Arc;
 

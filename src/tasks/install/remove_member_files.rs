@@ -5,7 +5,6 @@
 
 use crate::fleet::TaskError;
 use crate::host::{RETIRE, Script};
-use crate::report::human_bytes;
 use crate::tasks::check::check_owner::{objections, refused};
 use crate::tasks::service::start_dependents::left_stopped;
 use crate::tasks::{Decision, HostTask, Summary, TaskContext};
@@ -13,6 +12,7 @@ use model::cluster::bootstrap::Found;
 use model::cluster::{Change, HostNode, Needs};
 use model::host::{ENTER, InstalledFile, InstalledFiles, InstalledKind, TRASH_DIR, with_parameters};
 use model::inventory::Paths;
+use report::human_bytes;
 use serde::Deserialize;
 use std::time::Duration;
 

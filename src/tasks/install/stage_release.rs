@@ -8,12 +8,12 @@ use super::copy_release::{copy, holder};
 use super::release_script::with_source;
 use crate::fleet::TaskError;
 use crate::host::Script;
-use crate::report::human_bytes;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use model::cluster::{Change, HostNode, Needs};
 use model::host::with_parameters;
 use model::inventory::Host;
 use release::Archive;
+use report::human_bytes;
 use serde::Deserialize;
 
 /// Upload the release, and unpack it beside the others.

@@ -3,7 +3,6 @@
 use super::restoring::{LIMIT, request, script};
 use crate::fleet::TaskError;
 use crate::host::Script;
-use crate::report::{count, human_bytes};
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::shell;
 use common::units::disk_time;
@@ -11,6 +10,7 @@ use model::cluster::{Change, HostNode, Needs};
 use model::desired::Founding;
 use model::desired::config::peer_url;
 use model::host::Stage;
+use report::{count, human_bytes};
 use serde::Deserialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

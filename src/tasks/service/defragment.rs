@@ -1,11 +1,11 @@
 //! `defragment`: has a member give the free pages of its database back to the file system.
 
 use crate::fleet::TaskError;
-use crate::report::human_bytes;
 use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
 use model::cluster::health::ClusterHealth;
 use model::cluster::space::Database;
 use model::cluster::{Change, HostNode, Needs};
+use report::human_bytes;
 use semver::Version;
 use serde::Deserialize;
 

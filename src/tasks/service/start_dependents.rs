@@ -2,12 +2,12 @@
 
 use crate::fleet::TaskError;
 use crate::host::Script;
-use crate::report::one_line;
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
 use model::cluster::{Change, HostNode};
 use model::host::HostFacts;
+use report::one_line;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StartDependents;

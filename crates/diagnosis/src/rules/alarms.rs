@@ -7,10 +7,10 @@ use crate::observation::Observation;
 use crate::remedy::{Fix, Remedy};
 use common::text::human_bytes;
 use etcd::api::{CORRUPT, NOSPACE};
-use etcd_ha::report::some_of;
 use model::cluster::health::{ClusterHealth, MemberHealth};
 use model::cluster::problem::Problem;
 use model::cluster::space::{has_room, quota_in_use, setting_for};
+use report::some_of;
 use std::collections::BTreeSet;
 
 pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {

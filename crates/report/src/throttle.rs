@@ -57,7 +57,7 @@ impl Throttle {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::Outcome;
+    use crate::Outcome;
 
     fn progress(host: &str, message: &str, done: u64, total: Option<u64>) -> Event {
         let (host, task, message) = (host.to_owned(), "stage_release".to_owned(), message.to_owned());

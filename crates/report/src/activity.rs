@@ -56,7 +56,7 @@ impl Sink for Activity {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::Outcome;
+    use crate::Outcome;
     use time::macros::datetime;
 
     #[test]

@@ -157,7 +157,7 @@ fn control_characters_are_not_shown() {
 
 #[test]
 fn an_interrupted_play_gets_no_tick() {
-    let waits = crate::report::Waits::default();
+    let waits = crate::Waits::default();
     let probed =
         Event::Probed { writes: 0, failed: 0, retried: 0, longest_gap: 0.0, during: None, leader_changes: 0, waits };
     for (probe, line) in [(None, ""), (Some(probed), "! probe: no member accepted a write\n")] {

@@ -177,7 +177,7 @@ pub enum Event {
 
 impl Event {
     /// The progress of a task, with the bytes that it has transferred and has to transfer.
-    pub(crate) fn progress(host: &str, task: &str, message: &str, done: Option<u64>, total: Option<u64>) -> Self {
+    pub fn progress(host: &str, task: &str, message: &str, done: Option<u64>, total: Option<u64>) -> Self {
         Self::TaskProgress { host: host.to_owned(), task: task.to_owned(), message: message.to_owned(), done, total }
     }
 }

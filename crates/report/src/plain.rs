@@ -57,7 +57,7 @@ impl<W: Write + Send> Sink for Plain<W> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::{Detail, Style, Symbols};
+    use crate::{Detail, Style, Symbols};
 
     #[test]
     fn a_long_silence_is_broken() {

@@ -102,7 +102,7 @@ impl Sink for Terminal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::{Detail, Style, Symbols};
+    use crate::{Detail, Style, Symbols};
     use indicatif::InMemoryTerm;
 
     #[test]
