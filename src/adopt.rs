@@ -16,8 +16,6 @@ mod survey_tests;
 mod tests;
 
 use crate::files::parse_inventory;
-use crate::fleet::{Fleet, TaskError, blocking, stored_cluster};
-use crate::host::{Connection, HostError};
 use crate::query::hosts::Hosts;
 use access::{Answer, Credentials, ca_key, key_paths, needs_password, untried};
 pub use again::Completion;
@@ -28,6 +26,8 @@ use common::error::Error;
 use diagnosis::explain::Explanation;
 use etcd::version;
 use futures::future::join_all;
+use hosts::fleet::{Fleet, TaskError, blocking, stored_cluster};
+use hosts::host::{Connection, HostError};
 use initial::initial_cluster_id;
 use inventory_text::{Given, for_ssh, inventory_text};
 pub use inventory_text::{Keys, key, text};

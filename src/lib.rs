@@ -10,12 +10,9 @@ pub mod backup;
 pub mod clients;
 pub mod engine;
 pub mod files;
-pub mod fleet;
-pub mod host;
 pub mod kubernetes;
 pub mod operations;
 pub mod playbook;
-pub mod probe;
 pub mod query;
 pub mod tasks;
 
@@ -26,5 +23,12 @@ pub mod tools {
 }
 
 pub use diagnosis;
+pub use hosts::{fleet, probe};
 pub use model::{cluster, desired, inventory};
 pub use report;
+
+/// The facts about a host, and the connection to it.
+pub mod host {
+    pub use hosts::host::*;
+    pub use model::host::*;
+}

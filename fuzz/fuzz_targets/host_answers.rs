@@ -4,7 +4,7 @@
 
 use etcd::identity::read_wal_head;
 use etcd_ha::fleet::Note;
-use model::host::{CloseUp, Resources, LockHolder, HostFacts};
+use etcd_ha::host::{CloseUp, Resources, LockHolder, HostFacts};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|answer: &[u8]| {

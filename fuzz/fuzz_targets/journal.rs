@@ -3,7 +3,7 @@
 #![no_main]
 
 use etcd::journal::{exit_reason, last_run, most_specific, subject, summary};
-use model::host::Entry;
+use etcd_ha::host::Entry;
 use etcd_ha::report::{one_line, visible, wrap};
 use libfuzzer_sys::fuzz_target;
 

@@ -1,10 +1,10 @@
 //! Finds the certificates with which a member that others have set up can be called.
 
 use super::member::Member;
-use crate::fleet::{TaskError, first_that_answers};
-use crate::host::{Connection, Script};
 use common::error::ExitStatus;
 use etcd::api::{CallError, Login, Report};
+use hosts::fleet::{TaskError, first_that_answers};
+use hosts::host::{Connection, Script};
 use model::host::with_parameters;
 use model::inventory::ClientCertificates;
 use rpc::{Access, MemberClient};

@@ -6,14 +6,14 @@ use super::census::is_listed_as;
 use super::inventory_text::{Given, entry};
 use super::member::Member;
 use super::search::Visit;
-use crate::fleet::{TaskError, blocking};
-use crate::host::Connection;
 use crate::query::hosts::Hosts;
 use common::boxed;
 use common::error::{Error, line};
 use etcd::api::Listed;
 use etcd::identity::MemberId;
 use futures::future::join_all;
+use hosts::fleet::{TaskError, blocking};
+use hosts::host::Connection;
 use model::desired::config::peer_url;
 use model::inventory::{Host, Inventory, with_entry};
 

@@ -1,11 +1,11 @@
 //! What is unsafe about a cluster that was found, and what a takeover would change.
 
 use super::member::{FILE_OPTIONS, Member};
-use crate::fleet::V2Keys;
 use common::words::quoted;
 use etcd::identity::ClusterId;
 use etcd::options::environment_name;
 use etcd::version;
+use hosts::fleet::V2Keys;
 use model::desired::config::{environment, found_environment, option_changes};
 use model::desired::served::is_on;
 use model::host::HostFacts;

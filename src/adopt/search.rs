@@ -2,9 +2,9 @@
 
 use super::member::{FILE_OPTIONS, Member};
 use super::process::{File, Survey};
-use crate::fleet::TaskError;
-use crate::host::{AS_USER, Connection, STARTED, Script, UNTRUSTED, WAL_HEAD};
 use common::error::ExitStatus;
+use hosts::fleet::TaskError;
+use hosts::host::{AS_USER, Connection, STARTED, Script, UNTRUSTED, WAL_HEAD};
 use model::host::{log_files, with_parameters};
 
 /// A host that answers.

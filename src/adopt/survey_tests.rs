@@ -1,8 +1,8 @@
 //! `survey.sh` with a real process that has a member's files open, and that ends at a chosen moment.
 
 use super::process::Survey;
-use crate::host::{STARTED, UNTRUSTED, WAL_HEAD};
 use common::testing::{SHELLS, command, shells};
+use hosts::host::{STARTED, UNTRUSTED, WAL_HEAD};
 use std::fs::{self, File};
 use std::os::unix::{fs::symlink, process::CommandExt as _};
 use std::process::{Child, Command};

@@ -3,11 +3,11 @@
 use super::manifest::{DamageKind, ENCRYPTED, ITS_MANIFEST, Manifest, Proof, manifest_name};
 use super::session::Backups;
 use super::store::Store;
-use crate::fleet::TaskError;
 use common::boxed;
 use common::error::NewerFormat;
 use etcd::snapshot::history::{Break, Condition, Entry, Point, breaks};
 use futures::future::join_all;
+use hosts::fleet::TaskError;
 use model::inventory::Place;
 use report::{count, one_line};
 use std::cmp::Reverse;

@@ -1,10 +1,10 @@
 //! Proves that a backup can be restored, with a private etcd on the controller.
 
 use super::session::{Backups, Opened};
-use crate::fleet::{TaskError, admin_access};
 use common::error::ExitStatus;
 use common::units::disk_time;
 use etcd::api::MemberAddress;
+use hosts::fleet::{TaskError, admin_access};
 use model::host::with_parameters;
 use pki::{Member, Pki, Settings};
 use release::Arch;

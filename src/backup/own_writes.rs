@@ -2,11 +2,11 @@
 
 use super::manifest::Manifest;
 use super::session::{Backups, Opened};
-use crate::fleet::TaskError;
 use common::boxed;
 use common::error::{Explain as _, line};
 use etcd::snapshot::Unshared;
 use etcd::wal::LogRelation;
+use hosts::fleet::TaskError;
 use model::cluster::bootstrap::wal_head;
 use model::cluster::own_writes::{Effort, OwnWrites, Side, Sides, Suspect, Suspicion, keys_at_risk};
 use model::inventory::{Host, Place};

@@ -3,9 +3,9 @@
 use super::manifest::{DIFFERS, DamageKind, Proof};
 use super::session::{Backups, Opened};
 use super::verify_error::VerifyError;
-use crate::fleet::TaskError;
 use etcd::api::KeyHash;
 use futures::future::join_all;
+use hosts::fleet::TaskError;
 use model::inventory::Host;
 use std::collections::BTreeMap;
 

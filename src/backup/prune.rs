@@ -6,10 +6,10 @@ use super::manifest::{Proof, manifest_name};
 use super::retention::next;
 use super::session::{Backups, during};
 use super::store::Store;
-use crate::fleet::TaskError;
 use common::boxed;
 use common::error::{ExitStatus, line};
 use etcd::snapshot::history::{Condition, Entry, Step, breaks};
+use hosts::fleet::TaskError;
 use model::inventory::Place;
 use report::count;
 

@@ -11,12 +11,12 @@ pub use plan::{Fate, Plan};
 
 use super::keys::Selection;
 use super::session::{Backups, Opened, unreadable};
-use crate::fleet::TaskError;
 use crate::kubernetes::{self, Group, Registry};
 use common::boxed;
 use common::words::quoted;
 use entries::Entry;
 use etcd::snapshot::{KeyValue, Location, Reader, SnapshotError};
+use hosts::fleet::TaskError;
 use model::inventory::Inventory;
 use plan::{Limits, Scene, Terminating};
 use rpc::{GuardedPut, Writes};

@@ -1,9 +1,9 @@
 //! Saves the data of a cluster in which no member can give a backup.
 
 use super::session::{Backups, Opened};
-use crate::fleet::{TaskError, survivors};
 use common::boxed;
 use common::error::{ExitStatus, Explain as _, line};
+use hosts::fleet::{TaskError, survivors};
 use model::cluster::Needs;
 use model::cluster::bootstrap::Found;
 use model::cluster::bootstrap::strays::strays;

@@ -2,8 +2,8 @@
 
 use super::manifest::{Manifest, Proof};
 use super::session::{Backups, Opened};
-use crate::fleet::TaskError;
 use etcd::snapshot::Auth;
+use hosts::fleet::TaskError;
 use model::desired::config::{has_place_of, peer_url};
 use model::inventory::Inventory;
 use semver::Version;

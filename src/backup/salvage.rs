@@ -3,13 +3,13 @@
 use super::manifest::Proof;
 use super::session::{Backups, Opened};
 use super::store::{download, on_thread};
-use crate::fleet::{TaskError, stored_cluster};
-use crate::host::{AS_USER, Script};
 use common::error::{ExitStatus, line};
 use common::units::disk_time;
 use data_encoding::BASE64;
 use etcd::snapshot::add_checksum;
 use etcd::wal::Wal;
+use hosts::fleet::{TaskError, stored_cluster};
+use hosts::host::{AS_USER, Script};
 use model::cluster::bootstrap::Found;
 use model::cluster::space::quota_in_settings;
 use model::host::{Generation, HostFacts, HostLayout, RESTORE_DATA, RestoreRecord, USER, with_parameters};

@@ -1,9 +1,9 @@
 //! What all work with backups shares.
 
 use super::manifest::Manifest;
-use crate::fleet::{Fleet, TaskError, blocking};
 use common::error::{ExitStatus, Explain, line};
 use etcd::snapshot::{Contents, Keyspace, NewSnapshot, Reader, SnapshotError, SnapshotStore, measure, read};
+use hosts::fleet::{Fleet, TaskError, blocking};
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -3,11 +3,11 @@
 mod shell;
 
 use super::session::{Backups, during};
-use crate::fleet::{TaskError, blocking};
-use crate::host::{Connection, Script};
 use common::boxed;
 use common::error::line;
 use etcd::snapshot::SnapshotStore;
+use hosts::fleet::{TaskError, blocking};
+use hosts::host::{Connection, Script};
 use model::inventory::{Become, Host, Place};
 use report::count;
 pub(super) use shell::download;

@@ -1,9 +1,9 @@
 //! Opens the files that other tools have made.
 
 use super::session::{Backups, Opened};
-use crate::fleet::{TaskError, blocking};
 use common::error::{Explain as _, line};
 use etcd::snapshot::{NewSnapshot, UnpackError, needs_unpacking, unpack};
+use hosts::fleet::{TaskError, blocking};
 use std::path::PathBuf;
 
 /// The most bytes that are unpacked of one file: twice the largest database that etcd advises.

@@ -1,7 +1,7 @@
 //! Why the verification of a backup fails.
 
 use super::manifest::DamageKind;
-use crate::fleet::TaskError;
+use hosts::fleet::TaskError;
 
 #[derive(Debug)]
 pub(super) enum VerifyError {

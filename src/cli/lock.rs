@@ -7,9 +7,9 @@ use crate::cli::terminal::times;
 use clap::{Args, Subcommand};
 use common::error::{self, Error, ExitStatus};
 use etcd_ha::fleet::TaskError;
+use etcd_ha::host::LockHolder;
 use etcd_ha::query::{Hosts, PerHost};
 use etcd_ha::report::{one_line, table};
-use model::host::LockHolder;
 use serde_json::json;
 use std::time::Duration;
 use time::OffsetDateTime;
@@ -174,7 +174,7 @@ async fn release(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use model::host::RunName;
+    use etcd_ha::host::RunName;
     use time::macros::datetime;
 
     fn answers() -> Answers {

@@ -2,9 +2,9 @@
 
 use super::step::Steps;
 use super::world::World;
-use crate::fleet::TaskError;
 use crate::tasks::{Applied, Decision, HostTaskKind, STEADY, Summary};
 use common::boxed;
+use hosts::fleet::TaskError;
 use model::cluster::gate::RECENT;
 use model::cluster::{Change, HostNode, Outdated};
 use model::inventory::Host;

@@ -4,8 +4,8 @@ use super::apply::did_not_take;
 use super::failure::Failure;
 use super::step::Steps;
 use super::world::World;
-use crate::fleet::TaskError;
 use crate::tasks::{ControllerTaskKind, Decision, Summary};
+use hosts::fleet::TaskError;
 use model::cluster::Risk;
 use tokio::time::Instant;
 

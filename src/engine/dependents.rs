@@ -3,9 +3,9 @@
 use super::World;
 use super::failure::Failure;
 use super::step::Steps;
-use crate::fleet::TaskError;
 use crate::tasks::{Decision, HostTaskKind};
 use futures::future::join_all;
+use hosts::fleet::TaskError;
 use model::cluster::{Change, Cluster, HostNode};
 use model::inventory::Host;
 

@@ -3,8 +3,8 @@
 use super::World;
 use super::failure::Failure;
 use super::step::{ClientCall, Steps};
-use crate::fleet::TaskError;
 use futures::future::join_all;
+use hosts::fleet::TaskError;
 use model::cluster::offer::{Endpoint, Offer, staying};
 use model::cluster::{Change, HostNode};
 use model::host::HostFacts;

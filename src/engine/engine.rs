@@ -1,10 +1,10 @@
 //! What a run needs.
 
-use crate::fleet::TaskError;
 use crate::playbook::Playbook;
 use crate::tasks::Decision;
 use diagnosis::refusal::Refusal;
 use futures::future::LocalBoxFuture;
+use hosts::fleet::TaskError;
 use model::cluster::Restriction;
 use model::cluster::gate::{GateFn, Margin};
 use model::host::HostFacts;

@@ -1,7 +1,7 @@
 //! Failures of tasks.
 
-use crate::fleet::TaskError;
 use common::error::{ExitStatus, Explain};
+use hosts::fleet::TaskError;
 
 /// A task failed on a host.
 #[derive(Debug, thiserror::Error)]

@@ -2,9 +2,9 @@
 
 use super::step::Steps;
 use super::world::World;
-use crate::fleet::TaskError;
 use crate::tasks::{ObservedIn, Waiting};
 use common::error::ExitStatus;
+use hosts::fleet::TaskError;
 use model::cluster::gate::why_not_pause;
 use model::cluster::{Change, Needs};
 use model::inventory::Host;

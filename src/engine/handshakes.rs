@@ -3,7 +3,7 @@
 use super::World;
 use super::failure::Failure;
 use super::step::Steps;
-use crate::fleet::TaskError;
+use hosts::fleet::TaskError;
 use model::cluster::handshakes::{Handshakes, Refusals};
 use model::cluster::{Change, HostNode};
 use model::desired::config::{option_changes, peer_url, peer_url_in};

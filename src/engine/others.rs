@@ -2,10 +2,10 @@
 
 use super::step::Steps;
 use super::world::World;
-use crate::fleet::TaskError;
 use crate::tasks::{ObservedIn, Waiting, was_turned_away};
 use common::error::ExitStatus;
 use futures::future::join_all;
+use hosts::fleet::TaskError;
 use model::cluster::Needs;
 use model::cluster::health::ClusterHealth;
 use model::inventory::Host;

@@ -1,8 +1,8 @@
 //! The world of a preview: it observes another world, and makes each change only in a model.
 
 use super::world::World;
-use crate::fleet::TaskError;
 use crate::tasks::{Applied, ControllerTaskKind, Decision, HostTaskKind};
+use hosts::fleet::TaskError;
 use model::cluster::{Change, Cluster, Foreseen, HostNode, Needs};
 use model::inventory::Host;
 use report::{Event, Outcome};

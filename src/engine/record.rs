@@ -2,9 +2,9 @@
 
 use super::failure::Failure;
 use super::plan::{Pending, Plan};
-use crate::fleet::TaskError;
 use crate::tasks::Summary;
 use diagnosis::refusal::Refusal;
+use hosts::fleet::TaskError;
 use model::cluster::{Change, Cluster};
 use model::inventory::Host;
 use report::{Event, Outcome};

@@ -4,8 +4,8 @@
 use super::failure::Failure;
 use super::step::Steps;
 use super::world::World;
-use crate::fleet::TaskError;
 use crate::tasks::{Decision, GRACE, HostTaskKind, Summary};
+use hosts::fleet::TaskError;
 use model::cluster::gate::{Gate, GateInput};
 use model::cluster::{Change, Needs, Outdated};
 use model::host::{HostFacts, digest_of};

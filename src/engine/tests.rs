@@ -1,11 +1,11 @@
 //! The engine with one member whose behaviour is written beforehand.
 
 use super::{Engine, Preview, Run, World};
-use crate::fleet::TaskError;
 use crate::playbook::Playbook;
 use crate::tasks::{Applied, ControllerTaskKind, HostTaskKind};
 use common::error::{ExitStatus, Explain as _};
 use diagnosis::why::Why;
+use hosts::fleet::TaskError;
 use model::cluster::gate::gate;
 use model::cluster::health::ClusterHealth;
 use model::cluster::scene::{Scene, crash, starting, stop};

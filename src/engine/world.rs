@@ -3,11 +3,11 @@
 //! The engine uses nothing else. The same engine, with the same checks, therefore runs against real hosts ([`Fleet`]),
 //! against the model of a preview, and against a simulated cluster with injected faults.
 
-use crate::fleet::{Fleet, TaskError};
-use crate::host::{Observer, Script};
 use crate::tasks::{Applied, Compact, ControllerTaskKind, Decision, HostTaskKind, TaskContext, roll_back};
 use diagnosis::why::Why;
 use futures::future::OptionFuture;
+use hosts::fleet::{Fleet, TaskError};
+use hosts::host::{Observer, Script};
 use model::cluster::handshakes::Handshakes;
 use model::cluster::offer::Endpoint;
 use model::cluster::{Cluster, HostNode, Needs, Outdated};

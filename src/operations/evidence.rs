@@ -2,13 +2,13 @@
 
 use super::pass::Step;
 use crate::backup::{PutBack, Wanted};
-use crate::fleet::{TaskError, V2Keys};
 use common::error::Explain;
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::Refusal;
 use etcd::api::Report;
 use etcd::snapshot::Auth;
 use etcd::wal::Wal;
+use hosts::fleet::{TaskError, V2Keys};
 use model::cluster::offer::ClientConnection;
 use model::cluster::own_writes::{Effort, OwnWrites, Suspect};
 use model::cluster::replacement::Refused;

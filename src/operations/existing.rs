@@ -1,12 +1,12 @@
 //! Points to the backups of a cluster that has no data, or may have lost it.
 
 use crate::backup::{Backups, Stored};
-use crate::fleet::Fleet;
 use diagnosis::Observation;
 use diagnosis::cause::Cause;
 use diagnosis::command::{Command, Source};
 use diagnosis::finding::Finding;
 use diagnosis::remedy::Remedy;
+use hosts::fleet::Fleet;
 use report::{cluster_folder, one_line, state_folder};
 use time::OffsetDateTime;
 

@@ -3,9 +3,9 @@
 use super::evidence::Halt;
 use super::pass::{Pass, Step};
 use super::request::Request;
-use crate::fleet::TaskError;
 use crate::playbook::Playbook;
 use diagnosis::refusal::Refusal;
+use hosts::fleet::TaskError;
 use model::cluster::gate::{Gate, GateInput, Process, gate};
 use model::cluster::problem::Problem;
 use model::cluster::space::{Database, has_room};

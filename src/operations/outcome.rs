@@ -3,8 +3,8 @@
 use super::evidence::Origin;
 use super::pass::{Pass, Step};
 use crate::engine::{Plan, Run};
-use crate::fleet::TaskError;
 use common::error::{Error, ExitStatus, Explain};
+use hosts::fleet::TaskError;
 
 /// The result of a run that has begun.
 #[derive(Debug, Default)]

@@ -1,7 +1,7 @@
 //! `--probe`: writes to the cluster during the run, and reports what a client noticed.
 
-use crate::fleet::Fleet;
-use crate::probe::{Tally, Writer};
+use hosts::fleet::Fleet;
+use hosts::probe::{Tally, Writer};
 use report::{Activity, Event, Reporter, Waits};
 use std::sync::Arc;
 use std::time::{Duration, Instant};

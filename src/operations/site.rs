@@ -6,8 +6,8 @@ use super::outcome::{NotStarted, Outcome};
 use super::pass::{Pass, Scope};
 use super::request::Request;
 use crate::engine::{Plan, World};
-use crate::fleet::TaskError;
 use common::error::Error;
+use hosts::fleet::TaskError;
 use model::inventory::Inventory;
 use std::sync::Arc;
 

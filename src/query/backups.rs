@@ -2,8 +2,8 @@
 
 use super::hosts::Hosts;
 use crate::backup::{Backups, Notice};
-use crate::fleet::TaskError;
 use common::error::{Error, ExitStatus};
+use hosts::fleet::TaskError;
 use report::{ReportError, cluster_folder, state_folder};
 use tokio::sync::watch;
 

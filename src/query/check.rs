@@ -1,8 +1,5 @@
 //! Observes and measures the hosts, and collects the findings.
 
-use crate::fleet::{Fleet, TaskError};
-use crate::host::{read_resources, sync_times};
-use crate::probe::{misresolved, probe_and_measure};
 use common::error::{Explain, line};
 use common::release::Arch;
 use common::text::count;
@@ -12,6 +9,9 @@ use diagnosis::check::{disk, network, paths};
 use diagnosis::fitness::{inabilities, objections};
 use diagnosis::probes::Port;
 use futures::future::join_all;
+use hosts::fleet::{Fleet, TaskError};
+use hosts::host::{read_resources, sync_times};
+use hosts::probe::{misresolved, probe_and_measure};
 use model::cluster::{HostNode, Needs};
 use model::desired::unit::OPEN_FILES;
 use model::host::{HostFacts, Resources};

@@ -1,7 +1,6 @@
 //! `health`, `status` and `explain`: three views of one diagnosis. `limit` is the time limit for a host's answer after the login.
 
 use super::hosts::Hosts;
-use crate::fleet::{Depth, TaskError};
 use crate::operations::{Remote, advise, evidence_of, existing, verify};
 use crate::query::observe::{examine, survey, upkeep};
 use crate::query::timeline::Period;
@@ -14,6 +13,7 @@ use diagnosis::observation::{Quorum, Upkeep};
 use diagnosis::remedy::Remedy;
 use diagnosis::status::shows_commands;
 use diagnosis::{ClusterStatus, Observation, diagnose, slow};
+use hosts::fleet::{Depth, TaskError};
 use model::cluster::Reach;
 use model::cluster::health::ClusterHealth;
 use report::without_host;

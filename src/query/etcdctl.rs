@@ -1,13 +1,13 @@
 //! Runs the cluster's own etcdctl on a host.
 
 use super::hosts::Hosts;
-use crate::fleet::{Fleet, TaskError, credentials_input};
-use crate::host::{Stream, UNTRUSTED};
 use common::error::{Error, ExitStatus, Explain};
 use common::shell;
 use etcd::etcdctl::{Setup, has_user, may_print_secrets, variables};
 use futures::future::join_all;
 use futures::stream::{FuturesOrdered, StreamExt as _};
+use hosts::fleet::{Fleet, TaskError, credentials_input};
+use hosts::host::{Stream, UNTRUSTED};
 use model::desired::config::{advertised_url, own_address};
 use model::desired::deployed::as_deployed;
 use model::host::{Generation, HostFacts, OPEN_ETCDCTL, Undo, with_parameters};

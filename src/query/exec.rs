@@ -1,9 +1,9 @@
 //! Runs the user's command on a host.
 
 use super::hosts::Hosts;
-use crate::fleet::TaskError;
 use common::error::{self, Error};
 use common::shell;
+use hosts::fleet::TaskError;
 use model::inventory::Host;
 use ssh::Said;
 

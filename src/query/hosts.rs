@@ -1,9 +1,9 @@
 //! The handle on the hosts of an inventory.
 
 use crate::backup::Notice;
-use crate::fleet::{Fleet, FleetOptions, TaskError};
-use crate::host::Password;
 use crate::operations::{self, Finished, NotStarted, Outcome, Remote, Request, Settings, User};
+use hosts::fleet::{Fleet, FleetOptions, TaskError};
+use hosts::host::Password;
 use model::cluster::SnapshotPlace;
 use model::inventory::Inventory;
 use report::{Activity, Reporter};

@@ -14,9 +14,9 @@ pub mod served;
 pub mod timeline;
 mod usage;
 
-pub use crate::fleet::FleetOptions;
 pub use exec::Status;
 pub use host_keys::{HostKeys, Machine, route};
 pub use hosts::Hosts;
+pub use hosts::fleet::FleetOptions;
 pub use logs::{LogPrinter, Position};
 pub use queries::PerHost;

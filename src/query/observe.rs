@@ -1,12 +1,12 @@
 //! Gathers the input of a diagnosis from the hosts, the members and the controller.
 
-use crate::fleet::{Depth, Fleet};
-use crate::probe::narrow_paths;
 use crate::query::served::served;
 use common::error::line;
 use diagnosis::observation::{Details, Upkeep, hosts_to_relay, may_hide_quorum};
 use etcd::api::Report;
 use futures::future::join_all;
+use hosts::fleet::{Depth, Fleet};
+use hosts::probe::narrow_paths;
 use model::cluster::Cluster;
 use model::host::{HostAccess, OtherHost};
 use model::inventory::Host;

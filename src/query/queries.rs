@@ -1,13 +1,13 @@
 //! Asks hosts and members for their state, their locks and their records of runs.
 
 use super::hosts::Hosts;
-use crate::fleet::{Note, TaskError};
 use crate::query::check::check;
 use crate::query::served::served;
 use common::error::NewerFormat;
 use diagnosis::certificates::PortReport;
 use diagnosis::check::Report;
 use futures::future::join_all;
+use hosts::fleet::{Note, TaskError};
 use model::cluster::Needs;
 use model::cluster::health::ClusterHealth;
 use model::host::{LockHolder, RunName};

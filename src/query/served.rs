@@ -1,9 +1,9 @@
 //! Fetches the certificates that the members serve.
 
-use crate::fleet::{Fleet, TaskError, certificate_names};
 use diagnosis::certificates::{PortReport, Served};
 use etcd::api::{Admission, CallError};
 use futures::future::join_all;
+use hosts::fleet::{Fleet, TaskError, certificate_names};
 use model::inventory::{ClientCertificates, Host, PeerScheme};
 use pki::{Inspector, Role};
 use rpc::Access;

@@ -1,7 +1,5 @@
 //! Collects the evidence from all hosts at once. It changes nothing.
 
-use crate::fleet::{Excerpt, Fleet, Note};
-use crate::host::Script;
 use common::error::line;
 use common::text::without_host;
 use diagnosis::slow::bursts::Bursts;
@@ -10,6 +8,8 @@ use diagnosis::slow::evidence::{Evidence, HostEvidence, Run};
 use diagnosis::slow::span::Span;
 use etcd::metrics::Metrics;
 use futures::future::join_all;
+use hosts::fleet::{Excerpt, Fleet, Note};
+use hosts::host::Script;
 use model::cluster::Cluster;
 use model::cluster::bootstrap::wal_head;
 use model::host::{HostAccess, HostFacts, HostLayout, with_parameters};

@@ -2,12 +2,12 @@
 
 use super::hosts::Hosts;
 use crate::backup::{Backups, Notice, Opened};
-use crate::fleet::{TaskError, main_cluster};
 use crate::kubernetes::Registry;
 use common::error::{Error, ExitStatus};
 use diagnosis::usage::{Space, has_auto_compaction};
 use etcd::api::Report;
 use etcd::options::DEFAULT_QUOTA_BYTES;
+use hosts::fleet::{TaskError, main_cluster};
 use model::cluster::health::{ClusterHealth, MemberHealth};
 use model::cluster::space::{KEPT, has_room, known_quota, quota_in_settings};
 use std::cmp::Reverse;

@@ -1,8 +1,8 @@
 //! The means by which a task changes a host, and what it learns meanwhile.
 
-use crate::fleet::{Fleet, TaskError};
-use crate::host::{Connection, Observer, Script};
 use common::boxed;
+use hosts::fleet::{Fleet, TaskError};
+use hosts::host::{Connection, Observer, Script};
 use model::host::HostFacts;
 use report::Event;
 use std::cell::Cell;

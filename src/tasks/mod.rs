@@ -41,7 +41,7 @@ pub(crate) use service::wait_healthy::was_turned_away;
 pub use task::Mode;
 pub use task_kind::TaskKind;
 
-use crate::fleet::{Fleet, TaskError};
+use hosts::fleet::{Fleet, TaskError};
 use model::cluster::{Cluster, HostNode};
 use task::{ControllerTask, HostTask, none};
 

@@ -2,7 +2,7 @@
 
 use super::context::TaskContext;
 use super::decision::Decision;
-use crate::fleet::{Fleet, TaskError};
+use hosts::fleet::{Fleet, TaskError};
 use model::cluster::{Cluster, HostNode, Needs};
 
 /// The order in which a play works on its hosts.

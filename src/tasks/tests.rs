@@ -17,8 +17,8 @@ mod space;
 mod staging;
 
 use super::{Decision, Entry, HostTaskKind, TaskKind};
-use crate::fleet::TaskError;
 use common::error::{Explain as _, line};
+use hosts::fleet::TaskError;
 use model::cluster::scene::Scene;
 use model::cluster::{Cluster, Needs};
 

@@ -8,8 +8,8 @@ use crate::site::{Event, Site};
 use etcd_ha::cluster::HostNode;
 use etcd_ha::cluster::left_out::host_of;
 use etcd_ha::desired::next_record::Occasion;
+use etcd_ha::host::{FOUND, OtherHost, SpecRecord, digest_of};
 use etcd_ha::tasks::{GRACE, HostTaskKind};
-use model::host::{FOUND, OtherHost, SpecRecord, digest_of};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub const REBOOT_TIME: Time = 20_000;
 #[derive(Debug, Clone)]
 pub enum Step {
     Prepare,
-    OpenPorts(std::collections::BTreeSet<model::host::OpenPort>),
+    OpenPorts(std::collections::BTreeSet<etcd_ha::host::OpenPort>),
     Unpack(Rc<HostFiles>),
     /// Writes the files of a generation atomically.
     Stage(String, Rc<HostFiles>),

@@ -8,11 +8,11 @@ use crate::trust::onwards;
 use etcd_ha::backup::{Selection, Wanted};
 use etcd_ha::desired::upgrade::Choice;
 use etcd_ha::diagnosis::command::Command as Printed;
+use etcd_ha::host::Stage;
 use etcd_ha::inventory::{Inventory, with_host, without_host};
 use etcd_ha::kubernetes::Registry;
 use etcd_ha::operations::{CertificateAction, Data, Intent, NamedHost, Request, TakeOver};
 use etcd_ha::playbook::Playbook;
-use model::host::Stage;
 use std::sync::Arc;
 
 /// The commands that take no arguments. Users' copies of the playbook `rollback` run without the planning of that command.

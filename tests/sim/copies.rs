@@ -8,7 +8,7 @@ use etcd::api::{CallError, Report, UNNAMED};
 use etcd_ha::cluster::LocalPki;
 use etcd_ha::cluster::health::Refusal;
 use etcd_ha::desired::sha256;
-use model::host::HostFacts;
+use etcd_ha::host::HostFacts;
 use pki::{Rotation, Stage};
 
 /// A setting that a colleague deploys, and that an old copy of the inventory lacks.

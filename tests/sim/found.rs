@@ -6,8 +6,8 @@ use crate::act::Step;
 use crate::machine::Machine;
 use crate::site::Site;
 use etcd_ha::cluster::adopted::recognized;
+use etcd_ha::host::{FOUND, HostFacts, Started, digest_of, is_ours};
 use etcd_ha::inventory::Host;
-use model::host::{FOUND, HostFacts, Started, digest_of, is_ours};
 
 impl Machine {
     /// Whether the next start is by the old unit.

@@ -6,8 +6,8 @@ use crate::host_files::{Variant, name, place};
 use crate::runner::Runner;
 use crate::site::Site;
 use etcd::identity::ClusterId;
+use etcd_ha::host::Stage;
 use etcd_ha::operations::{CertificateAction, Data};
-use model::host::Stage;
 
 /// A site before and after a command, and the hosts of its inventory afterwards.
 struct Change<'a> {

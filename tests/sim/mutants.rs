@@ -19,12 +19,12 @@ use etcd_ha::diagnosis::command::Command;
 use etcd_ha::diagnosis::finding::Finding;
 use etcd_ha::diagnosis::remedy::{Fix, Remedy};
 use etcd_ha::fleet::TaskError;
+use etcd_ha::host::HostFacts;
+use etcd_ha::host::facts::{PathProblems, Service, TlsFiles};
 use etcd_ha::operations::{
     CertificateAction, Data, Evidence, Halt, Intent, Next, Pass, Request, Step, TakeOver, next_pass,
 };
 use etcd_ha::playbook::{Playbook, Tasks};
-use model::host::HostFacts;
-use model::host::facts::{PathProblems, Service, TlsFiles};
 use std::sync::{Arc, OnceLock};
 
 /// The maximum number of histories until a mutant is detected.

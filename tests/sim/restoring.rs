@@ -12,8 +12,8 @@ use etcd_ha::cluster::HostNode;
 use etcd_ha::cluster::restore::Action;
 use etcd_ha::desired::Founding;
 use etcd_ha::desired::next_record::Occasion;
+use etcd_ha::host::{HostFacts, HostRestore, RestoreRecord, Stage};
 use etcd_ha::tasks::HostTaskKind;
-use model::host::{HostFacts, HostRestore, RestoreRecord, Stage};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -14,9 +14,9 @@ use etcd_ha::diagnosis::explain::Explanation;
 use etcd_ha::diagnosis::observation::{Upkeep, hosts_to_relay};
 use etcd_ha::diagnosis::status::{data, table};
 use etcd_ha::diagnosis::{ClusterStatus, Details, Observation, diagnose};
+use etcd_ha::host::OtherHost;
 use etcd_ha::operations::{NotStarted, Outcome, Pass, Remark, Request, User};
 use etcd_ha::report::{Event, Style};
-use model::host::OtherHost;
 use std::cell::RefCell;
 
 const COLUMNS: usize = 80;

@@ -3,7 +3,7 @@
 use crate::machine::Time;
 use etcd_ha::cluster::bootstrap::{BootstrapError, Found};
 use etcd_ha::desired::{Founding, Membership};
-use model::host::HostFacts;
+use etcd_ha::host::HostFacts;
 use std::sync::Arc;
 use std::time::Duration;
 use time::OffsetDateTime;

@@ -281,7 +281,7 @@ impl Site {
         machine.last_pid += 1;
         let pid = machine.last_pid + 100 * place as u32;
         let files = if machine.has_old_unit() {
-            machine.disk.generations.get(model::host::FOUND)
+            machine.disk.generations.get(etcd_ha::host::FOUND)
         } else {
             machine.disk.files()
         };

@@ -4,10 +4,10 @@ use super::logs::Logs;
 use crate::backup::catalog::Stored;
 use crate::backup::session::{Backups, Opened};
 use crate::backup::store::Store;
-use crate::fleet::TaskError;
 use common::error::line;
 use etcd::snapshot::Manifest;
 use etcd::wal::Log;
+use hosts::fleet::TaskError;
 use model::inventory::Place;
 use std::collections::BTreeMap;
 

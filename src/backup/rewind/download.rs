@@ -2,11 +2,11 @@
 
 use super::marks::Mark;
 use crate::backup::session::Backups;
-use crate::fleet::TaskError;
-use crate::host::{AS_USER, Script, UNTRUSTED};
 use common::shell;
 use etcd::snapshot::NewSnapshot;
 use etcd::wal::{FileEnd, Log, Scanner};
+use hosts::fleet::TaskError;
+use hosts::host::{AS_USER, Script, UNTRUSTED};
 use model::host::{HostLayout, with_parameters};
 use model::inventory::Host;
 use ssh::Said;

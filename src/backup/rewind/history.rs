@@ -3,9 +3,9 @@
 use super::bases::Candidate;
 use super::logs::Logs;
 use crate::backup::session::{Backups, Opened};
-use crate::fleet::TaskError;
 use common::error::line;
 use etcd::snapshot::manifest::Proof;
+use hosts::fleet::TaskError;
 use std::ops::RangeInclusive;
 
 /// The revisions that a snapshot has.

@@ -7,10 +7,10 @@ use crate::backup::catalog::Stored;
 use crate::backup::prune::remove;
 use crate::backup::session::Backups;
 use crate::backup::store::Store;
-use crate::fleet::TaskError;
 use common::boxed;
 use common::error::line;
 use etcd::snapshot::Manifest;
+use hosts::fleet::TaskError;
 use model::inventory::Place;
 use std::ops::RangeInclusive;
 

@@ -1,6 +1,6 @@
 //! When raft entries were applied. The log has no clock, so the hosts note time and index. Times are seconds since the epoch.
 
-use crate::fleet::TaskError;
+use hosts::fleet::TaskError;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 

@@ -1,11 +1,11 @@
 //! What the members have when their log is saved. A replay that continues to this point has to arrive at the same hash.
 
 use crate::backup::session::Backups;
-use crate::fleet::TaskError;
 use common::error::line;
 use etcd::api::{CallError, KeyHash};
 use etcd::identity::ClusterId;
 use futures::future::join_all;
+use hosts::fleet::TaskError;
 use model::cluster::bootstrap::Found;
 use model::inventory::Host;
 use rpc::MemberClient;

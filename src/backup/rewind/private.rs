@@ -1,10 +1,10 @@
 //! The process of the private etcd. It has no port, and only this user can enter the folder with its sockets.
 
 use super::room::memory_limit;
-use crate::fleet::TaskError;
 use bytes::Bytes;
 use common::error::ExitStatus;
 use etcd::snapshot::Reader;
+use hosts::fleet::TaskError;
 use model::host::with_parameters;
 use rpc::follower::{CLUSTER_OPTIONS, Follower, SERVER_OPTIONS};
 use rustix::process::{Pid, Signal, kill_process};

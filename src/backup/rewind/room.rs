@@ -1,8 +1,8 @@
 //! The disk space and the memory of this machine, on which a member may run, too.
 
 use crate::backup::session::Backups;
-use crate::fleet::TaskError;
 use common::error::ExitStatus;
+use hosts::fleet::TaskError;
 use report::human_bytes;
 use storage::StorageError;
 

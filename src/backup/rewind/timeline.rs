@@ -8,12 +8,12 @@ use super::marks::Marks;
 use super::replay::Replay;
 use crate::backup::keys::Selection;
 use crate::backup::session::{Backups, unreadable};
-use crate::fleet::{TaskError, blocking};
 use common::boxed;
 use common::error::{ExitStatus, line};
 use etcd::snapshot::manifest::Proof;
 use etcd::snapshot::{Keyspace, SnapshotError};
 use etcd::wal::{Effect, LogEntry};
+use hosts::fleet::{TaskError, blocking};
 use model::inventory::Place;
 use std::sync::Arc;
 

@@ -1,11 +1,11 @@
 //! Backups in a folder of another host.
 
-use crate::fleet::TaskError;
-use crate::host::{Connection, Script, Stream, VISIBLE};
 use common::error::ExitStatus;
 use common::shell;
 use common::units::disk_time;
 use etcd::snapshot::ENCRYPTED;
+use hosts::fleet::TaskError;
+use hosts::host::{Connection, Script, Stream, VISIBLE};
 use model::host::{RECEIVE, with_parameters};
 use ssh::{Progress, Said};
 use std::collections::BTreeMap;

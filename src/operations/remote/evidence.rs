@@ -3,11 +3,11 @@
 use super::Remote;
 use crate::backup::{Backups, Opened};
 use crate::engine::unless_stopped;
-use crate::fleet::{Fleet, TaskError};
 use crate::operations::evidence::{Evidence, Need, Origin, Snapshot};
 use crate::operations::existing;
 use common::error::{Explain as _, line};
 use futures::future::join_all;
+use hosts::fleet::{Fleet, TaskError};
 use model::cluster::own_writes::{Effort, OwnWrites, Suspect};
 use model::host::OtherHost;
 use model::inventory::{Host, Inventory};

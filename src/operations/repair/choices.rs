@@ -1,6 +1,5 @@
 //! The commands that replace the cluster's data. Which of them work depends on the members' logs and on the backups.
 
-use crate::fleet::survivors;
 use crate::operations::credentials::is_uncertified;
 use crate::operations::evidence::{Evidence, Halt};
 use crate::operations::found_certificates::stays_without;
@@ -12,6 +11,7 @@ use diagnosis::kubeadm::is_of_kubeadm;
 use diagnosis::remedy::{Fix, Remedy};
 use diagnosis::rules::needs_new_member;
 use diagnosis::survivors::best;
+use hosts::fleet::survivors;
 use model::cluster::health::quorum;
 use model::cluster::restore::Unfinished;
 use model::cluster::{Cluster, HostNode};

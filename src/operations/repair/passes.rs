@@ -3,7 +3,6 @@
 use super::deployed::deployed;
 use super::findings::{blocks_success, findings};
 use super::takeover::{needs_takeover, without_takeover};
-use crate::fleet::TaskError;
 use crate::operations::advice::drop_refused;
 use crate::operations::certificates::change_folder;
 use crate::operations::evidence::Halt;
@@ -19,6 +18,7 @@ use diagnosis::Details;
 use diagnosis::cause::Cause;
 use diagnosis::finding::{Finding, Severity};
 use diagnosis::remedy::{Fix, Remedy};
+use hosts::fleet::TaskError;
 use model::inventory::Host;
 use std::sync::Arc;
 

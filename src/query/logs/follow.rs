@@ -1,12 +1,12 @@
 //! Follows the journals of several hosts.
 
 use super::read::{LogPrinter, Position};
-use crate::fleet::{Fleet, TaskError};
-use crate::host::{Begin, Connection, HostError, PATIENCE, Part};
 use crate::query::hosts::Hosts;
 use common::error::{self, Error};
 use diagnosis::logs::{LogEntry, Window};
 use futures::future::join_all;
+use hosts::fleet::{Fleet, TaskError};
+use hosts::host::{Begin, Connection, HostError, PATIENCE, Part};
 use model::host::Entry;
 use model::inventory::Host;
 use std::time::Duration;

@@ -1,11 +1,11 @@
 //! Reads the journals of several hosts to their ends.
 
-use crate::fleet::{Fleet, TaskError};
-use crate::host::{PATIENCE, Part};
 use crate::query::hosts::Hosts;
 use common::error::Error;
 use diagnosis::logs::LogEntry;
 use futures::future::{join, join_all};
+use hosts::fleet::{Fleet, TaskError};
+use hosts::host::{PATIENCE, Part};
 use model::host::Entry;
 use model::inventory::Host;
 use tokio::sync::mpsc;

@@ -1,9 +1,9 @@
 //! `check_backup_job`: checks beforehand that the host can take the backups that the inventory schedules.
 
-use crate::fleet::TaskError;
 use crate::tasks::{Decision, HostTask};
 use common::error::ExitStatus;
 use common::shell;
+use hosts::fleet::TaskError;
 use model::cluster::{HostNode, Needs};
 use model::host::install_hint;
 use model::inventory::{BackupSettings, Place};

@@ -2,11 +2,11 @@
 //! It does the same with the unit that notes time marks.
 
 use super::time_marks::MarksChange;
-use crate::fleet::TaskError;
-use crate::host::Script;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use bytes::Bytes;
 use common::error::{ExitStatus, line};
+use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::{Change, HostNode, Needs, Reason};
 use model::desired::next_record::{Occasion, next_record};
 use model::desired::{BackupJob, JobFiles};

@@ -1,6 +1,5 @@
 //! `snapshot`: saves the cluster's data on the controller.
 
-use crate::fleet::{Fleet, Taken, TaskError, main_cluster, on_disk};
 use crate::tasks::upgrade::version_change::{VersionChange, pending, standing, unanswered};
 use crate::tasks::{ControllerTask, Decision};
 use common::error::{ExitStatus, line};
@@ -8,6 +7,7 @@ use diagnosis::cause::Obstacle;
 use etcd::identity::{ClusterId, read_wal_head};
 use etcd::snapshot::manifest::Proof;
 use etcd::snapshot::{ENCRYPTED, Keyspace, Manifest, SnapshotStore, file_name};
+use hosts::fleet::{Fleet, Taken, TaskError, main_cluster, on_disk};
 use model::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 use model::cluster::restore::Action;
 use model::cluster::{Change, Cluster, Needs, Reason, SnapshotPlace};

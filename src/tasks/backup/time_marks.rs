@@ -1,8 +1,8 @@
 //! The part of `schedule_backups` that installs or removes the unit with which a member notes time marks.
 
-use crate::fleet::TaskError;
-use crate::host::Script;
 use crate::tasks::{Summary, TaskContext};
+use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::HostNode;
 use model::desired::marks_unit;
 use model::host::with_parameters;

@@ -1,8 +1,8 @@
 //! `write_keys`: writes the keys that `backup put-back` has planned.
 
-use crate::fleet::{Fleet, TaskError};
 use crate::tasks::{ControllerTask, Decision};
 use common::error::ExitStatus;
+use hosts::fleet::{Fleet, TaskError};
 use model::cluster::space::{Database, OPTION, quota_in_settings};
 use model::cluster::{Change, Cluster, Needs};
 use model::inventory::Host;

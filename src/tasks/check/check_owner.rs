@@ -1,8 +1,8 @@
 //! `check_owner`: before anything is deleted, all of it has to belong to this cluster.
 
-use crate::fleet::TaskError;
 use crate::tasks::{ControllerTask, Decision};
 use common::error::ExitStatus;
+use hosts::fleet::TaskError;
 use model::cluster::Cluster;
 use model::cluster::bootstrap::{Found, of_others};
 use model::cluster::left_out::left_out;

@@ -1,8 +1,8 @@
 //! `check_peers`: before a member is started, checks that every host reaches every other's peer port.
 
-use crate::fleet::{Fleet, TaskError};
-use crate::probe::probe_peers;
 use crate::tasks::{ControllerTask, Decision, Firewall};
+use hosts::fleet::{Fleet, TaskError};
+use hosts::probe::probe_peers;
 use model::cluster::Cluster;
 use serde::Deserialize;
 

@@ -1,9 +1,9 @@
 //! `compare_members`: checks that all members have the same data before another version uses it.
 
-use crate::fleet::{Depth, Fleet, TaskError};
 use crate::tasks::upgrade::version_change::{pending, unanswered};
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
 use diagnosis::cause::Obstacle;
+use hosts::fleet::{Depth, Fleet, TaskError};
 use model::cluster::compare::unsound;
 use model::cluster::gate::FirstStep;
 use model::cluster::health::{ClusterHealth, MemberHealth};

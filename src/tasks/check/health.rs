@@ -1,11 +1,11 @@
 //! `health`: checks that all members are healthy and have the same data.
 
 use super::compare_members::{compared, require_sound};
-use crate::fleet::{Depth, Fleet, TaskError};
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
 use common::error::ExitStatus;
 use diagnosis::cause::Obstacle;
 use etcd::api::CallError;
+use hosts::fleet::{Depth, Fleet, TaskError};
 use model::cluster::health::{ClusterHealth, HealthIssue, MemberHealth, Verdict};
 use model::cluster::problem::Problem;
 use model::cluster::{Cluster, Needs};

@@ -1,6 +1,5 @@
 //! `preflight`: checks that the host can run a member, and has no foreign data.
 
-use crate::fleet::TaskError;
 use crate::tasks::service::start::require_not_retired;
 use crate::tasks::{Decision, HostTask, ObservedIn, Waiting, check::marked_removed};
 use common::error::ExitStatus;
@@ -12,6 +11,7 @@ use diagnosis::fitness::{
     version_objection,
 };
 use diagnosis::unusable_data::member_with_unusable_data;
+use hosts::fleet::TaskError;
 use model::cluster::bootstrap::DataProblem;
 use model::cluster::health::ClusterHealth;
 use model::cluster::{HostNode, MemberState, Needs};

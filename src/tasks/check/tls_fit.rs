@@ -1,7 +1,7 @@
 //! Whether certificates and TLS options fit each other. etcd compares them only in handshakes, so a running cluster hides a
 //! conflict until its connections end.
 
-use crate::fleet::{TaskError, certificate_names};
+use hosts::fleet::{TaskError, certificate_names};
 use model::cluster::{Cluster, LocalPki};
 use model::desired::served::present_options;
 use model::host::HostFacts;

@@ -2,10 +2,10 @@
 
 use super::member_unit::{Changed, change, changed_by, guard, judge, misplaced};
 use super::template::Template;
-use crate::fleet::TaskError;
-use crate::host::{Script, apart};
 use crate::tasks::{Decision, HostTask, Mode, TaskContext};
 use common::shell;
+use hosts::fleet::TaskError;
+use hosts::host::{Script, apart};
 use model::cluster::HostNode;
 use serde::Deserialize;
 use std::process::Stdio;

@@ -1,9 +1,9 @@
 //! `copy`: copies a file from the controller to the host.
 
 use super::template::Template;
-use crate::fleet::TaskError;
-use crate::host::Script;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::{Change, HostNode};
 use model::host::{ENTER, with_parameters};
 use serde::Deserialize;

@@ -3,9 +3,9 @@
 //! In a rolling play, the quorum gate protects the cluster. In other plays, these tasks could stop several members at once. Unit
 //! names are checked when the playbook is read ([`misplaced`]). Aliases are checked on the host, which resolves them ([`guard`]).
 
-use crate::fleet::TaskError;
 use crate::tasks::Mode;
 use common::shell;
+use hosts::fleet::TaskError;
 use model::cluster::{Change, HostNode};
 use model::host::UNIT;
 

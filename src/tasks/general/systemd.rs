@@ -2,10 +2,10 @@
 
 use super::member_unit::{Changed, change, guard, judge, misplaced};
 use super::template::Template;
-use crate::fleet::TaskError;
-use crate::host::Script;
 use crate::tasks::{Decision, HostTask, Mode, TaskContext};
 use common::shell;
+use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::HostNode;
 use serde::Deserialize;
 

@@ -1,10 +1,10 @@
 //! `wait_for`: waits until a port on the host is open, or a path exists.
 
 use super::template::Template;
-use crate::fleet::TaskError;
 use crate::tasks::{Decision, HostTask, ObservedIn, Waiting};
 use common::error::ExitStatus;
 use common::shell;
+use hosts::fleet::TaskError;
 use model::cluster::HostNode;
 use model::host::LISTENS;
 use serde::Deserialize;

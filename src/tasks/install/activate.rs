@@ -5,9 +5,9 @@
 
 use super::keep_found;
 use super::rollback::{GRACE, parameters, script};
-use crate::fleet::TaskError;
-use crate::host::Script;
 use crate::tasks::{Decision, HostTask, Summary, TaskContext, TextDiff};
+use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::bootstrap::has_member;
 use model::cluster::health::HealthIssue;
 use model::cluster::{Change, HostNode, MemberState, Needs};

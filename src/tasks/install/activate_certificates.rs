@@ -3,8 +3,8 @@
 //! etcd reads those at each handshake. The member keeps running, so this needs no turn, and no quorum.
 
 use super::activate::{Activate, differs_only_in_leaves};
-use crate::fleet::TaskError;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use hosts::fleet::TaskError;
 use model::cluster::handshakes::{Handshakes, Refusals};
 use model::cluster::{Change, HostNode, Needs};
 use serde::Deserialize;

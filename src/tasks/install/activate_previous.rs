@@ -4,11 +4,11 @@
 
 use super::activate::activation;
 use super::rollback::{LIMIT, roll_back};
-use crate::fleet::TaskError;
-use crate::host::Script;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
 use diagnosis::cause::Obstacle;
+use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::health::MemberHealth;
 use model::cluster::last_deploy::HostRollback;
 use model::cluster::{Change, HostNode};

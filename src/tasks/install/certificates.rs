@@ -1,9 +1,9 @@
 //! `certificates`: issues the CA and the certificates on the controller.
 
-use crate::fleet::{Fleet, TaskError, blocking};
 use crate::tasks::check::tls_fit::{Issued, require_tls_fit};
 use crate::tasks::{ControllerTask, Decision, Summary};
 use diagnosis::cause::{Obstacle, RightFolder};
+use hosts::fleet::{Fleet, TaskError, blocking};
 use model::cluster::{Change, Cluster, Fact, LocalPki, Needs};
 use model::desired::config::REVOCATION_OPTIONS;
 use model::desired::sha256;

@@ -2,9 +2,9 @@
 
 use super::certificates::require_unfrozen;
 use crate::files::is_client_of_etcd_ha;
-use crate::fleet::{Fleet, NameClaims, TaskError, blocking, members_to_certify};
 use crate::tasks::{ControllerTask, Decision};
 use diagnosis::cause::Obstacle;
+use hosts::fleet::{Fleet, NameClaims, TaskError, blocking, members_to_certify};
 use model::cluster::{Change, Cluster};
 use model::inventory::Inventory;
 use pki::{ClientName, Passphrase, Pki, PkiError, Rotation, Stage, Trusted};

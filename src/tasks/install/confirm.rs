@@ -1,9 +1,9 @@
 //! `confirm`: the member is healthy with its last change, so its rollback timer is stopped.
 
 use super::rollback::parameters;
-use crate::fleet::TaskError;
-use crate::host::Script;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::{Change, HostNode};
 
 /// Stop the rollback timer of a healthy member.

@@ -4,11 +4,11 @@
 //! the receiver compares them with digests from the controller.
 
 use super::release_script::{binaries, with_source};
-use crate::fleet::TaskError;
-use crate::host::Script;
-use crate::probe::{listen_address, socket};
 use crate::tasks::TaskContext;
 use common::error::line;
+use hosts::fleet::TaskError;
+use hosts::host::Script;
+use hosts::probe::{listen_address, socket};
 use model::cluster::HostNode;
 use model::host::with_parameters;
 use model::inventory::Host;

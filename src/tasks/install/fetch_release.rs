@@ -1,7 +1,7 @@
 //! `fetch_release`: fetches and checks the release archives for the hosts' architectures, before any host is changed.
 
-use crate::fleet::{Fleet, TaskError};
 use crate::tasks::{ControllerTask, Decision, Summary};
+use hosts::fleet::{Fleet, TaskError};
 use model::cluster::{Change, Cluster, Needs};
 use serde::Deserialize;
 

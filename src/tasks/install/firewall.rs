@@ -7,12 +7,12 @@ mod urls;
 pub use clients::Inspections;
 pub use inspection::Inspection;
 
-use crate::fleet::{Fleet, TaskError};
-use crate::host::Script;
 use crate::tasks::{ControllerTask, Decision, Summary};
 use common::error::line;
 use etcd::api::Listed;
 use futures::future::join_all;
+use hosts::fleet::{Fleet, TaskError};
+use hosts::host::Script;
 use model::cluster::firewall::{has_rules, is_managed, other_addresses};
 use model::cluster::{Change, Cluster};
 use model::host::{HostFacts, HostLayout, OpenPort, with_parameters};

@@ -3,9 +3,9 @@
 //! `activate` does the same in the member's turn.
 
 use super::rollback::parameters;
-use crate::fleet::TaskError;
-use crate::host::Script;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::{Change, HostNode, Needs, member_version};
 use model::desired::config::found_environment;
 use model::desired::unit::{give_data, give_logs};

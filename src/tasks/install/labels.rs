@@ -1,7 +1,7 @@
 //! The part of `prepare_host` that labels the folders for SELinux. New files inherit the label of their folder.
 
-use crate::host::SELINUX;
 use crate::tasks::Summary;
+use hosts::host::SELINUX;
 use model::host::{HostFacts, with_parameters};
 use model::inventory::Host;
 

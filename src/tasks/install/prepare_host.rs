@@ -1,10 +1,10 @@
 //! `prepare_host`: creates the system user and the folders.
 
 use super::labels;
-use crate::fleet::TaskError;
-use crate::host::Script;
 use crate::tasks::{Decision, HostTask, Summary, TaskContext};
 use common::error::ExitStatus;
+use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::{Change, HostNode};
 use model::host::{ENTER, FileKind, USER, with_parameters};
 use model::inventory::{Host, ROOT, WHY_NOT_ROOT};

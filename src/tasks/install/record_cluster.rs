@@ -1,7 +1,7 @@
 //! `record_cluster`: has nothing to do, since the unit deletes the file for the first start by itself.
 
-use crate::fleet::TaskError;
 use crate::tasks::{Decision, HostTask};
+use hosts::fleet::TaskError;
 use model::cluster::HostNode;
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! The script that stages a release, wherever its binaries come from.
 
-use crate::host::AS_USER;
+use hosts::host::AS_USER;
 use model::host::{ENTER, with_parameters};
 use model::inventory::Host;
 use release::Archive;

@@ -3,11 +3,11 @@
 //! It disables the unit before it stops the member, so that a reboot never starts an incomplete member. It deletes the unit file
 //! first, and the file that names the cluster last, after the data.
 
-use crate::fleet::TaskError;
-use crate::host::{RETIRE, Script};
 use crate::tasks::check::check_owner::{objections, refused};
 use crate::tasks::service::start_dependents::left_stopped;
 use crate::tasks::{Decision, HostTask, Summary, TaskContext};
+use hosts::fleet::TaskError;
+use hosts::host::{RETIRE, Script};
 use model::cluster::bootstrap::Found;
 use model::cluster::{Change, HostNode, Needs};
 use model::host::{ENTER, InstalledFile, InstalledFiles, InstalledKind, TRASH_DIR, with_parameters};

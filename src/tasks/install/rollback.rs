@@ -5,9 +5,9 @@
 //! the member is healthy, and has the host roll back at once if it is not. If the controller dies or its connection breaks,
 //! the timer runs the same script.
 
-use crate::fleet::{LONGEST, TaskError};
-use crate::host::{Script, member_script, rollback_script};
 use crate::tasks::TaskContext;
+use hosts::fleet::{LONGEST, TaskError};
+use hosts::host::{Script, member_script, rollback_script};
 use model::cluster::HostNode;
 use model::desired::config::own_address;
 use model::inventory::Host;

@@ -1,10 +1,10 @@
 //! `stage_config`: uploads configuration, certificates and unit as a new generation, beside the active one.
 
 use super::certificates::same_trust;
-use crate::fleet::TaskError;
-use crate::host::{AS_USER, Script};
 use crate::tasks::{Decision, HostTask, TaskContext};
 use bytes::Bytes;
+use hosts::fleet::TaskError;
+use hosts::host::{AS_USER, Script};
 use model::cluster::{Change, HostNode, Needs};
 use model::desired::Desired;
 use model::desired::config::REVOCATION_OPTIONS;

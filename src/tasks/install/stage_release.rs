@@ -6,9 +6,9 @@
 
 use super::copy_release::{copy, holder};
 use super::release_script::with_source;
-use crate::fleet::TaskError;
-use crate::host::Script;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::{Change, HostNode, Needs};
 use model::host::with_parameters;
 use model::inventory::Host;

@@ -2,11 +2,11 @@
 //!
 //! The member joins as a learner: without a vote, it cannot cost the cluster its quorum. `promote_member` gives it one.
 
-use crate::fleet::TaskError;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
 use etcd::api::{MemberUrl, NoMemberUrl};
 use etcd::identity::MemberId;
+use hosts::fleet::TaskError;
 use model::cluster::{Change, HostNode, MemberState};
 use model::desired::config::peer_url;
 use model::inventory::Host;

@@ -4,11 +4,11 @@
 //! that takes a quorum. So the hosts use the former addresses, too, until each member has moved. Only routes change, which a reboot
 //! removes.
 
-use crate::fleet::TaskError;
-use crate::host::{FORMER_ROUTES, Script};
 use crate::tasks::service::start::start;
 use crate::tasks::service::wait_healthy::readiness;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use hosts::fleet::TaskError;
+use hosts::host::{FORMER_ROUTES, Script};
 use model::cluster::bootstrap::has_member;
 use model::cluster::health::ClusterHealth;
 use model::cluster::{Change, HostNode};

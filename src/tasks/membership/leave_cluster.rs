@@ -1,9 +1,9 @@
 //! `leave_cluster`: removes a member from the cluster, whether its host can be reached or not.
 
-use crate::fleet::{Fleet, TaskError};
 use crate::tasks::{ControllerTask, Decision};
 use diagnosis::cause::Obstacle;
 use etcd::identity::MemberId;
+use hosts::fleet::{Fleet, TaskError};
 use model::cluster::{Change, Cluster, Fact, Needs};
 use model::inventory::Host;
 use serde::Deserialize;

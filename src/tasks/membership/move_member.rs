@@ -1,8 +1,8 @@
 //! `move_member`: tells the other members the new address of one. The member listens there after its next restart.
 
-use crate::fleet::{TaskError, certificate_names};
 use crate::tasks::{Decision, HostTask, TaskContext};
 use etcd::api::Listed;
+use hosts::fleet::{TaskError, certificate_names};
 use model::cluster::{Change, HostNode, MemberState};
 use model::desired::config::{former_address, has_place_of, peer_url, peer_url_in};
 use model::desired::former::former_names;

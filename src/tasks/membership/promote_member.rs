@@ -3,10 +3,10 @@
 //! etcd would also promote a learner that has just died.
 
 use super::hold_clients;
-use crate::fleet::TaskError;
-use crate::host::Script;
 use crate::tasks::service::wait_healthy::readiness;
 use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
+use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::{Change, HostNode, MemberState};
 use serde::Deserialize;
 

@@ -3,10 +3,10 @@
 //! A member with usable data is never removed: starting it is faster, and brings back the writes that only it has.
 
 use super::leave_cluster::remove;
-use crate::fleet::TaskError;
 use crate::tasks::service::stop::stop;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use diagnosis::unusable_data::member_with_unusable_data;
+use hosts::fleet::TaskError;
 use model::cluster::health::HealthIssue;
 use model::cluster::{Change, HostNode, Needs};
 use serde::Deserialize;

@@ -1,11 +1,11 @@
 //! `retire_data`: moves the data of a member aside that was removed from the cluster. etcd never uses it again.
 
-use crate::fleet::TaskError;
-use crate::host::Script;
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::service::start_dependents::left_stopped;
 use crate::tasks::service::stop::LIMIT;
 use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
+use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::bootstrap::Found;
 use model::cluster::bootstrap::strays::strays;
 use model::cluster::health::ClusterHealth;

@@ -2,13 +2,13 @@
 
 use super::readmit_left_out::ReadmitLeftOut;
 use super::restoring::{LIMIT, request, script};
-use crate::fleet::{Fleet, TaskError};
-use crate::host::Script;
 use crate::tasks::decision::Decision;
 use crate::tasks::task::ControllerTask;
 use diagnosis::cause::Obstacle;
 use etcd::wal::LogPosition;
 use futures::future::join_all;
+use hosts::fleet::{Fleet, TaskError};
+use hosts::host::Script;
 use model::cluster::{Cluster, HostNode};
 use model::host::Stage;
 use serde::Deserialize;

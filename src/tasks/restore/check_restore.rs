@@ -1,7 +1,6 @@
 //! `check_restore`: checks that a restore, or its undo, can go through on all hosts and harms no other cluster.
 
 use super::restoring::request;
-use crate::fleet::TaskError;
 use crate::tasks::check::preflight::{refuse, require_space};
 use crate::tasks::{Decision, HostTask};
 use common::error::ExitStatus;
@@ -9,6 +8,7 @@ use diagnosis::cause::Obstacle;
 use diagnosis::fitness::foreign::{foreign, occupant};
 use diagnosis::fitness::setting_files::unusable_files;
 use diagnosis::fitness::{DATA_SPACE, unfit};
+use hosts::fleet::TaskError;
 use model::cluster::bootstrap::{DataProblem, Found, of_others};
 use model::cluster::restore::{Action, Restore};
 use model::cluster::{Cluster, HostNode};

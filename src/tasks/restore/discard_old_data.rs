@@ -1,8 +1,8 @@
 //! `discard_old_data`: deletes the data that restores and their undos have put aside.
 
 use super::restoring::run;
-use crate::fleet::TaskError;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use hosts::fleet::TaskError;
 use model::cluster::gate::why_keep_old_data;
 use model::cluster::{Change, HostNode};
 use model::host::RESTORE_DATA;

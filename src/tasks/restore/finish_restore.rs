@@ -1,8 +1,8 @@
 //! `finish_restore`: notes that the restore is complete, so that other commands work again.
 
 use super::restoring::{request, run};
-use crate::fleet::TaskError;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use hosts::fleet::TaskError;
 use model::cluster::{Change, HostNode};
 use model::host::Stage;
 use serde::Deserialize;

@@ -1,7 +1,7 @@
 //! `forget_left_out`: takes the host that `etcd-ha remove` has retired off the list of those that a restore left out.
 
-use crate::fleet::{Fleet, TaskError};
 use crate::tasks::{ControllerTask, Decision};
+use hosts::fleet::{Fleet, TaskError};
 use model::cluster::{Change, Cluster};
 use model::host::{HostFacts, OtherHost};
 use model::inventory::Host;

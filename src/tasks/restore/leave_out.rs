@@ -2,13 +2,13 @@
 //! and notes all of them on the other hosts, so that `status` looks for them.
 
 use super::restoring::request;
-use crate::fleet::{Fleet, TaskError};
-use crate::host::Script;
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::service::start_dependents::stays_stopped;
 use crate::tasks::service::stop::LIMIT;
 use crate::tasks::{ControllerTask, Decision, Summary};
 use common::error::{ExitStatus, Explain};
+use hosts::fleet::{Fleet, TaskError};
+use hosts::host::Script;
 use model::cluster::left_out::{left_out, outside};
 use model::cluster::restore::{Action, Restore};
 use model::cluster::{Change, Cluster};

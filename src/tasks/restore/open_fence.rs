@@ -1,8 +1,8 @@
 //! `open_fence`: stops a verified member, so that its next start listens for clients.
 
 use super::restoring::{request, run};
-use crate::fleet::TaskError;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use hosts::fleet::TaskError;
 use model::cluster::{Change, HostNode};
 use model::desired::config::fence_address;
 use model::host::Stage;

@@ -2,12 +2,12 @@
 
 use super::leave_out::{mark_kind, on_left_out};
 use super::restoring::request;
-use crate::fleet::{Fleet, TaskError};
-use crate::host::Script;
 use crate::tasks::decision::{Decision, Summary};
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::task::ControllerTask;
 use common::error::line;
+use hosts::fleet::{Fleet, TaskError};
+use hosts::host::Script;
 use model::cluster::left_out::entry_for;
 use model::cluster::restore::Restore;
 use model::cluster::{Change, Cluster};

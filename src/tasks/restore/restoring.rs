@@ -1,10 +1,10 @@
 //! What the tasks of a restore share.
 
-use crate::fleet::TaskError;
-use crate::host::{AS_USER, Script};
 use crate::tasks::TaskContext;
 use crate::tasks::install::rollback::parameters;
 use common::error::ExitStatus;
+use hosts::fleet::TaskError;
+use hosts::host::{AS_USER, Script};
 use model::cluster::restore::Restore;
 use model::cluster::{Cluster, HostNode};
 use model::desired::unit::give_command;

@@ -1,11 +1,11 @@
 //! `stage_data`: uploads the snapshot, and restores it beside the member's data. The member keeps serving.
 
 use super::restoring::{LIMIT, request, script};
-use crate::fleet::TaskError;
-use crate::host::Script;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::shell;
 use common::units::disk_time;
+use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::{Change, HostNode, Needs};
 use model::desired::Founding;
 use model::desired::config::peer_url;

@@ -1,10 +1,10 @@
 //! `start_restored`: starts a member with restored data. Unlike `start`, it does not judge the data by the old member list.
 
 use super::restoring::request;
-use crate::fleet::TaskError;
 use crate::tasks::service::start::start;
 use crate::tasks::service::wait_healthy::readiness;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use hosts::fleet::TaskError;
 use model::cluster::{Change, HostNode};
 use serde::Deserialize;
 

@@ -1,8 +1,8 @@
 //! `stop_for_swap`: stops and disables the member before its data is swapped, in either direction.
 
 use super::restoring::{request, run};
-use crate::fleet::TaskError;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use hosts::fleet::TaskError;
 use model::cluster::restore::Action;
 use model::cluster::{Change, HostNode};
 use model::host::Stage;

@@ -2,8 +2,8 @@
 
 use super::restoring::{request, run};
 use super::swap_data::SwapData;
-use crate::fleet::TaskError;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use hosts::fleet::TaskError;
 use model::cluster::restore::Action;
 use model::cluster::{Change, HostNode, Needs};
 use model::host::Stage;

@@ -4,9 +4,9 @@
 //! and those that verify no certificates.
 
 use super::restoring::{request, run};
-use crate::fleet::TaskError;
 use crate::tasks::install::activate::activation;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use hosts::fleet::TaskError;
 use model::cluster::{Change, HostNode, Needs};
 use model::desired::config::fence_address;
 use model::desired::next_record::Occasion;

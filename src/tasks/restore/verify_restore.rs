@@ -2,12 +2,12 @@
 //! waits for the members that served before.
 
 use super::restoring::request;
-use crate::fleet::{Depth, Fleet, TaskError};
 use crate::tasks::check::compare_members::compared;
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
 use diagnosis::cause::Obstacle;
 use etcd::api::KeyHash;
 use futures::future::try_join_all;
+use hosts::fleet::{Depth, Fleet, TaskError};
 use model::cluster::problem::Problem;
 use model::cluster::restore::Action;
 use model::cluster::{Cluster, Needs};

@@ -1,9 +1,9 @@
 //! `compact`: drops old revisions if nothing else does, or if the database is full.
 
-use crate::fleet::{Fleet, TaskError};
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
 use etcd::api::CallError;
 use etcd::options::environment_name;
+use hosts::fleet::{Fleet, TaskError};
 use model::cluster::health::MemberHealth;
 use model::cluster::space::{Database, KEPT, RETENTION, enables_auto_compaction, has_room};
 use model::cluster::{Change, Cluster, Needs};

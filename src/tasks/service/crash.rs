@@ -1,9 +1,9 @@
 //! `crash`: kills the member, and starts it again some seconds later, to see what clients notice.
 
-use crate::fleet::TaskError;
-use crate::host::Script;
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::{Change, HostNode};
 use serde::Deserialize;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! `defragment`: has a member give the free pages of its database back to the file system.
 
-use crate::fleet::TaskError;
 use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
+use hosts::fleet::TaskError;
 use model::cluster::health::ClusterHealth;
 use model::cluster::space::Database;
 use model::cluster::{Change, HostNode, Needs};

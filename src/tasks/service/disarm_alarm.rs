@@ -1,8 +1,8 @@
 //! `disarm_alarm`: makes a cluster accept writes again after its database was full.
 
-use crate::fleet::{Fleet, TaskError};
 use crate::tasks::{ControllerTask, Decision};
 use diagnosis::cause::Obstacle;
+use hosts::fleet::{Fleet, TaskError};
 use model::cluster::gate::FirstStep;
 use model::cluster::space::{Database, has_room, quota_in_settings, quota_in_use};
 use model::cluster::{Change, Cluster, Needs};

@@ -1,9 +1,9 @@
 //! `disarm_corrupt`: makes a cluster accept writes again after the member with wrong data has left it.
 
-use crate::fleet::{Depth, Fleet, TaskError};
 use crate::tasks::{ControllerTask, Decision};
 use diagnosis::cause::Obstacle;
 use etcd::api::CORRUPT;
+use hosts::fleet::{Depth, Fleet, TaskError};
 use model::cluster::gate::FirstStep;
 use model::cluster::health::{ClusterHealth, MemberHealth};
 use model::cluster::problem::Problem;

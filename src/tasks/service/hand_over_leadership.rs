@@ -2,8 +2,8 @@
 
 use super::move_leadership::MoveLeadership;
 use super::restart::outdated;
-use crate::fleet::TaskError;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use hosts::fleet::TaskError;
 use model::cluster::{HostNode, Needs};
 use model::host::digest_of;
 use serde::Deserialize;

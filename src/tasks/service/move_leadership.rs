@@ -1,8 +1,8 @@
 //! `move_leadership`: moves leadership to another member before the leader is stopped, so clients do not wait for an election.
 
-use crate::fleet::TaskError;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use etcd::identity::MemberId;
+use hosts::fleet::TaskError;
 use model::cluster::{Change, HostNode};
 
 /// Move leadership to another member.

@@ -1,12 +1,12 @@
 //! `reboot`: reboots the host, and waits until it is back.
 
-use crate::fleet::TaskError;
-use crate::host::Script;
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
 use diagnosis::cause::Obstacle;
 use diagnosis::fitness::surroundings::unlisted_mounts;
+use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::{Change, HostNode};
 use model::desired::served::as_served;
 use model::host::{OPEN_ETCDCTL, with_parameters};

@@ -2,11 +2,11 @@
 
 use super::start::{fit, start};
 use super::wait_healthy::{STEADY, crashed, readiness};
-use crate::fleet::TaskError;
-use crate::host::Script;
 use crate::tasks::install::rollback::{parameters, renewed};
 use crate::tasks::membership::hold_clients;
 use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
+use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::{Change, HostNode};
 use model::desired::config::{additional, options_in, runs_with_others};
 use model::desired::served::as_served;

@@ -1,9 +1,9 @@
 //! `revive`: `activate` and `restart` for members that are down. All others are left to a later play.
 
 use super::restart::Restart;
-use crate::fleet::TaskError;
 use crate::tasks::install::activate::Activate;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use hosts::fleet::TaskError;
 use model::cluster::bootstrap::has_member;
 use model::cluster::{HostNode, Needs};
 

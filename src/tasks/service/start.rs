@@ -4,13 +4,13 @@
 //! once the process listens on its peer port. The play ends once the member is healthy.
 
 use super::wait_healthy::readiness;
-use crate::fleet::TaskError;
-use crate::host::Script;
 use crate::tasks::install::rollback::{parameters, renewed};
 use crate::tasks::{Decision, HostTask, Summary, TaskContext};
 use diagnosis::cause::{Cause, Obstacle};
 use diagnosis::fitness::unusable_data;
 use diagnosis::refusal::{Joint, Refusal};
+use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::bootstrap::has_member;
 use model::cluster::left_out::retirement;
 use model::cluster::{Change, HostNode};

@@ -1,10 +1,10 @@
 //! `start_dependents`: starts the units that systemd has stopped with the member, and waits until they are active.
 
-use crate::fleet::TaskError;
-use crate::host::Script;
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
+use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::{Change, HostNode};
 use model::host::HostFacts;
 use report::one_line;

@@ -2,10 +2,10 @@
 //!
 //! The engine checks the quorum gate first, unless the user confirmed an outage.
 
-use crate::fleet::TaskError;
-use crate::host::Script;
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::{Change, HostNode};
 use serde::Deserialize;
 use std::time::Duration;

@@ -1,10 +1,10 @@
 //! Stops the units that depend on the member. That can take minutes, so the engine does it before it asks the gate for the last time.
 
 use super::stop::LIMIT;
-use crate::fleet::TaskError;
-use crate::host::Script;
 use crate::tasks::install::rollback::{parameters, renewed};
 use crate::tasks::{Decision, HostTask, TaskContext};
+use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::{Change, HostNode};
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,10 +1,10 @@
 //! `stop_found`: stops and disables an adopted member whose data is about to be moved, and gives that data to our user.
 
 use super::stop::LIMIT;
-use crate::fleet::TaskError;
-use crate::host::Script;
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use hosts::fleet::TaskError;
+use hosts::host::Script;
 use model::cluster::{Change, HostNode};
 use model::desired::unit::give_data_command;
 use model::host::USER;

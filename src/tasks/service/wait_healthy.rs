@@ -1,11 +1,11 @@
 //! `wait_healthy`: waits until the member is healthy and has caught up.
 
-use crate::fleet::TaskError;
 use crate::tasks::check::compare_members::require_sound;
 use crate::tasks::{Decision, HostTask, ObservedIn};
 use diagnosis::why::crash_cause;
 use etcd::journal::exit_reason;
 use etcd::signature::Message;
+use hosts::fleet::TaskError;
 use model::cluster::HostNode;
 use model::cluster::gate::MAX_LAG;
 use model::cluster::health::{HealthIssue, MemberHealth};

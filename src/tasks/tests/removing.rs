@@ -1,12 +1,12 @@
 //! Deleting a cluster: the files that are deleted, and those that are kept.
 
 use super::{Case, case, changes, fails, nothing, refusal, task};
-use crate::host::installed_files_script;
 use crate::tasks::{TaskKind, install::remove_member_files};
 use common::error::ExitStatus;
 use common::testing::sh;
 use etcd::snapshot::manifest::{Manifest, Proof};
 use etcd::wal::Wal;
+use hosts::host::installed_files_script;
 use model::cluster::SnapshotPlace;
 use model::cluster::scene::{Scene, WAL, stop};
 use model::cluster::testing::State::*;

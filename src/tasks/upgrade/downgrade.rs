@@ -1,7 +1,7 @@
 //! `downgrade`: starts etcd's downgrade procedure before members run an earlier minor version.
 
-use crate::fleet::{Fleet, TaskError};
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
+use hosts::fleet::{Fleet, TaskError};
 use model::cluster::downgrade::{Due, due, settled};
 use model::cluster::gate::why_delay_downgrade;
 use model::cluster::{Change, Cluster};

@@ -5,10 +5,10 @@
 //! members for removed that 3.4 has added. So each member takes a raft snapshot first. etcd has no request for that, but
 //! takes one by itself after a number of entries (`snapshot-count`).
 
-use crate::fleet::{Fleet, TaskError};
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
 use common::error::ExitStatus;
 use etcd::options::environment_name;
+use hosts::fleet::{Fleet, TaskError};
 use model::cluster::health::{ClusterHealth, MemberHealth};
 use model::cluster::{Change, Cluster};
 use model::host::HostFacts;

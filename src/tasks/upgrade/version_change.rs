@@ -1,8 +1,8 @@
 //! Detects a pending change of version. The version of a member that does not answer is that of its active release.
 
-use crate::fleet::TaskError;
 use crate::tasks::{Decision, ObservedIn};
 use diagnosis::cause::Obstacle;
+use hosts::fleet::TaskError;
 use model::cluster::bootstrap::wal_head;
 use model::cluster::{Cluster, SnapshotPlace};
 use semver::Version;

@@ -2,7 +2,7 @@
 
 use super::{Home, NEWER, RELEASES, STATE, files, fixture};
 use etcd_ha::fleet::Note;
-use model::host::{HostFacts, Stage};
+use etcd_ha::host::{HostFacts, Stage};
 use serde_json::Value;
 use std::fs;
 

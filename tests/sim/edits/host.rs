@@ -10,10 +10,10 @@ use crate::network::addresses;
 use etcd_ha::cluster::HostNode;
 use etcd_ha::desired::next_record::Occasion;
 use etcd_ha::desired::{BackupJob, marks_unit};
+use etcd_ha::host::facts::{FileHealth, Neighbours};
+use etcd_ha::host::{BackupTimer, CertificateSource, HostFacts, HostLayout, SpecRecord, UNIT};
 use etcd_ha::inventory::Host;
 use etcd_ha::tasks::HostTaskKind;
-use model::host::facts::{FileHealth, Neighbours};
-use model::host::{BackupTimer, CertificateSource, HostFacts, HostLayout, SpecRecord, UNIT};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 

@@ -1,7 +1,7 @@
 //! Turns the output of the programs that `observe.sh` runs into lines of the form `key value`.
 
 use data_encoding::BASE64;
-use etcd_ha::host::framing::find;
+use hosts::host::framing::find;
 use std::collections::BTreeMap;
 
 /// A file that the script has announced.

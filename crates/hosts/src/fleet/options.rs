@@ -1,0 +1,49 @@
+//! How a run reaches its hosts, and what it works on.
+
+use crate::host::Password;
+use model::cluster::SnapshotPlace;
+use model::cluster::restore::Restore;
+use model::host::RunName;
+use pki::PassphraseProvider;
+use ssh::{Bandwidth, Connector};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Options from the command line.
+#[derive(Debug, Clone)]
+pub struct FleetOptions {
+    /// The cache folder for release archives on the controller.
+    pub cache: PathBuf,
+    /// Whether the controller connects to members directly instead of through SSH.
+    pub direct: bool,
+    /// Whether a member's own certificate stands in for an admin certificate that is lost. Without this, it does so only if
+    /// its host has this cluster's name.
+    pub may_borrow: bool,
+    /// Whether a run that would change the PKI folder is refused.
+    pub frozen_pki: bool,
+    /// The timeout of a call to a member.
+    pub call_limit: Duration,
+    /// How long a member may take to become healthy.
+    pub health_timeout: Duration,
+    /// The folder for snapshots on the controller.
+    pub snapshots: SnapshotPlace,
+    /// Whether members may go down a minor version by etcd's downgrade procedure.
+    pub downgrade: bool,
+    /// The host whose member is to leave the cluster.
+    pub leaving: Option<String>,
+    /// The restore that the run works on.
+    pub restore: Option<Restore>,
+    /// The password for sudo or doas on the hosts.
+    pub become_password: Option<Arc<Password>>,
+    /// Connects to the hosts, so the command line must not get it.
+    pub connector: Connector,
+    /// The maximum number of hosts that are connected to or observed at once.
+    pub forks: usize,
+    /// This run's name in the hosts' logs.
+    pub run: Option<RunName>,
+    /// The bandwidth limit for all uploads together.
+    pub bandwidth: Option<Bandwidth>,
+    /// Provides the CA key's passphrase.
+    pub passphrase_provider: Option<Arc<dyn PassphraseProvider>>,
+}

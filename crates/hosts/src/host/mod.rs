@@ -1,0 +1,42 @@
+//! One Linux host: root access, scripts and facts.
+//!
+//! Nothing is installed on a host. It needs a POSIX shell, coreutils, util-linux, tar, gzip and systemd. Each step is
+//! one script and one round trip: a root shell stays on the host for the whole run.
+
+mod close_up;
+mod connection;
+mod disk;
+mod elevate;
+mod error;
+mod framing;
+mod held;
+mod installed;
+mod journal;
+mod lock;
+mod lock_script;
+mod observe;
+mod privilege;
+mod resources;
+mod run;
+mod script;
+mod shared;
+mod stream;
+mod sudo_log;
+
+pub use close_up::close_up;
+pub use connection::Connection;
+pub use disk::sync_times;
+pub use error::{HostError, access_after};
+pub use held::Held;
+pub use installed::{find_installed_files, installed_files_script};
+pub use journal::{Begin, Journal, Lines, PATIENCE, Part};
+pub use lock::HostLock;
+pub use lock_script::apart;
+pub use observe::{FORMER_ROUTES, Observer};
+pub use privilege::{Password, Refusal};
+pub use resources::read_resources;
+pub use run::Script;
+pub use script::{
+    AS_USER, ORIGIN, RETIRE, SELINUX, STARTED, SUDO_LOG, UNTRUSTED, VISIBLE, WAL_HEAD, member_script, rollback_script,
+};
+pub use stream::Stream;

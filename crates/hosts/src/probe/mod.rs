@@ -1,0 +1,12 @@
+//! Measurements on a fleet: open ports, round trips, and a client that writes.
+
+mod latency;
+mod names;
+mod ports;
+mod reach;
+mod writer;
+
+pub use names::misresolved;
+pub use ports::{listen_address, narrow_paths, probe_and_measure, probe_ports, socket};
+pub use reach::{Reach, probe_peers};
+pub use writer::{Tally, Writer};
