@@ -6,11 +6,9 @@
 #![recursion_limit = "256"]
 
 pub mod adopt;
-pub mod backup;
 pub mod clients;
 pub mod engine;
 pub mod files;
-pub mod kubernetes;
 pub mod operations;
 pub mod playbook;
 pub mod query;
@@ -32,3 +30,5 @@ pub mod host {
     pub use hosts::host::*;
     pub use model::host::*;
 }
+pub use backup;
+pub use backup::kubernetes;

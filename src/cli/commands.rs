@@ -44,7 +44,7 @@ commands! {
     deploy::Deploy,
     deploy::Plan,
     upgrade::Upgrade,
-    backup::Backup,
+    etcd_ha::backup::Backup,
     restore::Restore,
     recover::Recover,
     maintain::Maintain,

@@ -4,7 +4,7 @@ use super::evidence::Snapshot;
 use super::next_pass::{Decision, Remark};
 use super::repair::with_deployed_hosts;
 use super::request::{Data, Intent};
-use crate::backup::{LATEST, check_version};
+use backup::{LATEST, check_version};
 use model::cluster::member_version;
 use model::cluster::restore::Restore;
 use model::cluster::space::quota_in_settings;

@@ -1,7 +1,7 @@
 //! What a decision needs beyond an observation. It asks for what is missing, so it never takes that for absent.
 
 use super::pass::Step;
-use crate::backup::{PutBack, Wanted};
+use backup::{PutBack, Wanted};
 use common::error::Explain;
 use diagnosis::cause::Obstacle;
 use diagnosis::refusal::Refusal;

@@ -1,6 +1,6 @@
 //! Points to the backups of a cluster that has no data, or may have lost it.
 
-use crate::backup::{Backups, Stored};
+use backup::{Backups, Stored};
 use diagnosis::Observation;
 use diagnosis::cause::Cause;
 use diagnosis::command::{Command, Source};

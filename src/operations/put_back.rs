@@ -3,9 +3,9 @@
 use super::evidence::Halt;
 use super::next_pass::{Decision, Remark};
 use super::pass::{Pass, Step};
-use crate::backup::Wanted;
 use crate::playbook::Playbook;
 use crate::tasks::{ControllerTaskKind, WriteKeys};
+use backup::Wanted;
 
 impl Decision<'_> {
     /// `None` if there is nothing to write.

@@ -4,7 +4,7 @@ use super::evidence::{Halt, Snapshot};
 use super::next_pass::{Decision, Remark};
 use super::restore::refused;
 use super::side_effects;
-use crate::backup::check_version;
+use backup::check_version;
 use etcd::api::{MemberUrl, Report};
 use etcd::version::can_bump_revision;
 use model::cluster::bootstrap::strays::live_cluster;

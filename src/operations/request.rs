@@ -1,7 +1,7 @@
 //! What the user wants.
 
-use crate::backup::Wanted;
 use crate::playbook::Playbook;
+use backup::Wanted;
 use model::desired::upgrade::Choice;
 use model::inventory::{Host, Inventory};
 use std::str::FromStr;

@@ -1,7 +1,7 @@
 //! Work with the backups of a cluster.
 
 use super::hosts::Hosts;
-use crate::backup::{Backups, Notice};
+use backup::{Backups, Notice};
 use common::error::{Error, ExitStatus};
 use hosts::fleet::TaskError;
 use report::{ReportError, cluster_folder, state_folder};

@@ -1,7 +1,7 @@
 //! The handle on the hosts of an inventory.
 
-use crate::backup::Notice;
 use crate::operations::{self, Finished, NotStarted, Outcome, Remote, Request, Settings, User};
+use backup::Notice;
 use hosts::fleet::{Fleet, FleetOptions, TaskError};
 use hosts::host::Password;
 use model::cluster::SnapshotPlace;

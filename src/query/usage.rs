@@ -1,8 +1,8 @@
 //! Measures what fills the database of a member or a backup.
 
 use super::hosts::Hosts;
-use crate::backup::{Backups, Notice, Opened};
-use crate::kubernetes::Registry;
+use backup::kubernetes::Registry;
+use backup::{Backups, Notice, Opened};
 use common::error::{Error, ExitStatus};
 use diagnosis::usage::{Space, has_auto_compaction};
 use etcd::api::Report;

@@ -1,7 +1,7 @@
 //! What to do about the contents of a database.
 
+use backup::kubernetes::Group;
 use etcd::snapshot::{Amount, Usage};
-use etcd_ha::kubernetes::Group;
 use model::cluster::space::{Database, RETENTION, enables_auto_compaction, has_room, setting_for};
 use std::collections::BTreeMap;
 

@@ -11,7 +11,7 @@ use crate::cli::terminal::confirm::{confirm, require_terminal};
 use clap::{ArgGroup, Args};
 use common::error::{Error, ExitStatus};
 use data_encoding::BASE64;
-use etcd_ha::backup::{self, Fate, Plan, Selection, Wanted};
+use etcd_ha::backup::{Fate, Plan, Selection, Wanted};
 use etcd_ha::cluster::gate::gate;
 use etcd_ha::operations::{Intent, NotStarted, Outcome, Pass, Remark, Request, Settings, User, next_pass};
 use etcd_ha::report::{Detail, Event, Output, ReportError, Reporter, Sink, count, json, visible};
@@ -139,7 +139,7 @@ struct Reviewer<'a> {
     selection: Selection,
     asks: bool,
     stop: watch::Receiver<bool>,
-    shown: OnceCell<Result<Arc<backup::PutBack>, Error>>,
+    shown: OnceCell<Result<Arc<etcd_ha::backup::PutBack>, Error>>,
 }
 
 fn to_write(plan: &Plan) -> usize {

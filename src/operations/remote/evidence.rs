@@ -1,10 +1,10 @@
 //! Finds out on real hosts what a decision has asked for.
 
 use super::Remote;
-use crate::backup::{Backups, Opened};
 use crate::engine::unless_stopped;
 use crate::operations::evidence::{Evidence, Need, Origin, Snapshot};
 use crate::operations::existing;
+use backup::{Backups, Opened};
 use common::error::{Explain as _, line};
 use futures::future::join_all;
 use hosts::fleet::{Fleet, TaskError};

@@ -1,6 +1,6 @@
 use super::*;
-use crate::backup::put_back::entries::Entry;
 use crate::kubernetes::{Details, Object};
+use crate::put_back::entries::Entry;
 
 /// Objects as `KEY UID OWNER`, below `/registry/`.
 const SHOP: [&str; 8] = [

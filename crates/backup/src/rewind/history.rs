@@ -2,7 +2,7 @@
 
 use super::bases::Candidate;
 use super::logs::Logs;
-use crate::backup::session::{Backups, Opened};
+use crate::session::{Backups, Opened};
 use common::error::line;
 use etcd::snapshot::manifest::Proof;
 use hosts::fleet::TaskError;

@@ -10,7 +10,7 @@ use semver::Version;
 use std::collections::BTreeSet;
 
 /// Refuses data that a newer minor version than the desired one has written.
-pub(crate) fn check_version(name: &str, written: Option<&Version>, desired: &Version) -> Result<(), TaskError> {
+pub fn check_version(name: &str, written: Option<&Version>, desired: &Version) -> Result<(), TaskError> {
     let Some(version) = written.filter(|version| *version > desired) else { return Ok(()) };
     let series = format!("{}.{}", version.major, version.minor);
     let problem = format!("`{name}` has data of etcd {series}, which {desired} may not understand");
@@ -34,13 +34,13 @@ pub(super) fn foreign(
 
 impl Backups<'_> {
     /// Why a backup is not one of this cluster.
-    pub(crate) async fn why_foreign(&self, opened: &Opened) -> Result<Option<String>, TaskError> {
+    pub async fn why_foreign(&self, opened: &Opened) -> Result<Option<String>, TaskError> {
         let cas = self.fleet.ca_digests().await?;
         Ok(foreign(opened.manifest.as_ref(), opened.peer_urls(), &self.fleet.inventory, &cas))
     }
 
     /// The manifest of a backup and, if no host knows more of the PKI, the later ones of the same cluster.
-    pub(crate) async fn manifests_since(&self, manifest: &Manifest) -> Vec<Manifest> {
+    pub async fn manifests_since(&self, manifest: &Manifest) -> Vec<Manifest> {
         let mut all = vec![manifest.clone()];
         if self.fleet.inventory.serves_https() && !self.fleet.has_certificates_on_hosts().await {
             let listed = self.sample(&self.places(&[])).await.backups.into_iter().filter_map(|backup| backup.manifest);
@@ -55,7 +55,7 @@ impl Backups<'_> {
     }
 
     /// The cluster's authentication, if a member serves. Only a snapshot shows the hashes of passwords.
-    pub(crate) async fn live_auth(&self) -> Option<Auth> {
+    pub async fn live_auth(&self) -> Option<Auth> {
         let members = self.fleet.standing_cluster(None).await.ok()?;
         let mut hosts = self.fleet.inventory.hosts.iter();
         let host = hosts.find(|host| members.member(&host.name).is_some_and(|member| member.serves()))?;

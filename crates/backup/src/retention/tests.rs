@@ -1,6 +1,6 @@
 use super::*;
-use crate::backup::latest::{Doubt, Live, doubt};
-use crate::backup::testing::{backup, history, minute};
+use crate::latest::{Doubt, Live, doubt};
+use crate::testing::{backup, history, minute};
 use etcd::snapshot::history::{Point, breaks};
 use proptest::prelude::*;
 

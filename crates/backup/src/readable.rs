@@ -11,7 +11,7 @@ const LIMIT: Duration = Duration::from_secs(20);
 
 impl Backups<'_> {
     /// A warning for each target of the members that this machine cannot read.
-    pub(crate) async fn unreadable_targets(&self) -> Vec<String> {
+    pub async fn unreadable_targets(&self) -> Vec<String> {
         let check = async |place: &Place| {
             let why =
                 match tokio::time::timeout(LIMIT, Store::new(self, place).try_reading(&self.fleet.inventory.cluster))

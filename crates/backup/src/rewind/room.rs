@@ -1,6 +1,6 @@
 //! The disk space and the memory of this machine, on which a member may run, too.
 
-use crate::backup::session::Backups;
+use crate::session::Backups;
 use common::error::ExitStatus;
 use hosts::fleet::TaskError;
 use report::human_bytes;

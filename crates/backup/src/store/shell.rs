@@ -86,12 +86,7 @@ pub(super) async fn get(
 }
 
 /// Writes the unencrypted data that a script prints into a file. Fails if it has more than `limit` bytes.
-pub(in crate::backup) async fn download(
-    connection: &Connection,
-    script: &str,
-    limit: u64,
-    to: &Path,
-) -> Result<(), TaskError> {
+pub(crate) async fn download(connection: &Connection, script: &str, limit: u64, to: &Path) -> Result<(), TaskError> {
     receive(connection.stream_secrets("send a file", script).await?, limit, to).await
 }
 

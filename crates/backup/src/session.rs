@@ -25,7 +25,7 @@ pub enum Notice {
 
 /// The backups of a cluster.
 pub struct Backups<'a> {
-    pub(crate) fleet: &'a Fleet,
+    pub fleet: &'a Fleet,
     /// The cluster's folder on the controller, for temporary files.
     pub state: PathBuf,
     pub tell: &'a dyn Fn(Notice),
@@ -84,15 +84,15 @@ pub struct Opened {
     pub contents: Contents,
     pub manifest: Option<Manifest>,
     /// What the user has to know before a restore of it.
-    pub(crate) warning: Option<String>,
-    pub(crate) keys: Arc<Keyspace>,
+    pub warning: Option<String>,
+    pub keys: Arc<Keyspace>,
     /// Deletes the file when it is dropped.
     _temporary: Option<NewSnapshot>,
 }
 
 impl Opened {
     /// The members of the cluster that had this data.
-    pub(crate) fn peer_urls(&self) -> &[String] {
+    pub fn peer_urls(&self) -> &[String] {
         let rewound = self.manifest.as_ref().and_then(|manifest| manifest.rewound.as_ref());
         rewound.map_or(&self.keys.peer_urls, |rewound| &rewound.peer_urls)
     }
@@ -160,7 +160,7 @@ impl Backups<'_> {
     }
 
     /// The hash of a member that is restored from a snapshot, with a bump to this revision or without one.
-    pub(crate) async fn restored_hash(&self, opened: &Opened, bumped: Option<i64>) -> Result<u32, TaskError> {
+    pub async fn restored_hash(&self, opened: &Opened, bumped: Option<i64>) -> Result<u32, TaskError> {
         match bumped {
             Some(revision) => self.read(HASHING, opened, move |keys| keys.hash_after_bump(revision)).await,
             None => self.hash(opened, opened.keys.compacted).await,
@@ -168,7 +168,7 @@ impl Backups<'_> {
     }
 
     /// Reads the keys on a thread that may block. `what` is the text of its progress bar.
-    pub(crate) async fn read<T: Send + 'static>(
+    pub async fn read<T: Send + 'static>(
         &self,
         what: &str,
         opened: &Opened,

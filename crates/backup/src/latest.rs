@@ -86,7 +86,7 @@ fn is_restore(old: Point, new: Point, live: Option<Live>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backup::testing::{history, minute};
+    use crate::testing::{history, minute};
     use {Break::*, Doubt::*};
 
     #[test]

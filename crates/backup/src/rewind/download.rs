@@ -1,7 +1,7 @@
 //! Reads the WAL files and the time marks of a host. It writes nothing there.
 
 use super::marks::Mark;
-use crate::backup::session::Backups;
+use crate::session::Backups;
 use common::shell;
 use etcd::snapshot::NewSnapshot;
 use etcd::wal::{FileEnd, Log, Scanner};

@@ -23,7 +23,7 @@ fn side(host: &Host, data: &Opened) -> Side {
 impl Backups<'_> {
     /// Finds out whether the suspect has writes that the other member lacks. `there` reaches the suspect, which the inventory may lack.
     #[boxed(?Send)]
-    pub(crate) async fn own_writes(&self, there: &Backups<'_>, suspect: &Suspect, effort: Effort) -> OwnWrites {
+    pub async fn own_writes(&self, there: &Backups<'_>, suspect: &Suspect, effort: Effort) -> OwnWrites {
         let comparison = self.compare_data(there, suspect, effort);
         let compared = match effort {
             Effort::Quick => tokio::time::timeout(QUICK_TIME, comparison).await.unwrap_or(Ok(OwnWrites::NotCompared)),

@@ -3,7 +3,7 @@
 use super::bases::Base;
 use super::logs::Chain;
 use super::private::PrivateEtcd;
-use crate::backup::session::{Backups, Opened, unreadable};
+use crate::session::{Backups, Opened, unreadable};
 use bytes::Bytes;
 use common::error::ExitStatus;
 use etcd::snapshot::{Keyspace, SnapshotError};

@@ -1,6 +1,6 @@
 //! What the members have when their log is saved. A replay that continues to this point has to arrive at the same hash.
 
-use crate::backup::session::Backups;
+use crate::session::Backups;
 use common::error::line;
 use etcd::api::{CallError, KeyHash};
 use etcd::identity::ClusterId;

@@ -1,9 +1,12 @@
 //! Backups: how they are taken, stored, verified and thinned out, and the data with which a restore begins.
 
+#![recursion_limit = "256"]
+
 mod catalog;
 mod choose;
 mod drill;
 mod keys;
+pub mod kubernetes;
 mod latest;
 mod own_writes;
 mod progress;
@@ -32,5 +35,5 @@ pub use catalog::{LATEST, Listing, Stored};
 pub use keys::{Difference, Differences, KeyStream, Selection};
 pub use manifest::{Manifest, Proof};
 pub use put_back::{Fate, Plan, PutBack, Wanted};
-pub(crate) use restore::check_version;
+pub use restore::check_version;
 pub use session::{Backups, Notice, Opened};

@@ -4,7 +4,7 @@ use super::download::{Download, size_of_all};
 use super::marks::{Mark, Marks};
 use super::present::Present;
 use super::saved::Saved;
-use crate::backup::session::{Backups, Opened};
+use crate::session::{Backups, Opened};
 use common::error::{Explain as _, line};
 use etcd::identity::ClusterId;
 use etcd::wal::Log;

@@ -2,8 +2,8 @@
 
 use super::bases::of_cluster;
 use super::logs::OLDEST;
-use crate::backup::session::Backups;
-use crate::backup::store::Store;
+use crate::session::Backups;
+use crate::store::Store;
 use common::boxed;
 use etcd::snapshot::Manifest;
 use futures::future::join_all;
@@ -79,7 +79,7 @@ impl Backups<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backup::testing::{backup, minute};
+    use crate::testing::{backup, minute};
 
     #[test]
     fn the_oldest_backup_that_most_logs_continue_counts() {

@@ -1,9 +1,9 @@
 //! The backups with which a replay can begin.
 
 use super::logs::Logs;
-use crate::backup::catalog::Stored;
-use crate::backup::session::{Backups, Opened};
-use crate::backup::store::Store;
+use crate::catalog::Stored;
+use crate::session::{Backups, Opened};
+use crate::store::Store;
 use common::error::line;
 use etcd::snapshot::Manifest;
 use etcd::wal::Log;

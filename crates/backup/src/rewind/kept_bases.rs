@@ -3,10 +3,10 @@
 
 use super::bases::{Candidate, of_cluster};
 use super::logs::Logs;
-use crate::backup::catalog::Stored;
-use crate::backup::prune::remove;
-use crate::backup::session::Backups;
-use crate::backup::store::Store;
+use crate::catalog::Stored;
+use crate::prune::remove;
+use crate::session::Backups;
+use crate::store::Store;
 use common::boxed;
 use common::error::line;
 use etcd::snapshot::Manifest;
@@ -22,12 +22,12 @@ fn oldest_within(backups: &[Stored], cluster_id: &str, indexes: &RangeInclusive<
 }
 
 impl Backups<'_> {
-    pub(in crate::backup) fn base_place(&self) -> Place {
+    pub(crate) fn base_place(&self) -> Place {
         Place::Folder(self.state.join("bases"))
     }
 
     /// The positions of the backups that retention spares. A log may lack a copy of its base: earlier releases made none.
-    pub(in crate::backup) fn bases_among(&self, backups: &[Stored]) -> Vec<usize> {
+    pub(crate) fn bases_among(&self, backups: &[Stored]) -> Vec<usize> {
         let logs = self.saved_logs().into_iter().filter(|saved| saved.earliest_base != Some(0));
         logs.filter_map(|saved| oldest_within(backups, &saved.present.cluster_id, &saved.base_indexes())).collect()
     }
@@ -92,7 +92,7 @@ impl Backups<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backup::testing::history;
+    use crate::testing::history;
 
     #[test]
     fn the_base_is_the_oldest_usable_backup_within_the_log() {

@@ -75,7 +75,7 @@ fn without_certificates(error: &TaskError, cluster: &str, hosts: &[Option<Arc<Ho
 
 impl Backups<'_> {
     /// Downloads a member's snapshot into a temporary file.
-    pub(crate) async fn snapshot_of(&self, host: &Host) -> Result<Opened, TaskError> {
+    pub async fn snapshot_of(&self, host: &Host) -> Result<Opened, TaskError> {
         self.download_snapshot(host, &Notify::new()).await
     }
 

@@ -169,7 +169,7 @@ impl Backups<'_> {
     /// # Errors
     /// The backup is damaged or of another cluster, no member is up to date, or Kubernetes would delete the keys again.
     #[boxed(?Send)]
-    pub(crate) async fn plan_put_back(
+    pub async fn plan_put_back(
         &self,
         wanted: &Wanted,
         dry: bool,
