@@ -5,19 +5,11 @@
 
 #![recursion_limit = "256"]
 
-pub mod adopt;
 pub mod clients;
-pub mod engine;
-pub mod files;
-pub mod operations;
-pub mod playbook;
-pub mod query;
-pub mod tasks;
 
 /// Another name of [`query`] and [`adopt`].
 pub mod tools {
-    pub use crate::adopt;
-    pub use crate::query::*;
+    pub use operations::adopt;
 }
 
 pub use diagnosis;
@@ -32,3 +24,5 @@ pub mod host {
 }
 pub use backup;
 pub use backup::kubernetes;
+pub use operations;
+pub use operations::{adopt, engine, files, playbook, query, tasks};

@@ -12,13 +12,13 @@ use etcd_ha::backup::{Plan, PutBack};
 use etcd_ha::fleet::TaskError;
 use etcd_ha::host::OtherHost;
 use etcd_ha::inventory::Inventory;
-use etcd_ha::operations::{self, Evidence, Need, Origin, Pass, Scope, Snapshot, Step};
+use etcd_ha::operations::{Evidence, Need, Origin, Pass, Scope, Snapshot, Step};
 use rpc::Writes;
 use std::fs::File;
 use std::sync::Arc;
 
 /// Only one run exists at a time, so the hosts need no lock.
-impl operations::Site for Sim<'_> {
+impl etcd_ha::operations::Site for Sim<'_> {
     type World = Self;
 
     fn world(&self) -> &Self {

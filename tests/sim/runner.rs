@@ -17,7 +17,7 @@ use etcd_ha::desired::config::{CLUSTER_ID, value_of};
 use etcd_ha::diagnosis::finding::Finding;
 use etcd_ha::engine::Run;
 use etcd_ha::inventory::{Host, Inventory};
-use etcd_ha::operations::{self, Intent, NextPassFn, NotStarted, Outcome, Request, Settings, User, next_pass};
+use etcd_ha::operations::{Intent, NextPassFn, NotStarted, Outcome, Request, Settings, User, next_pass};
 use etcd_ha::playbook::Playbook;
 use etcd_ha::report::Reporter;
 use std::cell::{OnceCell, RefCell};
@@ -110,7 +110,7 @@ impl Runner {
             gate: self.gate,
             next_pass: self.next_pass,
         };
-        let mut work = pin!(operations::run(request, &mut sim, user, &settings));
+        let mut work = pin!(etcd_ha::operations::run(request, &mut sim, user, &settings));
         let mut limit = pin!(tokio::time::sleep(TIME_LIMIT));
         let ended = std::future::poll_fn(|context| {
             let ended = work.as_mut().poll(context);

@@ -1,12 +1,12 @@
 //! The certificates that the members' ports serve, and the clients that the ports accept.
 
 use etcd::api::{Admission, CallError};
-use etcd_ha::query::served::served;
 use model::cluster::Cluster;
 use model::cluster::adopted::leaves;
 use model::desired::have_expired;
 use model::host::HostFacts;
 use model::inventory::Host;
+use operations::query::served::served;
 use pki::{Inspection, Role, ServedFlaw};
 use time::OffsetDateTime;
 

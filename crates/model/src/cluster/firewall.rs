@@ -5,7 +5,7 @@ use crate::host::{HostFacts, OpenPort};
 use crate::inventory;
 use crate::inventory::Host;
 use etcd::api::Listed;
-use etcd_ha::tasks::install::firewall::urls::urls;
+use operations::tasks::install::firewall::urls::urls;
 
 pub fn is_managed(cluster: &Cluster<'_>) -> bool {
     cluster.inventory.firewall == inventory::Firewall::Manage

@@ -1,0 +1,132 @@
+//! `health`, `status` and `explain`: three views of one diagnosis. `limit` is the time limit for a host's answer after the login.
+
+use super::hosts::Hosts;
+use crate::query::observe::{examine, survey, upkeep};
+use crate::query::timeline::Period;
+use crate::{Remote, advise, evidence_of, existing, verify};
+use common::boxed;
+use diagnosis::cause::Cause;
+use diagnosis::command::Command;
+use diagnosis::explain::Explanation;
+use diagnosis::finding::Finding;
+use diagnosis::observation::{Quorum, Upkeep};
+use diagnosis::remedy::Remedy;
+use diagnosis::status::shows_commands;
+use diagnosis::{ClusterStatus, Observation, diagnose, slow};
+use hosts::fleet::{Depth, TaskError};
+use model::cluster::Reach;
+use model::cluster::health::ClusterHealth;
+use report::without_host;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// A host gets the time of so many calls to a member for its facts, which take hundreds of processes.
+const CALLS_PER_OBSERVATION: u32 = 4;
+
+impl Hosts {
+    /// The members' answers with the verdict, and the quorum if the hosts were observed. Fails if a certificate is missing or has expired.
+    #[boxed(?Send)]
+    pub async fn health(&self, limit: Duration) -> Result<(Arc<ClusterHealth>, Option<Quorum>), TaskError> {
+        let fleet = &self.fleet;
+        // `--direct` needs no SSH, unless the PKI folder is lost.
+        fleet.standing_access().await?;
+        if !fleet.options.direct {
+            let (cluster, details) = survey(fleet, Depth::Quick, limit).await;
+            let observation = Observation::new(&cluster, &details);
+            if let Some(health) = observation.health.clone() {
+                for (host, _) in &details.relayed {
+                    if let Some(failure) = cluster.facts.errors.get(host.name.as_str()) {
+                        let why = without_host(&host.name, &failure.message);
+                        fleet.warn(&host.name, format!("its member was asked by another route: {why}"));
+                    }
+                }
+                return Ok((health, Some(observation.quorum())));
+            }
+        }
+        Ok((fleet.verdict(Depth::Quick).await?, None))
+    }
+
+    #[boxed(?Send)]
+    pub async fn status(&self, limit: Duration) -> ClusterStatus {
+        let (cluster, mut details) = survey(&self.fleet, Depth::Quick, limit).await;
+        details.upkeep = Some(Upkeep { reach: self.reach(limit).await, ..upkeep(&self.fleet, &cluster).await });
+        let observation = Observation::new(&cluster, &details);
+        let (with_commands, mut findings): (Vec<Finding>, Vec<Finding>) =
+            diagnose(&observation).into_iter().partition(shows_commands);
+        findings.extend(self.verified(&observation, with_commands).await);
+        ClusterStatus::of(&observation, &findings)
+    }
+
+    /// Without a period, only a slowness that is going on is explained.
+    #[boxed(?Send)]
+    pub async fn explain(&self, past: Option<Period>) -> Result<Explanation, TaskError> {
+        let fleet = &self.fleet;
+        let period = past.unwrap_or_else(Period::recent);
+        let limit = fleet.options.call_limit * CALLS_PER_OBSERVATION;
+        let (cluster, mut details) = examine(fleet, limit).await;
+        details.upkeep = Some(Upkeep { reach: self.reach(limit).await, ..upkeep(fleet, &cluster).await });
+        let observation = Observation::new(&cluster, &details);
+        let unchecked = diagnose(&observation);
+        if unchecked.iter().any(|finding| matches!(finding.cause, Cause::NoCredentials | Cause::NotAdopted { .. })) {
+            fleet.verdict(Depth::Quick).await?;
+        }
+        let mut advised = None;
+        if cluster.observed().next().is_some() {
+            advised = advise(&mut self.site(), evidence_of(&cluster, &details), &details).await;
+        }
+        let mut findings = advised.unwrap_or_else(|| leave_commands_to_repair(&observation, unchecked));
+        let backups = Vec::from_iter(existing::finding(fleet, &observation).await);
+        findings.extend(self.verified(&observation, backups).await);
+        let explanation = Explanation::of(&observation, findings);
+        let evidence = slow::gather(fleet, &cluster, period).await;
+        Ok(if past.is_some() {
+            explanation.with_past(&observation, evidence)
+        } else {
+            explanation.with_present(&observation, &evidence)
+        })
+    }
+
+    /// How far back a rewind reaches, if the inventory has `backup.rewind`.
+    async fn reach(&self, limit: Duration) -> Option<Reach> {
+        if !self.inventory().backup.rewind {
+            return None;
+        }
+        let reach = self.with_backups(&drop, watch::channel(false).1, async |backups| Ok(backups.reach(limit).await));
+        Some(reach.await.unwrap_or(Reach::Unknown))
+    }
+
+    /// The findings with only those commands that are known to be accepted.
+    async fn verified(&self, observation: &Observation<'_>, mut findings: Vec<Finding>) -> Vec<Finding> {
+        let known = evidence_of(observation.cluster, observation.details);
+        if !findings.is_empty()
+            && let Some(verified) = verify(&mut self.site(), known, &findings).await
+        {
+            return verified;
+        }
+        findings.iter_mut().for_each(Finding::postpone);
+        findings
+    }
+
+    /// The hosts, for a decision that changes nothing.
+    fn site(&self) -> Remote<'static> {
+        Remote::new(self.fleet.clone(), None, &drop, watch::channel(false).1)
+    }
+}
+
+/// Replaces the commands that could not be checked by `repair`, which has no time limit.
+fn leave_commands_to_repair(observation: &Observation<'_>, mut findings: Vec<Finding>) -> Vec<Finding> {
+    let is_read_only = observation.cluster.inventory.adopted().is_some_and(|adopted| adopted.read_only);
+    for finding in &mut findings {
+        let has_commands = finding.remedies.iter().any(|remedy| remedy.command().is_some());
+        if has_commands || finding.cause.is_of_quorum() || matches!(finding.cause, Cause::Restoring(_)) {
+            finding.postpone();
+            if finding.is_fault() && !is_read_only {
+                finding
+                    .remedies
+                    .push(Remedy::run("this applies the safe fixes, and lists the choices:", Command::Repair));
+            }
+        }
+    }
+    findings
+}

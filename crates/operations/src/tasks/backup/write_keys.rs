@@ -1,0 +1,77 @@
+//! `write_keys`: writes the keys that `backup put-back` has planned.
+
+use crate::tasks::{ControllerTask, Decision};
+use common::error::ExitStatus;
+use hosts::fleet::{Fleet, TaskError};
+use model::cluster::space::{Database, OPTION, quota_in_settings};
+use model::cluster::{Change, Cluster, Needs};
+use model::inventory::Host;
+use report::{count, human_bytes};
+use rpc::Writes;
+use std::sync::Arc;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WriteKeys(pub Arc<Writes>);
+
+fn serving<'c>(cluster: &'c Cluster<'_>) -> Result<&'c Host, TaskError> {
+    cluster.observed().map(|(host, _)| host).find(|host| cluster.node(host).serves()).ok_or_else(|| {
+        TaskError::problem(ExitStatus::Unhealthy, "no member accepts writes", "`etcd-ha explain` says what to repair")
+    })
+}
+
+/// Sends the transactions to the host's member, each only while the run has its lock.
+async fn send(writes: &Writes, fleet: &Fleet, host: &Host) -> Result<(), TaskError> {
+    let (mut overtaken, all) = (Vec::new(), writes.transactions().len());
+    for (number, puts) in (1..).zip(writes.transactions()) {
+        if *writes.stop.borrow() {
+            return Err(TaskError::Interrupted);
+        }
+        let puts = puts.map_err(|source| TaskError::Local { path: "the copy of the values".to_owned(), source })?;
+        let keys: Vec<_> = puts.iter().map(|put| put.key.clone()).collect();
+        let mut written = Vec::new();
+        fleet.change_member(host, async |member| member.put_guarded(puts).await.map(|each| written = each)).await?;
+        overtaken.extend(keys.into_iter().zip(written).filter(|(_, is_written)| !is_written).map(|(key, _)| key));
+        if all > 1 && (number == 1 || number % 100 == 0) {
+            fleet.progress("controller", "write_keys", format!("transaction {number} of {all}"));
+        }
+    }
+    writes.overtaken.get_or_init(|| overtaken);
+    Ok(())
+}
+
+impl ControllerTask for WriteKeys {
+    fn needs(&self) -> Needs {
+        Needs { members: true, ..Needs::default() }
+    }
+
+    fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        // etcd does not count the writes of a nested transaction against its quota.
+        let bytes = self.0.bytes;
+        let mut databases =
+            cluster.inventory.hosts.iter().filter_map(|host| Some((host, Database::of(cluster, host)?)));
+        // A lower quota in the inventory is the one after the next deploy.
+        let next =
+            |host: &Host| if host.settings.contains_key(OPTION) { quota_in_settings(&host.settings) } else { u64::MAX };
+        if databases
+            .any(|(host, database)| database.refuses_writes || database.size + bytes > database.quota.min(next(host)))
+        {
+            let problem = format!("the database has no room for {} more", human_bytes(bytes));
+            let hint = "`etcd-ha usage` shows what fills it, and the commands that free space";
+            return Err(TaskError::refused(problem, hint));
+        }
+        serving(cluster)?;
+        Ok(Decision::one(Change::WriteKeys, format!("write {}", count(self.0.keys, "key"))))
+    }
+
+    /// The member has confirmed each transaction.
+    fn verify(&self, _cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        Ok(Decision::Nothing)
+    }
+
+    async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
+        for (host, _) in cluster.observed() {
+            fleet.note_begin(host, &fleet.connection(host).await?).await?;
+        }
+        send(&self.0, fleet, serving(cluster)?).await
+    }
+}

@@ -1,0 +1,83 @@
+//! `check_owner`: before anything is deleted, all of it has to belong to this cluster.
+
+use crate::tasks::{ControllerTask, Decision};
+use common::error::ExitStatus;
+use hosts::fleet::TaskError;
+use model::cluster::Cluster;
+use model::cluster::bootstrap::{Found, of_others};
+use model::cluster::left_out::left_out;
+use model::host::{HostFacts, HostLayout, OtherHost, is_ours};
+use model::inventory::{Host, Inventory};
+use serde::Deserialize;
+
+/// Check that everything to be deleted belongs to this cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CheckOwner {
+    /// Whether the data is to be deleted, too.
+    #[serde(default)]
+    pub data: bool,
+}
+
+impl ControllerTask for CheckOwner {
+    fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        // `remove_member_files` checks a host that answers only later.
+        let problems = objections(cluster.inventory, cluster.observed(), self.data);
+        if problems.is_empty() { Ok(Decision::Nothing) } else { Err(refused(problems)) }
+    }
+
+    fn warnings(&self, cluster: &Cluster<'_>) -> Vec<String> {
+        let warning = |host: OtherHost| {
+            format!(
+                "{} may still have the data from before a restore, and nothing looks for it after this; `etcd-ha remove {host}` \
+                 retires it",
+                host.name
+            )
+        };
+        left_out(cluster.inventory, cluster.observed().map(|(_, facts)| facts)).into_iter().map(warning).collect()
+    }
+}
+
+/// Why something on these hosts does not belong to the inventory's cluster. With `data`, this includes the data directories.
+pub(crate) fn objections<'a>(
+    inventory: &Inventory,
+    hosts: impl Iterator<Item = (&'a Host, &'a HostFacts)>,
+    data: bool,
+) -> Vec<String> {
+    let mut problems = Vec::new();
+    let mut all: Vec<Found> = Vec::new();
+    for (host, facts) in hosts {
+        all.push(Found::on(host, facts));
+        let ours = |text: &Option<String>| text.as_deref().is_some_and(is_ours);
+        let layout = HostLayout::of(host);
+        let (file, record, name) = (layout.unit_file(), layout.environment_file(), &host.name);
+        match &facts.service.unit_text {
+            Some(text) if !is_ours(text) => {
+                problems.push(format!("host `{name}`: `{file}` was not written by etcd-ha"));
+            }
+            Some(text) if !layout.is_started_by(text) => problems.push(format!(
+                "host `{name}`: `{file}` belongs to a member with another `paths.config` than `{}`",
+                host.paths.config
+            )),
+            // An interrupted run of ours leaves no such state: the unit is deleted before the record.
+            Some(_) if !ours(&facts.config.environment) && (facts.unit.runs() || facts.data.is_some()) => {
+                let why = format!("`{record}` does not exist or was not written by etcd-ha");
+                problems.push(format!("host `{name}`: nothing tells to which cluster its member belongs, since {why}"));
+            }
+            _ if facts.unit.runs() && facts.unit.fragment != file => {
+                problems.push(format!("host `{name}`: another etcd runs there, from `{}`", facts.unit.fragment));
+            }
+            Some(_) | None => {}
+        }
+    }
+    problems.extend(of_others(&all, &inventory.cluster, data).iter().map(ToString::to_string));
+    problems
+}
+
+/// The error if something does not belong to the cluster.
+pub fn refused(problems: Vec<String>) -> TaskError {
+    let hint = "nothing was changed: only what etcd-ha set up for this cluster is ever deleted. Is it the right \
+                    inventory? What is not this cluster's has to be stopped, disabled and then moved aside by hand, \
+                    or adopted with `etcd-ha adopt`";
+    TaskError::Problems { problems, hint: Some(hint.to_owned()), exit: ExitStatus::Refused }
+}

@@ -1,0 +1,88 @@
+//! `leave_cluster`: removes a member from the cluster, whether its host can be reached or not.
+
+use crate::tasks::{ControllerTask, Decision};
+use diagnosis::cause::Obstacle;
+use etcd::identity::MemberId;
+use hosts::fleet::{Fleet, TaskError};
+use model::cluster::{Change, Cluster, Fact, Needs};
+use model::inventory::Host;
+use serde::Deserialize;
+
+/// Have the member leave the cluster that `etcd-ha remove` names.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LeaveCluster {}
+
+/// The member to remove, and its host. `None` if it has left the cluster.
+fn leaving<'a>(cluster: &Cluster<'a>) -> Result<Option<(&'a Host, MemberId)>, TaskError> {
+    let Some(host) = cluster.leaving() else { return Ok(None) };
+    match cluster.node(host).listed() {
+        Fact::Known(id) => Ok(id.map(|id| (host, id))),
+        Fact::Unknown(_) => Err(Obstacle::NoMemberAnswers.into()),
+    }
+}
+
+/// Fails for a host that a restore left out and that cannot be reached. Only its own host can stop its member.
+fn require_reached(cluster: &Cluster<'_>) -> Result<(), TaskError> {
+    let Some(host) = cluster.leaving().filter(|host| !cluster.node(host).is_observed()) else {
+        return Ok(());
+    };
+    if !cluster.observed().flat_map(|(_, facts)| &facts.restores.left_out).any(|other| other.address == host.address) {
+        return Ok(());
+    }
+    let problem = format!("`{}` cannot be reached, so it may still serve the data from before a restore", host.name);
+    let hint =
+        "run this again when it is back; if it is gone for good, take it out of the inventory, and add `--forget`";
+    Err(TaskError::refused(problem, hint))
+}
+
+impl ControllerTask for LeaveCluster {
+    fn needs(&self) -> Needs {
+        Needs { members: true, ..Needs::default() }
+    }
+
+    fn check(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        Ok(match leaving(cluster)? {
+            Some((host, id)) => {
+                let summary = format!("remove member `{}` ({id}) from the cluster", host.name);
+                Decision::one(Change::RemoveMember, summary)
+            }
+            None => {
+                require_reached(cluster)?;
+                Decision::Nothing
+            }
+        })
+    }
+
+    fn verify(&self, cluster: &Cluster<'_>) -> Result<Decision, TaskError> {
+        if leaving(cluster)?.is_none() { Ok(Decision::Nothing) } else { self.check(cluster) }
+    }
+
+    fn warnings(&self, cluster: &Cluster<'_>) -> Vec<String> {
+        let Some(Host { name, address, .. }) =
+            cluster.leaving().filter(|host| !cluster.node(host).is_observed() && self.check(cluster).is_ok())
+        else {
+            return Vec::new();
+        };
+        vec![format!(
+            "`{name}` cannot be reached, and keeps its data. The others refuse its etcd when it is back; \
+             `etcd-ha remove {name}={address}` stops it then"
+        )]
+    }
+
+    async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
+        let Some((host, id)) = leaving(cluster)? else { return Ok(()) };
+        remove(cluster, fleet, host, id).await
+    }
+}
+
+/// Removes the host's member from the member list. A leader passes on its leadership first.
+pub async fn remove(cluster: &Cluster<'_>, fleet: &Fleet, host: &Host, id: MemberId) -> Result<(), TaskError> {
+    if let Some(members) = cluster.members.as_deref()
+        && members.leader() == Some(id)
+        && let Some((_, next)) = members.successor(&host.name)
+    {
+        fleet.change_member(host, async |leader| leader.move_leader(next).await).await?;
+    }
+    fleet.change_list_without(Some(&host.name), async |leader| leader.remove_member(id).await).await
+}

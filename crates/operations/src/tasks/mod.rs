@@ -1,0 +1,193 @@
+//! All tasks that a playbook can use: one file per task in the folder of its group, and one line below for each.
+//!
+//! A task has a *check*, a pure function of the observed state that returns the changes to make, and an *apply*, which
+//! makes them. After an apply, the engine observes again, and the check must find nothing left to do.
+
+#[macro_use]
+mod kinds;
+mod backup;
+mod check;
+mod context;
+mod decision;
+mod engine_tasks;
+mod entry;
+mod general;
+mod install;
+mod membership;
+mod old_names;
+mod parameters;
+mod restore;
+mod service;
+mod task;
+mod task_kind;
+#[cfg(test)]
+pub mod tests;
+mod upgrade;
+
+pub use backup::write_keys::WriteKeys;
+pub use check::tls_fit::{Issued, require_tls_fit};
+pub use context::{Applied, TaskContext};
+pub use decision::{Decision, ObservedIn, Summary, TextDiff, Waiting};
+pub use entry::Entry;
+pub use general::template::VARIABLES;
+pub use install::certificates::{no_other_list, require_unfrozen, same_trust};
+pub use install::change_pki::ChangePki;
+pub use install::firewall::Firewall;
+pub use install::rollback::{BUSY, GRACE, roll_back};
+pub use restore::discard_old_data::DiscardOldData;
+pub use service::compact::Compact;
+pub use service::wait_healthy::{STEADY, was_turned_away};
+pub use task::Mode;
+pub use task_kind::TaskKind;
+
+use hosts::fleet::{Fleet, TaskError};
+use model::cluster::{Cluster, HostNode};
+use task::{ControllerTask, HostTask, none};
+
+tasks! {
+    /// A task that runs on hosts, with its parameters.
+    HostTaskKind: HostTask on HostNode<'_>, with TaskContext<'_> {
+        /// Check that the host can run a member, and has no foreign data. With `any_version`, whatever version its member runs.
+        check::preflight::Preflight,
+        /// Create the system user and the folders.
+        install::prepare_host::PrepareHost,
+        /// Upload the release, and unpack it beside the others.
+        install::stage_release::StageRelease,
+        /// Upload configuration, certificates and unit, beside the active ones.
+        install::stage_config::StageConfig,
+        /// Remove a member from the cluster whose data is gone or damaged.
+        membership::remove_member::RemoveMember,
+        /// Stop a removed member for good, and move its data aside.
+        membership::retire_data::RetireData,
+        /// Add a member to an existing cluster.
+        membership::add_member::AddMember,
+        /// Tell the other members the new address of a member. With `as_active`, the one in its active files.
+        membership::move_member::MoveMember,
+        /// Let members without a quorum meet at the addresses that their hosts had before.
+        membership::former_addresses::FormerAddresses,
+        /// Activate the staged files.
+        install::activate::Activate,
+        /// Activate the staged files at once if only the member's own certificates are new.
+        install::activate_certificates::ActivateCertificates,
+        /// Activate the files from before the last change. With `spec_only`, only store the earlier spec if it has the same files.
+        install::activate_previous::ActivatePrevious,
+        /// Start the member. With `new`, only if its cluster is new, or before its next minor version.
+        service::start::Start,
+        /// Restart the member if it is down or its process does not match the active files, with `always` in any case.
+        service::restart::Restart,
+        /// Give a member a vote once it has all data.
+        membership::promote_member::PromoteMember,
+        /// Reboot the host. Without `all`, not within an hour after its last boot; with `if_required`, only if its updates need it.
+        service::reboot::Reboot,
+        /// Kill the member, and start it again 5 seconds later.
+        service::crash::Crash,
+        /// Defragment the member if that frees enough, or if the database is full. A leader hands over its leadership first.
+        service::defragment::Defragment,
+        /// Stop the member.
+        service::stop::Stop,
+        /// Keep the unit and the program of an adopted member, for a rollback.
+        install::keep_found::KeepFound,
+        /// Stop an adopted member that is not taken over, also for reboots.
+        service::stop_found::StopFound,
+        /// Stop the member for good, and delete its files. With `data`, delete its data, too.
+        install::remove_member_files::RemoveMemberFiles,
+        /// Check that the host has the programs for scheduled backups.
+        backup::check_backup_job::CheckBackupJob,
+        /// Install the backup timer if the inventory has a schedule, and try its job; with `optional`, a failure is only a warning. Without a schedule, or with `remove`, remove it. The same goes for the time marks of `backup.rewind`.
+        backup::schedule_backups::ScheduleBackups,
+        /// Restore: check that the host can take part.
+        restore::check_restore::CheckRestore,
+        /// Restore: upload the snapshot, and restore it beside the member's data.
+        restore::stage_data::StageData,
+        /// Restore: stop the member, also for reboots.
+        restore::stop_for_swap::StopForSwap,
+        /// Restore: put the restored data in place, and keep clients out.
+        restore::swap_data::SwapData,
+        /// Restore: start the member.
+        restore::start_restored::StartRestored,
+        /// Restore: stop the member, so that its next start serves clients.
+        restore::open_fence::OpenFence,
+        /// Restore: note that it is complete.
+        restore::finish_restore::FinishRestore,
+        /// Restore: return to the data from before. With `staged`, to a copy of it that was restored anew.
+        restore::swap_back::SwapBack,
+        /// Delete the data that restores have put aside.
+        restore::discard_old_data::DiscardOldData,
+        /// Run the command `argv`, `on` the host or the controller, if the path `creates` is missing and the command `unless` fails.
+        general::command::Command,
+        /// Copy the controller's file `src` to the path `dest`, with `mode` and `owner`.
+        general::copy::Copy,
+        /// Bring the systemd `unit` into a `state`, and enable it or not.
+        general::systemd::Systemd,
+        /// Wait for a `port` or a `path`.
+        general::wait_for::WaitFor,
+    }
+    of the engine {
+        /// Move leadership to another member before this one is taken down.
+        service::move_leadership::MoveLeadership,
+        /// Wait until the member is healthy.
+        service::wait_healthy::WaitHealthy,
+        /// Stop the rollback timer of a healthy member.
+        install::confirm::Confirm,
+        /// Move leadership to another member if a restart is due.
+        service::hand_over_leadership::HandOverLeadership,
+        /// Stop the units that systemd would stop with the member.
+        service::stop_dependents::StopDependents,
+        /// Start the units that systemd has stopped with the member.
+        service::start_dependents::StartDependents,
+        /// Do nothing.
+        install::record_cluster::RecordCluster,
+        /// Activate the staged files of a member that is down, or start it.
+        service::revive::Revive,
+    }
+}
+
+tasks! {
+    /// A task that runs once, on the controller.
+    ControllerTaskKind: ControllerTask on Cluster<'_>, with Fleet {
+        /// Fetch and check the release.
+        install::fetch_release::FetchRelease,
+        /// Issue the certificates.
+        install::certificates::Certificates,
+        /// With `firewall: manage`, open the members' ports on all hosts. With `close: unused` or `all`, close ports instead.
+        install::firewall::Firewall,
+        /// Check that every host reaches every other's peer port.
+        check::check_peers::CheckPeers,
+        /// Have the member leave the cluster that `etcd-ha remove` names.
+        membership::leave_cluster::LeaveCluster,
+        /// Check that everything to be deleted belongs to this cluster.
+        check::check_owner::CheckOwner,
+        /// If the version is about to change, check that all members have the same data.
+        check::compare_members::CompareMembers,
+        /// Take a snapshot of the data. With `before: upgrade`, `destroy` or `restore`, only if that needs one.
+        backup::snapshot::Snapshot,
+        /// If members are to run an earlier minor version, have the cluster agree on that first.
+        upgrade::downgrade::Downgrade,
+        /// If members are to run the next minor version, have them take raft snapshots.
+        upgrade::take_raft_snapshots::TakeRaftSnapshots,
+        /// Compact the history if nothing else does, or if the database is full.
+        service::compact::Compact,
+        /// If the database was full and every member has room again, have the cluster accept writes. With `in_force`, by the quota with which the members run instead of the inventory's.
+        service::disarm_alarm::DisarmAlarm,
+        /// If etcd has found different data and all members have the same again, have the cluster accept writes.
+        service::disarm_corrupt::DisarmCorrupt,
+        /// Recovery: check that no member has taken a write since the copy. If one has, start the stopped members again.
+        restore::check_logs::CheckLogs,
+        /// Restore: disable the hosts that take no part, and note them on the others. With `only_note`, disable none.
+        restore::leave_out::LeaveOut,
+        /// Undo: allow the hosts that the restore left out to start again.
+        restore::readmit_left_out::ReadmitLeftOut,
+        /// Stop looking for the host that `etcd-ha remove` names. With `gone`, also if it cannot be reached.
+        restore::forget_left_out::ForgetLeftOut,
+        /// Restore: compare the members with the backup, and disarm its alarms.
+        restore::verify_restore::VerifyRestore,
+        /// Check that all members are healthy.
+        check::health::Health,
+    }
+    of the engine {
+        /// Renew, revoke or rotate in the PKI folder.
+        install::change_pki::ChangePki,
+        /// Write keys of a backup.
+        backup::write_keys::WriteKeys,
+    }
+}

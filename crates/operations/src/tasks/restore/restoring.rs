@@ -1,0 +1,51 @@
+//! What the tasks of a restore share.
+
+use crate::tasks::TaskContext;
+use crate::tasks::install::rollback::parameters;
+use common::error::ExitStatus;
+use hosts::fleet::TaskError;
+use hosts::host::{AS_USER, Script};
+use model::cluster::restore::Restore;
+use model::cluster::{Cluster, HostNode};
+use model::desired::unit::give_command;
+use model::host::{RESTORE_DATA, USER};
+use std::time::Duration;
+
+/// The time limit for work on a large database.
+pub(super) const LIMIT: Duration = Duration::from_secs(1800);
+
+/// The restore of this run.
+pub fn request<'a>(cluster: &Cluster<'a>) -> Result<&'a Restore, TaskError> {
+    let hint = "only `etcd-ha restore` and `etcd-ha recover` can run this task";
+    cluster.local.restore.ok_or_else(|| TaskError::problem(ExitStatus::Usage, "there is nothing to restore", hint))
+}
+
+/// A script that calls functions of `restoring.sh`.
+pub(super) fn script(node: &HostNode<'_>, calls: &str) -> String {
+    let status = node.member().and_then(|member| member.probe.report.as_ref().ok()).map(|report| &report.status);
+    let leads = status.is_some_and(|status| status.leader == Some(status.member));
+    let entries = format!("member wal {RESTORE_DATA}*");
+    let take_data = node
+        .facts
+        .installation()
+        .has_other_unit()
+        .then(|| give_command(node.host, &format!("{USER}:{USER}"), &entries));
+    parameters(
+        node.host,
+        &[
+            ("ACCOUNT", &node.facts.data_user(node.host)),
+            ("OUR_ACCOUNT", &USER),
+            ("TAKE_DATA", &take_data.unwrap_or_default()),
+            ("DATA", &node.host.paths.data),
+            ("WAL", &node.host.paths.wal.as_deref().unwrap_or_default()),
+            ("ASIDE", &node.cluster.local.restore.map_or(RESTORE_DATA.to_owned(), |restore| restore.record.folder())),
+            ("LEADS", &if leads { "yes" } else { "" }),
+        ],
+        &[AS_USER, include_str!("restoring.sh"), calls, "\n"].concat(),
+    )
+}
+
+/// Runs such a script.
+pub async fn run(node: &HostNode<'_>, context: &TaskContext<'_>, what: &str, calls: &str) -> Result<(), TaskError> {
+    context.run(Script::new(what, &script(node, calls)).extend_limit(LIMIT)).await
+}

@@ -1,0 +1,65 @@
+//! The commands that a refusal may advise.
+
+use super::adopted::TLS;
+use crate::advice::checked;
+use crate::tasks::tests::adopted::found;
+use crate::{Evidence, Halt, Need};
+use common::error::Explain as _;
+use diagnosis::cause::Cause;
+use diagnosis::command::{Command, Source};
+use diagnosis::refusal::{Joint, Refusal};
+use model::cluster::scene::{Scene, stop};
+use model::cluster::testing::State::{Down, Follows, Leads, NoLeader};
+
+/// The hint of a refusal that offers these commands, after the check.
+fn hint(scene: &Scene, commands: &[Command]) -> String {
+    let refusal = commands
+        .iter()
+        .fold(Refusal::of(Cause::Stopped), |refusal, command| refusal.run(Joint::Or, "", command.clone(), ""));
+    let mut evidence = Evidence {
+        logs: Some(scene.wals.clone()),
+        in_quorum: Some(Vec::new()),
+        has_backup: Some(true),
+        ..Evidence::default()
+    };
+    loop {
+        match checked(&refusal, &scene.cluster(), &evidence) {
+            Err(Halt::Needs(Need::Observation(needs))) => evidence.needs = needs,
+            Err(Halt::Needs(Need::Answers(hosts))) => {
+                evidence.answers.extend(hosts.into_iter().map(|host| (host, None)))
+            }
+            result => return result.unwrap().hint().unwrap(),
+        }
+    }
+}
+
+#[test]
+fn a_refusal_advises_only_commands_that_run() {
+    let stopped = || Scene::deployed().facts(stop).members(&[Down, Leads, Follows]);
+    let no_quorum = || Scene::deployed().facts(stop).members(&[Down, Down, NoLeader]);
+    let host_down = || Scene::deployed().members(&[Leads, Follows, Down]).unobserved("node03");
+    let mut read_only = found(TLS);
+    read_only.inventory.hosts.iter_mut().for_each(|host| host.adopted.as_mut().unwrap().read_only = true);
+    let start = || Command::Start(vec!["node01".into()]);
+    let replace = || Command::Replace("node01".into());
+    let remove = || Command::Remove("node03".into());
+    let recover = Command::Restore(Source::Survivor(None), Vec::new());
+    let rows = [
+        ("stopped", stopped(), vec![start()]),
+        ("stopped, with two ways", stopped(), vec![replace(), start()]),
+        ("stopped, with the wrong way", stopped(), vec![replace()]),
+        ("no quorum, start", no_quorum(), vec![start()]),
+        ("no quorum, remove", no_quorum(), vec![remove()]),
+        ("a quorum, recover", Scene::deployed(), vec![recover]),
+        ("a host is down, remove", host_down(), vec![remove()]),
+        ("a host is down, restore", host_down(), vec![Command::restore_latest()]),
+        ("nothing is deployed", Scene::fresh(), vec![start()]),
+        ("adopted, deploy", found(TLS), vec![Command::DEPLOY]),
+        ("adopted, stop", found(TLS), vec![Command::STOP]),
+        ("adopted, too old for the next hint", found(TLS).running(["3.2.26"; 3]), vec![Command::STOP]),
+        ("read-only", read_only, vec![start()]),
+    ];
+    insta::assert_snapshot!(
+        rows.map(|(what, scene, commands)| format!("{what}\n    {}\n", hint(&scene, &commands))).concat()
+    );
+}
