@@ -6,7 +6,7 @@ use std::process::{Command, ExitCode};
 use std::time::Duration;
 
 use bytes::Bytes;
-use common::shell;
+use common::shell::quote;
 use futures::future::join_all;
 use ssh::{ConfigFile, Connector, Credentials, Input, Limits, Session, Target};
 

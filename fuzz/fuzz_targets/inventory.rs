@@ -3,7 +3,6 @@
 #![no_main]
 
 use etcd_ha::files::parse_inventory;
-use etcd_ha::inventory::Inventory;
 use common::error::Error;
 use libfuzzer_sys::fuzz_target;
 use std::path::Path;

@@ -20,7 +20,10 @@ pub(super) struct Identity {
 impl Identity {
     /// The flag after a space, for a printed command. Empty if it was not given.
     pub fn flag(&self) -> String {
-        self.identity.iter().map(|path| format!(" --identity {}", common::shell(&path.to_string_lossy()))).collect()
+        self.identity
+            .iter()
+            .map(|path| format!(" --identity {}", common::shell::quote(&path.to_string_lossy())))
+            .collect()
     }
 
     pub fn applied_to(self, mut inventory: Inventory) -> Inventory {

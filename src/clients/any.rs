@@ -1,9 +1,9 @@
 //! The configuration of a client that has no subcommand of its own.
 
 use super::files::copies;
-use crate::desired::config::client_url;
-use crate::files::ca_without_client_certificate;
-use crate::inventory::Inventory;
+use model::desired::config::client_url;
+use model::inventory::Inventory;
+use operations::files::ca_without_client_certificate;
 use pki::ClientName;
 
 /// The endpoints and the files, as YAML.

@@ -1,8 +1,8 @@
 //! The files of a client certificate.
 
-use crate::inventory::Inventory;
-use crate::report::table;
+use model::inventory::Inventory;
 use pki::ClientName;
+use report::table;
 
 /// The command that tries a client certificate.
 pub fn test_command(inventory: &Inventory, name: &ClientName) -> String {

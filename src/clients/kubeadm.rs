@@ -1,10 +1,10 @@
 //! The configuration with which kubeadm uses the cluster for Kubernetes.
 
 use super::files::copies;
-use crate::cluster::space::{RETENTION, enables_auto_compaction};
-use crate::desired::config::client_url;
-use crate::inventory::Inventory;
 use etcd::version;
+use model::cluster::space::{RETENTION, enables_auto_compaction};
+use model::desired::config::client_url;
+use model::inventory::Inventory;
 use pki::ClientName;
 use semver::Version;
 
@@ -95,7 +95,7 @@ mod tests {
             let text = format!(
                 "cluster: prod\netcd: {{ version: {version}, settings: {{ {settings} }} }}\nhosts: [{{ name: a, address: 192.0.2.1 }}]"
             );
-            let said = warnings(&crate::cluster::testing::inventory(&text));
+            let said = warnings(&model::cluster::testing::inventory(&text));
             assert!(said.len() == usize::from(!want.is_empty()) && said.concat().contains(want), "{text}: {said:?}");
         }
     }

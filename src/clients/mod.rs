@@ -7,9 +7,8 @@ pub mod kubeadm;
 pub mod old_prometheus;
 pub mod patroni;
 pub mod prometheus;
-mod tunnel;
-pub mod users;
 
 pub use dashboard::dashboard;
 pub use files::test_command;
-pub use tunnel::Forward;
+pub use operations::query::tunnel::Forward;
+pub use operations::query::users;

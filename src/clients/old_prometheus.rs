@@ -1,9 +1,9 @@
 //! The output of `etcd-ha prometheus`, the old spelling of `connect prometheus`. It names the files of the PKI folder, issues no
 //! certificate, and has rules for one cluster. Its comments stay as they are too, because users generate files from it.
 
-use crate::cluster::health::quorum;
-use crate::inventory::Inventory;
-use crate::report::wrap;
+use model::cluster::health::quorum;
+use model::inventory::Inventory;
+use report::wrap;
 
 const RULES: &str = include_str!("old-prometheus-rules.yaml");
 

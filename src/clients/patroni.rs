@@ -1,9 +1,9 @@
 //! The configuration of Patroni.
 
 use super::files::copies;
-use crate::files::ca_without_client_certificate;
-use crate::inventory::{Host, Inventory};
 use etcd::api::url_host;
+use model::inventory::{Host, Inventory};
+use operations::files::ca_without_client_certificate;
 use pki::ClientName;
 
 const CA: &str = "/etc/patroni/etcd/ca.pem";

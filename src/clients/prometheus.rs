@@ -1,9 +1,9 @@
 //! The configuration with which Prometheus scrapes the members.
 
 use super::files::copies;
-use crate::desired::config::client_url;
-use crate::inventory::{Host, Inventory};
 use etcd::api::url_host;
+use model::desired::config::client_url;
+use model::inventory::{Host, Inventory};
 use pki::ClientName;
 
 /// The alert rules.

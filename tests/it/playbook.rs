@@ -75,7 +75,7 @@ fn files_that_cannot_be_read() {
 fn every_playbook_is_embedded_and_valid() {
     let entries = |folder| std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)).unwrap();
     let mut files = Vec::new();
-    for entry in entries("playbooks").chain(entries("src/playbook/steps")) {
+    for entry in entries("playbooks").chain(entries("crates/operations/src/playbook/steps")) {
         let path = entry.unwrap().path();
         let name = path.file_stem().unwrap().to_str().unwrap().to_owned();
         assert_eq!(path.extension().unwrap(), "yaml");

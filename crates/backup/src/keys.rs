@@ -1,9 +1,9 @@
 //! Reads keys out of snapshots.
 
 use super::session::{Backups, Opened, unreadable};
-use crate::kubernetes::{Group, Registry};
 use etcd::snapshot::{KeyValue, Location, SnapshotError, Sorted};
 use hosts::fleet::{TaskError, blocking};
+use model::kubernetes::{Group, Registry};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 

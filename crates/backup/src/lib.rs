@@ -6,7 +6,6 @@ mod catalog;
 mod choose;
 mod drill;
 mod keys;
-pub mod kubernetes;
 mod latest;
 mod own_writes;
 mod progress;

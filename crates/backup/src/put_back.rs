@@ -11,13 +11,14 @@ pub use plan::{Fate, Plan};
 
 use super::keys::Selection;
 use super::session::{Backups, Opened, unreadable};
-use crate::kubernetes::{self, Group, Registry};
 use common::boxed;
 use common::words::quoted;
 use entries::Entry;
 use etcd::snapshot::{KeyValue, Location, Reader, SnapshotError};
 use hosts::fleet::TaskError;
 use model::inventory::Inventory;
+use model::kubernetes;
+use model::kubernetes::{Group, Registry};
 use plan::{Limits, Scene, Terminating};
 use rpc::{GuardedPut, Writes};
 use sides::{Present, REFERRED, Selected};

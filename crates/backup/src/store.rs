@@ -138,7 +138,7 @@ impl<'a> Store<'a> {
                 read => Ok(read?),
             },
             (Access::Shell(connection, folder), Some(name)) => {
-                let text = format!("head -c 1 {} >/dev/null\n", common::shell(&format!("{folder}/{name}")));
+                let text = format!("head -c 1 {} >/dev/null\n", common::shell::quote(&format!("{folder}/{name}")));
                 Ok(connection.run(Script::read_only("read a backup", &text)).await.map(drop)?)
             }
             _ => Ok(()),

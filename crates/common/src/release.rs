@@ -1,7 +1,7 @@
 //! The values that describe a release of etcd. The crate `release` obtains the files.
 
 mod arch;
-mod archive;
+pub mod archive;
 mod source;
 
 pub use arch::Arch;

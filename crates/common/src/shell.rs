@@ -23,7 +23,7 @@ mod tests {
 
     use proptest::prelude::*;
 
-    use crate::shell::quote::quote;
+    use super::quote;
     use crate::testing::shells;
 
     fn parsed_by_shells(words: &[String]) -> Vec<(&'static str, Vec<u8>)> {

@@ -3,7 +3,6 @@
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
-use std::process::Command;
 use url::Url;
 
 /// Where a secret comes from.

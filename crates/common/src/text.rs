@@ -5,7 +5,7 @@ mod json;
 mod layout;
 mod style;
 
-pub use human::{count, host_names, human_bytes, human_seconds, human_span, whole_seconds, without_host};
+pub use human::{count, host_names, human_bytes, human_seconds, human_span, some_of, whole_seconds, without_host};
 pub use json::json;
 pub use layout::{Taming, cut, one_line, pad, table, visible, width, wrap};
 pub use style::{Style, Symbols};

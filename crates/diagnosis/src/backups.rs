@@ -1,9 +1,8 @@
 //! The state of the backups that the members take.
 
-use common::text::whole_seconds;
+use common::text::{some_of, whole_seconds};
 use model::cluster::Cluster;
 use model::host::BackupTimer;
-use report::some_of;
 
 /// How long a backup may take after it is due, in seconds.
 const GRACE: i64 = 30;

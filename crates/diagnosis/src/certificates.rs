@@ -6,7 +6,6 @@ use model::cluster::adopted::leaves;
 use model::desired::have_expired;
 use model::host::HostFacts;
 use model::inventory::Host;
-use operations::query::served::served;
 use pki::{Inspection, Role, ServedFlaw};
 use time::OffsetDateTime;
 

@@ -1,8 +1,8 @@
 //! What to do about the contents of a database.
 
-use backup::kubernetes::Group;
 use etcd::snapshot::{Amount, Usage};
 use model::cluster::space::{Database, RETENTION, enables_auto_compaction, has_room, setting_for};
+use model::kubernetes::Group;
 use std::collections::BTreeMap;
 
 /// A database, and the circumstances of its cluster.

@@ -113,3 +113,18 @@ pub fn last_said(near: &CloseUp) -> Option<String> {
 pub fn crash_cause(facts: &HostFacts) -> Option<&'static Signature> {
     known(&facts.unit.keeps_crashing().then(|| exit_reason(facts.service.journal.lines())).flatten()?)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use model::host::facts::Network;
+
+    #[test]
+    fn a_host_without_known_routes_connects_from_its_interfaces() {
+        let addresses = ["127.0.0.1", "10.0.0.7", "fd00::7"].iter().map(|text| text.parse().unwrap()).collect();
+        let facts = HostFacts { network: Network { addresses, ..Network::default() }, ..HostFacts::default() };
+        for (address, want) in [("10.0.0.7", true), ("fd00::7", true), ("10.0.0.8", false), ("127.0.0.1", false)] {
+            assert_eq!(connects_from(&facts, address), want, "{address}");
+        }
+    }
+}

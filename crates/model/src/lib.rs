@@ -6,4 +6,5 @@ pub mod cluster;
 pub mod desired;
 pub mod host;
 pub mod inventory;
+pub mod kubernetes;
 pub mod yaml;

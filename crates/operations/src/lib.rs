@@ -46,12 +46,14 @@ pub mod tasks;
 mod tests;
 mod transitions;
 
-pub use advice::{advise, evidence_of, verify};
+pub(crate) use advice::verify;
+pub use advice::{advise, evidence_of};
 pub use evidence::{Evidence, Halt, Need, Origin, Snapshot};
 pub use next_pass::{Next, NextPassFn, Remark, next_pass};
 pub use outcome::{NotStarted, Outcome, Planned};
 pub use pass::{Edit, Pass, Scope, Step};
-pub use remote::{Finished, Remote};
+pub use remote::Finished;
+pub(crate) use remote::Remote;
 pub use request::{CertificateAction, Data, Intent, NamedHost, Request, TakeOver};
 pub use run::{Settings, run};
 pub use site::{Site, User};

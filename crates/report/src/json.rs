@@ -4,7 +4,6 @@ use super::encoder::Encoder;
 use super::{Event, ReportError, Sink, output};
 use common::text::json;
 use serde::Serialize;
-use std::fmt::Write as _;
 use std::io::Write;
 use time::format_description::BorrowedFormatItem;
 use time::macros::format_description;

@@ -23,8 +23,8 @@ mod yaml;
 pub use activity::Activity;
 pub use bar::Bar;
 pub use common::text::{
-    Style, Symbols, Taming, count, cut, host_names, human_bytes, human_seconds, human_span, json, one_line, pad, table,
-    visible, whole_seconds, width, without_host, wrap,
+    Style, Symbols, Taming, count, cut, host_names, human_bytes, human_seconds, human_span, json, one_line, pad,
+    some_of, table, visible, whole_seconds, width, without_host, wrap,
 };
 pub use diff::diff;
 pub use error::ReportError;
@@ -35,6 +35,6 @@ pub use plain::Plain;
 pub use reporter::{Hold, Reporter, Sink};
 pub use run_log::{RunLog, cluster_folder, run_log_path, state_folder};
 pub use screen::Surroundings;
-pub use story::{Detail, Story, some_of};
+pub use story::{Detail, Story};
 pub use terminal::Terminal;
 pub use yaml::yaml;

@@ -3,7 +3,7 @@
 use super::chart::bars;
 use super::{Event, Outcome, Style, Symbols, TripPart};
 use common::error::ExitStatus;
-use common::text::{count, human_seconds, human_span, one_line, pad, visible, without_host, wrap};
+use common::text::{count, human_seconds, human_span, one_line, pad, some_of, visible, without_host, wrap};
 use indicatif::ProgressStyle;
 use std::path::PathBuf;
 use time::OffsetDateTime;
@@ -277,15 +277,6 @@ fn add(failures: &mut Vec<Failure>, new: Failure) {
         Some(same) => same.hosts.extend(new.hosts),
         None => failures.push(new),
     }
-}
-
-/// The names, or the number of hosts if there are many.
-#[must_use]
-pub fn some_of(hosts: &[String]) -> String {
-    if hosts.len() > 7 {
-        return count(hosts.len(), "host");
-    }
-    hosts.iter().map(|host| one_line(host)).collect::<Vec<_>>().join(", ")
 }
 
 /// Wraps a line, and indents all lines but the first a little further.

@@ -24,7 +24,8 @@ pub(super) struct ReplayFlags {
 impl ReplayFlags {
     /// Each flag after a space, for a printed command.
     pub fn text(&self) -> String {
-        let places = self.backups.iter().map(|place| format!(" --backups {}", common::shell(&place.to_string())));
+        let places =
+            self.backups.iter().map(|place| format!(" --backups {}", common::shell::quote(&place.to_string())));
         let id = self.cluster_id.map(|id| format!(" --cluster-id {id}"));
         places.chain(id).chain([self.source.flag(), self.identity.flag()]).collect()
     }

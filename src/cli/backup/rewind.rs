@@ -63,7 +63,7 @@ impl Rewind {
                 match copy {
                     Ok(copy) => {
                         stored::print(context, &copy, &copy.proof())?;
-                        first.get_or_insert(common::shell(&copy.to_string()));
+                        first.get_or_insert(common::shell::quote(&copy.to_string()));
                     }
                     Err(error) => exit = stored::report(context, error),
                 }

@@ -6,7 +6,7 @@ use crate::cli::flags::common::OutputFormat;
 use crate::cli::flags::target::Target;
 use clap::{Args, ValueEnum};
 use common::error::{Error, ExitStatus};
-use common::shell;
+use common::shell::quote;
 use etcd_ha::desired::config::endpoints;
 use etcd_ha::files::ca_without_client_certificate;
 use etcd_ha::fleet::TaskError;

@@ -122,7 +122,7 @@ fn as_text(inventory: &Inventory, addresses: &[SocketAddr]) -> String {
     }
     let dir = std::path::absolute(&inventory.pki.dir).unwrap_or_else(|_| inventory.pki.dir.clone());
     let ca = inventory.pki.ca_files().certificate;
-    let path = |path: std::path::PathBuf| common::shell(&path.display().to_string());
+    let path = |path: std::path::PathBuf| common::shell::quote(&path.display().to_string());
     format!(
         "{table}\nfor an etcdctl on this machine:\n  export ETCDCTL_ENDPOINTS={}\n  export ETCDCTL_CACERT={}\n  export \
          ETCDCTL_CERT={}\n  export ETCDCTL_KEY={}\n",

@@ -34,7 +34,7 @@ impl ReleaseSource {
     pub fn flag(&self) -> String {
         match self.release.as_ref().filter(|source| !source.is_empty() && self.release != Self::from_env().release) {
             Some(source) if source.contains("://") && source.contains(['@', '?']) => " --release URL".to_owned(),
-            source => source.iter().map(|source| format!(" --release {}", common::shell(source))).collect(),
+            source => source.iter().map(|source| format!(" --release {}", common::shell::quote(source))).collect(),
         }
     }
 

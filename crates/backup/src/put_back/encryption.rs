@@ -23,7 +23,7 @@ pub(super) fn doubt(written: &Keys, live: &Keys) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kubernetes::encryption;
+    use model::kubernetes::encryption;
 
     #[test]
     fn only_a_key_that_live_values_have_is_trusted() {

@@ -1,7 +1,8 @@
 //! What a plan knows of each value, in 20 bytes and 12 more for each owner.
 
-use crate::kubernetes::{self, Details, Object, Registry, Uid};
 use etcd::snapshot::KeyValue;
+use model::kubernetes;
+use model::kubernetes::{Details, Object, Registry, Uid};
 use std::collections::HashMap;
 use std::ops::Deref;
 use std::sync::Arc;

@@ -10,8 +10,8 @@ use super::entries::{EntryRef, ObjectRef};
 use super::keys::Keys;
 use super::protected::Harms;
 use super::sides::{CLAIMS, Present, Selected};
-use crate::kubernetes::{DEFINITIONS, Key, Registry, Uid};
 use common::words::quoted;
+use model::kubernetes::{DEFINITIONS, Key, Registry, Uid};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
 //! The keys that a plan does not write, since Kubernetes would lose data or fail.
 
 use super::keys::Keys;
-use crate::kubernetes::Registry;
 use common::words::quoted;
+use model::kubernetes::Registry;
 
 /// Why keys are protected. That can be all keys, so the sentences are made only when they are shown.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use super::encryption;
 use super::entries::{ByUid, Entries, Entry, EntryRef, ObjectRef};
 use super::keys::Keys;
-use crate::kubernetes::{AUTOSCALERS, KEDA_AUTOSCALERS, Registry, Uid};
+use model::kubernetes::{AUTOSCALERS, KEDA_AUTOSCALERS, Registry, Uid};
 use std::sync::Arc;
 
 /// The kinds whose live objects matter in every namespace.

@@ -1,6 +1,6 @@
 //! Groups deleted keys into events. A script deletes key by key, and so does Kubernetes with a namespace.
 
-use crate::kubernetes::{DEFINITIONS, Object, Registry};
+use model::kubernetes::{DEFINITIONS, Object, Registry};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 

@@ -2,7 +2,7 @@
 
 use super::marks::Mark;
 use crate::session::Backups;
-use common::shell;
+use common::shell::quote;
 use etcd::snapshot::NewSnapshot;
 use etcd::wal::{FileEnd, Log, Scanner};
 use hosts::fleet::TaskError;

@@ -1,7 +1,7 @@
 //! Backups in a folder of another host.
 
 use common::error::ExitStatus;
-use common::shell;
+use common::shell::quote;
 use common::units::disk_time;
 use etcd::snapshot::ENCRYPTED;
 use hosts::fleet::TaskError;

@@ -1,9 +1,8 @@
 //! Sources of the binaries.
 
-use release::Arch;
+use super::Arch;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use url::Url;
 
 /// The official release archives.
 pub const OFFICIAL: &str =

@@ -1,6 +1,6 @@
 //! Quantities as people read them.
 
-use crate::text::visible;
+use crate::text::{one_line, visible};
 use indicatif::HumanBytes;
 
 /// Bytes in binary units: `512 B`, `19.80 MiB`.
@@ -71,6 +71,15 @@ pub fn without_host(host: &str, error: &str) -> String {
     let names = [format!("host `{host}`: "), format!("`{host}`: "), format!("{host}: ")];
     let rest = names.iter().find_map(|name| error.strip_prefix(name.as_str()));
     rest.unwrap_or(&error).to_owned()
+}
+
+/// The names, or the number of hosts if there are many.
+#[must_use]
+pub fn some_of(hosts: &[String]) -> String {
+    if hosts.len() > 7 {
+        return count(hosts.len(), "host");
+    }
+    hosts.iter().map(|host| one_line(host)).collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]

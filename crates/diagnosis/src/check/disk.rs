@@ -7,7 +7,7 @@ use common::text::count;
 const SLOW: f64 = 0.010;
 
 /// The median and the 99th percentile of some durations. `None` without any.
-pub(super) fn percentiles(times: &[f64]) -> Option<(f64, f64)> {
+pub fn percentiles(times: &[f64]) -> Option<(f64, f64)> {
     let mut sorted = times.to_vec();
     sorted.sort_by(f64::total_cmp);
     let nth = |percent: usize| sorted.get((sorted.len() * percent).div_ceil(100).max(1) - 1).copied();
@@ -18,7 +18,7 @@ pub(super) fn percentiles(times: &[f64]) -> Option<(f64, f64)> {
 ///
 /// A leader syncs its log in the same loop that sends its heartbeats. If one write in a hundred takes as long as the
 /// interval, followers keep missing heartbeats, so the verdict is [`Verdict::Failed`].
-pub(super) fn judge(times: &Result<Vec<f64>, String>, heartbeat: u64) -> Finding {
+pub fn judge(times: &Result<Vec<f64>, String>, heartbeat: u64) -> Finding {
     const SUBJECT: &str = "disk";
     let threshold = format!("p99 under 10 ms; fails from {heartbeat} ms, the heartbeat-interval");
     let times = match times {

@@ -69,7 +69,7 @@ pub struct Finding {
 }
 
 impl Finding {
-    pub(super) fn new(subject: &'static str, verdict: Verdict, measured: impl Into<String>) -> Self {
+    pub fn new(subject: &'static str, verdict: Verdict, measured: impl Into<String>) -> Self {
         Self {
             host: String::new(),
             subject,
@@ -82,24 +82,24 @@ impl Finding {
         }
     }
 
-    pub(super) fn expected(self, threshold: impl Into<String>, source: Source) -> Self {
+    pub fn expected(self, threshold: impl Into<String>, source: Source) -> Self {
         Self { threshold: threshold.into(), source, ..self }
     }
 
     /// Adds the next step, unless the verdict is [`Verdict::Ok`].
-    pub(super) fn hint(self, hint: impl Into<String>) -> Self {
+    pub fn hint(self, hint: impl Into<String>) -> Self {
         let hint = (self.verdict != Verdict::Ok).then(|| hint.into());
         Self { hint, ..self }
     }
 
-    pub(super) fn number(mut self, name: &'static str, number: f64) -> Self {
+    pub fn number(mut self, name: &'static str, number: f64) -> Self {
         self.numbers.push((name, number));
         self
     }
 
     /// Adds a count or a size. A float rounds large ones, which does not matter here.
     #[allow(clippy::cast_precision_loss)]
-    pub(super) fn whole(self, name: &'static str, number: u64) -> Self {
+    pub fn whole(self, name: &'static str, number: u64) -> Self {
         self.number(name, number as f64)
     }
 }

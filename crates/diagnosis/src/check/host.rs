@@ -18,7 +18,7 @@ const SMALL_MEMORY: u64 = 1_800_000_000;
 const RESERVED_FILES: u64 = 150;
 
 /// Everything that is known about a host.
-pub(super) struct HostCheck<'a> {
+pub struct HostCheck<'a> {
     pub host: &'a Host,
     pub facts: &'a HostFacts,
     /// The objections of a deploy.

@@ -1,12 +1,12 @@
 //! `etcd-ha check`: whether hosts can run members. Each finding has its threshold and the source of that.
 
-mod disk;
+pub mod disk;
 mod file_systems;
-mod finding;
-mod host;
+pub mod finding;
+pub mod host;
 mod log_space;
-mod network;
-mod paths;
+pub mod network;
+pub mod paths;
 
 pub use finding::{Finding, Report, Source, Verdict};
 pub use paths::{PeerPath, Timing};

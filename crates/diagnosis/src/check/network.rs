@@ -6,14 +6,14 @@ use model::inventory::Host;
 
 /// What etcd-ha does with the hosts' firewalls.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct FirewallPlan {
+pub struct FirewallPlan {
     pub is_managed: bool,
     /// Whether `deploy` is going to open ports.
     pub opens_ports: bool,
 }
 
 /// Judges the probes of one host. `hosts` are all probed hosts.
-pub(super) fn judge(host: &Host, hosts: &[&Host], probes: &[PortProbe], firewall: FirewallPlan) -> Vec<Finding> {
+pub fn judge(host: &Host, hosts: &[&Host], probes: &[PortProbe], firewall: FirewallPlan) -> Vec<Finding> {
     let own = probes.iter().filter(|probe| hosts[probe.from].name == host.name);
     let (listens, reaches): (Vec<_>, Vec<_>) = own.partition(|probe| probe.from == probe.to);
     let mut findings: Vec<Finding> = listens.into_iter().filter_map(can_listen).collect();
@@ -27,7 +27,7 @@ pub(super) fn judge(host: &Host, hosts: &[&Host], probes: &[PortProbe], firewall
 }
 
 /// The finding for a name that a host resolves to the wrong machine.
-pub(super) fn wrong_name(problem: &str) -> Finding {
+pub fn wrong_name(problem: &str) -> Finding {
     Finding::new("names", Verdict::Failed, problem)
         .expected("each leads to its member's host", Source::ETCD_HA)
         .hint(MISRESOLVED_HINT)

@@ -29,7 +29,7 @@ pub struct Timing {
 }
 
 /// The paths between all pairs of `hosts`.
-pub(super) fn paths(hosts: &[&Host], probes: &[PortProbe], latencies: &[Latency]) -> Vec<PeerPath> {
+pub fn paths(hosts: &[&Host], probes: &[PortProbe], latencies: &[Latency]) -> Vec<PeerPath> {
     let pairs = (0..hosts.len()).flat_map(|from| (0..hosts.len()).map(move |to| (from, to)));
     let path = |(from, to): (usize, usize)| {
         let probe = probes.iter().find(|probe| (probe.from, probe.to, probe.port) == (from, to, Port::Peer));
@@ -47,7 +47,7 @@ pub(super) fn paths(hosts: &[&Host], probes: &[PortProbe], latencies: &[Latency]
 /// By etcd's tuning guide, the heartbeat interval is about the longest round trip, and the election timeout is at least ten of
 /// them. A follower also syncs a write before it answers. etcd's defaults are the minimum, and etcd needs five heartbeats per
 /// election timeout. `None` if no round trip was measured.
-pub(super) fn timing(paths: &[PeerPath], disk: Option<(String, f64)>) -> Option<Timing> {
+pub fn timing(paths: &[PeerPath], disk: Option<(String, f64)>) -> Option<Timing> {
     let measured = paths.iter().filter_map(|path| Some((path.round_trip?, path)));
     let (round_trip, longest) = measured.max_by(|a, b| a.0.total_cmp(&b.0))?;
     let delay = round_trip + disk.as_ref().map_or(0.0, |(_, p99)| *p99);

@@ -5,12 +5,11 @@ use crate::command::Command;
 use crate::finding::Finding;
 use crate::observation::Observation;
 use crate::remedy::{Fix, Remedy};
-use common::text::human_bytes;
+use common::text::{human_bytes, some_of};
 use etcd::api::{CORRUPT, NOSPACE};
 use model::cluster::health::{ClusterHealth, MemberHealth};
 use model::cluster::problem::Problem;
 use model::cluster::space::{has_room, quota_in_use, setting_for};
-use report::some_of;
 use std::collections::BTreeSet;
 
 pub(super) fn findings(observation: &Observation<'_>) -> Vec<Finding> {

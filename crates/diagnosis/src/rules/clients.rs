@@ -51,8 +51,8 @@ fn refused_clients(observation: &Observation<'_>) -> Vec<String> {
         }
     }
     let sentence = |(address, (count, last)): (String, (usize, f64))| {
-        let times = report::count(count, "time");
-        format!("a client at {address} was refused {times}, the last time {} ago", report::whole_seconds(last))
+        let times = common::text::count(count, "time");
+        format!("a client at {address} was refused {times}, the last time {} ago", common::text::whole_seconds(last))
     };
     clients.into_iter().map(sentence).collect()
 }

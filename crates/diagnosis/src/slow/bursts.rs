@@ -11,7 +11,7 @@ const MAX_NAMES: usize = 500;
 
 /// Messages with the same symptom, close in time.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(super) struct Burst {
+pub struct Burst {
     pub symptom: Symptom,
     pub first: f64,
     pub last: f64,
@@ -60,7 +60,7 @@ impl Burst {
 
 /// A burst has the messages of one second. If there are too many bursts, that time doubles for the most frequent symptoms.
 #[derive(Debug, Default)]
-pub(super) struct Bursts {
+pub struct Bursts {
     /// For each symptom, how often its time has doubled, and its bursts by their slots.
     symptoms: BTreeMap<Symptom, (u32, BTreeMap<u64, Burst>)>,
     count: usize,

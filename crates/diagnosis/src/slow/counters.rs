@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 /// Times are in seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Counter {
+pub enum Counter {
     Uptime,
     /// The time of all CPUs, and the part that the hypervisor took away.
     HostCpu,
@@ -35,7 +35,7 @@ pub(super) enum Counter {
 
 /// The open connections to a peer.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Link {
+pub struct Link {
     pub segments: f64,
     pub resent: f64,
     /// That of the fastest connection, since an idle one remembers an old delay.
@@ -43,7 +43,7 @@ pub(super) struct Link {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Sample {
+pub struct Sample {
     pub counters: BTreeMap<Counter, f64>,
     /// The host's own addresses.
     pub addresses: BTreeSet<IpAddr>,

@@ -10,17 +10,17 @@ use time::macros::format_description;
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Evidence {
-    pub(super) period: Span,
+    pub period: Span,
     /// Whether the period lasts until the samples.
-    pub(super) ends_now: bool,
+    pub ends_now: bool,
     /// The heartbeat interval, if the inventory sets one.
-    pub(super) heartbeat: Option<f64>,
-    pub(super) hosts: Vec<HostEvidence>,
-    pub(super) runs: Vec<Run>,
+    pub heartbeat: Option<f64>,
+    pub hosts: Vec<HostEvidence>,
+    pub runs: Vec<Run>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct HostEvidence {
+pub struct HostEvidence {
     pub name: String,
     pub member: Option<String>,
     /// How far its clock is ahead, if that is enough to correct the times.
@@ -36,33 +36,33 @@ pub(super) struct HostEvidence {
 
 /// A run of etcd-ha.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(super) struct Run {
+pub struct Run {
     pub command: String,
     pub by: String,
     pub span: Span,
 }
 
 /// The peers report a member that does not answer within so many seconds.
-pub(super) const REPORT_DELAY: f64 = 45.0;
+pub const REPORT_DELAY: f64 = 45.0;
 
 /// A burst, and the index of the host that logged it.
-pub(super) type Logged<'a> = (usize, &'a Burst);
+pub type Logged<'a> = (usize, &'a Burst);
 
 impl Evidence {
-    pub(super) fn bursts(&self) -> impl Iterator<Item = Logged<'_>> {
+    pub fn bursts(&self) -> impl Iterator<Item = Logged<'_>> {
         self.hosts.iter().enumerate().flat_map(|(index, host)| host.bursts.iter().map(move |burst| (index, burst)))
     }
 
-    pub(super) fn name(&self, host: usize) -> &str {
+    pub fn name(&self, host: usize) -> &str {
         &self.hosts[host].name
     }
 
-    pub(super) fn host_of(&self, member: &str) -> Option<usize> {
+    pub fn host_of(&self, member: &str) -> Option<usize> {
         self.hosts.iter().position(|host| host.member.as_deref() == Some(member))
     }
 
     /// A time in UTC, with its day if the period has several.
-    pub(super) fn clock(&self, time: f64) -> String {
+    pub fn clock(&self, time: f64) -> String {
         let format = match moment(self.period.0).date() == moment(self.period.1).date() {
             true => format_description!("[hour]:[minute]:[second]"),
             false => format_description!("[month]-[day] [hour]:[minute]:[second]"),
@@ -96,6 +96,6 @@ impl HostEvidence {
     }
 }
 
-pub(super) fn moment(time: f64) -> OffsetDateTime {
+pub fn moment(time: f64) -> OffsetDateTime {
     OffsetDateTime::from_unix_timestamp(time as i64).unwrap_or(OffsetDateTime::UNIX_EPOCH)
 }

@@ -4,18 +4,18 @@
 //! election goes to the first suspect that covers it. For the rest, only counters are left, which have no times: a cause is probable
 //! if it alone stands out, and otherwise the finding says that the evidence does not decide.
 
-mod bursts;
+pub mod bursts;
 mod campaigns;
 mod cause;
 mod clocks;
-mod counters;
-mod evidence;
+pub mod counters;
+pub mod evidence;
 mod findings;
 mod incidents;
 mod membership;
 mod outages;
 mod quorum;
-mod span;
+pub mod span;
 mod strains;
 mod suspects;
 mod timeline;

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Span(pub f64, pub f64);
+pub struct Span(pub f64, pub f64);
 
 impl Span {
     pub fn seconds(self) -> f64 {
@@ -28,11 +28,7 @@ impl Span {
 }
 
 /// Groups items that are at most `gap` seconds apart, the oldest first.
-pub(super) fn chains<T>(
-    items: impl IntoIterator<Item = T>,
-    gap: f64,
-    span: impl Fn(&T) -> Span,
-) -> Vec<(Span, Vec<T>)> {
+pub fn chains<T>(items: impl IntoIterator<Item = T>, gap: f64, span: impl Fn(&T) -> Span) -> Vec<(Span, Vec<T>)> {
     let mut items: Vec<T> = items.into_iter().collect();
     items.sort_by(|a, b| span(a).0.total_cmp(&span(b).0));
     let mut chains: Vec<(Span, Vec<T>)> = Vec::new();

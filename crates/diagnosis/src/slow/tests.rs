@@ -14,7 +14,7 @@ use std::fs;
 #[test]
 fn recorded_runs_get_their_causes() {
     let (mut wrong, mut kinds) = (Vec::new(), std::collections::BTreeSet::new());
-    for file in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/diagnosis/slow/recorded")).unwrap().flatten() {
+    for file in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/slow/recorded")).unwrap().flatten() {
         let name = file.file_name().into_string().unwrap();
         let kind = name.split('.').next().unwrap().to_owned();
         let mut evidence: Evidence = serde_json::from_slice(&fs::read(file.path()).unwrap()).unwrap();

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// What a host says about the names of its member.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct NameClaim {
+pub struct NameClaim {
     former: BTreeSet<String>,
     /// Its present and its earlier server certificate, as PEM.
     certificates: Vec<String>,

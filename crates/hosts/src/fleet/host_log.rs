@@ -5,7 +5,7 @@
 
 use crate::host::{ORIGIN, VISIBLE};
 use common::error::{ExitStatus, NewerFormat, StoredFormat};
-use common::shell;
+use common::shell::quote;
 use model::host::{ENTER, RunName, with_parameters};
 use report::{cluster_folder, cut, one_line};
 use serde::{Deserialize, Serialize};

@@ -5,7 +5,7 @@ use model::cluster::SnapshotPlace;
 use model::cluster::restore::Restore;
 use model::host::RunName;
 use pki::PassphraseProvider;
-use ssh::{Bandwidth, Connector};
+use ssh::{Bandwidth, Connector, Credentials};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,4 +46,34 @@ pub struct FleetOptions {
     pub bandwidth: Option<Bandwidth>,
     /// Provides the CA key's passphrase.
     pub passphrase_provider: Option<Arc<dyn PassphraseProvider>>,
+}
+
+impl FleetOptions {
+    /// Options for hosts that are only queried. `call_limit` is also the time in which a member has to be healthy.
+    #[must_use]
+    pub fn new(
+        credentials: Credentials,
+        become_password: Option<Arc<Password>>,
+        call_limit: Duration,
+        forks: usize,
+    ) -> Self {
+        Self {
+            cache: release::default_cache_dir().unwrap_or_else(|| std::env::temp_dir().join("etcd-ha-cache")),
+            direct: false,
+            may_borrow: false,
+            frozen_pki: false,
+            call_limit,
+            health_timeout: call_limit,
+            snapshots: SnapshotPlace::Unwanted,
+            downgrade: false,
+            leaving: None,
+            restore: None,
+            become_password,
+            connector: Connector::new(credentials),
+            forks,
+            run: None,
+            bandwidth: None,
+            passphrase_provider: None,
+        }
+    }
 }

@@ -4,9 +4,9 @@ use super::error::TaskError;
 use super::hosts::{Fleet, ports};
 use crate::host::close_up;
 use common::boxed;
-use diagnosis::why::{Journal, Why, connects_from, why};
+use diagnosis::why::{Journal, Why, why};
 use futures::future::join_all;
-use model::host::{CloseUp, HostFacts, HostLayout};
+use model::host::{CloseUp, HostLayout};
 use model::inventory::Host;
 use std::time::Duration;
 
@@ -37,20 +37,5 @@ impl Fleet {
             .filter_map(|(host, near)| Some(Journal { host, near: near.as_ref()? }))
             .collect();
         why(host, &facts, &cluster.hosts_by_id(), &journals)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use diagnosis::why::why::*;
-    use model::host::facts::Network;
-
-    #[test]
-    fn a_host_without_known_routes_connects_from_its_interfaces() {
-        let addresses = ["127.0.0.1", "10.0.0.7", "fd00::7"].iter().map(|text| text.parse().unwrap()).collect();
-        let facts = HostFacts { network: Network { addresses, ..Network::default() }, ..HostFacts::default() };
-        for (address, want) in [("10.0.0.7", true), ("fd00::7", true), ("10.0.0.8", false), ("127.0.0.1", false)] {
-            assert_eq!(connects_from(&facts, address), want, "{address}");
-        }
     }
 }

@@ -5,7 +5,7 @@ use super::connection::Connection;
 use super::error::HostError;
 use super::run::Script;
 use super::script::{OF_DISK, UNTRUSTED};
-use model::host::{CloseUp, Holder, HostLayout, JournalLine, holder, with_parameters};
+use model::host::{CloseUp, HostLayout, with_parameters};
 
 /// The maximum size of the journal that is read. Current problems are repeated, or were logged last.
 const LINES: u32 = 400;
@@ -38,6 +38,7 @@ fn script(layout: &HostLayout, ports: &[u16]) -> String {
 mod tests {
     use super::*;
     use common::testing::shells;
+    use model::host::{Holder, JournalLine};
     use std::net::TcpListener;
     use std::os::fd::{AsFd as _, OwnedFd};
     use std::os::unix::process::CommandExt as _;

@@ -13,6 +13,7 @@
 use super::privilege::{Access, doas_prompts};
 use super::shared::Shared;
 use bytes::Bytes;
+use common::words::find;
 use model::host::with_parameters;
 use model::inventory::Become;
 use rand::Rng as _;
@@ -210,10 +211,6 @@ impl Framed {
         let then = then.strip_prefix(&*separator).and_then(|then| then.strip_suffix(&*separator));
         Reply::Ended { status, body: body.to_vec(), errors, then: then.map(<[u8]>::to_vec) }
     }
-}
-
-pub(super) fn find(haystack: &[u8], needle: &[u8]) -> Option<usize> {
-    haystack.windows(needle.len()).position(|window| window == needle)
 }
 
 #[cfg(test)]

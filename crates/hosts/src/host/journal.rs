@@ -4,7 +4,7 @@ use super::connection::Connection;
 use super::error::HostError;
 use super::stream::Stream;
 use common::shell::quote;
-use model::host::{Entry, HostLayout, LONGEST_MESSAGE, bytes, with_parameters};
+use model::host::{Entry, HostLayout, with_parameters};
 use model::inventory::Host;
 use ssh::Said;
 use std::collections::VecDeque;
@@ -86,7 +86,7 @@ fn pod_script(unit: &str, part: &Part) -> String {
 
 /// Splits a stream of bytes into lines of limited length.
 #[derive(Debug, Default)]
-pub(crate) struct Lines {
+pub struct Lines {
     begun: Vec<u8>,
     /// Whether the current line is too long.
     skips: bool,
@@ -218,6 +218,7 @@ impl Journal {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use model::host::LONGEST_MESSAGE;
     use time::macros::datetime;
 
     #[test]

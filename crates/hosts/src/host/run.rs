@@ -3,11 +3,12 @@
 use super::connection::Connection;
 use super::elevate::{Elevation, Shell};
 use super::error::HostError;
-use super::framing::{Feed, Reply, Request, find};
+use super::framing::{Feed, Reply, Request};
 use super::lock_script::{LOST, LOST_STATUS};
 use super::sudo_log::{REFUSED_LINE, REFUSED_STATUS};
 use bytes::Bytes;
 use common::boxed;
+use common::words::find;
 use model::inventory::Become;
 use ssh::timing::round_trip;
 use ssh::{ErrorKind, Input, Limits, Manner, Output, Status};

@@ -1,11 +1,11 @@
 //! What the hosts' firewall rules mean for the members.
 
 use crate::cluster::Cluster;
+use crate::desired::config::options_in;
 use crate::host::{HostFacts, OpenPort};
 use crate::inventory;
-use crate::inventory::Host;
-use etcd::api::Listed;
-use operations::tasks::install::firewall::urls::urls;
+use crate::inventory::{Host, is_loopback};
+use etcd::api::{Listed, MemberUrl};
 
 pub fn is_managed(cluster: &Cluster<'_>) -> bool {
     cluster.inventory.firewall == inventory::Firewall::Manage
@@ -26,4 +26,15 @@ pub fn keeps_member_out(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -
     let others = other_addresses(cluster.members.iter().flat_map(|members| members.list()), host);
     let mut rules = others.iter().filter_map(|address| OpenPort::for_peer(host.peer_port, address));
     has_rules(cluster, facts) && rules.any(|rule| facts.firewall.open.iter().all(|open| open.source != rule.source))
+}
+
+pub fn urls(texts: &[String]) -> impl Iterator<Item = MemberUrl> {
+    texts.iter().filter_map(|text| text.parse().ok())
+}
+
+/// The URLs in an option of the host's active files, if other hosts can reach them. After a rollback, the inventory has others.
+pub fn active_urls(facts: &HostFacts, option: &str) -> Vec<MemberUrl> {
+    let options = options_in(facts.config.environment.as_deref().unwrap_or_default());
+    let list = options.iter().find_map(|line| line.strip_prefix(option)?.strip_prefix('=')).unwrap_or_default();
+    list.split(',').filter_map(|text| text.parse::<MemberUrl>().ok()).filter(|url| !is_loopback(url.host())).collect()
 }

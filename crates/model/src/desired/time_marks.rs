@@ -30,7 +30,7 @@ mod tests {
     #[test]
     fn the_mark_has_the_index_of_a_real_database_and_no_other_file_gives_one() {
         let root = env!("CARGO_MANIFEST_DIR");
-        let real = format!("{root}/crates/etcd/src/snapshot/etcd-3.5.16.db");
+        let real = format!("{root}/../etcd/src/snapshot/etcd-3.5.16.db");
         let index = format!("{}\n", Keyspace::open(real.as_ref()).unwrap().index);
         for (database, want) in
             [(real, Some(&*index)), (format!("{root}/Cargo.lock"), None), ("/none".to_owned(), None)]

@@ -6,7 +6,7 @@ mod files;
 mod machine;
 mod network;
 pub mod parse;
-mod sections;
+pub mod sections;
 mod service;
 
 pub use config::{ConfigFolder, Generation, Release, TlsFiles, digest_of};

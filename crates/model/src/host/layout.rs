@@ -16,7 +16,7 @@
 //! changes its member creates them.
 
 use crate::inventory::{CertificateFiles, Host, Paths};
-use common::error::{Explain as _, StoredFormat};
+use common::error::StoredFormat;
 
 /// The first line of every text file that etcd-ha writes on a host. Files without it are foreign.
 pub const MARK: &str = "# Written by etcd-ha; changes made here are undone by the next deploy.";

@@ -9,7 +9,7 @@ pub mod facts;
 mod firewall;
 mod installation;
 mod installed;
-mod installer;
+pub mod installer;
 mod job_failure;
 mod journal;
 mod layout;

@@ -6,15 +6,15 @@ mod backup;
 mod check;
 mod edit;
 mod edit_hosts;
-mod load;
+pub mod load;
 mod model;
 mod rules;
 mod schema;
 mod select;
 mod source;
 mod spec;
-mod spellings;
-mod starter;
+pub mod spellings;
+pub mod starter;
 mod tls;
 mod values;
 

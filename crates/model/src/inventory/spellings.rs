@@ -10,7 +10,8 @@ use super::rules;
 use crate::yaml::{At, Entry, Node, folded};
 use common::units::boolean;
 use hosts::address;
-pub(super) use hosts::{hosts, name_for};
+pub(super) use hosts::hosts;
+pub use hosts::name_for;
 use nodes::{change, change_if, each, entry, items, remove_if_off, rename, split, wrap};
 
 pub(super) fn respell(root: &mut At<Node>) {

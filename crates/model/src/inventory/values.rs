@@ -31,7 +31,7 @@ impl<'de> Deserialize<'de> for Time {
 pub(super) struct HostKeyChecking(#[serde(with = "HostKeyCheckings")] pub(super) common::ssh_target::HostKeyChecking);
 
 #[derive(serde::Deserialize, JsonSchema)]
-#[serde(remote = "ssh::HostKeyChecking", rename_all = "kebab-case")]
+#[serde(remote = "common::ssh_target::HostKeyChecking", rename_all = "kebab-case")]
 #[schemars(inline)]
 enum HostKeyCheckings {
     #[serde(alias = "true")]

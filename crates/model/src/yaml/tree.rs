@@ -63,7 +63,7 @@ impl Node {
 }
 
 /// What the spellings of a key or a word have in common: `client_port`, `client-port` and `clientPort` are the same.
-pub(crate) fn folded(word: &str) -> String {
+pub fn folded(word: &str) -> String {
     word.chars().filter(|c| !"-_".contains(*c)).map(|c| c.to_ascii_lowercase()).collect()
 }
 

@@ -39,8 +39,8 @@ fn calls_for(member: &Member) -> String {
     };
     let files = FILE_OPTIONS
         .iter()
-        .filter_map(|option| Some(common::shell(&format!("{option}={}", whole(options.get(*option)?)))));
-    let logs = log_files(options.get("log-outputs")).into_iter().map(|file| common::shell(&file));
+        .filter_map(|option| Some(common::shell::quote(&format!("{option}={}", whole(options.get(*option)?)))));
+    let logs = log_files(options.get("log-outputs")).into_iter().map(|file| common::shell::quote(&file));
     // Without a process, the paths are those of the host.
     let mut calls = format!(
         "certificates {} {} {}\nshared_logs {}",
@@ -52,7 +52,7 @@ fn calls_for(member: &Member) -> String {
     if !member.process.runs() {
         let data = options.get("data-dir").cloned().unwrap_or_else(|| format!("{}.etcd", member.name()));
         let wal = options.get("wal-dir").map(|wal| whole(wal)).unwrap_or_default();
-        calls += &format!("\ndata_folder {} {}", common::shell(&whole(&data)), common::shell(&wal));
+        calls += &format!("\ndata_folder {} {}", common::shell::quote(&whole(&data)), common::shell::quote(&wal));
     }
     calls
 }

@@ -1,7 +1,6 @@
 //! Reads the text of an inventory or a playbook.
 
 use model::yaml::{DocumentError, Format, MAX_SIZE};
-use std::fmt::Write as _;
 use std::io;
 use std::path::Path;
 

@@ -6,7 +6,7 @@ macro_rules! embed {
 }
 
 /// Those that a user would copy.
-const TEMPLATES: &[(&str, &str)] = embed!("../../playbooks":
+const TEMPLATES: &[(&str, &str)] = embed!("../../../../playbooks":
     "certs" "deploy" "destroy" "drill" "health" "maintain" "reboot"
     "remove" "replace" "restart" "restore" "rollback" "start" "stop"
 );

@@ -5,6 +5,6 @@ mod load;
 mod model;
 mod old_plays;
 
+pub use ::model::yaml::DocumentError;
 pub use embedded::{embedded, names};
-pub use model::yaml::DocumentError;
 pub use model::{Hooks, LEADER, NamedTask, Play, Playbook, Tasks};

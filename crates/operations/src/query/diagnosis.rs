@@ -12,7 +12,7 @@ use diagnosis::finding::Finding;
 use diagnosis::observation::{Quorum, Upkeep};
 use diagnosis::remedy::Remedy;
 use diagnosis::status::shows_commands;
-use diagnosis::{ClusterStatus, Observation, diagnose, slow};
+use diagnosis::{ClusterStatus, Observation, diagnose};
 use hosts::fleet::{Depth, TaskError};
 use model::cluster::Reach;
 use model::cluster::health::ClusterHealth;
@@ -79,7 +79,7 @@ impl Hosts {
         let backups = Vec::from_iter(existing::finding(fleet, &observation).await);
         findings.extend(self.verified(&observation, backups).await);
         let explanation = Explanation::of(&observation, findings);
-        let evidence = slow::gather(fleet, &cluster, period).await;
+        let evidence = super::timeline::gather(fleet, &cluster, period).await;
         Ok(if past.is_some() {
             explanation.with_past(&observation, evidence)
         } else {

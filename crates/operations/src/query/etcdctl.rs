@@ -2,7 +2,7 @@
 
 use super::hosts::Hosts;
 use common::error::{Error, ExitStatus, Explain};
-use common::shell;
+use common::shell::quote;
 use etcd::etcdctl::{Setup, has_user, may_print_secrets, variables};
 use futures::future::join_all;
 use futures::stream::{FuturesOrdered, StreamExt as _};

@@ -2,7 +2,7 @@
 
 use super::hosts::Hosts;
 use common::error::{self, Error};
-use common::shell;
+use common::shell::quote;
 use hosts::fleet::TaskError;
 use model::inventory::Host;
 use ssh::Said;

@@ -3,48 +3,14 @@
 use crate::{Finished, NotStarted, Outcome, Remote, Request, Settings, User};
 use backup::Notice;
 use hosts::fleet::{Fleet, FleetOptions, TaskError};
-use hosts::host::Password;
-use model::cluster::SnapshotPlace;
 use model::inventory::Inventory;
 use report::{Activity, Reporter};
-use ssh::{Connector, Credentials};
 use std::sync::Arc;
-use std::time::Duration;
-
-impl FleetOptions {
-    /// Options for hosts that are only queried. `call_limit` is also the time in which a member has to be healthy.
-    #[must_use]
-    pub fn new(
-        credentials: Credentials,
-        become_password: Option<Arc<Password>>,
-        call_limit: Duration,
-        forks: usize,
-    ) -> Self {
-        Self {
-            cache: release::default_cache_dir().unwrap_or_else(|| std::env::temp_dir().join("etcd-ha-cache")),
-            direct: false,
-            may_borrow: false,
-            frozen_pki: false,
-            call_limit,
-            health_timeout: call_limit,
-            snapshots: SnapshotPlace::Unwanted,
-            downgrade: false,
-            leaving: None,
-            restore: None,
-            become_password,
-            connector: Connector::new(credentials),
-            forks,
-            run: None,
-            bandwidth: None,
-            passphrase_provider: None,
-        }
-    }
-}
 
 /// The hosts of an inventory. Clones share their connections.
 #[derive(Clone)]
 pub struct Hosts {
-    pub fleet: Arc<Fleet>,
+    pub(crate) fleet: Arc<Fleet>,
 }
 
 impl Hosts {
@@ -77,7 +43,7 @@ impl Hosts {
         tell: &dyn Fn(Notice),
     ) -> (Result<Outcome, NotStarted>, Finished) {
         let mut site = Remote::new(self.fleet, activity, tell, settings.stop.clone());
-        let outcome = Box::pin(operations::run(request, &mut site, user, settings)).await;
+        let outcome = Box::pin(crate::run(request, &mut site, user, settings)).await;
         let finished = site.finish(request, outcome.as_ref().ok()).await;
         (outcome, finished)
     }

@@ -1,7 +1,6 @@
 //! Measures what fills the database of a member or a backup.
 
 use super::hosts::Hosts;
-use backup::kubernetes::Registry;
 use backup::{Backups, Notice, Opened};
 use common::error::{Error, ExitStatus};
 use diagnosis::usage::{Space, has_auto_compaction};
@@ -10,6 +9,7 @@ use etcd::options::DEFAULT_QUOTA_BYTES;
 use hosts::fleet::{TaskError, main_cluster};
 use model::cluster::health::{ClusterHealth, MemberHealth};
 use model::cluster::space::{KEPT, has_room, known_quota, quota_in_settings};
+use model::kubernetes::Registry;
 use std::cmp::Reverse;
 use tokio::sync::watch;
 

@@ -21,22 +21,23 @@ mod service;
 mod task;
 mod task_kind;
 #[cfg(test)]
-pub mod tests;
+pub(crate) mod tests;
 mod upgrade;
 
 pub use backup::write_keys::WriteKeys;
-pub use check::tls_fit::{Issued, require_tls_fit};
+pub(crate) use check::tls_fit::{Issued, require_tls_fit};
 pub use context::{Applied, TaskContext};
 pub use decision::{Decision, ObservedIn, Summary, TextDiff, Waiting};
 pub use entry::Entry;
 pub use general::template::VARIABLES;
-pub use install::certificates::{no_other_list, require_unfrozen, same_trust};
+pub(crate) use install::certificates::{no_other_list, require_unfrozen, same_trust};
 pub use install::change_pki::ChangePki;
-pub use install::firewall::Firewall;
+pub(crate) use install::firewall::Firewall;
 pub use install::rollback::{BUSY, GRACE, roll_back};
-pub use restore::discard_old_data::DiscardOldData;
-pub use service::compact::Compact;
-pub use service::wait_healthy::{STEADY, was_turned_away};
+pub(crate) use restore::discard_old_data::DiscardOldData;
+pub(crate) use service::compact::Compact;
+pub use service::wait_healthy::STEADY;
+pub(crate) use service::wait_healthy::was_turned_away;
 pub use task::Mode;
 pub use task_kind::TaskKind;
 

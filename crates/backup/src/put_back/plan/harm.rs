@@ -2,8 +2,8 @@
 
 use super::scaling::{SCALES_DOWN, Scaling};
 use super::{CLAIMS, Fate, Harms, MAX_OWNERS, Scene, VOLUMES};
-use crate::kubernetes::{DEFINITIONS, Key, Uid};
 use common::words::quoted;
+use model::kubernetes::{DEFINITIONS, Key, Uid};
 use std::collections::{HashMap, HashSet};
 
 /// What the running cluster depends on.

@@ -1,9 +1,9 @@
 //! Finds the keys that would shrink a StatefulSet which then deletes live claims: the set itself, and its autoscalers.
 
 use super::{CLAIMS, Fate, Scene};
-use crate::kubernetes::{AUTOSCALERS, KEDA_AUTOSCALERS, Key};
 use crate::put_back::entries::ObjectRef;
 use crate::put_back::sides::SETS;
+use model::kubernetes::{AUTOSCALERS, KEDA_AUTOSCALERS, Key};
 use std::collections::HashMap;
 
 pub(super) const SCALES_DOWN: &str =

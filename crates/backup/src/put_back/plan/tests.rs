@@ -1,6 +1,6 @@
 use super::*;
-use crate::kubernetes::{Details, Object};
 use crate::put_back::entries::Entry;
+use model::kubernetes::{Details, Object};
 
 /// Objects as `KEY UID OWNER`, below `/registry/`.
 const SHOP: [&str; 8] = [
@@ -186,7 +186,7 @@ fn nothing_is_written_that_would_cost_live_data() {
     let at = |service| with(service, |service| service.address = Some("10.0.0.9".into()));
     let volume = with(entry("persistentvolumes/old v"), |volume| {
         (volume.is_reclaimed, volume.claim) =
-            (true, Some(crate::kubernetes::Claim { uid: "claim".into(), ..Default::default() }));
+            (true, Some(model::kubernetes::Claim { uid: "claim".into(), ..Default::default() }));
     });
     let newer = with(changed(DEFINITION), |definition| definition.versions = vec!["v2".into()]);
     let owned = entry("persistentvolumeclaims/shop/new c set");

@@ -1,7 +1,7 @@
 //! Turns the output of the programs that `observe.sh` runs into lines of the form `key value`.
 
+use common::words::find;
 use data_encoding::BASE64;
-use hosts::host::framing::find;
 use std::collections::BTreeMap;
 
 /// A file that the script has announced.
@@ -18,7 +18,7 @@ const MOST_PARTS: usize = 100_000;
 const LARGEST: usize = 8 << 20;
 
 /// The answer with one fact per line. A section without an end is left out, with all that follows.
-pub(super) fn expand(mut answer: &[u8]) -> String {
+pub fn expand(mut answer: &[u8]) -> String {
     let (mut facts, mut wanted) = (String::new(), BTreeMap::new());
     while !answer.is_empty() && facts.len() < LARGEST {
         let end = answer.iter().position(|byte| *byte == b'\n').unwrap_or(answer.len());

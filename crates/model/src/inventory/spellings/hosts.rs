@@ -92,7 +92,7 @@ fn named_host((name, value): &Entry) -> At<Node> {
 }
 
 /// The name of a host that only has an address. It must not depend on the host's position, which changes.
-pub(in crate::inventory) fn name_for(address: &str) -> String {
+pub fn name_for(address: &str) -> String {
     let name = address.replace(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c), "-");
     // If that is too long, the first label of a DNS name has to do.
     let name = name.trim_start_matches(['-', '.', '_']);

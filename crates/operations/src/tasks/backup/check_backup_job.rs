@@ -2,7 +2,7 @@
 
 use crate::tasks::{Decision, HostTask};
 use common::error::ExitStatus;
-use common::shell;
+use common::shell::quote;
 use hosts::fleet::TaskError;
 use model::cluster::{HostNode, Needs};
 use model::host::install_hint;

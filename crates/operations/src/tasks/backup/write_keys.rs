@@ -11,7 +11,7 @@ use rpc::Writes;
 use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WriteKeys(pub Arc<Writes>);
+pub struct WriteKeys(pub(crate) Arc<Writes>);
 
 fn serving<'c>(cluster: &'c Cluster<'_>) -> Result<&'c Host, TaskError> {
     cluster.observed().map(|(host, _)| host).find(|host| cluster.node(host).serves()).ok_or_else(|| {

@@ -75,7 +75,7 @@ pub(crate) fn objections<'a>(
 }
 
 /// The error if something does not belong to the cluster.
-pub fn refused(problems: Vec<String>) -> TaskError {
+pub(crate) fn refused(problems: Vec<String>) -> TaskError {
     let hint = "nothing was changed: only what etcd-ha set up for this cluster is ever deleted. Is it the right \
                     inventory? What is not this cluster's has to be stopped, disabled and then moved aside by hand, \
                     or adopted with `etcd-ha adopt`";

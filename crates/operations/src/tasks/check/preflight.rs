@@ -135,7 +135,7 @@ pub(crate) fn require_space(node: &HostNode<'_>, data: u64, for_restore: bool) -
 }
 
 /// Fails if there are objections.
-pub fn refuse(objections: Vec<Objection>, exit: ExitStatus) -> Result<(), TaskError> {
+pub(crate) fn refuse(objections: Vec<Objection>, exit: ExitStatus) -> Result<(), TaskError> {
     if objections.is_empty() {
         return Ok(());
     }

@@ -3,7 +3,7 @@
 use super::member_unit::{Changed, change, changed_by, guard, judge, misplaced};
 use super::template::Template;
 use crate::tasks::{Decision, HostTask, Mode, TaskContext};
-use common::shell;
+use common::shell::quote;
 use hosts::fleet::TaskError;
 use hosts::host::{Script, apart};
 use model::cluster::HostNode;

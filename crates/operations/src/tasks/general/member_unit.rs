@@ -4,7 +4,7 @@
 //! names are checked when the playbook is read ([`misplaced`]). Aliases are checked on the host, which resolves them ([`guard`]).
 
 use crate::tasks::Mode;
-use common::shell;
+use common::shell::quote;
 use hosts::fleet::TaskError;
 use model::cluster::{Change, HostNode};
 use model::host::UNIT;
@@ -48,7 +48,7 @@ pub(super) struct Changed {
 
 impl Changed {
     /// Whether the name, as written, is that of `unit`. systemd adds `.service` to a name without a type.
-    pub fn is(&self, unit: &str) -> bool {
+    pub(crate) fn is(&self, unit: &str) -> bool {
         let stem = self.name.split(['*', '?', '[']).next().unwrap_or_default();
         let pattern = stem.len() < self.name.len();
         self.name == unit || unit.strip_suffix(".service") == Some(&self.name) || (pattern && unit.starts_with(stem))

@@ -15,7 +15,7 @@ impl Template {
     ///
     /// # Errors
     /// An unknown variable or an unclosed brace, as a sentence.
-    pub fn new(text: String) -> Result<Self, String> {
+    pub(crate) fn new(text: String) -> Result<Self, String> {
         replace(&text, |name| {
             if VARIABLES.contains(&name) {
                 return Ok(String::new());
@@ -43,7 +43,7 @@ impl Template {
     }
 
     /// The string with the variables replaced by the results of `value`.
-    pub fn replace(&self, mut value: impl FnMut(&str) -> String) -> String {
+    pub(crate) fn replace(&self, mut value: impl FnMut(&str) -> String) -> String {
         // The braces were checked before.
         replace(&self.0, |name| Ok(value(name))).unwrap_or_default()
     }

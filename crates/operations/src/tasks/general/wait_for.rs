@@ -3,7 +3,7 @@
 use super::template::Template;
 use crate::tasks::{Decision, HostTask, ObservedIn, Waiting};
 use common::error::ExitStatus;
-use common::shell;
+use common::shell::quote;
 use hosts::fleet::TaskError;
 use model::cluster::HostNode;
 use model::host::LISTENS;

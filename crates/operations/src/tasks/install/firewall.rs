@@ -2,7 +2,6 @@
 
 mod clients;
 mod inspection;
-mod urls;
 
 pub use clients::Inspections;
 pub use inspection::Inspection;
@@ -13,7 +12,7 @@ use etcd::api::Listed;
 use futures::future::join_all;
 use hosts::fleet::{Fleet, TaskError};
 use hosts::host::Script;
-use model::cluster::firewall::{has_rules, is_managed, other_addresses};
+use model::cluster::firewall::{active_urls, has_rules, is_managed, other_addresses, urls};
 use model::cluster::{Change, Cluster};
 use model::host::{HostFacts, HostLayout, OpenPort, with_parameters};
 use model::inventory;
@@ -21,7 +20,6 @@ use model::inventory::{Host, is_loopback};
 use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use urls::{active_urls, urls};
 
 type Rules = BTreeSet<OpenPort>;
 

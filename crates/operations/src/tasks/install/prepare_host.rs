@@ -85,7 +85,7 @@ impl HostTask for PrepareHost {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        let open = |folder: &String| format!("enter {}\nchmod o+x .\n", common::shell(folder));
+        let open = |folder: &String| format!("enter {}\nchmod o+x .\n", common::shell::quote(folder));
         let text = script(node.host, !leaves_data(node))
             + &node.facts.path_problems.closed_parents.iter().map(open).collect::<String>();
         context.run(Script::new("create the user and the folders", &text)).await

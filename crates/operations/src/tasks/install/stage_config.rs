@@ -26,7 +26,7 @@ impl HostTask for StageConfig {
     /// Finds an own revocation list in PEM, which etcd reads only before 3.6.
     fn probe(&self, node: &HostNode<'_>) -> Option<String> {
         let lists = REVOCATION_OPTIONS.iter().filter_map(|option| node.host.settings.get(*option));
-        let lists: String = lists.map(|path| format!(" {}", common::shell(path))).collect();
+        let lists: String = lists.map(|path| format!(" {}", common::shell::quote(path))).collect();
         (node.cluster.inventory.version.minor >= 6 && !lists.is_empty())
             .then(|| format!("timeout 5 grep -q 'BEGIN X509 CRL' --{lists}"))
     }

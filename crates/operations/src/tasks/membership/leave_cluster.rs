@@ -77,7 +77,7 @@ impl ControllerTask for LeaveCluster {
 }
 
 /// Removes the host's member from the member list. A leader passes on its leadership first.
-pub async fn remove(cluster: &Cluster<'_>, fleet: &Fleet, host: &Host, id: MemberId) -> Result<(), TaskError> {
+pub(crate) async fn remove(cluster: &Cluster<'_>, fleet: &Fleet, host: &Host, id: MemberId) -> Result<(), TaskError> {
     if let Some(members) = cluster.members.as_deref()
         && members.leader() == Some(id)
         && let Some((_, next)) = members.successor(&host.name)

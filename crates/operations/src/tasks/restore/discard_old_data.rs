@@ -19,7 +19,7 @@ fn folders(host: &Host) -> String {
 
 impl DiscardOldData {
     /// What to do if a host has to keep that data.
-    pub fn hint(host: &Host) -> String {
+    pub(crate) fn hint(host: &Host) -> String {
         format!("repair the cluster first, or delete `{}` by hand", folders(host))
     }
 }

@@ -15,7 +15,7 @@ use std::time::Duration;
 pub(super) const LIMIT: Duration = Duration::from_secs(1800);
 
 /// The restore of this run.
-pub fn request<'a>(cluster: &Cluster<'a>) -> Result<&'a Restore, TaskError> {
+pub(crate) fn request<'a>(cluster: &Cluster<'a>) -> Result<&'a Restore, TaskError> {
     let hint = "only `etcd-ha restore` and `etcd-ha recover` can run this task";
     cluster.local.restore.ok_or_else(|| TaskError::problem(ExitStatus::Usage, "there is nothing to restore", hint))
 }

@@ -2,7 +2,7 @@
 
 use super::restoring::{LIMIT, request, script};
 use crate::tasks::{Decision, HostTask, TaskContext};
-use common::shell;
+use common::shell::quote;
 use common::units::disk_time;
 use hosts::fleet::TaskError;
 use hosts::host::Script;

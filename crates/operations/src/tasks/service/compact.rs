@@ -19,7 +19,7 @@ use tokio::time::Instant;
 pub struct Compact {
     /// `None` until [`Compact::informed`] has asked a member that serves.
     #[serde(skip)]
-    pub history: Option<History>,
+    pub(crate) history: Option<History>,
 }
 
 /// The revisions that the cluster has.

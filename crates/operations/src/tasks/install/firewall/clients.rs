@@ -1,8 +1,8 @@
 //! Decides who may reach the ports for clients and metrics.
 
 use super::inspection::{Inspection, PortAccess};
-use super::urls::{active_urls, urls};
 use model::cluster::Cluster;
+use model::cluster::firewall::{active_urls, urls};
 use model::host::{HostFacts, OpenPort};
 use model::inventory::{ClientCertificates, ClientNetworks, Host, is_loopback};
 use std::collections::{BTreeMap, BTreeSet};

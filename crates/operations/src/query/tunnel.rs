@@ -1,9 +1,9 @@
 //! Forwards local connections to the members through SSH.
 
-use crate::desired::config::LOOPBACK;
-use crate::inventory::Host;
 use crate::query::Hosts;
 use common::error;
+use model::desired::config::LOOPBACK;
+use model::inventory::Host;
 use ssh::{Connector, ErrorKind, Session, SshError};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;

@@ -1,9 +1,9 @@
 //! The users of clients in etcd, for the time when authentication is enabled.
 
-use crate::fleet::{Fleet, TaskError};
-use crate::inventory::{ClientCertificates, Host, Inventory};
 use crate::query::Hosts;
 use common::error::{Error, ExitStatus};
+use hosts::fleet::{Fleet, TaskError};
+use model::inventory::{ClientCertificates, Host, Inventory};
 use pki::{ClientName, PkiError};
 use rand::distr::{Alphanumeric, SampleString as _};
 use rpc::Rights;
