@@ -2,14 +2,13 @@
 
 mod cli;
 mod compat;
-mod cycles;
 mod docs;
 mod edits;
 mod faults;
 mod fuzz;
 mod hostile;
 mod inventory;
-mod layers;
+mod local_programs;
 mod many_hosts;
 mod pki;
 mod playbook;
@@ -19,6 +18,5 @@ mod release;
 mod report;
 mod secrets;
 mod served;
-mod sources;
 mod ssh;
 mod stored;
