@@ -26,7 +26,6 @@ mod take;
 mod testing;
 mod unpack;
 mod verify;
-mod verify_error;
 
 use etcd::snapshot::manifest;
 

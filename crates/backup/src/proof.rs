@@ -2,7 +2,7 @@
 
 use super::manifest::{DIFFERS, DamageKind, Proof};
 use super::session::{Backups, Opened};
-use super::verify_error::VerifyError;
+use crate::verify::VerifyError;
 use etcd::api::KeyHash;
 use futures::future::join_all;
 use hosts::fleet::TaskError;

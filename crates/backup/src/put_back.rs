@@ -4,7 +4,6 @@ mod encryption;
 mod entries;
 mod keys;
 mod plan;
-mod protected;
 mod sides;
 
 pub use plan::{Fate, Plan};

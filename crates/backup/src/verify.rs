@@ -5,7 +5,6 @@ use super::choose::Purpose;
 use super::manifest::{DamageKind, ENCRYPTED, ITS_MANIFEST, Proof};
 use super::session::{Backups, Opened, during};
 use super::store::{Store, on_thread};
-use super::verify_error::VerifyError;
 use common::boxed;
 use common::error::{ExitStatus, line};
 use etcd::snapshot::NewSnapshot;
@@ -219,5 +218,34 @@ impl Backups<'_> {
             self.warn(format!("the result is not noted in the manifest: {}", line(&error)));
         }
         Ok((checked?, opened))
+    }
+}
+
+#[derive(Debug)]
+pub(crate) enum VerifyError {
+    Damaged {
+        name: String,
+        reason: String,
+        kind: DamageKind,
+    },
+    /// The verification did not finish, which says nothing about the backup.
+    Unfinished(TaskError),
+}
+
+impl From<TaskError> for VerifyError {
+    fn from(error: TaskError) -> Self {
+        match error {
+            TaskError::BadBackup { name, reason } => Self::Damaged { name, reason, kind: DamageKind::Other },
+            error => Self::Unfinished(error),
+        }
+    }
+}
+
+impl From<VerifyError> for TaskError {
+    fn from(error: VerifyError) -> Self {
+        match error {
+            VerifyError::Damaged { name, reason, .. } => Self::BadBackup { name, reason },
+            VerifyError::Unfinished(error) => error,
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! Counts the symptoms of a log in limited memory.
 
-use super::span::Span;
+use crate::slow::evidence::Span;
 use etcd::symptom::{Event, Symptom, Work};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! When members knew no leader. Such a member starts one election after the other.
 
 use super::evidence::Evidence;
-use super::span::{Span, chains};
+use crate::slow::evidence::{Span, chains};
 use etcd::symptom::Symptom;
 use std::collections::BTreeMap;
 

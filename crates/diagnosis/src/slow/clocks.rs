@@ -3,8 +3,8 @@
 use super::cause::Cause;
 use super::evidence::{Evidence, Logged};
 use super::outages::PROBE_INTERVAL;
-use super::span::{Span, chains};
 use super::suspects::Suspect;
+use crate::slow::evidence::{Span, chains};
 use common::text::human_seconds;
 use etcd::symptom::Symptom;
 use std::collections::BTreeSet;

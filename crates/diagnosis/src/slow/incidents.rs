@@ -5,10 +5,10 @@ use super::counters::Counter;
 use super::evidence::{Evidence, Logged};
 use super::membership::absences;
 use super::outages::outages;
-use super::span::{Span, chains};
 use super::strains::{Strain, past, present};
 use super::suspects::{FREEZE, Suspect, suspects};
 use super::{clocks, quorum};
+use crate::slow::evidence::{Span, chains};
 use etcd::symptom::Symptom;
 
 /// Symptoms that are at most so many seconds apart belong together.

@@ -1,7 +1,7 @@
 //! When a host of the inventory was no member of the cluster.
 
 use super::evidence::{Evidence, REPORT_DELAY};
-use super::span::Span;
+use crate::slow::evidence::Span;
 use etcd::symptom::Symptom;
 
 /// A member logs its removal up to so many seconds late.

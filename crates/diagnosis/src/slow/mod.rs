@@ -15,7 +15,6 @@ mod incidents;
 mod membership;
 mod outages;
 mod quorum;
-pub mod span;
 mod strains;
 mod suspects;
 mod timeline;

@@ -5,7 +5,7 @@ use super::cause::Cause;
 use super::counters::Counter;
 use super::evidence::{Evidence, Logged, REPORT_DELAY};
 use super::membership::absences;
-use super::span::{Span, chains};
+use crate::slow::evidence::{Span, chains};
 use etcd::symptom::Symptom;
 
 /// A member reports a silent peer at least this often, in seconds.

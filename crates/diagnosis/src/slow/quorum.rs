@@ -9,8 +9,8 @@ use super::counters::Counter;
 use super::evidence::{Evidence, HostEvidence, REPORT_DELAY};
 use super::membership::absences;
 use super::outages::{Outage, PROBE_INTERVAL};
-use super::span::{Span, chains};
 use super::suspects::Suspect;
+use crate::slow::evidence::{Span, chains};
 use etcd::symptom::Symptom;
 use std::collections::BTreeSet;
 

@@ -3,7 +3,7 @@
 use super::cause::Cause;
 use super::counters::{Counter, Link, Sample};
 use super::evidence::Evidence;
-use super::span::Span;
+use crate::slow::evidence::Span;
 use common::text::{human_seconds, human_span};
 use etcd::metrics::SLOW_SYNC;
 

@@ -3,9 +3,9 @@
 use super::bursts::Bursts;
 use super::counters::{Counter, Link};
 use super::evidence::{HostEvidence, Run};
-use super::span::Span;
 use super::*;
 use crate::finding::{Finding, Severity};
+use crate::slow::evidence::Span;
 use common::text::{Style, width};
 use etcd::symptom::Symptom::*;
 use etcd::symptom::{Event, Symptom, Work};

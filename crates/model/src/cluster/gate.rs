@@ -4,10 +4,8 @@
 //! on the members and the leader, and a quorum remains.
 
 mod closed;
-mod margin;
 
-pub use closed::{Closed, Consequence, FirstStep};
-pub use margin::Margin;
+pub use closed::{Closed, Consequence, FirstStep, Margin};
 
 use super::change::{Change, Risk};
 use super::health::{ClusterHealth, HealthIssue, MemberHealth, quorum};

@@ -19,7 +19,6 @@ mod preview;
 mod progress;
 mod record;
 mod rollback;
-mod rolling_play;
 mod run;
 mod settle;
 mod step;

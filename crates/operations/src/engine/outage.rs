@@ -2,10 +2,10 @@
 //! members that are down one after the other, each with its rollback timer running, until they can form a quorum. It then
 //! waits for all of them. If one of them does not become healthy, all of them are rolled back.
 
-use super::rolling_play::RollingPlay;
 use super::run::Run;
 use super::step::{Disrupted, Steps};
 use super::world::World;
+use crate::engine::step::RollingPlay;
 use model::inventory::Host;
 
 impl<W: World> Steps<'_, W> {

@@ -3,9 +3,9 @@
 use super::engine::Engine;
 use super::failure::Failure;
 use super::plan::Plan;
-use super::rolling_play::RollingPlay;
 use super::step::Steps;
 use super::world::World;
+use crate::engine::step::RollingPlay;
 use crate::playbook::{LEADER, NamedTask, Play, Tasks};
 use crate::tasks::{HostTaskKind, Mode};
 use common::boxed;

@@ -4,6 +4,7 @@ use super::engine::Engine;
 use super::failure::Failure;
 use super::record::Record;
 use super::world::World;
+use crate::playbook::{Hooks, NamedTask};
 use crate::tasks::{Decision, HostTaskKind, Summary};
 use common::boxed;
 use diagnosis::fitness::warnings::dependents_warning;
@@ -369,4 +370,12 @@ impl<'a, W: World> Steps<'a, W> {
             Decision::Nothing | Decision::Wait(_) | Decision::Probe => Ok(()),
         }
     }
+}
+
+/// The hosts, tasks and hooks of a rolling play.
+#[derive(Clone, Copy)]
+pub(crate) struct RollingPlay<'p, 'h> {
+    pub hosts: &'p [&'h Host],
+    pub tasks: &'p [NamedTask<HostTaskKind>],
+    pub hooks: &'p Hooks,
 }

@@ -1,7 +1,6 @@
 //! An entry in a playbook's list of tasks.
 
-use super::parameters::Parameters;
-use super::{ControllerTaskKind, HostTaskKind, TaskKind, none, old_names};
+use super::{ControllerTaskKind, HostTaskKind, none, old_names};
 use serde::Deserialize;
 use std::marker::PhantomData;
 
@@ -94,4 +93,36 @@ impl<'de> Deserialize<'de> for Entry {
         }
         deserializer.deserialize_any(Visitor)
     }
+}
+
+/// A task.
+#[derive(Debug, Clone, PartialEq)]
+pub enum TaskKind {
+    /// It runs on the hosts of its play.
+    Host(HostTaskKind),
+    /// It runs once, on the controller.
+    Controller(ControllerTaskKind),
+}
+
+impl TaskKind {
+    /// The task's name.
+    #[must_use]
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Host(task) => task.name(),
+            Self::Controller(task) => task.name(),
+        }
+    }
+
+    /// The names of all tasks.
+    pub fn names() -> impl Iterator<Item = &'static str> {
+        HostTaskKind::ABOUT.iter().chain(ControllerTaskKind::ABOUT).map(|(name, _)| *name)
+    }
+}
+
+/// The source of a task's parameters.
+pub(crate) trait Parameters<'de> {
+    type Error: serde::de::Error;
+
+    fn read<T: Deserialize<'de>>(&mut self) -> Result<T, Self::Error>;
 }

@@ -15,11 +15,9 @@ mod general;
 mod install;
 mod membership;
 mod old_names;
-mod parameters;
 mod restore;
 mod service;
 mod task;
-mod task_kind;
 #[cfg(test)]
 pub(crate) mod tests;
 mod upgrade;
@@ -28,7 +26,7 @@ pub use backup::write_keys::WriteKeys;
 pub(crate) use check::tls_fit::{Issued, require_tls_fit};
 pub use context::{Applied, TaskContext};
 pub use decision::{Decision, ObservedIn, Summary, TextDiff, Waiting};
-pub use entry::Entry;
+pub use entry::{Entry, TaskKind};
 pub use general::template::VARIABLES;
 pub(crate) use install::certificates::{no_other_list, require_unfrozen, same_trust};
 pub use install::change_pki::ChangePki;
@@ -39,7 +37,6 @@ pub(crate) use service::compact::Compact;
 pub use service::wait_healthy::STEADY;
 pub(crate) use service::wait_healthy::was_turned_away;
 pub use task::Mode;
-pub use task_kind::TaskKind;
 
 use hosts::fleet::{Fleet, TaskError};
 use model::cluster::{Cluster, HostNode};

@@ -4,13 +4,13 @@ use super::backup::schedule_backups::ScheduleBackups;
 use super::backup::snapshot::{Occasion, Snapshot};
 use super::install::record_cluster::RecordCluster;
 use super::install::stage_config::StageConfig;
-use super::parameters::Parameters;
 use super::service::hand_over_leadership::HandOverLeadership;
 use super::service::restart::Restart;
 use super::service::revive::Revive;
 use super::service::start::Start;
 use super::upgrade::take_raft_snapshots::TakeRaftSnapshots;
 use super::{ControllerTaskKind, HostTaskKind, TaskKind};
+use crate::tasks::entry::Parameters;
 use serde::Deserialize;
 
 /// A task, and whether it was written as only the first release has it.

@@ -1,10 +1,10 @@
 //! Why the gate is closed, and what has to happen first.
 
-use super::margin::Margin;
-use crate::cluster::health::{ClusterHealth, HealthIssue, Refusal};
+use crate::cluster::health::{ClusterHealth, HealthIssue, Refusal, quorum};
 use crate::cluster::problem::Problem;
 use crate::cluster::space::NoRoom;
 use crate::host::OtherHost;
+use std::fmt;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Closed {
@@ -92,5 +92,30 @@ impl FirstStep {
             }
         }
         health.with_wrong_data().next().map_or(Self::CompareData, |member| Self::ReplaceData(member.probe.host.clone()))
+    }
+}
+
+/// The quorum margin.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Margin {
+    pub voters: usize,
+    /// The number of healthy voters, including the one to be changed.
+    pub healthy: usize,
+}
+
+impl Margin {
+    #[must_use]
+    pub fn has_quorum(&self) -> bool {
+        self.healthy >= quorum(self.voters)
+    }
+}
+
+impl fmt::Display for Margin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { voters, healthy } = *self;
+        let needed = quorum(voters);
+        let spare = healthy.saturating_sub(needed);
+        let word = if voters == 1 { "voter" } else { "voters" };
+        write!(f, "{voters} {word}, {healthy} healthy, {needed} needed: {spare} to spare")
     }
 }

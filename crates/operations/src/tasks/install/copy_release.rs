@@ -3,8 +3,8 @@
 //! The binaries go to the peer port, which is free until the member starts, and open to the other hosts. They are no secret, and
 //! the receiver compares them with digests from the controller.
 
-use super::release_script::{binaries, with_source};
 use crate::tasks::TaskContext;
+use crate::tasks::install::stage_release::{binaries, with_source};
 use common::error::line;
 use hosts::fleet::TaskError;
 use hosts::host::Script;

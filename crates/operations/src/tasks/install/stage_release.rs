@@ -5,12 +5,11 @@
 //! another host, if it can.
 
 use super::copy_release::{copy, holder};
-use super::release_script::with_source;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use hosts::fleet::TaskError;
-use hosts::host::Script;
+use hosts::host::{AS_USER, Script};
 use model::cluster::{Change, HostNode, Needs};
-use model::host::with_parameters;
+use model::host::{ENTER, with_parameters};
 use model::inventory::Host;
 use release::Archive;
 use report::human_bytes;
@@ -83,4 +82,34 @@ async fn upload(node: &HostNode<'_>, gently: bool, context: &TaskContext<'_>) ->
 pub(crate) fn script(host: &Host, archive: &Archive, name: &str, gently: bool) -> String {
     let nice = if gently { "nice -n 19" } else { "" };
     with_source(host, archive, name, &with_parameters(&[("NICE", &nice)], include_str!("unpack_release.sh")))
+}
+
+/// The number of unpacked releases to keep on a host.
+const KEPT: usize = 3;
+
+/// The time limit for `etcd --version`, in seconds. It usually takes 0.1 s.
+const LIMIT: u32 = 10;
+
+/// The names of the programs, separated by spaces.
+pub(crate) fn binaries(archive: &Archive) -> String {
+    archive.binaries.iter().map(|binary| binary.name.as_str()).collect::<Vec<_>>().join(" ")
+}
+
+/// The script that stages the release `name`. `source` defines its function `obtain`.
+pub(crate) fn with_source(host: &Host, archive: &Archive, name: &str, source: &str) -> String {
+    with_parameters(
+        &[
+            ("RELEASES", &format!("{}/releases", host.paths.install)),
+            ("CONFIG", &host.paths.config),
+            ("BIN", &host.paths.bin),
+            ("VERSION", &archive.version),
+            ("NAME", &name),
+            ("SHA256", &archive.sha256),
+            ("TOP", &archive.top_folder()),
+            ("BINARIES", &binaries(archive)),
+            ("SECONDS_AT_MOST", &LIMIT),
+            ("KEPT", &KEPT),
+        ],
+        &[AS_USER, ENTER, source, include_str!("stage_release.sh")].concat(),
+    )
 }
