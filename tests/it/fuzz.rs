@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 use common::error::Error;
+use common::testing::busy;
 use etcd::identity::{ClusterId, read_wal_head};
 use etcd::journal::{exit_reason, last_run, most_specific, subject, summary};
 use etcd::snapshot;
@@ -165,12 +166,6 @@ fn in_time<T>(work: impl FnOnce() -> T) -> T {
     done
 }
 
-/// The CPU time of this thread. It does not depend on other processes.
-pub fn busy() -> Duration {
-    let stat = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap();
-    Duration::from_nanos(stat.split_whitespace().next().unwrap().parse().unwrap())
-}
-
 /// Whether a rendered error contains the file, a line and a column: `name:3:7`.
 fn has_a_place(rendered: &str, name: &str) -> bool {
     rendered.split(name).skip(1).any(|rest| {
@@ -262,7 +257,7 @@ const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJmeLUP1yaOPFg2jWEHdXcEns
 
 #[test]
 fn inventories() {
-    proptest!(tries(400), |(bytes in similar_to(files(&["tests/it/inventory", "inventories"], &["yaml"])))| inventory(&bytes));
+    proptest!(tries(400), |(bytes in similar_to(files(&["crates/model/tests/it/inventory", "inventories"], &["yaml"])))| inventory(&bytes));
 }
 
 #[test]

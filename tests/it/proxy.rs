@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 use crate::program::isolated;
-use crate::ssh::server::{Behaviour, Server, new_key};
+use crate::servers::sshd::{Behaviour, Server, new_key};
 use russh::keys::ssh_key::LineEnding;
 use serde_json::Value;
 use std::fs;

@@ -91,3 +91,10 @@ pub fn in_time(took: Duration, seconds: impl Into<f64>) {
     let seconds = seconds.into();
     assert!(!is_timed() || took.as_secs_f64() < seconds, "it took {took:?}, more than {seconds} s");
 }
+
+/// The CPU time of this thread. It does not depend on other processes.
+#[allow(clippy::unwrap_used, reason = "only tests call it")]
+pub fn busy() -> Duration {
+    let stat = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap();
+    Duration::from_nanos(stat.split_whitespace().next().unwrap().parse().unwrap())
+}

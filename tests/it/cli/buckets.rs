@@ -1,7 +1,7 @@
 //! The controller and the members' script against a mock of S3, for the answers that the real servers of the lab do not give.
 
 use super::{Desk, UNREACHABLE};
-use crate::release::server::{Answer, Request, Server};
+use crate::servers::http::{Answer, Request, Server};
 use common::testing::{SHELLS, run_in, shells};
 use etcd_ha::files::load_inventory;
 use etcd_ha::inventory::Place;

@@ -1,7 +1,7 @@
 //! `trust` with SSH servers in this process.
 
 use super::{Desk, Said, json};
-use crate::ssh::server::{Behaviour, Server, new_key};
+use crate::servers::sshd::{Behaviour, Server, new_key};
 use russh::keys::ssh_key::LineEnding;
 use serde_json::{Value, json as value};
 use std::os::unix::fs::PermissionsExt as _;

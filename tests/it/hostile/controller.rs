@@ -17,7 +17,7 @@ use russh::keys::ssh_key::LineEnding;
 use tempfile::TempDir;
 
 use super::host::{HostileHost, Received};
-use crate::ssh::server::new_key;
+use crate::servers::sshd::new_key;
 
 /// The memory limit for any input. A thousand normal hosts take more than half of it.
 pub const MEMORY: u64 = 400 << 20;

@@ -6,7 +6,7 @@ use release::Arch;
 
 use super::controller::Controller;
 use super::host::{Action, Attack, FRESH, HostileHost, Request};
-use crate::release::fake::{Archive, sha256};
+use crate::servers::archives::{Archive, sha256};
 
 /// An inventory with two hosts and a local release archive.
 async fn controller(attacks: [Attack; 2]) -> (Controller, [HostileHost; 2]) {

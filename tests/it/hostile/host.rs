@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-use crate::ssh::server::new_key;
+use crate::servers::sshd::new_key;
 
 /// The facts of a new host, and of a host with a running member.
 pub const FRESH: &str = include_str!("../../../crates/hosts/src/host/observe/fresh.txt");

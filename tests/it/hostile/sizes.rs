@@ -10,7 +10,7 @@ use release::Arch;
 
 use super::controller::Controller;
 use super::host::{Attack, FRESH, HostileHost};
-use crate::release::fake::{Archive, sha256};
+use crate::servers::archives::{Archive, sha256};
 
 /// The memory limit for refusing a file of 100 MB.
 const MEMORY: u64 = 120 << 20;

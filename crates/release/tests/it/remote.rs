@@ -1,11 +1,10 @@
 //! Archives from web servers, some of which are slow, faulty or unreachable.
 
 use common::testing::in_time;
-use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use common::error::Explain as _;
 use release::{Arch, Network, Proxy, published};

@@ -4,7 +4,7 @@
 
 use common::error::ExitStatus;
 use common::testing::in_time;
-use etcd_ha::report::{
+use report::{
     Detail, Event, JsonLines, Outcome, Output, Plain, ReportError, Reporter, RunLog, Sink, Story, Style, Symbols,
     Waits, json_line, run_log_path,
 };

@@ -2,11 +2,10 @@
 
 use std::path::Path;
 
-use russh::keys::PrivateKey;
-use russh::keys::PublicKey;
 use russh::keys::signature::Signer as _;
 use russh::keys::ssh_key::private::KeypairData;
 use russh::keys::ssh_key::public::{Ed25519PublicKey, KeyData, SkEd25519};
+use russh::keys::{PrivateKey, PublicKey};
 use sha2::{Digest as _, Sha256};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{UnixListener, UnixStream};

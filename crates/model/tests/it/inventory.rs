@@ -3,17 +3,17 @@
 // clippy.toml allows these in tests, but not in the functions that tests share.
 #![allow(clippy::panic, clippy::unwrap_used)]
 
-use common::error::{Error, ExitStatus};
+use crate::expected::{compare_problems, files};
+use common::error::Error;
 use etcd::version;
-use etcd_ha::files::{load_inventory, parse_inventory};
-use etcd_ha::inventory::{Become, DocumentError, Hardening, Host, Inventory, SCHEMA_FILE, json_schema, starter};
+use model::inventory::{Become, DocumentError, Hardening, Host, Inventory, SCHEMA_FILE, json_schema, starter};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 fn parse(text: &str) -> Result<Inventory, DocumentError> {
-    parse_inventory(Path::new("prod.yaml"), text)
+    Inventory::parse(Path::new("prod.yaml"), text, Some(Path::new("/home/user")))
 }
 
 fn parsed(text: &str) -> Inventory {
@@ -26,17 +26,6 @@ fn three_hosts(lines: &str) -> Inventory {
         "cluster: prod\n{lines}\nhosts:\n{}",
         (1..=3).map(|n| format!("  - {{ name: node0{n}, address: 10.19.0.5{n} }}\n")).collect::<String>()
     ))
-}
-
-fn files(folder: &str, extension: &str) -> Vec<PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
-    let mut files: Vec<PathBuf> = std::fs::read_dir(folder)
-        .unwrap()
-        .map(|entry| entry.unwrap().path())
-        .filter(|path| path.extension().is_some_and(|found| found == extension))
-        .collect();
-    files.sort();
-    files
 }
 
 #[test]
@@ -53,41 +42,21 @@ fn ways_to_become_root() {
     }
 }
 
-/// Compares the problems of each `CASE.yaml` in a folder with `CASE.txt`. `UPDATE_EXPECTED=1` updates the latter.
-pub fn compare_problems(folder: &str, parse: impl Fn(&Path, &str) -> Option<DocumentError>) {
-    let mut wrong = Vec::new();
-    for case in files(folder, "yaml") {
-        let name = case.file_name().unwrap().to_str().unwrap().to_owned();
-        let Some(error) = parse(Path::new(&name), &std::fs::read_to_string(&case).unwrap()) else {
-            wrong.push(format!("{name}: accepted"));
-            continue;
-        };
-        let error = Error::from(error);
-        assert_eq!(error.exit(), ExitStatus::Usage, "{name}");
-        let (shown, expected) = (error.render(), case.with_extension("txt"));
-        if std::env::var_os("UPDATE_EXPECTED").is_some() {
-            std::fs::write(&expected, &shown).unwrap();
-        }
-        let expected = std::fs::read_to_string(&expected).unwrap_or_default();
-        if shown != expected {
-            wrong.push(format!("{name}: expected\n{expected}\nfound\n{shown}"));
-        }
-    }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
-}
-
 #[test]
 fn problems_are_shown_as_expected() {
-    compare_problems("tests/it/inventory", |name, text| parse_inventory(name, text).err());
+    compare_problems("tests/it/inventory", |name, text| {
+        Inventory::parse(name, text, Some(Path::new("/home/user"))).err()
+    });
 }
 
 #[test]
 fn every_example_is_valid() {
-    let examples = files("inventories", "yaml");
+    let examples = files("../../inventories", "yaml");
     let names: Vec<&str> = examples.iter().map(|path| path.file_name().unwrap().to_str().unwrap()).collect();
     assert_eq!(names, ["five.yaml", "lab.yaml", "prod.yaml", "single.yaml", "sudo.yaml"]);
     for path in examples {
-        let inventory = load_inventory(&path).unwrap_or_else(|error| panic!("{}", Error::from(error).render()));
+        let inventory = Inventory::parse(&path, &std::fs::read_to_string(&path).unwrap(), None)
+            .unwrap_or_else(|error| panic!("{}", Error::from(error).render()));
         let single = "1 member tolerates no failure: while its host is down, so is the cluster";
         let want = if path.ends_with("single.yaml") { &[single][..] } else { &[] };
         assert_eq!(inventory.warnings, want, "{}", path.display());
@@ -98,8 +67,8 @@ fn every_example_is_valid() {
 
 #[test]
 fn the_production_example() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("inventories/prod.yaml");
-    let inventory = load_inventory(&path).unwrap();
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../inventories/prod.yaml");
+    let inventory = Inventory::parse(&path, &std::fs::read_to_string(&path).unwrap(), None).unwrap();
     assert_eq!(inventory.cluster, "prod");
     assert_eq!(inventory.version.to_string(), "3.6.14");
     assert_eq!(inventory.path, path);
@@ -127,7 +96,7 @@ fn defaults() {
     assert_eq!(inventory.version, version::recommended());
     assert_eq!(
         inventory.release,
-        release::Source::Url {
+        common::release::Source::Url {
             template:
                 "https://github.com/etcd-io/etcd/releases/download/v{version}/etcd-v{version}-linux-{arch}.tar.gz"
                     .to_owned(),
@@ -161,9 +130,9 @@ fn defaults() {
             local_plaintext: false,
             metrics: None,
             settings: BTreeMap::new(),
-            ssh: ssh::Target::new("node01", "10.19.0.51"),
+            ssh: common::ssh_target::Target::new("node01", "10.19.0.51"),
             r#become: None,
-            paths: etcd_ha::inventory::Paths {
+            paths: model::inventory::Paths {
                 install: "/opt/etcd".to_owned(),
                 config: "/etc/etcd".to_owned(),
                 data: "/var/lib/etcd".to_owned(),
@@ -224,33 +193,11 @@ hosts:
     assert_eq!(first.ssh.identity, [PathBuf::from("id")]);
     assert_eq!(second.ssh.identity, [PathBuf::from("x"), PathBuf::from("y")]);
     assert_eq!(second.ssh.known_hosts, [PathBuf::from("a"), PathBuf::from("/b")]);
-    assert_eq!(first.ssh.host_key_checking, Some(ssh::HostKeyChecking::Off));
-    assert_eq!(second.ssh.host_key_checking, Some(ssh::HostKeyChecking::AcceptNew));
+    assert_eq!(first.ssh.host_key_checking, Some(common::ssh_target::HostKeyChecking::Off));
+    assert_eq!(second.ssh.host_key_checking, Some(common::ssh_target::HostKeyChecking::AcceptNew));
     assert_eq!(second.ssh.keepalive, Some(Duration::from_secs(60)));
     assert_eq!((second.paths.data.as_str(), second.paths.bin.as_str()), ("/data/etcd", "/opt/bin"));
     assert_eq!(second.extra_names, ["etcd.example", "192.0.2.9"]);
-}
-
-#[test]
-fn local_paths_start_at_the_inventory_or_at_home() {
-    let text = "cluster: prod
-release: { archive: './etcd-v{version}.tar.gz', sha256: { arm64: 0123456789ABCDEF0123456789ABCDEF0123456789ABCDEF0123456789ABCDEF } }
-pki: { dir: certs, ca_cert: ../ca.pem, ca_key: /keys/ca.pem }
-ssh: { identity: ~/.ssh/id }
-hosts: [ { name: node01, address: 10.0.0.1 } ]
-";
-    let inventory = parse_inventory(Path::new("/srv/inv/prod.yaml"), text).unwrap();
-    assert_eq!(
-        inventory.release,
-        release::Source::Archive {
-            path: "/srv/inv/./etcd-v{version}.tar.gz".into(),
-            sha256: BTreeMap::from([(release::Arch::Arm64, "0123456789abcdef".repeat(4))]),
-        }
-    );
-    assert_eq!(inventory.pki.dir, Path::new("/srv/inv/certs"));
-    assert_eq!(inventory.pki.external_ca, Some(("/srv/inv/../ca.pem".into(), "/keys/ca.pem".into())));
-    let home = PathBuf::from(std::env::var_os("HOME").unwrap());
-    assert_eq!(inventory.hosts[0].ssh.identity, [home.join(".ssh/id")]);
 }
 
 #[test]
@@ -389,34 +336,6 @@ fn addresses_of_every_kind() {
     assert_eq!(parsed("cluster: c\nhosts: [ { name: n, address: 127.0.0.1 } ]").hosts[0].address, "127.0.0.1");
 }
 
-#[test]
-fn files_that_cannot_be_read_as_text() {
-    let folder = tempfile::tempdir().unwrap();
-    let said = |name: &str| {
-        let error = Error::from(load_inventory(&folder.path().join(name)).unwrap_err());
-        assert_eq!(error.exit(), ExitStatus::Usage);
-        error.render().replace(folder.path().to_str().unwrap(), "DIR")
-    };
-    std::fs::write(folder.path().join("latin1.yaml"), b"cluster: prod\n# caf\xe9\n").unwrap();
-    std::fs::write(folder.path().join("huge.yaml"), vec![b'#'; (1 << 20) + 1]).unwrap();
-    std::fs::create_dir(folder.path().join("folder.yaml")).unwrap();
-    assert_eq!(
-        said("latin1.yaml"),
-        "error: cannot read inventory `DIR/latin1.yaml`\n  caused by: it is not UTF-8 text (byte 19, line 2)\n\nhint: save the file as UTF-8, for example with `iconv -t UTF-8`\n"
-    );
-    assert_eq!(
-        said("huge.yaml"),
-        "error: cannot read inventory `DIR/huge.yaml`\n  caused by: it is larger than the 1 MiB limit for such a file\n"
-    );
-    assert_eq!(
-        said("absent.yaml"),
-        "error: cannot read inventory `DIR/absent.yaml`\n  caused by: No such file or directory (os error 2)\n\nhint: `etcd-ha init --cluster NAME --host ADDRESS …` writes a starter inventory\n"
-    );
-    assert!(
-        said("folder.yaml").starts_with("error: cannot read inventory `DIR/folder.yaml`\n  caused by: Is a directory")
-    );
-}
-
 /// Large and deeply nested texts are refused quickly.
 #[test]
 fn hostile_sizes_are_refused() {
@@ -435,10 +354,10 @@ fn hostile_sizes_are_refused() {
         ("one key over and over", &repeated),
         ("many wrong hosts", &hosts),
     ] {
-        let begin = crate::fuzz::busy();
+        let begin = common::testing::busy();
         let rendered = Error::from(parse(text).unwrap_err()).render();
         assert!(rendered.len() < 200_000, "{what}: {} bytes", rendered.len());
-        let took = crate::fuzz::busy() - begin;
+        let took = common::testing::busy() - begin;
         assert!(took < Duration::from_secs(20), "{what} took {took:?} of CPU time");
     }
     let rendered = Error::from(parse(&keys).unwrap_err()).render();
@@ -481,7 +400,10 @@ fn the_starter_is_valid_and_names_the_schema() {
     let mut edited = parsed(&uncommented);
     assert_eq!(edited.hosts[0].ssh.identity.len(), 1);
     let first = edited.hosts[0].clone();
-    assert_eq!((first.ssh.port, first.ssh.host_key_checking), (Some(22), Some(ssh::HostKeyChecking::Strict)));
+    assert_eq!(
+        (first.ssh.port, first.ssh.host_key_checking),
+        (Some(22), Some(common::ssh_target::HostKeyChecking::Strict))
+    );
     assert_eq!((first.r#become, first.ssh.jump.unwrap().len()), (Some(Become::Doas), 1));
     for (host, plain) in edited.hosts.iter_mut().zip(&inventory.hosts) {
         // These defaults come from ssh_config.

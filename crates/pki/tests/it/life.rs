@@ -5,6 +5,7 @@ use super::external::chain;
 use pki::{
     ClientRequest, PkiError, Stage, Trusted, begin_rotation, end_rotation, enter_stage, issue_client, renew_ca, revoke,
 };
+use sha2::{Digest as _, Sha256};
 use std::fs;
 use std::time::Duration as StdDuration;
 use time::Duration;
@@ -12,7 +13,11 @@ use time::Duration;
 impl Controller {
     fn trusted(&self) -> Trusted {
         let clients = self.load().unwrap().ca_pem().to_owned();
-        Trusted { files: [etcd_ha::desired::sha256(&clients)].into(), clients, ..Trusted::default() }
+        Trusted {
+            files: [data_encoding::HEXLOWER.encode(&Sha256::digest(&clients))].into(),
+            clients,
+            ..Trusted::default()
+        }
     }
 
     fn client(&self, name: &str, common_name: &str, days: Option<u64>) {

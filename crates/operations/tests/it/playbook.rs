@@ -3,8 +3,8 @@
 #![allow(clippy::panic, clippy::unwrap_used)]
 
 use common::error::{Error, ExitStatus};
-use etcd_ha::playbook::{DocumentError, Hooks, Playbook, Tasks, embedded, names};
-use etcd_ha::tasks::{ControllerTaskKind, Mode, TaskKind};
+use operations::playbook::{DocumentError, Hooks, Playbook, Tasks, embedded, names};
+use operations::tasks::{ControllerTaskKind, Mode, TaskKind};
 use proptest::prelude::*;
 use std::path::Path;
 
@@ -25,7 +25,7 @@ fn entry(entry: &str) -> String {
 
 #[test]
 fn problems_are_shown_as_expected() {
-    crate::inventory::compare_problems("tests/it/playbook", |name, text| Playbook::parse(name, text).err());
+    crate::expected::compare_problems("tests/it/playbook", |name, text| Playbook::parse(name, text).err());
 }
 
 /// The quorum gate protects rolling plays only. In other plays, general tasks can only read the unit.
@@ -75,7 +75,7 @@ fn files_that_cannot_be_read() {
 fn every_playbook_is_embedded_and_valid() {
     let entries = |folder| std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)).unwrap();
     let mut files = Vec::new();
-    for entry in entries("playbooks").chain(entries("crates/operations/src/playbook/steps")) {
+    for entry in entries("../../playbooks").chain(entries("src/playbook/steps")) {
         let path = entry.unwrap().path();
         let name = path.file_stem().unwrap().to_str().unwrap().to_owned();
         assert_eq!(path.extension().unwrap(), "yaml");
@@ -88,7 +88,7 @@ fn every_playbook_is_embedded_and_valid() {
     let mut embedded: Vec<&str> = names().collect();
     embedded.sort_unstable();
     assert_eq!(embedded, files);
-    assert_eq!(etcd_ha::playbook::embedded("nope"), None);
+    assert_eq!(operations::playbook::embedded("nope"), None);
 }
 
 /// The tasks of `deploy`. Change this list only together with the procedure.

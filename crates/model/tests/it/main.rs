@@ -1,0 +1,4 @@
+//! Tests with the files that users write.
+
+mod expected;
+mod inventory;

@@ -1,0 +1,3 @@
+//! Tests against servers in this process.
+
+mod served;
