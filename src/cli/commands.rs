@@ -44,7 +44,7 @@ commands! {
     deploy::Deploy,
     deploy::Plan,
     upgrade::Upgrade,
-    etcd_ha::backup::Backup,
+    backup::Backup,
     restore::Restore,
     recover::Recover,
     maintain::Maintain,

@@ -1,5 +1,10 @@
-//! What is wrong with a cluster. `observe` gathers an [`Observation`], and the pure [`diagnose`] turns it into findings.
+//! What is wrong with a cluster. [`diagnose`] turns an [`Observation`] into findings.
 //! `status` summarizes those, `explain` prints them, and `repair` applies their fixes.
+//!
+//! The crate is pure: it has no library for connections, and `clippy.toml` bans the clock, files and the environment.
+
+#![deny(clippy::disallowed_methods)]
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests read their examples, and run scripts"))]
 
 mod backups;
 pub mod cause;

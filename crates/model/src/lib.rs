@@ -2,6 +2,9 @@
 //!
 //! The crate is pure: it has no library for connections, and `clippy.toml` bans the clock, files and the environment.
 
+#![deny(clippy::disallowed_methods)]
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests read their examples, and run scripts"))]
+
 pub mod cluster;
 pub mod desired;
 pub mod host;

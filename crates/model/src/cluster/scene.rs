@@ -1,5 +1,11 @@
 //! States of a cluster, as the input of tasks.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "only tests use this module")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::disallowed_methods,
+    reason = "only tests use this module"
+)]
 
 use crate::cluster::bootstrap::BootstrapError;
 use crate::cluster::health::ClusterHealth;

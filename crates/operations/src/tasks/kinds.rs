@@ -30,7 +30,7 @@ macro_rules! tasks {
             }
 
             /// Reads a task's parameters from a playbook. `None` if there is no such task.
-            fn read<'de, P: parameters::Parameters<'de>>(name: &str, parameters: &mut P) -> Option<Result<Self, P::Error>> {
+            fn read<'de, P: entry::Parameters<'de>>(name: &str, parameters: &mut P) -> Option<Result<Self, P::Error>> {
                 match name {
                     $(stringify!($module) => Some(parameters.read().map(Self::$kind)),)*
                     _ => None,
