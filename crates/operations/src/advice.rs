@@ -273,12 +273,25 @@ pub(super) fn drop_refused(finding: &mut Finding, cluster: &Cluster<'_>, evidenc
     Ok(())
 }
 
+/// The command that removes a member which the inventory lacks, and which does not serve.
+fn removal_of_lost_outsider(cluster: &Cluster<'_>) -> Option<Command> {
+    let outsider = cluster.members.as_ref()?.unknown_hosts().into_iter().find(|host| !host.serves)?;
+    Some(Command::Remove(format!("{}={}", outsider.name, outsider.address)))
+}
+
 /// A refusal without the commands that would be refused, too. If none is left, it says why in the place of the first.
 pub(super) fn checked(original: &Refusal, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<Refusal, Halt> {
     let mut checked = Refusal { steps: Vec::new(), ..original.clone() };
     let mut refused = None;
     for (joint, mut step) in original.steps.iter().cloned() {
         if let Step::Run { command, .. } = &mut step {
+            // A prune ends with a deploy. If that is refused, the removal alone still helps.
+            if *command == Command::Prune
+                && let Some(removal) = removal_of_lost_outsider(cluster)
+                && runnable(&Command::DEPLOY, cluster, evidence)?.is_err()
+            {
+                *command = removal;
+            }
             match runnable(command, cluster, evidence)? {
                 Ok(accepted) => *command = accepted,
                 Err(error) => {
