@@ -21,7 +21,10 @@ pub enum Group {
 }
 
 pub struct Case {
+    /// The tests of a library crate begin with the name of that crate.
     pub name: String,
+    /// The name by which its program knows it.
+    name_in_program: String,
     pub group: Group,
     /// The name of its program in Cargo.toml.
     target: String,
@@ -72,7 +75,18 @@ pub fn list(messages: &str) -> Vec<Case> {
                 "lab" if !name.starts_with("soak::") || name.matches("::").count() == 1 => Group::Lab,
                 _ => Group::Plain,
             };
-            cases.push(Case { name, group, target: target.to_owned(), program: program.into(), folder: folder.into() });
+            let full_name = match folder.strip_prefix(Path::new(env!("CARGO_MANIFEST_DIR")).join("crates")) {
+                Ok(library) => format!("{}::{name}", library.display()),
+                Err(_) => name.clone(),
+            };
+            cases.push(Case {
+                name: full_name,
+                name_in_program: name,
+                group,
+                target: target.to_owned(),
+                program: program.into(),
+                folder: folder.into(),
+            });
         }
     }
     // Cargo names the programs as they are finished, and each part of a run needs the same order.
@@ -115,7 +129,7 @@ impl Case {
             &script,
             "test",
         ]);
-        command.arg(&self.program).args(["--exact", &self.name, "--nocapture"]);
+        command.arg(&self.program).args(["--exact", &self.name_in_program, "--nocapture"]);
         command.current_dir(&self.folder).env("CARGO_MANIFEST_DIR", &self.folder).env_remove("ETCD_HA_LAB");
         if matches!(self.group, Group::Lab | Group::Quiet) {
             command.env("ETCD_HA_LAB", "1").env("ETCD_HA_LAB_SHARED", shared).env("ETCD_HA_LAB_LOGS", own.path());

@@ -63,10 +63,10 @@ const TIMED: &[&str] = &[
     "ctl::",
     "faults::faults_",
     "health::health_reports",
-    "host_key::tests::",
     "hostile::",
     "lock::the_next_run",
     "mishaps::the_next_run",
+    "operations::tasks::tests::scripts::an_unpacked_etcd",
     "power::members_recover",
     "privilege::only_sudo",
     "quiet::no_write_fails_in_a_replacement",
@@ -79,9 +79,9 @@ const TIMED: &[&str] = &[
     "soak::the_same_command",
     "ssh::connect::",
     "ssh::exec::",
+    "ssh::host_key::tests::",
     "status::",
     "takeover::expired_certificates",
-    "tasks::tests::scripts::an_unpacked_etcd",
 ];
 
 #[derive(Clone, Copy, PartialEq)]
