@@ -31,7 +31,7 @@ test: ## the quick tier, or the tests of any tier with T=NAME in their names; la
 	  $(if $(filter-out quick,$(TIER)),built+=$$'\n'$$($(BUILD_TESTS) $(OPTIMIZED) --test sim) &&) wait && \
 	  "$$(sed -n '/"name":"runner"/s/.*"executable":"\([^"]*\)".*/\1/p' <<<"$$built")" $(T) <<<"$$built"
 
-test-full: ## all tests but those of compat and machines; PART=2/4 runs the second quarter of them (root)
+test-full: ## all tests but those of compat and machines; PART=2/4 runs a quarter, RUN=continue the rest, RUN=failed the failed ones (root)
 	@$(ROOT)
 	@tests/lab/install-needs build
 	@# Beside running labs, its build would outlast a test's deadline.

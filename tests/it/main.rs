@@ -11,6 +11,7 @@ mod local_programs;
 mod many_hosts;
 mod program;
 mod proxy;
+mod runner;
 mod secrets;
 mod servers;
 mod stored;

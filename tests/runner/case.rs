@@ -95,6 +95,11 @@ pub fn list(messages: &str) -> Vec<Case> {
 }
 
 impl Case {
+    /// A name that no test of another program has.
+    pub fn key(&self) -> String {
+        format!("{}/{}", self.target, self.name)
+    }
+
     /// Runs the test. Its output stays in a folder below `logs` if it fails.
     pub fn run(&self, logs: &Path, shared: &Path, tier: Tier) -> Outcome {
         let prefix = format!("{}-", self.name.replace("::", "-"));

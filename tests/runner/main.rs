@@ -2,6 +2,7 @@
 //!
 //! `make test` passes the output of `cargo test --no-run --message-format json` on stdin. `TIER` selects the tests, unless
 //! arguments select them by parts of their names. `PART=2/4` runs the second quarter. `LABS` is the number of labs at once.
+//! `RUN=continue` leaves out the tests that have passed with the same code, and `RUN=failed` takes only those that have failed.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -10,11 +11,14 @@
 )]
 
 mod case;
+mod code;
+mod journal;
 mod skips;
 mod summary;
 mod tier;
 
 use case::{Case, Group, Outcome};
+use journal::{Journal, Mode, State};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Mutex;
@@ -31,6 +35,7 @@ struct Run<'a> {
     /// A temporary folder in which lab tests share prepared clusters.
     shared: &'a Path,
     tier: Tier,
+    journal: Journal,
     outcomes: Mutex<Vec<Outcome>>,
 }
 
@@ -45,6 +50,7 @@ impl Run<'_> {
                 scope.spawn(|| {
                     while let Some(case) = next() {
                         let outcome = case.run(&self.logs, self.shared, self.tier);
+                        self.journal.record(&case.key(), if outcome.passed { State::Passed } else { State::Failed });
                         if !outcome.passed || case.group != Group::Plain {
                             println!(
                                 "{} {} ({:.0} s)",
@@ -66,10 +72,12 @@ impl Run<'_> {
     }
 }
 
+fn variable(name: &str, default: &str) -> String {
+    env::var(name).ok().filter(|value| !value.is_empty()).unwrap_or(default.into())
+}
+
 /// The tier of this run, and its tests.
 fn select(cases: &[Case]) -> Result<(Tier, Vec<&Case>), String> {
-    let variable =
-        |name, default: &str| env::var(name).ok().filter(|value| !value.is_empty()).unwrap_or(default.into());
     let (tier, part) = (variable("TIER", "quick"), variable("PART", "1/1"));
     let tier = Tier::named(&tier).ok_or(format!("TIER is `{tier}`, not quick, ci, full or limits"))?;
     let (part, parts): (usize, usize) = part
@@ -91,21 +99,41 @@ fn select(cases: &[Case]) -> Result<(Tier, Vec<&Case>), String> {
 }
 
 fn main() -> ExitCode {
-    let begun = Instant::now();
-    let cases = case::list(&io::read_to_string(io::stdin()).unwrap());
-    let (tier, selected) = match select(&cases) {
-        Ok(selection) => selection,
+    match run_selected() {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::FAILURE,
         Err(message) => {
             println!("error: {message}");
-            return ExitCode::FAILURE;
+            ExitCode::FAILURE
         }
-    };
+    }
+}
+
+/// Returns whether the run has passed.
+fn run_selected() -> Result<bool, String> {
+    let begun = Instant::now();
+    let cases = case::list(&io::read_to_string(io::stdin()).unwrap());
+    let (tier, mut selected) = select(&cases)?;
+    let others = cases.len() - selected.len();
+    let mode = Mode::named(&variable("RUN", "new"))?;
+    let code = code::name();
+    if code.is_none() && mode == Mode::Continue {
+        return Err("RUN=continue needs a git checkout, to know that the code is the same".to_owned());
+    }
+    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name(format!("test-results-{}", tier.name()));
+    let journal = Journal::open(&path, code.as_deref().unwrap_or("unknown-code"));
+    let choice = journal.begin(mode, selected.iter().map(|case| case.key()).collect())?;
+    selected.retain(|case| choice.tests.contains(&case.key()));
+    if selected.is_empty() && mode != Mode::New {
+        println!("no test is left\nthis was {}", choice.description);
+        return Ok(true);
+    }
     let of = |group: Group| selected.iter().copied().filter(|case| case.group == group).collect::<Vec<_>>();
     let shared = tempfile::Builder::new().prefix("etcd-ha-shared-").tempdir().unwrap();
     let logs = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("test-logs");
     let _ = fs::remove_dir_all(&logs);
     fs::create_dir_all(&logs).unwrap();
-    let run = Run { logs, shared: shared.path(), tier, outcomes: Mutex::default() };
+    let run = Run { logs, shared: shared.path(), tier, journal, outcomes: Mutex::default() };
     let cores = thread::available_parallelism().map_or(2, usize::from);
     // Lab tests wait about half of their time. There are nine labs, and one test needs two.
     let labs: usize =
@@ -129,14 +157,18 @@ fn main() -> ExitCode {
         scope.spawn(|| run.all(&of(Group::Simulation), 1));
         run.all(&lab, labs);
     });
+    if !quiet.is_empty() {
+        println!("{} lab tests that run alone, after {:.0} s", quiet.len(), begun.elapsed().as_secs_f64());
+    }
     run.all(&quiet, 1);
     let passed = summary::print(
         run.outcomes.into_inner().unwrap(),
         left_out,
         tier,
-        cases.len() - selected.len(),
+        others,
         &run.logs,
         begun.elapsed(),
+        &choice.description,
     );
-    if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    Ok(passed)
 }

@@ -15,6 +15,7 @@ pub fn print(
     others: usize,
     logs: &Path,
     took: Duration,
+    kind_of_run: &str,
 ) -> bool {
     let (mut failed, mut skipped) = (0, 0);
     for Outcome { name, output, .. } in outcomes.iter().filter(|outcome| !outcome.passed) {
@@ -48,5 +49,6 @@ pub fn print(
     println!("tier {}: {} s, and {cpu:.0} s of CPU time, {budget}", tier.name(), took.as_secs());
     println!("{others} tests are left to other tiers or parts; `make test-full` runs all");
     println!("{passed} passed, {failed} failed, {skipped} skipped");
+    println!("this was {kind_of_run}");
     failed == 0 && passed + skipped > 0 && (is_complete || tier == Tier::Quick)
 }

@@ -5,7 +5,6 @@ use crate::command::command_line;
 use crate::finding::{Finding, Severity};
 use crate::observation::{Observation, has_no_unit};
 use crate::remedy::Remedy;
-use common::error::Explain as _;
 use common::text::without_host;
 use model::cluster::HostNode;
 use model::cluster::health::Verdict;
