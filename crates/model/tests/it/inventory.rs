@@ -55,8 +55,9 @@ fn every_example_is_valid() {
     let names: Vec<&str> = examples.iter().map(|path| path.file_name().unwrap().to_str().unwrap()).collect();
     assert_eq!(names, ["five.yaml", "lab.yaml", "prod.yaml", "single.yaml", "sudo.yaml"]);
     for path in examples {
-        let inventory = Inventory::parse(&path, &std::fs::read_to_string(&path).unwrap(), None)
-            .unwrap_or_else(|error| panic!("{}", Error::from(error).render()));
+        let inventory =
+            Inventory::parse(&path, &std::fs::read_to_string(&path).unwrap(), Some(Path::new("/home/user")))
+                .unwrap_or_else(|error| panic!("{}", Error::from(error).render()));
         let single = "1 member tolerates no failure: while its host is down, so is the cluster";
         let want = if path.ends_with("single.yaml") { &[single][..] } else { &[] };
         assert_eq!(inventory.warnings, want, "{}", path.display());
@@ -68,7 +69,8 @@ fn every_example_is_valid() {
 #[test]
 fn the_production_example() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../inventories/prod.yaml");
-    let inventory = Inventory::parse(&path, &std::fs::read_to_string(&path).unwrap(), None).unwrap();
+    let inventory =
+        Inventory::parse(&path, &std::fs::read_to_string(&path).unwrap(), Some(Path::new("/home/user"))).unwrap();
     assert_eq!(inventory.cluster, "prod");
     assert_eq!(inventory.version.to_string(), "3.6.14");
     assert_eq!(inventory.path, path);

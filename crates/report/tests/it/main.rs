@@ -387,7 +387,7 @@ fn a_killed_run_leaves_whole_lines() {
     let state = tempfile::tempdir().unwrap();
     let path = state.path().join("run.jsonl");
     let mut child = std::process::Command::new(std::env::current_exe().unwrap())
-        .args(["--ignored", "--exact", "report::logs_until_killed"])
+        .args(["--ignored", "--exact", "logs_until_killed"])
         .env("ETCD_HA_TEST_RUN_LOG", &path)
         .stdout(std::process::Stdio::null())
         .spawn()
