@@ -10,7 +10,8 @@ ROOT = [ "$$(id -u)" = 0 ] || { echo "make $@ needs root for the lab's hosts; \`
 IMAGES = { tests/lab/lab rootfs && tests/lab/lab rootfs clients && tests/lab/lab releases; }
 BUILD_TESTS = cargo test --locked --no-run --message-format json-render-diagnostics
 # For long runs of the simulation. At a lower level, it would share the generic code of dependencies that are not optimized.
-OPTIMIZED = --no-default-features --config profile.test.package.etcd-ha.opt-level=2 --config profile.test.package.etcd-ha.debug-assertions=false
+OPTIMIZED = --no-default-features $(foreach crate,etcd-ha etcd-ha-model etcd-ha-diagnosis etcd-ha-operations,\
+  --config profile.test.package.$(crate).opt-level=2 --config profile.test.package.$(crate).debug-assertions=false)
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-17s %s\n", $$1, $$2 }' Makefile
@@ -28,7 +29,7 @@ test: ## the quick tier, or the tests of any tier with T=NAME in their names; la
 	@# The lab's images are made during the build, which leaves a core idle at times.
 	@[ "$$(id -u)" != 0 ] || { $(IMAGES) >/dev/null && echo "the lab runs etcd $$(tests/lab/releases --default)"; } & \
 	  trap wait EXIT; built=$$($(BUILD_TESTS) --lib --bins --test '*') && \
-	  $(if $(filter-out quick,$(TIER)),built+=$$'\n'$$($(BUILD_TESTS) $(OPTIMIZED) --test sim) &&) wait && \
+	  $(if $(filter full,$(TIER)),built+=$$'\n'$$($(BUILD_TESTS) $(OPTIMIZED) --test sim) &&) wait && \
 	  "$$(sed -n '/"name":"runner"/s/.*"executable":"\([^"]*\)".*/\1/p' <<<"$$built")" $(T) <<<"$$built"
 
 test-full: ## all tests but those of compat and machines; PART=2/4 runs a quarter, RUN=continue the rest, RUN=failed the failed ones (root)

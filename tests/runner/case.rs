@@ -143,6 +143,9 @@ impl Case {
         command.envs((tier == Tier::Limits).then_some(("ETCD_HA_TIMED", "1")));
         if std::env::var_os("ETCD_HA_SIM_HISTORIES").is_none() {
             command.env("ETCD_HA_SIM_HISTORIES", tier.histories().to_string());
+            if tier == Tier::Ci {
+                command.env("ETCD_HA_SIM_ALL_PAIRS", "1");
+            }
         }
         let (file, begun) = (File::create(&log).unwrap(), Instant::now());
         let status = command.stdin(Stdio::null()).stdout(file.try_clone().unwrap()).stderr(file).status().unwrap();

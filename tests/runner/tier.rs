@@ -127,9 +127,9 @@ impl Tier {
         }
     }
 
-    /// The number of simulated histories.
+    /// The number of simulated histories. CI adds those that cover all pairs.
     pub fn histories(self) -> u32 {
-        if self == Self::Quick { 300 } else { 20_000 }
+        if self == Self::Full { 20_000 } else { 300 }
     }
 
     /// CPU seconds, with those of the lab's hosts. Two cores provide about 100 a minute, since some tests run alone.

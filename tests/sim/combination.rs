@@ -154,6 +154,23 @@ impl Combination {
     }
 }
 
+/// The last seed of the full tier that has a new pair of values.
+pub fn histories_for_all_pairs() -> u64 {
+    let mut pairs = std::collections::BTreeSet::new();
+    let mut last = 0;
+    for seed in 1..=crate::combinations(20_000) {
+        let values = Combination::choose(&mut Random::new(seed)).values();
+        for one in &values {
+            for other in &values {
+                if pairs.insert((one.clone(), other.clone())) {
+                    last = seed;
+                }
+            }
+        }
+    }
+    last
+}
+
 #[test]
 fn the_histories_of_ci_have_all_pairs_of_values() {
     use std::collections::BTreeSet;
@@ -167,5 +184,5 @@ fn the_histories_of_ci_have_all_pairs_of_values() {
     };
     let all = pairs(40_000);
     assert_eq!(all.iter().filter(|(one, other)| one == other).count(), 33, "a value never occurs");
-    assert_eq!(pairs(crate::combinations(20_000)), all);
+    assert_eq!(pairs(histories_for_all_pairs()), all);
 }

@@ -1,6 +1,7 @@
 //! Tests the operations, the gate and the engine with random histories of a simulated cluster. A seed determines each
 //! history. `ETCD_HA_SIM_HISTORIES` sets the number of histories, and `ETCD_HA_SIM_SEED` the first seed. By default, the
 //! histories are always the same, so that a failure comes from a change. `make soak` plays new ones.
+//! With `ETCD_HA_SIM_ALL_PAIRS=1`, the tests of pairs play at least the histories that cover all pairs.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, missing_docs)]
 
@@ -116,6 +117,11 @@ fn check(test: &str, play: Play, number: fn(u64) -> u64) {
     eprintln!("{histories} histories from seed {from} in {:.1} s", begun.elapsed().as_secs_f64());
 }
 
+/// Raises a number of histories to the number that covers all pairs, if the tier asks for those.
+fn covering(histories: u64, for_all_pairs: fn() -> u64) -> u64 {
+    if from_environment("ETCD_HA_SIM_ALL_PAIRS") == Some(1) { histories.max(for_all_pairs()) } else { histories }
+}
+
 #[test]
 fn no_history_breaks_an_invariant() {
     check("no_history_breaks", Runner::run_history, |histories| histories);
@@ -129,7 +135,7 @@ fn no_history_of_several_commands_breaks_an_invariant() {
 
 #[test]
 fn no_history_of_faults_is_beyond_the_advice_of_repair() {
-    check("no_history_of_faults", Runner::run_repair, |histories| histories.div_ceil(5));
+    check("no_history_of_faults", Runner::run_repair, |histories| covering(histories.div_ceil(5), || repairs::PAIRS));
 }
 
 #[test]
@@ -149,7 +155,9 @@ fn no_history_of_a_rollback_undoes_more_than_the_last_deploy() {
 
 #[test]
 fn no_history_of_two_faults_gets_a_false_diagnosis() {
-    check("no_history_of_two", Runner::run_diagnosis, |histories| histories.div_ceil(25));
+    check("no_history_of_two", Runner::run_diagnosis, |histories| {
+        covering(histories.div_ceil(25), || breakage::all_faults().len().pow(2) as u64)
+    });
 }
 
 #[test]
@@ -172,8 +180,10 @@ fn combinations(histories: u64) -> u64 {
 
 #[test]
 fn no_history_of_any_cluster_and_user_is_beyond_the_advice() {
-    check("no_history_of_any", Runner::run_combination, combinations);
+    check("no_history_of_any", Runner::run_combination, |histories| {
+        covering(combinations(histories), combination::histories_for_all_pairs)
+    });
 }
 
-// The 20,000 histories of CI include all pairs.
+// The 20,000 histories of the full tier include all pairs.
 const _: () = assert!(repairs::PAIRS <= 20_000 / 5);
