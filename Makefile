@@ -3,7 +3,7 @@ SHELL := /bin/bash
 # rustup puts cargo where not every shell looks.
 export PATH := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin:$(PATH)
 
-.PHONY: help demo demo-down test test-full bench-limits official-releases faults compat machines manual soak fuzz bench build docs release lint deny clean
+.PHONY: help demo demo-down test-build test test-full bench-limits official-releases faults compat machines manual soak fuzz bench build docs release lint deny clean
 
 ROOT = [ "$$(id -u)" = 0 ] || { echo "make $@ needs root for the lab's hosts; \`cargo test\` runs all that needs none" >&2; exit 1; }
 
@@ -22,14 +22,17 @@ demo: ## three hosts on this machine, and a real etcd cluster deployed to them (
 demo-down: ## remove the demo's hosts, cluster and certificates (root)
 	@tests/lab/demo down
 
-test: export PROPTEST_RNG_SEED ?= 1
-test: ## the quick tier, or the tests of any tier with T=NAME in their names; lab tests need root
+test-build:
 	@# The runner reports what it has to leave out for lack of these.
 	-@tests/lab/install-needs lab build test
 	@# The lab's images are made during the build, which leaves a core idle at times.
 	@[ "$$(id -u)" != 0 ] || { $(IMAGES) >/dev/null && echo "the lab runs etcd $$(tests/lab/releases --default)"; } & \
-	  trap wait EXIT; built=$$($(BUILD_TESTS) --lib --bins --test '*') && \
-	  $(if $(filter full,$(TIER)),built+=$$'\n'$$($(BUILD_TESTS) $(OPTIMIZED) --test sim) &&) wait && \
+	  trap wait EXIT; $(BUILD_TESTS) --lib --bins --test '*' >/dev/null
+
+test: export PROPTEST_RNG_SEED ?= 1
+test: test-build ## the quick tier, or the tests of any tier with T=NAME in their names; lab tests need root
+	@built=$$($(BUILD_TESTS) --lib --bins --test '*') && \
+	  $(if $(filter full,$(TIER)),built+=$$'\n'$$($(BUILD_TESTS) $(OPTIMIZED) --test sim) &&) \
 	  "$$(sed -n '/"name":"runner"/s/.*"executable":"\([^"]*\)".*/\1/p' <<<"$$built")" $(T) <<<"$$built"
 
 test-full: ## all tests but those of compat and machines; PART=2/4 runs a quarter, RUN=continue the rest, RUN=failed the failed ones (root)
@@ -117,7 +120,8 @@ deny: ## the crates' licences, sources and duplicates; known holes, too, where a
 lint: ## formatting, clippy, shellcheck
 	@tests/lab/install-needs build lint
 	cargo fmt --all --check
-	cargo clippy --workspace --all-targets --test runner --locked -- -D warnings
+	@# With this profile, the tests reuse the macros and the C libraries that clippy builds.
+	cargo clippy --profile test --workspace --all-targets --test runner --locked -- -D warnings
 	find src -name '*.sh' -exec shellcheck -s sh {} +
 	shellcheck -x .ci/run benches/openssh fuzz/run packaging/{packages,release} tests/lab/{baseline,bench,build-released,debian.sh,demo,existing,install-needs,kubernetes,lab,machine,official-releases,programs,record,recording,releases,rootfs,slow}
 
