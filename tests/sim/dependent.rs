@@ -1,4 +1,4 @@
-//! A unit of another program with `Requires=etcd.service`, and what `src/host/dependents.sh` does with it.
+//! A unit of another program with `Requires=etcd.service`, and what `crates/hosts/src/host/dependents.sh` does with it.
 //!
 //! systemd stops it with etcd, but does not start it with etcd. It outlasts a crash of etcd.
 

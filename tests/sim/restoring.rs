@@ -1,4 +1,4 @@
-//! What the scripts of a restore do to a host, step by step, as in `src/tasks/restore/restoring.sh`.
+//! What the scripts of a restore do to a host, step by step, as in `crates/operations/src/tasks/restore/restoring.sh`.
 
 use crate::act::{Step, activate, start};
 use crate::clients::Content;

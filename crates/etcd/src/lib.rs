@@ -1,4 +1,4 @@
-//! Everything that etcd-ha knows about etcd: its client, options, versions, data files and log messages.
+//! Everything that etcd-ha knows about etcd: its answers, options, versions, data files and log messages.
 
 pub mod api;
 pub mod etcdctl;

@@ -1,4 +1,4 @@
-//! Finds out why a member is not healthy, from its journal and those of its peers.
+//! Reads the journals that may show why a member is not healthy.
 
 use super::error::TaskError;
 use super::hosts::{Fleet, ports};

@@ -23,7 +23,7 @@ pub struct Engine<'a, W> {
     pub report: &'a dyn Fn(Event),
     /// How long a member may take to become healthy.
     pub health_timeout: Duration,
-    /// Decides whether a member may be taken down: [`crate::cluster::gate::gate`]. The simulation replaces it with broken
+    /// Decides whether a member may be taken down: [`model::cluster::gate::gate`]. The simulation replaces it with broken
     /// gates, to test that it detects them.
     pub gate: GateFn,
     /// Whether the user wants all members to be stopped. The gate is not asked then.
