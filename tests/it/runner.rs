@@ -27,7 +27,9 @@ fn results_count_only_for_the_same_code() {
 
     let failed = begin("two", "failed", "a b c").unwrap();
     assert_eq!(failed.tests, ["b"]);
-    assert_eq!(failed.description, "a run of only the tests that had failed, on two; 1 of 3 have not run yet");
+    assert_eq!(failed.description, "a run of only the tests that had failed; 2 of 3 have not run on two");
+    begin("two", "new", "b").unwrap();
+    assert_eq!(taken("two", "failed").unwrap(), "b", "an interrupted run keeps the failure");
     open("two").record("b", State::Passed);
     assert_eq!(taken("two", "continue").unwrap(), "a c");
 

@@ -78,7 +78,10 @@ impl Journal {
         let has_same_code = |test: &String| self.earlier.get(test).is_some_and(|(_, earlier)| earlier == code);
         let description = match mode {
             Mode::New => {
-                tests.iter().for_each(|test| self.record(test, State::Pending));
+                // A failure stays on record until the test has run again.
+                for test in &tests {
+                    self.record(test, if state(test) == State::Failed { State::Failed } else { State::Pending });
+                }
                 format!("a new run of {code}")
             }
             Mode::Continue => {
@@ -89,12 +92,19 @@ impl Journal {
                 format!("the continued run of {code}, in which {} had passed", all - tests.len())
             }
             Mode::Failed => {
-                let pending = tests.iter().filter(|test| state(test) == State::Pending).count();
+                let untested = tests
+                    .iter()
+                    .filter(|test| match state(test) {
+                        State::Pending => true,
+                        State::Passed => !has_same_code(test),
+                        State::Failed => false,
+                    })
+                    .count();
                 tests.retain(|test| state(test) == State::Failed);
-                if tests.is_empty() && pending > 0 {
-                    return Err(format!("no test has failed, but {pending} have not run; RUN=continue runs those"));
+                if tests.is_empty() && untested > 0 {
+                    return Err(format!("no test has failed, but {untested} have not run on {code}"));
                 }
-                format!("a run of only the tests that had failed, on {code}; {pending} of {all} have not run yet")
+                format!("a run of only the tests that had failed; {untested} of {all} have not run on {code}")
             }
         };
         Ok(Choice { tests, description })

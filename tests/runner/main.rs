@@ -131,7 +131,9 @@ fn run_selected() -> Result<bool, String> {
     let of = |group: Group| selected.iter().copied().filter(|case| case.group == group).collect::<Vec<_>>();
     let shared = tempfile::Builder::new().prefix("etcd-ha-shared-").tempdir().unwrap();
     let logs = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("test-logs");
-    let _ = fs::remove_dir_all(&logs);
+    if mode == Mode::New {
+        let _ = fs::remove_dir_all(&logs);
+    }
     fs::create_dir_all(&logs).unwrap();
     let run = Run { logs, shared: shared.path(), tier, journal, outcomes: Mutex::default() };
     let cores = thread::available_parallelism().map_or(2, usize::from);
