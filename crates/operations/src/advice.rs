@@ -17,7 +17,7 @@ use diagnosis::command::{Command, Source};
 use diagnosis::finding::{Finding, Severity};
 use diagnosis::kubeadm::is_of_kubeadm;
 use diagnosis::observation::hosts_to_relay;
-use diagnosis::refusal::{Joint, Refusal, Step};
+use diagnosis::refusal::{Refusal, Step};
 use diagnosis::remedy::Remedy;
 use diagnosis::{Details, kubeadm};
 use hosts::fleet::TaskError;
@@ -238,7 +238,7 @@ fn runnable(command: &Command, cluster: &Cluster<'_>, evidence: &Evidence) -> Re
 }
 
 /// The step in the place of a refused command. It has the hint of that refusal, unless the hint leads to yet another one.
-fn why_not(name: &str, error: &TaskError, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<String, Halt> {
+fn why_not(lead: &str, error: &TaskError, cluster: &Cluster<'_>, evidence: &Evidence) -> Result<String, Halt> {
     if restriction(cluster) == Some(Restriction::ReadOnly) {
         return Ok("etcd-ha only reads this cluster: correct it with what set it up".to_owned());
     }
@@ -248,7 +248,7 @@ fn why_not(name: &str, error: &TaskError, cluster: &Cluster<'_>, evidence: &Evid
             why = line(error);
         }
     }
-    Ok(format!("`{name}` would help, but is refused: {why}"))
+    Ok(format!("{lead}: {why}"))
 }
 
 /// Takes the commands that would be refused out of a finding. If none is left, the finding says why.
@@ -268,14 +268,22 @@ pub(super) fn drop_refused(finding: &mut Finding, cluster: &Cluster<'_>, evidenc
     if let Some((name, error)) = refused
         && finding.remedies.iter().all(|remedy| remedy.command().is_none())
     {
-        finding.remedies.push(Remedy::text(why_not(name, &error, cluster, evidence)?));
+        finding.remedies.push(Remedy::text(why_not(
+            &format!("`{name}` would help, but is refused"),
+            &error,
+            cluster,
+            evidence,
+        )?));
     }
     Ok(())
 }
 
-/// The command that removes a member which the inventory lacks, and which does not serve.
+/// The command that removes the only member which the inventory lacks, if that does not serve.
 fn removal_of_lost_outsider(cluster: &Cluster<'_>) -> Option<Command> {
-    let outsider = cluster.members.as_ref()?.unknown_hosts().into_iter().find(|host| !host.serves)?;
+    let [outsider] = &cluster.members.as_ref()?.unknown_hosts()[..] else { return None };
+    if outsider.serves {
+        return None;
+    }
     Some(Command::Remove(format!("{}={}", outsider.name, outsider.address)))
 }
 
@@ -284,7 +292,7 @@ pub(super) fn checked(original: &Refusal, cluster: &Cluster<'_>, evidence: &Evid
     let mut checked = Refusal { steps: Vec::new(), ..original.clone() };
     let mut refused = None;
     for (joint, mut step) in original.steps.iter().cloned() {
-        if let Step::Run { command, .. } = &mut step {
+        if let Step::Run { before, command, after } = &mut step {
             // A prune ends with a deploy. If that is refused, the removal alone still helps.
             if *command == Command::Prune
                 && let Some(removal) = removal_of_lost_outsider(cluster)
@@ -295,17 +303,19 @@ pub(super) fn checked(original: &Refusal, cluster: &Cluster<'_>, evidence: &Evid
             match runnable(command, cluster, evidence)? {
                 Ok(accepted) => *command = accepted,
                 Err(error) => {
-                    refused.get_or_insert((checked.steps.len(), command.to_string(), error));
+                    // The words around the command may have its condition, or say what it destroys.
+                    let lead = format!("{before}`{command}`{after}, but that is refused now");
+                    refused.get_or_insert((checked.steps.len(), joint, lead, error));
                     continue;
                 }
             }
         }
         checked.steps.push((joint, step));
     }
-    if let Some((place, name, error)) = refused
+    if let Some((place, joint, lead, error)) = refused
         && checked.commands().next().is_none()
     {
-        checked.steps.insert(place, (Joint::Also, Step::Text(why_not(&name, &error, cluster, evidence)?)));
+        checked.steps.insert(place, (joint, Step::Text(why_not(&lead, &error, cluster, evidence)?)));
     }
     Ok(checked)
 }

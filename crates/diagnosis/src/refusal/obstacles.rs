@@ -213,7 +213,7 @@ impl From<Obstacle> for Refusal {
             Obstacle::OtherRotation { .. } => refusal.get_folder(RightFolder::Rotating),
             Obstacle::TrustChanged => refusal
                 .text(Also, "take other changes back in the inventory, and deploy")
-                .command(Command::Rotate(Stage::Abort), " ends a rotation")
+                .command(Command::Rotate(Stage::Abort), " ends a rotation that is under way")
                 .text(And, "`etcd-ha certs issue` gives a revoked client a new certificate"),
         }
     }
