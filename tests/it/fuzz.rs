@@ -267,7 +267,7 @@ fn playbooks() {
 
 #[test]
 fn host_facts() {
-    proptest!(tries(300), |(bytes in similar_to(files(&["crates/hosts/src/host/observe", "crates/etcd/src/identity"], &["txt", "wal"])))| answers(&bytes));
+    proptest!(tries(300), |(bytes in similar_to(files(&["crates/model/src/host/facts/recorded", "crates/etcd/src/identity"], &["txt", "wal"])))| answers(&bytes));
 }
 
 #[test]

@@ -23,7 +23,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 /// The answer of a new Debian 12 host.
-const FRESH: &str = include_str!("../../crates/hosts/src/host/observe/fresh.txt");
+const FRESH: &str = include_str!("../../crates/model/src/host/facts/recorded/fresh.txt");
 
 /// Only observes the hosts. A whole plan would also check the connections between all of them.
 const OBSERVE: &str = "name: observe\nplays:\n  - name: Check the hosts\n    tasks: [preflight]\n";

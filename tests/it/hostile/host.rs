@@ -16,8 +16,8 @@ use tokio::task::JoinSet;
 use crate::servers::sshd::new_key;
 
 /// The facts of a new host, and of a host with a running member.
-pub const FRESH: &str = include_str!("../../../crates/hosts/src/host/observe/fresh.txt");
-pub const RUNNING: &str = include_str!("../../../crates/hosts/src/host/observe/running.txt");
+pub const FRESH: &str = include_str!("../../../crates/model/src/host/facts/recorded/fresh.txt");
+pub const RUNNING: &str = include_str!("../../../crates/model/src/host/facts/recorded/running.txt");
 
 /// An action on a channel.
 #[derive(Clone)]

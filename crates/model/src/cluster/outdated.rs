@@ -53,7 +53,7 @@ fn tls_files(facts: &HostFacts) -> impl Iterator<Item = (&String, &FileState)> {
 mod tests {
     use super::*;
 
-    const RUNNING: &str = include_str!("../../../hosts/src/host/observe/running.txt");
+    const RUNNING: &str = include_str!("../host/facts/recorded/running.txt");
 
     #[test]
     fn a_connection_lasts_until_a_restart_or_new_certificates() {

@@ -5,9 +5,11 @@ mod data;
 mod files;
 mod machine;
 mod network;
-pub mod parse;
+mod parse;
 pub mod sections;
 mod service;
+#[cfg(test)]
+mod tests;
 
 pub use config::{ConfigFolder, Generation, Release, TlsFiles, digest_of};
 pub use data::{BackupUnits, DataDir, DataFile, DataFiles, FileHealth, Restores, Retirement};

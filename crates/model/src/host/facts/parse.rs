@@ -297,7 +297,7 @@ fn interface_address(line: &str) -> Option<IpAddr> {
 
 /// Parses a line of `ip -o route get` (ip-route(8)): the destination, and the address from which the host would
 /// connect. An address of the host itself is its own source.
-pub fn route(line: &str) -> Option<(IpAddr, IpAddr)> {
+pub(super) fn route(line: &str) -> Option<(IpAddr, IpAddr)> {
     let own = line.strip_prefix("local ");
     let mut words = own.unwrap_or(line).split_ascii_whitespace();
     let to = words.next()?.parse().ok()?;
@@ -306,7 +306,7 @@ pub fn route(line: &str) -> Option<(IpAddr, IpAddr)> {
 }
 
 /// The destination of such a line, if another host passes the packets on.
-pub fn routed(line: &str) -> Option<IpAddr> {
+pub(super) fn routed(line: &str) -> Option<IpAddr> {
     let mut words = line.split_ascii_whitespace();
     let to = words.next()?.parse().ok()?;
     let router: IpAddr = words.skip_while(|word| *word != "via").nth(1)?.parse().ok()?;
@@ -314,7 +314,7 @@ pub fn routed(line: &str) -> Option<IpAddr> {
 }
 
 /// Parses a line of `ip -o route show`: the destination, and the host's own address for connections to it.
-pub fn former_route(line: &str) -> Option<(IpAddr, Option<IpAddr>)> {
+pub(super) fn former_route(line: &str) -> Option<(IpAddr, Option<IpAddr>)> {
     let own = line.strip_prefix("local ");
     let to = own.unwrap_or(line).split_ascii_whitespace().next()?.parse().ok()?;
     Some((to, if own.is_some() { Some(to) } else { route(line).map(|(_, from)| from) }))
