@@ -84,11 +84,11 @@ soak: ## N=200 controllers killed at random moments, and a million new simulated
 	ETCD_HA_LAB=1 ETCD_HA_COMBINATIONS=$(N) ETCD_HA_COMBINATIONS_SEED=$(or $(SEED),$$RANDOM) \
 	  ETCD_HA_RESCUES=$(N) ETCD_HA_RESCUES_SEED=$(or $(SEED),$$RANDOM) cargo test --locked --test lab combinations:: -- --nocapture
 
-fuzz: ## whatever reads files and answers of hosts, fuzzed, FUZZ_SECONDS=60 for each of the targets in fuzz/
+fuzz: ## whatever reads files and answers of hosts, fuzzed, FUZZ_SECONDS=60 for each of the targets in .fuzz/
 	@tests/lab/install-needs build fuzz
 	@rustup toolchain list | grep -q ^nightly || rustup toolchain install nightly --profile minimal
 	@cargo fuzz --version >/dev/null 2>&1 || cargo install --locked cargo-fuzz
-	fuzz/run
+	.fuzz/run
 
 bench: ## our SSH beside ssh and scp, on this machine: log-in, uploads, memory
 	@tests/lab/install-needs build bench
@@ -123,7 +123,7 @@ lint: ## formatting, clippy, shellcheck
 	@# With this profile, the tests reuse the macros and the C libraries that clippy builds.
 	cargo clippy --profile test --workspace --all-targets --test runner --locked -- -D warnings
 	find crates -name '*.sh' -exec shellcheck -s sh {} +
-	shellcheck -x .ci/run benches/openssh fuzz/run packaging/{packages,release} tests/lab/{baseline,bench,build-released,debian.sh,demo,existing,install-needs,kubernetes,lab,machine,official-releases,programs,record,recording,releases,rootfs,slow}
+	shellcheck -x .ci/run benches/openssh .fuzz/run packaging/{packages,release} tests/lab/{baseline,bench,build-released,debian.sh,demo,existing,install-needs,kubernetes,lab,machine,official-releases,programs,record,recording,releases,rootfs,slow}
 
 clean: ## what was built here, and the lab's base images and release archives
 	tests/lab/lab clean
