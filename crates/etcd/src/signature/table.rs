@@ -15,7 +15,7 @@ pub struct Signature {
     pub needs_new_member: bool,
     /// The meaning of the message, a clause.
     pub cause: &'static str,
-    /// The same after the name of the member that it is about.
+    /// The cause in the words that follow the name of the affected member.
     pub own_cause: &'static str,
     /// The next step, without a full stop.
     pub next: &'static str,
