@@ -14,7 +14,7 @@ use etcd::signature::known;
 use model::cluster::HostNode;
 use model::cluster::health::{HealthIssue, MemberHealth};
 use model::desired::have_expired;
-use model::host::HostFacts;
+use model::host::{HostFacts, Installation, RetiredBy};
 
 pub(super) const CHECK_NETWORK: &str = "check the network between this host and the other hosts: `etcd-ha check`";
 
@@ -25,7 +25,7 @@ pub(super) fn finding(observation: &Observation<'_>, node: &HostNode<'_>) -> Opt
     }
     let has_only_data =
         |facts: &HostFacts| facts.service.unit_text.is_none() && facts.releases.is_empty() && !facts.unit.runs();
-    if facts.retirement.destroyed
+    if facts.installation() == Installation::Retired(RetiredBy::Destroy)
         || (!facts.installation().is_foreign() && cluster.observed().all(|(_, facts)| has_only_data(facts)))
     {
         return Some(
