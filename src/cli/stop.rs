@@ -7,6 +7,7 @@ use crate::cli::operation::run_options::RunOptions;
 use crate::cli::terminal::confirm::confirm_stop;
 use clap::Args;
 use common::error::{Error, ExitStatus};
+use diagnosis::refusal::ChangeObstacle;
 use etcd_ha::fleet::TaskError;
 use etcd_ha::operations::Intent;
 
@@ -27,9 +28,7 @@ impl Stop {
         let whole_cluster = self.operation.limit.is_empty();
         if !whole_cluster && hosts.len() > 1 {
             let names: Vec<String> = hosts.into_iter().map(|host| host.name).collect();
-            let problem = format!("`stop --limit` stops one member, not {}; nothing was changed", names.join(", "));
-            let hint = "while one member is down, the others have to run; `etcd-ha stop` stops the whole cluster";
-            return Err(TaskError::refused(problem, hint).into());
+            return Err(TaskError::refused(ChangeObstacle::StopsSeveral { hosts: names.join(", ") }).into());
         }
         if whole_cluster && !self.yes && !confirm_stop(&context, &mut inventory)? {
             context.output.err("That is not the cluster's name; nothing was changed.\n");

@@ -6,6 +6,7 @@ use super::session::Backups;
 use super::store::Store;
 use common::boxed;
 use common::error::{ExitStatus, line};
+use diagnosis::refusal::{BackupObstacle, NAME_THE_BACKUP};
 use etcd::snapshot::database_in;
 use etcd::snapshot::history::breaks;
 use futures::future::join_all;
@@ -107,13 +108,16 @@ impl Backups<'_> {
     }
 
     async fn latest(&self, purpose: Purpose) -> Result<Vec<Stored>, TaskError> {
-        let hint = "name the backup instead of `latest`; `etcd-ha backup list` shows all";
         let Listing { backups: mut copies, failures } = self.sample(&self.places(&[])).await;
         let mut backups = distinct(&copies);
         for (place, error) in &failures {
             if !matches!(place, Place::Member { .. }) {
                 let problem = format!("it is not known which backup is the latest: {}", line(error));
-                return Err(TaskError::problem(ExitStatus::Failed, with_candidates(&problem, &backups, None), hint));
+                return Err(TaskError::problem(
+                    ExitStatus::Failed,
+                    with_candidates(&problem, &backups, None),
+                    NAME_THE_BACKUP,
+                ));
             }
             self.warn(format!("{}; a newer backup may be there", line(error)));
         }
@@ -141,7 +145,7 @@ impl Backups<'_> {
             };
             let problem = with_candidates(&format!("the newest backup {what}; the candidates are:"), &backups, other);
             if refuses {
-                return Err(TaskError::refused(problem, hint));
+                return Err(TaskError::refused(BackupObstacle::LatestInDoubt { candidates: problem }));
             }
             let text = format!("{problem}\n    `latest` takes the first one");
             if matches!(doubt, Doubt::Settled(_)) && !restores { self.step(text) } else { self.warn(text) }

@@ -11,7 +11,7 @@ pub use plan::{Fate, Plan};
 use super::keys::Selection;
 use super::session::{Backups, Opened, unreadable};
 use common::boxed;
-use common::words::quoted;
+use diagnosis::refusal::BackupObstacle;
 use entries::Entry;
 use etcd::snapshot::{KeyValue, Location, Reader, SnapshotError};
 use hosts::fleet::TaskError;
@@ -118,28 +118,12 @@ fn matters(wanted: &Wanted, backup: &Selected) -> impl FnMut(&KeyValue) -> bool 
 }
 
 fn refusal(terminating: Terminating) -> TaskError {
-    let (problem, hint) = match terminating {
-        Terminating::Now(name) => (
-            format!("Kubernetes is still deleting the namespace {}, and would delete the keys again", quoted(&name)),
-            "run this again once `kubectl get namespaces` no longer lists it",
-        ),
-        Terminating::InBackup(name) => (
-            format!("the namespace {} was being deleted when the backup was taken", quoted(&name)),
-            "name an earlier one: `etcd-ha backup list` shows them",
-        ),
-        Terminating::DefinitionNow(name) => (
-            format!("Kubernetes is still deleting the definition {}, and would delete the keys again", quoted(&name)),
-            "run this again once `kubectl get crds` no longer lists it",
-        ),
-        Terminating::DefinitionInBackup(name) => (
-            format!(
-                "the definition {} was being deleted in this backup, so Kubernetes would delete all its objects",
-                quoted(&name)
-            ),
-            "name an earlier backup: `etcd-ha backup timeline` prints the command that makes one",
-        ),
-    };
-    TaskError::refused(problem, hint)
+    TaskError::refused(match terminating {
+        Terminating::Now(name) => BackupObstacle::NamespaceTerminating { name },
+        Terminating::InBackup(name) => BackupObstacle::NamespaceWasTerminating { name },
+        Terminating::DefinitionNow(name) => BackupObstacle::DefinitionTerminating { name },
+        Terminating::DefinitionInBackup(name) => BackupObstacle::DefinitionWasTerminating { name },
+    })
 }
 
 /// Refuses values that the API server may be unable to decrypt. Returns a warning if that cannot be ruled out.
@@ -152,9 +136,7 @@ fn require_readable(scene: &Scene<'_>, plan: &Plan, wanted: &Wanted) -> Result<O
     }));
     match encryption::doubt(&written, &scene.now.encryption) {
         Some(doubt) if !wanted.other_encryption => {
-            let hint = "an API server that cannot read one value lists none of that kind; make sure that its \
-                        EncryptionConfiguration has the backup's provider and key, then add `--other-encryption`";
-            Err(TaskError::refused(doubt, hint))
+            Err(TaskError::refused(BackupObstacle::OtherEncryption { why: doubt }))
         }
         None if wanted.other_cluster && written.iter().any(|(_, key)| key.is_some()) => Ok(Some(
             "the values are encrypted, and another cluster may have another key under the same name".to_owned(),
@@ -178,9 +160,10 @@ impl Backups<'_> {
         let Wanted { ref selection, overwrite, other_cluster, .. } = *wanted;
         let opened = self.open(&wanted.backup).await?;
         if let Some(why) = self.why_foreign(&opened).await?.filter(|_| !other_cluster) {
-            let problem = format!("`{}` is a backup of another cluster: {why}", opened.name);
-            let hint = "check the file and the inventory; `--other-cluster` puts its keys back nevertheless";
-            return Err(TaskError::refused(problem, hint));
+            return Err(TaskError::refused(BackupObstacle::KeysOfOtherCluster {
+                backup: opened.name.clone(),
+                why: why.to_string(),
+            }));
         }
         self.check_data(&opened).await?;
         let source = Arc::new(self.read_selected(&opened, selection.clone()).await?);

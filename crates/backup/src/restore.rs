@@ -2,6 +2,7 @@
 
 use super::manifest::{Manifest, Proof};
 use super::session::{Backups, Opened};
+use diagnosis::refusal::RestoreObstacle;
 use etcd::snapshot::Auth;
 use hosts::fleet::TaskError;
 use model::desired::config::{has_place_of, peer_url};
@@ -13,8 +14,11 @@ use std::collections::BTreeSet;
 pub fn check_version(name: &str, written: Option<&Version>, desired: &Version) -> Result<(), TaskError> {
     let Some(version) = written.filter(|version| *version > desired) else { return Ok(()) };
     let series = format!("{}.{}", version.major, version.minor);
-    let problem = format!("`{name}` has data of etcd {series}, which {desired} may not understand");
-    Err(TaskError::refused(problem, format!("set `etcd.version` to a release of {series}")))
+    Err(TaskError::refused(RestoreObstacle::NewerData {
+        name: name.to_string(),
+        series: series.to_string(),
+        desired: desired.clone(),
+    }))
 }
 
 /// Why a backup with this manifest and these members is not one of the inventory's cluster, whose CA files have had these digests.
@@ -72,9 +76,10 @@ impl Backups<'_> {
     pub async fn check_data(&self, opened: &Opened) -> Result<(), TaskError> {
         let proof = self.prove_again(opened).await?;
         if let Proof::Damaged { reason, .. } = proof {
-            let problem = format!("an earlier verification of `{}` found: {reason}", opened.name);
-            let hint = "`etcd-ha backup list` shows the other backups; to restore this one nevertheless, copy it without its manifest";
-            return Err(TaskError::refused(problem, hint));
+            return Err(TaskError::refused(RestoreObstacle::MarkedDamaged {
+                backup: opened.name.clone(),
+                reason: reason.to_string(),
+            }));
         }
         if opened.manifest.iter().flat_map(|manifest| &manifest.rewound).any(|rewound| rewound.keys_only) {
             self.warn(

@@ -6,6 +6,7 @@ use super::store::{download, on_thread};
 use common::error::{ExitStatus, line};
 use common::units::disk_time;
 use data_encoding::BASE64;
+use diagnosis::refusal::RestoreObstacle;
 use etcd::snapshot::add_checksum;
 use etcd::wal::Wal;
 use hosts::fleet::{TaskError, stored_cluster};
@@ -231,7 +232,7 @@ impl Backups<'_> {
             logs.extend(self.fleet.wal_in(host, &files.wal).await?.map(|wal| (wal, files)));
         }
         let Some((log, files)) = logs.iter().max_by_key(|(log, _)| log.end.last()) else {
-            return Err(TaskError::refused("no log from before the restore can be read", "restore a backup"));
+            return Err(TaskError::refused(RestoreObstacle::NoEarlierLog));
         };
         match self.replay(files).await {
             Ok(opened) => Ok(opened),
@@ -306,8 +307,11 @@ impl Backups<'_> {
             && let Ok(Some(stored)) = stored_cluster(&self.fleet.connection(host).await?, &host.paths.data).await
             && let Some(data) = stored.version.filter(|data| (1..program.minor).contains(&data.minor))
         {
-            let problem = format!("etcd {program} on {} would upgrade the data of 3.{}", host.name, data.minor);
-            return Err(TaskError::refused(problem, "put the earlier program back"));
+            return Err(TaskError::refused(RestoreObstacle::WouldUpgradeData {
+                program: program.to_string(),
+                host: host.name.clone(),
+                minor: data.minor,
+            }));
         }
         self.replay(&Files::current(host, facts)).await
     }

@@ -6,6 +6,7 @@ use super::session::{Backups, Opened};
 use super::store::Store;
 use common::boxed;
 use common::error::{ExitStatus, line};
+use diagnosis::refusal::BackupObstacle;
 use etcd::snapshot::timestamp;
 use futures::future::{Either, join_all, select};
 use hosts::fleet::{Taken, TaskError, main_cluster};
@@ -31,8 +32,7 @@ fn source<'a>(
     let candidates = candidates.filter(|member| !outvoted.contains(&member.probe.host));
     let main = main_cluster(members);
     if named.is_none() && main.is_none() && members.reports().next().is_some() {
-        let problem = format!("the members belong to several clusters: {}", clusters(members));
-        return Err(TaskError::refused(problem, "choose one with `etcd-ha backup --from HOST`"));
+        return Err(TaskError::refused(BackupObstacle::SeveralClusters { clusters: clusters(members) }));
     }
     let usable = candidates.clone().filter_map(|member| {
         let status = &member.probe.report.as_ref().ok()?.status;
@@ -43,10 +43,7 @@ fn source<'a>(
     });
     usable.min_by_key(|(_, leads)| *leads).map(|(member, _)| member).ok_or_else(|| {
         let states: Vec<String> = candidates.map(MemberHealth::line).collect();
-        let problem = format!("a backup needs a member that is up to date:\n    {}", states.join("\n    "));
-        let hint = "`etcd-ha explain` says what to repair; `etcd-ha backup --unconfirmed` saves a copy of the best data folder, and \
-                    `etcd-ha recover` rebuilds the cluster from it";
-        TaskError::problem(ExitStatus::Unhealthy, problem, hint)
+        TaskError::refused(BackupObstacle::NoSource { states })
     })
 }
 
@@ -127,9 +124,7 @@ impl Backups<'_> {
             };
             outvoted.push(member.probe.host.clone());
             let Ok(next) = source(&members, from, &outvoted) else {
-                let hint =
-                    "that member is stale or damaged; `etcd-ha backup --from HOST` takes the backup from another one";
-                return Err(TaskError::refused(error, hint));
+                return Err(TaskError::refused(BackupObstacle::BadSource { why: error }));
             };
             self.warn(error);
             member = next;

@@ -4,6 +4,10 @@ mod obstacle;
 
 pub use obstacle::{Obstacle, RightFolder};
 
+use crate::fitness::Objection;
+use crate::refusal::{
+    AdoptionObstacle, BackupObstacle, CertificateObstacle, ChangeObstacle, ConnectionObstacle, RestoreObstacle,
+};
 use common::text::human_bytes;
 use etcd::api::CallError;
 use etcd::identity::ClusterId;
@@ -271,8 +275,25 @@ pub enum Cause {
     Restricted(Restriction),
     #[error("{0}")]
     NotReplaced(Refused),
+    #[error("{}", .0.message)]
+    Unfit(Objection),
+    /// What etcd's rules for its versions and options do not allow.
+    #[error("{0}")]
+    Unsupported(String),
     #[error("{0}")]
     Obstacle(Box<Obstacle>),
+    #[error("{0}")]
+    ChangeObstacle(Box<ChangeObstacle>),
+    #[error("{0}")]
+    ConnectionObstacle(Box<ConnectionObstacle>),
+    #[error("{0}")]
+    CertificateObstacle(Box<CertificateObstacle>),
+    #[error("{0}")]
+    RestoreObstacle(Box<RestoreObstacle>),
+    #[error("{0}")]
+    BackupObstacle(Box<BackupObstacle>),
+    #[error("{0}")]
+    AdoptionObstacle(Box<AdoptionObstacle>),
 }
 
 fn needed(voters: usize) -> String {
@@ -401,9 +422,19 @@ impl Cause {
             Self::LeftOut { .. } => "left-out",
             Self::StaleEndpoints { .. } => "stale-endpoints",
             Self::Incident { kind, .. } => kind,
-            Self::Gate(_) | Self::DataDir(_) | Self::Restricted(_) | Self::NotReplaced(_) | Self::Obstacle(_) => {
-                "refused"
-            }
+            Self::Gate(_)
+            | Self::DataDir(_)
+            | Self::Restricted(_)
+            | Self::NotReplaced(_)
+            | Self::Unfit(_)
+            | Self::Unsupported(_)
+            | Self::Obstacle(_)
+            | Self::ChangeObstacle(_)
+            | Self::ConnectionObstacle(_)
+            | Self::CertificateObstacle(_)
+            | Self::RestoreObstacle(_)
+            | Self::BackupObstacle(_)
+            | Self::AdoptionObstacle(_) => "refused",
         }
     }
 

@@ -31,6 +31,8 @@ pub enum Command {
     Rollback,
     /// The host as `NAME=ADDRESS`.
     Remove(String),
+    /// Removes a member although it may have writes that the others lack.
+    RemoveDiscarding(String),
     Replace(String),
     /// Replaces a member although it may have writes that the others lack.
     ReplaceDiscarding(String),
@@ -134,6 +136,7 @@ impl Command {
             Self::Maintain => ("maintain", String::new()),
             Self::Rollback => ("rollback", String::new()),
             Self::Remove(host) => ("remove", host.clone()),
+            Self::RemoveDiscarding(host) => ("remove", format!("{host} --discard-writes")),
             Self::Replace(host) => ("replace", host.clone()),
             Self::ReplaceDiscarding(host) => ("replace", format!("{host} --discard-writes")),
             Self::Restore(source, without) => {

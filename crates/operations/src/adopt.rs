@@ -24,6 +24,7 @@ use census::{Census, List};
 use common::boxed;
 use common::error::Error;
 use diagnosis::explain::Explanation;
+use diagnosis::refusal::AdoptionObstacle;
 use etcd::version;
 use futures::future::join_all;
 use hosts::fleet::{Fleet, TaskError, blocking, stored_cluster};
@@ -265,9 +266,9 @@ async fn cluster_version(found: &[(Member, Option<Connection>)], list: &List) ->
         }
     }
     let of_data = || agreed.as_ref().map(|minor| version::series(minor).map_or(minor, |series| &series.newest).clone());
-    let runs = prevailing_version(&programs, agreed.as_ref()).or_else(of_data).ok_or_else(|| {
-        TaskError::refused("no member shows its version", "stop the unit of one member, and put its program back")
-    })?;
+    let runs = prevailing_version(&programs, agreed.as_ref())
+        .or_else(of_data)
+        .ok_or_else(|| TaskError::refused(AdoptionObstacle::NoVersion))?;
     Ok(Version::new(runs.major, runs.minor, runs.patch))
 }
 
@@ -284,10 +285,7 @@ async fn credentials(
             return Ok(credentials);
         }
     }
-    Err(TaskError::refused(
-        "no host has the certificate of the members' CA",
-        "put it back on one of them; if that host has lost its data, stop its unit first",
-    ))
+    Err(TaskError::refused(AdoptionObstacle::NoCaCertificate))
 }
 
 /// Copies the CA key if the user wants that. Otherwise it is not even read: returns where it seems to be.
@@ -313,10 +311,10 @@ async fn take_ca_key(
 fn require_same_tls(members: &[Member]) -> Result<(), TaskError> {
     let tls = |member: &Member| Tls { files: None, ..member.tls(None) };
     match members.windows(2).find(|pair| tls(&pair[0]) != tls(&pair[1])) {
-        Some([one, other]) => Err(TaskError::refused(
-            format!("the members `{}` and `{}` differ in their use of TLS", one.name(), other.name()),
-            "give all members the same schemes and the same `client-cert-auth` first",
-        )),
+        Some([one, other]) => Err(TaskError::refused(AdoptionObstacle::TlsDiffers {
+            one: one.name().to_string(),
+            other: other.name().to_string(),
+        })),
         _ => Ok(()),
     }
 }

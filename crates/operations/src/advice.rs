@@ -78,7 +78,7 @@ fn request_for(command: &Command, inventory: &Inventory) -> Result<Request, Halt
         Command::Repair => Intent::Repair,
         Command::Maintain => Intent::Maintain,
         Command::Rollback => Intent::Rollback,
-        Command::Remove(host) => {
+        Command::Remove(host) | Command::RemoveDiscarding(host) => {
             let host = host.parse().map_err(|problem: String| TaskError::problem(ExitStatus::Usage, problem, ""))?;
             Intent::Remove { host, forget: false }
         }
@@ -119,7 +119,7 @@ fn request_for(command: &Command, inventory: &Inventory) -> Result<Request, Halt
         intent,
         take_over: TakeOver::No,
         cuts_off_clients: false,
-        discards_writes: matches!(command, Command::ReplaceDiscarding(_)),
+        discards_writes: matches!(command, Command::ReplaceDiscarding(_) | Command::RemoveDiscarding(_)),
         as_inventory: false,
         dry_run: false,
         nonce: 0,

@@ -13,8 +13,8 @@ use super::take_over::found;
 use crate::files::is_client_of_etcd_ha;
 use crate::playbook::Playbook;
 use crate::tasks::{ChangePki, ControllerTaskKind, Issued, no_other_list, require_tls_fit, same_trust};
-use common::error::Explain as _;
 use diagnosis::cause::Obstacle;
+use diagnosis::refusal::{CertificateObstacle, REMOVE_CERTIFICATES};
 use diagnosis::rules::{expired_certificates_hide_quorum, is_renewable};
 use hosts::fleet::TaskError;
 use model::cluster::{Fact, LocalPki};
@@ -156,8 +156,7 @@ impl Decision<'_> {
         if !self.cluster.trusts_none_of(&pki.ca) {
             return Ok(());
         }
-        let error = PkiError::NotTrusted(settings.ca_files().certificate);
-        Err(refused(format!("{error}{}", pki.since()), error.hint().unwrap_or_default()))
+        Err(refused(CertificateObstacle::NotTrusted { ca: settings.ca_files().certificate, since: pki.since() }))
     }
 
     /// Whether etcd's authentication keeps this machine out.
@@ -249,14 +248,11 @@ impl Decision<'_> {
         if has_none(written) {
             return Ok((members, None));
         }
-        let by_hand = "remove `certificates` from all its hosts by hand, and run the same command again".to_owned();
+        let by_hand = REMOVE_CERTIFICATES.to_owned();
         let new = without_certificates(written.written(), |_| true)
             .filter(|new| written.edited(new).is_ok_and(|new| has_none(&new)));
         let Some(new) = new else {
-            return Err(refused(
-                "the members have certificates of etcd-ha now, but the inventory names others",
-                by_hand,
-            ));
+            return Err(refused(CertificateObstacle::InventoryNamesOthers));
         };
         let mut inventory = Inventory::clone(&members.inventory);
         inventory.hosts.iter_mut().for_each(|host| host.tls.files = None);
@@ -306,9 +302,7 @@ impl Decision<'_> {
         if members.allow_outage {
             return Ok(true);
         }
-        let hint = "`--allow-outage` restarts all members at once, and no client is served for some seconds; \
-                    `etcd-ha status` shows the members' state";
-        Err(refused(format!("the members cannot restart one at a time: {why}"), hint))
+        Err(refused(CertificateObstacle::NeedsOutage { why: why.to_string() }))
     }
 
     /// The inventory of the members as they are, if nothing else has to be completed first.
@@ -375,8 +369,7 @@ impl Decision<'_> {
         for host in &inventory.hosts {
             no_other_list(host).map_err(Halt::Refused)?;
             if !host.tls.serves_https() || host.tls.client_certificates == ClientCertificates::Ignore {
-                let problem = format!("the member on `{}` asks clients for no certificate", host.name);
-                return Err(refused(problem, "delete the client's user instead: `etcd-ha etcdctl user delete NAME`"));
+                return Err(refused(CertificateObstacle::NoClientCertificates { host: host.name.clone() }));
             }
         }
         if inventory.hosts.iter().any(|host| host.tls.serves_http()) {

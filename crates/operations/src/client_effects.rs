@@ -4,6 +4,7 @@ use super::evidence::Halt;
 use super::next_pass::{Decision, Remark};
 use super::pass::Pass;
 use super::restore::refused;
+use diagnosis::refusal::ConnectionObstacle;
 use model::cluster::offer::{ClientEffect, Clients, Effect, Feature, MemberChange, Offer, compare};
 use model::desired::deployed::deployed_entry;
 use model::host::HostFacts;
@@ -62,10 +63,7 @@ impl Decision<'_> {
     fn require_own_login(&self, effects: &[ClientEffect], clients: &Clients) -> Result<(), Halt> {
         let ends_login = effects.iter().any(|one| one.effect == Effect::Loss(Feature::UserByCertificate));
         if ends_login && self.request.inventory.auth.is_none() && clients.auth.is_some() {
-            return Err(refused(
-                "etcd's authentication is on, and the members would no longer take etcd-ha's certificate for a user",
-                "give a user with the role `root` a password (`etcd-ha etcdctl user add`), and name both in `auth`",
-            ));
+            return Err(refused(ConnectionObstacle::LosesLogin));
         }
         Ok(())
     }
@@ -76,10 +74,6 @@ impl Decision<'_> {
         if lines.is_empty() || self.request.cuts_off_clients {
             return Ok(());
         }
-        Err(refused(
-            format!("no member would keep what these clients use:{lines}"),
-            "move the clients first: change one member with `--limit HOST`, and give them its new endpoint (`etcd-ha connect` \
-             records that). `--cut-off-clients` goes on nevertheless",
-        ))
+        Err(refused(ConnectionObstacle::CutsOffClients { lines }))
     }
 }

@@ -5,6 +5,7 @@ use super::next_pass::{Decision, Remark};
 use super::pass::{Pass, Step};
 use super::request::Intent;
 use super::restore::refused;
+use diagnosis::refusal::ConnectionObstacle;
 use etcd::version;
 use model::cluster::endpoints::{leads_to, remedy, stale};
 use model::desired::former::with_former_names;
@@ -47,20 +48,17 @@ impl Decision<'_> {
                 && stale(client, &leaving).len() < client.endpoints.len()
         };
         for client in self.evidence.clients()?.iter().filter(is_cut_off) {
-            let problem =
-                format!("`{}` would have no endpoint left: it was given {}", client.name, client.endpoints.join(", "));
-            if self.request.cuts_off_clients {
-                self.remarks.push(Remark::Warning(problem));
-                continue;
-            }
             let inventory = &self.request.inventory;
-            let hint = format!(
-                "add any new host to the inventory and deploy first; then {}; if the client is gone, delete `{}`; `--cut-off-clients` goes on \
-                 nevertheless",
-                remedy(client, inventory),
-                client.file(&inventory.pki).display()
-            );
-            return Err(refused(problem, hint));
+            let obstacle = ConnectionObstacle::NoEndpointLeft {
+                name: client.name.to_string(),
+                endpoints: client.endpoints.clone(),
+                remedy: remedy(client, inventory),
+                file: client.file(&inventory.pki).display().to_string(),
+            };
+            if !self.request.cuts_off_clients {
+                return Err(refused(obstacle));
+            }
+            self.remarks.push(Remark::Warning(obstacle.to_string()));
         }
         // Only a member that serves has clients.
         let unknown = members.unknown_hosts();

@@ -7,6 +7,7 @@ use super::pass::{Pass, Step};
 use super::request::Intent;
 use super::restore::refused;
 use crate::tasks::require_unfrozen;
+use diagnosis::refusal::CertificateObstacle;
 use hosts::fleet::TaskError;
 use model::cluster::{Cluster, Fact};
 use model::desired::{CertificateFile, have_expired};
@@ -75,10 +76,13 @@ impl Decision<'_> {
                     if let (Fact::Unknown(why), Some(_)) = (cluster.node(host).facts(), inventory.host(&host.name)) {
                         return Err(Halt::Refused(TaskError::from(why)));
                     }
-                    return Err(refused(
-                        format!("`{}` needs new certificates, and {lacks}", host.name),
-                        self.way_out(pass, host),
-                    ));
+                    let old = if let Intent::Replace { host, .. } = &self.request.intent { host } else { &host.name };
+                    return Err(refused(CertificateObstacle::FolderCannotIssue {
+                        host: host.name.clone(),
+                        why: lacks.to_string(),
+                        leaving: old.to_string(),
+                        in_restore: matches!(pass.step, Step::Restore { .. }),
+                    }));
                 }
                 host.kept_certificates = Some(list.map(|facts| facts.tls.revocation_list.clone()).unwrap_or_default());
             }
@@ -102,17 +106,5 @@ impl Decision<'_> {
             }
             _ => false,
         }
-    }
-
-    fn way_out(&self, pass: &Pass, host: &Host) -> String {
-        let old = if let Intent::Replace { host, .. } = &self.request.intent { host } else { &host.name };
-        let first = match pass.step {
-            Step::Restore { .. } => format!("add `--without {old}`"),
-            _ => format!("run `etcd-ha remove {old}`"),
-        };
-        format!(
-            "use the current PKI folder. If it is lost, {first}, change to a new CA with `etcd-ha certs rotate-ca --allow-outage`, \
-             and add the host with `etcd-ha deploy`"
-        )
     }
 }

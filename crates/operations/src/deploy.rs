@@ -40,7 +40,7 @@ impl Decision<'_> {
         }
         if !is_deployed {
             passes.extend(self.transitions(playbook)?);
-            passes.extend(self.versions(playbook, upgrade, prune).map_err(TaskError::from)?);
+            passes.extend(self.versions(playbook, upgrade, prune)?);
         }
         // The first of them is the takeover.
         if let Some(first) = passes.iter_mut().find(|pass| pass.version().is_some()).filter(|_| self.takes_over()) {
@@ -51,14 +51,14 @@ impl Decision<'_> {
     }
 
     /// A pass for each version on the way to the inventory's.
-    fn versions(&self, playbook: &Playbook, upgrade: &Choice, prune: bool) -> Result<Vec<Pass>, Finding> {
+    fn versions(&self, playbook: &Playbook, upgrade: &Choice, prune: bool) -> Result<Vec<Pass>, TaskError> {
         let (desired, limit) = (&self.request.inventory, &self.request.limit);
-        let route = stopovers(desired, limit, upgrade, &self.cluster.versions())?;
+        let route = stopovers(desired, limit, upgrade, &self.cluster.versions()).map_err(TaskError::refused)?;
         let pass = |(inventory, warnings): Stopover| {
             let version = &inventory.version;
             let step = if *version == desired.version { Step::Deploy } else { Step::Stopover(version.clone()) };
             if self.evidence.done.contains(&step) {
-                return Err(Finding::new(format!("not all members run etcd {version} yet")));
+                return Err(Finding::new(format!("not all members run etcd {version} yet")).into());
             }
             let decides_again = prune || step != Step::Deploy;
             Ok(Pass { decides_again, warnings, ..Pass::new(step, playbook.clone(), &inventory).within(limit) })

@@ -5,6 +5,7 @@ use super::next_pass::Decision;
 use super::pass::Pass;
 use super::restore::refused;
 use crate::tasks::HostTaskKind;
+use diagnosis::refusal::ChangeObstacle;
 use model::cluster::bootstrap::{Found, has_member};
 use model::desired::next_record::{Occasion, next_spec, present_state};
 use model::host::{HostFacts, HostLayout};
@@ -22,13 +23,13 @@ fn refusal(host: &Host, change: &KeyChange) -> Halt {
     } else {
         "it would leave the member behind"
     };
-    refused(
-        format!("`{}` was deployed with another `{key}` ({change}), which cannot change: {why}", host.name),
-        format!(
-            "set `{key}` back to `{old}`. To change it with an outage, stop the clients, and run `etcd-ha backup` and \
-             `etcd-ha destroy --data` with the old value, then `etcd-ha restore FILE --other-cluster` with the new one"
-        ),
-    )
+    refused(ChangeObstacle::FixedKey {
+        host: host.name.clone(),
+        key: key.to_string(),
+        change: change.to_string(),
+        why: why.to_string(),
+        old: old.to_string(),
+    })
 }
 
 impl Decision<'_> {

@@ -7,6 +7,7 @@ use super::request::Intent;
 use super::restore::refused;
 use diagnosis::command::{Command, adopt_again};
 use diagnosis::finding::Finding;
+use diagnosis::refusal::CertificateObstacle;
 use diagnosis::remedy::{Fix, Remedy};
 use diagnosis::rules::key_on_host;
 use model::cluster::Cluster;
@@ -77,11 +78,10 @@ impl Decision<'_> {
             };
             for host in pass.scope.inventory.hosts.iter().filter(|host| is_lacking(host)) {
                 if !can_issue(cluster, host) {
-                    let hint = take_key(cluster, host).map_or_else(
-                        || "put them back, or go on without that host until `etcd-ha certs rotate-ca` has made a new CA".to_owned(),
-                        |line| format!("put them back, or let etcd-ha issue new ones: `{line}` copies the CA key"),
-                    );
-                    return Err(refused(format!("`{}` lacks the files of its `certificates`", host.name), hint));
+                    return Err(refused(CertificateObstacle::FoundFilesMissing {
+                        host: host.name.clone(),
+                        adopt_command: take_key(cluster, host),
+                    }));
                 }
                 names.push(host.name.clone());
             }

@@ -4,7 +4,7 @@ use super::evidence::Halt;
 use super::pass::{Pass, Step};
 use super::request::Request;
 use crate::playbook::Playbook;
-use diagnosis::refusal::Refusal;
+use diagnosis::refusal::{ChangeObstacle, Refusal};
 use hosts::fleet::TaskError;
 use model::cluster::gate::{Gate, GateInput, Process, gate};
 use model::cluster::problem::Problem;
@@ -17,9 +17,8 @@ use std::sync::Arc;
 
 /// The only pass. It is refused unless all members are there, since the need of the others is unknown.
 pub(super) fn maintain(request: &Request, cluster: &Cluster<'_>) -> Result<Pass, Halt> {
-    let explain = "`etcd-ha explain` checks all members, and names what to repair first";
     let Some(health) = cluster.members.as_deref() else {
-        return Err(Halt::Refused(TaskError::refused("no member can be asked for the size of its database", explain)));
+        return Err(Halt::Refused(TaskError::refused(ChangeObstacle::SizesUnknown)));
     };
     let mut inventory = Inventory::clone(&request.inventory);
     inventory.hosts.retain(|host| !cluster.is_pending(host));

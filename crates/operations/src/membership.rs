@@ -9,6 +9,7 @@ use super::request::NamedHost;
 use super::take_over::found;
 use crate::playbook::Playbook;
 use common::error::ExitStatus;
+use diagnosis::refusal::RestoreObstacle;
 use hosts::fleet::TaskError;
 use model::cluster::bootstrap::Found;
 use model::cluster::health::{ClusterHealth, MemberHealth};
@@ -106,12 +107,12 @@ impl Decision<'_> {
         };
         let left_out = left_out(inventory, self.cluster.observed().map(|(_, facts)| facts)).into_iter().find(is_meant);
         if forget {
-            let refuse = |exit, problem| TaskError::problem(exit, problem, "run the command without `--forget`").into();
             let Some(other) = &left_out else {
-                return Err(refuse(ExitStatus::Usage, format!("no restore has left out `{name}`")));
+                let problem = format!("no restore has left out `{name}`");
+                return Err(TaskError::problem(ExitStatus::Usage, problem, "run the command without `--forget`").into());
             };
             if !self.evidence.answering(slice::from_ref(other))?.is_empty() {
-                return Err(refuse(ExitStatus::Refused, format!("the etcd on `{name}` answers")));
+                return Err(TaskError::refused(RestoreObstacle::ForgottenAnswers { host: name.clone() }).into());
             }
         }
         let host =

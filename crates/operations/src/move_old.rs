@@ -8,6 +8,7 @@ use super::restore::{pass_for, refused};
 use super::take_over::found;
 use crate::playbook::Playbook;
 use diagnosis::cause::Obstacle;
+use diagnosis::refusal::{AdoptionObstacle, ChangeObstacle};
 use etcd::version;
 use hosts::fleet::survivors;
 use model::cluster::member_version;
@@ -50,8 +51,7 @@ impl Decision<'_> {
         }
         let Some(old) = self.too_old() else {
             if version::is_old(&inventory.version) {
-                let hint = format!("set `etcd.version` to {} or later", version::oldest());
-                return Err(refused(format!("etcd-ha does not install etcd {}", inventory.version), hint));
+                return Err(refused(ChangeObstacle::VersionTooOld { version: inventory.version.clone() }));
             }
             return Ok(None);
         };
@@ -93,14 +93,12 @@ impl Decision<'_> {
             |host: &&Host| !cluster.node(host).facts().is_known_and(|facts| facts.installation().is_foreign());
         let outside = cluster.nodes().find(|node| node.host().is_none()).map(|node| node.to_string());
         if let Some(name) = inventory.hosts.iter().find(is_missing).map(|host| host.name.clone()).or(outside) {
-            let hint = "the inventory has to have exactly the members of the cluster, and each host has to answer";
-            return Err(refused(format!("the member {name} cannot be stopped"), hint));
+            return Err(refused(AdoptionObstacle::OldMemberOutOfReach { name: name.to_string() }));
         }
         if inventory.hosts.iter().any(|host| host.settings.get("enable-v2").is_some_and(|value| value == "true"))
             && let Some(keys) = self.evidence.v2_keys()?
         {
-            let hint = "move their clients to the v3 API and delete `enable-v2` from the inventory; or upgrade to 3.3 by hand, which keeps them";
-            return Err(refused(format!("a snapshot cannot move {keys}"), hint));
+            return Err(refused(AdoptionObstacle::V2KeysWouldStay { keys: keys.to_string() }));
         }
         Ok(())
     }

@@ -8,8 +8,9 @@ use super::request::{Data, Intent};
 use super::restore::refused;
 use crate::tasks::HostTaskKind;
 use common::error::line;
-use diagnosis::command::{Command, command_line};
+use diagnosis::command::Command;
 use diagnosis::finding::Finding;
+use diagnosis::refusal::{Joint, Refusal, RestoreObstacle};
 use model::cluster::SnapshotPlace;
 use model::cluster::own_writes::{OwnWrites, Sides, Suspicion};
 use model::host::HostFacts;
@@ -25,8 +26,7 @@ fn starts_member(task: &HostTaskKind) -> bool {
 
 fn require_saved(host: &Host, found: &OwnWrites) -> Result<(), Halt> {
     let OwnWrites::Found(Sides { backup: Some(Err(why)), .. }) = found else { return Ok(()) };
-    let problem = format!("the data of `{}` could not be saved as a backup: {why}", host.name);
-    Err(refused(problem, "free disk space, or set `XDG_STATE_HOME` to another folder"))
+    Err(refused(RestoreObstacle::OwnWritesNotSaved { host: host.name.clone(), why: why.to_string() }))
 }
 
 impl Decision<'_> {
@@ -83,20 +83,22 @@ impl Decision<'_> {
     }
 
     fn refuse_to_drop(&self, host: &Host, dispute: Finding) -> Halt {
-        let file = self.request.inventory.shell_path();
         let name = &host.name;
-        let discard = match self.request.intent {
+        let mut refusal = Refusal::of(dispute.cause).on(name).text(Joint::Line, dispute.evidence.join("\n"));
+        refusal.file = Some(self.request.inventory.shell_path());
+        let refusal = match self.request.intent {
             Intent::Remove { .. } | Intent::Replace { .. } => {
-                "to give those writes up, add `--discard-writes`. ".to_owned()
+                refusal.text(Joint::Line, "to give those writes up, add `--discard-writes`")
             }
             Intent::Deploy { prune: true, .. } => {
-                let line = command_line(&file, "remove", &format!("{name}={} --discard-writes", host.address));
-                format!("to give those writes up, run `{line}`. ")
+                let removal = Command::RemoveDiscarding(format!("{name}={}", host.address));
+                refusal.run(Joint::Line, "to give those writes up, run ", removal, "")
             }
-            _ => String::new(),
+            _ => refusal,
         };
-        let choices = format!("With `{name}` in the inventory, `{}` lists all choices", Command::Repair.line(&file));
-        refused(dispute.headline(), format!("{}\n{discard}{choices}", dispute.evidence.join("\n")))
+        refusal
+            .run(Joint::Line, &format!("with `{name}` in the inventory, "), Command::Repair, " lists all choices")
+            .into()
     }
 
     /// Saves and names such writes before all members lose their data, which the user confirms. The last snapshot has only the majority's.
@@ -125,8 +127,10 @@ impl Decision<'_> {
             if deletes {
                 let found = own_writes(cluster, self.evidence, host)?;
                 if let OwnWrites::Unknown(why) = &found {
-                    let hint = format!("the comparison failed: {why}. `--no-snapshot` deletes the data nevertheless");
-                    return Err(refused(dispute.headline(), hint));
+                    return Err(refused(RestoreObstacle::OwnWritesUnknown {
+                        dispute: dispute.headline(),
+                        why: why.to_string(),
+                    }));
                 }
                 require_saved(host, &found)?;
             }

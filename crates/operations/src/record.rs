@@ -5,16 +5,16 @@ use super::next_pass::{Decision, Remark};
 use super::restore::refused;
 use super::side_effects;
 use backup::check_version;
+use diagnosis::refusal::{ChangeObstacle, RestoreObstacle};
 use etcd::api::{MemberUrl, Report};
 use etcd::version::can_bump_revision;
 use model::cluster::bootstrap::strays::live_cluster;
 use model::cluster::left_out::{host_of, outside};
 use model::cluster::restore::{Action, Restore};
-use model::cluster::space::{quota_in_settings, setting_for};
+use model::cluster::space::quota_in_settings;
 use model::desired::Founding;
 use model::host::{Former, OtherHost, RestoreRecord};
 use model::inventory::{Host, Inventory};
-use report::human_bytes;
 use time::OffsetDateTime;
 
 /// The revision of a restore at this time: above all that clients may have seen, given the highest one that is still `known`.
@@ -46,17 +46,13 @@ impl Decision<'_> {
     ) -> Result<Restore, Halt> {
         let (cluster, evidence, version) = (self.cluster, self.evidence, &inventory.version);
         if etcd::version::is_old(version) {
-            let hint = format!("set `etcd.version` to {} or later", etcd::version::oldest());
-            return Err(refused(format!("etcd-ha does not install etcd {version}"), hint));
+            return Err(refused(ChangeObstacle::VersionTooOld { version: version.clone() }));
         }
         check_version(&file.name, file.version.as_ref(), version)?;
         // An undo takes its data from a member that agrees with the others now.
         evidence.require_hashes(false)?;
         if inventory.hosts.iter().any(|host| quota_in_settings(&host.settings) <= file.size) {
-            return Err(refused(
-                format!("the data has {}, so the members would refuse writes", human_bytes(file.size)),
-                format!("write `{}` into the inventory's `etcd.settings`", setting_for(file.size)),
-            ));
+            return Err(refused(RestoreObstacle::AboveQuota { size: file.size }));
         }
         if let Some(minor) = file.version.as_ref().map(|old| old.minor).filter(|minor| *minor < version.minor) {
             self.remarks.push(Remark::Warning(format!(
@@ -139,9 +135,7 @@ impl Decision<'_> {
         // A host of the inventory may have had another address.
         let unknown = health.into_iter().flat_map(|health| health.unknown_members()).filter_map(host_of);
         let left_out = outside(inventory, known.into_iter().chain(unknown));
-        let hint =
-            "if this inventory is an old copy, get the current one; otherwise add that host to it, or disable its etcd";
-        self.require_no_answer(&left_out, hint)?;
+        self.require_no_answer(&left_out, false)?;
         let found = cluster.found();
         let cluster_id = live_cluster(&found).or_else(|| found.iter().find_map(|host| host.recorded()));
         let served = health.into_iter().flat_map(|health| &health.members).filter(|member| member.serves());
@@ -149,8 +143,8 @@ impl Decision<'_> {
         Ok(Former { cluster_id: cluster_id.map(|id| id.0), members, served, left_out, ..Former::default() })
     }
 
-    /// Fails if a member answers on one of these hosts, by any route.
-    pub(super) fn require_no_answer(&self, left_out: &[OtherHost], hint: &str) -> Result<(), Halt> {
+    /// Fails if a member answers on one of these hosts, by any route. `is_named` if the user has called them gone.
+    pub(super) fn require_no_answer(&self, left_out: &[OtherHost], is_named: bool) -> Result<(), Halt> {
         let health = self.cluster.members.as_deref();
         let is_own = |id| health.is_some_and(|health| health.reports().any(|(_, report)| report.status.member == id));
         let answering = self.evidence.answering(left_out)?;
@@ -159,10 +153,7 @@ impl Decision<'_> {
             let listed = report
                 .and_then(|report| report.members.iter().flatten().find(|member| member.id == report.status.member));
             let host = listed.and_then(host_of).unwrap_or_else(|| host.clone());
-            return Err(refused(
-                format!("the member {host} is not among the hosts, and would go on serving other data"),
-                hint,
-            ));
+            return Err(refused(RestoreObstacle::LeftOutAnswers { host: host.to_string(), is_named }));
         }
         Ok(())
     }

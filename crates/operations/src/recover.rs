@@ -6,11 +6,10 @@ use super::repair::own_writes;
 use super::restore::refused;
 use super::side_effects;
 use diagnosis::cause::Obstacle;
-use diagnosis::remedy::CHECK_CREDENTIALS;
+use diagnosis::refusal::{Refusal, RestoreObstacle};
 use diagnosis::survivors::best;
 use hosts::fleet::survivors;
 use model::cluster::health::quorum;
-use model::cluster::left_out::retirement;
 use model::cluster::own_writes::{OwnWrites, Suspect, Suspicion};
 use model::cluster::restore::{Action, Restore, Unfinished};
 use model::cluster::{Cluster, Survivor};
@@ -27,7 +26,7 @@ impl Decision<'_> {
         }
         evidence.require_hashes(false)?;
         if let Some(problem) = evidence.unseen_quorum(cluster)? {
-            return Err(refused(problem, CHECK_CREDENTIALS));
+            return Err(refused(RestoreObstacle::UnseenQuorum { why: problem }));
         }
         let survivors = survivors(cluster, evidence.logs()?);
         self.remarks.push(Remark::Note(ranking(inventory, &survivors)));
@@ -36,10 +35,10 @@ impl Decision<'_> {
             Some(host) => host,
             None => best(cluster, &survivors, without.len(), from)?,
         };
-        if let Some((problem, hint)) =
-            cluster.node(host).facts().required().ok().and_then(|facts| retirement(host, facts))
+        if let Some(refusal) =
+            cluster.node(host).facts().required().ok().and_then(|facts| Refusal::of_retired(host, facts))
         {
-            return Err(refused(format!("host `{}`: {problem}", host.name), hint));
+            return Err(refusal.on(&host.name).into());
         }
         let name = &host.name;
         self.remarks.push(Remark::Note(format!(
@@ -54,9 +53,7 @@ impl Decision<'_> {
         let file = evidence.snapshot(Origin::Survivor(host.clone().into()))?;
         if let Some(newer) = newer_backup(Some(file.newest))? {
             if from.is_none() {
-                let hint =
-                    format!("`etcd-ha restore` with that backup loses less; `--from {name}` recovers nevertheless");
-                return Err(refused(newer, hint));
+                return Err(refused(RestoreObstacle::NewerBackup { why: newer.to_string(), name: name.to_string() }));
             }
             self.remarks.push(warning(newer));
         }

@@ -7,8 +7,8 @@ use super::request::Data;
 use crate::playbook::Playbook;
 use crate::tasks::DiscardOldData;
 use backup::LATEST;
-use common::error::ExitStatus;
 use diagnosis::cause::Obstacle;
+use diagnosis::refusal::{Refusal, RestoreObstacle};
 use diagnosis::undo::{Undo, former_inventory, require_hosts, undo};
 use hosts::fleet::TaskError;
 use model::cluster::bootstrap::Found;
@@ -28,8 +28,8 @@ pub(super) const OF_LOST_MEMBERS: &str =
 const LOWERS: &str = "this undo cannot raise the revision, so clients that have seen the restored data miss all further changes. \
     Restart them afterwards: for Kubernetes, all API servers, controller managers, schedulers, kubelets and operators";
 
-pub(super) fn refused(problem: impl Into<String>, hint: impl Into<String>) -> Halt {
-    Halt::Refused(TaskError::refused(problem, hint))
+pub(super) fn refused(refusal: impl Into<Refusal>) -> Halt {
+    Halt::Refused(TaskError::refused(refusal))
 }
 
 impl Origin {
@@ -93,8 +93,7 @@ impl Decision<'_> {
             return Ok(Pass { edit: deletion(inventory, without), ..nothing("restore", inventory) });
         }
         let named: Vec<OtherHost> = without.iter().map(OtherHost::of).collect();
-        let hint = "that host is not gone, and may have the newest writes: repair its SSH access and its network, or stop its etcd for good";
-        self.require_no_answer(&named, hint)?;
+        self.require_no_answer(&named, true)?;
         // A recovery asks the user before it has a pass.
         self.warn_of_unreached(&named);
         let mut pass = match data {
@@ -184,12 +183,7 @@ impl Decision<'_> {
             let ours = found.filter(|(_, found)| found.cluster_name() == Some(&self.request.inventory.cluster));
             return Ok(ours.map(|(host, _)| host.clone()).collect());
         };
-        Err(refused(
-            format!("`{name}` is not gone: its etcd runs"),
-            format!(
-                "let it take part, or stop it for good: `etcd-ha exec {name} -- systemctl disable --now {service}`"
-            ),
-        ))
+        Err(refused(RestoreObstacle::NotGone { name: name.to_string(), service: service.to_string() }))
     }
 
     /// The hosts with a member of the former cluster that the user has deleted from the inventory. They get the settings that all hosts
@@ -215,17 +209,12 @@ impl Decision<'_> {
     /// A host that does not answer could come back with the old data.
     fn require_all_hosts(&self) -> Result<(), Halt> {
         let silent = self.cluster.nodes().filter_map(|node| Some((node.host()?, node.facts().required().err()?)));
-        let (names, problems): (Vec<&str>, Vec<String>) =
-            silent.map(|(host, why)| (host.name.as_str(), why.to_string())).unzip();
-        if names.is_empty() {
+        let (hosts, problems): (Vec<String>, Vec<String>) =
+            silent.map(|(host, why)| (host.name.clone(), why.to_string())).unzip();
+        if hosts.is_empty() {
             return Ok(());
         }
-        let hint = format!(
-            "a host that comes back with its disk loses nothing, so try that first; if only its address changed, correct the inventory \
-             and run `etcd-ha deploy`. If it is gone for good, add `--without {}`, or put a new host into the inventory",
-            names.join(",")
-        );
-        Err(Halt::Refused(TaskError::Problems { problems, hint: Some(hint), exit: ExitStatus::Refused }))
+        Err(refused(RestoreObstacle::SilentHosts { hosts, problems }))
     }
 
     fn of_backup(
@@ -270,26 +259,23 @@ impl Decision<'_> {
         match last.map(|last| (last.record.sha256 == file.sha256, last)) {
             // The members may have taken a backup of the very data that the user wants to get rid of.
             Some((false, last)) if last.is_only_staged() && name == LATEST => {
-                let problem = format!("{} was interrupted, and the latest backup is `{}` now", last.record, file.name);
-                return Err(refused(problem, "name the one to restore"));
+                return Err(refused(RestoreObstacle::LatestChanged {
+                    restore: last.record.to_string(),
+                    backup: file.name.clone(),
+                }));
             }
             // The run that finished it may have been killed before it could say so.
             Some((true, last)) if last.is_at(Stage::Done) && serves && !again => {
-                let hint = "`--again` restores the same backup once more, and discards all writes since then";
-                return Err(refused(format!("{} is complete", last.record), hint));
+                return Err(refused(RestoreObstacle::Complete { restore: last.record.to_string() }));
             }
             _ => {}
         }
         if let Some(why) = file.foreign.as_ref().filter(|_| !other_cluster) {
-            let hint = "check the file and the inventory; `--other-cluster` restores it nevertheless";
-            return Err(refused(format!("`{}` is a backup of another cluster: {why}", file.name), hint));
+            return Err(refused(RestoreObstacle::OtherCluster { backup: file.name.clone(), why: why.to_string() }));
         }
         // Members with data show by themselves which CA is the cluster's.
         if file.has_later_ca && !other_cluster && cluster.observed().all(|(_, facts)| facts.trusted_ca().is_none()) {
-            let problem = "the cluster's backups show a change of the CA that the PKI folder lacks";
-            let hint = "use the current PKI folder, or move this one away to get a new CA; `--other-cluster` restores with the earlier \
-                        CA, and lets all its clients back in";
-            return Err(refused(problem, hint));
+            return Err(refused(RestoreObstacle::EarlierCa));
         }
         let retired = cluster.observed().filter_map(|(host, facts)| Some((&host.name, retirement(host, facts)?.0)));
         self.remarks.extend(retired.map(|(name, why)| {
@@ -312,7 +298,7 @@ impl Decision<'_> {
             let member = cluster.members.as_ref().and_then(|members| members.member(&host.name));
             let may_have_some = cluster.node(host).facts().is_unknown_or(HostFacts::has_restore_files);
             if let Some(why) = why_keep_old_data(member).filter(|_| may_have_some) {
-                return Err(refused(format!("host `{}`: {why}", host.name), DiscardOldData::hint(host)));
+                return Err(refused(DiscardOldData::refusal(host, why).on(&host.name)));
             }
         }
         let pass = Pass::new(Step::Play, Playbook::built_in("restore-discard")?, &self.request.inventory);

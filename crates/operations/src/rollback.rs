@@ -8,6 +8,7 @@ use super::pass::{Pass, Step};
 use super::restore::refused;
 use crate::playbook::Playbook;
 use crate::tasks::HostTaskKind;
+use diagnosis::refusal::ConnectionObstacle;
 use model::cluster::last_deploy::HostRollback;
 use model::cluster::offer::{Offer, listeners};
 use model::desired::config::values;
@@ -209,10 +210,10 @@ fn require_addresses(member: &Member<'_>) -> Result<(), Halt> {
     let options = values(&kept);
     let all = ["listen-client-urls", "listen-peer-urls"].into_iter().flat_map(|name| listeners(&options, name));
     match all.map(|listener| listener.socket.ip()).find(|address| member.facts.lacks_address(*address)) {
-        Some(address) => Err(refused(
-            format!("`{}` listened on {address} before, and no longer has that address", member.host.name),
-            "give the host that address again; or take the other changes back in the inventory, and deploy",
-        )),
+        Some(address) => Err(refused(ConnectionObstacle::AddressGone {
+            host: member.host.name.clone(),
+            address: address.to_string(),
+        })),
         None => Ok(()),
     }
 }

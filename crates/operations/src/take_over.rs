@@ -14,7 +14,7 @@ use common::words::quoted;
 use diagnosis::cause::{Cause, Obstacle};
 use diagnosis::certificates::expired_source;
 use diagnosis::command::adopt_again;
-use diagnosis::refusal::{Joint, Refusal};
+use diagnosis::refusal::{AdoptionObstacle, Joint, Refusal};
 use etcd::version;
 use hosts::fleet::TaskError;
 use model::cluster::adopted::is_guessed;
@@ -158,10 +158,7 @@ impl Decision<'_> {
                     && other != adopted
                     && cluster.members.as_ref().is_some_and(|members| members.has_quorum()) =>
             {
-                Err(refused(
-                    format!("the members belong to the cluster {other}, and the inventory has adopted {adopted}"),
-                    "move the inventory and its PKI folder away, and run `etcd-ha adopt` again",
-                ))
+                Err(refused(AdoptionObstacle::OtherClusterAdopted { other, adopted }))
             }
             _ => Ok(()),
         }
@@ -208,11 +205,10 @@ impl Decision<'_> {
         for (host, facts) in hosts {
             require_read(self.cluster, host, facts)?;
             if let Some(path) = expired_source(host, facts, self.cluster.local.begun) {
-                let hint = "restart no member: they live on their open connections. `etcd-ha explain` says how to get new certificates";
-                return Err(refused(
-                    format!("`{path}` on `{}` has expired, so its member could not join again", host.name),
-                    hint,
-                ));
+                return Err(refused(AdoptionObstacle::ExpiredCertificate {
+                    path: path.to_string(),
+                    host: host.name.clone(),
+                }));
             }
             self.require_same_unit(host, facts)?;
         }
@@ -223,15 +219,10 @@ impl Decision<'_> {
     pub(super) fn require_same_unit(&mut self, host: &Host, facts: &HostFacts) -> Result<(), Halt> {
         require_read(self.cluster, host, facts)?;
         if let Some(other) = &facts.path_problems.beside_log {
-            let problem = format!(
-                "etcd-ha's unit would give the folder of the log on `{}` to the member, and {} with it",
-                host.name,
-                quoted(other)
-            );
-            return Err(refused(
-                problem,
-                "in the inventory's `log-outputs`, name a folder of its own below /var/log, or delete that setting",
-            ));
+            return Err(refused(AdoptionObstacle::SharedLogFolder {
+                host: host.name.clone(),
+                other_file: quoted(other),
+            }));
         }
         require_own_drop_ins(host, facts)?;
         self.remarks.push(Remark::Warning(TURN_OFF.to_owned()));
@@ -261,8 +252,7 @@ impl Decision<'_> {
         let awaits = self.cluster.observed().any(|(_, facts)| facts.installation().awaits_takeover());
         let are_two = awaits && self.cluster.members.as_ref().is_some_and(|members| members.voters() == 2);
         if are_two && self.request.take_over != TakeOver::WithOutage {
-            let hint = "`--take-over --allow-outage` restarts them nevertheless, and no client is served for some seconds each time";
-            return Err(refused("a takeover restarts the members, and two members cannot spare one", hint));
+            return Err(refused(AdoptionObstacle::TwoMembers));
         }
         Ok(are_two)
     }
@@ -318,11 +308,10 @@ fn require_read(cluster: &Cluster<'_>, host: &Host, facts: &HostFacts) -> Result
     if !is_guessed(host, facts) {
         return Ok(());
     }
-    let hint = format!("`{}` reads it, and completes the inventory", adopt_again(cluster.inventory, ""));
-    Err(refused(
-        format!("`{}` did not answer at the adoption, so the inventory only guesses its options", host.name),
-        hint,
-    ))
+    Err(refused(AdoptionObstacle::NotRead {
+        host: host.name.clone(),
+        adopt_command: adopt_again(cluster.inventory, ""),
+    }))
 }
 
 /// An error and its hint in one line.
@@ -340,12 +329,11 @@ fn require_own_drop_ins(host: &Host, facts: &HostFacts) -> Result<(), Halt> {
         path.contains(&format!("/{}.d/", layout.unit)) || template.as_ref().is_some_and(|folder| path.contains(folder))
     };
     match facts.unit.drop_ins.split(' ').find(|path| is_of_unit(path) && !path.starts_with(&own)) {
-        Some(path) => Err(refused(
-            format!("the drop-in `{path}` on `{name}` would change etcd-ha's unit, too"),
-            format!(
-                "move it to `{own}` and run `systemctl daemon-reload` there; the takeover then keeps it for a rollback"
-            ),
-        )),
+        Some(path) => Err(refused(AdoptionObstacle::SharedDropIn {
+            path: path.to_string(),
+            name: name.to_string(),
+            own: own.to_string(),
+        })),
         None => Ok(()),
     }
 }

@@ -7,6 +7,7 @@ use super::next_pass::Decision;
 use super::pass::{Pass, Step};
 use super::restore::refused;
 use crate::playbook::Playbook;
+use diagnosis::refusal::ConnectionObstacle;
 use etcd::version;
 use hosts::fleet::TaskError;
 use model::desired::served::{present_options, served};
@@ -15,22 +16,17 @@ use model::inventory::{ClientSchemes, Host, Inventory, PeerScheme, Tls};
 use semver::Version;
 use std::sync::Arc;
 
-/// Why a member must not get the TLS `desired` instead of `now`.
-fn obstacle(now: &Tls, desired: &Tls) -> Option<(&'static str, &'static str)> {
+/// Why a member that serves `now` must not get the TLS of its host.
+fn obstacle(now: &Tls, host: &Host) -> Option<ConnectionObstacle> {
+    let (desired, host) = (&host.tls, host.name.clone());
     let keeps_clients = (now.serves_http() && desired.serves_http()) || (now.serves_https() && desired.serves_https());
     if !keeps_clients {
-        let hint =
-            "deploy `tls: { clients: both }` first, and turn the old protocol off once all clients use the new one";
-        let problem =
-            if now.serves_http() { "serves clients only without TLS" } else { "serves clients only with TLS" };
-        return Some((problem, hint));
+        return Some(ConnectionObstacle::OtherClientProtocol { host, has_tls: !now.serves_http() });
     }
     match (now.peers, desired.peers) {
         (now, desired) if now == desired => None,
         (PeerScheme::Http, PeerScheme::Https) => None,
-        _ => {
-            Some(("has another protocol for peers", "`tls.peers` can only change from `http` to `https`: set it back"))
-        }
+        _ => Some(ConnectionObstacle::OtherPeerProtocol { host }),
     }
 }
 
@@ -77,22 +73,15 @@ impl Decision<'_> {
         let desired = &self.request.inventory;
         let present: Vec<Option<Tls>> = desired.hosts.iter().map(|host| self.serves(host)).collect();
         let members = || desired.hosts.iter().zip(&present).filter_map(|(host, now)| Some((host, now.as_ref()?)));
-        if let Some((host, (problem, hint))) = members().find_map(|(host, now)| Some((host, obstacle(now, &host.tls)?)))
-        {
-            return Err(refused(
-                format!("the member on `{}` {problem}, so the inventory's `tls` would cut it off", host.name),
-                hint,
-            ));
+        if let Some(obstacle) = members().find_map(|(host, now)| obstacle(now, host)) {
+            return Err(refused(obstacle));
         }
         let version = self.present_version();
         if desired.hosts.iter().any(|host| host.tls.clients == ClientSchemes::Both)
             && !members().any(|(_, now)| now.clients == ClientSchemes::Both)
             && let Some(fixed) = first_with_both(&version)
         {
-            return Err(refused(
-                format!("with `clients: both`, etcd {version} may stop answering clients without TLS"),
-                format!("leave `tls` as it was, and upgrade to etcd {fixed} or later first"),
-            ));
+            return Err(refused(ConnectionObstacle::BothProtocolsUnreliable { version: version.clone(), fixed }));
         }
         let with_tls = |tls: &dyn Fn(&Host, &Tls) -> Tls| -> Result<_, Halt> {
             let (inventory, warnings) = at_version(desired, &version).map_err(TaskError::from)?;
@@ -120,7 +109,7 @@ impl Decision<'_> {
         passes.retain(|(_, (inventory, _), _)| inventory != desired);
         let pass = |(step, (inventory, warnings), problem): (Step, (Arc<Inventory>, Vec<String>), &str)| {
             if self.evidence.done.contains(&step) {
-                return Err(refused(problem, "the rest of the inventory needs that: run it again without `--limit`"));
+                return Err(refused(ConnectionObstacle::TransitionIncomplete { why: problem.to_string() }));
             }
             Ok(Pass {
                 decides_again: true,

@@ -7,6 +7,7 @@ use crate::cli::flags::ca_passphrase::CaPassphrase;
 use crate::cli::pki_folder::{changed, require_unfrozen};
 use crate::cli::query::Query;
 use common::error::{Error, ExitStatus, line};
+use diagnosis::refusal::CertificateObstacle;
 use etcd_ha::clients::prometheus::scrape_url;
 use etcd_ha::desired::config::client_url;
 use etcd_ha::fleet::TaskError;
@@ -55,11 +56,11 @@ impl<'a> Connecting<'a> {
         }
         let common_name = match client_certificate(context, inventory, name) {
             Ok(client) if pki::is_revoked(&inventory.pki, &client) => {
-                let hint = format!(
-                    "`etcd-ha certs issue -i {} --name {name} --force` lets the client back in",
-                    inventory.shell_path()
-                );
-                return Err(TaskError::refused(format!("the certificate of `{name}` is revoked"), hint).into());
+                return Err(TaskError::refused(CertificateObstacle::ClientRevoked {
+                    name: name.to_string(),
+                    file: inventory.shell_path(),
+                })
+                .into());
             }
             Ok(client) => client.common_name,
             Err(PkiError::NoClient { .. }) => {
@@ -83,15 +84,11 @@ impl<'a> Connecting<'a> {
             return Ok(());
         }
         let name = &self.client.name;
-        let problem = format!(
-            "the certificate of `{name}` has the common name `{common_name}`; with authentication enabled, etcd refuses it to \
-         clients of its HTTP gateway"
-        );
-        let hint = format!(
-            "`etcd-ha certs issue --name {name} --cn '' --force` replaces it; copy the new one to the clients, close the old \
-         connections with `etcd-ha restart`, then run the same command again"
-        );
-        Err(TaskError::refused(problem, hint).into())
+        Err(TaskError::refused(CertificateObstacle::GatewayRefusesName {
+            name: name.to_string(),
+            common_name: common_name.to_string(),
+        })
+        .into())
     }
 
     /// Notes which endpoints the client is given, so that later changes of the members can spare it.

@@ -6,6 +6,7 @@ use super::present::Present;
 use super::saved::Saved;
 use crate::session::{Backups, Opened};
 use common::error::{Explain as _, line};
+use diagnosis::refusal::BackupObstacle;
 use etcd::identity::ClusterId;
 use etcd::wal::Log;
 use futures::future::join_all;
@@ -74,8 +75,7 @@ impl<'a> Logs<'a> {
         }
         let (present, clients) = backups.present(cluster_id, &hosts).await;
         if present.version < OLDEST {
-            let problem = format!("a rewind needs etcd 3.5 or later, and the members run {}", present.version);
-            return Err(TaskError::refused(problem, "`etcd-ha backup put-back` gets keys back from the last backup"));
+            return Err(TaskError::refused(BackupObstacle::TooOldToRewind { version: present.version.to_string() }));
         }
         if present.has_quorum && !marks.is_empty() {
             marks.push(Mark { time: present.time.unix_timestamp() + 1, index: present.index });

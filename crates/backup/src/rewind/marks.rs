@@ -1,5 +1,6 @@
 //! When raft entries were applied. The log has no clock, so the hosts note time and index. Times are seconds since the epoch.
 
+use diagnosis::refusal::BackupObstacle;
 use hosts::fleet::TaskError;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -62,22 +63,18 @@ impl Marks {
 
     /// The same for a rewind, and the number of seconds whose writes it may lack.
     pub fn rewind_to(&self, time: i64) -> Result<(Mark, i64), TaskError> {
-        let by_revision = "`etcd-ha backup timeline` shows the revision for `--before-revision`";
         let Some(mark) = self.before(time) else {
-            let problem = match self.0.first() {
-                Some(first) => format!("the members have noted times only since {}", shown(first.time)),
-                None => "no host gives noted times, which take `backup: { rewind: true }` beforehand".to_owned(),
-            };
-            return Err(TaskError::refused(problem, by_revision));
+            return Err(TaskError::refused(match self.0.first() {
+                Some(first) => BackupObstacle::BeforeTimeMarks { since: shown(first.time) },
+                None => BackupObstacle::NoTimeMarks,
+            }));
         };
         let is_idle = self.0.iter().find(|next| next.time > time).is_some_and(|next| next.index == mark.index);
         match time - mark.time {
             _ if is_idle => Ok((mark, 0)),
             age @ ..=MAX_AGE => Ok((mark, age)),
             _ => {
-                let problem =
-                    format!("the members have noted no time between {} and {}", shown(mark.time), shown(time));
-                Err(TaskError::refused(problem, format!("give `--at` the earlier time, or else {by_revision}")))
+                Err(TaskError::refused(BackupObstacle::GapInTimeMarks { since: shown(mark.time), until: shown(time) }))
             }
         }
     }

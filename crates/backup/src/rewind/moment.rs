@@ -9,6 +9,7 @@ use crate::catalog::REWOUND;
 use crate::session::{Backups, Opened};
 use common::boxed;
 use common::error::ExitStatus;
+use diagnosis::refusal::BackupObstacle;
 use etcd::snapshot::manifest::{Manifest, Proof, Rewound};
 use etcd::snapshot::timestamp;
 use etcd::wal::{Effect, LogEntry};
@@ -300,8 +301,7 @@ impl Backups<'_> {
         if !ranges.is_empty() {
             problems.push(format!("`--before-revision` can be {}", reachable(ranges)));
         }
-        let hint = "`etcd-ha backup timeline` shows what is within reach, and `--backups TARGET` names another place with backups";
-        TaskError::Problems { problems, hint: Some(hint.to_owned()), exit: ExitStatus::Refused }
+        TaskError::refused(BackupObstacle::MomentOutOfReach { problems })
     }
 }
 

@@ -9,7 +9,8 @@ use super::replay::Replay;
 use crate::keys::Selection;
 use crate::session::{Backups, unreadable};
 use common::boxed;
-use common::error::{ExitStatus, line};
+use common::error::line;
+use diagnosis::refusal::BackupObstacle;
 use etcd::snapshot::manifest::Proof;
 use etcd::snapshot::{Keyspace, SnapshotError};
 use etcd::wal::{Effect, LogEntry};
@@ -167,8 +168,7 @@ impl Backups<'_> {
                 0,
                 "no past moment can be reached: no log was replayed, and no member gives its history".to_owned(),
             );
-            let hint = Some("`etcd-ha backup list` shows the backups, and `etcd-ha explain` what to repair".to_owned());
-            return Err(TaskError::Problems { problems: logs.problems, hint, exit: ExitStatus::Refused });
+            return Err(TaskError::refused(BackupObstacle::NoPast { problems: logs.problems }));
         }
         Ok(periods)
     }

@@ -129,7 +129,15 @@ fn examples() -> Vec<Cause> {
         ),
         Cause::Restricted(Restriction::ReadOnly),
         Cause::NotReplaced(Refused::NoPlace),
+        Cause::Unfit(Objection::failed(crate::fitness::Subject::Systemd, "systemd does not run")),
+        Cause::Unsupported("etcd 3.5.1 is no stopover on the way to 3.6".into()),
         Cause::Obstacle(Obstacle::HasQuorum.into()),
+        Cause::ChangeObstacle(ChangeObstacle::SizesUnknown.into()),
+        Cause::ConnectionObstacle(ConnectionObstacle::LosesLogin.into()),
+        Cause::CertificateObstacle(CertificateObstacle::NoCaKey.into()),
+        Cause::RestoreObstacle(RestoreObstacle::NoEarlierLog.into()),
+        Cause::BackupObstacle(BackupObstacle::NoTimeMarks.into()),
+        Cause::AdoptionObstacle(AdoptionObstacle::NoVersion.into()),
     ]
 }
 

@@ -1,20 +1,46 @@
 //! The refusals for the errors of the cluster's model.
 
+use super::ChangeObstacle;
 use super::steps::{
     Joint::{Also, And, Or, OrElse, Sentence},
     Refusal,
 };
 use crate::cause::Cause;
 use crate::command::{Command, Source};
+use crate::fitness::Objection;
 use common::error::ExitStatus;
+use common::words::Finding;
 use model::cluster::gate::{Closed, FirstStep};
-use model::cluster::left_out::KEEP_RIVAL;
+use model::cluster::left_out::{KEEP_RIVAL, retirement};
 use model::cluster::replacement::Refused;
 use model::cluster::restore::Unfinished;
 use model::cluster::space::setting_for;
 use model::cluster::{ExpiredCa, Restriction};
+use model::desired::stopovers::NoStopovers;
+use model::host::HostFacts;
+use model::inventory::Host;
 
 impl Refusal {
+    /// `None` unless the host's member is retired, and still has its data.
+    #[must_use]
+    pub fn of_retired(host: &Host, facts: &HostFacts) -> Option<Self> {
+        let (_, step) = retirement(host, facts)?;
+        let successors = facts.retirement.successors.iter().map(ToString::to_string).collect();
+        Some(Self::of(Cause::Retired { successors }).text(Also, step))
+    }
+
+    #[must_use]
+    pub fn of_objections(objections: Vec<Objection>, exit: ExitStatus) -> Self {
+        let mut hints: Vec<String> = objections.iter().filter_map(|objection| objection.hint.clone()).collect();
+        hints.dedup();
+        // Refusals are signs of one cause, such as another etcd. Each failure needs a remedy of its own.
+        if exit == ExitStatus::Refused {
+            hints.truncate(1);
+        }
+        let refusal = Self::of_all(objections.into_iter().map(Cause::Unfit).collect()).with_exit(exit);
+        hints.into_iter().fold(refusal, |refusal, hint| refusal.text(Also, hint))
+    }
+
     #[must_use]
     pub fn of_gate(reason: Closed, first: Option<FirstStep>) -> Self {
         let refusal = Self::of(Cause::Gate(reason.into()));
@@ -152,6 +178,27 @@ impl From<Refused> for Refusal {
                 "if it is the same machine, change its `address` in the inventory, and run `etcd-ha \
                      deploy`; if it is a clone, use a host without that data",
             ),
+        }
+    }
+}
+
+impl From<Finding> for Refusal {
+    fn from(Finding { message, help }: Finding) -> Self {
+        let refusal = Self::of(Cause::Unsupported(message));
+        match help {
+            Some(help) => refusal.text(Also, help),
+            None => refusal,
+        }
+    }
+}
+
+impl From<NoStopovers> for Refusal {
+    fn from(error: NoStopovers) -> Self {
+        match error {
+            NoStopovers::Unsupported(finding) => finding.into(),
+            NoStopovers::Limited { version, stopover, hosts } => {
+                ChangeObstacle::StopoverLimited { version, stopover, hosts }.into()
+            }
         }
     }
 }

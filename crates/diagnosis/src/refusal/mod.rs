@@ -1,10 +1,22 @@
 //! Why a request is refused, and what the user can do instead. The planner checks the commands before the user sees them.
 
+mod adoption;
+mod backups;
+mod certificates;
+mod changes;
 mod cluster;
+mod connections;
 mod data;
 mod obstacles;
+mod restores;
 mod steps;
 #[cfg(test)]
 mod tests;
 
+pub use adoption::AdoptionObstacle;
+pub use backups::{BackupObstacle, NAME_THE_BACKUP};
+pub use certificates::{CertificateObstacle, REMOVE_CERTIFICATES};
+pub use changes::{ChangeObstacle, USE_GATED_TASKS};
+pub use connections::{ConflictKind, ConnectionObstacle};
+pub use restores::RestoreObstacle;
 pub use steps::{Joint, Refusal, Step};

@@ -16,6 +16,8 @@ pub struct Refusal {
     pub change: Option<Change>,
     /// The inventory's path, quoted for a shell, if the commands name it.
     pub file: Option<String>,
+    /// The host that the causes are about, unless a task has refused: the engine names the host of a task.
+    pub host: Option<String>,
 }
 
 /// A clause of a hint.
@@ -36,12 +38,23 @@ pub enum Joint {
     /// An alternative within a clause.
     OrElse,
     Sentence,
+    Line,
 }
 
 impl Refusal {
     #[must_use]
     pub fn of(cause: Cause) -> Self {
-        Self { causes: vec![cause], steps: Vec::new(), exit: ExitStatus::Refused, change: None, file: None }
+        Self::of_all(vec![cause])
+    }
+
+    #[must_use]
+    pub fn of_all(causes: Vec<Cause>) -> Self {
+        Self { causes, steps: Vec::new(), exit: ExitStatus::Refused, change: None, file: None, host: None }
+    }
+
+    #[must_use]
+    pub fn on(self, host: &str) -> Self {
+        Self { host: Some(host.to_owned()), ..self }
     }
 
     #[must_use]
@@ -102,6 +115,9 @@ impl Refusal {
 
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(host) = &self.host {
+            write!(f, "host `{host}`: ")?;
+        }
         if let Some(change) = self.change {
             write!(f, "not {}: ", change.done().unwrap_or("changed"))?;
         }
@@ -128,6 +144,7 @@ impl Explain for Refusal {
                 Joint::Or => "; or ",
                 Joint::OrElse => ", or ",
                 Joint::Sentence => ". ",
+                Joint::Line => "\n",
             };
             hint += &clause;
         }

@@ -1,3 +1,5 @@
+mod by_subject;
+
 use super::*;
 use crate::cause::{Obstacle, RightFolder};
 use common::error::Explain as _;

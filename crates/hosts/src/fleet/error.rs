@@ -4,7 +4,7 @@ use crate::host::{HostError, access_after};
 use common::error::{ExitStatus, Explain};
 use common::words::Finding;
 use diagnosis::cause::{Cause, Obstacle};
-use diagnosis::refusal::Refusal;
+use diagnosis::refusal::{Refusal, RestoreObstacle};
 use diagnosis::why::Why;
 use etcd::api::CallError;
 use etcd::signature::known;
@@ -139,9 +139,8 @@ impl TaskError {
         Self::Problems { problems: vec![problem.into()], hint: Some(hint.into()), exit }
     }
 
-    /// A reason to refuse the work, and the next step.
-    pub fn refused(problem: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self::problem(ExitStatus::Refused, problem, hint)
+    pub fn refused(refusal: impl Into<Refusal>) -> Self {
+        refusal.into().into()
     }
 
     /// A problem with the message, the hint and the exit status of another error.
@@ -159,7 +158,7 @@ impl TaskError {
     /// The restore on the hosts is not the one on which this run has decided.
     #[must_use]
     pub fn overtaken() -> Self {
-        Self::refused("another run has worked on a restore in the meantime", "`etcd-ha history` shows it")
+        Self::refused(RestoreObstacle::Overtaken)
     }
 
     /// The facts about `host` are missing.
@@ -283,13 +282,13 @@ impl From<Vec<BootstrapError>> for TaskError {
     fn from(errors: Vec<BootstrapError>) -> Self {
         let steps = errors.first().map(|first| Refusal::from(first.clone()).steps).unwrap_or_default();
         let causes = errors.into_iter().map(|error| Cause::DataDir(error.into())).collect();
-        Refusal { causes, steps, exit: ExitStatus::Refused, change: None, file: None }.into()
+        Refusal { steps, ..Refusal::of_all(causes) }.into()
     }
 }
 
 impl From<Finding> for TaskError {
-    fn from(Finding { message, help }: Finding) -> Self {
-        Self::Problems { problems: vec![message], hint: help, exit: ExitStatus::Refused }
+    fn from(finding: Finding) -> Self {
+        Self::refused(finding)
     }
 }
 

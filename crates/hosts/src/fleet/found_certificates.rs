@@ -2,6 +2,7 @@
 
 use super::{Fleet, TaskError};
 use crate::host::Script;
+use diagnosis::refusal::CertificateObstacle;
 use model::cluster::adopted::leaves;
 use model::host::{ENTER, with_parameters};
 use model::inventory::Host;
@@ -59,12 +60,10 @@ impl Fleet {
                         self.warn(&host.name, format!("`{path}` is not renewed: no key of its CA was found"));
                     }
                     None => {
-                        let problem =
-                            format!("there is no key of a valid CA that has issued `{path}` on `{}`", host.name);
-                        return Err(TaskError::refused(
-                            problem,
-                            "`etcd-ha certs rotate-ca --allow-outage` changes to a new CA",
-                        ));
+                        return Err(TaskError::refused(CertificateObstacle::NoIssuerKey {
+                            path: path.to_string(),
+                            host: host.name.clone(),
+                        }));
                     }
                 }
             }

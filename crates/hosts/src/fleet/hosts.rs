@@ -9,6 +9,7 @@ use super::error::TaskError;
 use super::options::FleetOptions;
 use crate::host::{Connection, HostError, Observer};
 use common::boxed;
+use diagnosis::refusal::CertificateObstacle;
 use etcd::identity::MemberId;
 use model::cluster::Outdated;
 use model::cluster::adopted::recognized;
@@ -401,18 +402,10 @@ impl Fleet {
 /// The error for a member whose certificates are neither on its host nor in the PKI folder.
 fn without_certificates(host: &Host, facts: &HostFacts) -> TaskError {
     let mut files = host.tls.files.iter().flat_map(|files| files.by_name());
-    let (problem, hint) = match files.find(|(name, _)| !facts.tls.sources.contains_key(*name)) {
-        Some((_, path)) => (
-            format!("`{path}` of its `certificates` is missing"),
-            "put the file on the host; with the CA key, etcd-ha issues the certificates of a host that has no `certificates`",
-        ),
-        None => (
-            "it has no `certificates` in the inventory, and there is no CA key to issue them".to_owned(),
-            "run `etcd-ha adopt` again with `--take-ca-key`, or set `pki.ca_cert` and `pki.ca_key`, or put certificates on the host and \
-             name them in its `certificates`",
-        ),
-    };
-    TaskError::refused(problem, hint)
+    TaskError::refused(match files.find(|(name, _)| !facts.tls.sources.contains_key(*name)) {
+        Some((_, path)) => CertificateObstacle::FileMissing { path: path.to_string() },
+        None => CertificateObstacle::NoCaKey,
+    })
 }
 
 /// The ports of the host's member.

@@ -13,17 +13,31 @@ const STOPOVER_ENTRIES: &str = "1000";
 /// The inventory of a pass, and warnings about it.
 pub type Stopover = (Arc<Inventory>, Vec<String>);
 
+#[derive(Debug)]
+pub enum NoStopovers {
+    /// etcd has no such upgrade path, or a version on the path rejects the settings.
+    Unsupported(Finding),
+    /// `--limit` excludes these hosts from the first stopover.
+    Limited { version: Version, stopover: Version, hosts: Vec<String> },
+}
+
+impl From<Finding> for NoStopovers {
+    fn from(finding: Finding) -> Self {
+        Self::Unsupported(finding)
+    }
+}
+
 /// The inventories that lead members with these versions to the desired one, which is the last. All are checked, so that an invalid
 /// one does not interrupt the upgrade.
 ///
 /// # Errors
-/// The members cannot reach the inventory's version. The finding says what to do instead.
+/// The members cannot reach the inventory's version.
 pub fn stopovers(
     desired: &Arc<Inventory>,
     limit: &[String],
     choice: &Choice,
     members: &[Runs],
-) -> Result<Vec<Stopover>, Finding> {
+) -> Result<Vec<Stopover>, NoStopovers> {
     let Route { passes, warnings } = upgrade::route(members, &desired.version, choice)?;
     check_limit(&passes, desired, limit)?;
     let mut inventories = passes.iter().map(|version| at_version(desired, version)).collect::<Result<Vec<_>, _>>()?;
@@ -35,17 +49,13 @@ pub fn stopovers(
 
 /// Refuses several passes if `--limit` excludes hosts, since a pass needs all members to have completed the previous
 /// one.
-fn check_limit(passes: &[Version], inventory: &Inventory, limit: &[String]) -> Result<(), Finding> {
+fn check_limit(passes: &[Version], inventory: &Inventory, limit: &[String]) -> Result<(), NoStopovers> {
     let left_out = |name: &&str| !limit.is_empty() && limit.iter().all(|other| other != name);
     let hosts = inventory.hosts.iter().map(|host| host.name.as_str());
     let left_out: Vec<&str> = hosts.filter(left_out).collect();
     let ([first, .., last], [_, ..]) = (passes, &left_out[..]) else { return Ok(()) };
-    let message = format!(
-        "the upgrade to etcd {last} stops over at {first}, which all members have to run first, but `--limit` excludes {}",
-        left_out.join(", ")
-    );
-    Err(Finding::new(message)
-        .help(format!("omit `--limit`, or upgrade to the stopover first: `etcd-ha upgrade {first}`")))
+    let hosts = left_out.into_iter().map(str::to_owned).collect();
+    Err(NoStopovers::Limited { version: last.clone(), stopover: first.clone(), hosts })
 }
 
 /// The inventory with another version, and warnings about settings that this version does not have.
@@ -86,7 +96,7 @@ mod tests {
         Arc::new(Inventory::parse(std::path::Path::new("prod.yaml"), &text, None).unwrap())
     }
 
-    fn from(desired: &Arc<Inventory>, limit: &[&str], versions: &[&str]) -> Result<Vec<Stopover>, Finding> {
+    fn from(desired: &Arc<Inventory>, limit: &[&str], versions: &[&str]) -> Result<Vec<Stopover>, NoStopovers> {
         let runs = |version: &&str| Runs { version: version.parse().unwrap(), answers: true };
         let limit: Vec<String> = limit.iter().map(|&name| name.to_owned()).collect();
         stopovers(desired, &limit, &Choice::default(), &versions.iter().map(runs).collect::<Vec<_>>())
@@ -124,8 +134,7 @@ mod tests {
     fn refuses_a_stopover_on_some_hosts() {
         let (desired, members) = (inventory("max-learners: 2"), ["3.5.33", "3.5.33"]);
         assert!(from(&desired, &["node02", "node01"], &members).is_ok());
-        let finding = from(&desired, &["node01"], &members).unwrap_err();
-        assert!(finding.message.ends_with("which all members have to run first, but `--limit` excludes node02"));
-        assert!(finding.help.unwrap().contains("`etcd-ha upgrade 3.6."));
+        let Err(NoStopovers::Limited { stopover, hosts, .. }) = from(&desired, &["node01"], &members) else { panic!() };
+        assert_eq!((stopover.minor, hosts), (6, vec!["node02".to_owned()]));
     }
 }

@@ -2,6 +2,7 @@
 
 use super::member::Member;
 use common::error::ExitStatus;
+use diagnosis::refusal::AdoptionObstacle;
 use etcd::api::{CallError, Login, Report};
 use hosts::fleet::{TaskError, first_that_answers};
 use hosts::host::{Connection, Script};
@@ -228,16 +229,7 @@ pub async fn ca_key<'a>(
     }
     let end = ca.split_inclusive("-----END CERTIFICATE-----").filter_map(pki::not_after).max();
     if let Some(end) = end.filter(|end| *end < OffsetDateTime::now_utc()) {
-        let problem = format!("the CA expired on {}, so its key is of no use", pki::format_time(end));
-        return Err(TaskError::refused(
-            problem,
-            "adopt the cluster without `--take-ca-key`; `etcd-ha explain` then leads to a new CA",
-        ));
+        return Err(TaskError::refused(AdoptionObstacle::ExpiredCaKey { end }));
     }
-    let problem = match paths {
-        [] => "the cluster has no CA".to_owned(),
-        paths => format!("no host has an unencrypted key of a valid CA of the cluster in `{}`", paths.join("` or `")),
-    };
-    let hint = "`--take-ca-key=PATH` names another file on the hosts; the cluster can be adopted without the key";
-    Err(TaskError::refused(problem, hint))
+    Err(TaskError::refused(AdoptionObstacle::NoCaKey { paths: paths.to_vec() }))
 }

@@ -9,6 +9,7 @@ use super::search::Visit;
 use crate::query::hosts::Hosts;
 use common::boxed;
 use common::error::{Error, line};
+use diagnosis::refusal::AdoptionObstacle;
 use etcd::api::Listed;
 use etcd::identity::MemberId;
 use futures::future::join_all;
@@ -87,10 +88,10 @@ impl Hosts {
         let Some(member) = visit.member(is_it)? else { return Ok(format!("{name} has no unit of others to read")) };
         let member = Member { listed: Some(listed), ..member };
         if let Some(why) = member.why_read_only().filter(|_| !adopted.read_only) {
-            return Err(TaskError::refused(
-                format!("`{name}` {why}"),
-                format!("`etcd-ha remove {name}` takes it out of the cluster"),
-            )
+            return Err(TaskError::refused(AdoptionObstacle::OnlyReadable {
+                name: name.to_string(),
+                why: why.to_string(),
+            })
             .into());
         }
         let addresses = inventory.hosts.iter().flat_map(|host| [host.address.clone(), host.peer_address().to_owned()]);
@@ -103,12 +104,8 @@ impl Hosts {
             enables_v2: false,
         };
         let lines = entry(&member, &addresses.collect::<Vec<_>>(), &given, adopted.read_only);
-        let by_hand = || {
-            TaskError::refused(
-                format!("the entry of `{name}` in the inventory cannot be replaced"),
-                format!("write it by hand:\n{lines}"),
-            )
-        };
+        let by_hand =
+            || TaskError::refused(AdoptionObstacle::EntryNotEditable { name: name.to_string(), lines: lines.clone() });
         *text = with_entry(text, name, &lines).ok_or_else(by_hand)?;
         let (edited, own) = (inventory.edited(text)?, member.settings(&inventory.version).kept);
         let others = edited

@@ -8,6 +8,7 @@ use super::member::{Member, Source, public_url};
 use super::search::Visit;
 use common::error::{Error, ExitStatus, Explain as _, line};
 use common::words::quoted;
+use diagnosis::refusal::AdoptionObstacle;
 use etcd::api::{Listed, Login};
 use etcd::identity::{ClusterId, MemberId};
 use futures::future::join_all;
@@ -154,8 +155,7 @@ impl Census<'_> {
         };
         let (identity, report) = (member.process.identity, answer.as_ref().map(|answer| &answer.report));
         if report.zip(identity).is_some_and(|(report, identity)| identity.member != report.status.member) {
-            let problem = format!("another member answers at the address that `{}` advertises", member.name());
-            return Err(TaskError::refused(problem, "its `advertise-client-urls` has to lead to itself"));
+            return Err(TaskError::refused(AdoptionObstacle::OtherMemberAnswers { name: member.name().to_string() }));
         }
         let told = report.and_then(|report| {
             let status = &report.status;
@@ -283,8 +283,7 @@ impl Census<'_> {
                 continue;
             }
             let Some((ssh, visit)) = self.destination(&listed).and_then(|ssh| self.visits.get_key_value(&ssh)) else {
-                let problem = format!("the member `{}` has only addresses of its own host", listed.name);
-                return Err(TaskError::refused(problem, "etcd-ha manages one member per host"));
+                return Err(TaskError::refused(AdoptionObstacle::OnlyLocalAddresses { name: listed.name.clone() }));
             };
             let source = visit.as_ref().map_or_else(|why| Source::Unreachable(why.clone()), |_| Source::Missing);
             let hostname = visit.as_ref().ok().map(|visit| visit.hostname.clone());

@@ -3,6 +3,7 @@
 use super::member::{FILE_OPTIONS, Member};
 use super::process::{File, Survey};
 use common::error::ExitStatus;
+use diagnosis::refusal::AdoptionObstacle;
 use hosts::fleet::TaskError;
 use hosts::host::{AS_USER, Connection, STARTED, Script, UNTRUSTED, WAL_HEAD};
 use model::host::{log_files, with_parameters};
@@ -107,7 +108,11 @@ impl Visit {
     pub fn member(&self, is_it: impl Fn(&Member) -> bool) -> Result<Option<Member>, TaskError> {
         let ssh = &self.ssh;
         let declined = |(name, tool): (&str, &str)| {
-            TaskError::refused(format!("the etcd on `{ssh}` belongs to {name}"), format!("use {tool} for it"))
+            TaskError::refused(AdoptionObstacle::OwnedByDistribution {
+                ssh: ssh.to_string(),
+                name: name.to_string(),
+                tool: tool.to_string(),
+            })
         };
         let mut members: Vec<&Member> = self.members.iter().filter(|member| is_it(member)).collect();
         let none_runs = !members.iter().any(|member| member.process.runs());
@@ -145,14 +150,10 @@ impl Visit {
 
 fn require_adoptable(Member { process, ssh, .. }: &Member) -> Result<(), TaskError> {
     if process.is_ours {
-        let hint = "use the inventory and the PKI folder with which it was deployed";
-        return Err(TaskError::refused(format!("etcd-ha manages the member on `{ssh}` already"), hint));
+        return Err(TaskError::refused(AdoptionObstacle::ManagedAlready { ssh: ssh.to_string() }));
     }
     if process.data.is_empty() {
-        return Err(TaskError::refused(
-            format!("the member on `{ssh}` has its data only inside its container"),
-            "give the container a volume for it",
-        ));
+        return Err(TaskError::refused(AdoptionObstacle::DataInContainer { ssh: ssh.to_string() }));
     }
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 use crate::query::Hosts;
 use common::error::{Error, ExitStatus};
+use diagnosis::refusal::ConnectionObstacle;
 use hosts::fleet::{Fleet, TaskError};
 use model::inventory::{ClientCertificates, Host, Inventory};
 use pki::{ClientName, PkiError};
@@ -81,21 +82,16 @@ async fn create_by(fleet: &Fleet, user: &User, warn: impl Fn(&str)) -> Result<Ve
     let failed = |source| TaskError::Member { member: host.name.clone(), source };
     let users = member.users().await.map_err(failed)?;
     let exists = users.contains(&user.name);
-    let refuse = |problem: String| {
-        let hint =
-            format!("`etcd-ha etcdctl user delete {}` deletes the user; then run the same command again", user.name);
-        Err(TaskError::refused(problem, hint).into())
-    };
     if exists && user.rights != Rights::All && member.may_do_everything(&user.name).await.map_err(failed)? {
-        return refuse(format!("etcd has a user `{}` already, who may do everything", user.name));
+        return Err(TaskError::refused(ConnectionObstacle::UserIsRoot { name: user.name.clone() }).into());
     }
     if let Some(login) = &user.login {
         if exists && (login.is_new || member.refuses_password(&user.name, &login.password).await) {
-            return refuse(format!(
-                "etcd has a user `{}` already, and the password is not in {}",
-                user.name,
-                login.file.display()
-            ));
+            return Err(TaskError::refused(ConnectionObstacle::PasswordUnknown {
+                name: user.name.clone(),
+                file: login.file.display().to_string(),
+            })
+            .into());
         }
         // Before the user exists, so that the password is never lost.
         pki::create_clients_folder(&fleet.inventory.pki)?;

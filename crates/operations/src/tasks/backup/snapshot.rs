@@ -4,6 +4,7 @@ use crate::tasks::upgrade::version_change::{VersionChange, pending, standing, un
 use crate::tasks::{ControllerTask, Decision};
 use common::error::{ExitStatus, line};
 use diagnosis::cause::Obstacle;
+use diagnosis::refusal::BackupObstacle;
 use etcd::identity::{ClusterId, read_wal_head};
 use etcd::snapshot::manifest::Proof;
 use etcd::snapshot::{ENCRYPTED, Keyspace, Manifest, SnapshotStore, file_name};
@@ -199,9 +200,7 @@ impl Snapshot {
         };
         let id = cluster_to_save(cluster, members);
         if id.is_none() && members.reports().next().is_some() {
-            let problem = "cannot take a snapshot: the members belong to several clusters, and none has the most";
-            let hint = "save each with `etcd-ha backup --from HOST`, and continue without a snapshot: `--no-snapshot`";
-            return Err(TaskError::refused(problem, hint));
+            return Err(TaskError::refused(BackupObstacle::NoMainCluster));
         }
         let restore = local.restore.filter(|restore| restore.action == Action::Restore);
         let agreed = restore.map_or(&[][..], |restore| &restore.record.former.served);

@@ -2,11 +2,12 @@
 
 use crate::tasks::{ControllerTask, Decision};
 use common::error::ExitStatus;
+use diagnosis::refusal::BackupObstacle;
 use hosts::fleet::{Fleet, TaskError};
 use model::cluster::space::{Database, OPTION, quota_in_settings};
 use model::cluster::{Change, Cluster, Needs};
 use model::inventory::Host;
-use report::{count, human_bytes};
+use report::count;
 use rpc::Writes;
 use std::sync::Arc;
 
@@ -55,9 +56,7 @@ impl ControllerTask for WriteKeys {
         if databases
             .any(|(host, database)| database.refuses_writes || database.size + bytes > database.quota.min(next(host)))
         {
-            let problem = format!("the database has no room for {} more", human_bytes(bytes));
-            let hint = "`etcd-ha usage` shows what fills it, and the commands that free space";
-            return Err(TaskError::refused(problem, hint));
+            return Err(TaskError::refused(BackupObstacle::NoRoomForKeys { bytes }));
         }
         serving(cluster)?;
         Ok(Decision::one(Change::WriteKeys, format!("write {}", count(self.0.keys, "key"))))

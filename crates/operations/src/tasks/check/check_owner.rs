@@ -1,7 +1,7 @@
 //! `check_owner`: before anything is deleted, all of it has to belong to this cluster.
 
 use crate::tasks::{ControllerTask, Decision};
-use common::error::ExitStatus;
+use diagnosis::refusal::RestoreObstacle;
 use hosts::fleet::TaskError;
 use model::cluster::Cluster;
 use model::cluster::bootstrap::{Found, of_others};
@@ -76,8 +76,5 @@ pub(crate) fn objections<'a>(
 
 /// The error if something does not belong to the cluster.
 pub(crate) fn refused(problems: Vec<String>) -> TaskError {
-    let hint = "nothing was changed: only what etcd-ha set up for this cluster is ever deleted. Is it the right \
-                    inventory? What is not this cluster's has to be stopped, disabled and then moved aside by hand, \
-                    or adopted with `etcd-ha adopt`";
-    TaskError::Problems { problems, hint: Some(hint.to_owned()), exit: ExitStatus::Refused }
+    TaskError::refused(RestoreObstacle::NotOurs { problems })
 }

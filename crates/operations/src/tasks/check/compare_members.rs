@@ -3,6 +3,7 @@
 use crate::tasks::upgrade::version_change::{pending, unanswered};
 use crate::tasks::{ControllerTask, Decision, ObservedIn};
 use diagnosis::cause::Obstacle;
+use diagnosis::refusal::ChangeObstacle;
 use hosts::fleet::{Depth, Fleet, TaskError};
 use model::cluster::compare::unsound;
 use model::cluster::gate::FirstStep;
@@ -75,9 +76,7 @@ async fn require_no_v2_keys(cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), 
         fleet.warn("controller", format!("etcd 3.6 deletes {keys}, and no backup has them"));
         return Ok(());
     }
-    let hint = "move their clients to the v3 API, and delete the keys while `enable-v2: true` is in `etcd.settings`; or give them up \
-                with `v2-deprecation: write-only-skip-check` there";
-    Err(TaskError::refused(format!("the cluster has {keys}, with which etcd 3.6 does not start"), hint))
+    Err(TaskError::refused(ChangeObstacle::V2Keys { keys: keys.to_string() }))
 }
 
 /// The verdict on the cluster. Warns about members that could not be compared.

@@ -10,6 +10,7 @@ use diagnosis::fitness::{
     Objection, WAL_SPACE, Weight, behind, data_problems, inabilities, notes, quota_below_database, unfit,
     version_objection,
 };
+use diagnosis::refusal::Refusal;
 use diagnosis::unusable_data::member_with_unusable_data;
 use hosts::fleet::TaskError;
 use model::cluster::bootstrap::DataProblem;
@@ -139,13 +140,5 @@ pub(crate) fn refuse(objections: Vec<Objection>, exit: ExitStatus) -> Result<(),
     if objections.is_empty() {
         return Ok(());
     }
-    let mut hints: Vec<&str> = objections.iter().filter_map(|objection| objection.hint.as_deref()).collect();
-    hints.dedup();
-    // Refusals are signs of one cause, such as another etcd. Each failure needs a remedy of its own.
-    if exit == ExitStatus::Refused {
-        hints.truncate(1);
-    }
-    let hint = (!hints.is_empty()).then(|| hints.join("; "));
-    let problems = objections.into_iter().map(|objection| objection.message).collect();
-    Err(TaskError::Problems { problems, hint, exit })
+    Err(Refusal::of_objections(objections, exit).into())
 }

@@ -1,6 +1,7 @@
 //! Whether certificates and TLS options fit each other. etcd compares them only in handshakes, so a running cluster hides a
 //! conflict until its connections end.
 
+use diagnosis::refusal::{ConflictKind, ConnectionObstacle};
 use hosts::fleet::{TaskError, certificate_names};
 use model::cluster::{Cluster, LocalPki};
 use model::desired::served::present_options;
@@ -36,35 +37,6 @@ struct Conflict {
     host: String,
     problem: String,
     kind: ConflictKind,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum ConflictKind {
-    CipherSuites,
-    ServerCertificate,
-    AllowedClientName,
-    PeerUsage,
-    AllowedPeerCommonName,
-    AllowedPeerName,
-}
-
-impl ConflictKind {
-    fn hint(self) -> &'static str {
-        match self {
-            Self::CipherSuites => {
-                "list suites for both ECDSA and RSA; or first change `pki.key`, and run `etcd-ha certs renew`"
-            }
-            Self::ServerCertificate => "get one with that name and the usage serverAuth",
-            Self::AllowedClientName => {
-                "the client certificates of etcd-ha have no host names; remove that setting, and deploy"
-            }
-            Self::PeerUsage => "name one with the usages serverAuth and clientAuth in `certificates.peer_cert`",
-            Self::AllowedPeerCommonName => {
-                "remove that setting and deploy; `peer-cert-allowed-hostname` with a name in `extra_names` can take its place"
-            }
-            Self::AllowedPeerName => "add that name to `extra_names` of each host, or remove the setting and deploy",
-        }
-    }
 }
 
 impl Setup {
@@ -179,13 +151,15 @@ fn require_names(
     if lost.is_empty() {
         return Ok(None);
     }
-    let problem = format!("the new certificate of `{}` would lose the names {}", host.name, lost.join(", "));
+    let obstacle = ConnectionObstacle::LosesNames {
+        host: host.name.clone(),
+        names: lost.iter().map(ToString::to_string).collect(),
+    };
     let has_chosen_names = !host.extra_names.is_empty() || !host.coming_names.is_empty();
     if issued.is_none() || has_chosen_names || cluster.local.restore.is_some() {
-        return Ok(Some(problem));
+        return Ok(Some(obstacle.to_string()));
     }
-    let hint = format!("add `extra_names: {lost:?}` to that host; `extra_names: [localhost]` drops them all");
-    Err(TaskError::refused(problem, hint))
+    Err(TaskError::refused(obstacle))
 }
 
 /// Refuses a conflict that the members do not have yet. Returns a warning for each one that they have, since a refusal would
@@ -227,7 +201,9 @@ pub(crate) fn require_tls_fit(
             || known.iter().any(|old| old.kind == new.kind && (joins || old.host == new.host))
     };
     match next.iter().find(|conflict| !is_known(conflict)) {
-        Some(new) => Err(TaskError::refused(new.problem.clone(), new.kind.hint())),
+        Some(new) => {
+            Err(TaskError::refused(ConnectionObstacle::TlsConflict { why: new.problem.to_string(), kind: new.kind }))
+        }
         None => Ok(next.iter().map(|old| format!("{}; {}", old.problem, old.kind.hint())).chain(lost).collect()),
     }
 }

@@ -5,15 +5,13 @@
 
 use crate::tasks::Mode;
 use common::shell::quote;
+use diagnosis::refusal::{ChangeObstacle, USE_GATED_TASKS};
 use hosts::fleet::TaskError;
 use model::cluster::{Change, HostNode};
 use model::host::UNIT;
 
 /// The exit status of a probe that found etcd's unit.
 const FOUND: i64 = 97;
-
-/// The advice in the error.
-const INSTEAD: &str = "use the tasks `start`, `restart` or `stop`, or a play with `mode: rolling`";
 
 /// Subcommands of `systemctl` that change units but do not stop them.
 const HARMLESS: [&str; 6] = ["start", "reload", "enable", "preset", "set-property", "revert"];
@@ -98,7 +96,9 @@ pub(super) fn change(node: &HostNode<'_>, units: &[Changed]) -> Change {
 pub(super) fn misplaced(task: &str, units: &[Changed], mode: Mode) -> Option<String> {
     let misplaced = mode != Mode::Rolling && units.iter().any(|changed| changed.is(UNIT));
     misplaced.then(|| {
-        format!("`{task}` could stop all members at once here, since no quorum gate stands before it; {INSTEAD}")
+        format!(
+            "`{task}` could stop all members at once here, since no quorum gate stands before it; {USE_GATED_TASKS}"
+        )
     })
 }
 
@@ -130,12 +130,10 @@ pub(super) fn judge(node: &HostNode<'_>, units: &[Changed]) -> Result<(), TaskEr
         return Ok(());
     }
     let names: Vec<&str> = units.iter().map(|unit| unit.name.as_str()).collect();
-    let problem = format!(
-        "on this host, `{}` is {} or stops it; outside a rolling play, this could stop all members at once",
-        names.join(" "),
-        node.layout().unit
-    );
-    Err(TaskError::refused(problem, INSTEAD))
+    Err(TaskError::refused(ChangeObstacle::StopsAllMembers {
+        units: names.join(" "),
+        unit: node.layout().unit.to_string(),
+    }))
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use super::rollback::{LIMIT, roll_back};
 use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
 use diagnosis::cause::Obstacle;
+use diagnosis::refusal::ConnectionObstacle;
 use hosts::fleet::TaskError;
 use hosts::host::Script;
 use model::cluster::health::MemberHealth;
@@ -67,10 +68,7 @@ impl HostTask for ActivatePrevious {
         let peer_urls =
             facts.config.previous_environment.as_deref().and_then(|text| value_of(text, "ETCD_LISTEN_PEER_URLS"));
         if peer_urls.is_some_and(|urls| urls.starts_with("http:")) && has_tls_for_peers(node) {
-            let problem =
-                "before the last change it served peers without TLS, and the other members call it with TLS now";
-            let hint = "take other changes back in the inventory, and deploy; `tls.peers` cannot return to `http`";
-            return Err(TaskError::refused(problem, hint));
+            return Err(TaskError::refused(ConnectionObstacle::PeersUseTlsNow));
         }
         let Some(then) = facts.version_of(previous) else { return Ok(Decision::Nothing) };
         let release = facts.config.generations.get(previous).and_then(|generation| generation.release());

@@ -3,6 +3,7 @@
 use crate::tasks::check::tls_fit::{Issued, require_tls_fit};
 use crate::tasks::{ControllerTask, Decision, Summary};
 use diagnosis::cause::{Obstacle, RightFolder};
+use diagnosis::refusal::CertificateObstacle;
 use hosts::fleet::{Fleet, TaskError, blocking};
 use model::cluster::{Change, Cluster, Fact, LocalPki, Needs};
 use model::desired::config::REVOCATION_OPTIONS;
@@ -30,8 +31,7 @@ impl ControllerTask for Certificates {
         if let Some(host) = hosts.iter().find(|host| host.tls.is_issued())
             && hosts.iter().any(|other| other.tls.has_peer_ca())
         {
-            let problem = format!("the peers have a CA of their own, and `{}` has no `certificates` of it", host.name);
-            return Err(TaskError::refused(problem, "put them on the host, and name them in the inventory"));
+            return Err(TaskError::refused(CertificateObstacle::PeersHaveOwnCa { host: host.name.clone() }));
         }
         for host in &cluster.inventory.hosts {
             match cluster.node(host).facts() {
@@ -77,12 +77,10 @@ pub(crate) fn same_trust(host: &Host, facts: &HostFacts, ca_pem: &str, pki: &Loc
     }
     same_ca(host, facts, ca_pem, pki)?;
     if facts.data.is_some() && !facts.tls.revoked.is_subset(&pki.revoked) {
-        let problem = format!("the member on `{}` refuses certificates that the PKI folder has not revoked", host.name);
-        let hint = format!(
-            "use the PKI folder in which they were revoked, or copy `{}` from the host into this one",
-            HostLayout::of(host).certificate("crl.der")
-        );
-        return Err(TaskError::refused(problem, hint));
+        return Err(TaskError::refused(CertificateObstacle::RevokedElsewhere {
+            host: host.name.clone(),
+            path: HostLayout::of(host).certificate("crl.der"),
+        }));
     }
     if pki.revoked.is_empty() { Ok(()) } else { no_other_list(host) }
 }
@@ -92,8 +90,10 @@ pub(crate) fn no_other_list(host: &Host) -> Result<(), TaskError> {
     let Some(option) = REVOCATION_OPTIONS.into_iter().find(|option| host.settings.contains_key(*option)) else {
         return Ok(());
     };
-    let problem = format!("the setting `{option}` of `{}` takes the place of etcd-ha's revocation list", host.name);
-    Err(TaskError::refused(problem, "etcd reads one list: remove the setting, or revoke in your own list"))
+    Err(TaskError::refused(CertificateObstacle::OwnRevocationList {
+        option: option.to_string(),
+        host: host.name.clone(),
+    }))
 }
 
 /// Refuses a CA that the member on the host does not trust.
@@ -127,16 +127,12 @@ fn same_ca(host: &Host, facts: &HostFacts, ca_pem: &str, pki: &LocalPki) -> Resu
         if active.is_none() || source.is_none() || facts.data.is_none() {
             return Ok(());
         }
-        let problem = format!("`{}` on `{}` has none of the CAs that its member trusts{since}", files.ca, host.name);
-        if pki.lacks_ca_of(host, facts) {
-            return Err(TaskError::refused(
-                problem,
-                "get the current inventory and PKI folder, or remove `certificates` from the inventory",
-            ));
-        }
-        let hint = "put the old and the new CA into that file and deploy; then the new certificates; then the new CA alone. \
-             After `etcd-ha certs rotate-ca`, remove `certificates` from the inventory";
-        return Err(TaskError::refused(problem, hint));
+        return Err(TaskError::refused(CertificateObstacle::UntrustedCaFile {
+            path: files.ca.clone(),
+            host: host.name.clone(),
+            since,
+            is_folder_old: pki.lacks_ca_of(host, facts),
+        }));
     }
     let Some(trusted) = facts.trusted_ca().filter(|trusted| *trusted != sha256(ca_pem)) else { return Ok(()) };
     if let Some(folder) = pki.other_cas.get(trusted) {

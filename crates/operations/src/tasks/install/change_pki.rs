@@ -4,6 +4,7 @@ use super::certificates::require_unfrozen;
 use crate::files::is_client_of_etcd_ha;
 use crate::tasks::{ControllerTask, Decision};
 use diagnosis::cause::Obstacle;
+use diagnosis::refusal::CertificateObstacle;
 use hosts::fleet::{Fleet, NameClaims, TaskError, blocking, members_to_certify};
 use model::cluster::{Change, Cluster};
 use model::inventory::Inventory;
@@ -90,10 +91,7 @@ fn require_trusted(stage: Stage, rotation: &Rotation, cluster: &Cluster<'_>) -> 
         && let Some((file, _)) = backup.client.as_ref().filter(|_| backup.schedule.is_some())
         && !std::fs::read_to_string(file).is_ok_and(|text| is_new(&text))
     {
-        let problem =
-            format!("`backup.client`, `{}`, is no certificate of the new CA, so backups would stop", file.display());
-        let hint = "issue one with the same common name (`etcd-ha certs issue`), and name it there";
-        return Err(TaskError::refused(problem, hint));
+        return Err(TaskError::refused(CertificateObstacle::OldBackupClient { path: file.display().to_string() }));
     }
     Ok(())
 }

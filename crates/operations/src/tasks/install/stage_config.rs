@@ -3,6 +3,7 @@
 use super::certificates::same_trust;
 use crate::tasks::{Decision, HostTask, TaskContext};
 use bytes::Bytes;
+use diagnosis::refusal::CertificateObstacle;
 use hosts::fleet::TaskError;
 use hosts::host::{AS_USER, Script};
 use model::cluster::{Change, HostNode, Needs};
@@ -34,10 +35,7 @@ impl HostTask for StageConfig {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let desired = node.desired()?;
         if node.probe == Some(0) {
-            let problem =
-                "`client-crl-file` or `peer-crl-file` is in PEM, with which etcd 3.6 and later refuse every connection";
-            let hint = "convert the list with `openssl crl -outform DER`; earlier versions read that, too";
-            return Err(TaskError::refused(problem, hint));
+            return Err(TaskError::refused(CertificateObstacle::RevocationListInPem));
         }
         if let Some(ca) = desired.certificates.iter().find(|file| file.name == "ca.pem")
             && node.host.kept_certificates.is_none()

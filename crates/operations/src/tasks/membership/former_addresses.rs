@@ -7,6 +7,7 @@
 use crate::tasks::service::start::start;
 use crate::tasks::service::wait_healthy::readiness;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use diagnosis::refusal::ConnectionObstacle;
 use hosts::fleet::TaskError;
 use hosts::host::{FORMER_ROUTES, Script};
 use model::cluster::bootstrap::has_member;
@@ -22,10 +23,6 @@ use std::time::Duration;
 
 /// How long another machine may take to answer at a former address.
 const ANSWER_LIMIT: Duration = Duration::from_secs(1);
-
-/// What to do if the former addresses cannot be brought back by routes.
-const BACK: &str = "give the hosts their former addresses back in addition to the new ones, start etcd, and deploy again; \
-                    remove the former addresses after that";
 
 /// Let members without a quorum meet at the addresses that their hosts had before.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -157,7 +154,7 @@ impl HostTask for FormerAddresses {
             return Ok(Decision::one(Change::Harmless, "remove the routes to former addresses"));
         }
         if let Some(problem) = obstacle(node, &routes) {
-            return Err(TaskError::refused(problem, BACK));
+            return Err(TaskError::refused(ConnectionObstacle::CannotRoute { why: problem }));
         }
         let text = match own {
             Some(own) => format!("use {own}, too, until the others know {}", node.host.peer_address()),
@@ -184,8 +181,7 @@ impl HostTask for FormerAddresses {
         if let Some(own) = near.filter(|_| node.facts.network.former_routes.is_empty())
             && is_taken(context, own).await
         {
-            let problem = format!("the members know only former addresses, and another machine has {own} now");
-            return Err(TaskError::refused(problem, BACK));
+            return Err(TaskError::refused(ConnectionObstacle::FormerAddressTaken { own: own.to_string() }));
         }
         context.run(Script::new("set routes to former addresses", &script(node, &routes))).await?;
         if node.turn.is_none() && !routes.is_empty() && has_member(node.facts) && !node.facts.unit.ready() {

@@ -2,6 +2,7 @@
 
 use crate::tasks::{ControllerTask, Decision};
 use diagnosis::cause::Obstacle;
+use diagnosis::refusal::RestoreObstacle;
 use etcd::identity::MemberId;
 use hosts::fleet::{Fleet, TaskError};
 use model::cluster::{Change, Cluster, Fact, Needs};
@@ -30,10 +31,7 @@ fn require_reached(cluster: &Cluster<'_>) -> Result<(), TaskError> {
     if !cluster.observed().flat_map(|(_, facts)| &facts.restores.left_out).any(|other| other.address == host.address) {
         return Ok(());
     }
-    let problem = format!("`{}` cannot be reached, so it may still serve the data from before a restore", host.name);
-    let hint =
-        "run this again when it is back; if it is gone for good, take it out of the inventory, and add `--forget`";
-    Err(TaskError::refused(problem, hint))
+    Err(TaskError::refused(RestoreObstacle::LeftOutSilent { host: host.name.clone() }))
 }
 
 impl ControllerTask for LeaveCluster {

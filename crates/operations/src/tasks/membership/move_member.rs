@@ -1,6 +1,7 @@
 //! `move_member`: tells the other members the new address of one. The member listens there after its next restart.
 
 use crate::tasks::{Decision, HostTask, TaskContext};
+use diagnosis::refusal::ConnectionObstacle;
 use etcd::api::Listed;
 use hosts::fleet::{TaskError, certificate_names};
 use model::cluster::{Change, HostNode, MemberState};
@@ -55,18 +56,12 @@ impl HostTask for MoveMember {
         };
         // Up to 3.5.30 and 3.6.11, etcd gives a learner a vote when any member is updated.
         if node.cluster.members.as_deref().is_some_and(|members| members.list().iter().any(|member| member.learner)) {
-            let hint = "deploy the new member first, with the old address in the inventory";
-            return Err(TaskError::refused("the member cannot move while another member has no vote", hint));
+            return Err(TaskError::refused(ConnectionObstacle::MoveBesideLearner));
         }
         if !self.as_active
             && let Some(source) = unnamed_source(node)
         {
-            let problem =
-                format!("the host connects to the others from {source}, which its new certificate would not name");
-            let hint = format!(
-                "add `extra_names: [\"{source}\"]` to the host in the inventory, at least until that address is gone"
-            );
-            return Err(TaskError::refused(problem, hint));
+            return Err(TaskError::refused(ConnectionObstacle::SourceNotCertified { address: source.to_string() }));
         }
         let old = listed.peer_urls.join(", ");
         Ok(Decision::one(Change::MoveMember, format!("tell the others its new address: {new} instead of {old}")))

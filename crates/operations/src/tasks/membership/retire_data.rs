@@ -4,6 +4,7 @@ use crate::tasks::install::rollback::parameters;
 use crate::tasks::service::start_dependents::left_stopped;
 use crate::tasks::service::stop::LIMIT;
 use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
+use diagnosis::refusal::RestoreObstacle;
 use hosts::fleet::TaskError;
 use hosts::host::Script;
 use model::cluster::bootstrap::Found;
@@ -60,9 +61,10 @@ impl HostTask for RetireData {
             .zip(here)
             .filter(|(there, here)| there != here && !was_ours(node))
         {
-            let problem = format!("the etcd there belongs to cluster {there}, not to {here}");
-            let hint = "check the host's address; nothing was changed there";
-            return Err(TaskError::refused(problem, hint));
+            return Err(TaskError::refused(RestoreObstacle::DataOfOtherCluster {
+                there: there.to_string(),
+                here: here.to_string(),
+            }));
         }
         // A member that is cut off from the others may have an old member list. After a removal, they may elect a leader first.
         if !node.cluster.members.as_deref().is_some_and(ClusterHealth::has_quorum) {

@@ -8,6 +8,7 @@ use diagnosis::cause::Obstacle;
 use diagnosis::fitness::foreign::{foreign, occupant};
 use diagnosis::fitness::setting_files::unusable_files;
 use diagnosis::fitness::{DATA_SPACE, unfit};
+use diagnosis::refusal::RestoreObstacle;
 use hosts::fleet::TaskError;
 use model::cluster::bootstrap::{DataProblem, Found, of_others};
 use model::cluster::restore::{Action, Restore};
@@ -78,21 +79,19 @@ impl HostTask for CheckRestore {
                 Found::on(node.host, node.facts).wal.is_some_and(|wal| wal.cluster.0 == restore.record.cluster_id);
             let was_touched = (Some(Stage::Stopped)..Some(Stage::Undone)).contains(&node.restore_stage());
             if (is_restored || was_touched) && !node.has_restored_data() {
-                let hint = if is_restored {
-                    "its member joined later, so there is no undo any more; restore a backup from before instead"
-                        .to_owned()
-                } else {
-                    format!("mount its disks. If they are lost, add `--without {name}`")
-                };
-                return Err(TaskError::refused("the host does not have the data from before the restore", hint));
+                return Err(TaskError::refused(RestoreObstacle::NoEarlierData {
+                    host: name.clone(),
+                    joined_later: is_restored,
+                }));
             }
         } else if !cluster.restore_reached(Stage::Stopped) {
             check_host(node, restore)?;
         } else if !node.has_restored_data() {
             return Err(Obstacle::RestoredDataMissing { host: name.clone() }.into());
         } else if restore.record.version != cluster.inventory.version {
-            let hint = format!("set `etcd.version` to {} until it is finished", restore.record.version);
-            return Err(TaskError::refused("the restore began with another version", hint));
+            return Err(TaskError::refused(RestoreObstacle::BeganWithOtherVersion {
+                version: restore.record.version.to_string(),
+            }));
         }
         Ok(Decision::Nothing)
     }

@@ -2,8 +2,10 @@
 
 use super::restoring::run;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use diagnosis::cause::Cause;
+use diagnosis::refusal::{Joint, Refusal};
 use hosts::fleet::TaskError;
-use model::cluster::gate::why_keep_old_data;
+use model::cluster::gate::{Closed, why_keep_old_data};
 use model::cluster::{Change, HostNode};
 use model::host::RESTORE_DATA;
 use model::inventory::Host;
@@ -18,9 +20,10 @@ fn folders(host: &Host) -> String {
 }
 
 impl DiscardOldData {
-    /// What to do if a host has to keep that data.
-    pub(crate) fn hint(host: &Host) -> String {
-        format!("repair the cluster first, or delete `{}` by hand", folders(host))
+    /// For a host that has to keep that data.
+    pub(crate) fn refusal(host: &Host, why: Closed) -> Refusal {
+        let step = format!("repair the cluster first, or delete `{}` by hand", folders(host));
+        Refusal::of(Cause::Gate(why.into())).text(Joint::Also, step)
     }
 }
 
@@ -30,7 +33,7 @@ impl HostTask for DiscardOldData {
             return Ok(Decision::Nothing);
         }
         if let Some(problem) = why_keep_old_data(node.member()) {
-            return Err(TaskError::refused(problem.to_string(), Self::hint(node.host)));
+            return Err(Self::refusal(node.host, problem).into());
         }
         let folders = folders(node.host);
         Ok(Decision::one(Change::DiscardOld, format!("delete {folders}: no restore can be undone after that")))

@@ -2,6 +2,7 @@
 
 use crate::tasks::install::rollback::parameters;
 use crate::tasks::{Decision, HostTask, TaskContext};
+use diagnosis::refusal::ChangeObstacle;
 use hosts::fleet::TaskError;
 use hosts::host::Script;
 use model::cluster::{Change, HostNode};
@@ -20,8 +21,7 @@ impl HostTask for Crash {
     fn check(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         let members = node.cluster.inventory.hosts.len();
         if members < 3 {
-            let problem = format!("a cluster of {members} cannot do without a member");
-            return Err(TaskError::refused(problem, "three members can spare one"));
+            return Err(TaskError::refused(ChangeObstacle::TooSmallForDrill { members }));
         }
         if !node.facts.unit.ready() {
             return Ok(Decision::Nothing);

@@ -1,6 +1,7 @@
 //! `defragment`: has a member give the free pages of its database back to the file system.
 
 use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
+use diagnosis::refusal::ChangeObstacle;
 use hosts::fleet::TaskError;
 use model::cluster::health::ClusterHealth;
 use model::cluster::space::Database;
@@ -24,8 +25,7 @@ fn require_safe_version(node: &HostNode<'_>) -> Result<(), TaskError> {
     let Some(version) = version.filter(etcd::version::defragments_unsafely) else {
         return Ok(());
     };
-    let problem = format!("in etcd {version}, a crash during a defragmentation can corrupt data");
-    Err(TaskError::refused(problem, "upgrade first; `etcd-ha upgrade` lists the versions"))
+    Err(TaskError::refused(ChangeObstacle::UnsafeDefragmentation { version: version.to_string() }))
 }
 
 /// etcd writes a second file before it deletes the first.
@@ -35,8 +35,11 @@ fn require_disk_space(node: &HostNode<'_>, database: &Database) -> Result<(), Ta
         return Ok(());
     };
     let (free, needed) = (human_bytes(space.free), human_bytes(needed));
-    let problem = format!("{free} are free on {}, and the defragmentation needs {needed}", space.mount);
-    Err(TaskError::refused(problem, "etcd copies its database for that; free some space there"))
+    Err(TaskError::refused(ChangeObstacle::NoSpaceToDefragment {
+        free: free.to_string(),
+        needed: needed.to_string(),
+        mount: space.mount.to_string(),
+    }))
 }
 
 impl HostTask for Defragment {

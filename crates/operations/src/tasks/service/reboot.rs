@@ -5,6 +5,7 @@ use crate::tasks::{Decision, HostTask, TaskContext};
 use common::error::ExitStatus;
 use diagnosis::cause::Obstacle;
 use diagnosis::fitness::surroundings::unlisted_mounts;
+use diagnosis::refusal::ChangeObstacle;
 use hosts::fleet::TaskError;
 use hosts::host::Script;
 use model::cluster::{Change, HostNode};
@@ -98,12 +99,7 @@ impl HostTask for Reboot {
                 return Err(Obstacle::BootTimeUnknown.into());
             }
         };
-        let hint = format!(
-            "repair that cluster first: `etcd-ha explain` with its inventory names the cause. If it is healthy, run \
-             `etcd-ha stop --limit {}` with its inventory, and then reboot only this host",
-            node.host.name
-        );
-        Err(TaskError::refused(problem, hint))
+        Err(TaskError::refused(ChangeObstacle::OtherClusterNeedsHost { why: problem, host: node.host.name.clone() }))
     }
 
     fn verify(&self, _: &HostNode<'_>) -> Result<Decision, TaskError> {

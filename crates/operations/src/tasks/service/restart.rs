@@ -5,6 +5,7 @@ use super::wait_healthy::{STEADY, crashed, readiness};
 use crate::tasks::install::rollback::{parameters, renewed};
 use crate::tasks::membership::hold_clients;
 use crate::tasks::{Decision, HostTask, ObservedIn, TaskContext};
+use diagnosis::refusal::ChangeObstacle;
 use hosts::fleet::TaskError;
 use hosts::host::Script;
 use model::cluster::{Change, HostNode};
@@ -78,10 +79,7 @@ impl HostTask for Restart {
     fn verify(&self, node: &HostNode<'_>) -> Result<Decision, TaskError> {
         crashed(node)?;
         if let Some(variable) = inherited(node) {
-            let problem = format!("systemd gives every service on the host `{variable}`, which changes etcd's options");
-            let hint = "remove it from `DefaultEnvironment=` in /etc/systemd/system.conf and its drop-ins, run `systemctl \
-                        daemon-reexec` on the host, then deploy again; options of etcd belong into the inventory's `etcd.settings`";
-            return Err(TaskError::refused(problem, hint));
+            return Err(TaskError::refused(ChangeObstacle::DefaultEnvironment { variable: variable.to_string() }));
         }
         let spawning = node.facts.is_spawning();
         let decided = if self.always || spawning { Decision::Nothing } else { self.check(node)? };

@@ -6,13 +6,12 @@
 use super::wait_healthy::readiness;
 use crate::tasks::install::rollback::{parameters, renewed};
 use crate::tasks::{Decision, HostTask, Summary, TaskContext};
-use diagnosis::cause::{Cause, Obstacle};
+use diagnosis::cause::Obstacle;
 use diagnosis::fitness::unusable_data;
-use diagnosis::refusal::{Joint, Refusal};
+use diagnosis::refusal::Refusal;
 use hosts::fleet::TaskError;
 use hosts::host::Script;
 use model::cluster::bootstrap::has_member;
-use model::cluster::left_out::retirement;
 use model::cluster::{Change, HostNode};
 use model::desired::Membership;
 use model::host::with_parameters;
@@ -104,9 +103,7 @@ pub(crate) async fn start(node: &HostNode<'_>, context: &TaskContext<'_>) -> Res
 
 /// Fails if the member must never start with its data again.
 pub(crate) fn require_not_retired(node: &HostNode<'_>) -> Result<(), TaskError> {
-    let Some((_, step)) = retirement(node.host, node.facts) else { return Ok(()) };
-    let successors = node.facts.retirement.successors.iter().map(ToString::to_string).collect();
-    Err(Refusal::of(Cause::Retired { successors }).text(Joint::Also, step).into())
+    Refusal::of_retired(node.host, node.facts).map_or(Ok(()), |refusal| Err(refusal.into()))
 }
 
 /// Fails if the host cannot start a member: no files, or data that does not fit.

@@ -1,0 +1,148 @@
+//! Why certificates cannot be issued, revoked, or given to a member.
+
+use super::steps::Joint::{Also, OrElse, Sentence};
+use super::steps::Refusal;
+use crate::cause::Cause;
+use crate::command::Command;
+use common::error::Explain as _;
+use pki::PkiError;
+use std::path::PathBuf;
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum CertificateObstacle {
+    #[error("there is no key of a valid CA that has issued `{path}` on `{host}`")]
+    NoIssuerKey { path: String, host: String },
+    #[error("`{path}` of its `certificates` is missing")]
+    FileMissing { path: String },
+    #[error("it has no `certificates` in the inventory, and there is no CA key to issue them")]
+    NoCaKey,
+    #[error("{}{since}", PkiError::NotTrusted(.ca.clone()))]
+    NotTrusted { ca: PathBuf, since: String },
+    #[error("the members have certificates of etcd-ha now, but the inventory names others")]
+    InventoryNamesOthers,
+    #[error("the members cannot restart one at a time: {why}")]
+    NeedsOutage { why: String },
+    #[error("the member on `{host}` asks clients for no certificate")]
+    NoClientCertificates { host: String },
+    #[error("`{host}` needs new certificates, and {why}")]
+    FolderCannotIssue { host: String, why: String, leaving: String, in_restore: bool },
+    #[error("`{host}` lacks the files of its `certificates`")]
+    FoundFilesMissing { host: String, adopt_command: Option<String> },
+    #[error("the peers have a CA of their own, and `{host}` has no `certificates` of it")]
+    PeersHaveOwnCa { host: String },
+    #[error("the member on `{host}` refuses certificates that the PKI folder has not revoked")]
+    RevokedElsewhere { host: String, path: String },
+    #[error("the setting `{option}` of `{host}` takes the place of etcd-ha's revocation list")]
+    OwnRevocationList { option: String, host: String },
+    #[error("`{path}` on `{host}` has none of the CAs that its member trusts{since}")]
+    UntrustedCaFile { path: String, host: String, since: String, is_folder_old: bool },
+    #[error("`backup.client`, `{path}`, is no certificate of the new CA, so backups would stop")]
+    OldBackupClient { path: String },
+    #[error(
+        "`client-crl-file` or `peer-crl-file` is in PEM, with which etcd 3.6 and later refuse \
+                 every connection"
+    )]
+    RevocationListInPem,
+    #[error("the certificate of `{name}` is revoked")]
+    ClientRevoked { name: String, file: String },
+    #[error(
+        "the certificate of `{name}` has the common name `{common_name}`; with authentication \
+                 enabled, etcd refuses it to clients of its HTTP gateway"
+    )]
+    GatewayRefusesName { name: String, common_name: String },
+}
+
+impl From<CertificateObstacle> for Refusal {
+    fn from(obstacle: CertificateObstacle) -> Self {
+        let refusal = Self::of(Cause::CertificateObstacle(obstacle.clone().into()));
+        match obstacle {
+            CertificateObstacle::NoIssuerKey { .. } => {
+                refusal.command(Command::NewCa { supersedes: false }, " changes to a new CA")
+            }
+            CertificateObstacle::FileMissing { .. } => refusal.text(
+                Also,
+                "put the file on the host; with the CA key, etcd-ha issues the certificates of a host \
+                 that has no `certificates`",
+            ),
+            CertificateObstacle::NoCaKey => refusal.text(
+                Also,
+                "run `etcd-ha adopt` again with `--take-ca-key`, or set `pki.ca_cert` and `pki.ca_key`, \
+                 or put certificates on the host and name them in its `certificates`",
+            ),
+            CertificateObstacle::NotTrusted { ca, .. } => {
+                refusal.text(Also, PkiError::NotTrusted(ca).hint().unwrap_or_default())
+            }
+            CertificateObstacle::InventoryNamesOthers => refusal.text(Also, REMOVE_CERTIFICATES),
+            CertificateObstacle::NeedsOutage { .. } => refusal.text(
+                Also,
+                "`--allow-outage` restarts all members at once, and no client is served for some \
+                 seconds; `etcd-ha status` shows the members' state",
+            ),
+            CertificateObstacle::NoClientCertificates { .. } => {
+                refusal.text(Also, "delete the client's user instead: `etcd-ha etcdctl user delete NAME`")
+            }
+            CertificateObstacle::FolderCannotIssue { leaving, in_restore, .. } => {
+                refusal.text(Also, "use the current PKI folder").change_ca_without(leaving, in_restore)
+            }
+            CertificateObstacle::FoundFilesMissing { adopt_command, .. } => refusal.text(Also, "put them back").text(
+                OrElse,
+                match adopt_command {
+                    Some(line) => format!("let etcd-ha issue new ones: `{line}` copies the CA key"),
+                    None => "go on without that host until `etcd-ha certs rotate-ca` has made a new CA".to_owned(),
+                },
+            ),
+            CertificateObstacle::PeersHaveOwnCa { .. } => {
+                refusal.text(Also, "put them on the host, and name them in the inventory")
+            }
+            CertificateObstacle::RevokedElsewhere { path, .. } => refusal.text(
+                Also,
+                format!(
+                    "use the PKI folder in which they were revoked, or copy `{path}` from the host into this \
+                 one"
+                ),
+            ),
+            CertificateObstacle::OwnRevocationList { .. } => {
+                refusal.text(Also, "etcd reads one list: remove the setting, or revoke in your own list")
+            }
+            CertificateObstacle::UntrustedCaFile { is_folder_old, .. } => {
+                refusal.text(Also, if is_folder_old { GET_CURRENT_FILES } else { CHANGE_CA_IN_STEPS })
+            }
+            CertificateObstacle::OldBackupClient { .. } => {
+                refusal.text(Also, "issue one with the same common name (`etcd-ha certs issue`), and name it there")
+            }
+            CertificateObstacle::RevocationListInPem => {
+                refusal.text(Also, "convert the list with `openssl crl -outform DER`; earlier versions read that, too")
+            }
+            CertificateObstacle::ClientRevoked { name, file } => refusal
+                .text(Also, format!("`etcd-ha certs issue -i {file} --name {name} --force` lets the client back in")),
+            CertificateObstacle::GatewayRefusesName { name, .. } => refusal.text(
+                Also,
+                format!(
+                    "`etcd-ha certs issue --name {name} --cn '' --force` replaces it; copy the new one to \
+                 the clients, close the old connections with `etcd-ha restart`, then run the same command \
+                 again"
+                ),
+            ),
+        }
+    }
+}
+
+pub const REMOVE_CERTIFICATES: &str =
+    "remove `certificates` from all its hosts by hand, and run the same command again";
+const GET_CURRENT_FILES: &str = "get the current inventory and PKI folder, or remove `certificates` from the inventory";
+const CHANGE_CA_IN_STEPS: &str = "put the old and the new CA into that file and deploy; then the new certificates; then \
+                 the new CA alone. After `etcd-ha certs rotate-ca`, remove `certificates` from the \
+                 inventory";
+
+impl Refusal {
+    /// The steps for a lost PKI folder: the host stays out until the other members have a new CA.
+    fn change_ca_without(self, host: String, in_restore: bool) -> Self {
+        let rest = ", change to a new CA with `etcd-ha certs rotate-ca --allow-outage`, and add the host \
+                 with `etcd-ha deploy`";
+        if in_restore {
+            self.text(Sentence, format!("if it is lost, add `--without {host}`{rest}"))
+        } else {
+            self.run(Sentence, "if it is lost, run ", Command::Remove(host), rest)
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! Why a member or its host cannot be changed, restarted or maintained.
+
+use super::steps::Joint::{Also, OrElse};
+use super::steps::Refusal;
+use crate::cause::Cause;
+use crate::command::Command;
+use semver::Version;
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ChangeObstacle {
+    #[error("`{host}` was deployed with another `{key}` ({change}), which cannot change: {why}")]
+    FixedKey { host: String, key: String, change: String, why: String, old: String },
+    #[error("etcd-ha does not install etcd {version}")]
+    VersionTooOld { version: Version },
+    #[error("the upgrade to etcd {version} stops over at {stopover}, which all members have to run \
+                 first, but `--limit` excludes {}", .hosts.join(", "))]
+    StopoverLimited { version: Version, stopover: Version, hosts: Vec<String> },
+    #[error("the cluster has {keys}, with which etcd 3.6 does not start")]
+    V2Keys { keys: String },
+    #[error("no member can be asked for the size of its database")]
+    SizesUnknown,
+    #[error(
+        "on this host, `{units}` is {unit} or stops it; outside a rolling play, this could stop \
+                 all members at once"
+    )]
+    StopsAllMembers { units: String, unit: String },
+    #[error("a cluster of {members} cannot do without a member")]
+    TooSmallForDrill { members: usize },
+    #[error("in etcd {version}, a crash during a defragmentation can corrupt data")]
+    UnsafeDefragmentation { version: String },
+    #[error("{free} are free on {mount}, and the defragmentation needs {needed}")]
+    NoSpaceToDefragment { free: String, needed: String, mount: String },
+    #[error("{why}")]
+    OtherClusterNeedsHost { why: String, host: String },
+    #[error("systemd gives every service on the host `{variable}`, which changes etcd's options")]
+    DefaultEnvironment { variable: String },
+    #[error("`stop --limit` stops one member, not {hosts}; nothing was changed")]
+    StopsSeveral { hosts: String },
+}
+
+impl From<ChangeObstacle> for Refusal {
+    fn from(obstacle: ChangeObstacle) -> Self {
+        let refusal = Self::of(Cause::ChangeObstacle(obstacle.clone().into()));
+        match obstacle {
+            ChangeObstacle::FixedKey { key, old, .. } => refusal.text(
+                Also,
+                format!(
+                    "set `{key}` back to `{old}`. To change it with an outage, stop the clients, and run \
+                 `etcd-ha backup` and `etcd-ha destroy --data` with the old value, then `etcd-ha restore \
+                 FILE --other-cluster` with the new one"
+                ),
+            ),
+            ChangeObstacle::VersionTooOld { .. } => {
+                refusal.text(Also, format!("set `etcd.version` to {} or later", etcd::version::oldest()))
+            }
+            ChangeObstacle::StopoverLimited { stopover, .. } => refusal.text(Also, "omit `--limit`").run(
+                OrElse,
+                "upgrade to the stopover first: ",
+                Command::Upgrade(stopover),
+                "",
+            ),
+            ChangeObstacle::V2Keys { .. } => refusal.text(
+                Also,
+                "move their clients to the v3 API, and delete the keys while `enable-v2: true` is in \
+                 `etcd.settings`; or give them up with `v2-deprecation: write-only-skip-check` there",
+            ),
+            ChangeObstacle::SizesUnknown => {
+                refusal.text(Also, "`etcd-ha explain` checks all members, and names what to repair first")
+            }
+            ChangeObstacle::StopsAllMembers { .. } => refusal.text(Also, USE_GATED_TASKS),
+            ChangeObstacle::TooSmallForDrill { .. } => refusal.text(Also, "three members can spare one"),
+            ChangeObstacle::UnsafeDefragmentation { .. } => {
+                refusal.text(Also, "upgrade first; `etcd-ha upgrade` lists the versions")
+            }
+            ChangeObstacle::NoSpaceToDefragment { .. } => {
+                refusal.text(Also, "etcd copies its database for that; free some space there")
+            }
+            ChangeObstacle::OtherClusterNeedsHost { host, .. } => refusal.text(
+                Also,
+                format!(
+                    "repair that cluster first: `etcd-ha explain` with its inventory names the cause. If it \
+                 is healthy, run `etcd-ha stop --limit {host}` with its inventory, and then reboot only \
+                 this host"
+                ),
+            ),
+            ChangeObstacle::DefaultEnvironment { .. } => refusal.text(
+                Also,
+                "remove it from `DefaultEnvironment=` in /etc/systemd/system.conf and its drop-ins, run \
+                 `systemctl daemon-reexec` on the host, then deploy again; options of etcd belong into \
+                 the inventory's `etcd.settings`",
+            ),
+            ChangeObstacle::StopsSeveral { .. } => refusal
+                .text(Also, "while one member is down, the others have to run; `etcd-ha stop` stops the whole cluster"),
+        }
+    }
+}
+
+pub const USE_GATED_TASKS: &str = "use the tasks `start`, `restart` or `stop`, or a play with `mode: rolling`";

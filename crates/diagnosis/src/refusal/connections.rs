@@ -1,0 +1,161 @@
+//! Why a change would cut off clients or peers.
+
+use super::steps::Joint::Also;
+use super::steps::Refusal;
+use crate::cause::Cause;
+use semver::Version;
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ConnectionObstacle {
+    #[error(
+        "etcd's authentication is on, and the members would no longer take etcd-ha's certificate \
+                 for a user"
+    )]
+    LosesLogin,
+    #[error("no member would keep what these clients use:{lines}")]
+    CutsOffClients { lines: String },
+    #[error("`{name}` would have no endpoint left: it was given {}", .endpoints.join(", "))]
+    NoEndpointLeft { name: String, endpoints: Vec<String>, remedy: String, file: String },
+    #[error("the new certificate of `{host}` would lose the names {}", .names.join(", "))]
+    LosesNames { host: String, names: Vec<String> },
+    #[error("{why}")]
+    TlsConflict { why: String, kind: ConflictKind },
+    #[error(
+        "before the last change it served peers without TLS, and the other members call it with \
+                 TLS now"
+    )]
+    PeersUseTlsNow,
+    #[error("`{host}` listened on {address} before, and no longer has that address")]
+    AddressGone { host: String, address: String },
+    #[error("{why}")]
+    CannotRoute { why: String },
+    #[error("the members know only former addresses, and another machine has {own} now")]
+    FormerAddressTaken { own: String },
+    #[error("the member cannot move while another member has no vote")]
+    MoveBesideLearner,
+    #[error("the host connects to the others from {address}, which its new certificate would not name")]
+    SourceNotCertified { address: String },
+    #[error("the member on `{host}` serves clients only {} TLS, so the inventory's `tls` would cut \
+                 it off", if *.has_tls { "with" } else { "without" })]
+    OtherClientProtocol { host: String, has_tls: bool },
+    #[error(
+        "the member on `{host}` has another protocol for peers, so the inventory's `tls` would \
+                 cut it off"
+    )]
+    OtherPeerProtocol { host: String },
+    #[error("with `clients: both`, etcd {version} may stop answering clients without TLS")]
+    BothProtocolsUnreliable { version: Version, fixed: Version },
+    #[error("{why}")]
+    TransitionIncomplete { why: String },
+    #[error("etcd has a user `{name}` already, who may do everything")]
+    UserIsRoot { name: String },
+    #[error("etcd has a user `{name}` already, and the password is not in {file}")]
+    PasswordUnknown { name: String, file: String },
+}
+
+impl From<ConnectionObstacle> for Refusal {
+    fn from(obstacle: ConnectionObstacle) -> Self {
+        let refusal = Self::of(Cause::ConnectionObstacle(obstacle.clone().into()));
+        match obstacle {
+            ConnectionObstacle::LosesLogin => refusal.text(
+                Also,
+                "give a user with the role `root` a password (`etcd-ha etcdctl user add`), and name both \
+                 in `auth`",
+            ),
+            ConnectionObstacle::CutsOffClients { .. } => refusal.text(
+                Also,
+                "move the clients first: change one member with `--limit HOST`, and give them its new \
+                 endpoint (`etcd-ha connect` records that). `--cut-off-clients` goes on nevertheless",
+            ),
+            ConnectionObstacle::NoEndpointLeft { remedy, file, .. } => refusal.text(
+                Also,
+                format!(
+                    "add any new host to the inventory and deploy first; then {remedy}; if the client is \
+                 gone, delete `{file}`; `--cut-off-clients` goes on nevertheless"
+                ),
+            ),
+            ConnectionObstacle::LosesNames { names, .. } => refusal.text(
+                Also,
+                format!("add `extra_names: {names:?}` to that host; `extra_names: [localhost]` drops them all"),
+            ),
+            ConnectionObstacle::TlsConflict { kind, .. } => refusal.text(Also, kind.hint()),
+            ConnectionObstacle::PeersUseTlsNow => refusal.text(
+                Also,
+                "take other changes back in the inventory, and deploy; `tls.peers` cannot return to `http`",
+            ),
+            ConnectionObstacle::AddressGone { .. } => refusal.text(
+                Also,
+                "give the host that address again; or take the other changes back in the inventory, and \
+                 deploy",
+            ),
+            ConnectionObstacle::CannotRoute { .. } => refusal.text(Also, RESTORE_ADDRESSES),
+            ConnectionObstacle::FormerAddressTaken { .. } => refusal.text(Also, RESTORE_ADDRESSES),
+            ConnectionObstacle::MoveBesideLearner => {
+                refusal.text(Also, "deploy the new member first, with the old address in the inventory")
+            }
+            ConnectionObstacle::SourceNotCertified { address } => refusal.text(
+                Also,
+                format!(
+                    "add `extra_names: [\"{address}\"]` to the host in the inventory, at least until that \
+                 address is gone"
+                ),
+            ),
+            ConnectionObstacle::OtherClientProtocol { .. } => refusal.text(
+                Also,
+                "deploy `tls: { clients: both }` first, and turn the old protocol off once all clients \
+                 use the new one",
+            ),
+            ConnectionObstacle::OtherPeerProtocol { .. } => {
+                refusal.text(Also, "`tls.peers` can only change from `http` to `https`: set it back")
+            }
+            ConnectionObstacle::BothProtocolsUnreliable { fixed, .. } => {
+                refusal.text(Also, format!("leave `tls` as it was, and upgrade to etcd {fixed} or later first"))
+            }
+            ConnectionObstacle::TransitionIncomplete { .. } => {
+                refusal.text(Also, "the rest of the inventory needs that: run it again without `--limit`")
+            }
+            ConnectionObstacle::UserIsRoot { name } => refusal.text(Also, delete_user(&name)),
+            ConnectionObstacle::PasswordUnknown { name, .. } => refusal.text(Also, delete_user(&name)),
+        }
+    }
+}
+
+const RESTORE_ADDRESSES: &str = "give the hosts their former addresses back in addition to the new ones, start etcd, and \
+                 deploy again; remove the former addresses after that";
+
+fn delete_user(name: &str) -> String {
+    format!("`etcd-ha etcdctl user delete {name}` deletes the user; then run the same command again")
+}
+
+/// What a certificate does not fit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ConflictKind {
+    CipherSuites,
+    ServerCertificate,
+    AllowedClientName,
+    PeerUsage,
+    AllowedPeerCommonName,
+    AllowedPeerName,
+}
+
+impl ConflictKind {
+    #[must_use]
+    pub fn hint(self) -> &'static str {
+        match self {
+            Self::CipherSuites => {
+                "list suites for both ECDSA and RSA; or first change `pki.key`, and run `etcd-ha certs \
+                 renew`"
+            }
+            Self::ServerCertificate => "get one with that name and the usage serverAuth",
+            Self::AllowedClientName => {
+                "the client certificates of etcd-ha have no host names; remove that setting, and deploy"
+            }
+            Self::PeerUsage => "name one with the usages serverAuth and clientAuth in `certificates.peer_cert`",
+            Self::AllowedPeerCommonName => {
+                "remove that setting and deploy; `peer-cert-allowed-hostname` with a name in \
+                 `extra_names` can take its place"
+            }
+            Self::AllowedPeerName => "add that name to `extra_names` of each host, or remove the setting and deploy",
+        }
+    }
+}

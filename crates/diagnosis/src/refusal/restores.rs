@@ -1,0 +1,155 @@
+//! Why the cluster's data must not be replaced or deleted.
+
+use super::steps::Joint::Also;
+use super::steps::Refusal;
+use crate::cause::Cause;
+use crate::remedy::CHECK_CREDENTIALS;
+use common::text::human_bytes;
+use model::cluster::space::setting_for;
+use semver::Version;
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum RestoreObstacle {
+    #[error("`{name}` has data of etcd {series}, which {desired} may not understand")]
+    NewerData { name: String, series: String, desired: Version },
+    #[error("an earlier verification of `{backup}` found: {reason}")]
+    MarkedDamaged { backup: String, reason: String },
+    #[error("no log from before the restore can be read")]
+    NoEarlierLog,
+    #[error("etcd {program} on {host} would upgrade the data of 3.{minor}")]
+    WouldUpgradeData { program: String, host: String, minor: u64 },
+    #[error("the data of `{host}` could not be saved as a backup: {why}")]
+    OwnWritesNotSaved { host: String, why: String },
+    #[error("{dispute}")]
+    OwnWritesUnknown { dispute: String, why: String },
+    #[error("the data has {}, so the members would refuse writes", human_bytes(*.size))]
+    AboveQuota { size: u64 },
+    #[error("the member {host} is not among the hosts, and would go on serving other data")]
+    LeftOutAnswers { host: String, is_named: bool },
+    #[error("{why}")]
+    UnseenQuorum { why: String },
+    #[error("{why}")]
+    NewerBackup { why: String, name: String },
+    #[error("`{name}` is not gone: its etcd runs")]
+    NotGone { name: String, service: String },
+    #[error("{}", .problems.join("\n    "))]
+    SilentHosts { hosts: Vec<String>, problems: Vec<String> },
+    #[error("{restore} was interrupted, and the latest backup is `{backup}` now")]
+    LatestChanged { restore: String, backup: String },
+    #[error("{restore} is complete")]
+    Complete { restore: String },
+    #[error("`{backup}` is a backup of another cluster: {why}")]
+    OtherCluster { backup: String, why: String },
+    #[error("the cluster's backups show a change of the CA that the PKI folder lacks")]
+    EarlierCa,
+    #[error("another run has worked on a restore in the meantime")]
+    Overtaken,
+    #[error("the host does not have the data from before the restore")]
+    NoEarlierData { host: String, joined_later: bool },
+    #[error("the restore began with another version")]
+    BeganWithOtherVersion { version: String },
+    #[error("`{host}` cannot be reached, so it may still serve the data from before a restore")]
+    LeftOutSilent { host: String },
+    #[error("the etcd on `{host}` answers")]
+    ForgottenAnswers { host: String },
+    #[error("the etcd there belongs to cluster {there}, not to {here}")]
+    DataOfOtherCluster { there: String, here: String },
+    #[error("{}", .problems.join("\n    "))]
+    NotOurs { problems: Vec<String> },
+}
+
+impl From<RestoreObstacle> for Refusal {
+    fn from(obstacle: RestoreObstacle) -> Self {
+        let refusal = Self::of(Cause::RestoreObstacle(obstacle.clone().into()));
+        match obstacle {
+            RestoreObstacle::NewerData { series, .. } => {
+                refusal.text(Also, format!("set `etcd.version` to a release of {series}"))
+            }
+            RestoreObstacle::MarkedDamaged { .. } => refusal.text(
+                Also,
+                "`etcd-ha backup list` shows the other backups; to restore this one nevertheless, copy \
+                 it without its manifest",
+            ),
+            RestoreObstacle::NoEarlierLog => refusal.text(Also, "restore a backup"),
+            RestoreObstacle::WouldUpgradeData { .. } => refusal.text(Also, "put the earlier program back"),
+            RestoreObstacle::OwnWritesNotSaved { .. } => {
+                refusal.text(Also, "free disk space, or set `XDG_STATE_HOME` to another folder")
+            }
+            RestoreObstacle::OwnWritesUnknown { why, .. } => refusal
+                .text(Also, format!("the comparison failed: {why}. `--no-snapshot` deletes the data nevertheless")),
+            RestoreObstacle::AboveQuota { size } => {
+                refusal.text(Also, format!("write `{}` into the inventory's `etcd.settings`", setting_for(size)))
+            }
+            RestoreObstacle::LeftOutAnswers { is_named, .. } => {
+                refusal.text(Also, if is_named { NOT_GONE } else { NOT_IN_INVENTORY })
+            }
+            RestoreObstacle::UnseenQuorum { .. } => refusal.text(Also, CHECK_CREDENTIALS),
+            RestoreObstacle::NewerBackup { name, .. } => refusal.text(
+                Also,
+                format!("`etcd-ha restore` with that backup loses less; `--from {name}` recovers nevertheless"),
+            ),
+            RestoreObstacle::NotGone { name, service } => refusal.text(
+                Also,
+                format!(
+                    "let it take part, or stop it for good: `etcd-ha exec {name} -- systemctl disable --now \
+                 {service}`"
+                ),
+            ),
+            RestoreObstacle::SilentHosts { hosts, .. } => refusal.text(
+                Also,
+                format!(
+                    "a host that comes back with its disk loses nothing, so try that first; if only its \
+                 address changed, correct the inventory and run `etcd-ha deploy`. If it is gone for good, \
+                 add `--without {}`, or put a new host into the inventory",
+                    hosts.join(",")
+                ),
+            ),
+            RestoreObstacle::LatestChanged { .. } => refusal.text(Also, "name the one to restore"),
+            RestoreObstacle::Complete { .. } => {
+                refusal.text(Also, "`--again` restores the same backup once more, and discards all writes since then")
+            }
+            RestoreObstacle::OtherCluster { .. } => {
+                refusal.text(Also, "check the file and the inventory; `--other-cluster` restores it nevertheless")
+            }
+            RestoreObstacle::EarlierCa => refusal.text(
+                Also,
+                "use the current PKI folder, or move this one away to get a new CA; `--other-cluster` \
+                 restores with the earlier CA, and lets all its clients back in",
+            ),
+            RestoreObstacle::Overtaken => refusal.text(Also, "`etcd-ha history` shows it"),
+            RestoreObstacle::NoEarlierData { host, joined_later } => refusal.text(
+                Also,
+                if joined_later {
+                    JOINED_LATER.to_owned()
+                } else {
+                    format!("mount its disks. If they are lost, add `--without {host}`")
+                },
+            ),
+            RestoreObstacle::BeganWithOtherVersion { version } => {
+                refusal.text(Also, format!("set `etcd.version` to {version} until it is finished"))
+            }
+            RestoreObstacle::LeftOutSilent { .. } => refusal.text(
+                Also,
+                "run this again when it is back; if it is gone for good, take it out of the inventory, \
+                 and add `--forget`",
+            ),
+            RestoreObstacle::ForgottenAnswers { .. } => refusal.text(Also, "run the command without `--forget`"),
+            RestoreObstacle::DataOfOtherCluster { .. } => {
+                refusal.text(Also, "check the host's address; nothing was changed there")
+            }
+            RestoreObstacle::NotOurs { .. } => refusal.text(
+                Also,
+                "nothing was changed: only what etcd-ha set up for this cluster is ever deleted. Is it \
+                 the right inventory? What is not this cluster's has to be stopped, disabled and then \
+                 moved aside by hand, or adopted with `etcd-ha adopt`",
+            ),
+        }
+    }
+}
+
+const NOT_GONE: &str = "that host is not gone, and may have the newest writes: repair its SSH access and its \
+                 network, or stop its etcd for good";
+const NOT_IN_INVENTORY: &str = "if this inventory is an old copy, get the current one; otherwise add that host to it, \
+                 or disable its etcd";
+const JOINED_LATER: &str = "its member joined later, so there is no undo any more; restore a backup from before \
+                 instead";

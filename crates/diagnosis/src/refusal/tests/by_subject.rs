@@ -1,0 +1,183 @@
+//! The words of each obstacle. Capitals stand for a fact that the caller words.
+
+use super::*;
+
+#[test]
+fn adoption() {
+    let examples = [
+        AdoptionObstacle::NoVersion,
+        AdoptionObstacle::NoCaCertificate,
+        AdoptionObstacle::TlsDiffers { one: "node01".into(), other: "node02".into() },
+        AdoptionObstacle::ExpiredCaKey { end: time::OffsetDateTime::UNIX_EPOCH },
+        AdoptionObstacle::NoCaKey { paths: vec!["PATHS".into()] },
+        AdoptionObstacle::OnlyReadable { name: "node02".into(), why: "WHY".into() },
+        AdoptionObstacle::EntryNotEditable { name: "node02".into(), lines: "LINES".into() },
+        AdoptionObstacle::OtherMemberAnswers { name: "node02".into() },
+        AdoptionObstacle::OnlyLocalAddresses { name: "node02".into() },
+        AdoptionObstacle::OwnedByDistribution { ssh: "10.19.0.56".into(), name: "node02".into(), tool: "TOOL".into() },
+        AdoptionObstacle::ManagedAlready { ssh: "10.19.0.56".into() },
+        AdoptionObstacle::DataInContainer { ssh: "10.19.0.56".into() },
+        AdoptionObstacle::OldMemberOutOfReach { name: "node02".into() },
+        AdoptionObstacle::V2KeysWouldStay { keys: "KEYS".into() },
+        AdoptionObstacle::OtherClusterAdopted { other: ClusterId(1), adopted: ClusterId(1) },
+        AdoptionObstacle::ExpiredCertificate { path: "/etc/ssl/etcd.pem".into(), host: "node02".into() },
+        AdoptionObstacle::SharedLogFolder { host: "node02".into(), other_file: "OTHER_FILE".into() },
+        AdoptionObstacle::TwoMembers,
+        AdoptionObstacle::NotRead { host: "node02".into(), adopt_command: "ADOPT_COMMAND".into() },
+        AdoptionObstacle::SharedDropIn { path: "/etc/ssl/etcd.pem".into(), name: "node02".into(), own: "OWN".into() },
+    ];
+    assert_complete(include_str!("../adoption.rs"), examples.iter());
+    insta::assert_snapshot!(examples.map(shown).concat());
+}
+
+#[test]
+fn backups() {
+    let examples = [
+        BackupObstacle::LatestInDoubt { candidates: "CANDIDATES".into() },
+        BackupObstacle::OtherEncryption { why: "WHY".into() },
+        BackupObstacle::KeysOfOtherCluster { backup: "prod-1.db.gz".into(), why: "WHY".into() },
+        BackupObstacle::NamespaceTerminating { name: "node02".into() },
+        BackupObstacle::NamespaceWasTerminating { name: "node02".into() },
+        BackupObstacle::DefinitionTerminating { name: "node02".into() },
+        BackupObstacle::DefinitionWasTerminating { name: "node02".into() },
+        BackupObstacle::NoRoomForKeys { bytes: 5 },
+        BackupObstacle::TooOldToRewind { version: "3.4.23".into() },
+        BackupObstacle::NoTimeMarks,
+        BackupObstacle::BeforeTimeMarks { since: "SINCE".into() },
+        BackupObstacle::GapInTimeMarks { since: "SINCE".into(), until: "UNTIL".into() },
+        BackupObstacle::MomentOutOfReach { problems: vec!["PROBLEMS".into()] },
+        BackupObstacle::NoPast { problems: vec!["PROBLEMS".into()] },
+        BackupObstacle::SeveralClusters { clusters: "CLUSTERS".into() },
+        BackupObstacle::BadSource { why: "WHY".into() },
+        BackupObstacle::NoSource { states: vec!["STATES".into()] },
+        BackupObstacle::NoMainCluster,
+    ];
+    assert_complete(include_str!("../backups.rs"), examples.iter());
+    insta::assert_snapshot!(examples.map(shown).concat());
+}
+
+#[test]
+fn restores() {
+    let examples = [
+        RestoreObstacle::NewerData { name: "node02".into(), series: "SERIES".into(), desired: Version::new(3, 5, 16) },
+        RestoreObstacle::MarkedDamaged { backup: "prod-1.db.gz".into(), reason: "REASON".into() },
+        RestoreObstacle::NoEarlierLog,
+        RestoreObstacle::WouldUpgradeData { program: "PROGRAM".into(), host: "node02".into(), minor: 5 },
+        RestoreObstacle::OwnWritesNotSaved { host: "node02".into(), why: "WHY".into() },
+        RestoreObstacle::OwnWritesUnknown { dispute: "DISPUTE".into(), why: "WHY".into() },
+        RestoreObstacle::AboveQuota { size: 5 },
+        RestoreObstacle::LeftOutAnswers { host: "node02".into(), is_named: true },
+        RestoreObstacle::UnseenQuorum { why: "WHY".into() },
+        RestoreObstacle::NewerBackup { why: "WHY".into(), name: "node02".into() },
+        RestoreObstacle::NotGone { name: "node02".into(), service: "SERVICE".into() },
+        RestoreObstacle::SilentHosts { hosts: vec!["HOSTS".into()], problems: vec!["PROBLEMS".into()] },
+        RestoreObstacle::LatestChanged { restore: "restore 1".into(), backup: "prod-1.db.gz".into() },
+        RestoreObstacle::Complete { restore: "restore 1".into() },
+        RestoreObstacle::OtherCluster { backup: "prod-1.db.gz".into(), why: "WHY".into() },
+        RestoreObstacle::EarlierCa,
+        RestoreObstacle::Overtaken,
+        RestoreObstacle::NoEarlierData { host: "node02".into(), joined_later: true },
+        RestoreObstacle::BeganWithOtherVersion { version: "3.4.23".into() },
+        RestoreObstacle::LeftOutSilent { host: "node02".into() },
+        RestoreObstacle::ForgottenAnswers { host: "node02".into() },
+        RestoreObstacle::DataOfOtherCluster { there: "THERE".into(), here: "HERE".into() },
+        RestoreObstacle::NotOurs { problems: vec!["PROBLEMS".into()] },
+    ];
+    assert_complete(include_str!("../restores.rs"), examples.iter());
+    insta::assert_snapshot!(examples.map(shown).concat());
+}
+
+#[test]
+fn certificates() {
+    let examples = [
+        CertificateObstacle::NoIssuerKey { path: "/etc/ssl/etcd.pem".into(), host: "node02".into() },
+        CertificateObstacle::FileMissing { path: "/etc/ssl/etcd.pem".into() },
+        CertificateObstacle::NoCaKey,
+        CertificateObstacle::NotTrusted { ca: "CA".into(), since: "SINCE".into() },
+        CertificateObstacle::InventoryNamesOthers,
+        CertificateObstacle::NeedsOutage { why: "WHY".into() },
+        CertificateObstacle::NoClientCertificates { host: "node02".into() },
+        CertificateObstacle::FolderCannotIssue {
+            host: "node02".into(),
+            why: "WHY".into(),
+            leaving: "node02".into(),
+            in_restore: true,
+        },
+        CertificateObstacle::FoundFilesMissing { host: "node02".into(), adopt_command: None },
+        CertificateObstacle::PeersHaveOwnCa { host: "node02".into() },
+        CertificateObstacle::RevokedElsewhere { host: "node02".into(), path: "/etc/ssl/etcd.pem".into() },
+        CertificateObstacle::OwnRevocationList { option: "OPTION".into(), host: "node02".into() },
+        CertificateObstacle::UntrustedCaFile {
+            path: "/etc/ssl/etcd.pem".into(),
+            host: "node02".into(),
+            since: "SINCE".into(),
+            is_folder_old: true,
+        },
+        CertificateObstacle::OldBackupClient { path: "/etc/ssl/etcd.pem".into() },
+        CertificateObstacle::RevocationListInPem,
+        CertificateObstacle::ClientRevoked { name: "node02".into(), file: "prod.yaml".into() },
+        CertificateObstacle::GatewayRefusesName { name: "node02".into(), common_name: "COMMON_NAME".into() },
+    ];
+    assert_complete(include_str!("../certificates.rs"), examples.iter());
+    insta::assert_snapshot!(examples.map(shown).concat());
+}
+
+#[test]
+fn connections() {
+    let examples = [
+        ConnectionObstacle::LosesLogin,
+        ConnectionObstacle::CutsOffClients { lines: "LINES".into() },
+        ConnectionObstacle::NoEndpointLeft {
+            name: "node02".into(),
+            endpoints: vec!["ENDPOINTS".into()],
+            remedy: "REMEDY".into(),
+            file: "prod.yaml".into(),
+        },
+        ConnectionObstacle::LosesNames { host: "node02".into(), names: vec!["NAMES".into()] },
+        ConnectionObstacle::TlsConflict { why: "WHY".into(), kind: ConflictKind::PeerUsage },
+        ConnectionObstacle::PeersUseTlsNow,
+        ConnectionObstacle::AddressGone { host: "node02".into(), address: "10.19.0.56".into() },
+        ConnectionObstacle::CannotRoute { why: "WHY".into() },
+        ConnectionObstacle::FormerAddressTaken { own: "OWN".into() },
+        ConnectionObstacle::MoveBesideLearner,
+        ConnectionObstacle::SourceNotCertified { address: "10.19.0.56".into() },
+        ConnectionObstacle::OtherClientProtocol { host: "node02".into(), has_tls: true },
+        ConnectionObstacle::OtherPeerProtocol { host: "node02".into() },
+        ConnectionObstacle::BothProtocolsUnreliable { version: Version::new(3, 5, 16), fixed: Version::new(3, 5, 16) },
+        ConnectionObstacle::TransitionIncomplete { why: "WHY".into() },
+        ConnectionObstacle::UserIsRoot { name: "node02".into() },
+        ConnectionObstacle::PasswordUnknown { name: "node02".into(), file: "prod.yaml".into() },
+    ];
+    assert_complete(include_str!("../connections.rs"), examples.iter());
+    insta::assert_snapshot!(examples.map(shown).concat());
+}
+
+#[test]
+fn changes() {
+    let examples = [
+        ChangeObstacle::FixedKey {
+            host: "node02".into(),
+            key: "KEY".into(),
+            change: "CHANGE".into(),
+            why: "WHY".into(),
+            old: "OLD".into(),
+        },
+        ChangeObstacle::VersionTooOld { version: Version::new(3, 5, 16) },
+        ChangeObstacle::StopoverLimited {
+            version: Version::new(3, 5, 16),
+            stopover: Version::new(3, 5, 16),
+            hosts: vec!["HOSTS".into()],
+        },
+        ChangeObstacle::V2Keys { keys: "KEYS".into() },
+        ChangeObstacle::SizesUnknown,
+        ChangeObstacle::StopsAllMembers { units: "UNITS".into(), unit: "UNIT".into() },
+        ChangeObstacle::TooSmallForDrill { members: 2 },
+        ChangeObstacle::UnsafeDefragmentation { version: "3.4.23".into() },
+        ChangeObstacle::NoSpaceToDefragment { free: "FREE".into(), needed: "NEEDED".into(), mount: "MOUNT".into() },
+        ChangeObstacle::OtherClusterNeedsHost { why: "WHY".into(), host: "node02".into() },
+        ChangeObstacle::DefaultEnvironment { variable: "VARIABLE".into() },
+        ChangeObstacle::StopsSeveral { hosts: "HOSTS".into() },
+    ];
+    assert_complete(include_str!("../changes.rs"), examples.iter());
+    insta::assert_snapshot!(examples.map(shown).concat());
+}
