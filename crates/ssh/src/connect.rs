@@ -1,5 +1,6 @@
 //! Connects to a host: TCP or proxy, key exchange, host key, login.
 
+use super::further::Further;
 use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -167,6 +168,7 @@ async fn handshake(
                 slots,
                 distance,
                 parked: Parked::default(),
+                further: Further::default(),
                 _proxy: proxy,
             });
         }

@@ -2,8 +2,10 @@
 //!
 //! OpenSSH allows ten sessions per connection (MaxSessions), including those that are being closed, and administrators
 //! can set a lower limit. So only a few commands run at once, and a refused session is requested again after another
-//! command has ended.
+//! command has ended. If none is going to end, a [further connection](super::further) has the session.
 
+use super::further::Further;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -57,9 +59,19 @@ pub(super) struct Connection {
     pub(super) slots: Slots,
     pub(super) distance: Distance,
     pub(super) parked: Parked,
+    pub(super) further: Further,
     /// Killed when dropped.
     pub(super) _proxy: Option<ProxyCommand>,
 }
+
+/// A session, and the connection that it is on.
+pub(super) struct Opened {
+    pub channel: Channel<Msg>,
+    pub connection: Arc<Connection>,
+}
+
+/// The error is the reason of a refusal that may be temporary.
+type Attempt = Result<Opened, &'static str>;
 
 /// Limits the number of commands.
 pub(super) struct Slots {
@@ -67,11 +79,17 @@ pub(super) struct Slots {
     /// The number of commands that run now.
     used: AtomicUsize,
     freed: Notify,
+    had_session: AtomicBool,
 }
 
 impl Default for Slots {
     fn default() -> Self {
-        Self { permits: Arc::new(Semaphore::new(MAX_COMMANDS)), used: AtomicUsize::new(0), freed: Notify::new() }
+        Self {
+            permits: Arc::new(Semaphore::new(MAX_COMMANDS)),
+            used: AtomicUsize::new(0),
+            freed: Notify::new(),
+            had_session: AtomicBool::new(false),
+        }
     }
 }
 
@@ -109,15 +127,19 @@ impl Connection {
     }
 
     /// Opens a session for a command, as soon as few enough other commands run.
-    pub(super) async fn open_command(self: &Arc<Self>) -> Result<(Channel<Msg>, Slot), SshError> {
+    pub(super) async fn open_command(self: &Arc<Self>) -> Result<(Opened, Slot), SshError> {
         let slots = &self.slots;
         let permit = part("waiting for a turn", Arc::clone(&slots.permits).acquire_owned()).await;
         let permit = permit.map_err(|_| self.lost())?;
         let mut retries = 0;
         loop {
             let freed = slots.freed.notified();
-            match self.open_session().await? {
-                Ok(channel) => return Ok((channel, self.slot(Some(permit)))),
+            let mut attempt = self.open_in_place_of_parked().await?;
+            if attempt.is_err() && slots.used.load(Ordering::SeqCst) == 0 {
+                attempt = self.open_on_any(true).await?;
+            }
+            match attempt {
+                Ok(opened) => return Ok((opened, self.slot(Some(permit)))),
                 Err(_) if slots.used.load(Ordering::SeqCst) > 0 => {
                     let _ = timeout(Duration::from_secs(1), freed).await;
                     // The server may notice the end of a command a little later.
@@ -133,30 +155,65 @@ impl Connection {
     }
 
     /// Opens a session without waiting for other commands.
-    pub(super) async fn open_apart(&self) -> Result<Channel<Msg>, SshError> {
-        self.open_session().await?.map_err(|reason| self.error(ErrorKind::ChannelRefused(reason)))
-    }
-
-    /// Opens a session, if necessary in place of the parked commands. The inner error is the reason of a refusal that may be
-    /// temporary.
-    async fn open_session(&self) -> Result<Result<Channel<Msg>, &'static str>, SshError> {
-        // Another refused request may end them before this one has its answer.
-        let had_parked = self.parked.count() > 0;
-        let mut opened = self.request_session().await?;
-        if opened.is_err() && (self.parked.end_all() || had_parked) {
-            let mut retries = 0;
-            while opened.is_err() && retries < RETRIES_AFTER_PARKED {
-                retries += 1;
-                sleep(Duration::from_millis(10 << retries)).await;
-                opened = self.request_session().await?;
-            }
+    pub(super) async fn open_apart(self: &Arc<Self>) -> Result<Opened, SshError> {
+        if let Ok(opened) = self.open_on_any(true).await? {
+            return Ok(opened);
         }
-        Ok(opened)
+        self.open_in_place_of_parked().await?.map_err(|reason| self.error(ErrorKind::ChannelRefused(reason)))
     }
 
-    async fn request_session(&self) -> Result<Result<Channel<Msg>, &'static str>, SshError> {
+    pub(super) fn had_session(&self) -> bool {
+        self.slots.had_session.load(Ordering::SeqCst)
+    }
+
+    /// Opens a session, and ends the parked commands if there is no free one.
+    async fn open_in_place_of_parked(self: &Arc<Self>) -> Result<Attempt, SshError> {
+        // Another refused request may end them before this one has its answer.
+        let mut had_parked = self.chain().iter().any(|connection| connection.parked.count() > 0);
+        let mut attempt = self.open_on_any(false).await?;
+        if attempt.is_ok() {
+            return Ok(attempt);
+        }
+        for connection in self.chain() {
+            had_parked |= connection.parked.end_all();
+        }
+        let mut retries = 0;
+        while had_parked && attempt.is_err() && retries < RETRIES_AFTER_PARKED {
+            retries += 1;
+            sleep(Duration::from_millis(10 << retries)).await;
+            attempt = self.open_on_any(false).await?;
+        }
+        Ok(attempt)
+    }
+
+    /// Opens a session on the first connection that has a free one.
+    async fn open_on_any(self: &Arc<Self>, may_connect: bool) -> Result<Attempt, SshError> {
+        let mut attempt = self.request_session().await?;
+        let mut last = Arc::clone(self);
+        while attempt.is_err() {
+            let mut next = last.chain().get(1).cloned();
+            if next.is_none() && may_connect {
+                next = self.after(&last).await;
+            }
+            let Some(next) = next else { break };
+            if let Some(bandwidth) = self.bandwidth.get() {
+                next.bandwidth.get_or_init(|| bandwidth.clone());
+            }
+            // sshd may close a connection without sessions (UnusedConnectionTimeout).
+            if !next.is_closed() {
+                attempt = next.request_session().await?;
+            }
+            last = next;
+        }
+        Ok(attempt)
+    }
+
+    async fn request_session(self: &Arc<Self>) -> Result<Attempt, SshError> {
         match timeout(self.limit, self.distance.measure(self.handle.channel_open_session())).await {
-            Ok(Ok(channel)) => Ok(Ok(channel)),
+            Ok(Ok(channel)) => {
+                self.slots.had_session.store(true, Ordering::SeqCst);
+                Ok(Ok(Opened { channel, connection: Arc::clone(self) }))
+            }
             Ok(Err(russh::Error::ChannelOpenFailure(failure))) => match failure {
                 ChannelOpenFailure::ConnectFailed | ChannelOpenFailure::ResourceShortage => Ok(Err(reason(&failure))),
                 failure => Err(self.error(ErrorKind::ChannelRefused(reason(&failure)))),

@@ -84,7 +84,22 @@ impl Connector {
     #[boxed]
     pub async fn connect(&self, target: &Target) -> Result<Session, SshError> {
         let route = self.route(target).await?;
-        self.session(&route.hop, Some(&target.name)).await
+        let session = self.session(&route.hop, Some(&target.name)).await?;
+        let (connector, name, is_trusted) = (self.clone(), target.name.clone(), session.trusted().is_ok());
+        session.0.further.reconnect.get_or_init(|| {
+            Box::new(move || {
+                let (connector, hop, name) = (connector.clone(), route.hop.clone(), name.clone());
+                Box::pin(async move {
+                    let further = connector.session(&hop, Some(&name)).await?;
+                    // The first connection decides whether the host gets secrets.
+                    if is_trusted {
+                        further.trusted()?;
+                    }
+                    Ok(further)
+                })
+            })
+        });
+        Ok(session)
     }
 
     /// Connects to the target, which has a name in the inventory, or to a jump host.

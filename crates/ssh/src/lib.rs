@@ -24,6 +24,7 @@ mod dial;
 mod distance;
 mod error;
 mod exec;
+mod further;
 mod hop;
 mod host_key;
 mod input;

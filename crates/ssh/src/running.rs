@@ -1,5 +1,6 @@
 //! A running command.
 
+use super::connection::Opened;
 use common::boxed;
 use std::fmt;
 use std::sync::Arc;
@@ -76,8 +77,8 @@ impl Session {
         if command.contains('\0') {
             return Err(self.0.error(ErrorKind::NulInCommand));
         }
-        let (channel, slot) = self.0.open_command().await?;
-        self.start_on(channel, Some(slot), command, terminal).await
+        let (Opened { channel, connection }, slot) = self.0.open_command().await?;
+        Self(connection).start_on(channel, Some(slot), command, terminal).await
     }
 
     /// Like [`start`](Self::start), but the command neither waits for others nor counts towards their limit.
@@ -86,7 +87,8 @@ impl Session {
     /// [`ErrorKind::ChannelRefused`] if the host opens no more sessions.
     #[boxed]
     pub async fn start_apart(&self, command: &str, terminal: bool) -> Result<Running, SshError> {
-        self.start_on(self.0.open_apart().await?, None, command, terminal).await
+        let Opened { channel, connection } = self.0.open_apart().await?;
+        Self(connection).start_on(channel, None, command, terminal).await
     }
 
     async fn start_on(
@@ -122,16 +124,20 @@ impl Session {
     /// The command that was [parked](Running::park) last and still waits, and its note. It must begin to answer its
     /// next input within the time limit for opening a session.
     pub async fn resume(&self) -> Option<(Running, u64)> {
-        let Idle { reader, writer, note } = self.0.parked.take().await?;
-        let mut running = self.running(reader, writer, Some(self.0.slot(None)));
-        running.is_resumed = true;
-        Some((running, note))
+        for connection in self.0.chain() {
+            if let Some(Idle { reader, writer, note }) = connection.parked.take().await {
+                let mut running = Self(connection).running(reader, writer, Some(self.0.slot(None)));
+                running.is_resumed = true;
+                return Some((running, note));
+            }
+        }
+        None
     }
 
     /// The number of parked commands.
     #[must_use]
     pub fn parked(&self) -> usize {
-        self.0.parked.count()
+        self.0.chain().iter().map(|connection| connection.parked.count()).sum()
     }
 }
 

@@ -1,5 +1,6 @@
 //! An authenticated connection to a host.
 
+use super::connection::Opened;
 use common::boxed;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -101,12 +102,12 @@ impl Session {
     /// # Errors
     /// [`ErrorKind::ChannelRefused`] if the host opens no more sessions.
     pub async fn pipe(&self, command: &str, terminal: bool) -> Result<Pipe, SshError> {
-        let channel = self.0.open_apart().await?;
+        let Opened { channel, connection } = self.0.open_apart().await?;
         if terminal && channel.request_pty(false, TERM, 80, 24, 0, 0, RAW).await.is_err() {
-            return Err(self.0.lost());
+            return Err(connection.lost());
         }
-        channel.exec(false, command).await.map_err(|_| self.0.lost())?;
-        Ok(self.stream(channel))
+        channel.exec(false, command).await.map_err(|_| connection.lost())?;
+        Ok(Self(connection).stream(channel))
     }
 
     fn stream(&self, channel: Channel<Msg>) -> ChannelStream {
@@ -116,6 +117,10 @@ impl Session {
     /// Closes the connection within a second, even if commands still run.
     #[boxed]
     pub async fn close(&self) {
+        futures::future::join_all(self.0.chain().into_iter().map(|connection| Self(connection).close_one())).await;
+    }
+
+    async fn close_one(self) {
         let mut loss = self.0.events.loss.subscribe();
         let disconnect = async {
             if self.0.handle.disconnect(Disconnect::ByApplication, "", "").await.is_ok() {

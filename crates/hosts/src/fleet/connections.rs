@@ -13,18 +13,11 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 
-/// A lock on a host, and its connection.
-pub(super) struct Lock {
-    pub held: HostLock,
-    /// A connection of its own, for hosts that allow only one session per connection.
-    pub own: Option<Connection>,
-}
-
 /// The connection to one host. It lasts over all passes.
 #[derive(Default)]
 pub(super) struct Link {
     pub connection: Mutex<Option<Result<Connection, Arc<HostError>>>>,
-    pub lock: Mutex<Option<Lock>>,
+    pub lock: Mutex<Option<HostLock>>,
     /// Whether this run has held the host's lock.
     pub locked: AtomicBool,
 }

@@ -1,7 +1,7 @@
 //! The lock that a run holds on each host, so that two runs never work on one cluster at the same time.
 
 use super::TaskError;
-use super::connections::{Connections, Link, Lock};
+use super::connections::{Connections, Link};
 use crate::host::{Connection, HostError};
 use common::boxed;
 use futures::future::{OptionFuture, join_all};
@@ -24,16 +24,7 @@ enum Locking {
 async fn start_shells(connection: &Connection) -> Result<(), HostError> {
     let wanted = 1 + usize::from(connection.becomes_root());
     let missing = (connection.session().parked()..wanted).map(|_| connection.start_shell());
-    join_all(missing).await.into_iter().try_for_each(|started| started.map(drop))
-}
-
-impl Lock {
-    async fn release(self) {
-        self.held.release().await;
-        if let Some(connection) = self.own {
-            connection.close().await;
-        }
-    }
+    join_all(missing).await.into_iter().collect()
 }
 
 /// The hosts in the order in which all runs lock them, whatever the order of their inventories.
@@ -154,14 +145,10 @@ impl Connections {
         let (held, _) = tokio::join!(biased; connection.lock(run, again), other);
         let held = held?.map_err(locked)?;
         link.locked.store(true, Ordering::SeqCst);
-        let lock = if connection.session().parked() > 0 || connection.start_shell().await? {
-            Lock { held, own: None }
-        } else {
-            held.release().await;
-            let own = Connection::open(&self.options.connector, host, self.options.become_password.clone()).await?;
-            Lock { held: own.lock(run, true).await?.map_err(locked)?, own: Some(own) }
-        };
-        *link.lock.lock().await = Some(lock);
+        if connection.session().parked() == 0 {
+            connection.start_shell().await?;
+        }
+        *link.lock.lock().await = Some(held);
         Ok(())
     }
 

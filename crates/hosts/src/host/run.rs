@@ -147,15 +147,12 @@ impl Connection {
         round_trip(self.host(), WHAT).of(script).await.map(drop)
     }
 
-    /// Starts a shell that waits for scripts. Returns false if the host allows no further session on this connection.
+    /// Starts a shell that waits for scripts.
     ///
     /// # Errors
     /// Scripts do not run, or the connection broke.
-    pub async fn start_shell(&self) -> Result<bool, HostError> {
-        match self.run(Script { shell: Shell::NewAtOnce, ..Script::read_only("start a shell", "true\n") }).await {
-            Err(HostError::Ssh { source, .. }) if matches!(source.kind, ErrorKind::ChannelRefused(_)) => Ok(false),
-            started => started.map(|_| true),
-        }
+    pub async fn start_shell(&self) -> Result<(), HostError> {
+        self.run(Script { shell: Shell::NewAtOnce, ..Script::read_only("start a shell", "true\n") }).await.map(drop)
     }
 
     async fn run_once(&self, script: Script<'_>, then: &str) -> Result<Outputs, HostError> {
