@@ -56,6 +56,7 @@ pub use host_key::{
 pub use input::{Input, Progress};
 pub use peer::Peer;
 pub use prompt::{Prompt, Question, Secret};
+pub use relay::Relay;
 pub use route::Route;
 pub use running::{Running, Said, Status};
 pub use russh::MethodKind as Method;

@@ -30,10 +30,9 @@ async fn measure_from(fleet: &Fleet, hosts: &[&Host], from: usize, others: Vec<u
     let mut samples = vec![Vec::new(); hosts.len()];
     for _ in 0..SAMPLES {
         for to in std::iter::once(from).chain(others.iter().copied()) {
-            let started = Instant::now();
-            let tunnel = connection.session().reach(hosts[to].peer_address(), hosts[to].peer_port);
-            if let Ok(Ok(_)) = tokio::time::timeout(LIMIT, tunnel).await {
-                samples[to].push(started.elapsed());
+            if let Ok(Some(time)) = tokio::time::timeout(LIMIT, time_to_connect(connection.session(), hosts[to])).await
+            {
+                samples[to].push(time);
             }
         }
     }
@@ -41,4 +40,18 @@ async fn measure_from(fleet: &Fleet, hosts: &[&Host], from: usize, others: Vec<u
     let median = |to: usize| samples[to].get(samples[to].len() / 2).copied();
     let latency = |to| Some(Latency { from, to, seconds: median(to)?.saturating_sub(median(from)?).as_secs_f64() });
     others.into_iter().filter_map(latency).collect()
+}
+
+/// Without the start of a relay, which takes far longer than a round trip.
+async fn time_to_connect(session: &ssh::Session, to: &Host) -> Option<Duration> {
+    let mut started = Instant::now();
+    let opened = match session.tunnel(to.peer_address(), to.peer_port).await {
+        Err(error) if error.is_tunnel_prohibited() => {
+            let relay = session.relay(to.peer_address(), to.peer_port, error).await.ok()?;
+            started = Instant::now();
+            relay.connect().await
+        }
+        opened => opened,
+    };
+    opened.is_ok().then(|| started.elapsed())
 }

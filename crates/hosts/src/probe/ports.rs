@@ -197,10 +197,20 @@ async fn connect(
     };
     let started = Instant::now();
     loop {
-        let attempt =
-            connection.session().reach(if port == Port::Peer { to.peer_address() } else { &to.address }, port.of(to));
-        let has_ssh = async { connection.run(Script::read_only("test the connection", ":\n")).await.is_ok() };
-        let failure = match outcome(attempt, has_ssh).await {
+        let (session, address) =
+            (connection.session(), if port == Port::Peer { to.peer_address() } else { &to.address });
+        let has_ssh = || async { connection.run(Script::read_only("test the connection", ":\n")).await.is_ok() };
+        let attempt = match outcome(session.tunnel(address, port.of(to)), has_ssh()).await {
+            // The time that a relay takes to start does not count against the port.
+            Attempt::Failed(error) if error.is_tunnel_prohibited() => {
+                match session.relay(address, port.of(to), error).await {
+                    Ok(relay) => outcome(relay.connect(), has_ssh()).await,
+                    Err(error) => Attempt::Failed(error),
+                }
+            }
+            attempt => attempt,
+        };
+        let failure = match attempt {
             Attempt::Opened(stream) => return Ok(stream),
             Attempt::Failed(error) if error.is_tunnel_prohibited() => {
                 let why = format!(
