@@ -20,6 +20,11 @@ use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity
 use tower::BoxError;
 use zeroize::Zeroizing;
 
+/// The interval of pings during a call. sshd may close a silent tunnel (ChannelTimeout), and etcd allows a ping every 5 s.
+const PING: Duration = Duration::from_secs(30);
+/// Longer than the limit of any call.
+const PING_LIMIT: Duration = Duration::from_secs(24 * 3600);
+
 /// The certificates of a client, in PEM format, and its password. Each text is empty if the members do not ask for it.
 #[derive(Default)]
 pub struct Access {
@@ -187,7 +192,7 @@ pub(super) async fn within<T>(
 
 /// The endpoint has no time limits of its own, so that a timeout always names the call.
 fn endpoint(member: &MemberAddress, access: &Access) -> Result<Endpoint, tonic::transport::Error> {
-    let endpoint = Endpoint::from_shared(member.url())?;
+    let endpoint = Endpoint::from_shared(member.url())?.http2_keep_alive_interval(PING).keep_alive_timeout(PING_LIMIT);
     let Some(name) = &member.server_name else { return Ok(endpoint) };
     let mut tls = ClientTlsConfig::new().ca_certificate(Certificate::from_pem(&access.ca)).domain_name(name);
     if !access.certificate.is_empty() {

@@ -2,6 +2,7 @@
 
 use common::boxed;
 use std::time::Duration;
+use tokio::time::timeout;
 
 use bytes::Bytes;
 use tokio::time::{Instant, sleep_until};
@@ -12,6 +13,8 @@ use crate::{ErrorKind, Input, Running, Said, Session, SshError, Status};
 
 /// The maximum output during a dialogue.
 const MAX_DIALOGUE: usize = 64 << 10;
+/// The time limit for sending a heartbeat.
+const BEAT_LIMIT: Duration = Duration::from_millis(100);
 
 /// The limits of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,6 +63,8 @@ pub struct Manner<'a> {
     pub until: Option<&'a str>,
     /// The time after which the input ends nevertheless, if there is no answer.
     pub patience: Option<Duration>,
+    /// The interval of empty lines after the input, which then has no end. sshd may close a silent session (ChannelTimeout).
+    pub heartbeat: Option<Duration>,
 }
 
 /// The result of a command, which may have failed.
@@ -114,15 +119,16 @@ impl Running {
 
     #[boxed]
     async fn talk<'p>(&'p mut self, manner: Manner<'p>, source: Source, limits: &Limits) -> Result<Output, SshError> {
-        let Manner { terminal, mut dialogue, mut until, patience } = manner;
+        let Manner { terminal, mut dialogue, mut until, patience, heartbeat } = manner;
         let (connection, writer) = (self.connection.clone(), self.writer.clone());
         let error = |kind: ErrorKind| connection.error(kind);
 
         let activity = Activity::start();
         let paced = PacedWriter::new(&writer, &connection.monitor, &activity);
-        let input = source.send(paced, connection.bandwidth.get(), !terminal && until.is_none());
+        let input = source.send(paced, connection.bandwidth.get(), !terminal && until.is_none() && heartbeat.is_none());
         tokio::pin!(input);
         let mut is_sent = false;
+        let mut last_beat = Instant::now();
         let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
         loop {
             let is_silent = self.is_resumed && stdout.is_empty();
@@ -162,6 +168,11 @@ impl Running {
                 () = sleep_until(activity.last() + patience.unwrap_or_default()), if is_sent && until.and(patience).is_some() => {
                     until = None;
                     let _ = writer.eof().await;
+                }
+                () = sleep_until(last_beat + heartbeat.unwrap_or_default()), if is_sent && heartbeat.is_some() => {
+                    last_beat = Instant::now();
+                    // A host that accepts no input must not keep the time limits from being checked.
+                    let _ = timeout(BEAT_LIMIT, writer.data_bytes(Bytes::from_static(b"\n"))).await;
                 }
                 () = sleep_until(activity.last() + connection.limit), if is_sent && is_silent => {
                     return Err(error(ErrorKind::ChannelRefused(NO_ANSWER)));

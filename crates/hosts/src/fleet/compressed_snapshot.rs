@@ -11,7 +11,6 @@ use ssh::Said;
 use std::io::{self, Write as _};
 use std::time::Duration;
 use storage::StorageError;
-use tokio::io::AsyncWriteExt as _;
 
 /// A snapshot that arrives compressed. It may end early without an error.
 pub(super) struct CompressedSnapshot {
@@ -39,14 +38,10 @@ impl CompressedSnapshot {
             &[("ACTIVE", &HostLayout::of(host).active()), ("ENDPOINT", &endpoint.url())],
             &[UNTRUSTED, &credentials, include_str!("compressed_snapshot.sh")].concat(),
         );
-        let stream = connection.stream_secrets("send a snapshot", &text).await?;
+        let mut stream = connection.stream_secrets("send a snapshot", &text).await?;
         if let Some(access) = access {
             connection.check_trust()?;
-            let no_input =
-                || StorageError::Io(io::Error::other("sudo needs a terminal, through which no credentials are sent"));
-            let mut input = stream.input().ok_or_else(no_input)?;
-            input.write_all(&credentials_input::input(access)).await.map_err(StorageError::Io)?;
-            input.shutdown().await.map_err(StorageError::Io)?;
+            stream.feed(io::Cursor::new(credentials_input::input(access))).await;
         }
         Ok(Self { stream, decoder: GzDecoder::new(Vec::new()), idle_limit, expected, received: 0 })
     }

@@ -20,5 +20,4 @@ for name in $(env | sed -n 's/^\(ETCDCTL_[A-Z_]*\)=.*/\1/p'); do
 done
 export NO_PROXY='*'
 if [ -z "${KEY_SIZE:-}" ]; then exec 4</dev/null 5</dev/null; fi
-# If sudo needs a terminal, gzip writes to it only with -f.
-bin/etcdctl "$@" snapshot save "$work/snapshot" 3>&1 4<&4 5<&5 >/dev/null </dev/null | nice gzip -1 -f
+bin/etcdctl "$@" snapshot save "$work/snapshot" 3>&1 4<&4 5<&5 >/dev/null </dev/null | nice gzip -1

@@ -22,42 +22,55 @@ $SCRIPT
   etcd_ha_body
 }
 
-# The input of a terminal, and of a shell that stays, has no end, so this ends it.
-etcd_ha_input() {
-  case $INPUT in
-    held) while [ "$(head -c 1)" = . ]; do printf .; done;;
-    *) head -c "$INPUT";;
-  esac
-}
-
+# The input of the session has no end, since the controller keeps sending empty lines against sshd's ChannelTimeout.
 etcd_ha_run() {
-  case ${ON_TERMINAL:-$STAYS}$INPUT in
-    yes0|yesstream) exec </dev/null; etcd_ha_script;;
-    yes*) etcd_ha_input | (etcd_ha_script);;
-    *) etcd_ha_script;;
+  case $INPUT in
+    0) exec </dev/null; etcd_ha_script;;
+    held) if [ -n "$ON_TERMINAL" ]; then while [ "$(head -c 1)" = . ]; do printf .; done | (etcd_ha_script); else etcd_ha_script; fi;;
+    stream) { etcd_ha_chunks <&3 3<&- 2>/dev/null & } 3<&0 | (etcd_ha_script);;
+    *) head -c "$INPUT" | (etcd_ha_script);;
   esac
 }
 
-while printf '%s\n' "$MARKER"; do
-  case $INPUT in
-    stream) (etcd_ha_run); exit;;
-    held) (etcd_ha_run) 2>/dev/null; echo; exit;;
-  esac
-  if [ -n "$STAYS$HAS_DIALOGUE" ]; then
-    # Without `exec`, the shell would keep a copy of the pipe, and wait for the script's background jobs.
-    { etcd_ha_errors=$(exec 2>&1 >&3 3>&-; etcd_ha_run); etcd_ha_status=$?; } 3>&1
-  else
-    (etcd_ha_run); etcd_ha_status=$? etcd_ha_errors=''
-  fi
-  if [ "$etcd_ha_status" = 0 ] && [ -n "$THEN" ]; then
-    printf '\n%s-then\n' "$MARKER"
-    (SCRIPT=$THEN; etcd_ha_script; printf '\n%s-then\n' "$MARKER") </dev/null 2>/dev/null
-  fi
-  printf '\n%s %s\n%s\n%s-end\n' "$MARKER" "$etcd_ha_status" "$etcd_ha_errors" "$MARKER"
-  if [ -z "$STAYS" ]; then exit "$etcd_ha_status"; fi
-  # Input that a script has left is no request. A request that is cut short does not reach its last assignment.
-  read -r etcd_ha_word etcd_ha_length && [ "$etcd_ha_word" = etcd-ha-request ] || exit 0
-  COMPLETE=
-  eval "$(head -c "$etcd_ha_length")"
-  [ "$COMPLETE" = yes ] || exit 1
-done
+# The input of a stream comes in chunks, each after a line with its length. The length 0 ends it.
+etcd_ha_chunks() {
+  while read -r etcd_ha_length && [ "$etcd_ha_length" != 0 ]; do
+    if [ -n "$etcd_ha_length" ]; then head -c "$etcd_ha_length" || break; fi
+  done
+  exec cat >/dev/null
+}
+
+etcd_ha_serve() {
+  while printf '%s\n' "$MARKER"; do
+    case $INPUT in
+      stream) (etcd_ha_run); exit;;
+      held) (etcd_ha_run) 2>/dev/null; echo; exit;;
+    esac
+    if [ -n "$STAYS$HAS_DIALOGUE" ]; then
+      # Without `exec`, the shell would keep a copy of the pipe, and wait for the script's background jobs.
+      { etcd_ha_errors=$(exec 2>&1 >&3 3>&-; etcd_ha_run); etcd_ha_status=$?; } 3>&1
+    else
+      (etcd_ha_run); etcd_ha_status=$? etcd_ha_errors=''
+    fi
+    if [ "$etcd_ha_status" = 0 ] && [ -n "$THEN" ]; then
+      printf '\n%s-then\n' "$MARKER"
+      (SCRIPT=$THEN; etcd_ha_script; printf '\n%s-then\n' "$MARKER") </dev/null 2>/dev/null
+    fi
+    printf '\n%s %s\n%s\n%s-end\n' "$MARKER" "$etcd_ha_status" "$etcd_ha_errors" "$MARKER"
+    if [ -z "$STAYS" ]; then exit "$etcd_ha_status"; fi
+    # Input that a script has left is no request. A request that is cut short does not reach its last assignment.
+    while read -r etcd_ha_word etcd_ha_length && [ -z "$etcd_ha_word" ]; do :; done
+    [ "$etcd_ha_word" = etcd-ha-request ] || exit 0
+    COMPLETE=
+    eval "$(head -c "$etcd_ha_length")"
+    [ "$COMPLETE" = yes ] || exit 1
+  done
+}
+
+if [ -z "$ON_TERMINAL" ]; then etcd_ha_serve; exit; fi
+# Scripts get pipes in the place of the terminal that sudo needs. On a terminal, bash's `read` takes more than a line, gzip refuses to
+# write, and other programs add colours, columns or a pager.
+{
+  etcd_ha_exit=$({ { exec cat <&5 3>&- 4>&- 2>/dev/null & } 5<&0 | { (exec 2>&1 3>&- 4>&-; etcd_ha_serve); echo "$?" >&4; } | cat >&3; } 4>&1)
+} 3>&1
+exit "${etcd_ha_exit:-1}"

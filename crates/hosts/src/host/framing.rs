@@ -17,6 +17,10 @@ use common::words::find;
 use model::host::with_parameters;
 use model::inventory::Become;
 use rand::Rng as _;
+use std::time::Duration;
+
+/// The interval at which a running script gets input. sshd may close a silent session (ChannelTimeout).
+pub(super) const HEARTBEAT: Duration = Duration::from_secs(5);
 
 /// A script, framed for one execution.
 #[derive(Debug, Clone)]
@@ -40,12 +44,16 @@ pub(super) enum Feed {
     Data(u64),
     /// This many bytes, after which the shell waits for the next script.
     Part(u64),
-    /// A `.` at regular intervals, if at all, until the script is released: by the end of stdin or, on a terminal, by another
+    /// A `.` at regular intervals, until the script is released: by the end of stdin or, on a terminal, by another
     /// byte.
     Held,
-    /// Any input. The output is streamed, with stderr separate and the exit status of the program. On a terminal, whose
-    /// input has no end, there is none.
+    /// Any input, in [`chunk`]s. The output is streamed, with the exit status of the program. Except on a terminal, stderr is separate.
     Stream,
+}
+
+/// A part of the input of a [`Feed::Stream`]. An empty one ends the input.
+pub(super) fn chunk(bytes: &[u8]) -> Vec<u8> {
+    [format!("{}\n", bytes.len()).as_bytes(), bytes].concat()
 }
 
 /// A framed script's output.

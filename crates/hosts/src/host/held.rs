@@ -4,53 +4,61 @@
 use super::connection::Connection;
 use super::elevate::{Shell, write};
 use super::error::HostError;
+use super::framing::HEARTBEAT;
 use super::framing::{Feed, Request};
 use ssh::Running;
 use ssh::timing::round_trip;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
 
 /// The time limit for the first line, and for the end after the release.
 const LIMIT: Duration = Duration::from_secs(10);
 
 /// A script that runs until this is dropped, or the connection ends.
 pub struct Held {
-    running: Running,
-    terminal: bool,
+    release: oneshot::Sender<()>,
+    kept: JoinHandle<()>,
 }
 
 impl Held {
-    /// Writes a `.` at each `interval` until `released` resolves, or the script has ended. Then releases the script.
-    pub(super) async fn keep(mut self, interval: Duration, mut released: oneshot::Receiver<()>) {
-        loop {
-            tokio::select! {
-                _ = &mut released => break,
-                () = tokio::time::sleep(interval) => write(&self.running, b".").await,
-                output = self.running.next() => {
-                    if !matches!(output, Ok(Some(_))) {
-                        return;
-                    }
-                }
-            }
-        }
-        self.end().await;
+    fn keep(running: Running, terminal: bool) -> Self {
+        let (release, released) = oneshot::channel();
+        Self { release, kept: tokio::spawn(keep(running, terminal, released)) }
     }
 
     /// Releases the script, and waits for its end for a limited time.
-    pub async fn end(mut self) {
-        let ended = async {
-            // If the connection is broken, the script has ended, too.
-            if self.terminal {
-                write(&self.running, b"\n").await;
-            }
-            if let Some(mut input) = self.running.input() {
-                let _ = input.shutdown().await;
-            }
-            while let Ok(Some(_)) = self.running.next().await {}
-        };
-        let _ = tokio::time::timeout(LIMIT, ended).await;
+    pub async fn end(self) {
+        drop(self.release);
+        let _ = self.kept.await;
     }
+}
+
+/// Writes a `.` at each heartbeat until `released` resolves, or the script has ended. Then releases the script.
+async fn keep(mut running: Running, terminal: bool, mut released: oneshot::Receiver<()>) {
+    loop {
+        tokio::select! {
+            _ = &mut released => break,
+            () = tokio::time::sleep(HEARTBEAT) => write(&running, b".").await,
+            output = running.next() => {
+                if !matches!(output, Ok(Some(_))) {
+                    return;
+                }
+            }
+        }
+    }
+    let ended = async {
+        // If the connection is broken, the script has ended, too.
+        if terminal {
+            write(&running, b"\n").await;
+        }
+        if let Some(mut input) = running.input() {
+            let _ = input.shutdown().await;
+        }
+        while let Ok(Some(_)) = running.next().await {}
+    };
+    let _ = tokio::time::timeout(LIMIT, ended).await;
 }
 
 impl Connection {
@@ -77,7 +85,7 @@ impl Connection {
                 let mut running = elevation.shell().await?;
                 if let Some((line, _)) = elevation.begin(&mut running, limit).await? {
                     running.set_apart();
-                    return Ok((Held { running, terminal }, line));
+                    return Ok((Held::keep(running, terminal), line));
                 }
             }
         };

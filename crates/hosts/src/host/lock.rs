@@ -18,28 +18,16 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-/// The interval at which the controller sends input.
-const BEAT: Duration = Duration::from_secs(5);
 /// The time limit for releasing a lock.
 const RELEASE_LIMIT: Duration = Duration::from_secs(1);
 
 /// A lock that this run holds.
-pub struct HostLock {
-    release: oneshot::Sender<()>,
-    kept: JoinHandle<()>,
-}
+pub struct HostLock(Held);
 
 impl HostLock {
-    fn keep(held: Held) -> Self {
-        let (release, released) = oneshot::channel();
-        Self { release, kept: tokio::spawn(held.keep(BEAT, released)) }
-    }
-
     /// Releases the lock, and waits a moment for the host to confirm.
     pub async fn release(self) {
-        let Self { release, kept } = self;
-        drop(release);
-        let _ = tokio::time::timeout(RELEASE_LIMIT, kept).await;
+        let _ = tokio::time::timeout(RELEASE_LIMIT, self.0.end()).await;
     }
 }
 
@@ -61,7 +49,7 @@ impl Connection {
         let (held, answer) = started?;
         if answer == "taken" {
             self.guard(&run.id);
-            return Ok(Ok(HostLock::keep(held)));
+            return Ok(Ok(HostLock(held)));
         }
         drop(held);
         let host = self.host().to_owned();

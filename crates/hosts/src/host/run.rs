@@ -3,6 +3,7 @@
 use super::connection::Connection;
 use super::elevate::{Elevation, Shell};
 use super::error::HostError;
+use super::framing::HEARTBEAT;
 use super::framing::{Feed, Reply, Request};
 use super::lock_script::{LOST, LOST_STATUS};
 use super::sudo_log::{REFUSED_LINE, REFUSED_STATUS};
@@ -11,7 +12,7 @@ use common::boxed;
 use common::words::find;
 use model::inventory::Become;
 use ssh::timing::round_trip;
-use ssh::{ErrorKind, Input, Limits, Manner, Output, Status};
+use ssh::{Input, Limits, Manner, Output, Status};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -209,8 +210,14 @@ impl Connection {
         let (mut shell, end) = (elevation.shell().await?, elevation.framed.end());
         let (terminal, shared) = (elevation.framed.access.terminal, elevation.framed.shared);
         let patience = (!self.has_run_script() && !elevation.framed.has_dialogue()).then_some(FIRST_ANSWER);
-        let mut manner =
-            Manner { terminal, dialogue: None, until: (script.shell != Shell::New).then_some(&end), patience };
+        let heartbeat = patience.is_none().then_some(HEARTBEAT);
+        let mut manner = Manner {
+            terminal,
+            dialogue: None,
+            until: (script.shell != Shell::New).then_some(&end),
+            patience,
+            heartbeat,
+        };
         if elevation.framed.has_dialogue() {
             manner.dialogue = Some(elevation);
         }

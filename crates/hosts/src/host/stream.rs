@@ -7,12 +7,16 @@ use super::connection::Connection;
 use super::elevate::{DIALOGUE_LIMIT, Shell, write};
 use super::error::HostError;
 use super::framing::{Feed, Request};
+use super::framing::{HEARTBEAT, chunk};
 use super::held::Held;
 use super::sudo_log::REFUSED_LINE;
 use bytes::Bytes;
 use model::host::with_parameters;
 use ssh::{Running, Said, Status};
 use tokio::io::AsyncWrite;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::task::JoinSet;
+use zeroize::Zeroizing;
 
 /// A running script. Dropping it kills the script on the host.
 pub struct Stream {
@@ -21,11 +25,12 @@ pub struct Stream {
     /// Output that arrived together with the first line.
     early: Option<Bytes>,
     _watch: Option<Held>,
+    /// The task that sends input and heartbeats.
+    feeder: JoinSet<()>,
 }
 
 impl Connection {
-    /// Starts a script whose output is streamed. Its stdin is [`Stream::input`]. If the host needs a terminal, there is
-    /// no stdin, and stderr comes with stdout.
+    /// Starts a script whose output is streamed. If the host needs a terminal, stderr comes with stdout.
     ///
     /// # Errors
     /// The script did not start, or the host cannot be reached.
@@ -52,9 +57,13 @@ impl Connection {
                 }
                 let watch = self.watch(&process).await;
                 // The script waits for this.
-                write(&running, b"\n").await;
+                write(&running, &chunk(b"\n")).await;
                 let early = Some(early).filter(|early| !early.is_empty());
-                return Ok(Stream { running, connection: self.clone(), early, _watch: watch });
+                let mut feeder = JoinSet::new();
+                if let Some(session) = running.input() {
+                    feeder.spawn(beat(session));
+                }
+                return Ok(Stream { running, connection: self.clone(), early, _watch: watch, feeder });
             }
         }
     }
@@ -87,10 +96,12 @@ impl Stream {
         }
     }
 
-    /// The script's stdin, if there is one. Closing it ends the script.
-    #[must_use]
-    pub fn input(&self) -> Option<impl AsyncWrite + Send + Unpin + 'static> {
-        if self.connection.access().terminal { None } else { self.running.input() }
+    /// Sends the script's whole stdin, in the background. If that fails, the output or the status of the script says why.
+    pub async fn feed(&mut self, input: impl AsyncRead + Unpin + Send + 'static) {
+        self.feeder.shutdown().await;
+        if let Some(session) = self.running.input() {
+            self.feeder.spawn(send_chunks(input, session));
+        }
     }
 
     /// The exit status, as in shells: 128 plus the number of the signal that ended the script. `None` if the host did
@@ -102,6 +113,29 @@ impl Stream {
             Status::Signaled(signal) => 128 + signal_number(signal),
             Status::GivenUp | Status::Waiting => 128,
         })
+    }
+}
+
+async fn beat(mut session: impl AsyncWrite + Unpin) {
+    loop {
+        tokio::time::sleep(HEARTBEAT).await;
+        if session.write_all(b"\n").await.is_err() {
+            return;
+        }
+    }
+}
+
+async fn send_chunks(mut input: impl AsyncRead + Unpin, mut session: impl AsyncWrite + Unpin) {
+    let mut buffer = Zeroizing::new(vec![0; 64 << 10]);
+    loop {
+        let length = tokio::time::timeout(HEARTBEAT, input.read(&mut buffer)).await.ok().map(Result::unwrap_or_default);
+        let bytes = Zeroizing::new(length.map_or_else(|| b"\n".to_vec(), |length| chunk(&buffer[..length])));
+        if session.write_all(&bytes).await.is_err() {
+            return;
+        }
+        if length == Some(0) {
+            return beat(session).await;
+        }
     }
 }
 

@@ -6,4 +6,4 @@ read -r line </proc/self/stat || :
 set -- $line
 echo "${1:-0} ${5:-0} ${22:-0}"
 set --
-if [ -n "$ON_TERMINAL" ]; then read -r _ </dev/tty; else read -r _; fi || exit 1
+read -r _ || exit 1

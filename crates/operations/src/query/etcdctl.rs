@@ -17,8 +17,8 @@ use rpc::Access;
 use ssh::Said;
 use std::fmt::Write as _;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
-use tokio::task::JoinSet;
+use tokio::io::AsyncRead;
+use tokio::io::AsyncReadExt as _;
 
 /// The time limit for the script that prepares etcdctl.
 const PREPARATION: Duration = Duration::from_secs(60);
@@ -85,16 +85,7 @@ impl Hosts {
             connection.stream("etcdctl", &script).await
         };
         let mut stream = stream.map_err(TaskError::from)?;
-        let Some(input) = stream.input() else {
-            let problem =
-                format!("sudo on `{}` needs a terminal, and etcdctl's input does not go through one", host.name);
-            let hint = "let sudo do without a terminal (`Defaults !requiretty`), or run an etcdctl of your own by \
-                        `etcd-ha connect tunnel`";
-            return Err(TaskError::problem(ExitStatus::Failed, problem, hint).into());
-        };
-        // Input and output are copied independently. Dropping the set ends the task.
-        let mut tasks = JoinSet::new();
-        tasks.spawn(send_input(input, access, stdin));
+        stream.feed(std::io::Cursor::new(credentials_input::input(&access)).chain(stdin)).await;
         let timeout = || not_started(host, "it said nothing in time");
         let first =
             tokio::time::timeout(PREPARATION, wait_until_ready(&mut stream, host)).await.map_err(|_| timeout())??;
@@ -190,16 +181,6 @@ fn script(
     // Some shells set close-on-exec for descriptors that `exec` opened, so each is passed on explicitly.
     let _ = write!(text, "echo {READY}\nexec {program} {} 3<&3 4<&4 5<&5 6<&6", words.join(" "));
     text
-}
-
-/// Sends the certificates, and then everything from stdin.
-async fn send_input(mut input: impl AsyncWrite + Unpin, access: Access, mut stdin: impl AsyncRead + Unpin) {
-    let head = credentials_input::input(&access);
-    // If this fails, the output or the exit code of the script says why.
-    if input.write_all(&head).await.is_ok() && input.flush().await.is_ok() {
-        let _ = tokio::io::copy(&mut stdin, &mut input).await;
-    }
-    let _ = input.shutdown().await;
 }
 
 /// Waits until the script runs etcdctl. Returns the output of etcdctl that was received by then.
