@@ -14,6 +14,7 @@ use super::privilege::{Access, doas_prompts};
 use super::shared::Shared;
 use bytes::Bytes;
 use common::words::find;
+use model::host::SYNC;
 use model::host::with_parameters;
 use model::inventory::Become;
 use rand::Rng as _;
@@ -128,7 +129,7 @@ pub(super) fn frame_next(request: Request<'_>, access: Access, mut shared: Share
 pub(super) fn frame(request: Request<'_>, access: Access) -> Framed {
     let (secret, mut shared) = (random_text(), Shared::default());
     let (marker, prompt) = (format!("etcd-ha-{secret}"), format!("etcd-ha%{secret}: "));
-    let head = request.parameters(&marker, access, &mut shared) + include_str!("frame.sh");
+    let head = request.parameters(&marker, access, &mut shared) + SYNC + include_str!("frame.sh");
     let length = head.len();
     let program = access.program(&prompt);
     let command = if access.has_dialogue() {
@@ -277,7 +278,10 @@ mod tests {
                 .spawn()
                 .unwrap();
             let mut stdin = child.stdin.take().unwrap();
-            stdin.write_all(framed.head.as_bytes()).and_then(|()| stdin.write_all(b"da\0ta")).unwrap();
+            stdin
+                .write_all(framed.head.as_bytes())
+                .and_then(|()| stdin.write_all(&[chunk(b"da\0"), b"\n".to_vec(), chunk(b"ta"), chunk(b"")].concat()))
+                .unwrap();
             drop(stdin);
             let output = child.wait_with_output().unwrap();
             let begin = framed.begin(&output.stdout).unwrap();

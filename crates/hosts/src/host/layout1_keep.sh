@@ -9,7 +9,7 @@ keep_generation() {
     if [ -f "$4" ]; then cp -a "$4" "$copy/etcd.service"; fi
     if [ -d "$6" ]; then cp -a "$6/." "$copy/ssl"; fi
     if [ -n "$5" ]; then ln -s "$5" "$copy/bin"; fi
-    find "$copy" ! -type l -exec sync {} +
+    find "$copy" ! -type l -exec sync ${SYNC_FLAG:+-d} {} +
     mv -T "$copy" "generations/$2"
     sync generations
   fi

@@ -1,5 +1,6 @@
 //! Shell scripts with parameters, and the functions that they share.
 
+use model::host::SYNC;
 use model::host::{ENTER, HostLayout, LAYOUT1_MARK, LISTENS, OPEN_ETCDCTL, run_own, with_parameters};
 use model::inventory::Host;
 use std::fmt::Display;
@@ -74,7 +75,7 @@ pub fn member_script(host: &Host, endpoint: &str, parameters: &[(&str, &dyn Disp
 /// A start may take `longest` seconds as long as it makes progress: `busy` units of [`WORK`] within two seconds.
 #[must_use]
 pub fn rollback_script(host: &Host, endpoint: &str, longest: u64, busy: u64) -> String {
-    let text = [ENTER, LISTENS, OPEN_ETCDCTL, MEMBER, WORK, include_str!("rollback.sh")].concat();
+    let text = [SYNC, ENTER, LISTENS, OPEN_ETCDCTL, MEMBER, WORK, include_str!("rollback.sh")].concat();
     with_member(
         host,
         endpoint,

@@ -2,13 +2,15 @@
 
 use super::config::own_address;
 use super::sha256;
+use crate::host::SYNC;
 use crate::host::{BackupTimer, ENTER, HostLayout, MARK, OPEN_ETCDCTL, run_own, with_parameters};
 use crate::inventory::{Host, Inventory};
 use std::collections::BTreeMap;
 use zeroize::Zeroizing;
 
 /// The job's script, without its parameters.
-const SCRIPT: [&str; 10] = [
+const SCRIPT: [&str; 11] = [
+    SYNC,
     OPEN_ETCDCTL,
     ENTER,
     include_str!("backup_job/failure.sh"),

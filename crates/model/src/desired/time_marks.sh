@@ -2,8 +2,8 @@
 # Notes the time, and the last raft entry in DATABASE. Reading the file needs no certificate, no login and no HTTP client.
 # `crates/etcd/src/snapshot/bolt.rs` describes its format.
 
-# numbers TYPE OFFSET LENGTH
-numbers() { od -An -v -t "$1" -j "$2" -N "$3" "$DATABASE"; }
+# numbers TYPE OFFSET LENGTH: the `od -j` of uutils before 0.10 would read all that it skips.
+numbers() { dd if="$DATABASE" bs="$3" count=1 skip="$2" iflag=skip_bytes status=none | od -An -v -t "$1"; }
 
 # Prints `consistent_index` in hexadecimal. The bucket `meta` is the last one, and so small that it lies within the tree of buckets.
 applied() {

@@ -10,6 +10,8 @@ pub const ENTER: &str = include_str!("enter.sh");
 pub const OPEN_ETCDCTL: &str = include_str!("open_etcdctl.sh");
 /// `listens PORT`: whether a process listens on a TCP port.
 pub const LISTENS: &str = include_str!("listens.sh");
+/// `sync FILE...`, and `SYNC_FLAG` for the program of that name. Every script of a run has both.
+pub const SYNC: &str = include_str!("sync.sh");
 /// Stores its input as a file in a folder of backups.
 pub const RECEIVE: &str = include_str!("receive.sh");
 

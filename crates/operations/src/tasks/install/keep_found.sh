@@ -37,7 +37,7 @@ if [ -z "$KEPT" ]; then
   for package in $PACKAGES; do
     if ! apt-mark showhold | grep -qxF "$package" && ! grep -qsxF "$package" "$new/held"; then echo "$package" >>"$new/held"; fi
   done
-  find "$new" ! -type l -exec sync {} +
+  find "$new" ! -type l -exec sync ${SYNC_FLAG:+-d} {} +
   rm -rf generations/found-0
   mv -T "$new" generations/found-0
   sync "$RELEASES" generations

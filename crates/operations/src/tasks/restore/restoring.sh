@@ -19,7 +19,8 @@ write() { printf '%s\n' "$2" >.restore.new; sync .restore.new; mv -T .restore.ne
 # on_data SCRIPT: runs in each data folder. $1 is the name of etcd's data in there, and $2 the folder of this restore.
 on_data() {
   for data in ${WAL:+"$WAL/wal"} "$DATA/member"; do
-    as_etcd sh -ec 'umask 077; cd "$3"; '"$1" sh "${data##*/}" "$ASIDE" "${data%/*}"
+    as_etcd sh -ec 'umask 077; cd "$3"; SYNC_FLAG=$4; sync() { command sync $SYNC_FLAG "$@"; }; '"$1" \
+      sh "${data##*/}" "$ASIDE" "${data%/*}" "${SYNC_FLAG:-}"
   done
 }
 
@@ -42,7 +43,7 @@ stage_data() {
   if ! said=$(as_etcd env -i nice "$tool" snapshot restore "$work/snapshot" --data-dir "$work/data" "$@" 2>&1); then
     printf '%s\n' "$said" | tail -n 3 >&2; exit 1
   fi
-  on_data 'mv -T "$2/work/data/$1" "$2/new"; rm -rf "$2/work"; find "$2" -exec sync {} +; sync .'
+  on_data 'mv -T "$2/work/data/$1" "$2/new"; rm -rf "$2/work"; find "$2" -exec sync ${SYNC_FLAG:+-d} {} +; sync .'
   write restore/stage staged
 }
 
@@ -59,7 +60,7 @@ take_down() {
   if [ "$(cat restore/stage)" = staged ]; then
     rm -rf restore/generation
     mkdir restore/generation
-    if [ -d active ]; then cp -a "$(readlink active)" restore/generation; find restore/generation ! -type l -exec sync {} +; fi
+    if [ -d active ]; then cp -a "$(readlink active)" restore/generation; find restore/generation ! -type l -exec sync ${SYNC_FLAG:+-d} {} +; fi
   fi
   write restore/stage "$1"
   if has_unit; then
@@ -116,7 +117,7 @@ with_present_trust() {
   { grep -Ev "$lines|^HA_GENERATION=" "$1/etcd.conf"; grep -E "$lines" active/etcd.conf || :; } >"$new/etcd.conf"
   name=$({ cat "$new"/etcd.*; trust "$new"; readlink "$new/bin"; } | sha256sum | head -c 16)
   echo "HA_GENERATION=$name" >>"$new/etcd.conf"
-  find "$new" ! -type l -exec sync {} +
+  find "$new" ! -type l -exec sync ${SYNC_FLAG:+-d} {} +
   if [ ! -d "generations/$name-undo" ]; then mv -T "$new" "generations/$name-undo"; fi
   link active "generations/$name-undo"
 }

@@ -30,7 +30,7 @@ with_firewalld() {
 addable=$(lacking "$(printf '%s\n' $resolved)" "$(printf '%sany\n' $FROZEN)")
 umask 022
 "with_$PROGRAM" >/dev/null
-find "/etc/$PROGRAM" ! -type l -exec sync {} +
+find "/etc/$PROGRAM" ! -type l -exec sync ${SYNC_FLAG:+-d} {} +
 if [ -z "$RULES" ]; then rm -f "$RECORD"; rmdir "${RECORD%/*}" 2>/dev/null || :; exit; fi
 mkdir -p "${RECORD%/*}"
 printf '%s\n' "$PROGRAM" $RULES "$notes" >"$RECORD.new"
