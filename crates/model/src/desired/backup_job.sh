@@ -17,11 +17,14 @@ JOB=/proc/$$/fd/8
 # note NAME TEXT [KIND]: for `etcd-ha status`, and for the next run.
 note() { printf '%s\n' "$2" ${3:+"$3"} >"$JOB/.new-$$"; mv "$JOB/.new-$$" "$JOB/.$1"; }
 
-# Prints when the second backup from now is due. systemd before 242 cannot tell.
-second_round() {
-  due=$(systemd-analyze calendar --iterations=2 "$SCHEDULE" 2>/dev/null | sed -n 's/.*: [A-Za-z]* \(.* UTC\)$/\1/p' | tail -n 1)
-  if [ -n "$due" ]; then date -d "$due" +%s; fi
+# due_time [OPTION]: prints when a backup is due. systemd's last time is in UTC, which a host in that zone may call GMT or +00.
+due_time() {
+  due=$(systemd-analyze calendar "$@" "$SCHEDULE" 2>/dev/null | sed -n '/ form:/d; s/.*: [A-Za-z]* \([0-9-]* [0-9:]*\) [^ ]*$/\1/p' | tail -n 1)
+  if [ -n "$due" ]; then date -u -d "$due" +%s; fi
 }
+
+# Prints when the second backup from now is due. systemd before 242 cannot tell.
+second_round() { due_time --iterations=2; }
 
 note_due() { due=$(second_round); if [ -n "$due" ]; then note due "$due"; fi; }
 

@@ -9,8 +9,8 @@ note_of() { echo "at-$("name_$1" | sha256)"; }
 # When the second round from now is due. With an old systemd, twice the time until the first one and an hour stand in for that.
 deadline() {
   if second_round | grep .; then return; fi
-  first=$(systemd-analyze calendar "$SCHEDULE" | sed -n 's/.*: [A-Za-z]* \(.* UTC\)$/\1/p' | tail -n 1)
-  if [ -n "$first" ]; then echo $((2 * $(date -d "$first" +%s) - $(date +%s) + 3600)); fi
+  first=$(due_time)
+  if [ -n "$first" ]; then echo $((2 * first - $(date +%s) + 3600)); fi
 }
 
 # For a new schedule.

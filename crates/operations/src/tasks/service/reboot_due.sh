@@ -2,8 +2,8 @@
 # Exits with 0 if the host is to be rebooted, with 4 if it booted less than an hour ago, and with 3 if REQUIRED is 1 and
 # its updates need no reboot.
 
-# When systemd started. A container has its own. The weekday is left out.
-booted=$(systemctl show -p UserspaceTimestamp --value)
+# When systemd started. A container has its own. The weekday is left out, and the abbreviation of another zone is ambiguous.
+booted=$(TZ=UTC systemctl show -p UserspaceTimestamp --value)
 booted=$(date -d "${booted#* }" +%s) || exit 1
 
 if [ "$REQUIRED" = 0 ]; then
