@@ -22,7 +22,7 @@ case $said in
   *)
     echo "the unpacked etcd cannot be run: ${said:-it said nothing within $SECONDS_AT_MOST s}" >&2
     if systemctl is-active --quiet fapolicyd 2>/dev/null; then
-      echo "fapolicyd runs: write \`allow perm=any all : dir=$RELEASES/\` into /etc/fapolicyd/rules.d/50-etcd.rules, and run \`fagenrules --load\`" >&2
+      echo "fapolicyd runs: write \`allow perm=any all : dir=$RELEASES/\` into /etc/fapolicyd/rules.d/50-etcd.rules, and run \`systemctl restart fapolicyd\`" >&2
     fi
     exit 1;;
 esac
