@@ -1,6 +1,7 @@
 //! Proves that a backup can be restored, with a private etcd on the controller.
 
 use super::session::{Backups, Opened};
+use crate::programs::{UNPACK, folder_for_programs};
 use common::error::ExitStatus;
 use common::units::disk_time;
 use etcd::api::MemberAddress;
@@ -54,7 +55,9 @@ impl Backups<'_> {
         let member = Member { name: "drill".to_owned(), names: Vec::new() };
         let pki = Pki::load_or_issue(&settings, "drill", &[member], None, OffsetDateTime::now_utc())?;
         let (mut etcd, port) =
-            start(&self.scratch(), &pki, &archive.path, &opened.path).await.map_err(StorageError::Io)?;
+            start(&self.scratch(), &folder_for_programs(&self.scratch())?, &pki, &archive.path, &opened.path)
+                .await
+                .map_err(StorageError::Io)?;
         let input = etcd.stdin.take();
         let asked = self.waiting("waiting for the private etcd", ask(&pki, port, revision));
         let served = tokio::select! {
@@ -81,7 +84,13 @@ impl Backups<'_> {
 }
 
 /// Starts the script, which makes its own folder below `parent`. Returns it with etcd's client port.
-async fn start(parent: &Path, pki: &Pki, archive: &Path, snapshot: &Path) -> std::io::Result<(Child, u16)> {
+async fn start(
+    parent: &Path,
+    programs: &Path,
+    pki: &Pki,
+    archive: &Path,
+    snapshot: &Path,
+) -> std::io::Result<(Child, u16)> {
     let own = pki.member("drill").ok_or(std::io::ErrorKind::NotFound)?.server;
     let files = [("ca.pem", pki.ca_pem()), ("cert.pem", &own.certificate), ("key.pem", own.key.expose())];
     let free = [TcpListener::bind((LOOPBACK, 0))?, TcpListener::bind((LOOPBACK, 0))?];
@@ -89,6 +98,7 @@ async fn start(parent: &Path, pki: &Pki, archive: &Path, snapshot: &Path) -> std
     drop(free);
     let text = with_parameters(
         &[
+            ("PROGRAMS", &programs.display()),
             ("ARCHIVE", &absolute(archive)?.display()),
             ("SNAPSHOT", &absolute(snapshot)?.display()),
             ("WORK", &absolute(parent)?.join(format!("drill-{:016x}", rand::random::<u64>())).display()),
@@ -97,7 +107,7 @@ async fn start(parent: &Path, pki: &Pki, archive: &Path, snapshot: &Path) -> std
             ("PEER", &format!("https://{peer}")),
             ("TOKEN", &rand::random::<u64>()),
         ],
-        include_str!("drill.sh"),
+        &[UNPACK, include_str!("drill.sh")].concat(),
     );
     let mut command = Command::new("sh");
     // etcd would take options from the environment. Ctrl-C must not end the script before it has cleaned up.

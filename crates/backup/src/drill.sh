@@ -4,12 +4,12 @@
 # something fails.
 set -eu
 umask 077
-trap 'tail -n 1 "$WORK/log" & wait $! || :; cd /; rm -rf "$WORK"' EXIT
+trap 'tail -n 1 "$WORK/log" & wait $! || :; rm -rf "${unpacked:-}" || :; cd /; rm -rf "$WORK"' EXIT
 mkdir "$WORK"
 cd "$WORK"
 exec 2>log 3<&0
 for file in $FILES; do dd bs=1 count="${file%:*}" of="${file#*:}"; [ "$(wc -c <"${file#*:}")" = "${file%:*}" ]; done
-tar -xzf "$ARCHIVE" --strip-components=1 --no-same-owner
+unpack
 tool=./etcdutl
 if [ ! -e "$tool" ]; then tool=./etcdctl; fi
 set -- --name drill --data-dir data --initial-cluster "drill=$PEER" --initial-advertise-peer-urls "$PEER"

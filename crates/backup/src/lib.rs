@@ -8,6 +8,7 @@ mod drill;
 mod keys;
 mod latest;
 mod own_writes;
+mod programs;
 mod progress;
 mod proof;
 mod prune;

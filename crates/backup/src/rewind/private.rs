@@ -1,6 +1,7 @@
 //! The process of the private etcd. It has no port, and only this user can enter the folder with its sockets.
 
 use super::room::memory_limit;
+use crate::programs::{UNPACK, folder_for_programs};
 use bytes::Bytes;
 use common::error::ExitStatus;
 use etcd::snapshot::Reader;
@@ -29,17 +30,18 @@ struct Script {
 }
 
 impl Script {
-    fn start(work: &Path, archive: &Path, snapshot: Option<&Path>, memory: u64) -> io::Result<Self> {
+    fn start(work: &Path, programs: &Path, archive: &Path, snapshot: Option<&Path>, memory: u64) -> io::Result<Self> {
         let text = with_parameters(
             &[
                 ("WORK", &absolute(work)?.display()),
+                ("PROGRAMS", &programs.display()),
                 ("ARCHIVE", &absolute(archive)?.display()),
                 ("SNAPSHOT", &snapshot.map(absolute).transpose()?.unwrap_or_default().display()),
                 ("MEMORY", &(memory >> 10)),
                 ("CLUSTER_OPTIONS", &CLUSTER_OPTIONS),
                 ("SERVER_OPTIONS", &SERVER_OPTIONS),
             ],
-            include_str!("private.sh"),
+            &[UNPACK, include_str!("private.sh")].concat(),
         );
         let mut command = Command::new("nice");
         // etcd would take options from the environment. Ctrl-C must not end the script before it has cleaned up.
@@ -88,7 +90,8 @@ impl PrivateEtcd {
     pub async fn start(parent: &Path, archive: &Path, snapshot: Option<&Path>) -> Result<Self, TaskError> {
         let memory = memory_limit(&std::fs::read_to_string("/proc/meminfo").map_err(StorageError::Io)?)?;
         let work = parent.join(format!("rewind-{:016x}", rand::random::<u64>()));
-        let mut script = Script::start(&work, archive, snapshot, memory).map_err(StorageError::Io)?;
+        let mut script =
+            Script::start(&work, &folder_for_programs(parent)?, archive, snapshot, memory).map_err(StorageError::Io)?;
         let connected = script.connect(&work).await;
         let (process, follower) = script.explain(connected).await?;
         Ok(Self { script, process, follower })

@@ -5,7 +5,7 @@ set -eu
 umask 077
 # If the controller dies while etcd is stopped, the kernel sends SIGHUP.
 trap '' HUP PIPE
-trap 'grep -v "^[[:space:]]" "$WORK/log" | tail -n 2000 || :; cd /; rm -rf "$WORK"' EXIT
+trap 'grep -v "^[[:space:]]" "$WORK/log" | tail -n 2000 || :; rm -rf "${unpacked:-}" || :; cd /; rm -rf "$WORK"' EXIT
 trap 'exit 1' INT TERM
 # A power cut leaves a folder behind. One that is in use was locked before it got its log.
 for old in "${WORK%-*}"-*/log; do if [ -f "$old" ]; then flock -n "${old%/*}" rm -rf "${old%/*}" || :; fi; done
@@ -18,7 +18,7 @@ exec 2>log 3<&0
 { echo 1000 >"/proc/$$/oom_score_adj" || :; ionice -c 2 -n 7 -p $$ || :; ulimit -d "$MEMORY" || :; } 2>/dev/null
 ulimit -c 0
 export GOMEMLIMIT=$((MEMORY / 2))KiB
-tar -xzf "$ARCHIVE" --strip-components=1 --no-same-owner
+unpack
 if [ -n "$SNAPSHOT" ]; then
   ./etcdutl snapshot restore "$SNAPSHOT" --skip-hash-check $CLUSTER_OPTIONS >&2 &
   # etcdutl would sync its whole copy at once, and hold up the writes of a member on the same disk.
