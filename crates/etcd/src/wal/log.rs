@@ -59,8 +59,12 @@ impl Log {
     /// The index of the last entry that changes the minor version.
     #[must_use]
     pub fn upgrade(&self) -> Option<u64> {
-        let is_initial = self.first() == 1 && self.versions.values().all(|minor| Some(*minor) == self.minor());
-        self.versions.keys().next_back().copied().filter(|_| !is_initial)
+        let last = *self.versions.keys().next_back()?;
+        let has_one_minor = self.first() == 1 && self.versions.values().all(|minor| Some(*minor) == self.minor());
+        // Restored data may have its version already, so that the first such entry is an upgrade. That takes another election.
+        let first_term = self.spans.iter().map(|span| span.term).find(|term| *term > 1);
+        let is_initial = has_one_minor && (!self.is_restored || self.term_at(last) == first_term);
+        if is_initial { None } else { Some(last) }
     }
 
     /// A replay can continue a database that has applied at least this entry. If it is 0, an empty database is enough.
@@ -134,6 +138,28 @@ impl Log {
             longer.spans.append(&mut self.spans);
             longer.versions.append(&mut self.versions);
             self = longer;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_only_version_in_a_restored_log_can_be_an_upgrade() {
+        let file = Arc::new(Scratch(tempfile::tempfile().unwrap()));
+        let spans = [(1, 1, 3), (2, 4, 9), (3, 10, 20)].map(|(term, first, last)| Span {
+            file: file.clone(),
+            offset: 0,
+            length: 0,
+            term,
+            first,
+            last,
+        });
+        for (is_restored, index, upgrade) in [(true, 8, None), (true, 15, Some(15)), (false, 15, None)] {
+            let log = Log { spans: spans.to_vec(), versions: [(index, 7)].into(), is_restored };
+            assert_eq!(log.upgrade(), upgrade);
         }
     }
 }
