@@ -29,7 +29,10 @@ const ENVIRONMENT: [(&str, &str); 19] = [
     ("SSH_AUTH_SOCK", "The agent's socket; ssh_config's IdentityAgent may name another variable."),
     ("USER, LOGNAME", "Whom SSH logs in as where neither inventory nor ssh_config says."),
     ("PATH", "Where `ssh` is found, which is asked what ssh_config says."),
-    ("ALL_PROXY, HTTPS_PROXY, HTTP_PROXY", "The proxy for releases and S3; the first one that is set counts."),
+    (
+        "ALL_PROXY, HTTPS_PROXY, HTTP_PROXY",
+        "The proxy for releases and S3; the first one that is set counts. Plain http ignores HTTPS_PROXY.",
+    ),
     ("NO_PROXY", "Domains and addresses that are reached without the proxy, as `example.net,10.0.0.0/8`."),
 ];
 

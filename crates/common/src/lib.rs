@@ -3,6 +3,7 @@
 pub mod error;
 pub mod files;
 pub mod no_proxy;
+pub mod proxy;
 pub mod release;
 pub mod shell;
 pub mod ssh_target;

@@ -16,7 +16,7 @@ pub fn covers(list: &str, host: &str) -> bool {
         _ if entry == "*" => true,
         Ok(address) => is_in_range(address, entry).unwrap_or(false),
         Err(_) => {
-            let domain = entry.trim_matches('.').to_ascii_lowercase();
+            let domain = entry.trim_start_matches("*.").trim_matches('.').to_ascii_lowercase();
             !domain.is_empty() && host.strip_suffix(&domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
         }
     })

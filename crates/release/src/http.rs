@@ -25,6 +25,8 @@ pub struct Network {
     pub proxy: Option<Proxy>,
     /// More such hosts, as in `NO_PROXY`.
     pub no_proxy: String,
+    /// The proxy for https, if that has another one.
+    pub https_proxy: Option<Proxy>,
     /// The time limit for resolving a name, and again for connecting, with the TLS handshake.
     pub connect_timeout: Duration,
     /// The time limit for each read and write. The whole download has none, since links may be slow.
@@ -37,6 +39,7 @@ impl Default for Network {
     fn default() -> Self {
         Self {
             proxy: None,
+            https_proxy: None,
             no_proxy: String::new(),
             connect_timeout: Duration::from_secs(15),
             io_timeout: Duration::from_secs(30),
@@ -49,14 +52,20 @@ impl Network {
     /// The defaults, with the proxy that the environment names.
     #[must_use]
     pub fn from_env() -> Self {
-        Self { proxy: Proxy::try_from_env(), no_proxy: no_proxy::from_env(), ..Self::default() }
+        let proxy = |scheme| common::proxy::from_env(scheme).iter().find_map(|url| Proxy::new(url).ok());
+        Self { proxy: proxy("http"), https_proxy: proxy("https"), no_proxy: no_proxy::from_env(), ..Self::default() }
+    }
+
+    fn proxy_for(&self, is_https: bool) -> Option<&Proxy> {
+        if is_https { self.https_proxy.as_ref().or(self.proxy.as_ref()) } else { self.proxy.as_ref() }
     }
 
     /// An agent for one request. It follows redirects, but never from https to http.
     fn agent(&self, https_only: bool) -> Agent {
         let (direct, no_proxy) = (self.config(https_only, None), self.no_proxy.clone());
-        let connector = ForwardConnector { inner: DefaultConnector::default(), direct, no_proxy };
-        Agent::with_parts(self.config(https_only, self.proxy.clone()), connector, DefaultResolver::default())
+        let plain = self.config(https_only, self.proxy.clone());
+        let connector = ForwardConnector { inner: DefaultConnector::default(), direct, plain, no_proxy };
+        Agent::with_parts(self.config(https_only, self.proxy_for(true).cloned()), connector, DefaultResolver::default())
     }
 
     fn config(&self, https_only: bool, proxy: Option<Proxy>) -> Config {
@@ -143,7 +152,7 @@ impl Response {
 pub(crate) fn get(network: &Network, url: &Url, from: u64) -> Result<Response, Failure> {
     let uri: Uri = url.as_str().parse().map_err(|error| ReleaseError::BadUrl(format!("{error}")))?;
     let is_direct = no_proxy::covers(&network.no_proxy, uri.host().unwrap_or_default());
-    let proxy = network.proxy.as_ref().filter(|proxy| !is_direct && !proxy.is_no_proxy(&uri));
+    let proxy = network.proxy_for(url.scheme() == "https").filter(|proxy| !is_direct && !proxy.is_no_proxy(&uri));
     let proxy = proxy.map(|proxy| format!("{}:{}", proxy.host(), proxy.port()));
     let mut route = Route { url: redacted(url), proxy };
     let mut request = network.agent(url.scheme() == "https").get(&uri).header("accept-encoding", "identity");
@@ -254,6 +263,8 @@ struct ForwardConnector {
     inner: DefaultConnector,
     /// The settings without a proxy.
     direct: Config,
+    /// The settings for plain http. A redirect can change the scheme.
+    plain: Config,
     no_proxy: String,
 }
 
@@ -281,14 +292,20 @@ impl Connector for ForwardConnector {
     type Out = Box<dyn Transport>;
 
     fn connect(&self, details: &ConnectionDetails, chained: Option<()>) -> Result<Option<Self::Out>, ureq::Error> {
-        if no_proxy::covers(&self.no_proxy, details.uri.host().unwrap_or_default()) {
+        // ureq's own connection to a proxy has settings without one.
+        if details.config.proxy().is_none() {
+            return self.inner.connect(details, chained);
+        }
+        let is_plain = details.uri.scheme_str() == Some("http");
+        if (is_plain && self.plain.proxy().is_none())
+            || no_proxy::covers(&self.no_proxy, details.uri.host().unwrap_or_default())
+        {
             return self.inner.connect(&redirected(details, details.uri, &self.direct)?, chained);
         }
-        let proxy = details.config.proxy().filter(|proxy| {
-            proxy.protocol() == ProxyProtocol::Http
-                && details.uri.scheme_str() == Some("http")
-                && !proxy.is_no_proxy(details.uri)
-        });
+        let proxy = self
+            .plain
+            .proxy()
+            .filter(|proxy| proxy.protocol() == ProxyProtocol::Http && is_plain && !proxy.is_no_proxy(details.uri));
         let Some(proxy) = proxy else { return self.inner.connect(details, chained) };
         let to_proxy = redirected(details, proxy.uri(), details.config)?;
         let authority = details.uri.authority().map_or("", |authority| authority.as_str());

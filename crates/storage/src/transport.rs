@@ -93,6 +93,11 @@ impl Transport {
         let is_metadata = request.headers().keys().any(|name| name.as_str().starts_with("x-aws-ec2-metadata-"));
         let is_direct =
             is_metadata || no_proxy::covers(&no_proxy::from_env(), request.uri().host().unwrap_or_default());
+        let proxies = if is_direct {
+            Vec::new()
+        } else {
+            common::proxy::from_env(request.uri().scheme_str().unwrap_or_default())
+        };
         let kind = match (request.method() == Method::GET, request.uri().query()) {
             (true, None) => Kind::Download,
             (true, Some(_)) => Kind::Listing,
@@ -101,7 +106,7 @@ impl Transport {
         let has_body = [Method::PUT, Method::POST].contains(request.method());
         let (head, body) = request.into_parts();
         let configured = self.agent.configure_request(Request::from_parts(head, ()));
-        let configured = configured.proxy(Proxy::try_from_env().filter(|_| !is_direct));
+        let configured = configured.proxy(proxies.iter().find_map(|url| Proxy::new(url).ok()));
         let request = configured.timeout_connect(if is_metadata { METADATA_LIMIT } else { LIMIT }).build();
         let sent = if has_body { self.agent.run(request.map(|()| &body[..])) } else { self.agent.run(request) };
         let answer = sent.map_err(network).and_then(|response| self.receive(response, kind));

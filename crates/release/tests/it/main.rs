@@ -38,6 +38,7 @@ impl Controller {
             dir,
             network: Network {
                 proxy: None,
+                https_proxy: None,
                 no_proxy: String::new(),
                 connect_timeout: Duration::from_secs(5),
                 io_timeout: Duration::from_secs(5),
