@@ -11,10 +11,11 @@ use std::collections::BTreeSet;
 pub(super) const NAMES: [&str; 4] = ["inventory", "playbook", "exit-codes", "environment"];
 
 /// The environment variables that the program reads.
-const ENVIRONMENT: [(&str, &str); 19] = [
+const ENVIRONMENT: [(&str, &str); 21] = [
     ("ETCD_HA_INVENTORY", "The inventory where no `-i` is given."),
     ("ETCD_HA_RELEASE", "Where the etcd binaries come from, as `--release` says it."),
     ("ETCD_HA_RELEASE_LIST", "Where `upgrade` looks for new releases, as `--release-list` says it."),
+    ("ETCD_HA_BECOME_PASS_COMMAND", "The default of `--become-pass-command`."),
     ("AWS_ACCESS_KEY_ID", "With AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN: for S3 targets without `credentials`."),
     ("AWS_PROFILE", "The profile in AWS_SHARED_CREDENTIALS_FILE and AWS_CONFIG_FILE, by default in ~/.aws."),
     ("AWS_REGION, AWS_DEFAULT_REGION", "For S3 targets without `region`."),
@@ -26,6 +27,7 @@ const ENVIRONMENT: [(&str, &str); 19] = [
     ("HOME", "`~` in the inventory, OpenSSH's files in ~/.ssh, and the default of the two below."),
     ("XDG_STATE_HOME", "Run logs and snapshots go below etcd-ha/ in it. Default: ~/.local/state."),
     ("XDG_CACHE_HOME", "Release archives are kept below etcd-ha/ in it. Default: ~/.cache."),
+    ("XDG_RUNTIME_DIR, TMPDIR", "Where the private etcd's programs go if the state folder has `noexec`."),
     ("SSH_AUTH_SOCK", "The agent's socket; ssh_config's IdentityAgent may name another variable."),
     ("USER, LOGNAME", "Whom SSH logs in as where neither inventory nor ssh_config says."),
     ("PATH", "Where `ssh` is found, which is asked what ssh_config says."),

@@ -30,10 +30,14 @@ pub(crate) struct BecomePassword {
 }
 
 impl BecomePassword {
-    /// Reads the password, if a flag asks for it. The reporter must not write at the same time.
+    /// Reads the password, if a flag or the environment asks for it. The reporter must not write at the same time.
     pub fn read(&self, context: &Context) -> Result<Option<Arc<Password>>, Error> {
         let Self { ask_become_pass, become_pass_fd, become_pass_command } = self;
-        let secret = FLAGS.read(context, *ask_become_pass, *become_pass_fd, become_pass_command.as_deref())?;
+        let mut command = become_pass_command.clone();
+        if !ask_become_pass && become_pass_fd.is_none() && command.is_none() {
+            command = std::env::var("ETCD_HA_BECOME_PASS_COMMAND").ok().filter(|command| !command.is_empty());
+        }
+        let secret = FLAGS.read(context, *ask_become_pass, *become_pass_fd, command.as_deref())?;
         Ok(secret.map(|text| Arc::new(Password::new(text))))
     }
 }
