@@ -6,7 +6,8 @@ use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd::version;
 use etcd_ha::files::{from_ansible, parse_inventory};
-use etcd_ha::inventory::{SCHEMA_FILE, json_schema, starter, starter_for};
+use etcd_ha::inventory::NewHost;
+use etcd_ha::inventory::{SCHEMA_FILE, json_schema, starter_for};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
@@ -16,7 +17,7 @@ pub(super) struct Init {
     /// The cluster's name. With `--from-ansible`, the default is that of the group.
     #[arg(long, value_name = "NAME", required_unless_present = "from_ansible")]
     cluster: Option<String>,
-    /// The hosts, as ADDRESS or NAME=ADDRESS. The default names are node01, node02, …
+    /// The hosts, as ADDRESS or NAME=ADDRESS; USER@ADDRESS names the user for SSH. The default names are node01, node02, …
     #[arg(long, value_name = "[NAME=]ADDRESS", required_unless_present = "from_ansible", num_args = 1..)]
     host: Vec<String>,
     /// Take the hosts, their addresses and SSH settings from this INI or YAML inventory of Ansible.
@@ -32,21 +33,13 @@ pub(super) struct Init {
 
 impl Init {
     pub(super) fn run(self, context: Context) -> Result<ExitStatus, Error> {
-        let hosts: Vec<(String, String)> = self
-            .host
-            .iter()
-            .enumerate()
-            .map(|(index, host)| match host.split_once('=') {
-                Some((name, address)) => (name.to_owned(), address.to_owned()),
-                None => (format!("node{:02}", index + 1), host.clone()),
-            })
-            .collect();
+        let hosts: Vec<NewHost> = (1..).zip(&self.host).map(|(number, text)| new_host(number, text)).collect();
         let imported = self.from_ansible.map(|path| from_ansible(&path, self.group.as_deref())).transpose()?;
         let group = imported.as_ref().map(|imported| &*imported.group).filter(|group| *group != "all");
         let cluster = self.cluster.as_deref().or(group).unwrap_or("etcd");
         let text = match &imported {
             Some(imported) => starter_for(cluster, &imported.hosts, &version::for_starter()),
-            None => starter(cluster, &hosts, &version::for_starter()),
+            None => starter_for(cluster, &hosts, &version::for_starter()),
         };
         imported.iter().flat_map(|imported| &imported.notes).for_each(|note| context.output.warn(note));
         let path = self.file.unwrap_or_else(|| PathBuf::from(format!("{cluster}.yaml")));
@@ -76,6 +69,17 @@ impl Init {
         ));
         Ok(ExitStatus::Done)
     }
+}
+
+/// Reads `[NAME=][USER@]ADDRESS`.
+fn new_host(number: usize, text: &str) -> NewHost {
+    let default_name = format!("node{number:02}");
+    let (name, login) = text.split_once('=').unwrap_or((&default_name, text));
+    let (ssh, address) = match login.rsplit_once('@') {
+        Some((user, address)) => ([("user", user.to_owned())].into(), address),
+        None => ([].into(), login),
+    };
+    NewHost { name: name.to_owned(), address: address.to_owned(), ssh }
 }
 
 pub(super) fn write_new(path: &Path, text: &str) -> Result<(), IoFailure> {

@@ -174,6 +174,9 @@ impl<'a> Reader<'a> {
             } else {
                 let help = if known.is_empty() {
                     "there are no keys here".to_owned()
+                } else if key.ends_with("password") && known.contains(&"become") {
+                    "give the password for SSH with `--pass-command`, and that for sudo with `--become-pass-command`"
+                        .to_owned()
                 } else {
                     format!("the keys here are {}", list(known))
                 };

@@ -178,8 +178,8 @@ impl AuthFailure {
             };
             return hint.to_owned();
         }
+        let or = if accepts_password && !self.jump { ", or use `--ask-pass` or `--pass-command`" } else { "" };
         if self.tried.is_empty() {
-            let or = if accepts_password && !self.jump { ", or use `--ask-pass`" } else { "" };
             return format!(
                 "set a key file as `identity` in the inventory, or add a key to your agent with `ssh-add`{or}"
             );
@@ -187,7 +187,7 @@ impl AuthFailure {
         if self.untried > 0 {
             return "set the right key file as `identity` in the inventory".to_owned();
         }
-        format!("check `~{}/.ssh/authorized_keys` on the host and sshd's log there", self.user)
+        format!("check `~{}/.ssh/authorized_keys` on the host and sshd's log there{or}", self.user)
     }
 }
 
