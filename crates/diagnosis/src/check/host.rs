@@ -159,6 +159,11 @@ impl HostCheck<'_> {
         let writing = writing.expected("the inventory's paths and temporary files", Source::ETCD_HA);
         all.push(self.or_objection(writing, &[Subject::Writing]));
         all.extend(file_systems::judge(host, resources));
+        if resources.volatile_journal {
+            let journal = Finding::new("journal", Verdict::Warning, "lost at each boot")
+                .expected("kept, so that `explain --since` finds the cause of a reboot", Source::ETCD_HA);
+            all.push(journal.hint("set `Storage=persistent` in /etc/systemd/journald.conf"));
+        }
         if let Some(files) = resources.open_files.filter(|_| facts.system.booted_by_systemd) {
             all.push(open_files(files));
         }

@@ -33,3 +33,4 @@ printf '%s\n' "$PATHS" | while IFS= read -r path; do
     case ${real%/}/ in "$folder"/*) v mount "$path $point $rest";; esac
   done || :
 done
+for file in /run/log/journal/*/system.journal; do if [ -e "$file" ]; then v volatile-journal yes; fi; done

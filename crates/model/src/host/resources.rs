@@ -16,6 +16,8 @@ pub struct Resources {
     pub zone: Option<String>,
     /// Whether creating a temporary file failed.
     pub no_temporary: bool,
+    /// Whether the journal is only in memory.
+    pub volatile_journal: bool,
     pub inabilities: Inabilities,
     /// The file systems, by path of the inventory. The paths do not have to exist yet.
     pub mounts: BTreeMap<String, Mount>,
@@ -57,6 +59,7 @@ impl Resources {
                 }
                 "zone" => resources.zone = zone(value),
                 "abilities" => resources.inabilities = Inabilities::of(value.parse().ok()),
+                "volatile-journal" => resources.volatile_journal = true,
                 "no-temporary" => resources.no_temporary = true,
                 "mount" => {
                     if let Some((path, mount)) = mount(value) {
