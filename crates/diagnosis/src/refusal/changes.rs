@@ -19,6 +19,8 @@ pub enum ChangeObstacle {
     V2Keys { keys: String },
     #[error("no member can be asked for the size of its database")]
     SizesUnknown,
+    #[error("etcd-ha runs on this host, so it could not run the tasks after `reboot`")]
+    ControllerReboots,
     #[error(
         "on this host, `{units}` is {unit} or stops it; outside a rolling play, this could stop \
                  all members at once"
@@ -64,6 +66,9 @@ impl From<ChangeObstacle> for Refusal {
                 "move their clients to the v3 API, and delete the keys while `enable-v2: true` is in \
                  `etcd.settings`; or give them up with `v2-deprecation: write-only-skip-check` there",
             ),
+            ChangeObstacle::ControllerReboots => {
+                refusal.text(Also, "leave the host out with `--limit`, or run the playbook from another machine")
+            }
             ChangeObstacle::SizesUnknown => {
                 refusal.text(Also, "`etcd-ha explain` checks all members, and names what to repair first")
             }

@@ -14,9 +14,8 @@ use super::held::Held;
 use super::lock_script::{AFTERMATH, FOLDER, SILENCE, release, status, take};
 use super::run::Script;
 use model::host::{LockHolder, RunName};
+use model::host::{SYNC, with_parameters};
 use std::time::Duration;
-use tokio::sync::oneshot;
-use tokio::task::JoinHandle;
 
 /// The time limit for releasing a lock.
 const RELEASE_LIMIT: Duration = Duration::from_secs(1);
@@ -62,6 +61,16 @@ impl Connection {
             return Err(HostError::NoLock { host, why: self.shorten(why) });
         }
         LockHolder::of(answer.as_bytes()).map(Err).ok_or_else(|| self.garbled(WHAT, "it does not name the holder"))
+    }
+
+    /// Has the host run a script after the end of this run, and under its lock.
+    ///
+    /// # Errors
+    /// systemd does not accept the script, or the host cannot be reached.
+    pub async fn run_after_release(&self, what: &str, script: &str) -> Result<(), HostError> {
+        let text =
+            with_parameters(&[("LOCK", &FOLDER), ("LATER", &[SYNC, script].concat())], include_str!("after_run.sh"));
+        self.run(Script::new(what, &text)).await.map(drop)
     }
 
     /// The holder of the lock, if there is one.

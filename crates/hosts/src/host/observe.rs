@@ -6,6 +6,7 @@ use super::framing::random_text;
 use super::run::Script;
 use super::script::OBSERVATION;
 use common::error::Explain as _;
+use model::host::facts::System;
 use model::host::{
     HostFacts, HostLayout, LAYOUT, LAYOUT1_MARK, MARK, OLD_DATA, RESTORE_DATA, SPEC_RECORD, TRASH_DIR, USER, UnitState,
     installer, with_parameters,
@@ -70,6 +71,7 @@ impl Observer<'_> {
         }
         facts.system.clock = facts.system.clock.or_else(|| Some(received + self.earlier?.system.clock_skew?));
         facts.system.clock_skew = facts.system.clock.map(|clock| clock - received);
+        facts.system.is_controller = is_this_machine(&facts.system);
         facts.login.own_name_unknown = connection.own_name_unknown();
         if facts.login.input_logged {
             connection.set_input_logged();
@@ -127,6 +129,12 @@ impl Observer<'_> {
             &OBSERVATION,
         )
     }
+}
+
+/// Clones share the machine's ID, and containers may share that of the boot.
+fn is_this_machine(system: &System) -> bool {
+    let has = |path: &str, id: &str| !id.is_empty() && std::fs::read_to_string(path).is_ok_and(|own| own.trim() == id);
+    has("/proc/sys/kernel/random/boot_id", &system.boot_id) && has("/etc/machine-id", &system.machine_id)
 }
 
 #[cfg(test)]

@@ -1,6 +1,11 @@
 //! The order in which a rolling play takes members.
 
+use crate::playbook::Playbook;
+use crate::tasks::HostTaskKind;
+use diagnosis::refusal::ChangeObstacle;
+use hosts::fleet::TaskError;
 use model::cluster::Change;
+use model::cluster::Cluster;
 use model::cluster::health::{ClusterHealth, HealthIssue, MemberHealth};
 
 /// Sorts the hosts in `due`: members that are down come first, since a change cannot hurt them. Members that run but are not
@@ -37,6 +42,27 @@ pub(super) fn order(due: &[(String, Change)], cluster: &ClusterHealth, down: imp
     let mut sorted: Vec<_> = due.iter().collect();
     sorted.sort_by_key(rank);
     sorted.into_iter().map(|(host, _)| host.clone()).collect()
+}
+
+/// Moves the host on which etcd-ha runs to the end if it is to reboot, which it does after the run.
+///
+/// # Errors
+/// The playbook has work for the time after that reboot. The error has the name of the host.
+pub(super) fn reboot_controller_last(
+    order: &mut [String],
+    cluster: &Cluster<'_>,
+    playbook: &Playbook,
+) -> Result<(), (String, TaskError)> {
+    let Some((own, _)) = cluster.observed().find(|(_, facts)| facts.system.is_controller) else { return Ok(()) };
+    let reboots = playbook.has_task(|task| matches!(task, HostTaskKind::Reboot(_)));
+    if !reboots || !order.contains(&own.name) {
+        return Ok(());
+    }
+    if !playbook.ends_with_reboot() {
+        return Err((own.name.clone(), TaskError::refused(ChangeObstacle::ControllerReboots)));
+    }
+    order.sort_by_key(|host| *host == own.name);
+    Ok(())
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use super::engine::Between;
 use super::failure::Failure;
 use super::order::order;
+use super::order::reboot_controller_last;
 use super::plan::Rolling;
 use super::run::Run;
 use super::step::Steps;
@@ -98,7 +99,11 @@ impl<W: World> Steps<'_, W> {
             let down = |host: &str| processes.get(host).is_some_and(Process::is_down);
             let changes: Vec<(String, Change)> =
                 play.hosts.iter().filter_map(|host| Some((host.name.clone(), *due.get(&host.name)?))).collect();
-            let order = order(&changes, &members, down);
+            let mut order = order(&changes, &members, down);
+            if let Err((host, refusal)) = reboot_controller_last(&mut order, &cluster, self.engine.playbook) {
+                run.failures.push(self.record.failed(&host, "reboot", refusal));
+                break;
+            }
             run.turns.due(&order);
             if last.is_none() {
                 self.record.warn("controller", self.engine.world.ending_clients().await);

@@ -40,6 +40,16 @@ impl Playbook {
         })
     }
 
+    /// Whether no task on a host follows the first `reboot`.
+    #[must_use]
+    pub fn ends_with_reboot(&self) -> bool {
+        let on_hosts = self.plays.iter().filter_map(|play| match &play.tasks {
+            Tasks::Hosts { tasks, hooks, .. } => Some(tasks.iter().chain(&hooks.after)),
+            Tasks::Controller(_) => None,
+        });
+        on_hosts.flatten().skip_while(|named| !matches!(named.task, HostTaskKind::Reboot(_))).count() == 1
+    }
+
     /// The playbook without the plays that set up scheduled backups.
     #[must_use]
     pub fn without_backup_job(mut self) -> Self {

@@ -170,6 +170,7 @@ fn changes() {
         },
         ChangeObstacle::V2Keys { keys: "KEYS".into() },
         ChangeObstacle::SizesUnknown,
+        ChangeObstacle::ControllerReboots,
         ChangeObstacle::StopsAllMembers { units: "UNITS".into(), unit: "UNIT".into() },
         ChangeObstacle::TooSmallForDrill { members: 2 },
         ChangeObstacle::UnsafeDefragmentation { version: "3.4.23".into() },

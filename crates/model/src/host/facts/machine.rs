@@ -13,6 +13,8 @@ pub struct System {
     pub machine_id: String,
     /// The kernel's ID of this boot. Containers share it with their host.
     pub boot_id: String,
+    /// Whether etcd-ha itself runs on this host.
+    pub is_controller: bool,
     /// The host's clock, in seconds since the epoch.
     pub clock: Option<f64>,
     /// How far the host's clock is ahead of the controller's, in seconds. Includes the time that the answer took.

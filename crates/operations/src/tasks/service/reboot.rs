@@ -118,6 +118,9 @@ impl HostTask for Reboot {
         }
         let mut warnings: Vec<String> =
             unlisted_mounts(node.host, node.facts).into_iter().map(|one| one.message).collect();
+        if node.facts.system.is_controller {
+            warnings.push("etcd-ha runs on this host, so it reboots last, a few seconds after this command; run `etcd-ha status` when it is back".to_owned());
+        }
         if let Some((unit, Objection::TooSmall)) = objection(node) {
             warnings.push(format!("the cluster of its `{unit}` has no other voter, and is down during the reboot"));
         }
@@ -125,8 +128,11 @@ impl HostTask for Reboot {
     }
 
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
-        context.progress("stopping etcd, and rebooting");
         let text = parameters(&as_served(node.host, node.facts), &[], include_str!("reboot.sh"));
+        if node.facts.system.is_controller {
+            return Ok(context.connection.run_after_release("schedule the reboot", &text).await?);
+        }
+        context.progress("stopping etcd, and rebooting");
         // Facts from before the boot are of no use.
         match context.connection.run(Script::new("reboot the host", &text)).await.map_err(TaskError::from) {
             Err(error) if !error.is_connection_lost() => return Err(error),
