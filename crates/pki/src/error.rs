@@ -185,7 +185,8 @@ impl Explain for PkiError {
                  `etcd-ha adopt` reads a cluster that was set up otherwise"
             }
             Self::NoCaKey(_) => {
-                "`pki.ca_cert` and `pki.ca_key` in the inventory name a CA of yours; without TLS, `tls: { clients: both }` \
+                "put certificates from elsewhere into that folder: `ca.pem`, and `admin.pem` with `admin-key.pem`. To issue some, \
+                 `pki.ca_cert` and `pki.ca_key` in the inventory name a CA of yours; without TLS, `tls: { clients: both }` \
                  and `etcd-ha deploy` create one; with TLS, `etcd-ha certs rotate-ca` does"
             }
             Self::AdminExpired { .. } => "`etcd-ha repair` renews it, and those of the members",

@@ -63,6 +63,13 @@ impl<'a> Connecting<'a> {
                 .into());
             }
             Ok(client) => client.common_name,
+            Err(PkiError::NoClient { .. } | PkiError::NoCaKey(_))
+                if inventory.orders_certificates() && inventory.pki.is_without_ca_key() =>
+            {
+                let common_name = common_name.map_or_else(|| name.to_string(), str::to_owned);
+                context.output.warn(&order(inventory, name, &common_name));
+                common_name
+            }
             Err(PkiError::NoClient { .. }) => {
                 let common_name = common_name.map(str::to_owned);
                 let request = ClientRequest { name: name.clone(), common_name, lifetime: None, replace: false };
@@ -102,4 +109,18 @@ impl<'a> Connecting<'a> {
         }
         ExitStatus::Done
     }
+}
+
+/// What to ask the CA for, and where the printed configuration expects it.
+fn order(inventory: &Inventory, name: &ClientName, common_name: &str) -> String {
+    let subject =
+        if common_name.is_empty() { "no common name".to_owned() } else { format!("the common name `{common_name}`") };
+    let files = pki::client_files(&inventory.pki, name);
+    format!(
+        "there is no CA key, so order a certificate with the usage clientAuth and {subject}; save it as `{}`, its key as `{}`, \
+         and the CA's certificate as `{}`",
+        files.certificate.display(),
+        files.key.display(),
+        files.ca.display()
+    )
 }

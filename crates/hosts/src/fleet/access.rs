@@ -150,12 +150,14 @@ impl Fleet {
         if !self.options.may_borrow && !self.is_rotating() {
             let facts = self.facts(host).await?;
             let is_ours = Found::on(host, &facts).cluster_name() == Some(&self.inventory.cluster) && facts.has_wal();
-            if !is_ours {
+            let is_new_with_files = host.tls.files.is_some() && !facts.has_wal();
+            if !is_ours && !is_new_with_files {
                 return Err(TaskError::unobserved(host));
             }
         }
-        let (job, files) =
-            (HostLayout::of(host).backup_folder(), host.tls.files.as_ref().filter(|_| host.adopted.is_some()));
+        let (job, files) = (HostLayout::of(host).backup_folder(), host.tls.files.as_ref());
+        // Unlike a server certificate, that of a peer is always valid for a client. An adopted one may be unused.
+        let own = if host.adopted.is_some() || host.tls.has_peer_ca() { "server" } else { "peer" };
         let found = |name: &str| {
             files
                 .and_then(|files| files.by_name().into_iter().find(|(own, _)| *own == name))
@@ -168,8 +170,8 @@ impl Fleet {
                 ("WITHHELD", &WITHHELD),
                 ("LAYOUT1_MARK", &LAYOUT1_MARK),
                 ("FOUND_CA", &found("ca.pem")),
-                ("FOUND_CERTIFICATE", &found("server.pem")),
-                ("FOUND_KEY", &found("server-key.pem")),
+                ("FOUND_CERTIFICATE", &found(&format!("{own}.pem"))),
+                ("FOUND_KEY", &found(&format!("{own}-key.pem"))),
             ],
             &[ENTER, SUDO_LOG, include_str!("access.sh")].concat(),
         );
@@ -199,6 +201,10 @@ impl Fleet {
 
     /// A sentence for the user if the PKI folder does not fit the members.
     pub async fn lost_pki_warning(&self) -> Option<String> {
+        // Such a cluster needs no folder.
+        if self.inventory.orders_certificates() {
+            return None;
+        }
         let theirs = self.borrowed_access().await?.ca;
         let (folder, file) = (self.inventory.pki.dir.display(), self.inventory.shell_path());
         if self.controller.pki().await.is_ok_and(|pki| pki::overlap(pki.ca_pem(), &theirs)) {

@@ -11,7 +11,7 @@ encode() {
 encode_key() { if [ -n "$is_logged" ]; then printf '\n%s\n' "$WITHHELD"; else encode; fi; }
 ssl=$CONFIG/active/ssl
 if [ ! -d "$ssl" ] && [ -n "$FOUND_CA" ]; then
-  # The member is not taken over. Its files may be links of the tool that set it up.
+  # The member is new, or not taken over. Its files may be links of the tool that set it up.
   for file in "$FOUND_CA" "$FOUND_CERTIFICATE"; do read_file "$file" | encode; done
   read_file "$FOUND_KEY" | encode_key
   exit

@@ -144,6 +144,12 @@ impl Inventory {
     pub fn adopted(&self) -> Option<Adopted> {
         self.hosts.first()?.adopted
     }
+
+    /// Whether the cluster was set up with certificates from elsewhere for all hosts, such as those of a company's CA.
+    #[must_use]
+    pub fn orders_certificates(&self) -> bool {
+        self.adopted().is_none() && self.hosts.iter().all(|host| host.tls.files.is_some())
+    }
 }
 
 impl Host {

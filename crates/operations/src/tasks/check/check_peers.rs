@@ -17,6 +17,10 @@ impl ControllerTask for CheckPeers {
     }
 
     async fn apply(&self, cluster: &Cluster<'_>, fleet: &Fleet) -> Result<(), TaskError> {
+        // Without a certificate, the members would start, and nobody could ask them.
+        if fleet.inventory.orders_certificates() {
+            fleet.standing_access().await?;
+        }
         let mut reach = probe_peers(fleet).await;
         if !reach.failures.is_empty() && Firewall::set_again(cluster, fleet).await? {
             reach = Box::pin(probe_peers(fleet)).await;
