@@ -66,5 +66,7 @@ pub use rotation::{Rotation, Stage};
 pub use served::{Inspection, Inspector, Role, ServedFlaw};
 pub use settings::{CaFiles, KeyAlgorithm, Member, Settings, Subject};
 pub use show::{CertificateInfo, show};
-pub use trust::{admin_accepted_by, end_of_trust, has_other_cas, is_issued_by, is_renewal_of, not_after, shared_cas};
+pub use trust::{
+    admin_accepted_by, chains_to, end_of_trust, has_other_cas, is_issued_by, is_renewal_of, not_after, shared_cas,
+};
 pub use validity::format_time;

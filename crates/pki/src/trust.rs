@@ -42,6 +42,16 @@ pub fn is_issued_by(leaf: &str, bundle: &str) -> bool {
     certificates(bundle).iter().any(is_issuer)
 }
 
+/// Whether the first certificate of `chain` leads to one in the bundle, through the others in any order.
+#[must_use]
+pub fn chains_to(chain: &str, bundle: &str) -> bool {
+    let (chain, trusted) = (certificates(chain), certificates(bundle));
+    let has_signed =
+        |ca: &[u8], leaf: &[u8]| matches!((parse(leaf), parse(ca)), (Ok(leaf), Ok(ca)) if is_signed_by(&leaf, &ca));
+    let path = std::iter::successors(chain.first(), |last| chain.iter().find(|ca| has_signed(ca, last)));
+    path.take(chain.len()).any(|own| trusted.iter().any(|ca| ca == own || has_signed(ca, own)))
+}
+
 /// Whether the bundle has a CA with the key of this certificate. A CA keeps its key when it is renewed.
 pub(super) fn has_key_of(bundle: &str, certificate: &[u8]) -> bool {
     let key = |der: &[u8]| Some(parse(der).ok()?.public_key().raw.to_vec());

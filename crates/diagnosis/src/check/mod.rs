@@ -7,6 +7,7 @@ pub mod host;
 mod log_space;
 pub mod network;
 pub mod paths;
+pub mod peer_certificates;
 
 pub use finding::{Finding, Report, Source, Verdict};
 pub use paths::{PeerPath, Timing};

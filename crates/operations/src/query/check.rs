@@ -5,12 +5,14 @@ use common::release::Arch;
 use common::text::count;
 use diagnosis::check::finding::{Finding, Report, Verdict};
 use diagnosis::check::host::HostCheck;
+use diagnosis::check::peer_certificates;
 use diagnosis::check::{disk, network, paths};
 use diagnosis::fitness::{inabilities, objections};
 use diagnosis::probes::Port;
 use futures::future::join_all;
 use hosts::fleet::{Fleet, TaskError};
 use hosts::host::{read_resources, sync_times};
+use hosts::probe::rejected_peers;
 use hosts::probe::{misresolved, probe_and_measure};
 use model::cluster::{HostNode, Needs};
 use model::desired::unit::OPEN_FILES;
@@ -50,6 +52,7 @@ pub async fn check(
     progress(&format!("probing the ports of {}", count(reached.len(), "host")));
     let (probes, latencies) = probe_and_measure(fleet, &reached, &[Port::Peer, Port::Client], latency).await;
     let names = misresolved(fleet, &reached).await;
+    let rejected = Box::pin(rejected_peers(fleet, &reached, |_| true)).await;
     let releases = releases(fleet, answers.iter().flatten().map(|answer| &*answer.facts), &progress).await;
     let paths = paths::paths(&reached, &probes, &latencies);
     let timing = paths::timing(&paths, slowest_disk(hosts, &answers));
@@ -77,6 +80,8 @@ pub async fn check(
                 findings.extend(network::judge(host, &reached, &probes, firewall));
                 let own = names.iter().filter(|(asked, _)| reached[*asked].name == host.name);
                 findings.extend(own.map(|(_, problem)| network::wrong_name(problem)));
+                findings.extend(rejected.iter().filter(|(own, _)| own.name == host.name).map(|(_, why)| why.finding()));
+                findings.extend(peer_certificates::unusable_files(host, &facts));
                 findings.extend(Arch::from_uname(&facts.system.machine).and_then(|arch| releases.get(&arch).cloned()));
                 findings
             }

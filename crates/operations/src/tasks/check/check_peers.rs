@@ -3,6 +3,7 @@
 use crate::tasks::{ControllerTask, Decision, Firewall};
 use hosts::fleet::{Fleet, TaskError};
 use hosts::probe::probe_peers;
+use hosts::probe::rejected_peers;
 use model::cluster::Cluster;
 use serde::Deserialize;
 
@@ -27,6 +28,15 @@ impl ControllerTask for CheckPeers {
         }
         for message in &reach.warnings {
             fleet.warn("controller", message.clone());
+        }
+        reach.check()?;
+        // Between members that run, each turn tests real handshakes. A restore must not wait for new certificates.
+        if cluster.local.restore.is_none() {
+            let hosts: Vec<_> = fleet.inventory.hosts.iter().collect();
+            for (host, rejection) in Box::pin(rejected_peers(fleet, &hosts, |facts| !facts.has_wal())).await {
+                reach.failures.push(format!("host `{}`: {rejection}", host.name));
+                reach.hint = Some(rejection.hint().to_owned());
+            }
         }
         reach.check()
     }
