@@ -4,6 +4,7 @@ use super::further::Further;
 use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tokio::io::AsyncReadExt as _;
 
 use crate::timing::part;
 use russh::{AlgorithmKind, Preferred, SshId, client};
@@ -30,6 +31,8 @@ const RETRIES: u32 = 5;
 
 /// How much data the host may send without a confirmation. It allows downloads with 1 Gbit/s at a round trip of 100 ms.
 const WINDOW: u32 = 16 << 20;
+/// How many bytes from a host behind a jump host are buffered.
+const READ_AHEAD: usize = 1 << 20;
 
 /// Connects, and logs in unless `access` is `None`. `jump` is a session on the jump host.
 pub(super) async fn connect(
@@ -204,7 +207,7 @@ async fn open(
             Err(error) => Err(ErrorKind::ProxyCommand(error.to_string()).on(&Peer { via: None, ..peer.clone() })),
         },
         (_, Some(jump)) => match jump.tunnel(&hop.host, hop.port).await {
-            Ok(tunnel) => Ok((Box::new(tunnel), Distance::new(jump.is_far()), None)),
+            Ok(tunnel) => Ok((Box::new(read_ahead(tunnel)), Distance::new(jump.is_far()), None)),
             Err(error) => Err(ErrorKind::JumpHost(Arc::new(error)).on(peer)),
         },
         (_, None) => {
@@ -213,6 +216,21 @@ async fn open(
             Ok((Box::new(with_quick_ack(stream)), distance, None))
         }
     }
+}
+
+/// russh reads nothing while it waits to write. A hundred unread packets of the host would then block the connection to the jump
+/// host, and with it the permission to write.
+fn read_ahead(tunnel: crate::Tunnel) -> impl Stream {
+    let (mut incoming, outgoing) = tokio::io::split(tunnel);
+    let (reader, buffer) = tokio::io::duplex(READ_AHEAD);
+    tokio::spawn(async move {
+        let (mut dropped, mut buffer) = tokio::io::split(buffer);
+        tokio::select! {
+            _ = tokio::io::copy(&mut incoming, &mut buffer) => {}
+            _ = dropped.read_u8() => {}
+        }
+    });
+    tokio::io::join(reader, outgoing)
 }
 
 fn config(hop: &Hop, preferred: Preferred) -> client::Config {
