@@ -7,7 +7,7 @@ export PATH := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin:$(PATH)
 
 ROOT = [ "$$(id -u)" = 0 ] || { echo "make $@ needs root for the lab's hosts; \`cargo test\` runs all that needs none" >&2; exit 1; }
 
-IMAGES = { tests/lab/lab rootfs && tests/lab/lab rootfs clients && tests/lab/lab releases; }
+IMAGES = { tests/lab/lab rootfs && tests/lab/lab rootfs clients && tests/lab/lab rootfs firewalls && tests/lab/lab releases; }
 BUILD_TESTS = cargo test --locked --no-run --message-format json-render-diagnostics
 # For long runs of the simulation. At a lower level, it would share the generic code of dependencies that are not optimized.
 OPTIMIZED = --no-default-features $(foreach crate,etcd-ha etcd-ha-model etcd-ha-diagnosis etcd-ha-operations,\
@@ -123,7 +123,7 @@ lint: ## formatting, clippy, shellcheck
 	@# With this profile, the tests reuse the macros and the C libraries that clippy builds.
 	cargo clippy --profile test --workspace --all-targets --test runner --locked -- -D warnings
 	find crates -name '*.sh' -exec shellcheck -s sh {} +
-	shellcheck -x .ci/run benches/openssh .fuzz/run packaging/{packages,release} tests/lab/{baseline,bench,build-released,debian.sh,demo,existing,install-needs,kubernetes,lab,machine,official-releases,programs,record,recording,releases,rootfs,slow}
+	shellcheck -x .ci/run benches/openssh .fuzz/run packaging/{packages,release} tests/lab/{baseline,bench,build-released,debian.sh,demo,existing,install-needs,kubernetes,lab,machine,official-releases,profiles/*.sh,programs,record,recording,releases,rootfs,slow}
 
 clean: ## what was built here, and the lab's base images and release archives
 	tests/lab/lab clean

@@ -183,6 +183,16 @@ impl Lab {
         format!("10.19.{}.{}", self.id, 54 + number)
     }
 
+    /// The name of the lab's profile; empty without one.
+    pub fn profile(&self) -> String {
+        fs::read_to_string(self.folder().join("profile")).unwrap_or_default().trim().to_owned()
+    }
+
+    /// The `address` of a host in an inventory.
+    pub fn name(&self, number: usize) -> String {
+        if self.profile() == "uutils" { format!("node{number:02}.corp.test") } else { self.address(number) }
+    }
+
     /// The IPv6 address that `lab ipv6` gives that host.
     pub fn ipv6(&self, number: usize) -> String {
         format!("fd19:{}::{}", self.id, 54 + number)

@@ -36,7 +36,7 @@ impl<'a> Members<'a> {
     }
 
     pub fn endpoint(&self, host: usize) -> String {
-        format!("{}://{}:2379", self.scheme, self.site.lab.address(host))
+        format!("{}://{}:2379", self.scheme, self.site.lab.name(host))
     }
 
     fn endpoints(&self) -> String {

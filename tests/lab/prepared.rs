@@ -9,6 +9,10 @@ use std::fs;
 use std::path::PathBuf;
 
 fn shared() -> Option<PathBuf> {
+    // The user of a profile's controller cannot use these files.
+    if std::env::var_os("LAB_PROFILE").is_some() {
+        return None;
+    }
     std::env::var_os("ETCD_HA_LAB_SHARED").map(PathBuf::from)
 }
 

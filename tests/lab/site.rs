@@ -118,7 +118,7 @@ impl Site {
                 known_hosts.display()
             ),
             sections: String::new(),
-            hosts: hosts.map(|n| (node(n), self.lab.address(n), String::new())).collect(),
+            hosts: hosts.map(|n| (node(n), self.lab.name(n), String::new())).collect(),
         }
     }
 
@@ -139,7 +139,33 @@ impl Site {
 
     /// `etcd-ha` with these arguments, in the operator's folder and with an environment of its own.
     pub fn command(&self, words: &str) -> Command {
-        self.command_of(env!("CARGO_BIN_EXE_etcd-ha").as_ref(), words)
+        self.command_of(&self.program(), words)
+    }
+
+    /// The program or, with a profile, a script that runs it on the profile's controller.
+    pub fn program(&self) -> PathBuf {
+        let program = env!("CARGO_BIN_EXE_etcd-ha");
+        if self.lab.profile().is_empty() {
+            return program.into();
+        }
+        let path = self.lab.folder().join("controller");
+        if !path.exists() {
+            let script = format!(
+                "#!/bin/sh\nchown -Rf --reference '{lab}/home' '{site}'\n\
+                 LAB_BASE='{base}' LAB_ID={id} exec '{source}/tests/lab/lab' controller '{program}' \"$@\"\n",
+                lab = self.lab.folder().display(),
+                site = self.folder.path().display(),
+                base = crate::fixture::base().display(),
+                id = self.lab.id(),
+                source = env!("CARGO_MANIFEST_DIR")
+            );
+            // A file that this process writes could be open in a child of another thread, and then not be executed.
+            shell(
+                &self.lab.folder(),
+                &format!("printf %s {} >controller; chmod +x controller", common::shell::quote(&script)),
+            );
+        }
+        path
     }
 
     /// The same with another build of the program.
@@ -171,7 +197,7 @@ impl Site {
     pub fn run_printed_line(&self, line: &str) -> Ran {
         let inner = self.command("");
         let mut command = Command::new("sh");
-        command.args(["-c", &format!("'{}' {line}", env!("CARGO_BIN_EXE_etcd-ha"))]).stdin(Stdio::null()).env_clear();
+        command.args(["-c", &format!("'{}' {line}", self.program().display())]).stdin(Stdio::null()).env_clear();
         command.current_dir(self.folder.path()).envs(inner.get_envs().filter_map(|(name, value)| Some((name, value?))));
         let begun = Instant::now();
         let output = command.output().unwrap();

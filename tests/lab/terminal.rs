@@ -15,7 +15,7 @@ impl Terminal {
     /// Runs a command line, in which `etcd-ha` is the tested binary.
     pub fn open(site: &Site, line: &str) -> Self {
         // Wide enough for progress bars.
-        let line = format!("stty cols 100 rows 30; {line}").replace("etcd-ha", env!("CARGO_BIN_EXE_etcd-ha"));
+        let line = format!("stty cols 100 rows 30; {line}").replace("etcd-ha", site.program().to_str().unwrap());
         let like = site.command("");
         let mut command = Command::new("timeout");
         // A test that waits for missing text fails after this time.
