@@ -8,6 +8,8 @@ mod controller;
 pub mod rescue;
 mod user;
 
+pub use cluster::set_up_by_hand_and_take_over;
+
 use crate::members::node;
 use crate::repair::FAULTS;
 use crate::rewind;

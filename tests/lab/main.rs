@@ -42,6 +42,7 @@ mod health;
 mod host_keys;
 mod inventories;
 mod layout1;
+mod life;
 mod lock;
 mod login;
 mod logs;
@@ -77,6 +78,7 @@ mod round_trips;
 mod s3;
 mod schedule;
 mod secrets;
+mod setups;
 mod side_by_side;
 mod site;
 mod sizes;
@@ -124,6 +126,11 @@ fn main() -> ExitCode {
     // The longest tests start first, so that the run does not end with one long test.
     #[rustfmt::skip]
     let tests = tests![
+        life::every_command_works_on_hardened_hosts,
+        life::every_command_works_with_uutils,
+        life::the_main_commands_work_on_hardened_hosts,
+        setups::a_company_hands_out_certificates_but_no_ca_key,
+        setups::the_controller_is_a_member,
         soak::the_same_command_finishes_a_killed_run_without_data_loss,
         soak::a_killed_restore_undo_or_recovery_loses_only_what_it_must,
         repair::what_repair_says_leads_to_a_healthy_cluster,
@@ -377,6 +384,7 @@ fn main() -> ExitCode {
     }
     // Tests of the soak test's own code. They need no lab.
     let pure = tests![
+        life::every_subcommand_that_reaches_a_host_has_a_step,
         soak::schedule::a_seed_determines_the_rounds,
         soak::schedule::operations_faults_and_kill_times_are_spread_evenly,
         soak::schedule::progress_follows_the_output_and_the_clock,

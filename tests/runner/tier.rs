@@ -35,6 +35,7 @@ const CI: &[&str] = &[
     "host_keys::trust_learns",
     "inventories::",
     "layout1::a_cluster_with_expired",
+    "life::the_main_commands",
     "login::",
     "logs::",
     "maintain::space",

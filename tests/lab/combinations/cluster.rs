@@ -124,3 +124,13 @@ fn take_over(site: &Site) {
     site.write_file("lab.yaml", &text);
     site.run("deploy --take-over").exits(0).is_healthy(3);
 }
+
+/// The same for any healthy cluster with TLS.
+pub fn set_up_by_hand_and_take_over(site: &Site) {
+    let script = format!(
+        "for host in '{}'/node0*/m; do install -D -t $host/root/ctl lab.pki/ca-key.pem; done",
+        site.lab.folder().display()
+    );
+    shell(&site.path(""), &script);
+    take_over(site);
+}
