@@ -34,6 +34,7 @@ fn facts(host: &Host) -> HostFacts {
 fn resources(host: &Host) -> Resources {
     let mount = Mount { point: "/".into(), kind: "ext4".into(), options: vec!["rw".into()] };
     Resources {
+        volatile_journal: false,
         memory: Some(8 << 30),
         swap: Some(0),
         open_files: Some(OPEN_FILES),
