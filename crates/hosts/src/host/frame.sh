@@ -27,7 +27,7 @@ etcd_ha_run() {
   case $INPUT in
     0) exec </dev/null; etcd_ha_script;;
     held) if [ -n "$ON_TERMINAL" ]; then while [ "$(head -c 1)" = . ]; do printf .; done | (etcd_ha_script); else etcd_ha_script; fi;;
-    stream) { etcd_ha_chunks <&3 3<&- 2>/dev/null & } 3<&0 | (etcd_ha_script);;
+    stream) { (exec <&3 3<&- 2>/dev/null; etcd_ha_chunks) & } 3<&0 | (etcd_ha_script);;
     *) head -c "$INPUT" | (etcd_ha_script);;
   esac
 }

@@ -121,3 +121,38 @@ fn only_a_whole_request_runs() {
         }
     }
 }
+
+#[test]
+fn a_stream_ends_with_its_script_while_the_input_is_open() {
+    for shell in shells(SHELLS) {
+        for terminal in [false, true] {
+            let framed =
+                frame(Request::new("read -r word; echo $word; exit 7", Feed::Stream), Access { terminal, ..ROOT });
+            let mut command = command(shell);
+            let mut child = command
+                .args(["-c", &framed.head])
+                .stdin(Stdio::piped())
+                .stdout(Stdio::piped())
+                .stderr(Stdio::piped())
+                .spawn()
+                .unwrap();
+            let mut input = child.stdin.take().unwrap();
+            input.write_all(&chunk(b"hello\n")).unwrap();
+            let (ended, end) = std::sync::mpsc::channel();
+            std::thread::spawn(move || ended.send(child.wait_with_output().unwrap()));
+            let output = end
+                .recv_timeout(Duration::from_secs(60))
+                .unwrap_or_else(|_| panic!("{shell} waits, terminal: {terminal}"));
+            assert!(output.stdout.ends_with(b"hello\n") && output.status.code() == Some(7), "{shell}: {output:?}");
+        }
+    }
+}
+
+#[test]
+fn heartbeats_between_requests_are_skipped() {
+    for name in shells(SHELLS) {
+        let mut shell = Shell::start(name);
+        shell.write(b"\n\n");
+        assert_eq!(shell.run("cat", "", "input"), ended(0, "input", "", None), "{name}");
+    }
+}
