@@ -8,6 +8,7 @@ use super::validity::period;
 use super::{leaf, pem};
 use std::collections::BTreeSet;
 use time::OffsetDateTime;
+use x509_parser::error::X509Error;
 
 fn certificates(bundle: &str) -> Vec<Vec<u8>> {
     pem::certificates(bundle).unwrap_or_default()
@@ -42,14 +43,25 @@ pub fn is_issued_by(leaf: &str, bundle: &str) -> bool {
     certificates(bundle).iter().any(is_issuer)
 }
 
-/// Whether the first certificate of `chain` leads to one in the bundle, through the others in any order.
+/// Whether the first certificate of `chain` leads to one in the bundle, through the others in any order. For a signature that only
+/// etcd can verify, such as one with P-521, the issuer's name decides.
 #[must_use]
 pub fn chains_to(chain: &str, bundle: &str) -> bool {
-    let (chain, trusted) = (certificates(chain), certificates(bundle));
-    let has_signed =
-        |ca: &[u8], leaf: &[u8]| matches!((parse(leaf), parse(ca)), (Ok(leaf), Ok(ca)) if is_signed_by(&leaf, &ca));
-    let path = std::iter::successors(chain.first(), |last| chain.iter().find(|ca| has_signed(ca, last)));
-    path.take(chain.len()).any(|own| trusted.iter().any(|ca| ca == own || has_signed(ca, own)))
+    let (mut others, trusted) = (certificates(chain), certificates(bundle));
+    let has_signed = |ca: &[u8], leaf: &[u8]| {
+        let (Ok(leaf), Ok(ca)) = (parse(leaf), parse(ca)) else { return false };
+        let verified = leaf.verify_signature(Some(ca.public_key()));
+        leaf.issuer().as_raw() == ca.subject().as_raw()
+            && matches!(verified, Ok(()) | Err(X509Error::SignatureUnsupportedAlgorithm))
+    };
+    let mut reached: Vec<Vec<u8>> = others.drain(..others.len().min(1)).collect();
+    while let Some(own) = reached.pop() {
+        if trusted.iter().any(|ca| *ca == own || has_signed(ca, &own)) {
+            return true;
+        }
+        reached.extend(others.extract_if(.., |ca| has_signed(ca, &own)));
+    }
+    false
 }
 
 /// Whether the bundle has a CA with the key of this certificate. A CA keeps its key when it is renewed.

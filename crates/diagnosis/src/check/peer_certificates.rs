@@ -116,8 +116,8 @@ impl Call<'_> {
         {
             return Some(Rejection::UnknownIssuer(self.to.name.clone()));
         }
-        // The member calls with another certificate.
-        if self.from.settings.contains_key("peer-client-cert-file") {
+        // The member calls with another certificate, or a unit of others may ask for none.
+        if self.from.settings.contains_key("peer-client-cert-file") || self.to_facts.installation().is_foreign() {
             return None;
         }
         if !profile.client_auth {

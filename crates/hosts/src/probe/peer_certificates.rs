@@ -40,18 +40,19 @@ impl Peer<'_> {
         self.lookups.get(question).into_iter().flatten().filter_map(|word| word.parse().ok()).collect()
     }
 
-    /// The addresses from which its calls may arrive. Behind NAT, the other host knows it by one that it does not have.
+    /// The addresses from which its calls arrive. They are unknown behind NAT, where the other host knows it by one that it lacks.
     fn addresses_at(&self, other: &Self) -> Vec<IpAddr> {
-        let mut addresses = self.addresses(&format!("to:{}", other.host.peer_address()));
         let name = self.host.peer_address();
         let known = name.parse().map_or_else(|_| other.addresses(name), |address| vec![address]);
-        addresses.extend(known.into_iter().filter(|address| !self.facts.has_address(*address)));
-        addresses
+        if !known.iter().any(|address| self.facts.has_address(*address)) {
+            return Vec::new();
+        }
+        self.addresses(&format!("to:{}", other.host.peer_address()))
     }
 }
 
 /// The hosts whose peer certificate another member would reject, with the first reason. Only the calls from and to the hosts that
-/// `matters` selects are judged.
+/// `matters` selects are judged, and the other hosts count with their active certificates.
 pub async fn rejected_peers<'a>(
     fleet: &Fleet,
     hosts: &[&'a Host],
@@ -85,7 +86,10 @@ pub async fn rejected_peers<'a>(
 
     let now = OffsetDateTime::now_utc();
     let rejection = |from: &Peer<'a>| {
-        let chain = peer_chain(from.host, &from.facts)?;
+        let mut chain = peer_chain(from.host, &from.facts)?;
+        if !matters(&from.facts) {
+            chain = from.facts.tls.certificates.get("peer")?;
+        }
         let mut others =
             peers.iter().filter(|to| to.host.name != from.host.name && (matters(&from.facts) || matters(&to.facts)));
         let reason = others.find_map(|to| {
