@@ -5,6 +5,7 @@
 //! command has ended. If none is going to end, a [further connection](super::further) has the session.
 
 use super::further::Further;
+use super::further::MAX_CONNECTIONS;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -189,10 +190,11 @@ impl Connection {
     /// Opens a session on the first connection that has a free one.
     async fn open_on_any(self: &Arc<Self>, may_connect: bool) -> Result<Attempt, SshError> {
         let mut attempt = self.request_session().await?;
-        let mut last = Arc::clone(self);
+        let (mut last, mut logins) = (Arc::clone(self), 0);
         while attempt.is_err() {
             let mut next = last.chain().get(1).cloned();
-            if next.is_none() && may_connect {
+            if next.is_none() && may_connect && logins < MAX_CONNECTIONS {
+                logins += 1;
                 next = self.after(&last).await;
             }
             let Some(next) = next else { break };
@@ -200,8 +202,9 @@ impl Connection {
                 next.bandwidth.get_or_init(|| bandwidth.clone());
             }
             // sshd may close a connection without sessions (UnusedConnectionTimeout).
-            if !next.is_closed() {
-                attempt = next.request_session().await?;
+            match next.request_session().await {
+                Err(_) if next.is_closed() => {}
+                result => attempt = result?,
             }
             last = next;
         }

@@ -4,6 +4,7 @@
 //! The connections form a chain: each has the next one.
 
 use std::sync::{Arc, OnceLock};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
@@ -12,7 +13,7 @@ use super::connection::Connection;
 use crate::{Session, SshError};
 
 /// The maximum number of open connections to a host.
-const MAX_CONNECTIONS: usize = 16;
+pub(super) const MAX_CONNECTIONS: usize = 16;
 
 /// Connects to the same host, and logs in again.
 pub(super) type Reconnect = Box<dyn Fn() -> BoxFuture<'static, Result<Session, SshError>> + Send + Sync>;
@@ -20,14 +21,29 @@ pub(super) type Reconnect = Box<dyn Fn() -> BoxFuture<'static, Result<Session, S
 #[derive(Default)]
 pub(super) struct Further {
     pub reconnect: OnceLock<Reconnect>,
-    /// Its result is `None` if the login has failed. Another attempt could lock the account.
-    next: OnceLock<Shared<BoxFuture<'static, Option<Arc<Connection>>>>>,
+    next: Mutex<Option<Login>>,
+}
+
+type Login = Shared<BoxFuture<'static, Result<Arc<Connection>, Failure>>>;
+
+#[derive(Clone, Copy)]
+enum Failure {
+    OutOfReach,
+    /// Another attempt could lock the account.
+    Refused,
+}
+
+impl Further {
+    fn next(&self) -> MutexGuard<'_, Option<Login>> {
+        self.next.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl Connection {
     /// This connection and those after it, also the closed ones.
     pub(super) fn chain(self: &Arc<Self>) -> Vec<Arc<Self>> {
-        std::iter::successors(Some(Arc::clone(self)), |last| last.further.next.get()?.peek()?.clone()).collect()
+        std::iter::successors(Some(Arc::clone(self)), |last| last.further.next().as_ref()?.peek()?.clone().ok())
+            .collect()
     }
 
     /// The connection after `last`. Concurrent callers share one login, which goes on if they give up.
@@ -36,11 +52,20 @@ impl Connection {
         // Lets a concurrent caller take the session that the host has granted before this refusal.
         tokio::task::yield_now().await;
         // A host that has refused the first session has another reason than their number.
-        if open >= MAX_CONNECTIONS || !last.had_session() {
+        if open >= MAX_CONNECTIONS || !self.had_session() || !(last.had_session() || last.is_closed()) {
             return None;
         }
         let reconnect = self.further.reconnect.get()?;
-        let log_in = || tokio::spawn(reconnect()).map(|result| Some(result.ok()?.ok()?.0)).boxed().shared();
-        last.further.next.get_or_init(log_in).clone().await
+        let result = |joined: Result<Result<Session, SshError>, _>| match joined {
+            Ok(Ok(session)) => Ok(session.0),
+            Ok(Err(error)) if error.is_out_of_reach() => Err(Failure::OutOfReach),
+            _ => Err(Failure::Refused),
+        };
+        let login = {
+            let mut next = last.further.next();
+            next.take_if(|login| matches!(login.peek(), Some(Err(Failure::OutOfReach))));
+            next.get_or_insert_with(|| tokio::spawn(reconnect()).map(result).boxed().shared()).clone()
+        };
+        login.await.ok()
     }
 }
