@@ -110,6 +110,8 @@ impl<'a> Remote<'a> {
                 }
             }
         }
+        let is_healthy = finished.health.as_ref().is_some_and(|health| health.verdict == Verdict::Healthy);
+        fleet.reboot_controller(is_healthy).await;
         self.end_probe().await;
         for fleet in fleets.iter().filter(|_| outcome.is_some()) {
             let failures = || outcome.iter().flat_map(|outcome| &outcome.run.failures);

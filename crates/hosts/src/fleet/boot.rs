@@ -12,6 +12,21 @@ const PAUSE: Duration = Duration::from_secs(1);
 const NEIGHBOURS: Duration = Duration::from_secs(60);
 
 impl Fleet {
+    /// Has this machine reboot after the run, if a task has asked for that and the other members can still spare it.
+    pub async fn reboot_controller(&self, is_healthy: bool) {
+        let Some((host, script)) = self.controller.own_reboot.get() else { return };
+        if !is_healthy {
+            return self
+                .warn(&host.name, "it does not reboot, since the run has not ended with a healthy cluster".to_owned());
+        }
+        let scheduled = async {
+            Ok::<_, TaskError>(self.connection(host).await?.run_after_release("schedule the reboot", script).await?)
+        };
+        if let Err(error) = scheduled.await {
+            self.warn(&host.name, format!("it does not reboot: {}", common::error::line(&error)));
+        }
+    }
+
     /// Waits until the host has booted again, and takes its lock again. `before` is its last boot ID. Returns false if it does not
     /// come back within `limit`.
     ///

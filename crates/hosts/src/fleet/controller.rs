@@ -33,12 +33,26 @@ pub struct Controller {
     login: OnceCell<Option<Login>>,
     /// The snapshot that this run has taken.
     pub snapshot: OnceLock<PathBuf>,
+    /// The host that is this machine, and the script that reboots it if the run succeeds.
+    pub own_reboot: OnceLock<(Host, String)>,
 }
 
 impl Controller {
     pub(super) fn new(inventory: Arc<Inventory>, reporter: Reporter, options: FleetOptions) -> Self {
         let (pki, lists, claims, archives, backup_job, login, snapshot) = Default::default();
-        Self { inventory, reporter, options, pki, lists, claims, archives, backup_job, login, snapshot }
+        Self {
+            inventory,
+            reporter,
+            options,
+            pki,
+            lists,
+            claims,
+            archives,
+            backup_job,
+            login,
+            snapshot,
+            own_reboot: OnceLock::new(),
+        }
     }
 
     /// The members' backup job, with its credentials.

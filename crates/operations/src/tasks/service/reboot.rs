@@ -130,7 +130,8 @@ impl HostTask for Reboot {
     async fn apply(&self, node: &HostNode<'_>, context: &TaskContext<'_>) -> Result<(), TaskError> {
         let text = parameters(&as_served(node.host, node.facts), &[], include_str!("reboot.sh"));
         if node.facts.system.is_controller {
-            return Ok(context.connection.run_after_release("schedule the reboot", &text).await?);
+            context.fleet.controller.own_reboot.get_or_init(|| (node.host.clone(), text));
+            return Ok(());
         }
         context.progress("stopping etcd, and rebooting");
         // Facts from before the boot are of no use.
