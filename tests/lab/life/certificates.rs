@@ -27,7 +27,7 @@ pub fn connect(life: &Life) {
         life.run(&format!("connect {client} --name {client} {flags}")).says(&[&life.site.lab.name(3)]);
         assert!(is_admitted(life, client), "{client}");
     }
-    assert_eq!(life.etcdctl("user list"), "client\nkubeadm");
+    assert_eq!(life.etcdctl("user list"), "client\nkubeadm\nroot");
 }
 
 pub fn renew_and_revoke(life: &Life) {

@@ -181,7 +181,11 @@ impl Ran {
     #[track_caller]
     pub fn is_healthy(self, members: usize) -> Self {
         let (all, last) = (format!("{members} of {members} members"), self.last_line());
-        assert!(last.starts_with("ok: ") && last.contains(&all), "expected that {all} are healthy\n{}", self.report());
+        assert!(
+            (last.starts_with("ok: ") || last.starts_with("✓ ")) && last.contains(&all),
+            "expected that {all} are healthy\n{}",
+            self.report()
+        );
         self
     }
 
