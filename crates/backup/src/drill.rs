@@ -142,10 +142,13 @@ mod tests {
     fn a_controller_that_dies_at_any_point_of_its_input_leaves_no_folder() {
         let parent = tempfile::tempdir().unwrap();
         let work = parent.path().join("drill");
-        let parameters = with_parameters(&[("WORK", &work.display()), ("FILES", &"2:a 2:b"), ("ARCHIVE", &"none")], "");
+        let parameters = with_parameters(
+            &[("WORK", &work.display()), ("FILES", &"2:a 2:b"), ("ARCHIVE", &"none"), ("PROGRAMS", &".")],
+            "",
+        );
         for input in ["", "a", "aab", "aabb"] {
             let ran = common::testing::sh(
-                &[&parameters, "exec >&2\n", include_str!("drill.sh")].concat(),
+                &[&parameters, "exec >&2\n", super::UNPACK, include_str!("drill.sh")].concat(),
                 input.as_bytes(),
                 None,
             );

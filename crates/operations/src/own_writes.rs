@@ -84,7 +84,8 @@ impl Decision<'_> {
 
     fn refuse_to_drop(&self, host: &Host, dispute: Finding) -> Halt {
         let name = &host.name;
-        let mut refusal = Refusal::of(dispute.cause).on(name).text(Joint::Line, dispute.evidence.join("\n"));
+        let mut refusal = Refusal::of(dispute.cause).text(Joint::Line, dispute.evidence.join("\n"));
+        refusal.subject = Some(name.clone());
         refusal.file = Some(self.request.inventory.shell_path());
         let refusal = match self.request.intent {
             Intent::Remove { .. } | Intent::Replace { .. } => {

@@ -17,7 +17,7 @@ pub struct Refusal {
     /// The inventory's path, quoted for a shell, if the commands name it.
     pub file: Option<String>,
     /// The host that the causes are about, unless a task has refused: the engine names the host of a task.
-    pub host: Option<String>,
+    pub subject: Option<String>,
 }
 
 /// A clause of a hint.
@@ -49,12 +49,12 @@ impl Refusal {
 
     #[must_use]
     pub fn of_all(causes: Vec<Cause>) -> Self {
-        Self { causes, steps: Vec::new(), exit: ExitStatus::Refused, change: None, file: None, host: None }
+        Self { causes, steps: Vec::new(), exit: ExitStatus::Refused, change: None, file: None, subject: None }
     }
 
     #[must_use]
     pub fn on(self, host: &str) -> Self {
-        Self { host: Some(host.to_owned()), ..self }
+        Self { subject: Some(format!("host `{host}`")), ..self }
     }
 
     #[must_use]
@@ -115,8 +115,8 @@ impl Refusal {
 
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(host) = &self.host {
-            write!(f, "host `{host}`: ")?;
+        if let Some(subject) = &self.subject {
+            write!(f, "{subject}: ")?;
         }
         if let Some(change) = self.change {
             write!(f, "not {}: ", change.done().unwrap_or("changed"))?;
