@@ -151,7 +151,8 @@ pub fn client_certificate(
     };
     let mut warnings = Vec::new();
     let certificate = parse(&der).ok();
-    if !certificate.as_ref().is_some_and(|certificate| authority.issued(certificate)) {
+    let has_chain = settings.is_without_ca_key() && super::chains_to(&pair.certificate, &authority.pem);
+    if !has_chain && !certificate.as_ref().is_some_and(|certificate| authority.issued(certificate)) {
         warnings.push(format!("the certificate of `{name}` was issued by another CA than the cluster's"));
     }
     if let Some(end) = not_after(&pair.certificate).filter(|end| *end <= now) {
