@@ -59,6 +59,7 @@ fn object(number: usize, is_bare: bool) -> GuardedPut {
     GuardedPut {
         key: format!("/registry/{kind}/{namespace}/{name}").into(),
         value: value.into(),
+        lease: 0,
         expected: 0,
         other: None,
     }

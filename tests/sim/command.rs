@@ -95,7 +95,7 @@ impl Command {
             Self::Rollback => Intent::Rollback,
             Self::Repair => Intent::Repair,
             Self::PutBack => Intent::PutBack(Wanted {
-                backup: "latest".to_owned(),
+                values: etcd_ha::backup::Values::Backup("latest".to_owned()),
                 selection: Selection { prefix: b"key".to_vec(), namespace: None, registry: Registry::default() },
                 overwrite: false,
                 other_cluster: false,

@@ -4,23 +4,31 @@ mod encryption;
 mod entries;
 mod keys;
 mod plan;
+mod related;
 mod sides;
+mod source;
 
+pub(crate) use plan::MADE;
 pub use plan::{Fate, Plan};
 
 use super::keys::Selection;
 use super::session::{Backups, Opened, unreadable};
+use crate::live::LiveKeys;
 use common::boxed;
 use diagnosis::refusal::BackupObstacle;
 use entries::Entry;
+use etcd::snapshot::KeyFile;
 use etcd::snapshot::{KeyValue, Location, Reader, SnapshotError};
 use hosts::fleet::TaskError;
+use hosts::fleet::blocking;
 use model::inventory::Inventory;
 use model::kubernetes;
 use model::kubernetes::{Group, Registry};
 use plan::{Limits, Scene, Terminating};
+use report::count;
 use rpc::{GuardedPut, Writes};
 use sides::{Present, REFERRED, Selected};
+use source::Source;
 use std::collections::HashSet;
 use std::fs::File;
 use std::sync::Arc;
@@ -30,11 +38,19 @@ use tokio::sync::watch;
 const MAX_OPERATIONS: usize = 128;
 const MAX_REQUEST: usize = 3 << 19;
 
+/// Where the values come from.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Values {
+    /// `latest`, or the name, path or URL of a backup.
+    Backup(String),
+    /// What `undelete` has found.
+    Deleted(Arc<KeyFile>),
+}
+
 /// The keys that the user wants back.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Wanted {
-    /// `latest`, or the name, path or URL of a backup.
-    pub backup: String,
+    pub values: Values,
     pub selection: Selection,
     pub overwrite: bool,
     pub other_cluster: bool,
@@ -60,7 +76,7 @@ impl PutBack {
 }
 
 /// A higher setting may not be deployed yet, so only a lower one counts.
-fn limits(inventory: &Inventory) -> Limits {
+pub(crate) fn limits(inventory: &Inventory) -> Limits {
     let lowest = |option: &str, default: usize| {
         inventory.hosts.iter().filter_map(|host| host.settings.get(option)?.parse().ok()).fold(default, usize::min)
     };
@@ -68,52 +84,6 @@ fn limits(inventory: &Inventory) -> Limits {
     Limits {
         keys: lowest("max-txn-ops", MAX_OPERATIONS).saturating_sub(1),
         bytes: lowest("max-request-bytes", MAX_REQUEST).saturating_sub(1024),
-    }
-}
-
-/// The selected keys of a backup, whose values stay in its file.
-struct Source {
-    selected: Selected,
-    file: Reader,
-    /// The location of each row.
-    locations: Vec<Location>,
-}
-
-impl Source {
-    fn value(&self, place: usize) -> Result<Vec<u8>, SnapshotError> {
-        Ok(self.locations[self.selected.keys.row(place)].read(&mut self.file.clone())?.value)
-    }
-
-    /// Whether the backup has this key with this value.
-    fn has(&self, one: &KeyValue) -> Result<bool, SnapshotError> {
-        let place = self.selected.keys.place(&one.key).filter(|place| self.selected.size(*place) == one.value.len());
-        place.map_or(Ok(false), |place| Ok(self.value(place)? == one.value))
-    }
-
-    fn put(&self, place: usize, now: &Present, registry: &Registry) -> Result<GuardedPut, SnapshotError> {
-        let key = &self.selected.keys[place];
-        let other = self.selected.claim_key(place, registry).map(|claim| (claim.clone(), now.revision(&claim)));
-        Ok(GuardedPut { key: key.to_vec(), value: self.value(place)?, expected: now.revision(key), other })
-    }
-}
-
-/// Selects the live keys that a plan needs, so that its memory does not grow with other namespaces.
-fn matters(wanted: &Wanted, backup: &Selected) -> impl FnMut(&KeyValue) -> bool + Send + use<> {
-    let (selection, overwrite, mut seen) = (wanted.selection.clone(), wanted.overwrite, encryption::Keys::new());
-    let namespaces: HashSet<_> =
-        backup.places().filter_map(|place| Some(selection.registry.group(&backup.keys[place])?.namespace)).collect();
-    let mut owners = backup.places().filter_map(|place| backup.at(place).object).flat_map(|object| object.owners);
-    let needs_owners = overwrite || owners.any(|owner| backup.place_of(*owner).is_none());
-    move |one| {
-        let is_related = |Group { namespace, kind }: Group| {
-            // An object of the whole cluster can own those of any namespace.
-            let is_near = namespaces.contains(&namespace) || namespaces.contains(&None);
-            (needs_owners && is_near)
-                || namespace.is_none()
-                || REFERRED.contains(&&*kind)
-                || seen.insert((kind, kubernetes::encryption(&one.value)))
-        };
-        selection.has(&one.key) || selection.registry.group(&one.key).is_some_and(is_related)
     }
 }
 
@@ -146,7 +116,7 @@ fn require_readable(scene: &Scene<'_>, plan: &Plan, wanted: &Wanted) -> Result<O
 }
 
 impl Backups<'_> {
-    /// Compares the selected keys of a backup with a snapshot of the cluster. `None` if the backup has none of them.
+    /// Compares the selected keys of a backup with the cluster. `None` if the backup has none of them.
     ///
     /// # Errors
     /// The backup is damaged or of another cluster, no member is up to date, or Kubernetes would delete the keys again.
@@ -158,20 +128,20 @@ impl Backups<'_> {
         stop: watch::Receiver<bool>,
     ) -> Result<Option<PutBack>, TaskError> {
         let Wanted { ref selection, overwrite, other_cluster, .. } = *wanted;
-        let opened = self.open(&wanted.backup).await?;
-        if let Some(why) = self.why_foreign(&opened).await?.filter(|_| !other_cluster) {
-            return Err(TaskError::refused(BackupObstacle::KeysOfOtherCluster {
-                backup: opened.name.clone(),
-                why: why.to_string(),
-            }));
-        }
-        self.check_data(&opened).await?;
-        let source = Arc::new(self.read_selected(&opened, selection.clone()).await?);
-        let (backup, registry) = (&source.selected, &selection.registry);
-        if backup.places().is_empty() {
+        let (mut source, backup_revision) = self.read_selected(wanted).await?;
+        if source.selected.places().is_empty() {
             return Ok(None);
         }
-        let (now, revision) = self.read_present(&opened, Arc::clone(&source), wanted).await?;
+        let live = self.live_keys().await?;
+        // In another cluster, the same ID is another lease.
+        if !other_cluster {
+            let living = live.living(source.leases.iter().map(|(_, id)| *id).collect()).await?;
+            source.selected.attached =
+                source.leases.iter().filter(|(_, id)| living.contains(id)).map(|(row, _)| *row).collect();
+        }
+        let source = Arc::new(source);
+        let (backup, registry, revision) = (&source.selected, &selection.registry, live.revision);
+        let now = self.read_present(&live, Arc::clone(&source), wanted).await?;
         let mut limits = limits(&self.fleet.inventory);
         limits.keys =
             limits.keys.saturating_sub(backup.places().any(|place| backup.claim_key(place, registry).is_some()).into());
@@ -179,13 +149,19 @@ impl Backups<'_> {
         let mut plan = scene.plan().map_err(refusal)?;
         plan.warnings.extend(require_readable(&scene, &plan, wanted)?);
         let written = plan.transactions.iter().flatten();
+        if let leased @ 1.. = written.clone().filter(|place| backup.has_living_lease(**place)).count() {
+            plan.warnings.push(format!(
+                "{} with a lease that still lives: a lock among them is held again until that lease ends",
+                count(leased, "key")
+            ));
+        }
         let bytes = written.clone().map(|place| (backup.keys[*place].len() + backup.size(*place)) as u64).sum();
         let file = File::options().read(true).write(true).open(self.temporary()?.path());
         let mut writes = Writes::new(file.map_err(|source| self.scratch_error(source))?, written.count(), bytes, stop);
         if !dry {
             // The values are copied, since the backup may change while the user thinks about the question.
-            let registry = registry.clone();
-            let copied = self.read("reading the values", &opened, move |_| {
+            let (registry, name, file) = (registry.clone(), source.name.clone(), source.file.clone());
+            let copied = blocking(move || {
                 for places in &plan.transactions {
                     let puts = places.iter().map(|place| source.put(*place, &now, &registry));
                     if let Err(error) = writes.push(puts.collect::<Result<_, _>>()?) {
@@ -194,52 +170,68 @@ impl Backups<'_> {
                 }
                 Ok(Ok((plan, writes)))
             });
-            (plan, writes) = copied.await?.map_err(|source| self.scratch_error(source))?;
+            let copied = self
+                .reading("reading the values", &[&file], copied)
+                .await?
+                .map_err(|error| unreadable(&name, &error))?;
+            (plan, writes) = copied.map_err(|source| self.scratch_error(source))?;
         }
         Ok(Some(PutBack { plan, revision, writes: Arc::new(writes) }))
     }
 
-    async fn read_selected(&self, backup: &Opened, selection: Selection) -> Result<Source, TaskError> {
-        let read = self.read("reading the keys", backup, move |keys| {
-            let capacity = keys.count() as usize;
-            let mut locations = Vec::with_capacity(capacity);
-            let selected = Selected::collect(capacity, |add| {
-                keys.key_values(|one, location| {
-                    if selection.has(&one.key) {
-                        add(&one.key, Entry::of(&one, &selection.registry));
-                        locations.push(location);
-                    }
-                    Ok(())
-                })
-            })?;
-            Ok(Source { selected, file: keys.file().clone(), locations })
+    /// Also returns the revision of a backup.
+    async fn read_selected(&self, wanted: &Wanted) -> Result<(Source, Option<i64>), TaskError> {
+        const DELETED: &str = "the deleted values";
+        let selection = wanted.selection.clone();
+        let opened = match wanted.values.clone() {
+            Values::Backup(name) => self.open(&name).await?,
+            Values::Deleted(keys) => {
+                let read = move || {
+                    Source::read(DELETED.to_owned(), keys.file(), keys.count(), &selection, |visit| {
+                        keys.key_values(visit)
+                    })
+                };
+                return Ok((blocking(read).await?.map_err(|error| unreadable(DELETED, &error))?, None));
+            }
+        };
+        if let Some(why) = self.why_foreign(&opened).await?
+            && !wanted.other_cluster
+        {
+            return Err(TaskError::refused(BackupObstacle::KeysOfOtherCluster {
+                backup: opened.name.clone(),
+                why: why.to_string(),
+            }));
+        }
+        self.check_data(&opened).await?;
+        let name = opened.name.clone();
+        let read = self.read("reading the keys", &opened, move |keys| {
+            Source::read(name, keys.file(), keys.count() as usize, &selection, |visit| keys.key_values(visit))
         });
-        read.await
+        Ok((read.await?, Some(opened.contents.newest)))
     }
 
-    /// Compares a new snapshot of the cluster with the backup. Also returns the snapshot's revision.
+    /// Compares the cluster with the backup.
     async fn read_present(
         &self,
-        backup: &Opened,
+        live: &LiveKeys<'_>,
         source: Arc<Source>,
         wanted: &Wanted,
-    ) -> Result<(Present, i64), TaskError> {
-        let live = self.take(None).await?;
-        let (mut matters, registry) = (matters(wanted, &source.selected), wanted.selection.registry.clone());
-        let read = self.read("reading the keys", &live, move |keys| {
-            // An error of the backup's file must not be blamed on the snapshot.
-            let mut compared = Ok(());
-            let now = Present::collect(&source.selected, &registry, keys.count() as usize, |add| {
+    ) -> Result<Present, TaskError> {
+        let (registry, name, mut keys) = (wanted.selection.registry.clone(), source.name.clone(), self.key_file()?);
+        let related = related::read_related(live, &source.selected, &registry, wanted.overwrite, &mut keys);
+        self.waiting("reading the live keys", related).await?;
+        let file = keys.file().clone();
+        let compare = move || {
+            Present::collect(&source.selected, &registry, keys.count(), |add| {
                 keys.key_values(|one, _| {
-                    if compared.is_ok() && matters(&one) {
-                        compared = source.has(&one).map(|is_same| add(&one.key, Entry::of(&one, &registry), is_same));
-                    }
+                    add(&one.key, Entry::of(&one, &registry), source.has(&one).map_err(std::io::Error::other)?);
                     Ok(())
                 })
-            })?;
-            Ok(compared.map(|()| now))
-        });
-        Ok((read.await?.map_err(|error| unreadable(&backup.name, &error))?, live.contents.newest))
+            })
+        };
+        self.reading("comparing the keys", &[&file], blocking(compare))
+            .await?
+            .map_err(|error| unreadable(&name, &error))
     }
 
     fn scratch_error(&self, source: std::io::Error) -> TaskError {

@@ -23,7 +23,7 @@ use tokio::sync::Notify;
 
 /// The member to take a backup from: the one that the user names, or else a follower in the cluster of most members. Without a
 /// leader, it may lack writes.
-fn source<'a>(
+pub(super) fn source<'a>(
     members: &'a ClusterHealth,
     named: Option<&str>,
     outvoted: &[String],

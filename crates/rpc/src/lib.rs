@@ -11,6 +11,7 @@ pub mod handshake;
 mod http;
 mod member_list;
 mod public;
+mod ranges;
 mod report;
 mod space;
 mod version;

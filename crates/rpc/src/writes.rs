@@ -7,6 +7,7 @@ use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::sync::OnceLock;
+use std::sync::atomic::AtomicUsize;
 use tokio::sync::watch;
 
 #[derive(Message)]
@@ -28,6 +29,8 @@ struct Put {
     other_key: Option<Vec<u8>>,
     #[prost(int64, optional, tag = "5")]
     other_expected: Option<i64>,
+    #[prost(int64, tag = "6")]
+    lease: i64,
 }
 
 /// Planned writes. A dry run has the numbers, but no transactions.
@@ -41,6 +44,8 @@ pub struct Writes {
     pub bytes: u64,
     /// Ends the work between two transactions.
     pub stop: watch::Receiver<bool>,
+    /// The number of keys that are written so far.
+    pub written: AtomicUsize,
     /// After the last transaction: the keys that another client has written first.
     pub overtaken: OnceLock<Vec<Vec<u8>>>,
 }
@@ -57,7 +62,15 @@ impl Writes {
     /// `file` gets the values, so no other user may be able to read it.
     #[must_use]
     pub fn new(file: File, keys: usize, bytes: u64, stop: watch::Receiver<bool>) -> Self {
-        Self { file, transactions: Vec::new(), keys, bytes, stop, overtaken: OnceLock::new() }
+        Self {
+            file,
+            transactions: Vec::new(),
+            keys,
+            bytes,
+            stop,
+            written: AtomicUsize::new(0),
+            overtaken: OnceLock::new(),
+        }
     }
 
     /// Appends a transaction.
@@ -65,9 +78,9 @@ impl Writes {
     /// # Errors
     /// The file cannot be written.
     pub fn push(&mut self, puts: Vec<GuardedPut>) -> io::Result<()> {
-        let stored = |GuardedPut { key, value, expected, other }| {
+        let stored = |GuardedPut { key, value, lease, expected, other }| {
             let (other_key, other_expected) = other.unzip();
-            Put { key, value, expected, other_key, other_expected }
+            Put { key, value, lease, expected, other_key, other_expected }
         };
         let bytes = Transaction { puts: puts.into_iter().map(stored).collect() }.encode_to_vec();
         let start = self.transactions.last().map_or(0, |last| last.end);
@@ -82,9 +95,10 @@ impl Writes {
             let Range { start, end } = self.transactions[number];
             let mut bytes = vec![0; (end - start) as usize];
             self.file.read_exact_at(&mut bytes, start)?;
-            let guarded = |Put { key, value, expected, other_key, other_expected }| GuardedPut {
+            let guarded = |Put { key, value, lease, expected, other_key, other_expected }| GuardedPut {
                 key,
                 value,
+                lease,
                 expected,
                 other: other_key.zip(other_expected),
             };
@@ -100,6 +114,7 @@ mod tests {
     #[test]
     fn transactions_return_in_their_order_and_with_their_guards() {
         let put = |key: &[u8], size, expected, other: Option<i64>| GuardedPut {
+            lease: expected,
             key: key.to_vec(),
             value: vec![7; size],
             expected,

@@ -11,6 +11,7 @@ use crate::cli::terminal::confirm::{confirm, require_terminal};
 use clap::{ArgGroup, Args};
 use common::error::{Error, ExitStatus};
 use data_encoding::BASE64;
+use etcd_ha::backup::Values;
 use etcd_ha::backup::{Fate, Plan, Selection, Wanted};
 use etcd_ha::cluster::gate::gate;
 use etcd_ha::operations::{Intent, NotStarted, Outcome, Pass, Remark, Request, Settings, User, next_pass};
@@ -64,8 +65,8 @@ pub(super) struct PutBack {
 impl PutBack {
     pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
         let (inventory, selection) = (self.identity.applied_to(self.query.target.load()?), self.keys.selection()?);
-        if selection.prefix.is_empty() && selection.namespace.is_none() {
-            let hint = "name the keys to put back; `etcd-ha restore` returns to all data of a backup";
+        if self.overwrite && selection.prefix.is_empty() && selection.namespace.is_none() {
+            let hint = "name the keys to overwrite; `etcd-ha restore` returns to all data of a backup";
             return Err(usage("the prefix is empty", hint));
         }
         let asks = !self.yes && !self.dry_run && (self.overwrite || context.may_ask(false));
@@ -73,7 +74,13 @@ impl PutBack {
             require_terminal(context, "backup put-back --overwrite", "without a terminal, use `--yes`")?;
         }
         let Self { file: backup, overwrite, other_cluster, other_encryption, dry_run, .. } = self;
-        let wanted = Wanted { backup, selection: selection.clone(), overwrite, other_cluster, other_encryption };
+        let wanted = Wanted {
+            values: Values::Backup(backup),
+            selection: selection.clone(),
+            overwrite,
+            other_cluster,
+            other_encryption,
+        };
         let request = &Request {
             inventory: Arc::new(inventory.clone()),
             limit: Vec::new(),

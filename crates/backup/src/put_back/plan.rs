@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// What controllers make again by themselves.
-const MADE: [&str; 3] = ["pods", "replicasets", "endpointslices"];
+pub(crate) const MADE: [&str; 3] = ["pods", "replicasets", "endpointslices"];
 /// What pods need, and what would be made anew and empty in its absence.
 const NEEDED: [&str; 10] = [
     "configmaps",
@@ -51,7 +51,7 @@ pub enum Fate {
     /// It has another value now, which stays.
     Changed,
     Same,
-    /// It would never expire, since its lease cannot be brought back.
+    /// Its lease has ended, so it would never expire; or a lease has a part in its present value.
     Leased,
     /// A controller makes it again.
     Made,
@@ -167,6 +167,7 @@ impl Scene<'_> {
     fn fate(&self, place: usize) -> Fate {
         match self.now.at(place) {
             Some(_) if self.now.is_same(place) => Fate::Same,
+            None if self.backup.has_living_lease(place) => Fate::PutBack,
             now if self.backup.at(place).has_lease || now.is_some_and(|now| now.has_lease) => Fate::Leased,
             None => Fate::PutBack,
             Some(_) if self.overwrite => Fate::Overwrite,

@@ -20,6 +20,8 @@ pub(super) struct Selected {
     /// The length of the value in each row.
     sizes: Vec<u32>,
     places: ByUid,
+    /// The sorted rows whose leases still live.
+    pub attached: Vec<u32>,
 }
 
 impl Selected {
@@ -36,7 +38,7 @@ impl Selected {
         })?;
         keys.sort();
         let places = ByUid::new(keys.count(), |place| entries.uid(keys.row(place)));
-        Ok(Self { keys: Arc::new(keys), entries, sizes, places })
+        Ok(Self { keys: Arc::new(keys), entries, sizes, places, attached: Vec::new() })
     }
 
     pub fn places(&self) -> std::ops::Range<usize> {
@@ -45,6 +47,10 @@ impl Selected {
 
     pub fn at(&self, place: usize) -> EntryRef<'_> {
         self.entries.get(self.keys.row(place))
+    }
+
+    pub fn has_living_lease(&self, place: usize) -> bool {
+        self.attached.binary_search(&(self.keys.row(place) as u32)).is_ok()
     }
 
     pub fn size(&self, place: usize) -> usize {

@@ -43,6 +43,11 @@ impl CallError {
         self.is_refused_with("cluster has a downgrade job in progress")
     }
 
+    #[must_use]
+    pub fn is_lease_not_found(&self) -> bool {
+        self.is_refused_with("requested lease not found")
+    }
+
     /// Whether the member has compacted the requested revision.
     #[must_use]
     pub fn is_compacted_revision(&self) -> bool {

@@ -23,6 +23,8 @@ pub(super) type EntryName = [u8; 17];
 pub struct KeyValue {
     #[prost(bytes = "vec", tag = "1")]
     pub key: Vec<u8>,
+    #[prost(int64, tag = "2")]
+    pub create_revision: i64,
     /// The revision of its last change.
     #[prost(int64, tag = "3")]
     pub mod_revision: i64,
@@ -43,8 +45,8 @@ struct Key {
 /// Where a key with its value is in the file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Location {
-    offset: u64,
-    length: usize,
+    pub(super) offset: u64,
+    pub(super) length: usize,
 }
 
 impl Location {

@@ -6,6 +6,7 @@ mod bolt_writer;
 mod cleaner;
 mod contents;
 pub mod history;
+mod key_file;
 mod keyspace;
 pub mod manifest;
 mod membership;
@@ -25,6 +26,7 @@ mod writeback;
 
 pub use auth::Auth;
 pub use contents::{Contents, SnapshotError, add_checksum, measure, read};
+pub use key_file::KeyFile;
 pub use keyspace::{KeyValue, Keyspace, Location};
 pub use manifest::{ENCRYPTED, Manifest};
 pub use membership::StoredCluster;

@@ -46,6 +46,11 @@ impl Registry {
         Self(parts + "/")
     }
 
+    #[must_use]
+    pub fn prefix(&self) -> &str {
+        &self.0
+    }
+
     /// The parts of a key, if it is that of an object.
     #[must_use]
     pub fn read<'a>(&self, key: &'a [u8]) -> Option<Key<'a>> {

@@ -10,6 +10,7 @@ use model::inventory::Host;
 use report::count;
 use rpc::Writes;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WriteKeys(pub(crate) Arc<Writes>);
@@ -31,6 +32,7 @@ async fn send(writes: &Writes, fleet: &Fleet, host: &Host) -> Result<(), TaskErr
         let keys: Vec<_> = puts.iter().map(|put| put.key.clone()).collect();
         let mut written = Vec::new();
         fleet.change_member(host, async |member| member.put_guarded(puts).await.map(|each| written = each)).await?;
+        writes.written.fetch_add(written.iter().filter(|is_written| **is_written).count(), Ordering::Relaxed);
         overtaken.extend(keys.into_iter().zip(written).filter(|(_, is_written)| !is_written).map(|(key, _)| key));
         if all > 1 && (number == 1 || number % 100 == 0) {
             fleet.progress("controller", "write_keys", format!("transaction {number} of {all}"));
