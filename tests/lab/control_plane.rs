@@ -286,7 +286,7 @@ pub fn a_deleted_namespace_is_put_back() {
     let diff = site.run("backup diff latest --namespace shop").exits(0).says(&["deleted  /registry/namespaces/shop\n"]);
     assert_eq!(diff.line_with("shop       pods").split_whitespace().last(), Some("3"), "{}", diff.report());
     site.run("backup put-back latest --namespace shop --dry-run").exits(0).says(&[
-        "skipped for a lease",
+        "with a lease that still lives",
         "the node port 30080",
         "the job `shop/import` had not ended",
         "the volume `gone` of the claim `shop/data`",
@@ -436,17 +436,21 @@ pub fn keys_are_put_back_beside_other_writes() {
     site.run("backup put-back latest").exits(2);
     site.run("backup put-back latest --prefix /*/gone").exits(1).says(&["a prefix has no wildcards"]);
     site.run("backup put-back latest --prefix /a/").exits(0).says(&[
-        "5 keys absent",
+        "6 keys absent",
         "1 key changed since",
-        "put back 5 keys",
+        "put back 6 keys",
     ]);
     let keys = members.etcdctl(1, "get / --prefix --keys-only").split_whitespace().collect::<Vec<_>>().join(" ");
-    assert_eq!(keys, "/a/changed /a/empty /a/gone /a/large1 /a/large2 /a/large3 /a/new");
+    assert_eq!(keys, "/a/changed /a/empty /a/gone /a/large1 /a/large2 /a/large3 /a/leased /a/new");
+    members.etcdctl(1, &format!("lease revoke {lease}"));
+    assert_eq!(members.etcdctl(1, "get /a/leased"), "");
     assert_eq!((large(), members.etcdctl(1, "get /a/changed --print-value-only")), (before, "2".to_owned()));
     site.run("backup put-back latest --prefix /a/ --overwrite").exits(2).says(&["`--yes`"]);
     site.run("backup put-back latest --prefix /a/ --overwrite --yes").exits(0).says(&["put back 1 key"]);
     assert_eq!(members.etcdctl(1, "get /a/changed --print-value-only"), "1");
-    site.run("backup put-back latest --prefix /a/").exits(0).says(&["nothing was written"]);
+    site.run("backup put-back latest --prefix /a/")
+        .exits(0)
+        .says(&["1 key skipped for a lease", "nothing was written"]);
 
     // At a terminal, with a host down.
     site.lab.run(&["kill", "node03"]);
