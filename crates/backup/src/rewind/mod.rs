@@ -2,12 +2,14 @@
 
 mod bases;
 mod bursts;
+mod cuts;
 mod download;
 mod history;
 mod kept_bases;
 mod logs;
 mod marks;
 mod moment;
+mod overwrites;
 mod present;
 mod private;
 mod reach;
@@ -19,4 +21,5 @@ mod timeline;
 pub use bursts::{Actor, Deletion};
 pub use logs::Search;
 pub use moment::Moment;
+pub use overwrites::Overwrite;
 pub use timeline::{Column, Timeline};

@@ -1,10 +1,13 @@
 //! What was written and deleted within the reach of a rewind. A replay without compactions brings back the whole history.
 
 use super::bases::{Base, Candidate, MAX_FAILURES};
+use super::bursts::is_churn;
 use super::bursts::{Actor, Bursts, Deletion, Origin};
+use super::bursts::{first_part, is_mark};
 use super::history::revisions_in;
 use super::logs::{Chain, Logs, Search};
 use super::marks::Marks;
+use super::overwrites::{Overwrite, Overwrites};
 use super::replay::Replay;
 use crate::keys::Selection;
 use crate::session::{Backups, unreadable};
@@ -47,6 +50,8 @@ pub struct Timeline {
     pub columns: Vec<Column>,
     /// The largest first.
     pub deletions: Vec<Deletion>,
+    /// The newest first.
+    pub overwrites: Vec<Overwrite>,
 }
 
 /// Entries that were applied together, up to this index and revision. The log does not show which entry made a revision, so a step
@@ -85,23 +90,47 @@ impl Timeline {
         (self.start, self.columns) = (borders.remove(0), borders);
     }
 
-    fn count(mut self, keys: &Keyspace, selection: &Selection, steps: &[Step]) -> Result<Self, SnapshotError> {
-        let mut bursts = Bursts::new(selection.registry.clone());
-        keys.changes(self.first, |revision, key, value| {
+    fn count(
+        mut self,
+        keys: &Keyspace,
+        selection: &Selection,
+        steps: &[Step],
+        keeps_all: bool,
+    ) -> Result<Self, SnapshotError> {
+        let registry = &selection.registry;
+        let (mut bursts, mut overwrites) = (Bursts::new(registry.clone(), keeps_all), Overwrites::default());
+        keys.changes(self.first, |revision, one, location| {
+            let (key, is_put) = (&one.key, location.is_some());
             let (is_selected, at) =
                 (selection.has(key), self.columns.partition_point(|column| column.revision < revision));
-            if let Some(column) = self.columns.get_mut(at).filter(|_| is_selected && revision > self.start.revision) {
-                *if value.is_some() { &mut column.written } else { &mut column.deleted } += 1;
+            if is_selected
+                && revision > self.start.revision
+                && let Some(column) = self.columns.get_mut(at)
+            {
+                *if is_put { &mut column.written } else { &mut column.deleted } += 1;
             }
-            let step = steps.get(steps.partition_point(|step| step.revision < revision));
-            match value {
-                Some(value) => bursts.put(revision, key, value),
-                None => {
-                    bursts.delete(revision, key, step.map(|step| step.origin.clone()).unwrap_or_default(), is_selected)
-                }
+            if !is_put {
+                let step = steps.get(steps.partition_point(|step| step.revision < revision));
+                return bursts.delete(
+                    revision,
+                    key,
+                    step.map(|step| step.origin.clone()).unwrap_or_default(),
+                    is_selected,
+                );
+            }
+            let is_mark = is_mark(registry, key, &one.value);
+            bursts.put(revision, key, is_mark);
+            let object = registry.read(key);
+            if is_selected
+                && !is_mark
+                && one.lease == 0
+                && !object.is_some_and(|object| is_churn(object.kind) || object.kind == "minions")
+            {
+                let scope = object.map_or(first_part(key), |object| &key[..key.len() - object.name.len()]);
+                overwrites.put(revision, one.create_revision, key, scope);
             }
         })?;
-        Ok(Self { deletions: bursts.finish(), ..self })
+        Ok(Self { deletions: bursts.finish(), overwrites: overwrites.finish(), ..self })
     }
 }
 
@@ -261,7 +290,7 @@ impl Backups<'_> {
         steps: Vec<Step>,
     ) -> Result<Timeline, TaskError> {
         let file = keys.file().clone();
-        let count = blocking(move || timeline.count(&keys, &selection, &steps));
+        let count = blocking(move || timeline.count(&keys, &selection, &steps, false));
         self.reading("reading the history", &[&file], count).await?.map_err(|error| unreadable("the history", &error))
     }
 }

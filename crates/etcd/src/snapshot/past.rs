@@ -3,6 +3,7 @@
 use super::bolt::{self, Item};
 use super::bolt_writer::Writer;
 use super::contents::{SnapshotError, add_checksum, revision};
+use super::keyspace::Location;
 use super::keyspace::{EntryName, KeyValue, Keyspace, decode, entries};
 use prost::Message;
 use std::collections::BTreeMap;
@@ -23,12 +24,16 @@ struct Lease {
 }
 
 impl Keyspace {
-    /// Visits revision, key and value of each change after a revision, the oldest first. A deletion has no value.
-    pub fn changes(&self, after: i64, mut visit: impl FnMut(i64, &[u8], Option<&[u8]>)) -> Result<(), SnapshotError> {
-        let walked = entries(self.file(), |bucket, name, entry, _| {
+    /// Visits each change after a revision with its location, the oldest first. A deletion has only its key, and no location.
+    pub fn changes(
+        &self,
+        after: i64,
+        mut visit: impl FnMut(i64, KeyValue, Option<Location>),
+    ) -> Result<(), SnapshotError> {
+        let walked = entries(self.file(), |bucket, name, entry, offset| {
             if let Some(revision) = revision(name).filter(|revision| bucket == b"key" && *revision > after) {
-                let KeyValue { key, value, .. } = decode(entry)?;
-                visit(revision, &key, EntryName::try_from(name).is_ok().then_some(&value));
+                let location = Location { offset, length: entry.len() };
+                visit(revision, decode(entry)?, EntryName::try_from(name).is_ok().then_some(location));
             }
             Ok(())
         });

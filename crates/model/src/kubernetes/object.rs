@@ -288,6 +288,8 @@ impl Object {
     pub fn is_deleted(value: &[u8]) -> bool {
         let head = match value.strip_prefix(MAGIC) {
             Some(envelope) => Envelope::decode(envelope).and_then(|envelope| Head::decode(&*envelope.raw)).ok(),
+            // The search is much faster than the parser.
+            None if !str::from_utf8(value).is_ok_and(|text| text.contains("deletionTimestamp")) => None,
             None => serde_json::from_slice(value).ok(),
         };
         head.and_then(|head| head.metadata?.deletion_timestamp).is_some()
