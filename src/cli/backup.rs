@@ -1,6 +1,7 @@
 //! `etcd-ha backup`
 
 pub(super) mod escapes;
+pub(super) mod events;
 mod keys;
 mod put_back;
 mod replay_flags;

@@ -127,7 +127,8 @@ impl Backups<'_> {
         let restores = purpose == Purpose::Restore;
         if restores {
             self.read_unknown(&mut backups).await;
-            let snapshots = self.list(&self.snapshot_places()).await.backups;
+            let mut snapshots = self.list(&self.snapshot_places()).await.backups;
+            snapshots.retain(|snapshot| snapshot.place != self.base_place());
             if let Some(snapshot) = snapshots.first().filter(|snapshot| snapshot.taken() > newest.taken()) {
                 self.step(format!("`latest` leaves out a newer snapshot: {}", snapshot.summary()));
             }

@@ -1,6 +1,7 @@
 //! Real hosts as the site of a run.
 
 mod evidence;
+mod rewinds;
 
 use super::advice::advise;
 use super::evidence::{Evidence, Need};
@@ -30,6 +31,8 @@ pub(crate) struct Remote<'a> {
     /// The fleets of earlier scopes. They share their hosts' connections and locks with the current one.
     earlier: Vec<Arc<Fleet>>,
     is_locked: bool,
+    /// Whether a pass has begun after which the log continues no earlier backup.
+    needs_base: bool,
     tell: &'a dyn Fn(Notice),
     stop: watch::Receiver<bool>,
     /// The snapshot of the evidence. A downloaded file lives as long as this.
@@ -68,6 +71,7 @@ impl<'a> Remote<'a> {
             fleet,
             earlier: Vec::new(),
             is_locked: false,
+            needs_base: false,
             tell,
             stop,
             opened: None,
@@ -113,6 +117,9 @@ impl<'a> Remote<'a> {
         let is_healthy = finished.health.as_ref().is_some_and(|health| health.verdict == Verdict::Healthy);
         fleet.reboot_controller(is_healthy).await;
         self.end_probe().await;
+        if finished.health.is_some() {
+            Box::pin(self.leave_base()).await;
+        }
         for fleet in fleets.iter().filter(|_| outcome.is_some()) {
             let failures = || outcome.iter().flat_map(|outcome| &outcome.run.failures);
             let describe =
@@ -227,6 +234,9 @@ impl Site for Remote<'_> {
 
     /// The client would also write to a member that leaves, or is not there yet.
     async fn begin(&mut self, pass: &Pass) {
+        if self.is_locked {
+            Box::pin(self.keep_past(pass)).await;
+        }
         if pass.step == Step::Certificates {
             self.record_pki(true).await;
         }

@@ -121,7 +121,7 @@ impl MemberClient {
 
     /// The size of the database in bytes, or 0 if the member does not tell it.
     #[boxed]
-    pub(super) async fn size(&self) -> u64 {
+    pub async fn size(&self) -> u64 {
         let status = self.call("status", self.client.maintenance_client().status()).await;
         status.map_or(0, |status| status.db_size().unsigned_abs())
     }

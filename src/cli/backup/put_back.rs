@@ -65,7 +65,8 @@ pub(super) struct PutBack {
 impl PutBack {
     pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
         let (inventory, selection) = (self.identity.applied_to(self.query.target.load()?), self.keys.selection()?);
-        if self.overwrite && selection.prefix.is_empty() && selection.namespace.is_none() {
+        // In a script, an empty prefix may be an unset variable.
+        if self.overwrite && self.yes && selection.prefix.is_empty() && selection.namespace.is_none() {
             let hint = "name the keys to overwrite; `etcd-ha restore` returns to all data of a backup";
             return Err(usage("the prefix is empty", hint));
         }

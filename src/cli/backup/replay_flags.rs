@@ -12,7 +12,7 @@ pub(super) struct ReplayFlags {
     /// Also look for earlier backups here: a folder, `ssh://USER@HOST/FOLDER` or `s3://BUCKET/PREFIX`.
     #[arg(long, value_name = "TARGET", value_parser = place)]
     backups: Vec<Place>,
-    /// After a restore: use the saved logs of the cluster with this earlier ID.
+    /// After a restore: use the logs of the cluster with this earlier ID.
     #[arg(long, value_name = "ID")]
     cluster_id: Option<ClusterId>,
     #[command(flatten)]
@@ -31,7 +31,7 @@ impl ReplayFlags {
     }
 
     pub fn applied_to(self, inventory: Inventory) -> (Inventory, Search) {
-        let search = Search { cluster_id: self.cluster_id, places: self.backups, is_dry: false };
+        let search = Search { cluster_id: self.cluster_id, places: self.backups, ..Search::default() };
         (self.source.applied_to(self.identity.applied_to(inventory)), search)
     }
 }

@@ -3,6 +3,7 @@
 use super::escapes::{escape, unescape};
 use clap::Args;
 use common::error::ExitStatus;
+use common::shell::quote;
 use common::words::quoted;
 use etcd_ha::backup::Selection;
 use etcd_ha::fleet::TaskError;
@@ -83,4 +84,20 @@ pub(super) fn by_group(titles: &[&str], counts: impl Iterator<Item = (Group, usi
     };
     let rows: Vec<Vec<String>> = [head.collect()].into_iter().chain(groups.iter().map(row)).collect();
     if groups.is_empty() { String::new() } else { table(&rows) }
+}
+
+/// A prefix as a flag for a printed command, after a space.
+pub(super) fn prefix_flag(prefix: &[u8]) -> String {
+    let text = escape(prefix);
+    format!(" --prefix={}{}", quote(&text), if text.as_bytes() == prefix { "" } else { " --escaped" })
+}
+
+/// The flags that select the same keys, each after a space.
+pub(super) fn flags_for(selection: &Selection) -> String {
+    let mut flags = if selection.prefix.is_empty() { String::new() } else { prefix_flag(&selection.prefix) };
+    flags.extend(selection.namespace.iter().map(|name| format!(" --namespace {}", quote(name))));
+    if selection.registry != Registry::default() {
+        flags += &format!(" --etcd-prefix {}", quote(selection.registry.prefix()));
+    }
+    flags
 }

@@ -1,22 +1,25 @@
 //! `etcd-ha backup timeline`
 
 use super::escapes::escape;
+use super::events::{event, event_json, time, undelete_command};
 use super::replay_flags::ReplayFlags;
 use super::selection::{Keys, described};
+use super::selection::{flags_for, prefix_flag};
 use crate::cli::backups::with_backups;
 use crate::cli::context::Context;
 use crate::cli::query::Query;
-use crate::cli::terminal::times::rfc3339;
 use clap::Args;
 use common::error::{Error, ExitStatus};
 use etcd_ha::backup::Selection;
+use etcd_ha::backup::rewind::Overwrite;
 use etcd_ha::backup::rewind::{Actor, Column, Deletion, Timeline};
+use etcd_ha::fleet::TaskError;
 use etcd_ha::report::{Symbols, count, json, one_line};
 use serde_json::{Value, json};
-use time::OffsetDateTime;
 
-/// The text has so many of the largest deletions.
-const SHOWN: usize = 7;
+/// The text has so many of the largest deletions, and so many of the newest deletions and overwrites.
+const LARGEST: usize = 7;
+const NEWEST: usize = 3;
 
 #[derive(Debug, Args)]
 pub(super) struct ShowTimeline {
@@ -30,42 +33,77 @@ pub(super) struct ShowTimeline {
 
 impl ShowTimeline {
     pub fn run(self, context: &Context) -> Result<ExitStatus, Error> {
-        let (selection, flags) = (self.keys.selection()?, self.replay.text());
+        let (selection, replay, identity) = (self.keys.selection()?, self.replay.text(), self.replay.identity.flag());
         let (inventory, search) = self.replay.applied_to(self.query.target.load()?);
-        let flags = format!("{flags} -i {}", inventory.shell_path());
-        let periods = with_backups(self.query, context, inventory, async |backups| {
+        let file = format!(" -i {}", inventory.shell_path());
+        let past = with_backups(self.query, context, inventory, async |backups| {
             Ok(backups.timeline(&selection, &search).await?)
         })?;
-        context.output.out(&if context.is_json() {
-            periods.iter().map(|period| json(&as_json(period, &flags))).collect()
-        } else {
-            let symbols = context.around.symbols();
-            periods.iter().map(|period| text(period, &selection, &flags, symbols)).collect::<Vec<_>>().join("\n")
-        })?;
+        let timelines = || past.periods.iter().map(|period| &period.timeline);
+        let shown = timelines().map(|timeline| {
+            let id = timeline.earlier_cluster.map(|id| format!(" --cluster-id {id}")).unwrap_or_default();
+            let commands = Commands {
+                selection: &selection,
+                replay: format!("{replay}{id}{file}"),
+                put_back: format!("{identity}{file}"),
+            };
+            if context.is_json() {
+                json(&as_json(timeline, &commands))
+            } else {
+                text(timeline, &commands, context.around.symbols())
+            }
+        });
+        context.output.out(&shown.collect::<Vec<_>>().join(if context.is_json() { "" } else { "\n" }))?;
+
+        let has_deletions = timelines().any(|timeline| !timeline.deletions.is_empty());
+        let has_events = has_deletions || timelines().any(|timeline| !timeline.overwrites.is_empty());
+        match past.unseen {
+            Some(unseen) if unseen.is_fixable || !has_events => return Err(TaskError::from(unseen).into()),
+            Some(unseen) => context.output.warn(&one_line(&TaskError::from(unseen).to_string())),
+            None if has_deletions || context.is_json() => {}
+            None => context.output.out(&format!("no key was deleted{}\n", described(&selection)))?,
+        }
         Ok(ExitStatus::Done)
     }
 }
 
-fn time(seconds: Option<i64>) -> Option<String> {
-    OffsetDateTime::from_unix_timestamp(seconds?).ok().map(rfc3339)
+/// The commands for the events of a period. Each text has the flags of a subcommand.
+struct Commands<'a> {
+    selection: &'a Selection,
+    replay: String,
+    put_back: String,
 }
 
-fn command(deletion: &Deletion, flags: &str) -> String {
-    format!("etcd-ha backup rewind --before-revision {}{flags}", deletion.first)
+impl Commands<'_> {
+    fn rewind(&self, revision: i64) -> String {
+        format!("etcd-ha backup rewind --before-revision {revision}{}", self.replay)
+    }
+
+    fn undelete(&self, deletion: &Deletion) -> String {
+        undelete_command(deletion, &(flags_for(self.selection) + &self.replay))
+    }
+
+    fn revert(&self, burst: &Overwrite) -> [String; 2] {
+        let keys = flags_for(&Selection { prefix: Vec::new(), ..self.selection.clone() }) + &prefix_flag(&burst.prefix);
+        [self.rewind(burst.first), format!("etcd-ha backup put-back rewound{keys} --overwrite{}", self.put_back)]
+    }
 }
 
-fn as_json(timeline: &Timeline, flags: &str) -> Value {
+fn as_json(timeline: &Timeline, commands: &Commands<'_>) -> Value {
     let column = |one: &Column| json!({ "last_revision": one.revision, "until": time(one.time), "written": one.written, "deleted": one.deleted });
     let deletion = |one: &Deletion| {
-        let user = if let Actor::User(name) = &one.actor { Some(name) } else { None };
+        let mut value = event_json(one);
+        (value["command"], value["undelete"]) = (commands.rewind(one.first).into(), commands.undelete(one).into());
+        value
+    };
+    let overwrite = |one: &Overwrite| {
         json!({ "first_revision": one.first, "last_revision": one.last, "keys": one.keys, "prefix": escape(&one.prefix),
-            "namespace": one.namespace, "definition": one.definition,
-            "user": user, "by_lease": one.actor == Actor::Lease, "after": time(one.after),
-            "before": time(one.before), "command": command(one, flags) })
+            "commands": commands.revert(one) })
     };
     json!({ "v": 1, "first_revision": timeline.first, "last_revision": timeline.last, "replayed_from": timeline.replayed_from,
         "since": time(timeline.start.time), "base": timeline.base, "confirmed_by": timeline.confirmed_by,
         "activity": timeline.columns.iter().map(column).collect::<Value>(),
+        "overwrites": timeline.overwrites.iter().map(overwrite).collect::<Value>(),
         "deletions": timeline.deletions.iter().map(deletion).collect::<Value>() })
 }
 
@@ -77,35 +115,7 @@ fn bars(name: &str, values: &[u64], symbols: Symbols) -> String {
     format!("{name} |{}| {}\n", values.iter().filter_map(bar).collect::<String>(), values.iter().sum::<u64>())
 }
 
-fn event(deletion: &Deletion) -> String {
-    let Deletion { first, last, keys, .. } = *deletion;
-    let revisions = if first == last { format!("revision {first}") } else { format!("revisions {first} to {last}") };
-    let (many, prefix) = (count(keys as usize, "key"), escape(&deletion.prefix[..deletion.prefix.len().min(200)]));
-    let what = match &deletion.namespace {
-        _ if keys == 1 => format!("the key `{prefix}`"),
-        Some(name) => format!("{many} in the namespace `{}`", escape(name.as_bytes())),
-        None if prefix.is_empty() => many.clone(),
-        None => format!("{many} with the prefix `{prefix}`"),
-    };
-    let what = match &deletion.definition {
-        Some(name) => format!("{many} of the definition `{}`", escape(name.as_bytes())),
-        None => what,
-    };
-    let by = match &deletion.actor {
-        Actor::Unknown => String::new(),
-        Actor::User(name) => format!(" by the user `{}`", escape(name.as_bytes())),
-        Actor::Lease => " at the end of a lease".to_owned(),
-    };
-    let when = match (time(deletion.after), time(deletion.before)) {
-        (Some(after), Some(before)) => format!("\n  between {after} and {before}"),
-        (Some(after), None) => format!("\n  after {after}"),
-        (None, Some(before)) => format!("\n  before {before}"),
-        (None, None) => String::new(),
-    };
-    format!("{revisions}: {what} deleted{by}{when}")
-}
-
-fn text(timeline: &Timeline, selection: &Selection, flags: &str, symbols: Symbols) -> String {
+fn text(timeline: &Timeline, commands: &Commands<'_>, symbols: Symbols) -> String {
     let Timeline { first, last, columns, .. } = timeline;
     let proof = match &timeline.confirmed_by[..] {
         [] => "unconfirmed".to_owned(),
@@ -118,40 +128,40 @@ fn text(timeline: &Timeline, selection: &Selection, flags: &str, symbols: Symbol
             "no log was replayed onto a backup, so this is only etcd's history since its last compaction".to_owned()
         }
     };
-    let mut text = format!("a rewind reaches revisions {first} to {last}, {proof}\n{source}\n\n");
+    let when = if timeline.earlier_cluster.is_some() { "before a restore: " } else { "" };
+    let mut text = format!("{when}a rewind reaches revisions {first} to {last}, {proof}\n{source}\n\n");
     text += &bars("written", &columns.iter().map(|column| column.written).collect::<Vec<_>>(), symbols);
     text += &bars("deleted", &columns.iter().map(|column| column.deleted).collect::<Vec<_>>(), symbols);
     let label = |column: &Column| time(column.time).unwrap_or_else(|| format!("revision {}", column.revision));
     text += &format!("        {} to {}\n\n", label(&timeline.start), columns.last().map(label).unwrap_or_default());
-    let mut largest: Vec<&Deletion> = timeline.deletions.iter().take(SHOWN).collect();
-    largest.sort_by_key(|deletion| deletion.first);
-    for deletion in largest {
-        text += &format!("{}\n  {}\n", event(deletion), one_line(&command(deletion, flags)));
+    let mut smaller: Vec<&Deletion> = timeline.deletions.iter().skip(LARGEST).collect();
+    smaller.sort_by_key(|deletion| {
+        (deletion.actor == Actor::Lease || deletion.is_churn, std::cmp::Reverse(deletion.last))
+    });
+    let mut events = Vec::new();
+    for deletion in timeline.deletions.iter().take(LARGEST).chain(smaller.into_iter().take(NEWEST)) {
+        let (undelete, rewind) = (one_line(&commands.undelete(deletion)), one_line(&commands.rewind(deletion.first)));
+        events.push((
+            deletion.first,
+            format!(
+                "{}\n  {undelete}\n  or all data of the moment before, for a restore:\n  {rewind}\n",
+                event(deletion)
+            ),
+        ));
     }
-    match timeline.deletions.len() {
-        0 => text + &format!("no key was deleted{}\n", described(selection)),
-        1..=SHOWN => text,
-        _ => {
-            text + "smaller deletions are left out; `--prefix` and `--namespace` narrow the search, and `-o json` has more\n"
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_single_change_is_visible_beside_many() {
-        assert_eq!(bars("deleted", &[0, 1, 5000, 10_000], Symbols::ASCII), "deleted | _-#| 15001\n");
-    }
-
-    #[test]
-    fn keys_and_users_stay_text() {
-        let (prefix, actor) = (b"\x1b[2J\xff".to_vec(), Actor::User("a\nb".to_owned()));
-        assert_eq!(
-            event(&Deletion { first: 5, last: 9, keys: 3, prefix, actor, ..Deletion::default() }),
-            r"revisions 5 to 9: 3 keys with the prefix `\x1b[2J\xff` deleted by the user `a\x0ab`"
+    for burst @ Overwrite { first, last, keys, prefix } in timeline.overwrites.iter().take(NEWEST) {
+        let [rewind, put_back] = commands.revert(burst).map(|line| one_line(&line));
+        let what = format!(
+            "revisions {first} to {last}: {} with the prefix `{}` overwritten",
+            count(*keys, "key"),
+            escape(prefix)
         );
+        events.push((*first, format!("{what}\n  {rewind}\n  {put_back}\n")));
     }
+    events.sort();
+    text.extend(events.into_iter().map(|(_, lines)| lines));
+    if timeline.deletions.len() > LARGEST + NEWEST || timeline.overwrites.len() > NEWEST {
+        text += "smaller and older events are left out; `--prefix` and `--namespace` narrow the search, and `-o json` has more\n";
+    }
+    text
 }

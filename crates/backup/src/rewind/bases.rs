@@ -4,7 +4,6 @@ use super::logs::Logs;
 use crate::catalog::Stored;
 use crate::session::{Backups, Opened};
 use crate::store::Store;
-use common::error::line;
 use etcd::snapshot::Manifest;
 use etcd::wal::Log;
 use hosts::fleet::TaskError;
@@ -55,7 +54,7 @@ impl Backups<'_> {
     /// The cluster's backups, the oldest first. The bases of the logs are kept from now on.
     pub(super) async fn candidates(&self, logs: &mut Logs<'_>) -> Vec<Candidate> {
         let mut listing = self.list(&self.searched(logs)).await;
-        listing.failures.iter().for_each(|(_, error)| logs.note(line(error)));
+        listing.failures.iter().for_each(|(_, error)| logs.note_error(error));
         listing.backups.sort_by_key(|copy| !matches!(copy.place, Place::Folder(_)));
         let mut all = BTreeMap::new();
         for copy in listing.backups {
@@ -79,7 +78,7 @@ impl Backups<'_> {
                     candidate.is_read = true;
                     return Some(opened);
                 }
-                Err(error) => logs.note_error(&error),
+                Err(error) => logs.note_failure(&error),
             }
             candidate.copies.remove(0);
         }

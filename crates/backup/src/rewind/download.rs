@@ -22,6 +22,31 @@ const IDLE: Duration = Duration::from_secs(60);
 /// A smaller difference of clocks, in seconds, may be the time that an answer took.
 const MAX_SKEW: u64 = 5;
 
+/// A log on a host.
+#[derive(Debug, Clone)]
+pub(crate) struct LogPlace<'a> {
+    pub host: &'a Host,
+    /// The folder of the restore that has put it aside.
+    pub aside: Option<String>,
+}
+
+impl<'a> LogPlace<'a> {
+    pub fn of(host: &'a Host) -> Self {
+        Self { host, aside: None }
+    }
+
+    /// The folder with the files, and the file with the time marks.
+    fn paths(&self) -> (String, String) {
+        let (layout, paths) = (HostLayout::of(self.host), &self.host.paths);
+        let Some(aside) = &self.aside else { return (layout.wal.clone(), layout.marks_file()) };
+        let data = format!("{}/{aside}/old", paths.data);
+        (
+            paths.wal.as_ref().map_or_else(|| format!("{data}/wal"), |wal| format!("{wal}/{aside}/old")),
+            format!("{data}/time-marks"),
+        )
+    }
+}
+
 pub(super) struct WalFile {
     pub name: String,
     size: u64,
@@ -51,33 +76,33 @@ pub(super) struct Download {
 }
 
 impl Backups<'_> {
-    async fn log_script(&self, host: &Host, call: &str) -> Result<String, TaskError> {
-        let (layout, user) = (HostLayout::of(host), self.fleet.facts(host).await?.data_user(host));
+    pub(crate) async fn log_script(&self, place: &LogPlace<'_>, call: &str) -> Result<String, TaskError> {
+        let ((wal, marks), user) = (place.paths(), self.fleet.facts(place.host).await?.data_user(place.host));
         Ok(with_parameters(
-            &[("ACCOUNT", &user), ("WAL", &layout.wal), ("MARKS", &layout.marks_file())],
+            &[("ACCOUNT", &user), ("WAL", &wal), ("MARKS", &marks)],
             &[UNTRUSTED, AS_USER, include_str!("download.sh"), call, "\n"].concat(),
         ))
     }
 
-    async fn ask_for(&self, host: &Host, what: &str, call: &str) -> Result<String, TaskError> {
-        let text = self.log_script(host, call).await?;
-        let answer = self.fleet.connection(host).await?.run(Script::read_only(what, &text)).await?;
+    async fn ask_for(&self, place: &LogPlace<'_>, what: &str, call: &str) -> Result<String, TaskError> {
+        let text = self.log_script(place, call).await?;
+        let answer = self.fleet.connection(place.host).await?.run(Script::read_only(what, &text)).await?;
         Ok(String::from_utf8_lossy(&answer).into_owned())
     }
 
     /// The oldest first.
-    pub(super) async fn wal_files(&self, host: &Host) -> Result<Vec<WalFile>, TaskError> {
-        Ok(self.ask_for(host, "list the WAL files", "list").await?.lines().filter_map(WalFile::read).collect())
+    pub(super) async fn wal_files(&self, place: &LogPlace<'_>) -> Result<Vec<WalFile>, TaskError> {
+        Ok(self.ask_for(place, "list the WAL files", "list").await?.lines().filter_map(WalFile::read).collect())
     }
 
     /// The marks by the later of the host's clock and this machine's, so that a rewind has no write after its time by either one.
-    pub(super) async fn marks_on(&self, host: &Host) -> Result<Vec<Mark>, TaskError> {
-        let skew = self.fleet.facts(host).await?.system.clock_skew.unwrap_or_default().trunc() as i64;
-        let marks = Mark::read_all(&self.ask_for(host, "read the time marks", "marks").await?, skew.min(0));
+    pub(crate) async fn marks_on(&self, place: &LogPlace<'_>) -> Result<Vec<Mark>, TaskError> {
+        let skew = self.fleet.facts(place.host).await?.system.clock_skew.unwrap_or_default().trunc() as i64;
+        let marks = Mark::read_all(&self.ask_for(place, "read the time marks", "marks").await?, skew.min(0));
         if skew.unsigned_abs() > MAX_SKEW && !marks.is_empty() {
             self.warn(format!(
                 "the clocks of {} and of this machine differ by {} s, and so may the times",
-                host.name,
+                place.host.name,
                 skew.unsigned_abs()
             ));
         }
@@ -92,10 +117,10 @@ impl Backups<'_> {
     }
 
     /// The first entries in a file.
-    pub(super) async fn beginning_of(&self, host: &Host, file: &WalFile) -> Result<Option<Log>, TaskError> {
-        let text = self.log_script(host, &format!("beginning {}", quote(&file.name))).await?;
+    pub(super) async fn beginning_of(&self, place: &LogPlace<'_>, file: &WalFile) -> Result<Option<Log>, TaskError> {
+        let text = self.log_script(place, &format!("beginning {}", quote(&file.name))).await?;
         let script = Script::read_only("read the oldest WAL file", &text).printing_secrets();
-        let answer = self.fleet.connection(host).await?.run(script).await?;
+        let answer = self.fleet.connection(place.host).await?.run(script).await?;
         let (mut scanner, _copy) = self.scanner()?;
         scanner
             .read(&data_encoding::BASE64.decode(answer.trim_ascii()).unwrap_or_default())
@@ -103,18 +128,18 @@ impl Backups<'_> {
         Ok(scanner.finish().pop())
     }
 
-    pub(super) async fn download_log(&self, host: &Host, files: &[WalFile]) -> Result<Download, TaskError> {
+    pub(super) async fn download_log(&self, place: &LogPlace<'_>, files: &[WalFile]) -> Result<Download, TaskError> {
         let (done, total) = (Cell::new(0), size_of_all(files));
         let ((mut scanner, file), mut damage) = (self.scanner()?, Vec::new());
         let all = async {
             for (number, file) in (1..).zip(files) {
-                let problem = match self.scan(host, file, &mut scanner, &done).await? {
+                let problem = match self.scan(place, file, &mut scanner, &done).await? {
                     Some(FileEnd::Complete) => continue,
                     Some(FileEnd::Torn(_)) if number == files.len() => continue,
                     Some(FileEnd::Torn(at) | FileEnd::Damaged(at)) => format!("is damaged at byte {at}"),
                     None => "cannot be read, or was just purged".to_owned(),
                 };
-                damage.push(format!("`{}/{}` on {} {problem}", HostLayout::of(host).wal, file.name, host.name));
+                damage.push(format!("`{}/{}` on {} {problem}", place.paths().0, file.name, place.host.name));
             }
             Ok::<_, TaskError>(())
         };
@@ -127,13 +152,13 @@ impl Backups<'_> {
     /// Reads a file up to its last record. Most of the newest one is zeros.
     async fn scan(
         &self,
-        host: &Host,
+        place: &LogPlace<'_>,
         file: &WalFile,
         scanner: &mut Scanner,
         done: &Cell<u64>,
     ) -> Result<Option<FileEnd>, TaskError> {
-        let script = self.log_script(host, &format!("send {}", quote(&file.name))).await?;
-        let mut stream = self.fleet.connection(host).await?.stream_secrets("send a WAL file", &script).await?;
+        let script = self.log_script(place, &format!("send {}", quote(&file.name))).await?;
+        let mut stream = self.fleet.connection(place.host).await?.stream_secrets("send a WAL file", &script).await?;
         let limit = done.get() + file.size + GROWTH;
         while done.get() < limit
             && let Some(said) = tokio::time::timeout(IDLE, stream.next()).await.unwrap_or(Ok(None))?

@@ -13,3 +13,10 @@ list() {
 send() { as_user "$ACCOUNT" nice cat "$WAL/$1" 2>/dev/null; }
 beginning() { as_user "$ACCOUNT" head -c 65536 "$WAL/$1" | base64 -w 0; }
 marks() { as_user "$ACCOUNT" timeout 10 tail -qc 1900000 "$MARKS.old" "$MARKS" 2>/dev/null || :; }
+
+# Prints `FOLDER HEAD` for the log from before each restore, the newest first. HEAD is the beginning of its first file.
+put_aside() {
+  as_user "$ACCOUNT" sh -c 'cd "$1" && ls -td "$2"*/old 2>/dev/null | while read -r old; do
+    for file in "$old$3"/*.wal; do echo "${old%/old} $(head -c 512 "$file" 2>/dev/null | base64 -w 0)"; break; done
+  done' sh "$@" || :
+}

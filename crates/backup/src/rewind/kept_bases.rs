@@ -3,6 +3,7 @@
 
 use super::bases::{Candidate, of_cluster};
 use super::logs::Logs;
+use super::upkeep::{KEPT_BASES, is_new_base};
 use crate::catalog::Stored;
 use crate::prune::remove;
 use crate::session::Backups;
@@ -73,10 +74,15 @@ impl Backups<'_> {
         Ok(Stored { place: self.base_place(), manifest: Some(manifest), ..source.clone() })
     }
 
-    /// Deletes the copies that no saved log continues.
+    /// Deletes the copies that no saved log continues, except those from after the last restores and upgrades.
     pub(super) async fn expire_bases(&self) {
         let logs = self.saved_logs();
+        let mut new_bases = 0;
         for base in self.list(&[self.base_place()]).await.backups {
+            if is_new_base(&base) && new_bases < KEPT_BASES {
+                new_bases += 1;
+                continue;
+            }
             let Some(Manifest { cluster_id, applied: Some(index), .. }) = &base.manifest else { continue };
             if logs.iter().any(|log| log.present.cluster_id == *cluster_id && log.base_indexes().contains(index)) {
                 continue;

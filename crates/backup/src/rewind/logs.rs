@@ -1,5 +1,6 @@
 //! The logs that a run has at hand. It begins with that of one member, and reads further ones only if they are needed.
 
+use super::download::LogPlace;
 use super::download::{Download, size_of_all};
 use super::marks::{Mark, Marks};
 use super::present::Present;
@@ -22,12 +23,14 @@ pub(super) const OLDEST: Version = Version::new(3, 5, 0);
 /// Where logs and backups come from.
 #[derive(Debug, Clone, Default)]
 pub struct Search {
-    /// The cluster's ID before a restore. Only saved logs have its writes.
+    /// The cluster's ID before a restore. The logs that were saved or put aside have its writes.
     pub cluster_id: Option<ClusterId>,
     /// Places with backups that the inventory does not name.
     pub places: Vec<Place>,
     /// Whether no log is saved or deleted.
     pub is_dry: bool,
+    /// Whether small and old deletions are kept, too.
+    pub keeps_all_events: bool,
 }
 
 /// A log, and the state of the members at its end.
@@ -45,16 +48,20 @@ pub(super) struct Logs<'a> {
     pub history: Option<Option<Opened>>,
     pub present: Present,
     pub marks: Marks,
+    /// Whether no host has a member of this cluster any more.
+    is_earlier: bool,
     /// Whether the log of a member was read up to the present without any gap.
     pub has_whole: bool,
     /// What could not be used, for the message if nothing else works.
     pub problems: Vec<String>,
+    /// Those of the problems that the user can correct on this machine.
+    pub failures: Vec<String>,
     /// Whether a replay has failed its proof.
     pub is_contradicted: bool,
     /// The last part of each copy, and all parts of all.
     ends: Vec<Chain>,
     parts: Vec<Log>,
-    unread_hosts: VecDeque<&'a Host>,
+    pub unread_hosts: VecDeque<LogPlace<'a>>,
     /// The names of the copies of earlier runs that were read.
     read_files: Vec<String>,
 }
@@ -62,15 +69,46 @@ pub(super) struct Logs<'a> {
 impl<'a> Logs<'a> {
     /// Saves the log of a member, and the hashes that prove a replay of it.
     pub async fn save(backups: &'a Backups<'a>, search: &'a Search) -> Result<Self, TaskError> {
+        let (mut logs, clients) = Self::empty(backups, search).await?;
+        let hashes = backups.hashes(clients, logs.present.revision.unwrap_or_default());
+        let mut next;
+        (next, logs.present.witnesses) = tokio::join!(logs.download_next(), hashes);
+        while let Some((host, download)) = next {
+            logs.add_download(host, download).await;
+            // Without a quorum, only the logs show which one is the newest.
+            if logs.present.has_quorum && !logs.ends.is_empty() {
+                break;
+            }
+            next = logs.download_next().await;
+        }
+        Ok(logs)
+    }
+
+    /// The present and the time marks without any log yet, and the members to ask for their hashes.
+    pub async fn empty(
+        backups: &'a Backups<'a>,
+        search: &'a Search,
+    ) -> Result<(Self, Vec<(String, rpc::MemberClient)>), TaskError> {
         let ((live, mut hosts), saved) = (backups.log_holders().await, backups.saved_logs());
         let last_known = saved.first().filter(|_| live.is_empty()).map_or(&live, |saved| &saved.present.cluster_id);
         let cluster_id = search.cluster_id.map_or_else(|| last_known.clone(), |id| id.to_string());
         hosts.retain(|_| live.is_empty() || live == cluster_id);
+        let mut places: Vec<LogPlace<'_>> = hosts.iter().map(|host| LogPlace::of(host)).collect();
+        if hosts.is_empty() {
+            places.extend(
+                backups
+                    .logs_put_aside()
+                    .await
+                    .into_iter()
+                    .filter(|(id, _)| id.to_string() == cluster_id)
+                    .map(|(_, place)| place),
+            );
+        }
         // No mark may be later than the present.
-        let marks = join_all(hosts.iter().map(|host| backups.marks_on(host))).await;
+        let marks = join_all(places.iter().map(|place| backups.marks_on(place))).await;
         marks.iter().filter_map(|marks| marks.as_ref().err()).for_each(|error| backups.warn(line(error)));
         let mut marks: Vec<Mark> = marks.into_iter().flatten().flatten().collect();
-        if let Some(saved) = saved.iter().find(|saved| hosts.is_empty() && saved.present.cluster_id == cluster_id) {
+        if let Some(saved) = saved.iter().find(|saved| places.is_empty() && saved.present.cluster_id == cluster_id) {
             marks = Mark::read_all(&backups.saved_marks(saved), 0);
         }
         let (present, clients) = backups.present(cluster_id, &hosts).await;
@@ -84,32 +122,23 @@ impl<'a> Logs<'a> {
         if !present.has_quorum && !hosts.is_empty() {
             marks.drop_idle_end();
         }
-        let hashes = backups.hashes(clients, present.revision.unwrap_or_default());
-        let mut logs = Self {
+        let logs = Self {
             backups,
             search,
             history: None,
             present,
             marks,
+            is_earlier: hosts.is_empty(),
             has_whole: false,
             problems: Vec::new(),
+            failures: Vec::new(),
             is_contradicted: false,
             ends: Vec::new(),
             parts: Vec::new(),
-            unread_hosts: hosts.into(),
+            unread_hosts: places.into(),
             read_files: Vec::new(),
         };
-        let mut next;
-        (next, logs.present.witnesses) = tokio::join!(logs.download_next(), hashes);
-        while let Some((host, download)) = next? {
-            logs.add_download(host, download).await;
-            // Without a quorum, only the logs show which one is the newest.
-            if logs.present.has_quorum && !logs.ends.is_empty() {
-                break;
-            }
-            next = logs.download_next().await;
-        }
-        Ok(logs)
+        Ok((logs, clients))
     }
 
     /// Warns of something that cannot be used, and remembers it.
@@ -129,26 +158,54 @@ impl<'a> Logs<'a> {
         self.note(line(error) + &error.hint().map(|hint| format!("; {hint}")).unwrap_or_default());
     }
 
-    async fn download_next(&mut self) -> Result<Option<(&'a Host, Download)>, TaskError> {
-        while let Some(host) = self.unread_hosts.pop_front() {
-            let download = match self.backups.wal_files(host).await {
+    /// The same for an error that the user can correct.
+    pub fn note_failure(&mut self, error: &TaskError) {
+        let known = self.problems.len();
+        self.note_error(error);
+        self.failures.extend_from_slice(&self.problems[known..]);
+    }
+
+    /// Whether another member's log from this entry on would add nothing.
+    fn has_all_from(&self, index: u64) -> bool {
+        self.has_whole
+            && self.present.has_quorum
+            && self.ends.iter().any(|end| end.present == self.present && end.log.first() <= index.max(1))
+    }
+
+    async fn download_next(&mut self) -> Option<(&'a Host, Download)> {
+        while let Some(place) = self.unread_hosts.pop_front() {
+            let download = match self.backups.wal_files(&place).await {
+                Ok(files) if self.has_all_from(files.first().map_or(0, |oldest| oldest.first)) => continue,
                 Ok(files) => {
-                    // As it arrives, encrypted, and saved.
-                    self.backups.require_space("the log", 3 * size_of_all(&files))?;
-                    self.backups.download_log(host, &files).await
+                    // As it arrives, encrypted, and saved. The history may fit nevertheless.
+                    if let Err(error) = self.backups.require_space("the log", 3 * size_of_all(&files)) {
+                        self.note_failure(&error);
+                        continue;
+                    }
+                    self.backups.download_log(&place, &files).await
                 }
                 Err(error) => Err(error),
             };
             match download {
-                Ok(download) => return Ok(Some((host, download))),
+                Ok(download) => return Some((place.host, download)),
                 Err(error) => self.note_error(&error),
             }
         }
-        Ok(None)
+        None
     }
 
     async fn add_download(&mut self, host: &Host, download: Download) {
+        // The cluster before a restore may have run another minor version.
+        let minor = download.logs.last().and_then(Log::minor);
+        if self.is_earlier
+            && let Some(series) = etcd::version::all_series().iter().find(|series| Some(series.newest.minor) == minor)
+            && series.newest.minor != self.present.version.minor
+        {
+            self.present.version = series.newest.clone();
+        }
+        // A log that was put aside is never purged.
         if !self.search.is_dry
+            && !self.is_earlier
             && let Err(error) = self.backups.save_log(&host.name, &download, &self.present, self.marks.text()).await
         {
             self.backups.warn(format!("the log of {} is not saved: {}", host.name, line(&error)));
@@ -170,10 +227,10 @@ impl<'a> Logs<'a> {
     }
 
     /// Reads the log of another member. Returns false if there is none.
-    pub async fn read_member(&mut self) -> Result<bool, TaskError> {
-        let Some((host, download)) = self.download_next().await? else { return Ok(false) };
+    pub async fn read_member(&mut self) -> bool {
+        let Some((host, download)) = self.download_next().await else { return false };
         self.add_download(host, download).await;
-        Ok(true)
+        true
     }
 
     /// Reads the next copy of an earlier run. Returns false if there is none.
@@ -184,7 +241,7 @@ impl<'a> Logs<'a> {
         let Some(saved) = self.backups.saved_logs().into_iter().find(is_unread) else { return false };
         match self.backups.open_saved(&saved).await {
             Ok(parts) => _ = self.add(saved.member, saved.present, parts),
-            Err(error) => self.note_error(&error),
+            Err(error) => self.note_failure(&error),
         }
         self.read_files.push(saved.file);
         true
@@ -198,11 +255,18 @@ impl<'a> Logs<'a> {
         }
     }
 
-    /// A sentence on saved logs from before a restore.
-    pub fn other_cluster(&self) -> Option<String> {
-        let mut ids = self.backups.saved_logs().into_iter().map(|saved| saved.present.cluster_id);
-        let id = ids.find(|id| *id != self.present.cluster_id)?;
-        Some(format!("a saved log has another cluster ID, as before a restore; `--cluster-id {id}` uses that log"))
+    /// A sentence on logs from before a restore.
+    pub async fn other_cluster(&self) -> Option<String> {
+        let (aside, live) = (
+            self.backups.earlier_clusters().await,
+            self.backups.live().await.map(|live| ClusterId(live.cluster).to_string()),
+        );
+        let mut ids = aside
+            .iter()
+            .map(ToString::to_string)
+            .chain(self.backups.saved_logs().into_iter().map(|saved| saved.present.cluster_id));
+        let id = ids.find(|id| *id != self.present.cluster_id && Some(id) != live.as_ref())?;
+        Some(format!("there is a log from before a restore; `--cluster-id {id}` uses that log"))
     }
 
     /// The longest log up to each time at which one was saved, the newest first.

@@ -1,5 +1,6 @@
 //! Backups of past moments. A private etcd on the controller applies the members' write-ahead log to an earlier backup.
 
+mod aside;
 mod bases;
 mod bursts;
 mod cuts;
@@ -10,6 +11,7 @@ mod logs;
 mod marks;
 mod moment;
 mod overwrites;
+mod periods;
 mod present;
 mod private;
 mod reach;
@@ -17,9 +19,11 @@ mod replay;
 mod room;
 mod saved;
 mod timeline;
+mod upkeep;
 
 pub use bursts::{Actor, Deletion};
 pub use logs::Search;
 pub use moment::Moment;
 pub use overwrites::Overwrite;
+pub use periods::{Past, Period, Unseen};
 pub use timeline::{Column, Timeline};

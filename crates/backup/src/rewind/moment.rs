@@ -114,8 +114,14 @@ impl Backups<'_> {
         logs: &mut Logs<'_>,
     ) -> Result<Option<Found>, TaskError> {
         let mut tried = Vec::new();
+        // Of the cluster before a restore, only a saved log has the members' hashes.
+        if logs.search.cluster_id.is_some() {
+            logs.read_saved().await;
+        }
         loop {
-            for chain in logs.chains() {
+            let mut chains = logs.chains();
+            chains.sort_by_key(|chain| chain.present.witnesses.is_empty());
+            for chain in chains {
                 let key = (chain.present.time, chain.log.first());
                 if !tried.contains(&key)
                     && !goal.is_after(&chain)
@@ -128,7 +134,7 @@ impl Backups<'_> {
             if matches!(goal, Goal::Revision(_)) {
                 self.hold_history(logs).await;
             }
-            if !logs.read_member().await? && !logs.read_saved().await {
+            if !logs.read_member().await && !logs.read_saved().await {
                 return Ok(None);
             }
         }
@@ -297,7 +303,7 @@ impl Backups<'_> {
             }
         }
         problems.append(&mut logs.problems);
-        problems.extend(logs.other_cluster());
+        problems.extend(logs.other_cluster().await);
         if !ranges.is_empty() {
             problems.push(format!("`--before-revision` can be {}", reachable(ranges)));
         }

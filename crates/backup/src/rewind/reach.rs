@@ -1,6 +1,7 @@
 //! How far back a rewind reaches, judged by the beginning of the log and by manifests. `timeline` reads everything.
 
 use super::bases::of_cluster;
+use super::download::LogPlace;
 use super::logs::OLDEST;
 use crate::session::Backups;
 use crate::store::Store;
@@ -41,10 +42,10 @@ fn reach<'a>(mut starts: Vec<Start>, backups: impl Iterator<Item = &'a Manifest>
 
 impl Backups<'_> {
     async fn start_on(&self, host: &Host, minor: u64) -> Option<Start> {
-        let oldest = self.wal_files(host).await.ok()?.into_iter().next()?;
+        let oldest = self.wal_files(&LogPlace::of(host)).await.ok()?.into_iter().next()?;
         let index = match oldest.first {
             0 => {
-                let log = self.beginning_of(host, &oldest).await.ok()??;
+                let log = self.beginning_of(&LogPlace::of(host), &oldest).await.ok()??;
                 log.earliest_base().max(log.minor().is_some_and(|first| first != minor).into())
             }
             first => first - 1,

@@ -46,6 +46,8 @@ pub enum BackupObstacle {
     NoSource { states: Vec<String> },
     #[error("cannot take a snapshot: the members belong to several clusters, and none has the most")]
     NoMainCluster,
+    #[error("cannot see before revision {before}, because {}", .causes.join("\n    "))]
+    Unseen { before: i64, causes: Vec<String>, is_fixable: bool },
 }
 
 impl From<BackupObstacle> for Refusal {
@@ -104,6 +106,12 @@ impl From<BackupObstacle> for Refusal {
                 "`etcd-ha explain` says what to repair, and whether `etcd-ha recover` is needed; \
                  `etcd-ha backup --unconfirmed` saves a copy of the best data folder",
             ),
+            BackupObstacle::Unseen { is_fixable: true, .. } => {
+                refusal.text(Also, "correct that, and run the same command again")
+            }
+            BackupObstacle::Unseen { is_fixable: false, .. } => refusal
+                .text(Also, "`--backups TARGET` names another place with backups")
+                .text(Also, "with `backup: { rewind: true, schedule: hourly }`, the members keep more of the past"),
             BackupObstacle::NoMainCluster => refusal.text(
                 Also,
                 "save each with `etcd-ha backup --from HOST`, and continue without a snapshot: \

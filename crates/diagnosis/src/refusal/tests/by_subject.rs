@@ -51,6 +51,8 @@ fn backups() {
         BackupObstacle::BadSource { why: "WHY".into() },
         BackupObstacle::NoSource { states: vec!["STATES".into()] },
         BackupObstacle::NoMainCluster,
+        BackupObstacle::Unseen { before: 9, causes: vec!["WHY".into()], is_fixable: true },
+        BackupObstacle::Unseen { before: 9, causes: vec!["WHY".into()], is_fixable: false },
     ];
     assert_complete(include_str!("../backups.rs"), examples.iter());
     insta::assert_snapshot!(examples.map(shown).concat());
