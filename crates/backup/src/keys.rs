@@ -33,6 +33,17 @@ impl Selection {
         let is_in = |namespace: &String| self.registry.read(key).is_some_and(|key| key.namespace == Some(namespace));
         key.starts_with(&self.prefix) && self.namespace.as_ref().is_none_or(is_in)
     }
+
+    /// Whether a request in the log may delete a selected key.
+    pub(crate) fn may_lose_to(&self, request: &etcd::wal::Request) -> bool {
+        request.deletes.iter().any(|range| {
+            if range.end.is_empty() {
+                self.has(&range.start)
+            } else {
+                range.start.starts_with(&self.prefix) || range.has(&self.prefix)
+            }
+        })
+    }
 }
 
 /// Keys of a snapshot with their values, which are read as they are needed.

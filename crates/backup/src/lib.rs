@@ -26,6 +26,7 @@ mod store;
 mod take;
 #[cfg(test)]
 mod testing;
+pub mod undelete;
 mod unpack;
 mod verify;
 

@@ -12,24 +12,20 @@ pub(crate) use plan::MADE;
 pub use plan::{Fate, Plan};
 
 use super::keys::Selection;
-use super::session::{Backups, Opened, unreadable};
+use super::session::{Backups, unreadable};
 use crate::live::LiveKeys;
 use common::boxed;
 use diagnosis::refusal::BackupObstacle;
 use entries::Entry;
 use etcd::snapshot::KeyFile;
-use etcd::snapshot::{KeyValue, Location, Reader, SnapshotError};
 use hosts::fleet::TaskError;
 use hosts::fleet::blocking;
 use model::inventory::Inventory;
-use model::kubernetes;
-use model::kubernetes::{Group, Registry};
 use plan::{Limits, Scene, Terminating};
 use report::count;
-use rpc::{GuardedPut, Writes};
-use sides::{Present, REFERRED, Selected};
+use rpc::Writes;
+use sides::Present;
 use source::Source;
-use std::collections::HashSet;
 use std::fs::File;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -155,6 +151,19 @@ impl Backups<'_> {
                 count(leased, "key")
             ));
         }
+        if let Some(since) = backup_revision
+            && !other_cluster
+            && !plan.transactions.is_empty()
+        {
+            let is_absent = |key: &[u8]| backup.keys.place(key).is_some_and(|place| now.at(place).is_none());
+            if let later @ 1.. = crate::undelete::written_since(&live, selection, since, is_absent).await {
+                plan.warnings.push(format!(
+                    "at least {} had a later value than in this backup; `etcd-ha undelete` brings back the last ones",
+                    count(later, "absent key")
+                ));
+            }
+        }
+
         let bytes = written.clone().map(|place| (backup.keys[*place].len() + backup.size(*place)) as u64).sum();
         let file = File::options().read(true).write(true).open(self.temporary()?.path());
         let mut writes = Writes::new(file.map_err(|source| self.scratch_error(source))?, written.count(), bytes, stop);

@@ -8,6 +8,7 @@ mod error;
 pub mod follower;
 mod guarded;
 pub mod handshake;
+mod history;
 mod http;
 mod member_list;
 mod public;

@@ -5,6 +5,7 @@ use crate::session::Backups;
 use common::shell::quote;
 use etcd::snapshot::NewSnapshot;
 use etcd::wal::{FileEnd, Log, Scanner};
+use etcd::wal::{LogEntry, last_entries};
 use hosts::fleet::TaskError;
 use hosts::host::{AS_USER, Script, UNTRUSTED};
 use model::host::{HostLayout, with_parameters};
@@ -114,6 +115,19 @@ impl Backups<'_> {
         let file = self.temporary()?;
         let copy = File::options().read(true).write(true).open(file.path()).map_err(StorageError::Io)?;
         Ok((Scanner::new(copy), file))
+    }
+
+    /// The entries in about so many of the last bytes of a running member's log.
+    pub(crate) async fn log_tail(&self, host: &Host, size: usize) -> Result<Vec<LogEntry>, TaskError> {
+        let script = self.log_script(&LogPlace::of(host), &format!("last_bytes {}", size.next_multiple_of(8))).await?;
+        let mut stream = self.fleet.connection(host).await?.stream_secrets("send the end of the log", &script).await?;
+        let mut bytes = Vec::new();
+        while bytes.len() <= size
+            && let Some(Said::Out(part)) = tokio::time::timeout(IDLE, stream.next()).await.unwrap_or(Ok(None))?
+        {
+            bytes.extend_from_slice(&part);
+        }
+        Ok(last_entries(&bytes))
     }
 
     /// The first entries in a file.

@@ -20,3 +20,18 @@ put_aside() {
     for file in "$old$3"/*.wal; do echo "${old%/old} $(head -c 512 "$file" 2>/dev/null | base64 -w 0)"; break; done
   done' sh "$@" || :
 }
+
+# last_bytes COUNT: the end of what the running member has written. The rest of the newest file is zeros.
+last_bytes() {
+  newest='' before=/dev/null end=''
+  for file in "$WAL"/*.wal; do if is_numbered "$file"; then before=${newest:-$before} newest=$file; fi; done
+  find /proc/[0-9]*/fd -maxdepth 1 -lname "*/${newest##*/}" 2>/dev/null | while read -r open; do
+    # shellcheck disable=SC3013
+    if [ "$open" -ef "$newest" ] && grep -qs '^lock:' "${open%/fd/*}/fdinfo/${open##*/}"; then
+      read -r _ end <"${open%/fd/*}/fdinfo/${open##*/}"
+      as_user "$ACCOUNT" sh -c 'if [ "$1" -gt "$2" ]; then tail -c $(($1 - $2)) "$3"; head -c "$2" "$4"
+        else tail -c +$(($2 - $1 + 1)) "$4" | head -c "$1"; fi' sh "$1" "$end" "$before" "$newest" 2>/dev/null
+      break
+    fi
+  done
+}

@@ -10,7 +10,7 @@ const MAX_AGE: i64 = 60;
 
 /// All entries up to `index` were applied before `time`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Mark {
+pub(crate) struct Mark {
     pub time: i64,
     pub index: u64,
 }
@@ -35,7 +35,7 @@ pub(super) fn shown(time: i64) -> String {
 
 /// The marks of all members, in the order of both time and index.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Marks(Vec<Mark>);
+pub(crate) struct Marks(Vec<Mark>);
 
 impl Marks {
     /// Leaves out the marks of members that were behind.

@@ -2,6 +2,7 @@
 
 use super::bases::{Base, Candidate, MAX_FAILURES};
 use super::history::revisions_in;
+use super::last_deletion::GAP;
 use super::logs::{Chain, Logs, Search};
 use super::replay::Replay;
 use super::timeline::{Column, Step, Timeline, divide, steps};
@@ -20,6 +21,10 @@ use std::sync::Arc;
 pub struct Period {
     pub timeline: Timeline,
     pub(crate) keys: Arc<Keyspace>,
+    /// Whether the log shows that no selected key was deleted shortly before its base.
+    pub(crate) begins_quietly: bool,
+    /// A time from which on it has all changes with their times, in seconds since the epoch.
+    pub(crate) since: Option<i64>,
 }
 
 /// Why the time before a revision was not read.
@@ -43,6 +48,20 @@ pub struct Past {
     pub periods: Vec<Period>,
     /// The newest gap.
     pub unseen: Option<Unseen>,
+}
+
+/// Whether the last entries up to this one delete no selected key, as far as the log has them.
+fn is_quiet_before(log: &etcd::wal::Log, index: u64, selection: &Selection) -> bool {
+    let mut next = index.saturating_sub(GAP).max(log.first());
+    while next <= index {
+        let entries = log.entries_from(next).unwrap_or_default();
+        let Some(last) = entries.back() else { return false };
+        if entries.iter().any(|entry| entry.index <= index && selection.may_lose_to(&entry.request)) {
+            return false;
+        }
+        next = last.index + 1;
+    }
+    true
 }
 
 impl Backups<'_> {
@@ -205,7 +224,9 @@ impl Backups<'_> {
             Column { revision, time: Some(time), ..Column::default() }
         };
         timeline.set_columns(times.into_iter().zip(borders).map(border).collect());
-        self.counted(timeline, Arc::new(keys), selection.clone(), steps, logs.search).await.map(Ok)
+        let period = self.counted(timeline, Arc::new(keys), selection.clone(), steps, logs.search).await?;
+        let begins_quietly = is_quiet_before(&chain.log, base.index, selection);
+        Ok(Ok(Period { begins_quietly, since: marks.around(base.index).1, ..period }))
     }
 
     /// The history that the members still have. It is kept as a backup, since the next compaction drops it.
@@ -262,8 +283,14 @@ impl Backups<'_> {
         search: &Search,
     ) -> Result<Period, TaskError> {
         let (file, keeps_all) = (keys.file().clone(), search.keeps_all_events);
-        let count =
-            blocking(move || Ok(Period { timeline: timeline.count(&keys, &selection, &steps, keeps_all)?, keys }));
+        let count = blocking(move || {
+            Ok(Period {
+                timeline: timeline.count(&keys, &selection, &steps, keeps_all)?,
+                keys,
+                begins_quietly: false,
+                since: None,
+            })
+        });
         self.reading("reading the history", &[&file], count).await?.map_err(|error| unreadable("the history", &error))
     }
 }

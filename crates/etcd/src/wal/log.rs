@@ -127,6 +127,21 @@ impl Log {
         Some(crc32c::crc32c_append(term, &self.entries_from(index).ok()?.front()?.data))
     }
 
+    /// This log, continued by that in the same member's later files. `None` if there is a gap.
+    #[must_use]
+    pub fn followed_by(mut self, mut later: Self) -> Option<Self> {
+        if later.spans.is_empty() {
+            return Some(self);
+        }
+        if self.last().index + 1 < later.first() {
+            return None;
+        }
+        self.truncate(later.first());
+        self.spans.append(&mut later.spans);
+        self.versions.append(&mut later.versions);
+        Some(self)
+    }
+
     /// The same log with the earlier entries of those logs that overlap with it.
     #[must_use]
     pub fn extended(mut self, others: &[&Self]) -> Self {

@@ -35,6 +35,35 @@ pub struct Request {
     pub user: String,
     /// The oldest past revision that a transaction reads.
     pub reads_at: Option<i64>,
+    /// The keys that it may write, and those that it may delete.
+    pub puts: Vec<Bytes>,
+    pub deletes: Vec<KeyRange>,
+}
+
+/// One key if `end` is empty. An `end` of one zero byte stands for all later keys.
+#[derive(Message, Clone, PartialEq, Eq)]
+pub struct KeyRange {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub start: Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub end: Bytes,
+}
+
+impl KeyRange {
+    #[must_use]
+    pub fn has(&self, key: &[u8]) -> bool {
+        match &*self.end {
+            [] => self.start == key,
+            [0] => self.start <= key,
+            end => self.start <= key && key < end,
+        }
+    }
+}
+
+#[derive(Message)]
+struct Put {
+    #[prost(bytes = "bytes", tag = "1")]
+    key: Bytes,
 }
 
 #[derive(Message)]
@@ -42,9 +71,9 @@ struct Internal {
     #[prost(message, optional, tag = "100")]
     header: Option<Header>,
     #[prost(message, optional, tag = "4")]
-    put: Option<()>,
+    put: Option<Put>,
     #[prost(message, optional, tag = "5")]
-    delete: Option<()>,
+    delete: Option<KeyRange>,
     #[prost(message, optional, tag = "6")]
     transaction: Option<Transaction>,
     #[prost(message, optional, tag = "7")]
@@ -94,8 +123,10 @@ struct Transaction {
 struct Operation {
     #[prost(message, optional, tag = "1")]
     range: Option<Range>,
+    #[prost(message, optional, tag = "2")]
+    put: Option<Put>,
     #[prost(message, optional, tag = "3")]
-    delete: Option<()>,
+    delete: Option<KeyRange>,
     #[prost(message, optional, tag = "4")]
     transaction: Option<Transaction>,
 }
@@ -135,8 +166,8 @@ impl Request {
         // Transactions can be nested more deeply than `prost` reads.
         let Ok(internal) = Internal::decode(data.clone()) else { return only(Effect::Delete) };
         let mut request = only(match &internal {
-            Internal { put: Some(()), .. } | Internal { transaction: Some(_), .. } => Effect::Put,
-            Internal { delete: Some(()), .. } => Effect::Delete,
+            Internal { put: Some(_), .. } | Internal { transaction: Some(_), .. } => Effect::Put,
+            Internal { delete: Some(_), .. } => Effect::Delete,
             Internal { revoke: Some(()), .. } => Effect::Revoke,
             Internal { compaction: Some(revision), .. } => Effect::Compaction(revision.value),
             Internal { version: Some(text), .. } => version(&text.value),
@@ -145,6 +176,8 @@ impl Request {
             _ => Effect::None,
         });
         request.user = internal.header.map(|header| String::from_utf8_lossy(&header.user).into()).unwrap_or_default();
+        request.puts.extend(internal.put.map(|put| put.key));
+        request.deletes.extend(internal.delete);
         internal.transaction.iter().for_each(|transaction| request.add(transaction));
         request
     }
@@ -154,6 +187,8 @@ impl Request {
             if operation.delete.is_some() {
                 self.effect = Effect::Delete;
             }
+            self.puts.extend(operation.put.iter().map(|put| put.key.clone()));
+            self.deletes.extend(operation.delete.clone());
             let past = operation.range.iter().map(|range| range.revision).filter(|revision| *revision > 0);
             self.reads_at = past.chain(self.reads_at).min();
             operation.transaction.iter().for_each(|nested| self.add(nested));

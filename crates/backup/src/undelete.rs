@@ -1,0 +1,221 @@
+//! Finds deletions and their values, in the cheapest source that has them. A put-back writes the values.
+
+mod older;
+mod origins;
+mod pick;
+mod recent;
+mod values;
+
+pub use pick::Pick;
+pub(crate) use recent::written_since;
+
+use crate::keys::Selection;
+use crate::live::LiveKeys;
+use crate::rewind::{Deletion, Period, Search, Unseen};
+use crate::session::{Backups, unreadable};
+use common::boxed;
+use common::error::{ExitStatus, line};
+use etcd::identity::ClusterId;
+use etcd::snapshot::KeyFile;
+use hosts::fleet::{TaskError, blocking};
+use pick::Window;
+use recent::{Recent, marks_of};
+use std::sync::Arc;
+use time::OffsetDateTime;
+use values::{Deleted, Values};
+
+/// Why the keys may not be those that the user misses.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Doubt {
+    /// More keys may have been deleted up to this revision.
+    MayHaveBegunBy(i64),
+    /// A later time could not be read.
+    MayNotBeNewest,
+    /// The deletion was not found, so the keys are those of a backup that are absent now.
+    Older { backup: String, taken: Option<OffsetDateTime> },
+}
+
+#[derive(Default)]
+pub struct Found {
+    /// The newest first.
+    pub deletions: Vec<Deletion>,
+    /// `None` for a list, and if nothing was deleted.
+    pub values: Option<Arc<KeyFile>>,
+    /// The newest other deletions that were seen on the way.
+    pub others: Vec<Deletion>,
+    /// The ID that the cluster had then, if a restore has changed it since.
+    pub earlier_cluster: Option<ClusterId>,
+    pub doubt: Option<Doubt>,
+    /// The cause of the doubt.
+    pub unseen: Option<Unseen>,
+}
+
+#[derive(Clone, Copy)]
+struct Finder<'a> {
+    backups: &'a Backups<'a>,
+    live: &'a LiveKeys<'a>,
+    selection: &'a Selection,
+    search: &'a Search,
+    pick: Pick,
+}
+
+impl Found {
+    fn with(mut self, values: Values, window: &Window) -> Self {
+        if values.has_mark && window.after > 1 {
+            self.doubt = Some(Doubt::MayHaveBegunBy(window.after));
+        }
+        Self { values: Some(Arc::new(values.file)), ..self }
+    }
+
+    /// The result of a further source, unless that has seen less of the deletion.
+    fn or_better(self, next: Self) -> Self {
+        let Some(own) = self.deletions.first() else { return next };
+        let keys = |found: &Self| found.deletions.iter().map(|one| one.keys).sum::<u64>();
+        let has_it = next.deletions.first().is_some_and(|other| other.last >= own.last);
+        if has_it && (next.doubt.is_none() || keys(&next) > keys(&self)) { next } else { self }
+    }
+}
+
+impl Finder<'_> {
+    /// The deletions in a window, and which values they need.
+    fn judge(&self, window: &Window) -> (Found, Option<Deleted>) {
+        let deletions = window.picked(self.pick, self.selection);
+        let mut others = window.picked(Pick::List, self.selection);
+        others.retain(|other| deletions.iter().all(|one| one.last != other.last));
+        let doubt = (!window.settles(self.pick, &deletions)).then_some(Doubt::MayHaveBegunBy(window.after));
+        let from = if let Pick::From(revision) = self.pick { revision } else { 0 };
+        let deleted =
+            (self.pick != Pick::List && !deletions.is_empty()).then(|| Deleted::of(&deletions, self.selection, from));
+        (Found { deletions, others, doubt, ..Found::default() }, deleted)
+    }
+
+    /// Whether no dearer source is needed.
+    fn is_answered(&self, found: &Found) -> bool {
+        found.doubt.is_none() || (self.pick == Pick::List && !found.deletions.is_empty())
+    }
+
+    /// Reads the members' history by a watch or, if that would burden a member, from a snapshot.
+    async fn in_history(&self) -> Result<Found, TaskError> {
+        let mut recent = Recent::new(self.live, self.selection).await?;
+        let (mut extended, marks) = tokio::join!(recent.extend(), marks_of(self.backups, self.live));
+        if matches!(self.pick, Pick::Since(_)) && marks.is_empty() {
+            let problem =
+                "`--since` does not work, because the members note times only with `backup: { rewind: true }`";
+            let hint =
+                "without `--since`, the newest deletion comes back; `--from-revision REVISION` takes all from there on";
+            return Err(TaskError::problem(ExitStatus::Refused, problem, hint));
+        }
+        let found = loop {
+            let is_last = !extended.inspect_err(|error| self.backups.warn(line(error))).unwrap_or(false)
+                || !recent.is_cut_short();
+            let window = recent.window(self.backups, &marks).await?;
+            let (mut found, deleted) = self.judge(&window);
+            if let Some(deleted) = deleted
+                && (is_last || found.doubt.is_none())
+            {
+                found = found
+                    .with(deleted.in_cluster(&recent.changes, self.live, self.backups.key_file()?).await?, &window);
+            }
+            if is_last || found.doubt.is_none() {
+                break found;
+            }
+            extended = recent.extend().await;
+        };
+        if self.is_answered(&found) || !recent.is_cut_short() || matches!(self.pick, Pick::Since(_)) {
+            return Ok(found);
+        }
+        drop(recent);
+        let period = self.backups.history_in(&self.backups.take(None).await?, self.selection, self.search).await?;
+        Ok(found.or_better(self.in_period(&period).await?))
+    }
+
+    async fn in_period(&self, period: &Period) -> Result<Found, TaskError> {
+        let quiet_before = if period.begins_quietly { i32::MAX.into() } else { 0 };
+        let window = Window {
+            after: period.timeline.first,
+            since: period.since,
+            quiet_before,
+            deletions: period.timeline.deletions.clone(),
+        };
+        let (found, deleted) = self.judge(&window);
+        let Some(deleted) = deleted else { return Ok(found) };
+        let (keys, file) = (period.keys.clone(), self.backups.key_file()?);
+        let read = blocking(move || deleted.in_database(&keys, file));
+        let values = self.backups.reading("reading the values", &[period.keys.file(); 2], read).await?;
+        Ok(found.with(values.map_err(|error| unreadable("the history", &error))?, &window))
+    }
+
+    /// The live history, and then the replay of as little as possible.
+    async fn cheaply(&self) -> Result<Found, TaskError> {
+        let found = match self.backups.waiting("reading the history", self.in_history()).await {
+            // A compaction came between two requests.
+            Err(TaskError::Member { source, .. }) if source.is_compacted_revision() => self.nothing_yet(),
+            found => found?,
+        };
+        if self.is_answered(&found) {
+            return Ok(found);
+        }
+        let (revision, time) = match self.pick {
+            Pick::At(revision) | Pick::From(revision) => (revision, None),
+            Pick::Since(time) => (i64::MAX, Some(time)),
+            Pick::List | Pick::Newest => (i64::MAX, None),
+        };
+        // The search of all logs meets the same error, and saves the log first.
+        match self.backups.replay_last_deletion(self.selection, self.search, revision, time).await {
+            Ok(Some(period)) => Ok(found.or_better(self.in_period(&period).await?)),
+            Ok(None) | Err(_) => Ok(found),
+        }
+    }
+
+    fn nothing_yet(&self) -> Found {
+        Found { doubt: Some(Doubt::MayHaveBegunBy(self.live.revision)), ..Found::default() }
+    }
+
+    /// All logs, as `timeline` reads them, and then the backups.
+    async fn thoroughly(&self, mut found: Found) -> Result<Found, TaskError> {
+        let past = self.backups.timeline(self.selection, self.search).await;
+        let before =
+            if let Some(Doubt::MayHaveBegunBy(revision)) = found.doubt { revision } else { self.live.revision };
+        let (periods, unseen) = match past {
+            Ok(past) => (past.periods, past.unseen),
+            Err(error) if error.refusal().is_some() => {
+                (Vec::new(), Some(Unseen { before, causes: vec![line(&error)], is_fixable: false }))
+            }
+            Err(error) => return Err(error),
+        };
+        for period in periods.iter().rev() {
+            let mut next = Found { earlier_cluster: period.timeline.earlier_cluster, ..self.in_period(period).await? };
+            let is_before_gap = unseen.as_ref().is_some_and(|unseen| period.timeline.last < unseen.before);
+            if is_before_gap && (next.deletions.is_empty() || !matches!(self.pick, Pick::At(_))) {
+                next.doubt.get_or_insert(Doubt::MayNotBeNewest);
+            }
+            found = found.or_better(next);
+            if self.is_answered(&found) {
+                return Ok(found);
+            }
+        }
+        match unseen {
+            None if found.deletions.is_empty() => Ok(Found { doubt: None, ..found }),
+            Some(unseen) if unseen.is_fixable => Err(unseen.into()),
+            Some(unseen) if found.deletions.is_empty() => match self.in_backups().await? {
+                Some(older) => Ok(Found { unseen: Some(unseen), ..older }),
+                None => Err(unseen.into()),
+            },
+            unseen => Ok(Found { unseen, ..found }),
+        }
+    }
+}
+
+impl Backups<'_> {
+    /// Finds deletions of the selected keys. The result is empty only if all of the past in question was read.
+    ///
+    /// # Errors
+    /// No member is up to date, or the deletion may lie in a time that cannot be read.
+    #[boxed(?Send)]
+    pub async fn find_deleted(&self, selection: &Selection, pick: Pick, search: &Search) -> Result<Found, TaskError> {
+        let (live, search) = (&self.live_keys().await?, &Search { keeps_all_events: true, ..search.clone() });
+        let finder = Finder { backups: self, live, selection, search, pick };
+        let found = if search.cluster_id.is_some() { finder.nothing_yet() } else { Box::pin(finder.cheaply()).await? };
+        if finder.is_answered(&found) { Ok(found) } else { Box::pin(finder.thoroughly(found)).await }
+    }
+}
