@@ -28,11 +28,11 @@ pub(super) struct Explain {
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=600))]
     timeout: Option<u64>,
     /// Also explain the elections, restarts and slow periods since this time: an age such as `30m`, `24h` or `2d`, or a time as for `logs`.
-    #[arg(long, value_name = "TIME", value_parser = times::parse)]
-    since: Option<OffsetDateTime>,
+    #[arg(long, value_name = "TIME", value_parser = times::typed)]
+    since: Option<times::Typed>,
     /// The end of that period. The default is now.
-    #[arg(long, value_name = "TIME", value_parser = times::parse, requires = "since")]
-    until: Option<OffsetDateTime>,
+    #[arg(long, value_name = "TIME", value_parser = times::typed, requires = "since")]
+    until: Option<times::Typed>,
     /// Write the report and its evidence into a new file, as JSON, without secrets or values. Without `--since`, it covers five minutes.
     #[arg(long, value_name = "FILE")]
     save: Option<PathBuf>,
@@ -42,7 +42,7 @@ impl Explain {
     pub(super) fn run(self, context: Context) -> Result<ExitStatus, Error> {
         let inventory = self.query.target.load()?;
         let patience = Patience::of_flag(self.timeout, Duration::from_secs(3));
-        let period = self.period()?;
+        let period = self.period(&context)?;
         let draft = self.save.as_deref().map(draft_of).transpose()?;
         let answer = self.query.ask_with_version(&context, inventory, patience, async |hosts, stop| {
             if self.since.is_some() && context.draws() {
@@ -60,16 +60,18 @@ impl Explain {
         Ok(if explanation.is_healthy() { ExitStatus::Done } else { ExitStatus::Unhealthy })
     }
 
-    fn period(&self) -> Result<Option<Period>, Error> {
+    fn period(&self, context: &Context) -> Result<Option<Period>, Error> {
         let Some(since) = self.since else { return Ok(self.save.as_ref().map(|_| Period::recent())) };
+        let (since, until) =
+            (since.echoed("--since", context), self.until.map(|until| until.echoed("--until", context)));
         let hint = "times are in UTC, and a time without a day is of today; for last night, write `--since 24h`";
         if since >= OffsetDateTime::now_utc() {
             return Err(usage("`--since` is not in the past", hint));
         }
-        if self.until.is_some_and(|until| until <= since) {
+        if until.is_some_and(|until| until <= since) {
             return Err(usage("`--until` is not after `--since`", hint));
         }
-        Ok(Some(Period::new(since, self.until)))
+        Ok(Some(Period::new(since, until)))
     }
 }
 

@@ -17,7 +17,6 @@ use etcd_ha::query::Position;
 use etcd_ha::report::Output;
 use printer::Printer;
 use std::collections::BTreeSet;
-use time::OffsetDateTime;
 
 /// The default number of lines that are read from each host.
 const LINES: u32 = 200;
@@ -42,10 +41,10 @@ pub(super) struct Logs {
     /// Read lines since this time: an age such as `30m`, `1h` or `2d`; `today`, `10:14`, `2026-11-26` or
     /// `2026-11-26T10:14:30Z`, in UTC unless it has an offset; or `boot` for each host's last boot.
     #[arg(long, value_name = "TIME", value_parser = since)]
-    since: Option<Begin>,
+    since: Option<Since>,
     /// Read lines until this time.
-    #[arg(long, value_name = "TIME", value_parser = times::parse, conflicts_with = "follow")]
-    until: Option<OffsetDateTime>,
+    #[arg(long, value_name = "TIME", value_parser = times::typed, conflicts_with = "follow")]
+    until: Option<times::Typed>,
     /// Read only the last lines of each host. Without `--since`, the default is 200, or 10000 with `--level` or `--grep`.
     #[arg(short = 'n', long, value_name = "N")]
     lines: Option<u32>,
@@ -60,8 +59,14 @@ pub(super) struct Logs {
     raw: bool,
 }
 
-fn since(text: &str) -> Result<Begin, String> {
-    if text == "boot" { Ok(Begin::Boot) } else { times::parse(text).map(Begin::Since) }
+#[derive(Debug, Clone, Copy)]
+enum Since {
+    Boot,
+    Time(times::Typed),
+}
+
+fn since(text: &str) -> Result<Since, String> {
+    if text == "boot" { Ok(Since::Boot) } else { times::typed(text).map(Since::Time) }
 }
 
 fn level_parser() -> impl TypedValueParser<Value = Level> {
@@ -72,6 +77,12 @@ fn level_parser() -> impl TypedValueParser<Value = Level> {
 
 impl Logs {
     pub fn run(self, context: Context) -> Result<ExitStatus, Error> {
+        if let Some(Since::Time(since)) = self.since {
+            since.echoed("--since", &context);
+        }
+        if let Some(until) = self.until {
+            until.echoed("--until", &context);
+        }
         let inventory = self.query.target.load()?;
         let hosts = select_hosts(&inventory, &self.hosts)?;
         let part = self.part();
@@ -110,8 +121,12 @@ impl Logs {
     fn part(&self) -> Part {
         let default = if self.level.is_some() || self.grep.is_some() { LINES_TO_FILTER } else { LINES };
         Part {
-            begin: self.since.clone().unwrap_or(Begin::Oldest),
-            until: self.until,
+            begin: match self.since {
+                None => Begin::Oldest,
+                Some(Since::Boot) => Begin::Boot,
+                Some(Since::Time(typed)) => Begin::Since(typed.time),
+            },
+            until: self.until.map(|until| until.time),
             last: self.lines.map(|lines| lines.max(1)).or(self.since.is_none().then_some(default)),
             follow: false,
         }

@@ -22,8 +22,8 @@ pub(super) struct Rewind {
     before_revision: Option<i64>,
     /// The data at this time, or up to ten seconds earlier: `14:02` in UTC, `2026-11-26T14:02:00+01:00`, or an age such as `30m`. Needs
     /// `backup: { rewind: true }` in the inventory since before that time.
-    #[arg(long, value_name = "TIME", group = "moment", value_parser = times::parse)]
-    at: Option<OffsetDateTime>,
+    #[arg(long, value_name = "TIME", group = "moment", value_parser = times::typed)]
+    at: Option<times::Typed>,
     /// Store it here instead of at the inventory's targets: a folder, `ssh://USER@HOST/FOLDER` or `s3://BUCKET/PREFIX`.
     #[arg(long, value_name = "TARGET", value_parser = place)]
     to: Vec<Place>,
@@ -41,7 +41,8 @@ impl Rewind {
         let flags = self.replay.identity.flag();
         let (inventory, search) = self.replay.applied_to(self.query.target.load()?);
         let search = Search { is_dry: self.dry_run, places: [search.places, self.to.clone()].concat(), ..search };
-        let moment = self.at.map_or(Moment::BeforeRevision(self.before_revision.unwrap_or_default()), Moment::At);
+        let at = self.at.map(|at| at.echoed("--at", context));
+        let moment = at.map_or(Moment::BeforeRevision(self.before_revision.unwrap_or_default()), Moment::At);
         let (is_plain, flags) =
             (inventory.backup.recipients.is_empty(), format!("{flags} -i {}", inventory.shell_path()));
         with_backups(self.query, context, inventory, async |backups| {

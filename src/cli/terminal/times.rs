@@ -1,5 +1,6 @@
 //! Times as users read and type them.
 
+use crate::cli::context::Context;
 use time::format_description::well_known::Rfc3339;
 use time::macros::format_description;
 use time::{Date, Duration, OffsetDateTime, Time, UtcOffset};
@@ -40,44 +41,96 @@ pub(crate) fn age(age: Duration) -> String {
     format!("{number} {unit} ago")
 }
 
-/// Parses a time, or an age such as `30m`, `1h` or `2d`.
-pub(crate) fn parse(text: &str) -> Result<OffsetDateTime, String> {
-    let age = || {
-        let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
-        let seconds = match unit {
-            "s" => 1,
-            "m" => 60,
-            "h" => 3600,
-            "d" => 86_400,
-            "w" => 604_800,
-            _ => return None,
-        };
-        OffsetDateTime::now_utc().checked_sub(Duration::seconds(i64::from(number.parse::<u32>().ok()?) * seconds))
-    };
-    let time = OffsetDateTime::parse(&text.replacen(' ', "T", 1), &Rfc3339).ok().or_else(age).or_else(|| in_utc(text));
-    time.filter(|time| *time >= OffsetDateTime::UNIX_EPOCH).ok_or_else(|| {
+/// A time on the command line.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Typed {
+    pub time: OffsetDateTime,
+    lacks_zone: bool,
+}
+
+impl Typed {
+    /// The time. Without a zone, the user is told how it was read.
+    pub fn echoed(self, flag: &str, context: &Context) -> OffsetDateTime {
+        if self.lacks_zone {
+            let (utc, here, age) = (rfc3339(self.time), local(self.time), age(OffsetDateTime::now_utc() - self.time));
+            context.output.err(&format!("`{flag}` has no zone, and is read as {utc}: {here} here, {age}\n"));
+        }
+        self.time
+    }
+}
+
+/// Parses a time in any form that etcd-ha prints, or an age such as `30m` or `1 h 30 min ago`.
+pub(crate) fn typed(text: &str) -> Result<Typed, String> {
+    let (text, now) = (text.trim(), OffsetDateTime::now_utc());
+    let aged = duration(text.trim_end_matches(" ago")).and_then(|age| now.checked_sub(age));
+    let typed = aged.map(|time| Typed { time, lacks_zone: false }).or_else(|| absolute(text, now));
+    typed.filter(|typed| typed.time >= OffsetDateTime::UNIX_EPOCH).ok_or_else(|| {
         "expected an age such as `30m`, `1h` or `2d`, or a time such as `2026-11-26T10:14:30Z`".to_owned()
     })
 }
 
-/// Parses `today`, a time of today, a day, or a day and a time.
-fn in_utc(text: &str) -> Option<OffsetDateTime> {
+fn duration(text: &str) -> Option<Duration> {
+    let (number, rest) = text.split_at(text.find(|c: char| !c.is_ascii_digit())?);
+    let (unit, rest) = rest.split_at(rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len()));
+    let seconds = match unit.trim() {
+        "s" | "sec" | "second" | "seconds" => 1,
+        "m" | "min" | "minute" | "minutes" => 60,
+        "h" | "hour" | "hours" => 3600,
+        "d" | "day" | "days" => 86_400,
+        "w" | "week" | "weeks" => 604_800,
+        _ => return None,
+    };
+    let first = Duration::seconds(i64::from(number.parse::<u32>().ok()?) * seconds);
+    if rest.is_empty() { Some(first) } else { first.checked_add(duration(rest)?) }
+}
+
+/// The text without its zone, and that zone.
+fn split_zone(text: &str) -> (&str, Option<UtcOffset>) {
+    if let Some(rest) = text.strip_suffix("UTC").or(text.strip_suffix('Z')) {
+        return (rest.trim_end(), Some(UtcOffset::UTC));
+    }
+    let (rest, zone) = text.split_at(text.rfind(['+', '-']).unwrap_or(0));
+    let format = format_description!(version = 2, "[offset_hour][optional [:]][optional [[offset_minute]]]");
+    match UtcOffset::parse(zone, format) {
+        Ok(offset) if rest.contains(':') => (rest.trim_end(), Some(offset)),
+        _ => (text, None),
+    }
+}
+
+/// Parses `today`, a time of today, a day, or a day and a time. A day without a year is the last one with that date.
+fn absolute(text: &str, now: OffsetDateTime) -> Option<Typed> {
+    let upper = text.to_ascii_uppercase();
+    let (text, zone) = split_zone(&upper);
+    let today = now.checked_to_offset(zone.unwrap_or(UtcOffset::UTC))?;
     let clock = |text: &str| {
         let formats = [
-            format_description!("[hour]:[minute]"),
-            format_description!("[hour]:[minute]:[second]"),
-            format_description!("[hour]:[minute]:[second].[subsecond]"),
+            format_description!(
+                version = 2,
+                "[hour padding:none]:[minute][optional [:[second]]][optional [.[subsecond]]]"
+            ),
+            format_description!(version = 2, "[hour][minute][second][optional [.[subsecond]]]"),
         ];
         formats.into_iter().find_map(|format| Time::parse(text, format).ok())
     };
-    if let Some(time) = if text == "today" { Some(Time::MIDNIGHT) } else { clock(text) } {
-        return Some(OffsetDateTime::now_utc().replace_time(time));
-    }
-    let (day, time) = match text.split_once(['T', ' ']) {
-        Some((day, time)) => (day, clock(time)?),
-        None => (text, Time::MIDNIGHT),
+    let day = |text: &str| {
+        let read = |text: &str| Date::parse(text, format_description!("[year]-[month]-[day]")).ok();
+        let with_year = || {
+            [today.year(), today.year() - 1]
+                .into_iter()
+                .filter_map(|year| read(&format!("{year}-{text}")))
+                .find(|day| *day <= today.date())
+        };
+        read(text)
+            .or_else(with_year)
+            .or_else(|| read(&format!("{}-{}-{}", text.get(..4)?, text.get(4..6)?, text.get(6..)?)))
     };
-    Some(Date::parse(day, format_description!("[year]-[month]-[day]")).ok()?.with_time(time).assume_utc())
+    let (date, time) = match text.split_once(['T', ' ']) {
+        _ if text == "TODAY" => (today.date(), Time::MIDNIGHT),
+        Some((date, time)) => (day(date)?, clock(time)?),
+        None if text.contains(':') => (today.date(), clock(text)?),
+        None => (day(text)?, Time::MIDNIGHT),
+    };
+    Some(Typed { time: date.with_time(time).assume_offset(today.offset()), lacks_zone: zone.is_none() })
 }
 
 #[cfg(test)]
@@ -113,6 +166,37 @@ mod tests {
         ] {
             assert_eq!(age(Duration::seconds(seconds)), expected);
         }
+    }
+
+    fn parse(text: &str) -> Result<OffsetDateTime, String> {
+        typed(text).map(|typed| typed.time)
+    }
+
+    #[test]
+    fn accepts_each_printed_form() {
+        let (now, time) = (datetime!(2026-12-31 8:00 UTC), datetime!(2026-12-31 6:36 UTC));
+        let printed = with_offset(time, offset!(-3:30));
+        for text in [
+            &printed,
+            "07:36+01:00",
+            "2026-12-31T07:36+01:00",
+            "2026-12-31T07:36:00+0100",
+            "06:36Z",
+            "06:36 UTC",
+            "20261231T063600Z",
+            "20261231T063600.000Z",
+            "12-31 06:36:00 UTC",
+            "2026-12-31 06:36 UTC",
+            "2026-12-31t06:36:00.000000z",
+        ] {
+            assert_eq!(absolute(text, now).map(|typed| (typed.time, typed.lacks_zone)), Some((time, false)), "{text}");
+        }
+        assert_eq!(absolute("6:36", now).map(|typed| (typed.time, typed.lacks_zone)), Some((time, true)));
+        assert_eq!(absolute("12-31 06:36", now + Duration::DAY).unwrap().time, time);
+        for (text, seconds) in [("5min", 300), ("1h30m", 5400), ("12 min 05 s", 725), ("2 days", 172_800)] {
+            assert_eq!(duration(text), Some(Duration::seconds(seconds)), "{text}");
+        }
+        assert!(typed(&age(Duration::HOUR)).is_ok());
     }
 
     #[test]
