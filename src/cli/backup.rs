@@ -4,11 +4,12 @@ pub(super) mod escapes;
 pub(super) mod events;
 mod keys;
 mod put_back;
-mod replay_flags;
+pub(super) mod replay_flags;
 mod rewind;
-mod selection;
+pub(super) mod selection;
 mod stored;
 mod timeline;
+pub(super) mod writing;
 
 use crate::cli::backups::{change_backups, place};
 use crate::cli::context::Context;

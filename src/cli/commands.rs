@@ -45,6 +45,7 @@ commands! {
     deploy::Plan,
     upgrade::Upgrade,
     backup::Backup,
+    undelete::Undelete,
     restore::Restore,
     recover::Recover,
     maintain::Maintain,

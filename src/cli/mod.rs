@@ -50,6 +50,7 @@ mod stop;
 mod terminal;
 mod timings;
 mod topics;
+mod undelete;
 mod upgrade;
 mod usage;
 mod user_name;

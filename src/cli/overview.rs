@@ -5,8 +5,10 @@ use etcd_ha::report::{Style, pad};
 use std::fmt::Write as _;
 
 /// The subcommands that are described, in groups.
-const LEADING: [(&str, &[&str]); 2] =
-    [("Get started", &["init", "adopt", "deploy"]), ("Every day", &["status", "explain", "upgrade", "connect"])];
+const LEADING: [(&str, &[&str]); 2] = [
+    ("Get started", &["init", "adopt", "deploy"]),
+    ("Every day", &["status", "explain", "upgrade", "connect", "undelete"]),
+];
 
 /// The subcommands that are only named, in groups.
 const MORE: [(&str, &[&str]); 4] = [

@@ -30,7 +30,8 @@ impl Backups<'_> {
         let places: Vec<String> = self.places(&[]).iter().map(|place| format!("`{place}`")).collect();
         let which =
             if name == LATEST { format!("of this cluster in {}", places.join(", ")) } else { format!("`{name}`") };
-        let hint = "`etcd-ha backup list` shows the backups, and `latest` is the newest; name one of another place by its path or URL";
+        let hint = "`etcd-ha backup list` shows the backups, and `latest` is the newest; name one of another place by its path or URL. \
+                    For deleted keys, `etcd-ha undelete` often needs no backup";
         TaskError::problem(ExitStatus::Usage, format!("there is no backup {which}"), hint)
     }
 

@@ -21,7 +21,8 @@ use std::sync::Arc;
 
 /// For how long the same command counts as the rerun of a restore. Later, it may come from an old copy of the inventory.
 const RERUN_WITHIN: time::Duration = time::Duration::DAY;
-const SINCE_BACKUP: &str = "The cluster loses everything that was written since the backup.";
+const SINCE_BACKUP: &str = "The cluster loses everything that was written since the backup.\n\
+    If keys were only deleted, `etcd-ha undelete` brings them back without an outage.";
 const SINCE_RESTORE: &str = "The cluster loses everything that was written since that restore.";
 pub(super) const OF_LOST_MEMBERS: &str =
     "This stops all members. Writes that only the other members had are gone after this.";

@@ -8,7 +8,7 @@ use etcd_ha::backup::rewind::Search;
 use etcd_ha::inventory::{Inventory, Place};
 
 #[derive(Debug, Args)]
-pub(super) struct ReplayFlags {
+pub(in crate::cli) struct ReplayFlags {
     /// Also look for earlier backups here: a folder, `ssh://USER@HOST/FOLDER` or `s3://BUCKET/PREFIX`.
     #[arg(long, value_name = "TARGET", value_parser = place)]
     backups: Vec<Place>,

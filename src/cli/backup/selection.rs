@@ -14,7 +14,7 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 
 #[derive(Debug, Args)]
-pub(super) struct Spelling {
+pub(in crate::cli) struct Spelling {
     /// The key or prefix is written as `backup diff` prints it: `\xNN` is a byte, and `\\` a backslash.
     #[arg(long)]
     pub escaped: bool,
@@ -34,10 +34,10 @@ impl Spelling {
 }
 
 #[derive(Debug, Args)]
-pub(super) struct Keys {
+pub(in crate::cli) struct Keys {
     /// Only the keys that begin with this.
     #[arg(long)]
-    prefix: Option<OsString>,
+    pub prefix: Option<OsString>,
     /// Only this namespace of Kubernetes, with all its objects.
     #[arg(long, value_name = "NAME")]
     namespace: Option<String>,
@@ -56,7 +56,7 @@ impl Keys {
 }
 
 /// Which keys are selected, to follow "no key".
-pub(super) fn described(selection: &Selection) -> String {
+pub(in crate::cli) fn described(selection: &Selection) -> String {
     let prefix = escape(&selection.prefix);
     let begins = (!prefix.is_empty()).then(|| format!(" that begins with {}", quoted(&prefix)));
     let within = selection.namespace.as_ref().map(|name| format!(" in the namespace {}", quoted(name)));
@@ -69,7 +69,7 @@ pub(super) fn described(selection: &Selection) -> String {
 
 /// The number of Kubernetes' keys in each column, by namespace and kind. Empty if there are none. `counts` has a group, a column,
 /// and a number to add there.
-pub(super) fn by_group(titles: &[&str], counts: impl Iterator<Item = (Group, usize, usize)>) -> String {
+pub(in crate::cli) fn by_group(titles: &[&str], counts: impl Iterator<Item = (Group, usize, usize)>) -> String {
     let mut groups: BTreeMap<Group, Vec<usize>> = BTreeMap::new();
     for (group, column, count) in counts {
         groups.entry(group).or_insert_with(|| vec![0; titles.len()])[column] += count;
@@ -87,13 +87,13 @@ pub(super) fn by_group(titles: &[&str], counts: impl Iterator<Item = (Group, usi
 }
 
 /// A prefix as a flag for a printed command, after a space.
-pub(super) fn prefix_flag(prefix: &[u8]) -> String {
+pub(in crate::cli) fn prefix_flag(prefix: &[u8]) -> String {
     let text = escape(prefix);
     format!(" --prefix={}{}", quote(&text), if text.as_bytes() == prefix { "" } else { " --escaped" })
 }
 
 /// The flags that select the same keys, each after a space.
-pub(super) fn flags_for(selection: &Selection) -> String {
+pub(in crate::cli) fn flags_for(selection: &Selection) -> String {
     let mut flags = if selection.prefix.is_empty() { String::new() } else { prefix_flag(&selection.prefix) };
     flags.extend(selection.namespace.iter().map(|name| format!(" --namespace {}", quote(name))));
     if selection.registry != Registry::default() {

@@ -1,0 +1,240 @@
+//! What `backup put-back` and `undelete` share: the plan, the question, and the writes.
+
+use super::escapes::escape;
+use super::selection::{by_group, described};
+use crate::cli::backups::tell;
+use crate::cli::context::Context;
+use crate::cli::flags::common::FORKS;
+use crate::cli::query::{Patience, Query};
+use crate::cli::terminal::confirm::confirm;
+use common::error::{Error, ExitStatus};
+use data_encoding::BASE64;
+use etcd_ha::backup::Values;
+use etcd_ha::backup::{Fate, Plan, Wanted};
+use etcd_ha::cluster::gate::gate;
+use etcd_ha::inventory::Inventory;
+use etcd_ha::operations::{Intent, NotStarted, Outcome, Pass, Remark, Request, Settings, User, next_pass};
+use etcd_ha::query::Hosts;
+use etcd_ha::report::{Detail, Event, Output, ReportError, Reporter, Sink, count, json, visible};
+use serde_json::json;
+use std::cell::{LazyCell, OnceCell};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use time::OffsetDateTime;
+use tokio::sync::watch;
+
+/// Each fate, with its name in JSON and its words in a count.
+const FATES: [(Fate, &str, &str); 8] = [
+    (Fate::PutBack, "absent", "absent"),
+    (Fate::Overwrite, "overwrite", "to overwrite"),
+    (Fate::Changed, "changed", "changed since, and not written without `--overwrite`"),
+    (Fate::Same, "same", "the same"),
+    (Fate::Leased, "leased", "skipped for a lease"),
+    (Fate::Made, "controlled", "left to the controllers of Kubernetes"),
+    (Fate::Orphaned, "orphaned", "skipped for an owner that was made anew; `--overwrite` brings back both"),
+    (Fate::Protected, "protected", "not written, to protect Kubernetes"),
+];
+
+/// The keys that were planned, and what became of them.
+pub(crate) struct Written {
+    pub planned: Arc<etcd_ha::backup::PutBack>,
+    /// `None` if the run had nothing to write, or was a dry run.
+    pub keys: Option<usize>,
+}
+
+/// The connections of a subcommand that writes keys.
+pub(crate) struct Writer<'a> {
+    context: &'a Context,
+    pub hosts: Hosts,
+    reporter: &'a Reporter,
+    pub stop: watch::Receiver<bool>,
+}
+
+pub(in crate::cli) fn with_writer(
+    command: &'static str,
+    query: Query,
+    context: &Context,
+    inventory: Inventory,
+    work: impl AsyncFnOnce(Writer<'_>) -> Result<ExitStatus, Error>,
+) -> Result<ExitStatus, Error> {
+    let reporter = &LazyCell::new(|| match context.global.detail() {
+        detail if detail > Detail::Normal => context.query_reporter(),
+        detail => Reporter::new(vec![Box::new(Notices { output: context.output.clone(), detail })]),
+    });
+    Query { command: Some(command), ..query }.ask_through(
+        || Reporter::clone(reporter),
+        context,
+        inventory,
+        Patience::default(),
+        async |hosts, stop| work(Writer { context, hosts, reporter, stop }).await,
+    )?
+}
+
+impl Writer<'_> {
+    /// The inner error is the exit status of a run that has ended early, and has said why.
+    pub async fn put_back(
+        self,
+        wanted: Wanted,
+        dry_run: bool,
+        asks: bool,
+    ) -> Result<Result<Written, ExitStatus>, Error> {
+        let Self { context, hosts, reporter, stop } = self;
+        let user = Reviewer { context, wanted: wanted.clone(), asks, stop: stop.clone(), shown: OnceCell::new() };
+        let request = &Request {
+            inventory: Arc::new(hosts.inventory().clone()),
+            limit: Vec::new(),
+            intent: Intent::PutBack(wanted),
+            take_over: etcd_ha::operations::TakeOver::No,
+            cuts_off_clients: false,
+            discards_writes: false,
+            as_inventory: false,
+            dry_run,
+            nonce: 0,
+        };
+        let settings = Settings {
+            reporter,
+            health_timeout: Patience::default().call,
+            forks: FORKS.into(),
+            ask: None,
+            stop,
+            gate,
+            next_pass,
+        };
+        let (outcome, _) = hosts.run(request, &user, &settings, None, &|notice| tell(context, notice)).await;
+        reporter.flush();
+        user.conclude(outcome)
+    }
+}
+
+/// Prints only warnings and progress, since stdout has the keys.
+struct Notices {
+    output: Output,
+    detail: Detail,
+}
+
+impl Sink for Notices {
+    fn event(&mut self, _at: OffsetDateTime, event: &Event) -> Result<(), ReportError> {
+        match event {
+            Event::Warning { message, .. } => self.output.warn(&visible(message)),
+            Event::TaskProgress { task, message, .. } if task == "write_keys" && self.detail > Detail::Quiet => {
+                self.output.err(&format!("{message}\n"))
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+/// The user, who sees the fates of the keys instead of a plan of tasks.
+struct Reviewer<'a> {
+    context: &'a Context,
+    wanted: Wanted,
+    asks: bool,
+    stop: watch::Receiver<bool>,
+    shown: OnceCell<Result<Arc<etcd_ha::backup::PutBack>, Error>>,
+}
+
+pub(crate) fn to_write(plan: &Plan) -> usize {
+    plan.transactions.iter().map(Vec::len).sum()
+}
+
+impl User for Reviewer<'_> {
+    /// The comparison can take minutes, and needs no lock.
+    fn reviews(&self) -> bool {
+        true
+    }
+
+    async fn confirm(&self, preview: &Outcome) -> Result<bool, NotStarted> {
+        let Some(Ok(planned)) = self.shown.get().filter(|_| !preview.run.plan.is_empty()) else { return Ok(false) };
+        let question = format!("Write {}? [y/N] ", count(to_write(&planned.plan), "key"));
+        let agrees = !self.asks || confirm(&self.context.output, &question, self.stop.clone()).await;
+        if agrees { Ok(true) } else { Err(NotStarted::Declined) }
+    }
+
+    async fn accept(&self, _loss: &str) -> Result<(), NotStarted> {
+        Err(NotStarted::Declined)
+    }
+
+    fn tell(&self, remark: &Remark) {
+        match remark {
+            Remark::PutBack(planned) => {
+                _ = self.shown.set(show(self.context, &planned.plan, &self.wanted).map(|()| planned.clone()))
+            }
+            Remark::Clients(_) => {}
+            Remark::Note(text) => self.context.output.err(text),
+            Remark::Warning(text) => self.context.output.warn(&visible(text)),
+        }
+    }
+
+    fn record(&self, _pass: &Pass) -> Result<(), Error> {
+        Ok(())
+    }
+}
+
+impl Reviewer<'_> {
+    fn conclude(self, outcome: Result<Outcome, NotStarted>) -> Result<Result<Written, ExitStatus>, Error> {
+        let output = &self.context.output;
+        if matches!(outcome, Err(NotStarted::Declined)) {
+            output.err("Nothing was written.\n");
+            return Ok(Err(ExitStatus::Interrupted));
+        }
+        let (mut run, planned) = (outcome?.run, self.shown.into_inner().transpose()?);
+        let written = planned.as_ref().map_or(0, |planned| planned.writes.written.load(Ordering::Relaxed));
+        if let Some(failure) = run.failures.pop() {
+            if let Some(planned) = planned
+                && written > 0
+            {
+                output.err(&format!(
+                    "{written} of {} keys were written; the same command writes the others\n",
+                    planned.writes.keys
+                ));
+            }
+            return Err(failure.source.into());
+        }
+        let Some(planned) = planned else {
+            output.err(&format!(
+                "the backup has no key{}\n`etcd-ha undelete` also finds keys that no backup has\n",
+                described(&self.wanted.selection)
+            ));
+            return Ok(Err(ExitStatus::Failed));
+        };
+        if planned.overtaken().is_none() && run.exit() != ExitStatus::Done {
+            output.err("Nothing was written.\n");
+            return Ok(Err(run.exit()));
+        }
+        for key in planned.overtaken().unwrap_or_default() {
+            output.warn(&format!(
+                "`{}` was written by another client meanwhile, and stays; or its lease has just ended",
+                escape(key)
+            ));
+        }
+        Ok(Ok(Written { keys: planned.overtaken().is_some().then_some(written), planned }))
+    }
+}
+
+/// Prints the counts or, as JSON, each key's fate.
+fn show(context: &Context, plan: &Plan, wanted: &Wanted) -> Result<(), Error> {
+    let column = |fate: Fate| FATES.iter().position(|(other, ..)| *other == fate).unwrap_or_default();
+    if context.is_json() {
+        for (key, fate) in plan.keys() {
+            let line =
+                json!({ "v": 1, "key": BASE64.encode(key), "state": FATES[column(fate)].1, "writes": fate.writes() });
+            context.output.out(&json(&line))?;
+        }
+    } else {
+        let keys = plan.keys().filter_map(|(key, fate)| Some((wanted.selection.registry.group(key)?, column(fate), 1)));
+        let counts = FATES.iter().filter_map(|(fate, _, words)| {
+            let keys = plan.keys().filter(|(_, own)| own == fate).count();
+            let words = match (fate, &wanted.values) {
+                (Fate::Changed, Values::Deleted(_)) => "written again since, and not overwritten",
+                (Fate::Orphaned, Values::Deleted(_)) => "skipped for an owner that was made anew",
+                _ => words,
+            };
+            (keys > 0).then(|| format!("{} {words}\n", count(keys, "key")))
+        });
+        let table = by_group(&FATES.map(|(_, name, _)| name), keys);
+        context.output.out(&(table + &counts.collect::<String>()))?;
+    }
+    plan.warnings().for_each(|warning| context.output.warn(&visible(&warning)));
+    Ok(())
+}
